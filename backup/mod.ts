@@ -12,6 +12,9 @@ export type { Environment, Timers } from "./base/environment.ts";
 export { BackupError, ClusterError } from "./base/errors.ts";
 export { interruptible } from "./base/interruption.ts";
 export { Spool } from "./base/spool.ts";
+export type { Store } from "./base/store.ts";
+export { parseKeyFile } from "./encryption/key-file.ts";
+export type { Keyring } from "./encryption/keyring.ts";
 export {
   byteLength,
   exceedsTtlLimit,

@@ -41,7 +41,7 @@ const modules: Readonly<Record<string, Module>> = {
     packages: ["express", "express-rate-limit", "express-session", "keyv", "kvorum", "unstorage"],
   },
   node: { imports: [...product, "client"], packages: ["fastify", "prom-client"] },
-  backup: { imports: [], packages: ["minio"] },
+  backup: { imports: [], packages: ["minio", "age-encryption", "@aws-sdk/credential-provider-node"] },
   cli: {
     imports: [...adapters, "client", "node", "backup"],
     packages: ["pino", "@peculiar/x509", "reflect-metadata"],
@@ -69,7 +69,7 @@ const testing = /(\.test|conformance|\/crash-[a-z]+)\.ts$|\/conformance\//;
 const real: readonly RegExp[] = [
   /^runtime\/(clock|random)\.ts$/,
   /^cli\//,
-  /^backup\/(stores\/(directory-store|s3-store|real-files)|archiver\/metrics-server)\.ts$/,
+  /^backup\/(stores\/(directory-store|s3-store|credential-chain|real-files)|encryption\/age|archiver\/metrics-server)\.ts$/,
   /^node\/(server\/|config\/version\.ts$)/,
   /^node\/(packets\/main|testing\/(settle|tenants))\.ts$/,
   /^router\/http\//,

@@ -54,8 +54,8 @@ export async function readMarker(store: Store): Promise<Marker | undefined> {
   throw new DamageError(store, markerName, "is invalid");
 }
 
-/** The marker is the one object that an editor can open and save. */
-function textOf(bytes: Uint8Array): string {
+/** The text of a plain object, which an editor can open and save. @returns nothing if it is not text */
+export function textOf(bytes: Uint8Array): string {
   try {
     return decodeText(markerName, bytes);
   } catch (error) {
@@ -107,6 +107,9 @@ export function seal(lines: readonly string[]): Sealed {
   return { bytes: gzipSync(Buffer.concat([content, trailer]), { level: 1 }), sha256 };
 }
 
+/** What a store returns in place of a plain object that an encrypted archive cannot have (R96). */
+export const notEncrypted: Uint8Array = new Uint8Array(0);
+
 /** @param bytes - undefined if the object is missing @throws DamageError */
 export function unseal(
   store: Store,
@@ -114,6 +117,7 @@ export function unseal(
   bytes: Uint8Array | undefined,
 ): { readonly lines: readonly string[]; readonly sha256: string } {
   if (bytes === undefined) throw new DamageError(store, name, "is missing");
+  if (bytes === notEncrypted) throw new DamageError(store, name, "is not encrypted, but the archive is");
   let all: Buffer;
   try {
     all = gunzipSync(bytes, { maxOutputLength: objectBytesMax });

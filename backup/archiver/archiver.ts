@@ -50,7 +50,7 @@ export class Archiver {
     this.#parts = {
       ...parts,
       store: this.#counted(parts.store),
-      retries: new Retries(parts.clock, parts.log),
+      retries: new Retries(parts.clock, parts.random.fork("retries"), parts.log),
       wake: () => {
         this.#isWoken = true;
         this.#endWait();

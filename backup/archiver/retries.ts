@@ -1,5 +1,6 @@
+import type { Random } from "#runtime";
 import { sleep, type Timers } from "../base/environment.ts";
-import { BackupError, ClusterError } from "../base/errors.ts";
+import { BackupError, ClusterError, KeyError } from "../base/errors.ts";
 import { StoreError } from "../base/store.ts";
 
 const firstPauseMs = 100;
@@ -18,10 +19,12 @@ export class Retries {
   /** Until the archiver has worked once, a rejected request means a wrong argument, and is not retried. */
   hasWorked = false;
   readonly #clock: Timers;
+  readonly #random: Random;
   readonly #log: (text: string) => void;
   readonly #loggedMs = new Map<string, number>();
 
-  constructor(clock: Timers, log: (text: string) => void) {
+  constructor(clock: Timers, random: Random, log: (text: string) => void) {
+    this.#random = random;
     this.#clock = clock;
     this.#log = log;
   }
@@ -39,7 +42,8 @@ export class Retries {
 
   /** @param failures - consecutive ones before this @throws `error` if it must not be retried */
   async backOff(what: string, error: unknown, failures: number): Promise<void> {
-    if (!(error instanceof BackupError) || error instanceof FatalError) throw error;
+    if (!(error instanceof BackupError) || error instanceof FatalError || error instanceof KeyError)
+      throw error;
     if (!this.hasWorked && isRejection(error)) throw error;
     this.errors[error instanceof StoreError ? "store" : "cluster"] += 1;
     this.lastError = `${what}: ${error.message}`;
@@ -50,7 +54,9 @@ export class Retries {
       this.#loggedMs.set(failure, nowMs);
       this.#log(`${this.lastError}; retrying`);
     }
-    await sleep(this.#clock, Math.min(pauseMsMax, firstPauseMs * 2 ** failures));
+    // Half of the pause is random, so that tasks that were throttled together do not return together.
+    const halfMs = Math.min(pauseMsMax, firstPauseMs * 2 ** failures) / 2;
+    await sleep(this.#clock, halfMs + this.#random.below(halfMs));
   }
 }
 

@@ -21,6 +21,13 @@ export class ClusterError extends BackupError {
   }
 }
 
+/** A key is missing or wrong. That says nothing about damage, and no retry fixes it (R96). */
+export class KeyError extends BackupError {
+  constructor(message: string) {
+    super("failed", message);
+  }
+}
+
 export function hasCode(error: unknown, code: string): boolean {
   return error instanceof ClusterError && error.problem.code === code;
 }

@@ -20,7 +20,7 @@ export interface Files {
   list(folder: string): Promise<readonly { readonly name: string; readonly isFolder: boolean }[]>;
   read(path: string): AsyncIterable<Uint8Array>;
   /** Creates or replaces a file, and syncs it. */
-  write(path: string, texts: AsyncIterable<string> | Iterable<string>): Promise<void>;
+  write(path: string, pieces: AsyncIterable<string | Uint8Array> | Iterable<string>): Promise<void>;
   rename(from: string, to: string): Promise<void>;
   /** Removes a file, or a folder with its content. It does nothing if there is neither. */
   remove(path: string): Promise<void>;

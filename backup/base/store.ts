@@ -11,7 +11,8 @@ export interface Store {
   read(name: string): Promise<Uint8Array | undefined>;
   /**
    * Creates an object atomically and durably.
-   * @returns false, without a change, if the name is taken
+   * @returns false, without a change, if the name is taken, possibly by an attempt of this very call whose
+   * response was lost
    */
   create(name: string, bytes: Uint8Array): Promise<boolean>;
   /** The objects and folders directly in `folder` (`""` is the top), sorted. A folder may be empty. */

@@ -6,6 +6,8 @@ import type { Environment, Timers } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
 import type { Files } from "../base/files.ts";
 import { Spool } from "../base/spool.ts";
+import { decrypted } from "../encryption/encrypted-files.ts";
+import type { Keyring } from "../encryption/keyring.ts";
 import { type PartLine, PartOrder, PartReader } from "../format/parts.ts";
 import { completeName, partsIn } from "../single/part-files.ts";
 import { type Selection, selectsKey, selectsKeyspace } from "./options.ts";
@@ -32,24 +34,33 @@ export interface SavedBackup {
   readonly open: (path: string | undefined) => Input;
   /** Each part of a stream is a section, so that the stream is never buffered whole. */
   readonly isPartwise: boolean;
+  readonly keyring?: Keyring | undefined;
 }
 
 /** The sections throw a BackupError or a TextError if the backup is damaged or incomplete. */
 export function backupSections(context: Environment, backup: SavedBackup, selection: Selection): Sections {
-  const { location, files, open } = backup;
+  const { location, files, open, keyring } = backup;
+  const warnOfPlain = (name: string): void => {
+    if (keyring !== undefined) context.log(`warning: ${name} is not encrypted`);
+  };
+  const openStream = (path: string | undefined): Input => {
+    const { name, chunks } = open(path);
+    return { name, chunks: decrypted(name, chunks, keyring, () => warnOfPlain(name)) };
+  };
   return async function* (onKeys) {
     const survey = new Survey(context.clock, selection, onKeys);
-    if (location === "-") return yield* streamSections(context, backup, open(undefined), survey);
+    if (location === "-") return yield* streamSections(context, backup, openStream(undefined), survey);
     const kind = await files.kindOf(location);
     if (kind === undefined) throw new BackupError("failed", `${location}: no such directory or file`);
-    if (kind === "folder") yield await directorySection(backup, survey);
-    else yield* streamSections(context, backup, open(location), survey);
+    if (kind === "folder") yield await directorySection(backup, survey, warnOfPlain);
+    else yield* streamSections(context, backup, openStream(location), survey);
   };
 }
 
 async function directorySection(
-  { location: folder, files, open }: SavedBackup,
+  { location: folder, files, open, keyring }: SavedBackup,
   survey: Survey,
+  warnOfPlain: (name: string) => void,
 ): Promise<Section> {
   const complete = join(folder, completeName);
   if ((await files.kindOf(complete)) === undefined) {
@@ -58,9 +69,15 @@ async function directorySection(
   }
   const paths: string[] = [];
   let last: PartLine;
+  let isEncrypted = true;
+  const notePlain = (): void => {
+    isEncrypted = false;
+    warnOfPlain(folder);
+  };
   try {
     const chunks: Uint8Array[] = [];
-    for await (const chunk of files.read(complete)) chunks.push(chunk);
+    for await (const chunk of decrypted(complete, files.read(complete), keyring, notePlain))
+      chunks.push(chunk);
     const text = decodeText(complete, Buffer.concat(chunks));
     last = new PartReader(complete).take({ number: 1, text });
     for (const name of await foldersOf(files, folder, JSON.parse(text)))
@@ -69,7 +86,13 @@ async function directorySection(
     if (!(error instanceof Error && "syscall" in error)) throw error;
     throw new BackupError("failed", `${folder} cannot be read: ${error.message}`);
   }
-  const read = (path: string): Content => parse(path, decodeLines(path, open(path).chunks));
+  const checkPlain = (path: string): void => {
+    if (isEncrypted) throw new BackupError("failed", `${path} is not encrypted, but the backup is`);
+  };
+  const read = (path: string): Content => {
+    const chunks = decrypted(path, open(path).chunks, keyring, () => checkPlain(path));
+    return parse(path, decodeLines(path, chunks));
+  };
   /** The files that hold a selected key. */
   const needed: string[] = [];
   for (const path of paths) {

@@ -3,8 +3,10 @@ import { basePath } from "#proto/responses";
 import { plural } from "#runtime";
 import { type Api, fetchAll, type Query } from "../base/cluster.ts";
 import { type Environment, wallMs } from "../base/environment.ts";
-import { BackupError, hasCode } from "../base/errors.ts";
+import { BackupError, hasCode, KeyError } from "../base/errors.ts";
 import type { Files } from "../base/files.ts";
+import { encryptedFiles, writeEncrypted } from "../encryption/encrypted-files.ts";
+import type { Keyring } from "../encryption/keyring.ts";
 import { type PartHead, PartOrder } from "../format/parts.ts";
 import { checkPart, completeName, partPath, partsIn, writePart } from "./part-files.ts";
 
@@ -32,6 +34,8 @@ export interface BackupOptions {
   readonly pastMicros: () => Promise<number | undefined>;
   /** All parts of the present are read from one snapshot. */
   readonly isConsistent: boolean;
+  /** Encrypts the backup. */
+  readonly keyring?: Keyring | undefined;
 }
 
 export interface BackupEnvironment extends Environment {
@@ -44,11 +48,11 @@ export async function backUpToFolder(
   folder: string,
   options: BackupOptions,
 ): Promise<readonly BackedUp[]> {
-  const { files } = context;
+  const files = encryptedFiles(context.files, options.keyring);
   const complete = join(folder, completeName);
   if ((await files.kindOf(complete)) !== undefined)
     throw new BackupError("failed", `${folder} already holds a complete backup: use another directory`);
-  const done = await backUp(context, options, folder, async () => {});
+  const done = await backUp({ ...context, files }, options, folder, async () => {});
   await files.write(`${complete}.unfinished`, [completeLine(done)]);
   await files.rename(`${complete}.unfinished`, complete);
   return done;
@@ -57,17 +61,19 @@ export async function backUpToFolder(
 /** Buffers each part in a file, because a partial one could not be taken back from the stream. */
 export async function backUpToStream(
   context: BackupEnvironment,
-  write: (chunk: Uint8Array) => Promise<void>,
+  output: (chunk: Uint8Array) => Promise<void>,
   options: BackupOptions,
 ): Promise<void> {
-  const { files } = context;
+  const files = encryptedFiles(context.files, options.keyring);
   const folder = await files.createTemporaryFolder();
   try {
-    const done = await backUp(context, options, folder, async (path) => {
-      for await (const chunk of files.read(path)) await write(chunk);
-      await files.remove(path);
+    await writeEncrypted(options.keyring, output, async (write) => {
+      const done = await backUp({ ...context, files }, options, folder, async (path) => {
+        for await (const chunk of files.read(path)) await write(chunk);
+        await files.remove(path);
+      });
+      await write(Buffer.from(completeLine(done)));
     });
-    await write(Buffer.from(completeLine(done)));
   } finally {
     await files.remove(folder);
   }
@@ -93,6 +99,7 @@ async function backUp(
   if (wanted !== undefined && !names.includes(wanted))
     throw new BackupError("notFound", `keyspace ${wanted} does not exist`);
   const chosen = wanted === undefined ? names : [wanted];
+  for (const name of names) await checkKey(context.files, join(folder, name));
   const backUpAll = async (state: Query): Promise<readonly BackedUp[]> => {
     const done: BackedUp[] = [];
     for (const name of chosen)
@@ -111,6 +118,22 @@ async function backUp(
   }
   if (!options.isConsistent) return backUpAll({});
   return cluster.withSnapshot(chosen, (snapshot) => backUpInstant({ snapshot }, wallMs(clock)));
+}
+
+/**
+ * Finds the parts of an unfinished run that had other keys, or none, before any file is written (R96).
+ * @throws KeyError
+ */
+async function checkKey(files: Files, folder: string): Promise<void> {
+  if ((await files.kindOf(folder)) !== "folder") return;
+  for (const path of await partsIn(files, folder)) {
+    try {
+      for await (const _ of files.read(path)) break;
+    } catch (error) {
+      // A damaged part is reported or replaced when the backup reaches it.
+      if (error instanceof KeyError || !(error instanceof BackupError)) throw error;
+    }
+  }
 }
 
 /** Finds a time outside a keyspace's window before any file is written or replaced. @throws BackupError */

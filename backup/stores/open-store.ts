@@ -1,7 +1,19 @@
 import { BackupError } from "../base/errors.ts";
 import type { Store } from "../base/store.ts";
+import { EncryptedStore } from "../encryption/encrypted-store.ts";
+import type { Keyring } from "../encryption/keyring.ts";
 import { DirectoryStore, holdsArchive } from "./directory-store.ts";
-import { s3LocationOf, type Variables } from "./s3-location.ts";
+import { RetryingStore, type RetryOptions } from "./retrying-store.ts";
+import { type S3Settings, s3LocationOf, type Variables } from "./s3-location.ts";
+
+export interface StoreOptions extends RetryOptions {
+  /** Undefined: nothing is encrypted, and an encrypted archive is rejected. */
+  readonly keyring: Keyring | undefined;
+  /** Has the `AWS_*` variables. */
+  readonly variables: Variables;
+  readonly s3: S3Settings;
+  readonly readPem: (path: string) => Promise<string>;
+}
 
 /** Whether a destination has a scheme, such as `s3://`, and so is no path. */
 export function isUrl(location: string): boolean {
@@ -15,18 +27,23 @@ export function isArchive(source: string): boolean {
 }
 
 /**
- * Accesses nothing yet.
+ * Finds the credentials for S3, but does not access the store yet.
  * @param location - a directory, or `s3://bucket/path`
- * @param environment - has the credentials for S3
  * @throws BackupError
  */
-export async function openStore(location: string, environment: Variables): Promise<Store> {
+export async function openStore(location: string, options: StoreOptions): Promise<Store> {
   if (location === "" || location === "-")
     throw new BackupError(
       "usage",
       `an archive is a directory or s3://bucket/path, not ${JSON.stringify(location)}`,
     );
-  if (!isUrl(location)) return new DirectoryStore(location);
-  const s3 = s3LocationOf(location, environment);
-  return new (await import("./s3-store.ts")).S3Store(s3);
+  const store = isUrl(location) ? await openS3(location, options) : new DirectoryStore(location);
+  return new EncryptedStore(store, options.keyring, options.log);
+}
+
+async function openS3(url: string, options: StoreOptions): Promise<Store> {
+  const location = s3LocationOf(url, options.variables, options.s3);
+  const ca = location.caPath === undefined ? undefined : await options.readPem(location.caPath);
+  const { S3Store } = await import("./s3-store.ts");
+  return new RetryingStore(await S3Store.open({ ...location, ca, log: options.log }), options);
 }

@@ -1,3 +1,4 @@
+import { createCipheriv, createDecipheriv, type Decipher, randomBytes } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { type FileHandle, mkdir, mkdtemp, open, readdir, rename, rm, stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -17,10 +18,10 @@ export const realFiles: Files = {
     return entries.map((entry) => ({ name: entry.name, isFolder: entry.isDirectory() }));
   },
   read: (path) => createReadStream(path),
-  async write(path, texts) {
+  async write(path, pieces) {
     const file = await open(path, "w");
     try {
-      for await (const text of texts) await file.writeFile(text);
+      for await (const piece of pieces) await file.writeFile(piece);
       await file.sync();
     } finally {
       await file.close();
@@ -34,16 +35,22 @@ export const realFiles: Files = {
   createTemporaryFolder: () => mkdtemp(join(tmpdir(), "kvorum-backup-")),
 };
 
-/** Files in `$TMPDIR`. */
+/**
+ * Files in `$TMPDIR`. The blocks of a removed file stay on the disk, so each file is encrypted with a key of
+ * its own, which exists only in memory (R96).
+ */
 export const realTemporaryFiles: TemporaryFiles = {
   get location() {
     return tmpdir();
   },
   async open() {
     const file = await anonymousFile();
+    const key = randomBytes(32);
+    const counter = Buffer.alloc(16);
+    const cipher = createCipheriv("aes-256-ctr", key, counter);
     return {
-      append: (text) => file.appendFile(text),
-      chunks: () => chunksOf(file),
+      append: (text) => file.appendFile(cipher.update(text, "utf8")),
+      chunks: () => chunksOf(file, createDecipheriv("aes-256-ctr", key, counter)),
       close: () => file.close(),
     };
   },
@@ -59,11 +66,12 @@ async function anonymousFile(): Promise<FileHandle> {
   }
 }
 
-async function* chunksOf(file: FileHandle): AsyncIterable<Uint8Array> {
+async function* chunksOf(file: FileHandle, decipher: Decipher): AsyncIterable<Uint8Array> {
+  const buffer = Buffer.allocUnsafe(chunkBytes);
   for (let position = 0; ; ) {
-    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(chunkBytes), 0, chunkBytes, position);
+    const { bytesRead } = await file.read(buffer, 0, chunkBytes, position);
     if (bytesRead === 0) return;
     position += bytesRead;
-    yield buffer.subarray(0, bytesRead);
+    yield decipher.update(buffer.subarray(0, bytesRead));
   }
 }

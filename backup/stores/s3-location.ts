@@ -6,6 +6,20 @@ const pathLengthMax = 900;
 /** The variables of a process's environment. */
 export type Variables = Readonly<Record<string, string | undefined>>;
 
+export interface Credentials {
+  readonly accessKeyId: string;
+  readonly secretAccessKey: string;
+  readonly sessionToken?: string | undefined;
+}
+
+/** What has no standard variable. */
+export interface S3Settings {
+  /** The algorithm of server-side encryption. */
+  readonly sse?: string | undefined;
+  readonly kmsKeyId?: string | undefined;
+  readonly addressing?: "path" | "virtual" | undefined;
+}
+
 export interface S3Location {
   readonly url: string;
   readonly bucket: string;
@@ -13,11 +27,13 @@ export interface S3Location {
   readonly prefix: string;
   readonly region: string;
   readonly endpoint: URL;
-  readonly credentials: {
-    readonly accessKey: string;
-    readonly secretKey: string;
-    readonly sessionToken?: string;
-  };
+  /** Whether the bucket is a part of the host's name, and not of the path. */
+  readonly isVirtualHosted: boolean;
+  /** Undefined: the variables have none, so the standard chain applies. */
+  readonly credentials: Credentials | undefined;
+  /** The file of the trusted certificates. */
+  readonly caPath: string | undefined;
+  readonly encryptionHeaders: Readonly<Record<string, string>>;
 }
 
 /** Parses `s3://bucket/path`. @throws BackupError that does not repeat the URL, which may hold a secret */
@@ -41,15 +57,10 @@ export function parseS3Url(url: string): Pick<S3Location, "bucket" | "prefix"> {
  * which may hold a secret.
  * @throws BackupError
  */
-export function s3LocationOf(url: string, environment: Variables): S3Location {
+export function s3LocationOf(url: string, environment: Variables, settings: S3Settings): S3Location {
   const { bucket, prefix } = parseS3Url(url);
   const variable = (name: string): string | undefined => environment[`AWS_${name}`]?.trim() || undefined;
-  const [accessKey, secretKey] = [variable("ACCESS_KEY_ID"), variable("SECRET_ACCESS_KEY")];
-  if (accessKey === undefined || secretKey === undefined)
-    throw new BackupError(
-      "usage",
-      "an archive in S3 needs the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
-    );
+  const credentials = credentialsOf(variable);
   const given = variable("ENDPOINT_URL_S3") ?? variable("ENDPOINT_URL");
   // There is no default region for AWS, so that a forgotten endpoint does not send the data there.
   const region = variable("REGION") ?? variable("DEFAULT_REGION") ?? (given && "us-east-1");
@@ -69,7 +80,41 @@ export function s3LocationOf(url: string, environment: Variables): S3Location {
       "usage",
       "AWS_ENDPOINT_URL: expected http://HOST:PORT or https://HOST, without a login or path",
     );
-  const sessionToken = variable("SESSION_TOKEN");
-  const credentials = { accessKey, secretKey, ...(sessionToken === undefined ? {} : { sessionToken }) };
-  return { url, bucket, prefix, region, endpoint: new URL(endpoint), credentials };
+  const endpointUrl = new URL(endpoint);
+  const isVirtualHosted = settings.addressing === "virtual";
+  if (isVirtualHosted) checkVirtualHost(bucket, endpointUrl);
+  // Only TLS needs the file: to the store, or to a source of credentials.
+  const usesTls = endpointUrl.protocol === "https:" || credentials === undefined;
+  return {
+    ...{ url, bucket, prefix, region, isVirtualHosted, credentials },
+    endpoint: endpointUrl,
+    caPath: usesTls ? variable("CA_BUNDLE") : undefined,
+    encryptionHeaders: encryptionHeadersOf(settings),
+  };
+}
+
+/** These variables take precedence even over `AWS_PROFILE`, which the library would prefer. */
+function credentialsOf(variable: (name: string) => string | undefined): Credentials | undefined {
+  const accessKeyId = variable("ACCESS_KEY_ID");
+  const secretAccessKey = variable("SECRET_ACCESS_KEY");
+  if (accessKeyId === undefined && secretAccessKey === undefined) return undefined;
+  if (accessKeyId === undefined || secretAccessKey === undefined)
+    throw new BackupError("usage", "set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or neither");
+  return { accessKeyId, secretAccessKey, sessionToken: variable("SESSION_TOKEN") };
+}
+
+function checkVirtualHost(bucket: string, { hostname, protocol }: URL): void {
+  if (/^\[|^[\d.]+$/.test(hostname))
+    throw new BackupError("usage", "--s3-addressing virtual needs a host name in AWS_ENDPOINT_URL");
+  if (protocol === "https:" && bucket.includes(".")) {
+    const why = "a wildcard certificate does not match a bucket with a dot in its name";
+    throw new BackupError("usage", `--s3-addressing virtual: ${why}`);
+  }
+}
+
+function encryptionHeadersOf({ sse, kmsKeyId }: S3Settings): Readonly<Record<string, string>> {
+  const header = "x-amz-server-side-encryption";
+  if (kmsKeyId === undefined) return sse === undefined ? {} : { [header]: sse };
+  if (sse === "AES256") throw new BackupError("usage", "--s3-sse-kms-key-id excludes --s3-sse AES256");
+  return { [header]: sse ?? "aws:kms", [`${header}-aws-kms-key-id`]: kmsKeyId };
 }

@@ -36,6 +36,7 @@ export interface Given {
   readonly answer?: string;
   /** Called with each chunk of stdout. */
   readonly onOut?: (text: string) => void;
+  readonly onBytes?: (bytes: Uint8Array) => void;
 }
 
 /** A scripted HTTP server, and a way to run the command against it. */
@@ -78,6 +79,7 @@ export class CliFixture {
         out: (text) => {
           out.push(Buffer.from(text as Uint8Array));
           given.onOut?.(String(text));
+          given.onBytes?.(Buffer.from(text as Uint8Array));
         },
         err: (text) => {
           err += text;

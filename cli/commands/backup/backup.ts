@@ -6,6 +6,7 @@ import { consistent, json, keyspace } from "../../args/flags.ts";
 import type { Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
 import { environmentOf } from "./environment.ts";
+import { keyringOf } from "./store.ts";
 
 /** `kvorum backup DIR|-` */
 export const backup: Run = async (context) => {
@@ -16,6 +17,7 @@ export const backup: Run = async (context) => {
     keyspace: values.get(keyspace),
     pastMicros: () => pastMicros(context, openApi(context)),
     isConsistent: values.get(consistent, false),
+    keyring: await keyringOf(context, target),
   };
   if (target === "-") {
     const write = (chunk: Uint8Array): Promise<void> => {

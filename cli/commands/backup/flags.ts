@@ -1,5 +1,12 @@
 import type { HostPort } from "#node/config";
-import { addressSetting, durationSetting, type Setting, switchSetting } from "../../args/setting.ts";
+import {
+  addressSetting,
+  choiceSetting,
+  durationSetting,
+  type Setting,
+  switchSetting,
+  textSetting,
+} from "../../args/setting.ts";
 
 export const follow: Setting<boolean> = switchSetting({
   flag: "follow",
@@ -27,3 +34,37 @@ export const metrics: Setting<HostPort> = addressSetting({
 });
 
 export const followSettings: readonly Setting<unknown>[] = [follow, keep, baseEvery, interval, metrics];
+
+export const encryptionKeyFile: Setting<string> = textSetting(
+  {
+    flag: "encryption-key-file",
+    value: "FILE",
+    help: "encrypt and decrypt with the keys in FILE, which age-keygen writes; its last key encrypts",
+  },
+  // Every other message would quote the key as the file's name.
+  (text) => (/AGE-SECRET-KEY-/i.test(text) ? "expected the name of a file, not the key itself" : undefined),
+);
+export const s3Sse: Setting<string> = choiceSetting(
+  {
+    flag: "s3-sse",
+    value: "ALGORITHM",
+    help: "request server-side encryption of each written object: AES256, aws:kms or aws:kms:dsse",
+  },
+  ["AES256", "aws:kms", "aws:kms:dsse"],
+);
+export const s3SseKmsKeyId: Setting<string> = textSetting(
+  { flag: "s3-sse-kms-key-id", value: "ID", help: "use this KMS key for it; implies --s3-sse aws:kms" },
+  (text) => (/^[!-~]+$/.test(text) ? undefined : "expected the id, ARN or alias of a KMS key"),
+);
+export const s3Addressing: Setting<"path" | "virtual"> = choiceSetting(
+  {
+    flag: "s3-addressing",
+    value: "path|virtual",
+    help: "put the bucket in the path of each request (default), or in its host name",
+  },
+  ["path", "virtual"],
+);
+
+export const s3Settings: readonly Setting<unknown>[] = [s3Sse, s3SseKmsKeyId, s3Addressing];
+/** Of every command that reads or writes a backup or an archive. */
+export const storeSettings: readonly Setting<unknown>[] = [encryptionKeyFile, ...s3Settings];

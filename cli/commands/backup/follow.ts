@@ -1,5 +1,5 @@
 import type { AddressInfo } from "node:net";
-import { Archiver, type ArchiverOptions, clusterSource, openStore, serveMetrics } from "#backup";
+import { Archiver, type ArchiverOptions, clusterSource, serveMetrics } from "#backup";
 import { addressText } from "#node/config";
 import { errorCode } from "#proto/responses";
 import { keyspace } from "../../args/flags.ts";
@@ -8,12 +8,13 @@ import type { Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { environmentOf } from "./environment.ts";
 import { baseEvery, interval, keep, metrics } from "./flags.ts";
+import { openArchiveStore } from "./store.ts";
 
 const dayMs = 86_400_000;
 
 /** `kvorum backup DEST --follow` */
 export const followCluster: Run = async (context) => {
-  const { args, values, environment, io } = context;
+  const { args, values, io } = context;
   await io.limitHeapGrowth?.();
   const keepMs = values.get(keep);
   const options: ArchiverOptions = {
@@ -26,9 +27,11 @@ export const followCluster: Run = async (context) => {
     throw new UsageError("--interval: expected a duration from 200ms to 1m");
   if (options.baseEveryMs < 1_000) throw new UsageError("--keep and --base-every: expected at least 1s");
   const { cluster, clock, random, log } = environmentOf(context);
+  const { store, keyring } = await openArchiveStore(context, args[0] ?? "", "archiver");
+  if (keyring !== undefined) log(`encrypting with the key ${keyring.recipient}`);
   const archiver = new Archiver({
     ...options,
-    store: await openStore(args[0] ?? "", environment),
+    store,
     source: clusterSource(cluster, Math.min(Math.ceil(options.intervalMs / 2), 5_000)),
     clock,
     log,

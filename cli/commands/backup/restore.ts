@@ -4,7 +4,6 @@ import {
   type Environment,
   isArchive,
   openArchive,
-  openStore,
   type Restored,
   type RestoreOptions,
   Restorer,
@@ -33,6 +32,7 @@ import {
   undoLines,
 } from "./restore-report.ts";
 import { savedBackupOf } from "./saved-backup.ts";
+import { openArchiveStore } from "./store.ts";
 
 /**
  * `kvorum restore SOURCE`: writes the keys that are missing or older than in a backup or an archive, and
@@ -88,11 +88,12 @@ async function sectionsOf(
       throw new UsageError(
         `restore: --at needs an archive, which kvorum backup --follow writes, and ${source} is none`,
       );
-    return backupSections(environment, savedBackupOf(context, source), options);
+    return backupSections(environment, await savedBackupOf(context, source), options);
   }
   if (values.source(stream) === "flag")
     throw new UsageError("restore: --stream does not apply to an archive");
-  const archive = await openArchive(await openStore(source, context.environment));
+  const { store } = await openArchiveStore(context, source);
+  const archive = await openArchive(store);
   const time = await timeResolver(values, () => serverTimeMicros(openApi(context)))(at);
   return archiveSections(environment, archive, time ?? "latest", options);
 }

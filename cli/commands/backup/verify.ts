@@ -4,7 +4,6 @@ import {
   checkArchive,
   isArchive,
   openArchive,
-  openStore,
   rangeText,
   type TimeRange,
 } from "#backup";
@@ -14,11 +13,14 @@ import type { Context } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
 import { environmentOf } from "./environment.ts";
 import { savedBackupOf } from "./saved-backup.ts";
+import { openArchiveStore } from "./store.ts";
 
 /** `kvorum backup verify DEST`: reads every object, and needs no cluster. */
 export async function verify(context: Context, source: string): Promise<number> {
   if (!isArchive(source)) return verifyBackup(context, source);
-  const checked = await checkArchive(await openArchive(await openStore(source, context.environment)));
+  const { store, keyring } = await openArchiveStore(context, source);
+  const checked = await checkArchive(await openArchive(store));
+  const used = keyring && [...keyring.used].sort();
   const { ranges, gaps, keyspaces, damage, damaged, bases, segments, transactions } = checked;
   const times = ({ fromMicros, toMicros }: TimeRange): object => ({ from: fromMicros, to: toMicros });
   const document = {
@@ -26,8 +28,9 @@ export async function verify(context: Context, source: string): Promise<number> 
     gaps: gaps.map((gap) => ({ ...times(gap), reason: gap.reason })),
     keyspaces: keyspaces.map(({ name, ranges: own }) => ({ name, ranges: own.map(times) })),
     ...{ bases, segments, transactions, damaged, damage },
+    encryption_keys: used,
   };
-  print(context, document, () => textOf(checked));
+  print(context, document, () => textOf(checked) + keyLines(used));
   return damaged > 0 || ranges.length === 0 ? exitCodes.failed : exitCodes.ok;
 }
 
@@ -57,21 +60,25 @@ function textOf({
   return `${lines.join("\n")}\n`;
 }
 
+/** @param used - the public keys of the keys that a restore needs */
+function keyLines(used: readonly string[] = []): string {
+  return used.map((recipient) => `needs the key ${recipient}\n`).join("");
+}
+
 /** @throws CommandError at the first damage */
 async function verifyBackup(context: Context, source: string): Promise<number> {
   const found = { keyspaces: [] as string[], keys: 0, as_of: "" };
   const count = (keys: number): void => {
     found.keys += keys;
   };
-  const sections = backupSections(environmentOf(context), savedBackupOf(context, source), {});
+  const backup = await savedBackupOf(context, source);
+  const sections = backupSections(environmentOf(context), backup, {});
   for await (const { keyspaces, asOf } of sections(count)) {
     found.keyspaces.push(...keyspaces.map(({ name }) => name));
     found.as_of = asOf;
   }
   const { keyspaces, keys, as_of: asOf } = found;
-  return print(
-    context,
-    found,
-    () => `intact: ${plural(keys, "key")} of ${keyspaces.join(", ")}, as of ${asOf}\n`,
-  );
+  const used = backup.keyring && [...backup.keyring.used].sort();
+  const summary = `intact: ${plural(keys, "key")} of ${keyspaces.join(", ")}, as of ${asOf}\n`;
+  return print(context, { ...found, encryption_keys: used }, () => summary + keyLines(used));
 }

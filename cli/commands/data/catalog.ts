@@ -1,7 +1,7 @@
 import * as set from "../../args/flags.ts";
 import type { Setting } from "../../args/setting.ts";
 import type { Command } from "../../command.ts";
-import { followSettings } from "../backup/flags.ts";
+import { followSettings, storeSettings } from "../backup/flags.ts";
 import { followArchive, reload } from "../standby/flags.ts";
 
 const range = [set.prefix, set.start, set.end];
@@ -249,10 +249,11 @@ export const dataCommands: readonly Command[] = [
       "kvorum backup /backups/before-migration --at 2026-11-22T09:00:00Z",
       "kvorum backup - --keyspace users | gzip > users.gz",
       "kvorum backup s3://backups/prod --follow --keep 14d",
+      "kvorum backup s3://backups/prod --follow --encryption-key-file backup.key",
       "kvorum backup verify s3://backups/prod",
     ],
     passes: false,
-    settings: [set.consistent, set.at, ...followSettings, ...set.dataSettings],
+    settings: [set.consistent, set.at, ...followSettings, ...storeSettings, ...set.dataSettings],
     load: async () => (await import("../backup/command.ts")).backupCommand,
   },
   {
@@ -277,6 +278,7 @@ export const dataCommands: readonly Command[] = [
       set.stream,
       followArchive,
       reload,
+      ...storeSettings,
     ]),
     load: async () => (await import("../backup/restore.ts")).restore,
   },

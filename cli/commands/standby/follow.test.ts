@@ -1,9 +1,17 @@
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { DirectoryStore } from "#backup";
-import { ArchiveFixture, type GivenTransaction } from "#backup/testing";
+import { DirectoryStore, type Keyring } from "#backup";
+import {
+  ArchiveFixture,
+  EncryptedStore,
+  type GivenTransaction,
+  keyFileOf,
+  keyringOf,
+  newKey,
+  oldKey,
+} from "#backup/testing";
 import { ServedCluster } from "#node/served-cluster";
 import { emptyTxn } from "#proto";
 import { CliFixture, type Outcome } from "../../testing/fixture.ts";
@@ -26,7 +34,7 @@ class Fixture {
   readonly #onApplied = new Set<(changes: Parameters<Apply>[0]) => void>();
   #url = "";
 
-  static async open(): Promise<Fixture> {
+  static async open(keyring?: Keyring): Promise<Fixture> {
     const fixture = new Fixture();
     const { cluster, folder } = fixture;
     onTestFinished(async () => {
@@ -42,7 +50,8 @@ class Fixture {
       });
     standby.apply = (...request) => fixture.onApply(apply, ...request);
     fixture.#url = await cluster.listen();
-    fixture.archive = await ArchiveFixture.create(new DirectoryStore(join(folder, "a")));
+    const store = new EncryptedStore(new DirectoryStore(join(folder, "a")), keyring, () => {});
+    fixture.archive = await ArchiveFixture.create(store);
     fixture.archive.keyspace("default");
     // The base is fuzzy: it has half of the first transfer.
     const rows = accounts.map((key) => ({ key, value: key === "a" ? "99" : "100" }));
@@ -343,4 +352,17 @@ it("applies the largest transactions, and names the remedy for a value above its
     (key) => ({ kind: "exists", key: Buffer.from(key), exists: true }) as const,
   );
   expect(cluster.execute({ ...emptyTxn, if: exist })).toMatchObject({ succeeded: true });
+});
+
+it("follows an encrypted archive, and without its key leaves the cluster as it is (R96)", async () => {
+  const fixture = await Fixture.open(await keyringOf(oldKey));
+  const path = join(fixture.folder, "backup.key");
+  const flag = `--encryption-key-file ${path}`;
+  writeFileSync(path, keyFileOf(newKey));
+  expect(await fixture.follow()).toMatchObject(failure(1, "is encrypted: pass its key"));
+  expect(await fixture.follow(flag)).toMatchObject(failure(1, `no key in ${path} decrypts`));
+  expect(JSON.parse((await fixture.kvorum("standby --json")).out)).toMatchObject({ state: "primary" });
+  writeFileSync(path, keyFileOf(oldKey, newKey));
+  expect(await fixture.follow(flag)).toMatchObject({ code: 0 });
+  expect(fixture.stored).toEqual(fixture.balances);
 });

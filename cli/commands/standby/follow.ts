@@ -1,15 +1,16 @@
-import { isArchive, openStore, Replayer } from "#backup";
+import { isArchive, Replayer } from "#backup";
 import { at, dryRun, into, keyspace, overwrite, prefix, stream, yes } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
 import { environmentOf } from "../backup/environment.ts";
+import { openArchiveStore } from "../backup/store.ts";
 import { confirm } from "./confirm.ts";
 import { followArchive, reload } from "./flags.ts";
 
 /** `kvorum restore ARCHIVE --follow` */
 export const restoreAndFollow: Run = async (context) => {
-  const { values, args, environment } = context;
+  const { values, args } = context;
   const [source = ""] = args;
   for (const setting of [followArchive, overwrite]) {
     if (!["flag", "default"].includes(values.source(setting)))
@@ -32,11 +33,8 @@ export const restoreAndFollow: Run = async (context) => {
     },
     reload: values.get(reload),
   };
-  const promoted = await new Replayer(
-    environmentOf(context),
-    await openStore(source, environment),
-    options,
-  ).run();
+  const { store } = await openArchiveStore(context, source, "replayer");
+  const promoted = await new Replayer(environmentOf(context), store, options).run();
   if (promoted !== undefined) context.io.out(promoted);
   return exitCodes.ok;
 };

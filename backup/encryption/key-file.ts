@@ -1,0 +1,57 @@
+/** Reads a file that `age-keygen` wrote. No message quotes a line, which may be a key. @module */
+import { decodeText, TextError } from "#runtime";
+import { Identity } from "./age.ts";
+import { isEncrypted, type Key, Keyring } from "./keyring.ts";
+
+export const keysMax = 100;
+const keyPrefix = "AGE-SECRET-KEY-1";
+const bech32Alphabet = "QPZRY9X8GF2TVDW0S3JN54KHCE6MUA7L";
+const keyBytes = 32;
+const howToCreate = "create one with age-keygen -o FILE";
+
+/** What people pass in place of a key, by the start of its line. */
+const mistakes: readonly (readonly [RegExp, string])[] = [
+  [/^age1/, "is a public key, which cannot decrypt: pass the file that age-keygen wrote"],
+  [/^AGE-(?:SECRET-KEY-PQ|PLUGIN)-/, `is a key of another kind than X25519: ${howToCreate}`],
+  [/^-----BEGIN AGE/, "starts an encrypted file: pass the key itself, which age -d prints"],
+  [/^(?:-----BEGIN |ssh-)/, `is an SSH or PEM key: ${howToCreate}`],
+];
+
+/** @param file - the name for messages @throws TextError */
+export async function parseKeyFile(file: string, bytes: Uint8Array): Promise<Keyring> {
+  if (isEncrypted(bytes))
+    throw new TextError(file, undefined, "is encrypted: pass the key itself, which age -d prints");
+  const keys: Key[] = [];
+  for (const [i, line] of decodeText(file, bytes, /#/).split("\n").entries()) {
+    const text = line.replace(/#.*/s, "").trim();
+    // `age-keygen >> FILE 2>&1` also appends what the program prints for a terminal.
+    if (text === "" || text.startsWith("Public key: age1")) continue;
+    if (keys.length === keysMax) throw new TextError(file, i + 1, `more than the limit of ${keysMax} keys`);
+    const key = await keyOf(text);
+    if (key === undefined) throw new TextError(file, i + 1, whyInvalid(text));
+    keys.push(key);
+  }
+  if (keys.length === 0) throw new TextError(file, undefined, `has no key: ${howToCreate}`);
+  return new Keyring(file, keys);
+}
+
+async function keyOf(text: string): Promise<Key | undefined> {
+  if (!text.startsWith(keyPrefix)) return undefined;
+  const { identityToRecipient } = await import("age-encryption");
+  // The library verifies the checksum. Its errors quote the key.
+  const recipient = await identityToRecipient(text).catch(() => undefined);
+  return recipient === undefined ? undefined : { recipient, identity: new Identity(secretOf(text)) };
+}
+
+/** Each character of Bech32 has five bits. Padding and the checksum follow those of the key. */
+function secretOf(text: string): Uint8Array {
+  const characters = [...text.slice(keyPrefix.length)];
+  const bits = characters.map((one) => bech32Alphabet.indexOf(one).toString(2).padStart(5, "0")).join("");
+  return Uint8Array.from({ length: keyBytes }, (_, i) => Number.parseInt(bits.slice(8 * i, 8 * i + 8), 2));
+}
+
+function whyInvalid(text: string): string {
+  if (text.startsWith(keyPrefix)) return "the key is mistyped or incomplete";
+  const [, why] = mistakes.find(([start]) => start.test(text)) ?? [];
+  return why ?? `expected a key that starts with ${keyPrefix}, or a comment that starts with #`;
+}

@@ -1,0 +1,109 @@
+import type { Encrypter } from "age-encryption";
+import { KeyError } from "../base/errors.ts";
+import { CiphertextError, Decryption, type Identity, type Stanza, versionLine } from "./age.ts";
+
+/**
+ * A stanza of this type, which other programs ignore, names the key by the start of its public key. The whole
+ * public key would let anyone who can write to the store encrypt an object.
+ */
+const labelType = "kvorum-key";
+const labelLength = 16;
+
+export interface Key {
+  /** The public key, `age1…`. */
+  readonly recipient: string;
+  readonly identity: Identity;
+}
+
+export function isEncrypted(start: Uint8Array): boolean {
+  return versionLine.equals(start.subarray(0, versionLine.length));
+}
+
+/** @param what - the archive or the file */
+export function missingKeyError(what: string): KeyError {
+  return new KeyError(`${what} is encrypted: pass its key with --encryption-key-file`);
+}
+
+/** The keys of a key file. The last one encrypts, and all of them decrypt (R96). */
+export class Keyring {
+  /** The public key to which everything is encrypted. */
+  readonly recipient: string;
+  /** The public keys of the keys that have decrypted something. */
+  readonly used: Set<string> = new Set();
+  readonly #file: string;
+  readonly #keys: readonly Key[];
+  #encrypter: Promise<Encrypter> | undefined;
+
+  /** @param file - the name for messages @param keys - at least one */
+  constructor(file: string, keys: readonly Key[]) {
+    this.#file = file;
+    this.#keys = keys;
+    this.recipient = keys.at(-1)?.recipient ?? "";
+  }
+
+  async encrypt(bytes: Uint8Array): Promise<Uint8Array> {
+    this.#encrypter ??= encrypterTo(this.recipient);
+    return (await this.#encrypter).encrypt(bytes);
+  }
+
+  /** If `chunks` throws, the output lacks its last chunk, so that no reader takes it for complete. */
+  async *encryptStream(chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+    this.#encrypter ??= encrypterTo(this.recipient);
+    yield* await (await this.#encrypter).encrypt(readableOf(chunks));
+  }
+
+  /** @param name - for messages @throws KeyError or CiphertextError */
+  decrypt(name: string, bytes: Uint8Array): Uint8Array {
+    const decryption = new Decryption((stanzas) => this.#fileKeyOf(name, stanzas));
+    return Buffer.concat([...decryption.push(bytes), decryption.end()]);
+  }
+
+  /** @throws as `decrypt` does */
+  async *decryptStream(name: string, chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+    const decryption = new Decryption((stanzas) => this.#fileKeyOf(name, stanzas));
+    for await (const chunk of chunks) yield* decryption.push(chunk);
+    yield decryption.end();
+  }
+
+  /** To X25519, a damaged stanza looks like one for another key. The label tells them apart (R96). */
+  #fileKeyOf(name: string, stanzas: readonly Stanza[]): Buffer {
+    const label = stanzas.find(({ args }) => args[0] === labelType)?.args[1];
+    const named = this.#keys.filter(({ recipient }) => labelOf(recipient) === label);
+    for (const { recipient, identity } of named.length > 0 ? named : this.#keys) {
+      const fileKey = identity.unwrap(stanzas);
+      if (fileKey === undefined) continue;
+      this.used.add(recipient);
+      return fileKey;
+    }
+    if (named.length > 0) throw new CiphertextError();
+    const needed = label === undefined ? "its key" : `the key whose public key starts with ${labelOf(label)}`;
+    throw new KeyError(`no key in ${this.#file} decrypts ${name}: add ${needed}`);
+  }
+}
+
+function labelOf(recipient: string): string {
+  return recipient.slice(0, labelLength);
+}
+
+async function encrypterTo(recipient: string): Promise<Encrypter> {
+  const age = await import("age-encryption");
+  const encrypter = new age.Encrypter();
+  encrypter.addRecipient(recipient);
+  const label = new age.Stanza([labelType, labelOf(recipient)], new Uint8Array(0));
+  encrypter.addRecipient({ wrapFileKey: () => [label] });
+  return encrypter;
+}
+
+function readableOf(chunks: AsyncIterable<Uint8Array>): ReadableStream<Uint8Array> {
+  const iterator = chunks[Symbol.asyncIterator]();
+  return new ReadableStream({
+    async pull(controller) {
+      const next = await iterator.next();
+      if (next.done === true) controller.close();
+      else controller.enqueue(next.value);
+    },
+    async cancel() {
+      await iterator.return?.();
+    },
+  });
+}
