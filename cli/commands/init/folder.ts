@@ -10,6 +10,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
+import { BackupError } from "#backup";
 import { tokenComment } from "#proto";
 import { decodePem, decodeText } from "#runtime";
 import { certificatesOf } from "#transport";
@@ -53,8 +54,8 @@ export async function changingFolder({ io }: Context, work: () => Promise<string
   try {
     io.out(await work());
   } catch (error) {
-    if (error instanceof UsageError || error instanceof CommandError || !(error instanceof Error))
-      throw error;
+    const hasExitCode = [UsageError, CommandError, BackupError].some((kind) => error instanceof kind);
+    if (hasExitCode || !(error instanceof Error)) throw error;
     throw new CommandError(exitCodes.failed, `${error.message}; nothing was written`);
   }
   return exitCodes.ok;
