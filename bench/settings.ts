@@ -83,6 +83,7 @@ export interface Settings {
   readonly historyTurns: number;
   readonly historyWarmUpSeconds: number;
   readonly historyKeys: number;
+  readonly historyEncrypted: boolean;
   readonly tenantsRounds: number;
   readonly tenantsSeconds: number;
   readonly reshapeMib: number;
@@ -173,6 +174,7 @@ function withOwnOptions(command: Command): Command {
     .option("--history-turns <N>", "history: pairs of turns with and without history", count, 16)
     .option("--history-warm-up-seconds <N>", "history: warm-up of each cluster", positive, 12)
     .option("--history-keys <N>", "history: keys to restore", atMost(keysMax), 200_000)
+    .option("--history-encrypted", "history: encrypt the backups and archives", false)
     .option("--tenants-rounds <N>", "tenants: rounds of all cases", count, 3)
     .option("--tenants-seconds <N>", "tenants: length of each case", positive, 8)
     .option("--reshape-mib <N>", "reshape: data size", count, 64)

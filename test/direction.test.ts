@@ -50,7 +50,7 @@ const modules: Readonly<Record<string, Module>> = {
   web: { imports: ["client"], packages: ["preact", "uplot", "vite"] },
   bench: {
     imports: [...product, "client", "node", "sim", "test"],
-    packages: ["commander", "@msgpack/msgpack", "etcd3", "bullmq"],
+    packages: ["commander", "@msgpack/msgpack", "etcd3", "bullmq", "age-encryption"],
   },
   test: {
     imports: [...product, "client", "node", "backup", "sim"],

@@ -146,16 +146,30 @@ describe("many keys", () => {
   });
 });
 
-it("get loads no server code and no npm package", async () => {
+/** The files of the modules that a command loads. */
+async function loadedBy(...args: readonly string[]): Promise<readonly string[]> {
   const code = (text: string): string => `data:text/javascript,${encodeURIComponent(text)}`;
   const hook = code(`import { writeSync } from "node:fs";
     export const load = (url, context, next) => (writeSync(1, url + "\\n"), next(url, context));`);
   const register = code(`import { register } from "node:module"; register(${JSON.stringify(hook)});`);
-  const { out } = await runCommand(process.execPath, ["--import", register, kvorumMain, "get", "nothing"], {
+  const { out } = await runCommand(process.execPath, ["--import", register, kvorumMain, ...args], {
     folder,
     environment: { KVORUM_URL: url },
   });
-  const files = out.split("\n").filter((loaded) => loaded.startsWith("file:"));
+  return out.split("\n").filter((loaded) => loaded.startsWith("file:"));
+}
+
+it("a plain backup, like the server, loads no library for encryption or S3", async () => {
+  const libraries = /node_modules\/(age-encryption|@aws-sdk|minio)\//;
+  const files = await loadedBy("backup", "plain-backup");
+  expect(files.filter((file) => file.includes("/backup/encryption/"))).not.toEqual([]);
+  expect(files.filter((file) => libraries.test(file))).toEqual([]);
+  const bundle = readFileSync(join(kvorumMain, "../../node/server/bundle.cjs"), "utf8");
+  expect(["age-encryption.org", "AWS_PROFILE"].filter((text) => bundle.includes(text))).toEqual([]);
+});
+
+it("get loads no server code and no npm package", async () => {
+  const files = await loadedBy("get", "nothing");
   expect(files.length).toBeGreaterThan(10);
   expect(
     files.filter(

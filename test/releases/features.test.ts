@@ -1,11 +1,12 @@
 import { execFileSync } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
+import { cpSync, existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { beforeAll, describe, expect, it } from "vitest";
+import { keyFileOf, oldKey } from "#backup/testing";
 import { Kvorum } from "#client";
 import type { HttpClient } from "../support/client/http.ts";
-import { Commands } from "../support/launcher/commands.ts";
+import { Commands, type RestorableRange } from "../support/launcher/commands.ts";
 import { root } from "../support/launcher/root.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
@@ -179,6 +180,31 @@ describe.each(recorded)("release %s", (release) => {
     expect(await readStates(freshKv)).toEqual(past.states);
     await commandsOf(fresh).json("restore", "archive", "--overwrite", "--yes");
     expect(await readStates(freshKv)).toEqual(features.states);
+  });
+
+  it("R96: its archive continues with encryption, and restores the times before and after", async () => {
+    const key = ["--encryption-key-file", "backup.key"];
+    writeFileSync(join(folder, "backup.key"), keyFileOf(oldKey));
+    cpSync(join(folder, "archive"), join(folder, "encrypted"), { recursive: true });
+    const commands = commandsOf(client);
+    const archiver = commands.start("encrypting", ["backup", "encrypted", "--follow", ...key]);
+    const { revision } = await kv.put("docs/encrypted", "encrypted");
+    await until("the write is archived", async () => {
+      const report = await commands.json<{ ranges: RestorableRange[] }>(
+        "backup",
+        "verify",
+        "encrypted",
+        ...key,
+      );
+      return report.ranges.some(({ from, to }) => from <= past.micros && to >= revision);
+    });
+    await archiver.stop();
+    await expect(commands.json("backup", "encrypted", "--follow")).rejects.toThrow("is encrypted");
+    const fresh = await start("decrypted");
+    await commandsOf(fresh).json("restore", "encrypted", "--at", `${past.micros}`, ...key);
+    expect(await readStates(connect(fresh))).toEqual(past.states);
+    await commandsOf(fresh).json("restore", "encrypted", "--overwrite", "--yes", ...key);
+    expect(await readStates(connect(fresh))).toEqual(await readStates(kv));
   });
 
   it("R80, R82: its archive continues without a gap, and its standby follows that and is promoted", async () => {

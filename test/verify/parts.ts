@@ -63,7 +63,7 @@ export function listParts(options: Options): readonly Part[] {
     commandPart({
       name: "s3",
       summary: "Back up, restore and fail over through SeaweedFS",
-      needs: [natsServer, programs.s3Server],
+      needs: [natsServer, programs.s3Server, programs.age],
       limitMs: minutesMs(10),
       argv: [node, "node_modules/vitest/vitest.mjs", "run", "-c", "test/s3/vitest.config.ts"],
       judge: byVitestSummary,

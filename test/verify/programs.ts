@@ -24,6 +24,7 @@ export const browser: Need = need({
 });
 
 export const s3Server: Need = need(conda("weed", "seaweedfs"));
+export const age: Need = need(apt("age"), apt("age-keygen", "age"));
 export const iproute: Need = need(apt("ip", "iproute2"));
 export const xfsTools: Need = need(apt("mkfs.xfs", "xfsprogs"), apt("xfs_io", "xfsprogs"));
 export const compiler: Need = need(apt("cc", "gcc"), {

@@ -1,6 +1,8 @@
 /** What the rows of the history benchmark share. @module */
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Scope } from "#test/support";
+import { generateX25519Identity } from "age-encryption";
+import { Commands, type Scope } from "#test/support";
 import { disableReshaping } from "../../servers/admin.ts";
 import { type Kvorum, type KvorumOptions, startKvorum } from "../../servers/kvorum.ts";
 import { urlOf } from "../../servers/served.ts";
@@ -16,10 +18,23 @@ export interface HistoryOptions extends ThroughputOptions {
   readonly historyTurns: number;
   readonly historyWarmUpSeconds: number;
   readonly historyKeys: number;
+  readonly historyEncrypted: boolean;
   readonly kills: number;
   readonly shards: number;
   readonly directory: string;
   readonly scope: Scope;
+}
+
+/** The `kvorum` commands for a cluster, which get a new key if backups are to be encrypted. */
+export async function commandsOf(
+  { scope, historyEncrypted }: HistoryOptions,
+  folder: string,
+  urls: readonly string[],
+): Promise<Commands> {
+  if (!historyEncrypted) return new Commands(scope, folder, urls);
+  const path = join(folder, "backup.key");
+  writeFileSync(path, `${await generateX25519Identity()}\n`);
+  return new Commands(scope, folder, urls, { environment: { KVORUM_ENCRYPTION_KEY_FILE: path } });
 }
 
 /** The calls of one turn. */

@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { Kvorum } from "#client";
 import { seededRandom } from "#runtime";
-import { Cluster, Commands } from "#test/support";
+import { Cluster } from "#test/support";
 import { formatNumber } from "../../report/table.ts";
-import type { HistoryOptions } from "./fixture.ts";
+import { commandsOf, type HistoryOptions } from "./fixture.ts";
 
 const writesPerSecond = 1_000;
 /**
@@ -34,7 +34,7 @@ export async function measureLoss(options: HistoryOptions): Promise<readonly Los
   const folder = join(options.directory, "history-loss");
   const cluster = await Cluster.startHealthy({ folder, shards, defer: (end) => scope.defer(end) });
   const urls = cluster.clients.map(({ url }) => url);
-  const commands = new Commands(scope, folder, urls);
+  const commands = await commandsOf(options, folder, urls);
   const archive = join(folder, "archive");
   const random = seededRandom(`${seed}`);
   const losses: Loss[] = [];

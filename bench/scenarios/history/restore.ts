@@ -1,9 +1,8 @@
 /** The rate of `kvorum restore`, beside that of plain PUTs into the same cluster. @module */
 import { join } from "node:path";
-import { Commands } from "#test/support";
 import { writeAll } from "../../load/bulk.ts";
 import { formatNumber } from "../../report/table.ts";
-import { type HistoryOptions, Subject } from "./fixture.ts";
+import { commandsOf, type HistoryOptions, Subject } from "./fixture.ts";
 
 const restoreInFlight = 256;
 const putMs = 2_000;
@@ -13,10 +12,10 @@ export type RestoreRound = Readonly<Record<"backup" | "archive" | "client", numb
 
 export async function measureRestores(given: HistoryOptions): Promise<readonly RestoreRound[]> {
   const options = { ...given, keys: given.historyKeys };
-  const { keys, valueBytes, directory, scope, log } = options;
+  const { keys, valueBytes, directory, log } = options;
   const subject = await Subject.start("restore", options);
   const { hosts } = subject.kvorum;
-  const commands = new Commands(scope, directory, subject.urls);
+  const commands = await commandsOf(options, directory, subject.urls);
   const sources = { backup: join(directory, "restore-backup"), archive: join(directory, "restore-archive") };
   // The archive has a tenth of the keys in its base, and all of them as changes.
   await writeAll({ hosts, keys: Math.ceil(keys / 10), valueBytes });

@@ -8,9 +8,9 @@ import type { Scope } from "./scope.ts";
 
 /** A cluster of one node, and the commands that archive it. */
 export class FollowedCluster {
+  readonly url: string;
   readonly #scope: Scope;
   readonly #folder: string;
-  readonly #url: string;
   readonly #environment: Readonly<Record<string, string>>;
   readonly #dev: Dev;
   #followers = 0;
@@ -25,7 +25,7 @@ export class FollowedCluster {
     this.#scope = scope;
     this.#dev = dev;
     this.#folder = folder;
-    this.#url = url;
+    this.url = url;
     this.#environment = { ...environment, KVORUM_URL: url };
   }
 
@@ -72,7 +72,7 @@ export class FollowedCluster {
 
   /** @returns the revision, at which the key has this value */
   async put(key: string, value: string): Promise<number> {
-    const response = await fetch(`${this.#url}/v1/kv/${key}`, { method: "PUT", body: value });
+    const response = await fetch(`${this.url}/v1/kv/${key}`, { method: "PUT", body: value });
     return ((await response.json()) as { revision: number }).revision;
   }
 
@@ -95,7 +95,7 @@ export class FollowedCluster {
   }
 
   async values(keyspace = "default"): Promise<Readonly<Record<string, string>>> {
-    const response = await fetch(`${this.#url}/v1/ks/${keyspace}/scan`);
+    const response = await fetch(`${this.url}/v1/ks/${keyspace}/scan`);
     const { items } = (await response.json()) as { items: { key: string; value: string }[] };
     return Object.fromEntries(items.map(({ key, value }) => [key, value]));
   }
