@@ -183,27 +183,24 @@ describe.each(recorded)("release %s", (release) => {
   });
 
   it("R96: its archive continues with encryption, and restores the times before and after", async () => {
-    const key = ["--encryption-key-file", "backup.key"];
+    const archive = join(folder, "encrypted");
+    const source = [archive, "--encryption-key-file", join(folder, "backup.key")];
     writeFileSync(join(folder, "backup.key"), keyFileOf(oldKey));
-    cpSync(join(folder, "archive"), join(folder, "encrypted"), { recursive: true });
+    cpSync(join(folder, "archive"), archive, { recursive: true });
     const commands = commandsOf(client);
-    const archiver = commands.start("encrypting", ["backup", "encrypted", "--follow", ...key]);
+    const archiver = commands.start("encrypting", ["backup", ...source, "--follow"]);
     const { revision } = await kv.put("docs/encrypted", "encrypted");
-    await until("the write is archived", async () => {
-      const report = await commands.json<{ ranges: RestorableRange[] }>(
-        "backup",
-        "verify",
-        "encrypted",
-        ...key,
-      );
-      return report.ranges.some(({ from, to }) => from <= past.micros && to >= revision);
+    await until("the write is archived without a gap", async () => {
+      const { ranges } = await commands.json<{ ranges: RestorableRange[] }>("backup", "verify", ...source);
+      return !archiver.running || ranges.some(({ from, to }) => from <= past.micros && to >= revision);
     });
+    archiver.assertAlive();
     await archiver.stop();
-    await expect(commands.json("backup", "encrypted", "--follow")).rejects.toThrow("is encrypted");
+    await expect(commands.json("backup", archive, "--follow")).rejects.toThrow("is encrypted");
     const fresh = await start("decrypted");
-    await commandsOf(fresh).json("restore", "encrypted", "--at", `${past.micros}`, ...key);
+    await commandsOf(fresh).json("restore", ...source, "--at", `${past.micros}`);
     expect(await readStates(connect(fresh))).toEqual(past.states);
-    await commandsOf(fresh).json("restore", "encrypted", "--overwrite", "--yes", ...key);
+    await commandsOf(fresh).json("restore", ...source, "--overwrite", "--yes");
     expect(await readStates(connect(fresh))).toEqual(await readStates(kv));
   });
 
