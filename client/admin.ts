@@ -79,12 +79,19 @@ export interface Admin {
   listSnapshots(fields?: { readonly keyspace?: string }, options?: Call): List<"ListedSnapshot">;
   /** @param snapshot - an `id` from `listSnapshots` */
   removeSnapshot(snapshot: string, fields?: None, options?: Call): Returns<"DeletedSnapshot">;
+  listArchives(fields?: None, options?: Call): List<"Archive">;
+  /** For an archiver. */
+  reportArchive(fields: Fields<"ArchiveReport">, options?: Call): Returns<"ArchiveReceipt">;
+  /** The base is complete when the archive no longer has a `base_request`. */
+  requestArchiveBase(archive: string, fields?: None, options?: Call): Returns<"ArchiveReceipt">;
+  forgetArchive(archive: string, fields?: None, options?: Call): Returns<"ArchiveReceipt">;
   getStandby(fields?: None, options?: Call): Returns<"Standby">;
   /** Makes the cluster reject writes until `promote`. */
   enterStandby(fields: Fields<"NewStandby">, options?: Call): Returns<"Standby">;
-  /** For the follower of a standby, like `changeStandbyKeyspace`. */
+  /** For the follower of a standby, like the next two. */
   applyStandbyChanges(fields: Fields<"StandbyChanges">, options?: Call): Returns<"StandbyRevision">;
   changeStandbyKeyspace(fields: Fields<"StandbyKeyspace">, options?: Call): Returns<"StandbyRevision">;
+  reportStandbyContact(fields: Fields<"ReplayerReport">, options?: Call): Returns<"StandbyRevision">;
   promote(fields?: Fields<"Promotion">, options?: Call): Returns<"Standby">;
   /** Makes the cluster reject all clients until `openCluster`. For `kvorum rebuild`, like the next four. */
   closeCluster(fields: Fields<"Closing">, options?: Call): Returns<"Closure">;
@@ -158,10 +165,15 @@ const routes: Readonly<Record<Exclude<keyof Admin, "waitForOperation">, string>>
   compactLogs: "POST snapshot?shard",
   listSnapshots: "GET snapshots",
   removeSnapshot: "DELETE snapshots/*",
+  listArchives: "GET archives",
+  reportArchive: "POST archives",
+  requestArchiveBase: "POST archives/*/base",
+  forgetArchive: "DELETE archives/*",
   getStandby: "GET standby",
   enterStandby: "PUT standby",
   applyStandbyChanges: "POST standby/changes",
   changeStandbyKeyspace: "POST standby/keyspaces",
+  reportStandbyContact: "PUT standby/contact",
   promote: "POST promote",
   closeCluster: "POST close",
   openCluster: "POST open",

@@ -27,6 +27,7 @@ import {
 import type { GroupView, StateMachine } from "#raft/host";
 import type { Sender } from "#transport";
 import { handleAdmin } from "./admin/admin.ts";
+import { archiveViews } from "./admin/archive-views.ts";
 import type { AdminContext } from "./admin/context.ts";
 import { tiersView } from "./admin/tier-views.ts";
 import { keyspaceView } from "./admin/views.ts";
@@ -171,6 +172,12 @@ export class Placement {
       : [...model.state.keyspaces.values()].map((one) => keyspaceView(model, one));
   }
 
+  /** The records of archives. Empty unless this node is the placement leader. */
+  get archives(): readonly ApiType<"Archive">[] {
+    const state = this.leads ? this.#machine?.state : undefined;
+    return state === undefined ? [] : archiveViews({ state, wallMicros: this.#parts.clock.wallMicros() });
+  }
+
   /** The placement leader, if known. */
   get leader(): NodeId | undefined {
     return this.#leader === undefined ? this.#agent.leader : this.#parts.nodeId;
@@ -268,8 +275,8 @@ export class Placement {
     if (leader === undefined) return redirect();
     const { audit: entries } = request;
     if (request.operation === "audit.append")
-      return leader.appendAudit(entries ?? [], (isStored) =>
-        isStored ? respond({ kind: "ok", status: 200, body: {} }) : redirect(),
+      return leader.record({ name: "audit", entries: entries ?? [] }, (result) =>
+        typeof result === "string" ? redirect() : respond({ kind: "ok", status: 200, body: {} }),
       );
     leader.whenCurrent((model) => {
       if (model === undefined) return redirect();
@@ -281,6 +288,7 @@ export class Placement {
         routers: () => leader.routers,
         command: (command, done) =>
           leader.command(entries === undefined ? command : { name: "audit", entries, command }, done),
+        record: leader.record.bind(leader),
         compact: leader.compact.bind(leader),
         storage: (...call) => callStorage(this.#parts.rpc, ...call),
         standbyPending: leader.standbyPending.bind(leader),

@@ -6,6 +6,13 @@
 
 export { parseDurationMs } from "#client/duration";
 export { type ApiType, apiSchemas, type SchemaName } from "./api/schemas.ts";
+export {
+  archiveLimits,
+  archiveReportEveryMs,
+  archivesSince,
+  reportText,
+  shortArchiveId,
+} from "./archives.ts";
 export { buildTooOldError, supportedClusterVersion } from "./cluster-version.ts";
 export { ByteReader } from "./codec/byte-reader.ts";
 export { ByteWriter } from "./codec/byte-writer.ts";
@@ -602,7 +609,10 @@ export { type SizeLimit, sizeLimitBytesMin, sizeLimitsSince } from "./size-limit
 export {
   isWriteOp,
   standbyChangeBytesMax,
+  standbyContactEveryMs,
+  standbyContactKey,
   standbyPositionKey,
+  standbySilentMs,
   standbySince,
   standbyText,
 } from "./standby.ts";

@@ -7,6 +7,15 @@ export const standbySince = 6;
 /** The row of the internal keyspace that holds the follower's position, as JSON. */
 export const standbyPositionKey: Uint8Array = Buffer.from("standby/position");
 
+/** The row that holds the replayer's last contact, as JSON. It is not a part of any transaction. */
+export const standbyContactKey: Uint8Array = Buffer.from("standby/contact");
+
+/** How often a replayer reports what it knows of the archive. */
+export const standbyContactEveryMs = 2_000;
+
+/** After this long without a contact, or without a read of the archive, its end is unknown (R94). */
+export const standbySilentMs = 10_000;
+
 /**
  * Limit of the keys and values in one transaction of the follower. It holds the largest value, or the
  * largest body of a transaction, and its largest part still fits a message between nodes.

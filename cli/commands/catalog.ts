@@ -272,6 +272,16 @@ export const commands: readonly Command[] = [
     settings: [audit.since, audit.until, audit.by, audit.type, audit.limit, ...set.clientSettings],
     load: async () => (await import("./admin/audit.ts")).audit,
   },
+  {
+    name: "archives",
+    summary: "Show what the cluster's archives can restore, take a base now, or forget a retired archive",
+    args: ["[action]", "[id]"],
+    examples: ["kvorum archives", "kvorum archives base", "kvorum archives forget 5b1c9e0f7a2d"],
+    actions: ["list", "base", "forget"],
+    passes: false,
+    settings: [set.wait, ...set.clientSettings],
+    load: async () => (await import("./admin/archives.ts")).archives,
+  },
   ...standbyCommands,
   {
     name: "recover",

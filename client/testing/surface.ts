@@ -164,9 +164,9 @@ function pick<T extends Record<string, Parameters>>(
 function adminMethods(admin: object): Record<string, Parameters> {
   const common = { fields: { dry_run: flag }, options: call };
   const subjectOf = (method: string): string | undefined =>
-    /^(list(?!ShardEvents)|create|getShardMap|changeStandby)/.test(method)
+    /^(list(?!ShardEvents)|create|getShardMap|changeStandby|report)/.test(method)
       ? undefined
-      : /node|shard|keyspace|operation|snapshot|token/i
+      : /node|shard|keyspace|operation|snapshot|token|archive/i
           .exec(method.replace(/Leader|Replica/, "Shard"))?.[0]
           .toLowerCase();
   const entries = Object.keys(admin).map((method) => {

@@ -431,3 +431,85 @@ tests:
             exp_annotations:
               summary: No Kvorum node can be scraped.
               runbook: docs/guides/monitoring.md#kvorumdown
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_archive_contact_age_seconds{job="kvorum", instance="a", archive="x"}
+        values: 5x10 65 125 stale
+      - series: kvorum_archive_contact_age_seconds{job="kvorum", instance="b", archive="x"}
+        values: _x13 185+60x10
+    alert_rule_test:
+      - { alertname: KvorumArchiverSilent, eval_time: 12m }
+      - alertname: KvorumArchiverSilent
+        eval_time: 14m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum, archive: x }
+            exp_annotations:
+              summary: The archiver of x has stopped reporting.
+              runbook: docs/guides/monitoring.md#kvorumarchiversilent
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_archive_ok{job="kvorum", instance="a", archive="x"}
+        values: 1x10 0 0 1x10 0x20
+      - series: kvorum_archive_contact_age_seconds{job="kvorum", instance="a", archive="x"}
+        values: 5x50
+      - series: kvorum_archive_ok{job="kvorum", instance="a", archive="silent"}
+        values: 0x50
+      - series: kvorum_archive_contact_age_seconds{job="kvorum", instance="a", archive="silent"}
+        values: 600+60x50
+    alert_rule_test:
+      - { alertname: KvorumArchiveNotRestorable, eval_time: 18m }
+      - alertname: KvorumArchiveNotRestorable
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum, archive: x }
+            exp_annotations:
+              summary: The archive x has no recent state that is checked and restorable.
+              runbook: docs/guides/monitoring.md#kvorumarchivenotrestorable
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_archive_loss_timestamp_seconds{job="kvorum", instance="a", archive="x"}
+        values: 0x10 630x1500
+    alert_rule_test:
+      - { alertname: KvorumArchiveDamaged, eval_time: 10m }
+      - { alertname: KvorumArchiveDamaged, eval_time: 25h }
+      - alertname: KvorumArchiveDamaged
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, archive: x }
+            exp_annotations:
+              summary: The archive x has lost an object within the last day.
+              runbook: docs/guides/monitoring.md#kvorumarchivedamaged
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_archive_gap_seconds{job="kvorum", instance="a", archive="x"}
+        values: 0x70 2x20 300x100
+    alert_rule_test:
+      - { alertname: KvorumArchiveGap, eval_time: 80m }
+      - { alertname: KvorumArchiveGap, eval_time: 170m }
+      - alertname: KvorumArchiveGap
+        eval_time: 100m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, archive: x }
+            exp_annotations:
+              summary: The gaps of archive x have grown by over a minute within an hour.
+              runbook: docs/guides/monitoring.md#kvorumarchivegap
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_standby_contact_age_seconds{job="kvorum", instance="a"}
+        values: 0+60x30
+      - series: kvorum_standby_loading{job="kvorum", instance="a"}
+        values: 1x10 0x20
+    alert_rule_test:
+      - { alertname: KvorumReplayerSilent, eval_time: 10m }
+      - alertname: KvorumReplayerSilent
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum }
+            exp_annotations:
+              summary: The standby does not know where its archive ends.
+              runbook: docs/guides/monitoring.md#kvorumreplayersilent

@@ -102,6 +102,15 @@ groups:
         annotations:
           summary: "The standby is more than a minute behind its source."
           runbook: docs/guides/monitoring.md#kvorumstandbylagging
+      - alert: KvorumReplayerSilent
+        expr: |
+          max by (job, namespace) (kvorum_standby_contact_age_seconds{job=~".*kvorum.*"}) > 60
+          unless max by (job, namespace) (kvorum_standby_loading{job=~".*kvorum.*"}) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The standby does not know where its archive ends."
+          runbook: docs/guides/monitoring.md#kvorumreplayersilent
       - alert: KvorumStandbyLoading
         expr: max by (job, namespace) (kvorum_standby_loading{job=~".*kvorum.*"}) > 0
         for: 15m
@@ -222,3 +231,35 @@ groups:
         annotations:
           summary: "The continuous backup cannot be scraped."
           runbook: docs/guides/monitoring.md#kvorumbackupmissing
+      - alert: KvorumArchiverSilent
+        expr: max by (job, namespace, archive) (kvorum_archive_contact_age_seconds{job=~".*kvorum.*"}) > 60
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The archiver of {{ $labels.archive }} has stopped reporting."
+          runbook: docs/guides/monitoring.md#kvorumarchiversilent
+      - alert: KvorumArchiveNotRestorable
+        expr: |
+          max by (job, namespace, archive) (kvorum_archive_ok{job=~".*kvorum.*"}) == 0
+          and max by (job, namespace, archive) (kvorum_archive_contact_age_seconds{job=~".*kvorum.*"}) <= 60
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The archive {{ $labels.archive }} has no recent state that is checked and restorable."
+          runbook: docs/guides/monitoring.md#kvorumarchivenotrestorable
+      - alert: KvorumArchiveDamaged
+        expr: |
+          time() - (max by (job, namespace, archive) (kvorum_archive_loss_timestamp_seconds{job=~".*kvorum.*"}) > 0)
+          < 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The archive {{ $labels.archive }} has lost an object within the last day."
+          runbook: docs/guides/monitoring.md#kvorumarchivedamaged
+      - alert: KvorumArchiveGap
+        expr: |
+          max by (job, namespace, archive) (kvorum_archive_gap_seconds{job=~".*kvorum.*"})
+          - max by (job, namespace, archive) (kvorum_archive_gap_seconds{job=~".*kvorum.*"} offset 1h) > 60
+        labels: { severity: warning }
+        annotations:
+          summary: "The gaps of archive {{ $labels.archive }} have grown by over a minute within an hour."
+          runbook: docs/guides/monitoring.md#kvorumarchivegap

@@ -1,5 +1,5 @@
 /** Reads from a node's modules the values of the metrics in router/http/api/metrics.ts. @module */
-import { diskConditions, placementGroup } from "#proto";
+import { type ApiType, diskConditions, placementGroup } from "#proto";
 import type { MetricValues } from "#router/http";
 import type { CacheUsage } from "#storage";
 import type { AssembledNode, AssembledRouter } from "../mod.ts";
@@ -49,6 +49,7 @@ export function nodeValues(
 ): MetricValues {
   const { lockStats, historyStats } = shards;
   const { tiers, keyspaces } = placement;
+  const followed = router.standby.gauges.contact?.archive;
   const caches = Object.entries(engine.caches.usage());
   const { garbageBytes, compactions } = engine.maintenance.reclamation();
   const byCache = (field: keyof CacheUsage): Record<string, number> =>
@@ -109,9 +110,31 @@ export function nodeValues(
       keyspaces.flatMap(({ name, max_bytes: max }) => (max === undefined ? [] : [[name, max]])),
     ),
     kvorum_closed: Number(router.standby.gauges.isClosed),
+    ...archiveValues(placement.archives),
     kvorum_standby: Number(router.standby.gauges.isStandby),
     kvorum_standby_loading: Number(router.standby.gauges.isLoading),
+    kvorum_standby_contact_age_seconds: (followed?.read_age_ms ?? 0) / 1000,
+    kvorum_standby_archive_end_timestamp_seconds: (followed?.end ?? 0) / 1e6,
     kvorum_placement_leader: placement.leads ? 1 : 0,
     kvorum_placement_member: host.view(placementGroup) === undefined ? 0 : 1,
+  };
+}
+
+type Archive = ApiType<"Archive">;
+
+function archiveValues(archives: readonly Archive[]): MetricValues {
+  const each = (read: (archive: Archive) => number, some = archives): Record<string, number> =>
+    Object.fromEntries(some.map((archive) => [archive.id, read(archive)]));
+  const checked = archives.filter((archive) => archive.check_age_ms !== undefined);
+  return {
+    kvorum_archive_ok: each(({ state }) => Number(state === "ok")),
+    kvorum_archive_contact_age_seconds: each((archive) => archive.contact_age_ms / 1000),
+    kvorum_archive_check_age_seconds: each((archive) => (archive.check_age_ms ?? 0) / 1000, checked),
+    kvorum_archive_first_timestamp_seconds: each(({ restorable }) => (restorable?.from ?? 0) / 1e6),
+    kvorum_archive_last_timestamp_seconds: each(({ restorable }) => (restorable?.to ?? 0) / 1e6),
+    kvorum_archive_gaps: each((archive) => archive.gap_count),
+    kvorum_archive_gap_seconds: each((archive) => archive.gap_ms / 1000),
+    kvorum_archive_loss_timestamp_seconds: each(({ loss }) => (loss?.time ?? 0) / 1e6),
+    kvorum_archive_partial: each(({ keyspace }) => Number(keyspace !== undefined)),
   };
 }

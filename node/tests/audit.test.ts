@@ -109,6 +109,7 @@ describe("the audit log (R84)", () => {
     const changes = Object.entries(paths).flatMap(([path, methods]) =>
       Object.entries(methods)
         .filter(([method]) => path.startsWith("/v1/admin/") && /^(p[uoa][tsc]|delete)/.test(method))
+        .filter(([, { operationId }]) => !["reportArchive", "reportStandbyContact"].includes(operationId))
         .map(([method, { operationId }]) => ({
           line: `${method.toUpperCase()} ${path.replace(/\{\w+\}/, "999")}`,
           operation: operationId,
@@ -242,6 +243,22 @@ describe("the audit log (R84)", () => {
         count: 2_101,
       },
       { operation: "deleteRange", outcome: "ok", count: 2_101 },
+    ]);
+  });
+
+  it("has one record for all parts of a keyspace's backup, and one for a denied backup", async () => {
+    const records = await front.added(async () => {
+      await front.send("HEAD /v1/backup", { as: "app" });
+      const [head = ""] = (await front.send("GET /v1/backup", { as: "app" })).body.split("\n");
+      expect(
+        (await front.send(`GET /v1/backup?part=${JSON.parse(head).end}`, { as: "app" })).statusCode,
+      ).toBe(200);
+      await front.send("GET /v1/ks/default/backup", { as: "shop" });
+    });
+    const backup = { operation: "backup", target: "keyspace=default", address: remote };
+    expect(records).toMatchObject([
+      { ...backup, type: "data", by: "app", outcome: "ok" },
+      { ...backup, type: "denied", by: "shop" },
     ]);
   });
 

@@ -2,6 +2,7 @@ import { type AdminResponse, systemKeyspace } from "#proto";
 import { mismatchDetail } from "../state/apply/apply.ts";
 import { isRoutine } from "../state/events.ts";
 import { stateSchema } from "../state/records.ts";
+import { archiveHandlers } from "./archives.ts";
 import { listAudit } from "./audit.ts";
 import { canStopNode } from "./can-stop.ts";
 import { awaitSettingsDelivered, setConfig } from "./config.ts";
@@ -177,6 +178,7 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
     "cluster.close": closeCluster,
     "cluster.open": openCluster,
     ...tokenHandlers,
+    ...archiveHandlers,
     "config.get": readOnly(({ model }, parameters) => {
       parameters.end();
       return model.settings;

@@ -17,6 +17,8 @@ export interface AdminContext {
   /** The addresses of the stateless routers. */
   readonly routers: () => readonly string[];
   readonly command: (command: Command, done: (result: ProposalOutcome) => void) => void;
+  /** Like `command`, for a record on which no decision depends. */
+  readonly record: AdminContext["command"];
   /** Compacts the logs of these shards' replicas. `done` receives the number of compacted replicas. */
   readonly compact: (shards: readonly GroupId[], done: (count: number) => void) => void;
   /** Calls a node's storage service. `done` receives undefined if the node does not respond. */

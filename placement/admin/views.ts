@@ -1,4 +1,11 @@
-import { type ApiType, hexOf, type KeyspaceDescriptor, type ReplicaDescriptor, systemKeyspace } from "#proto";
+import {
+  type ApiType,
+  archivesSince,
+  hexOf,
+  type KeyspaceDescriptor,
+  type ReplicaDescriptor,
+  systemKeyspace,
+} from "#proto";
 import { remainingWork, taskBlocker } from "../checkers/jobs.ts";
 import { keyspaceSize } from "../checkers/size-limits.ts";
 import { conditionOf, isJoining } from "../model/conditions.ts";
@@ -12,6 +19,7 @@ import { isRoutine, type PlacementEvent } from "../state/events.ts";
 import type { JobRow, OperationRow, Step, Task } from "../state/records.ts";
 import { findKeyspace } from "../state/state.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
+import { archiveViews } from "./archive-views.ts";
 import { canLose } from "./can-lose.ts";
 import { conditionsView, isInternal } from "./condition-views.ts";
 import { isoOf } from "./iso.ts";
@@ -52,6 +60,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
     can_lose: canLose(model),
     config: { ...state.settings },
     tiers: tiersView(model),
+    ...((state.cluster?.version ?? 1) < archivesSince ? {} : { archives: archiveViews(model) }),
     ...(state.standby.on ? { standby: true } : {}),
     ...(state.standby.isClosed === true ? { closed: true } : {}),
     ...(state.standby.rebuildSource === undefined ? {} : { rebuild_source: state.standby.rebuildSource }),

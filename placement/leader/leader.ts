@@ -1,6 +1,5 @@
 import {
   type Address,
-  type AuditEntry,
   addressOf,
   buildTooOldError,
   encode,
@@ -343,15 +342,16 @@ export class Leader {
   }
 
   /**
-   * Stores audit records. They do not count as proposals in flight, or a steady flow of them would keep the
-   * leader from planning and from serving admin requests.
+   * Proposes audit records or an archiver's report. They do not count as proposals in flight, or a steady flow
+   * of them would keep the leader from planning and from serving admin requests.
    */
-  appendAudit(entries: readonly AuditEntry[], done: (isStored: boolean) => void): void {
-    const command = { name: "audit", entries } as const;
-    if (!this.#active || checkClusterVersion(command, this.#clusterVersion) !== undefined) return done(false);
-    this.#parts
-      .host()
-      .propose(placementGroup, encodeCommand(command), ({ kind }) => done(kind === "applied"));
+  record(command: Command, done: (result: ProposalOutcome) => void): void {
+    if (!this.#active || checkClusterVersion(command, this.#clusterVersion) !== undefined)
+      return done("never");
+    this.#parts.host().propose(placementGroup, encodeCommand(command), (outcome) => {
+      if (outcome.kind === "applied") done(outcome.result as CommandResult);
+      else done(outcome.kind === "unknown" ? "unknown" : "never");
+    });
   }
 
   /** Compacts the logs of these shards' replicas. */

@@ -1,4 +1,5 @@
 import {
+  archivesSince,
   auditSince,
   commitTimesSince,
   leaseOwnersSince,
@@ -46,6 +47,9 @@ const since: Readonly<Record<Command["name"], number>> = {
   "token.put": storedTokensSince,
   "token.revoke": storedTokensSince,
   "tokens.used": storedTokensSince,
+  "archive.report": archivesSince,
+  "archive.base": archivesSince,
+  "archive.forget": archivesSince,
   "cluster.recovered": 4,
   "logs.compacted": 1,
   "config.set": 1,

@@ -95,6 +95,11 @@ const records = {
       "tokens.import": { version: "positive", tokens: "StoredToken[]" },
       /** Records last uses, so that the next placement leader knows them. */
       "tokens.used": { uses: "TokenUse[]" },
+      /** Replaces the record of an archive. `baseServedMicros` is the request that it ends, or 0. */
+      "archive.report": { report: "ArchiveReport", baseServedMicros: "uint" },
+      /** Requests a new base. Here and below, `archive` is the short id. */
+      "archive.base": { archive: "string" },
+      "archive.forget": { archive: "string" },
       /** Records what a recovery did to one shard or to the cluster. It only adds an event and a decision. */
       "cluster.recovered": { reason: "string", shard: "positive?" },
       /** Changes no state. It emits an event and gives the request's idempotency key something to record. */

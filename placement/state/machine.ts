@@ -71,9 +71,7 @@ export class PlacementMachine implements StateMachine {
       for (const event of events) this.#options.onEvent(event);
       return result;
     });
-    // Audit records can arrive at a high rate, and no decision depends on them.
-    if (!commands.every((one) => one.name === "audit" && one.command === undefined))
-      this.#options.onApplied();
+    if (!commands.every(isOnlyRecord)) this.#options.onApplied();
     return results;
   }
 
@@ -111,6 +109,11 @@ export class PlacementMachine implements StateMachine {
   closed(): void {
     this.#options.onClosed();
   }
+}
+
+/** Audit records and the reports of archivers arrive steadily, and no decision depends on them. */
+function isOnlyRecord(command: Command): boolean {
+  return command.name === "archive.report" || (command.name === "audit" && command.command === undefined);
 }
 
 export function encodeEntry(stampMicros: number, commands: readonly Uint8Array[]): Uint8Array {

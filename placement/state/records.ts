@@ -60,6 +60,33 @@ const records = {
   TokensRow: { version: "positive" },
   /** An imported token was created in another cluster. The next import replaces or removes it. */
   TokenRow: { token: "StoredToken", usedMicros: "uint?", isImported: "flag" },
+  ArchivePeriod: { from: "uint", to: "uint" },
+  ArchiveGap: { from: "uint", to: "uint", reason: "string" },
+  ArchiveLoss: { time: "uint", detail: "string" },
+  /** What an archiver has reported. The API's schema of the same name describes the fields. */
+  ArchiveReport: {
+    archive: "string",
+    by: "string",
+    location: "string",
+    gaps: "ArchiveGap[]",
+    gapCount: "uint",
+    gapMs: "uint",
+    lagMs: "uint",
+    isDamaged: "boolean",
+    isStopped: "boolean",
+    keyspace: "string?",
+    restorable: "ArchivePeriod?",
+    checkAgeMs: "uint?",
+    loss: "ArchiveLoss?",
+    error: "string?",
+  },
+  ArchiveRow: {
+    id: "positive",
+    reportedMicros: "uint",
+    report: "ArchiveReport",
+    /** Present from the request for a base until the archiver reports it as served. */
+    baseRequestMicros: "positive?",
+  },
   ClockRow: { micros: "uint" },
   NodeRow: {
     id: "positive",
@@ -252,6 +279,8 @@ export type KeyspaceSpec = TypeOf<StateSchema, "KeyspaceSpec">;
 export type ClusterRow = TypeOf<StateSchema, "ClusterRow">;
 export type StandbyRow = TypeOf<StateSchema, "StandbyRow">;
 export type TokenRow = TypeOf<StateSchema, "TokenRow">;
+export type ArchiveReport = TypeOf<StateSchema, "ArchiveReport">;
+export type ArchiveRow = TypeOf<StateSchema, "ArchiveRow">;
 export type Counters = TypeOf<StateSchema, "Counters">;
 export type NodeRow = TypeOf<StateSchema, "NodeRow">;
 export type ShardCreation = TypeOf<StateSchema, "ShardCreation">;

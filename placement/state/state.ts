@@ -10,6 +10,7 @@ import {
 } from "#proto";
 import { AuditRows } from "./audit-rows.ts";
 import type {
+  ArchiveRow,
   ClusterRow,
   Counters,
   Decision,
@@ -37,6 +38,8 @@ export interface PlacementState {
   readonly tokens: Map<string, TokenRow>;
   /** Increases with every change of a token, and not with its use. */
   tokensVersion: number;
+  /** The records of archives, by short id. */
+  readonly archives: Map<string, ArchiveRow>;
   /** The descriptor of group 0. */
   own: ShardDescriptor;
   readonly nodes: Map<NodeId, NodeRow>;
@@ -80,6 +83,7 @@ export function emptyState(): PlacementState {
     standby: { on: false, serial: 0 },
     tokens: new Map(),
     tokensVersion: 0,
+    archives: new Map(),
     own: ownDescriptor(0, []),
     nodes: new Map(),
     deletedNodes: new Map(),

@@ -8,10 +8,12 @@ import {
   type MergedInto,
   metaTags,
   ProtocolError,
+  shortArchiveId,
   writeSorted,
 } from "#proto";
 import type { Engine, Family, Range } from "#storage";
 import {
+  type ArchiveRow,
   type AuditRow,
   type ClusterRow,
   type Counters,
@@ -59,6 +61,7 @@ const tables = {
   audit: { tag: 16, ...codecOf(stateSchema, "AuditRow") },
   tokens: { tag: 17, ...codecOf(stateSchema, "TokensRow") },
   token: { tag: 18, ...codecOf(stateSchema, "TokenRow") },
+  archive: { tag: 19, ...codecOf(stateSchema, "ArchiveRow") },
 };
 
 interface Table<T> extends Codec<T> {
@@ -136,6 +139,16 @@ export class Tables {
   deleteToken({ token }: TokenRow): void {
     this.state.tokens.delete(token.name);
     this.#delete(tables.token, token.id);
+  }
+
+  putArchive(row: ArchiveRow): void {
+    this.state.archives.set(shortArchiveId(row.report.archive), row);
+    this.#put(tables.archive, row.id, row);
+  }
+
+  deleteArchive(row: ArchiveRow): void {
+    this.state.archives.delete(shortArchiveId(row.report.archive));
+    this.#delete(tables.archive, row.id);
   }
 
   putOwn(descriptor: PlacementState["own"]): void {
@@ -284,6 +297,11 @@ function readRow(state: PlacementState, key: Uint8Array, value: Uint8Array): voi
     case tables.token.tag: {
       const row = tables.token.decode(value);
       state.tokens.set(row.token.name, row);
+      return;
+    }
+    case tables.archive.tag: {
+      const row = tables.archive.decode(value);
+      state.archives.set(shortArchiveId(row.report.archive), row);
       return;
     }
     case tables.own.tag:

@@ -198,6 +198,20 @@ const fullToken = {
   bytesPerS: 6,
 } as const;
 
+const archiveReport = {
+  ...{ archive: "a", by: "b", location: "l", gaps: [], gapCount: 1, gapMs: 2, lagMs: 3 },
+  ...{ isDamaged: false, isStopped: true },
+};
+const fullArchiveReport = {
+  ...archiveReport,
+  gaps: [{ from: 5, to: 6, reason: "r" }],
+  keyspace: "k",
+  restorable: { from: 4, to: 7 },
+  checkAgeMs: 8,
+  loss: { time: 9, detail: "d" },
+  error: "e",
+};
+
 export const commands: readonly Command[] = [
   { name: "node.join", nonce: "abc", node: "n1", ...build },
   { name: "node.refresh", id: 3, ...build },
@@ -252,6 +266,10 @@ export const commands: readonly Command[] = [
   { name: "cluster.close", source: "a", replaces: "b" },
   { name: "cluster.open", source: "a", floorMicros: 11, force: true },
   { name: "tokens.import", version: 2, tokens: [token] },
+  { name: "archive.report", report: archiveReport, baseServedMicros: 0 },
+  { name: "archive.report", report: fullArchiveReport, baseServedMicros: 11 },
+  { name: "archive.base", archive: "a" },
+  { name: "archive.forget", archive: "a" },
 ];
 
 const identity = { id: 3, name: "n3", nonce: "abc", joinedMicros: 11 };
@@ -273,6 +291,7 @@ export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
   tokens: (t) => t.putTokensVersion(3),
   token: (t) => t.putToken({ token: fullToken, usedMicros: 15 }),
   "token, imported": (t) => t.putToken({ token, isImported: true }),
+  archive: (t) => t.putArchive({ id: 2, reportedMicros: 11, report: archiveReport, baseRequestMicros: 12 }),
   own: (t) => t.putOwn(shard),
   node: (t) => t.putNode(node),
   "node, down": (t) => t.putNode({ ...node, downSinceMicros: 12, drainUntilMicros: 13 }),

@@ -63,6 +63,11 @@ export const adminSchemas = {
         type: "string",
       },
       tokens_version: { description: "Rises with each change of the stored tokens", type: "integer" },
+      archives: {
+        description: "Absent below cluster version 7",
+        type: "array",
+        items: { $ref: "#/components/schemas/Archive" },
+      },
       standby: {
         description: "True while the cluster is a standby; see `/v1/admin/standby`",
         type: "boolean",

@@ -1,4 +1,5 @@
 import { adminSchemas } from "./admin-schemas.ts";
+import { archiveSchemas } from "./archive-schemas.ts";
 import { auditSchemas } from "./audit-schemas.ts";
 import { dataSchemas } from "./data-schemas.ts";
 import { diagnosisSchemas } from "./diagnosis-schemas.ts";
@@ -16,6 +17,7 @@ import { topSchemas } from "./top-schemas.ts";
 import { undoSchemas } from "./undo-schemas.ts";
 
 type Schemas = typeof adminSchemas &
+  typeof archiveSchemas &
   typeof auditSchemas &
   typeof snapshotSchemas &
   typeof standbySchemas &
@@ -46,6 +48,7 @@ export const apiSchemas: Schemas = {
   ...snapshotSchemas,
   ...requestSchemas,
   ...adminSchemas,
+  ...archiveSchemas,
   ...standbySchemas,
   ...rebuildSchemas,
   ...tokenSchemas,

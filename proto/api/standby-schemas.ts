@@ -15,6 +15,11 @@ export const standbySchemas = {
       lag_ms: { description: "While it follows: `time` minus the time of the position", type: "integer" },
       revision: { description: "The revision of the position; 0 without one", type: "integer" },
       position: { $ref: "#/components/schemas/StandbyPosition" },
+      contact: { $ref: "#/components/schemas/StandbyContact" },
+      warning: {
+        description: "Why the archive may have transactions that the standby lacks; also after a promotion",
+        type: "string",
+      },
     },
   },
   StandbyPosition: {
@@ -48,6 +53,49 @@ export const standbySchemas = {
         },
       },
     },
+  },
+  StandbyContact: {
+    description: "The last report of the position's replayer. Absent if it has sent none",
+    type: "object",
+    required: ["age_ms", "archive"],
+    properties: {
+      age_ms: { description: "The time since the report", type: "integer" },
+      archive: { $ref: "#/components/schemas/FollowedArchive" },
+    },
+  },
+  FollowedArchive: {
+    description: "what a replayer knows of its archive",
+    type: "object",
+    required: ["location", "end", "restorable_end", "read_age_ms"],
+    additionalProperties: false,
+    properties: {
+      location: { $ref: "#/components/schemas/ReportText" },
+      keyspace: { $ref: "#/components/schemas/Name" },
+      end: { $ref: "#/components/schemas/Micros" },
+      restorable_end: { $ref: "#/components/schemas/Micros" },
+      last_write: { $ref: "#/components/schemas/Micros" },
+      read_age_ms: {
+        description: "the time since the replayer last looked for the end",
+        type: "integer",
+        minimum: 0,
+      },
+      error: { $ref: "#/components/schemas/ReportText" },
+    },
+  },
+  ReplayerReport: {
+    type: "object",
+    required: ["follower", "archive"],
+    additionalProperties: false,
+    properties: {
+      follower: { description: "the `follower` of the position", type: "string", maxLength: 64 },
+      archive: { $ref: "#/components/schemas/FollowedArchive" },
+    },
+    examples: [
+      {
+        follower: "3fa9c1d2",
+        archive: { location: "s3://backups/a", end: 0, restorable_end: 0, read_age_ms: 0 },
+      },
+    ],
   },
   NewStandby: {
     type: "object",

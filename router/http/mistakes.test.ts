@@ -66,6 +66,17 @@ const valid: Readonly<Record<string, Request>> = {
     },
   },
   changeStandbyKeyspace: { body: { revision: 7, create: { name: "a" } } },
+  reportStandbyContact: {
+    body: { follower: "a", archive: { location: "a", end: 7, restorable_end: 7, read_age_ms: 7 } },
+  },
+  reportArchive: {
+    body: {
+      ...{ archive: "a".repeat(32), cluster: "c", location: "a", restorable: { from: 7, to: 7 }, lag_ms: 7 },
+      ...{ gaps: [{ from: 7, to: 7, reason: "r" }], gap_count: 1, gap_ms: 7 },
+    },
+  },
+  requestArchiveBase: { body: {} },
+  forgetArchive: {},
   promote: { body: { force: true } },
   closeCluster: { body: { source: "a", replaces: "b" } },
   openCluster: { body: { source: "a", revision: 7, force: true } },
@@ -111,7 +122,13 @@ function sender(method: Method, path: string): (request: Request) => Promise<boo
       Object.assign(router.snapshots, { open: reached, renew: reached, close: reached });
       Object.assign(router.reservations, { reserve: reached });
       Object.assign(router, { raiseFloor: reached });
-      Object.assign(router.standby, { enter: timed, apply: timed, changeKeyspace: timed, promote: timed });
+      Object.assign(router.standby, {
+        enter: timed,
+        apply: timed,
+        changeKeyspace: timed,
+        contact: timed,
+        promote: timed,
+      });
       return { register: () => {} };
     },
   });

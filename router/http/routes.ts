@@ -109,6 +109,7 @@ export class ApiService implements Service {
       standby: (exchange, body) => standby.state(exchange, body),
       standbyChanges: (exchange, body) => standby.apply(exchange, body),
       standbyKeyspaces: (exchange, body) => standby.keyspace(exchange, body),
+      standbyContact: (exchange, body) => standby.contact(exchange, body),
       promotion: (exchange, body) => standby.promote(exchange, body),
       audit: (exchange) => serveAudit(exchange, router, nodeName),
       start: (exchange) => dashboard.start(exchange),

@@ -211,7 +211,7 @@ export class Router {
     };
     const isStandby = (): boolean => cache.isStandby;
     this.leases = new Leases({ ...backend, random, clusterVersion: this.clusterVersion, isStandby });
-    this.standby = new Standby({ ...backend, random, cache });
+    this.standby = new Standby({ ...backend, random, cache, clusterVersion: this.clusterVersion });
     const { shards } = this.#context;
     cache.onLeaderChange((shard) => shards.wake(shard));
     cache.onChange(() => shards.prune((id) => cache.shard(id) !== undefined));

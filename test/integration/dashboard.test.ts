@@ -110,7 +110,7 @@ it("a key and a value that are markup stay text", async () => {
   await region("Keys").getByText(markup).click();
   expect(await page.getByLabel("Stored value").inputValue()).toBe(`<script>alert(2)</script>${markup}`);
   expect(await region("Value").getByRole("heading").textContent()).toBe(markup);
-  await see(/^Modified\d\d:\d\d:\d\d$/, region("Value"));
+  await see(/^Modified\d\d:\d\d:\d\d UTC[-+\d:]*$/, region("Value"));
   expect(await page.locator("main img, main script").count()).toBe(0);
 });
 
@@ -351,7 +351,7 @@ it("the verdict follows the loss of a node, of the quorum, and of the connection
   await cluster.member(first).kill();
   await see(`Degraded. ${first} is not responding`, region("Verdict"));
   await see(`Restart ${first}`, region("Verdict"));
-  await see(/^Since \d\d:\d\d:\d\d \(/, region("Verdict"));
+  await see(/^Since \d\d:\d\d:\d\d UTC[-+\d:]* \(/, region("Verdict"));
   await region("Nodes").getByRole("link", { name: first }).click();
   await see("missing", region("Replicas"));
   await region("Event-loop delay").waitFor();

@@ -5,6 +5,7 @@ import type { ApiType } from "#proto";
 export type Access = ApiType<"Access">;
 export type Activity = ApiType<"Activity">;
 export type ActivitySample = ApiType<"ActivitySample">;
+export type Archive = ApiType<"Archive">;
 export type AuditRecord = ApiType<"AuditRecord">;
 export type Cluster = ApiType<"Cluster">;
 export type ClusterEvent = ApiType<"Event">;

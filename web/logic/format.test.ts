@@ -1,6 +1,6 @@
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { KvorumError } from "#client";
-import { bytes, duration, errorText, names, percent, rate, time } from "./format.ts";
+import { bytes, duration, errorText, names, percent, preciseTime, rate, time } from "./format.ts";
 import { hrefOf, parseRoute } from "./route.ts";
 
 it("formats numbers with few digits, and an unknown one as a dash", () => {
@@ -36,11 +36,26 @@ it("a damaged link opens its page", () => {
   expect(parseRoute("")).toEqual({ page: "", parameters: {} });
 });
 
+function inZone(zone: string): void {
+  vi.stubEnv("TZ", zone);
+  onTestFinished(() => void vi.unstubAllEnvs());
+}
+
 it("shows the date of another day, and the year of another year", () => {
+  inZone("UTC");
   const at = (year: number, day: number): number => new Date(year, 2, day, 9).getTime();
   expect([at(2030, 5), at(2030, 4), at(2029, 4)].map((ms) => time(ms, at(2030, 5)))).toEqual([
-    "09:00:00",
-    "4 Mar 09:00:00",
-    "4 Mar 2029 09:00:00",
+    "09:00:00 UTC",
+    "4 Mar 09:00:00 UTC",
+    "4 Mar 2029 09:00:00 UTC",
   ]);
+});
+
+it("names the zone that each time had", () => {
+  inZone("America/St_Johns");
+  const [winter, summer] = [Date.UTC(2030, 0, 5, 12), Date.UTC(2030, 6, 5, 12)];
+  expect(time(winter, summer)).toBe("5 Jan 08:30:00 UTC-3:30");
+  expect(preciseTime(summer + 7, summer)).toBe("09:30:00.007 UTC-2:30");
+  inZone("Europe/Berlin");
+  expect(time(winter, winter)).toBe("13:00:00 UTC+1");
 });

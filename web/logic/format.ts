@@ -46,14 +46,37 @@ export function percent(share: Maybe): string {
   return share == null ? unknown : `${Number((share * 100).toFixed(share > 0.99 && share < 1 ? 1 : 0))}%`;
 }
 
-/** The local time of day, with the date if that is not today, and the year if it is another. */
+/** The local time of day with its zone, with the date if that is not today, and the year if it is another. */
 export function time(at: number | string, nowMs: number = Date.now()): string {
   const date = new Date(at);
-  const clock = date.toLocaleTimeString("en-GB");
+  return `${dayOf(date, nowMs)}${timeOfDay(date.getTime())} ${zoneOf(date)}`;
+}
+
+/** Like `time`, with milliseconds. */
+export function preciseTime(ms: number, nowMs: number = Date.now()): string {
+  const date = new Date(ms);
+  return `${dayOf(date, nowMs)}${timeOfDay(ms)}.${String(ms % 1_000).padStart(3, "0")} ${zoneOf(date)}`;
+}
+
+/** Only for the ticks of an axis, which have no room for a zone. */
+export function timeOfDay(ms: number): string {
+  return new Date(ms).toLocaleTimeString("en-GB");
+}
+
+function dayOf(date: Date, nowMs: number): string {
   const now = new Date(nowMs);
-  if (date.toDateString() === now.toDateString()) return clock;
+  if (date.toDateString() === now.toDateString()) return "";
   const year = date.getFullYear() === now.getFullYear() ? undefined : "numeric";
-  return `${date.toLocaleDateString("en-GB", { day: "numeric", month: "short", year })} ${clock}`;
+  return `${date.toLocaleDateString("en-GB", { day: "numeric", month: "short", year })} `;
+}
+
+/** `UTC`, `UTC+1` or `UTC-3:30`. The offset is that of the date, because summer time changes it. */
+function zoneOf(date: Date): string {
+  const offset = -Math.round(date.getTimezoneOffset());
+  if (offset === 0) return "UTC";
+  const hours = Math.floor(Math.abs(offset) / 60);
+  const minutes = Math.abs(offset) % 60;
+  return `UTC${offset < 0 ? "-" : "+"}${hours}${minutes === 0 ? "" : `:${String(minutes).padStart(2, "0")}`}`;
 }
 
 /** When a key was last written. Revisions follow the leader's wall clock, in µs. */

@@ -1,7 +1,7 @@
 import { useContext, useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
-import { bytes, time } from "../logic/format.ts";
+import { bytes, time, timeOfDay } from "../logic/format.ts";
 import { colourOf, ThemeContext, useWidth } from "../state/browser.ts";
 
 export interface ChartSpec {
@@ -90,7 +90,7 @@ function optionsOf(
         space: 52,
         incrs: [60, 120, 300, 600],
         grid: { show: false },
-        values: (_plot, ticks) => ticks.map((seconds) => time(seconds * 1_000).slice(-8, -3)),
+        values: (_plot, ticks) => ticks.map((seconds) => timeOfDay(seconds * 1_000).slice(0, -3)),
       },
       {
         ...axis,

@@ -11,6 +11,7 @@ import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { bytesText } from "../../output/table.ts";
 import { environmentOf } from "../backup/environment.ts";
+import { type Archive, archiveText } from "./archives.ts";
 import { certificateVerdicts } from "./doctor-certificates.ts";
 import { localViews, report } from "./without-quorum.ts";
 
@@ -87,6 +88,7 @@ async function cluster(context: Context): Promise<readonly Finding[]> {
       { check: "cluster", verdict: "ok", detail: `reachable at ${where}` },
       shardHealth(found),
       ...(found.standby === true ? [await standbyHealth(context)] : []),
+      ...((found.archives ?? []) as readonly Archive[]).map(archiveHealth),
       ...(await history(context)),
     ];
   } catch (error) {
@@ -109,12 +111,19 @@ async function certificates(context: Context): Promise<readonly Finding[]> {
 async function standbyHealth(context: Context): Promise<Finding> {
   try {
     const status = await fetchStatus(environmentOf(context).cluster);
-    const isCurrent = status.lag_ms !== undefined && status.lag_ms <= standbyLagMsMax;
+    const { lag_ms: lagMs, warning } = status;
+    const isCurrent = lagMs !== undefined && lagMs <= standbyLagMsMax && warning === undefined;
     return { check: "standby", verdict: isCurrent ? "ok" : "warning", detail: describeStatus(status) };
   } catch (error) {
     if (!(error instanceof BackupError)) throw error;
     return { check: "standby", verdict: "failed", detail: `its position is unknown: ${error.message}` };
   }
+}
+
+/** The cluster works without its archive, so a problem does not fail the scripts that wait for it. */
+function archiveHealth(archive: Archive): Finding {
+  const verdict = archive.problem === undefined ? "ok" : "warning";
+  return { check: "archive", verdict, detail: archiveText(archive) };
 }
 
 function shardHealth({ shards = {}, shard_conditions: conditions }: Received<"Cluster">): Finding {

@@ -5,6 +5,7 @@ import { keyspace } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { bytesText, facts, show } from "../../output/table.ts";
+import { type Archive, archiveText } from "./archives.ts";
 import { orWithoutQuorum } from "./without-quorum.ts";
 
 /** `kvorum status` */
@@ -31,6 +32,7 @@ export const status: Run = orWithoutQuorum(async (context) => {
         "can lose",
         `${canLose.nodes ?? "-"} ${canLose.nodes === 1 ? "node" : "nodes"}: ${canLose.reason ?? "-"}`,
       ],
+      ...archiveFacts(cluster.archives as readonly Archive[] | undefined),
       ...tierFacts(cluster.tiers),
     ]),
   );
@@ -60,6 +62,13 @@ function conditionFacts({
       `${plural(unhealthy, "unhealthy shard")} of the internal keyspace, listed only while unhealthy`,
     ]);
   return lines;
+}
+
+/** A cluster below version 7 records no archives. */
+function archiveFacts(archives: readonly Archive[] | undefined): [string, unknown][] {
+  if (archives === undefined) return [];
+  if (archives.length === 0) return [["archive", "none is recorded"]];
+  return archives.map((archive) => ["archive", archiveText(archive)]);
 }
 
 /** A cluster of an earlier release reports no tiers. */

@@ -2,6 +2,7 @@ import { changeSettings, knownSettings } from "#proto";
 import type { Command, CommandOf } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
 import type { Tables } from "../tables.ts";
+import { applyArchiveCommand } from "./archives.ts";
 import { recordAudit } from "./audit.ts";
 import { beginJob, endJob, extendJob, settleTask } from "./jobs.ts";
 import { setKeyspaceHistory } from "./key-history.ts";
@@ -88,6 +89,10 @@ function applyOne(tables: Tables, command: Command, stampMicros: number): Applie
     case "tokens.import":
     case "tokens.used":
       return applyTokenCommand(tables, command, stampMicros);
+    case "archive.report":
+    case "archive.base":
+    case "archive.forget":
+      return applyArchiveCommand(tables, command, stampMicros);
     case "cluster.recovered":
       return recordRecovery(tables, command, stampMicros);
     case "logs.compacted": {

@@ -445,6 +445,51 @@ export const nodeMetrics = {
     labels: ["keyspace"],
   },
   kvorum_closed: { type: "gauge", help: "1 while the cluster is closed to clients, otherwise 0." },
+  kvorum_archive_ok: {
+    type: "gauge",
+    help: "1 if an archiver reports, and has checked that a recent state can be restored. Only placement's leader exports the metrics of archives.",
+    labels: ["archive"],
+  },
+  kvorum_archive_contact_age_seconds: {
+    type: "gauge",
+    help: "Time since the archiver's last report.",
+    labels: ["archive"],
+  },
+  kvorum_archive_check_age_seconds: {
+    type: "gauge",
+    help: "Time since the archiver last looked for every object that the latest state needs. Absent before its first check.",
+    labels: ["archive"],
+  },
+  kvorum_archive_first_timestamp_seconds: {
+    type: "gauge",
+    help: "The first restorable time; 0 if there is none.",
+    labels: ["archive"],
+  },
+  kvorum_archive_last_timestamp_seconds: {
+    type: "gauge",
+    help: "The last restorable time, as of the last report; 0 if there is none.",
+    labels: ["archive"],
+  },
+  kvorum_archive_gaps: {
+    type: "gauge",
+    help: "Periods after the first restorable time that cannot be restored.",
+    labels: ["archive"],
+  },
+  kvorum_archive_gap_seconds: {
+    type: "gauge",
+    help: "The length of all gaps.",
+    labels: ["archive"],
+  },
+  kvorum_archive_loss_timestamp_seconds: {
+    type: "gauge",
+    help: "When the archiver last found an object missing; 0 if it has not.",
+    labels: ["archive"],
+  },
+  kvorum_archive_partial: {
+    type: "gauge",
+    help: "1 if the archive holds only one keyspace.",
+    labels: ["archive"],
+  },
   kvorum_standby: {
     type: "gauge",
     help: "1 while the cluster is a standby and rejects writes, otherwise 0.",
@@ -452,6 +497,14 @@ export const nodeMetrics = {
   kvorum_standby_loading: {
     type: "gauge",
     help: "1 while the standby loads its archive and cannot be promoted, otherwise 0.",
+  },
+  kvorum_standby_contact_age_seconds: {
+    type: "gauge",
+    help: "Time since the standby's replayer last looked for the end of its archive and reported it. 0 without such a report.",
+  },
+  kvorum_standby_archive_end_timestamp_seconds: {
+    type: "gauge",
+    help: "The end of the standby's archive, as its replayer last reported it. 0 without such a report.",
   },
   kvorum_placement_leader: { type: "gauge", help: "1 if this node leads the placement group, otherwise 0." },
   kvorum_placement_member: {

@@ -23,9 +23,10 @@ export interface Operation {
   readonly codes?: readonly Code[];
   /**
    * Every change under `/v1/admin/` has an audit record with its parameters and body (R84). `stream`: its
-   * requests share one record, without their bodies. `data`: another operation is audited too.
+   * requests share one record, without their bodies. `data`: another operation is audited too. `none`: a
+   * process reports its own state every few seconds, and changes nothing else.
    */
-  readonly audit?: "stream" | "data";
+  readonly audit?: "stream" | "data" | "none";
   /** For the admin API: the placement operation to which the request is forwarded. */
   readonly placementOperation?: string;
 }

@@ -1,4 +1,5 @@
 import { adminResources } from "./admin.ts";
+import { archiveResources } from "./archives.ts";
 import { auditResources } from "./audit.ts";
 import { dashboardResources } from "./dashboard.ts";
 import { dataResources } from "./data.ts";
@@ -26,7 +27,7 @@ const kinds: Readonly<Record<Kind, Readonly<Record<string, Resource>>>> = {
     ...standbyResources,
     ...auditResources,
   },
-  admin: { ...adminResources, ...tokenResources, ...rebuildResources },
+  admin: { ...adminResources, ...tokenResources, ...rebuildResources, ...archiveResources },
   page: { ...pageResources, ...dashboardResources },
 };
 
@@ -44,7 +45,8 @@ export type ResourceName =
   | HandledName
   | keyof typeof adminResources
   | keyof typeof tokenResources
-  | keyof typeof rebuildResources;
+  | keyof typeof rebuildResources
+  | keyof typeof archiveResources;
 
 /** A resource with the properties that are derived from its table. */
 export interface Registered extends Resource {

@@ -42,6 +42,18 @@ export const standbyResources = {
       codes: ["blocked", "conflict"],
     },
   },
+  standbyContact: {
+    path: "/v1/admin/standby/contact",
+    isClusterWide: true,
+    PUT: {
+      id: "reportStandbyContact",
+      summary: "Record what a replayer knows of the end of its archive; needs admin access",
+      body: "ReplayerReport",
+      audit: "none",
+      responses: { 200: "StandbyRevision" },
+      codes: ["blocked", "conflict"],
+    },
+  },
   promotion: {
     path: "/v1/admin/promote",
     isClusterWide: true,

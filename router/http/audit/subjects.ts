@@ -18,7 +18,7 @@ const tokenLike = /kvorum_[\w-]{32,}|[0-9a-f]{64,}/g;
 
 /** Call it after authentication. @returns undefined unless the request is audited */
 export function auditOf(log: AuditLog, exchange: Exchange): RequestAudit | undefined {
-  const subject = exchange.method === "GET" ? undefined : subjectOf(exchange);
+  const subject = exchange.method === "GET" ? backupOf(exchange) : subjectOf(exchange);
   return subject && new RequestAudit(log, exchange, subject);
 }
 
@@ -31,7 +31,7 @@ function subjectOf(exchange: Exchange): AuditSubject | undefined {
       : restoreOf(exchange);
   }
   const { resource, operation } = exchange;
-  if (operation === undefined || !exchange.isWrite) return undefined;
+  if (operation === undefined || !exchange.isWrite || operation.audit === "none") return undefined;
   const isAdmin = resource?.path.startsWith("/v1/admin/") === true;
   if ((!isAdmin && operation.audit !== "data") || parameterOf(exchange, "dry_run") === true) return undefined;
   if (!isAdmin)
@@ -57,10 +57,20 @@ function dataSubject(exchange: Exchange, operation: string): AuditSubject {
 function restoreOf(exchange: Exchange): AuditSubject | undefined {
   const action = exchange.headers["kvorum-action"];
   if (typeof action !== "string" || !action.startsWith(restoreAction)) return undefined;
+  return partSubject(exchange, "restore");
+}
+
+/** A backup is the one read that has a record, because it copies a whole keyspace. */
+function backupOf(exchange: Exchange): AuditSubject | undefined {
+  return exchange.target.name === "backup" ? partSubject(exchange, "backup") : undefined;
+}
+
+/** All requests of the operation for one keyspace share a record. */
+function partSubject(exchange: Exchange, operation: string): AuditSubject {
   const fields = (): AuditFields => [
     ["keyspace", decodeBytes(exchange.target.captured["keyspace"] ?? "default")],
   ];
-  return { type: "data", protocol: "http", operation: "restore", fields, series: "part" };
+  return { type: "data", protocol: "http", operation, fields, series: "part" };
 }
 
 function pathFields({ target }: Exchange): AuditFields {

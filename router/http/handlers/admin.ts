@@ -195,7 +195,8 @@ export function readAdminHead(exchange: Exchange): {
   readonly query: Query;
   readonly parameters: JsonObject;
 } {
-  authorise(exchange.grant, exchange.isWrite || isForTokens(exchange) ? "admin" : "read");
+  const isChange = exchange.isWrite && !isArchiveReport(exchange);
+  authorise(exchange.grant, isChange || isForTokens(exchange) ? "admin" : "read");
   const query = exchange.query();
   requireType(exchange, "application/json");
   return {
@@ -205,6 +206,11 @@ export function readAdminHead(exchange: Exchange): {
       ...queryParameters(exchange.operation?.query ?? [], query),
     },
   };
+}
+
+/** An archiver has only a read token, so that a leak of it cannot change the data (R94). */
+function isArchiveReport({ operation }: Exchange): boolean {
+  return operation?.placementOperation === "archives.report";
 }
 
 function isForTokens({ operation }: Exchange): boolean {
@@ -217,6 +223,7 @@ function readRequest(exchange: Exchange, fromUrl: JsonObject, body: JsonObject):
   if (operation?.placementOperation === undefined)
     throw new Error("an admin operation must name its placement operation");
   const parameters: Record<string, unknown> = { ...fromUrl, ...bodyParameters(operation, body) };
+  if (isArchiveReport(exchange)) parameters["by"] = exchange.grant.principal.name;
   const key = idempotencyKey(exchange);
   // A dry run changes nothing, so it needs no idempotency record.
   if (isWrite && key !== undefined && parameters["dry_run"] !== true) parameters["idempotency_key"] = key;

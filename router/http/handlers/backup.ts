@@ -44,6 +44,7 @@ export class BackupHandler {
     const part = query.take("part") ?? "";
     const start = part === "" ? firstKey : boundaryOf(part);
     const { snapshot, at } = readFreshness(query);
+    if (exchange.audit?.holds(() => this.serve(exchange)) === true) return;
     this.#options.router.dump({ keyspace, start, timeoutMs, snapshot, at }, (outcome) => {
       const head = servedHead(outcome, this.#options.nodeName);
       if (outcome.kind === "failed") exchange.fail(problemOf(outcome, head));

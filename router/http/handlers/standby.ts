@@ -52,6 +52,12 @@ export class StandbyHandlers {
     this.#options.router.standby.changeKeyspace(request, timeoutMs, this.#responder(exchange));
   }
 
+  contact(exchange: Exchange, body: Uint8Array): void {
+    const timeoutMs = readHead(exchange);
+    const report = readBody(exchange, body, "ReplayerReport");
+    this.#options.router.standby.contact(report, timeoutMs, this.#responder(exchange));
+  }
+
   promote(exchange: Exchange, body: Uint8Array): void {
     const timeoutMs = readHead(exchange);
     const request = readBody(exchange, body, "Promotion");

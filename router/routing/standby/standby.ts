@@ -1,11 +1,19 @@
-import { type ApiType, type Code, standbyPositionKey, systemKeyspace } from "#proto";
+import { type ApiType, archivesSince, type Code, standbyPositionKey, systemKeyspace } from "#proto";
 import type { Cancel, Random } from "#runtime";
 import type { AdminOutcome } from "../calls/admin-call.ts";
 import { Calls, type LeaseBackend } from "../leases/calls.ts";
 import type { Failure } from "../outcome.ts";
-import { isFailure, type Procedure, ProcedureFailure, rejection, run, wait } from "../procedure.ts";
+import { attempt, isFailure, type Procedure, ProcedureFailure, rejection, run, wait } from "../procedure.ts";
 import type { RouteCache } from "../routes/route-cache.ts";
 import type { TxnRequest } from "../transactions/request.ts";
+import {
+  contactView,
+  readContact,
+  type StoredContact,
+  shortfallOf,
+  warningOf,
+  writeContact,
+} from "./contact.ts";
 
 type Status = ApiType<"Standby">;
 type Position = ApiType<"StandbyPosition">;
@@ -22,17 +30,27 @@ export interface StandbyChanges {
 
 export interface StandbyOptions extends LeaseBackend {
   readonly random: Random;
+  readonly clusterVersion: () => number;
   readonly cache: Pick<RouteCache, "isStandby" | "isClusterClosed" | "keyspace" | "onChange" | "refresh">;
 }
 
 /** What request handlers use. */
 export type StandbyApi = Pick<
   Standby,
-  "status" | "enter" | "apply" | "changeKeyspace" | "promote" | "gauges"
+  "status" | "enter" | "apply" | "changeKeyspace" | "contact" | "promote" | "gauges"
 >;
+
+export interface StandbyGauges {
+  readonly isStandby: boolean;
+  readonly isClosed: boolean;
+  readonly isLoading: boolean;
+  readonly lagMs: number;
+  readonly contact: Status["contact"];
+}
 
 /** How often a standby's routers read the position for their metrics. */
 const sampleEveryMs = 2_000;
+const contactReadMsMax = 1_000;
 
 /**
  * The operations of a standby (R82, ADR 52). Placement holds whether the cluster is one. The position is a
@@ -42,6 +60,7 @@ const sampleEveryMs = 2_000;
 export class Standby {
   readonly #options: StandbyOptions;
   #sampled: Position | undefined;
+  #sampledContact: StoredContact | undefined;
   /** Defined while the position is being sampled. */
   #cancelSample: Cancel | undefined;
   #isClosed = false;
@@ -54,15 +73,18 @@ export class Standby {
   }
 
   /** The lag counts from the last position that was read, so it also grows while none can be read. */
-  get gauges(): Readonly<Record<"isStandby" | "isClosed" | "isLoading", boolean> & { lagMs: number }> {
+  get gauges(): StandbyGauges {
     const { cache, clock } = this.#options;
     const { phase, time } = (cache.isStandby ? this.#sampled : undefined) ?? {};
     const lagMs = phase === "promoted" || time === undefined ? 0 : lagMsOf(time, clock.wallMicros());
+    const isFollowed = phase === "loading" || phase === "following";
+    const contact = isFollowed ? contactView(this.#sampledContact, clock.wallMicros()) : undefined;
     return {
       isStandby: cache.isStandby,
       isClosed: cache.isClusterClosed,
       isLoading: phase === "loading",
       lagMs,
+      contact,
     };
   }
 
@@ -92,6 +114,11 @@ export class Standby {
     run(this.#changeKeyspace(new Calls(this.#options, timeoutMs), request), done);
   }
 
+  /** Records a report of the position's replayer. Fails with `conflict` for any other. */
+  contact(report: ApiType<"ReplayerReport">, timeoutMs: number, done: Done<Advanced>): void {
+    run(this.#contact(new Calls(this.#options, timeoutMs), report), done);
+  }
+
   /** Fences the follower, and waits until all live nodes and routers accept writes. Repeatable. */
   promote({ force = false }: ApiType<"Promotion">, timeoutMs: number, done: Done<Status>): void {
     run(this.#promote(new Calls(this.#options, timeoutMs), force), done);
@@ -106,8 +133,11 @@ export class Standby {
     const position = stored ?? (on || serial === 0 ? undefined : promoted);
     const phase = position?.serial === serial ? position.phase : "read_only";
     const state = !on ? "primary" : phase === "promoted" ? "promoting" : phase;
+    const storedContact = yield* this.#readContact(calls, position);
     const time = this.#options.clock.wallMicros();
     const applied = state === "following" ? position?.time : undefined;
+    const contact = contactView(storedContact, time);
+    const warning = applied === undefined ? undefined : warningOf(contact);
     return {
       state,
       serial,
@@ -115,6 +145,8 @@ export class Standby {
       ...(applied === undefined ? {} : { lag_ms: lagMsOf(applied, time) }),
       revision,
       ...(position === undefined ? {} : { position }),
+      ...(contact === undefined ? {} : { contact }),
+      ...(warning === undefined ? {} : { warning }),
     };
   }
 
@@ -128,6 +160,29 @@ export class Standby {
     const revision = yield* advance(calls, changes);
     if (revision === undefined) throw rejection("conflict", movedText);
     return { revision };
+  }
+
+  *#contact(calls: Calls, report: ApiType<"ReplayerReport">): Procedure<Advanced> {
+    const { cache, clock, clusterVersion } = this.#options;
+    if (clusterVersion() < archivesSince) throw rejection("blocked", contactVersionText);
+    if (!cache.isStandby) throw rejection("conflict", notStandbyText);
+    const time = clock.wallMicros();
+    const { revision, position } = yield* this.#readPosition(calls);
+    if (position?.follower !== report.follower) throw rejection("conflict", movedText);
+    yield* writeContact(calls, { ...report, time });
+    return { revision };
+  }
+
+  /**
+   * The row may be in another shard than the position, and a promotion must not depend on that one. A
+   * replayer of an earlier release sends no reports, so those of its predecessor must not count.
+   */
+  *#readContact(calls: Calls, position: Position | undefined): Procedure<StoredContact | undefined> {
+    if (position?.follower === undefined) return undefined;
+    const timeoutMs = Math.min(contactReadMsMax, calls.leftMs / 4);
+    const contact = yield* attempt(readContact(new Calls(this.#options, timeoutMs)));
+    if (contact === undefined || isFailure(contact)) return undefined;
+    return contact.follower === position.follower ? contact : undefined;
   }
 
   *#changeKeyspace(calls: Calls, request: ApiType<"StandbyKeyspace">): Procedure<Advanced> {
@@ -152,9 +207,11 @@ export class Standby {
   }
 
   *#promote(calls: Calls, force: boolean): Procedure<Status> {
-    const { serial } = yield* this.#fence(calls, force);
-    yield* afterChange(admin(calls, "standby.set", { on: false, serial }));
-    return yield* afterChange(this.#status(calls));
+    const before = yield* this.#fence(calls, force);
+    yield* afterChange(admin(calls, "standby.set", { on: false, serial: before.serial }));
+    const status = yield* afterChange(this.#status(calls));
+    const warning = before.warning ?? shortfallOf(status.position?.time, before.contact);
+    return warning === undefined ? status : { ...status, warning };
   }
 
   /** Replaces the position, so that no transaction of the follower can commit afterwards. */
@@ -196,13 +253,18 @@ export class Standby {
     this.#cancelSample = undefined;
     if (this.#isClosed || !cache.isStandby || cache.keyspace(systemKeyspace) === undefined) return;
     this.#cancelSample = clock.after(sampleEveryMs, () => this.#sample());
-    run(this.#readPosition(new Calls(this.#options, sampleEveryMs)), (read) => {
-      if (!isFailure(read)) this.#sampled = read.position;
-    });
+    run(this.#readSample(new Calls(this.#options, sampleEveryMs)), () => {});
+  }
+
+  *#readSample(calls: Calls): Procedure<void> {
+    const { position } = yield* this.#readPosition(calls);
+    this.#sampled = position;
+    this.#sampledContact = yield* this.#readContact(calls, position);
   }
 }
 
 const notStandbyText = "this cluster is not a standby";
+const contactVersionText = `a replayer's contact needs cluster version ${archivesSince}: upgrade every node and router first`;
 const movedText = "the standby's position has changed";
 const loadingText =
   "the standby is loading, so its data is no state of the source: wait, or promote it anyway with force";

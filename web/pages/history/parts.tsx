@@ -1,7 +1,7 @@
 /** What the views of key history share. @module */
 import type { ComponentChildren } from "preact";
 import type { Scope, Tone, Version } from "../../api/types.ts";
-import { exactTime, time } from "../../logic/format.ts";
+import { exactTime, preciseTime, time } from "../../logic/format.ts";
 import { explain } from "../../logic/history-errors.ts";
 import { visible } from "../../logic/keys.ts";
 import type { Polled } from "../../state/use-poll.ts";
@@ -18,7 +18,7 @@ export function CommitTime({ micros }: { readonly micros: number }) {
   const ms = Math.floor(micros / 1_000);
   return (
     <time dateTime={new Date(ms).toISOString()} title={exactTime(micros)}>
-      {time(ms)}.{String(ms % 1_000).padStart(3, "0")}
+      {preciseTime(ms)}
     </time>
   );
 }

@@ -1,6 +1,7 @@
 import { useState } from "preact/hooks";
 import { hasRoutineEvents } from "../../api/api.ts";
 import type { Activity, ClusterEvent, Status } from "../../api/types.ts";
+import { archiveProblems } from "../../logic/archives.ts";
 import { conditionsOf, unhealthyOf } from "../../logic/conditions.ts";
 import { eventsKept, groupEvents } from "../../logic/events.ts";
 import { count, duration, names, time } from "../../logic/format.ts";
@@ -9,9 +10,10 @@ import { useDashboard } from "../../state/dashboard.ts";
 import { useActivity, useWithoutNats } from "../../state/use-activity.ts";
 import { type ClusterState, pauseMsFor } from "../../state/use-cluster.ts";
 import { type Polled, usePoll } from "../../state/use-poll.ts";
-import { Card, Loaded, Segments, Stats } from "../../ui/basics.tsx";
+import { Card, Loaded, Notice, Segments, Stats } from "../../ui/basics.tsx";
 import { EventList } from "../../ui/event-list.tsx";
 import { RunningJobs } from "../plans/jobs.tsx";
+import { Archives } from "./archives.tsx";
 import { Charts, requestSpecs } from "./charts.tsx";
 import { NodeTable, Tiers, ViewTable } from "./nodes.tsx";
 
@@ -48,11 +50,17 @@ function Overview({
         <VerdictText verdict={verdict} noticedMs={noticedMs} />
         {current !== undefined && <Counts status={current} />}
       </section>
+      {archiveProblems(current?.cluster.archives).map((text) => (
+        <Notice key={text} tone="warning">
+          {text}
+        </Notice>
+      ))}
       {views !== undefined && <ViewTable views={views} />}
       {current !== undefined && <RunningJobs running={current.running} />}
       <Charts specs={requestSpecs} activity={activity} />
       {missing.length > 0 && <p class="note">The charts get no new samples from {names(missing)}.</p>}
       {current !== undefined && <NodeTable status={current} activity={activity.data} />}
+      {current !== undefined && <Archives cluster={current.cluster} />}
       {current !== undefined && <Tiers cluster={current.cluster} />}
       {status !== undefined && (
         <Card title="Recent events" controls={filter}>

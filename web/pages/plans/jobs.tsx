@@ -59,7 +59,7 @@ export function History({
                     aria-current={job.id === selected ? "page" : undefined}
                   >
                     <span class="grow">{job.title}</span>
-                    <span class="note">{time(job.started_at).slice(0, -3)}</span>
+                    <span class="note">{time(job.started_at)}</span>
                     <Badge tone={stateTones[job.state]}>{job.state}</Badge>
                   </a>
                 </li>

@@ -1,5 +1,5 @@
 import { useMemo } from "preact/hooks";
-import { rate, time } from "../../logic/format.ts";
+import { rate, timeOfDay } from "../../logic/format.ts";
 import { type HeatRow, loadsOf, type Measure, peakOf } from "../../logic/heat.ts";
 import type { MapShard, Span } from "../../logic/shard-map.ts";
 import { type HeatBand, heatLevels } from "./paint.ts";
@@ -45,7 +45,7 @@ export function HeatTimes({ heat }: { readonly heat: Heat }) {
   return (
     <div class="times" style={{ height: `${heatHeight}px` }}>
       {heat.timesMs.map((ms) => (
-        <span key={ms}>{time(ms).slice(-8)}</span>
+        <span key={ms}>{timeOfDay(ms)}</span>
       ))}
     </div>
   );

@@ -1,0 +1,35 @@
+/** What archivers, replayers and the cluster agree on about the health of archives (R94). @module */
+
+/** The cluster version from which placement records archives, and a standby its replayer's contact. */
+export const archivesSince = 7;
+
+/** How often an archiver reports. Each report is one entry in placement's log. */
+export const archiveReportEveryMs = 10_000;
+
+export const archiveLimits = {
+  archivesMax: 16,
+  /** A report lists only the latest gaps. */
+  gapsMax: 8,
+  /** Of each text in a report, in characters. */
+  textLengthMax: 400,
+  /** After this long without a report, the archiver is silent. */
+  silentMs: 60_000,
+  lagMsMax: 120_000,
+  checkAgeMsMax: 900_000,
+} as const;
+
+/**
+ * The id under which the cluster lists an archive. A report must have the whole id, which only a reader of
+ * the archive knows, so no other token can report in its name.
+ */
+export function shortArchiveId(id: string): string {
+  return id.slice(0, 12);
+}
+
+/** Makes a text fit a report: one line, without control characters, and within the limit. */
+export function reportText(text: string): string {
+  const line = text.replace(/\s*\p{Cc}[\s\p{Cc}]*/gu, " ");
+  const { textLengthMax } = archiveLimits;
+  const characters = [...line];
+  return characters.length <= textLengthMax ? line : `${characters.slice(0, textLengthMax - 1).join("")}…`;
+}
