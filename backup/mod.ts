@@ -32,6 +32,7 @@ export { Restorer } from "./restore/restorer.ts";
 export { type Restored, totalOf } from "./restore/result.ts";
 export type { Sections } from "./restore/section.ts";
 export { type BackupOptions, backUpToFolder, backUpToStream, completeLine } from "./single/backup.ts";
+export { type CaughtUp, catchUp } from "./standby/archive-end.ts";
 export { awaitPosition, enterStandby, promoteStandby } from "./standby/promotion.ts";
 export { Replayer } from "./standby/replayer.ts";
 export { describeStatus, fetchStatus, type Status } from "./standby/state.ts";

@@ -22,4 +22,17 @@ export const followerMetrics = {
     help: "Compressed bytes of segments and bases stored.",
   },
   kvorum_backup_stored_objects_total: { type: "counter", help: "Objects stored." },
+  kvorum_backup_damaged: {
+    type: "gauge",
+    help: "1 from the loss of an object that the latest state needs until a new base is complete.",
+  },
+  kvorum_backup_partial: { type: "gauge", help: "1 if the archive holds only one keyspace." },
+  kvorum_backup_last_check_timestamp_seconds: {
+    type: "gauge",
+    help: "When this follower last looked for every object that the latest state needs; 0 if it has not.",
+  },
+  kvorum_backup_last_report_timestamp_seconds: {
+    type: "gauge",
+    help: "When the cluster last recorded a report of this follower; 0 if it has not.",
+  },
 } as const;

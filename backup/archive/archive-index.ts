@@ -17,6 +17,19 @@ export interface Base {
   readonly bytes: number;
   /** Of its manifest. */
   readonly sha256: string;
+  /** Present after an archiver has found an object missing that the base needs. */
+  readonly cut?: Cut;
+}
+
+/**
+ * Limits what a base restores (R94). Only reports and pruning heed it: a restore reads what it needs in any
+ * case, and so can use an object that was put back.
+ */
+export interface Cut {
+  /** The last time that it restores; 0 if one of its own objects is missing. */
+  readonly untilMicros: number;
+  /** The first segment that it no longer needs. */
+  readonly segment: number;
 }
 
 /** What the cluster reports about a keyspace. The parts of a base have the rest of its shape. */
@@ -79,6 +92,8 @@ export interface ArchiveIndex {
   readonly spans: readonly Span[];
   /** Periods that may include a keyspace that was created and deleted without being archived. */
   readonly unseen: readonly TimeRange[];
+  /** The latest object that was found missing, and the time at which the archive ended then. */
+  readonly loss?: { readonly timeMicros: number; readonly detail: string };
 }
 
 export const emptyIndex: ArchiveIndex = {
@@ -98,6 +113,11 @@ export interface Coverage {
   readonly untilMicros: number;
   /** The latest time that a base can serve, if damage limits it. */
   readonly limitOf?: (base: Base) => number;
+}
+
+/** The coverage without the times that the recorded losses have taken. */
+export function recordedCoverage(index: ArchiveIndex, untilMicros: number): Coverage {
+  return { index, untilMicros, limitOf: ({ cut }) => cut?.untilMicros ?? untilMicros };
 }
 
 /** The times that a base and the segments after it restore. The range may be empty. */
@@ -177,12 +197,14 @@ export function rangeText({ fromMicros, toMicros }: TimeRange): string {
 }
 
 export function isIndex(value: unknown): value is ArchiveIndex {
-  const { cluster, lastKeyspace, lastSpan, startMicros, firstSegment, spans, unseen } = asDocument(value);
+  const { cluster, lastKeyspace, lastSpan, startMicros, firstSegment, spans, unseen, loss } =
+    asDocument(value);
   return (
     typeof cluster === "string" &&
     [lastKeyspace, lastSpan, startMicros, firstSegment].every(isCount) &&
     isListOf(spans, isSpan) &&
-    isListOf(unseen, (range) => hasCounts(range, "fromMicros", "toMicros"))
+    isListOf(unseen, (range) => hasCounts(range, "fromMicros", "toMicros")) &&
+    (loss === undefined || (hasCounts(loss, "timeMicros") && typeof asDocument(loss)["detail"] === "string"))
   );
 }
 
@@ -204,12 +226,13 @@ function isSpan(value: unknown): boolean {
 }
 
 function isBase(value: unknown): boolean {
-  const { name, sha256 } = asDocument(value);
+  const { name, sha256, cut } = asDocument(value);
   return (
     hasCounts(value, "segment", "afterMicros", "timeMicros", "keys", "bytes") &&
     typeof name === "string" &&
     segmentOfBase(name) !== undefined &&
-    typeof sha256 === "string"
+    typeof sha256 === "string" &&
+    (cut === undefined || hasCounts(cut, "untilMicros", "segment"))
   );
 }
 

@@ -34,6 +34,13 @@ export function manifestName(base: string): string {
   return `bases/${base}/manifest.ndjson.gz`;
 }
 
+/** The objects of a base, apart from its manifest. */
+export function chunkNames(base: Base, parts: readonly StoredPart[]): readonly string[] {
+  return parts.flatMap(({ chunk, chunks }) =>
+    Array.from({ length: chunks }, (_, i) => chunkName(base.name, chunk + i)),
+  );
+}
+
 /** Stores the parts of one base, with one chunk in memory. */
 export class BaseWriter {
   readonly #start: Pick<Base, "name" | "segment" | "afterMicros">;
@@ -138,8 +145,9 @@ export async function* readParts(
   base: Base,
   parts: readonly StoredPart[],
 ): AsyncIterable<readonly PartLine[]> {
-  for (const { chunk, chunks, sha256 } of parts) {
-    const names = Array.from({ length: chunks }, (_, i) => chunkName(base.name, chunk + i));
+  for (const part of parts) {
+    const { sha256 } = part;
+    const names = chunkNames(base, [part]);
     const reader = new PartReader("its part");
     const hash = createHash("sha256");
     let number = 0;

@@ -1,5 +1,7 @@
-import type { Base, Gap, Span, TimeRange } from "./archive-index.ts";
-import { DamageError } from "./objects.ts";
+import type { ArchiveIndex, Base, Gap, Span, TimeRange } from "./archive-index.ts";
+import { liveSpans } from "./index-changes.ts";
+import { needsSegment } from "./losses.ts";
+import { DamageError, segmentNumberOf } from "./objects.ts";
 import { type Archive, openArchive } from "./reader.ts";
 
 const damageListedMax = 20;
@@ -15,6 +17,10 @@ export interface Checked {
   readonly damaged: number;
   /** Describes the first of the damaged objects. */
   readonly damage: readonly string[];
+  /** The damaged objects that an archiver has recorded, and made up for with new bases. */
+  readonly lost: number;
+  /** Set if the archive holds only this keyspace. */
+  readonly keyspace: string | undefined;
 }
 
 /**
@@ -33,11 +39,12 @@ export async function checkArchive(first: Archive): Promise<Checked> {
 }
 
 async function checkOnce(archive: Archive): Promise<Checked> {
-  const counts = { bases: 0, segments: 0, transactions: 0, damaged: 0 };
+  const counts = { bases: 0, segments: 0, transactions: 0, damaged: 0, lost: 0 };
   const damage: string[] = [];
   const note = (error: unknown): void => {
     if (!(error instanceof DamageError)) throw error;
-    if (++counts.damaged <= damageListedMax) damage.push(`${error.object} ${error.why}`);
+    if (isMadeUpFor(archive.index, error.object)) counts.lost += 1;
+    else if (++counts.damaged <= damageListedMax) damage.push(`${error.object} ${error.why}`);
   };
   if (archive.tailDamage !== undefined) note(archive.tailDamage);
   const { spans } = archive.index;
@@ -52,7 +59,20 @@ async function checkOnce(archive: Archive): Promise<Checked> {
   }
   const names = [...new Set(spans.map(({ keyspace }) => keyspace.name))].sort();
   const keyspaces = names.map((name) => ({ name, ranges: archive.restorableRanges(name) }));
-  return { ranges: archive.restorableRanges(), gaps: archive.gaps(), keyspaces, ...counts, damage };
+  const { keyspace } = archive.marker;
+  return { ranges: archive.restorableRanges(), gaps: archive.gaps(), keyspaces, ...counts, damage, keyspace };
+}
+
+/** Whether the index no longer counts on the object, and every keyspace has a base without a cut (R94). */
+function isMadeUpFor(index: ArchiveIndex, object: string): boolean {
+  const hasWholeBase = ({ bases }: Span): boolean => bases.some(({ cut }) => cut === undefined);
+  if (index.loss === undefined || !liveSpans(index).every(hasWholeBase)) return false;
+  const segment = segmentNumberOf(object);
+  const needs = (base: Base): boolean =>
+    segment === undefined
+      ? object.startsWith(`bases/${base.name}/`) && base.cut?.untilMicros !== 0
+      : needsSegment(base, segment);
+  return !index.spans.some(({ bases }) => bases.some(needs));
 }
 
 async function readBase(archive: Archive, span: Span, base: Base): Promise<void> {

@@ -2,7 +2,14 @@
  * The changes that an archiver makes to the index. A function that changes nothing returns its input.
  * @module
  */
-import { type ArchiveIndex, type Base, type KeyspaceFacts, rangesOf, type Span } from "./archive-index.ts";
+import {
+  type ArchiveIndex,
+  type Base,
+  type KeyspaceFacts,
+  rangesOf,
+  recordedCoverage,
+  type Span,
+} from "./archive-index.ts";
 
 export function liveSpans({ spans }: ArchiveIndex): readonly Span[] {
   return spans.filter(({ end }) => end === undefined);
@@ -42,17 +49,18 @@ export function prune(
     neededSegment,
   }: Readonly<Record<"untilMicros" | "keptMicros" | "neededSegment", number>>,
 ): ArchiveIndex {
-  const isDue = ({ end, bases }: Span, micros: number): boolean =>
-    (end?.goneMicros ?? micros) < micros || (bases[1]?.timeMicros ?? micros + 1) <= micros;
+  // A base that is cut replaces no earlier one.
+  const firstKept = ({ bases }: Span, micros: number): number =>
+    bases.findLastIndex(({ timeMicros, cut }) => timeMicros <= micros && cut === undefined);
+  const isDue = (span: Span, micros: number): boolean =>
+    (span.end?.goneMicros ?? micros) < micros || firstKept(span, micros) > 0;
   if (!index.spans.some((span) => isDue(span, keptMicros))) return index;
-  const startMicros = Math.min(keptMicros, rangesOf({ index, untilMicros }).at(-1)?.toMicros ?? 0);
+  const latestMicros = rangesOf(recordedCoverage(index, untilMicros)).at(-1)?.toMicros ?? 0;
+  const startMicros = Math.min(keptMicros, latestMicros);
   if (startMicros < index.startMicros || !index.spans.some((span) => isDue(span, startMicros))) return index;
   const spans = index.spans
     .filter(({ end }) => end === undefined || end.goneMicros >= startMicros)
-    .map((span) => {
-      const first = span.bases.findLastIndex(({ timeMicros }) => timeMicros <= startMicros);
-      return { ...span, bases: span.bases.slice(Math.max(0, first)) };
-    });
+    .map((span) => ({ ...span, bases: span.bases.slice(Math.max(0, firstKept(span, startMicros))) }));
   const firstSegment = spans.reduce(
     (min, { bases }) => Math.min(min, bases[0]?.segment ?? min),
     neededSegment,

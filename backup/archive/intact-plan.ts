@@ -1,6 +1,7 @@
 import type { Environment } from "../base/environment.ts";
 import { DamageError } from "./objects.ts";
 import type { Archive, Plan } from "./reader.ts";
+import { warningsOf } from "./warnings.ts";
 
 /**
  * Runs `read` on the plan for a time. After damage it runs `read` again, on a plan with an older base, if the
@@ -25,6 +26,7 @@ export async function readIntactPlan<Result>(
       time = plan.timeMicros;
       const result = await read(plan);
       for (const { object, why } of avoided) log(`warning: ${object} ${why}; using an older base`);
+      for (const warning of warningsOf(archive, plan, at)) log(`warning: ${warning}`);
       return result;
     } catch (error) {
       // Without a plan, the damage before it explains why the time is not restorable.

@@ -35,6 +35,12 @@ export class DamageError extends BackupError {
   }
 }
 
+/** Turns damage into a value. @throws any other error */
+export function asDamage(error: unknown): DamageError {
+  if (error instanceof DamageError) return error;
+  throw error;
+}
+
 export function encodeMarker({ archive, id, keyspace }: Marker): Uint8Array {
   return Buffer.from(`${JSON.stringify({ archive, id, keyspace })}\n`);
 }

@@ -75,7 +75,10 @@ export async function openArchive(store: Store): Promise<Archive> {
  */
 export class Archive {
   readonly id: string;
+  readonly marker: Marker;
   readonly store: Store;
+  /** The time of the latest transaction that a stream has yielded; 0 if there was none. */
+  lastWriteMicros = 0;
   #tail: Tail | undefined;
   /** Hides the segments after the tail. */
   #tailDamage: DamageError | undefined;
@@ -87,8 +90,9 @@ export class Archive {
   readonly #damagedSegments = new Map<number, number>();
   readonly #manifests = new Map<string, readonly StoredPart[]>();
 
-  constructor(store: Store, { id }: Marker) {
-    this.id = id;
+  constructor(store: Store, marker: Marker) {
+    this.id = marker.id;
+    this.marker = marker;
     this.store = store;
   }
 
@@ -286,6 +290,7 @@ export class Archive {
         }
         const period = { fromMicros: afterMicros + 1, toMicros: untilMicros };
         const found = transactionsOf(this.store, segment).filter((one) => includes(period, one.timeMicros));
+        this.lastWriteMicros = Math.max(this.lastWriteMicros, found.at(-1)?.timeMicros ?? 0);
         if (found.length > 0) yield found;
         previous = { head, sha256, index: undefined };
         this.#cursor = previous;

@@ -70,6 +70,11 @@ export class SegmentWriter {
     return this.#tail?.head.untilMicros ?? 0;
   }
 
+  /** The number of the last segment that has the index. */
+  get indexSegment(): number | undefined {
+    return this.#tail?.head.index;
+  }
+
   /** The number of the last segment; 0 if there is none. */
   get segment(): number {
     return this.#tail?.head.segment ?? 0;

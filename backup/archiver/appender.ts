@@ -1,12 +1,21 @@
 import { formatTime } from "#proto/times";
 import { plural, type Random } from "#runtime";
-import { type ArchiveIndex, rangesOf, type Span } from "../archive/archive-index.ts";
+import {
+  type ArchiveIndex,
+  type Base,
+  type Coverage,
+  rangesOf,
+  recordedCoverage,
+  type Span,
+} from "../archive/archive-index.ts";
 import { addBase, liveSpans, prune, reconcile, type Survey } from "../archive/index-changes.ts";
+import { type Loss, recordLoss } from "../archive/losses.ts";
 import { baseName } from "../archive/objects.ts";
 import type { SegmentWriter } from "../archive/writer.ts";
 import { sleep, type Timers } from "../base/environment.ts";
 import type { Store } from "../base/store.ts";
 import { BaseJob } from "./base-job.ts";
+import type { Expected } from "./checker.ts";
 import { FeedBuffer, type FeedOwner, mergedLines } from "./feed-buffer.ts";
 import { FatalError, type Retries } from "./retries.ts";
 import type { Source } from "./source.ts";
@@ -60,6 +69,12 @@ interface Round {
 export class Appender {
   /** The latest time that is restorable, or has the same state as a restorable one; 0 if there is none. */
   safeMicros = 0;
+  /** Whether a loss has taken the latest state, and no new base has made up for it yet (R94). */
+  isDamaged = false;
+  /** Whether the stored segments make any time restorable. */
+  isRestorable = false;
+  /** The latest request for bases that is served. */
+  servedRequest: number | undefined;
   readonly #parts: AppenderParts;
   readonly #writer: SegmentWriter;
   /** By span. */
@@ -70,13 +85,59 @@ export class Appender {
   #pauseMs = 0;
   #appendedMs = Number.NEGATIVE_INFINITY;
   #hasGarbage = true;
+  /** The losses that no segment records yet, each with the end of the archive when it was found. */
+  readonly #losses: { readonly loss: Loss; readonly untilMicros: number }[] = [];
+  /** An open request for bases, with the names of the bases that had begun before it. */
+  #request: { readonly id: number; readonly stale: ReadonlySet<string> } | undefined;
+  /** The start of the archive as of the last complete sweep. */
+  #prunedMicros: number | undefined;
   #sweep: { state: "idle" } | { state: "running"; next: SweepScope | undefined } = { state: "idle" };
 
   constructor(parts: AppenderParts, writer: SegmentWriter) {
     this.#parts = parts;
     this.#writer = writer;
     this.#takenMicros = writer.untilMicros;
+    this.#prunedMicros = writer.index.cluster === "" ? undefined : writer.index.startMicros;
     this.#updateSafeTime();
+    this.#updateHealth();
+  }
+
+  /** The stored segments, without what the known losses have taken. */
+  get coverage(): Coverage {
+    return recordedCoverage(this.#withLosses(this.#writer.index), this.#writer.untilMicros);
+  }
+
+  get expected(): Expected {
+    return {
+      index: this.coverage.index,
+      lastSegment: this.#writer.segment,
+      indexSegment: this.#losses.length === 0 ? this.#writer.indexSegment : undefined,
+      started: [...this.#jobs.values()].map(({ start }) => start),
+    };
+  }
+
+  /** Takes effect on the health at once, and on the archive with the next segment. */
+  noteLoss(loss: Loss): void {
+    const { log, store, wake } = this.#parts;
+    this.#losses.push({ loss, untilMicros: this.#writer.untilMicros });
+    for (const [span, { start }] of this.#jobs)
+      if (loss.kind === "marker" || (loss.kind === "segment" && start.segment <= loss.segment))
+        this.#cancelJob(span);
+    this.#updateSafeTime();
+    this.#updateHealth();
+    const effect = this.isDamaged ? "; its latest state cannot be restored until a new base is complete" : "";
+    log(`warning: the archive ${store.location} is damaged: ${loss.detail}${effect}`);
+    wake();
+  }
+
+  /** Starts a new base of every keyspace, unless the request is known. */
+  requestBases(id: number): void {
+    if (id === this.#request?.id || id === this.servedRequest) return;
+    const stored = this.#writer.index.spans.flatMap(({ bases }) => bases);
+    const begun = [...stored, ...this.expected.started].map(({ name }) => name);
+    this.#request = { id, stale: new Set(begun) };
+    this.#parts.log("a new base was requested");
+    this.#parts.wake();
   }
 
   /**
@@ -92,7 +153,10 @@ export class Appender {
       round.index.lastSpan === before.lastSpan && liveSpans(round.index).length === liveSpans(before).length;
     // Changes after the previous survey may belong to a keyspace that has no feed yet, or to another history.
     const lines = hasSameSpans ? this.#take(round.resolvedMicros) : [];
-    const index = hasSameSpans ? this.#pruned(this.#withBases(round)) : round.index;
+    const losses = this.#losses.length;
+    const index = hasSameSpans
+      ? this.#pruned(this.#withLosses(this.#withBases(round)))
+      : this.#withLosses(round.index);
     const untilMicros = this.#takenMicros;
     const hasNews = lines.length > 0 || index !== before;
     const isDue = untilMicros > this.#writer.untilMicros && clock.nowMs() - this.#appendedMs >= this.#pauseMs;
@@ -108,6 +172,9 @@ export class Appender {
         pauseMs: isLast ? 0 : Math.max(intervalMs, this.#pauseMs),
       };
       if (!(await retries.run("a segment", () => this.#writer.append(content)))) return false;
+      this.#losses.splice(0, losses);
+      for (const [span] of round.finished) if (hasSameSpans) this.#jobs.delete(span);
+      this.#updateHealth();
       const wasAbsent = clock.nowMs() - this.#appendedMs > absentMsMax;
       this.#appendedMs = clock.nowMs();
       if (wasAbsent && !(await retries.run("the archive", () => this.#writer.isAtEnd()))) return false;
@@ -187,10 +254,14 @@ export class Appender {
   }
 
   #withBases({ index, finished }: Round): ArchiveIndex {
-    return finished.reduce((next, [span, { base }]) => {
-      this.#jobs.delete(span);
-      return base === undefined ? next : addBase(next, span, base);
+    return finished.reduce((next, [span, job]) => {
+      // A loss may have cancelled the job during the survey.
+      return job.base === undefined || this.#jobs.get(span) !== job ? next : addBase(next, span, job.base);
     }, index);
+  }
+
+  #withLosses(index: ArchiveIndex): ArchiveIndex {
+    return this.#losses.reduce((next, { loss, untilMicros }) => recordLoss(next, loss, untilMicros), index);
   }
 
   /** Ages count from the end of the archive, so that a wrong clock of this machine prunes nothing. */
@@ -204,8 +275,30 @@ export class Appender {
   }
 
   #updateSafeTime(): void {
-    const coverage = { index: this.#writer.index, untilMicros: this.#takenMicros };
+    const coverage = recordedCoverage(this.coverage.index, this.#takenMicros);
     this.safeMicros = rangesOf(coverage, this.#parts.keyspace).at(-1)?.toMicros ?? 0;
+  }
+
+  /** Unlike the safe time, the health counts only what is stored. */
+  #updateHealth(): void {
+    const { coverage } = this;
+    const { index, untilMicros } = coverage;
+    const latestMicros = rangesOf(coverage).at(-1)?.toMicros ?? 0;
+    this.isRestorable = latestMicros > 0;
+    this.isDamaged = latestMicros < untilMicros && latestMicros <= (index.loss?.timeMicros ?? -1);
+    const isServed = (span: Span): boolean =>
+      (this.#currentBase(span)?.timeMicros ?? untilMicros) < untilMicros;
+    if (this.#request === undefined || !liveSpans(index).every(isServed)) return;
+    this.servedRequest = this.#request.id;
+    this.#request = undefined;
+  }
+
+  /** The last base of a span, unless it must be replaced. */
+  #currentBase({ bases }: Span): Base | undefined {
+    const base = bases.at(-1);
+    return base === undefined || base.cut !== undefined || this.#request?.stale.has(base.name)
+      ? undefined
+      : base;
   }
 
   #matchFeeds(compacted: ReadonlySet<number>): void {
@@ -231,6 +324,10 @@ export class Appender {
   #drop(span: number): void {
     this.#feeds.get(span)?.close();
     this.#feeds.delete(span);
+    this.#cancelJob(span);
+  }
+
+  #cancelJob(span: number): void {
     this.#jobs.get(span)?.cancel();
     if (this.#jobs.delete(span)) this.#hasGarbage = true;
   }
@@ -245,11 +342,11 @@ export class Appender {
 
   #startBases(): void {
     const { baseEveryMs, random, wake, fail } = this.#parts;
-    const lastOf = ({ bases }: Span): number => bases.at(-1)?.timeMicros ?? 0;
-    for (const span of liveSpans(this.#writer.index).toSorted((a, b) => lastOf(a) - lastOf(b))) {
-      const isFirst = span.bases.length === 0;
-      if (this.#jobs.size >= (isFirst ? firstBasesMax : 1)) return;
-      if (!isFirst && this.#takenMicros - lastOf(span) < baseEveryMs * 1_000) return;
+    const lastOf = (span: Span): number => this.#currentBase(span)?.timeMicros ?? 0;
+    for (const span of liveSpans(this.coverage.index).toSorted((a, b) => lastOf(a) - lastOf(b))) {
+      if (lastOf(span) > 0 && this.#takenMicros - lastOf(span) < baseEveryMs * 1_000) return;
+      const isFirst = span.bases.every(({ cut }) => cut !== undefined);
+      if (this.#jobs.size >= (isFirst ? firstBasesMax : 1)) continue;
       const afterMicros = this.#feeds.get(span.id)?.resolvedMicros ?? 0;
       if (this.#jobs.has(span.id) || afterMicros === 0 || afterMicros < this.#takenMicros) continue;
       const segment = this.#writer.segment + 1;
@@ -274,20 +371,24 @@ export class Appender {
   }
 
   async #runSweeps(first: SweepScope): Promise<void> {
-    const { store, retries } = this.#parts;
+    const { store, retries, log } = this.#parts;
     const running: { state: "running"; next: SweepScope | undefined } = { state: "running", next: first };
     this.#sweep = running;
     for (let scope = running.next; scope !== undefined; scope = running.next) {
       const current = scope;
       running.next = undefined;
       await retries.run("pruning", () => sweep(store, current));
+      const { startMicros } = current.index;
+      if (startMicros > (this.#prunedMicros ?? startMicros))
+        log(`pruned the times before ${formatTime(startMicros)}`);
+      this.#prunedMicros = startMicros;
     }
     this.#sweep = { state: "idle" };
   }
 
   #logChanges(before: ArchiveIndex): void {
     const { log } = this.#parts;
-    const { spans, startMicros } = this.#writer.index;
+    const { spans } = this.#writer.index;
     const earlier = new Map(before.spans.map((span) => [span.id, span]));
     for (const { id, keyspace, cause, end, bases } of spans) {
       const [old, base] = [earlier.get(id), bases.at(-1)];
@@ -300,7 +401,5 @@ export class Appender {
           `stored a base of ${plural(base.keys, "key")}, which restores times from ${formatTime(base.timeMicros)}`,
         );
     }
-    if (before.cluster !== "" && startMicros > before.startMicros)
-      log(`pruned the times before ${formatTime(startMicros)}`);
   }
 }

@@ -37,6 +37,9 @@ class Fixture {
   readonly cluster: ModelCluster;
   /** Creations and removals so far. */
   writes = 0;
+  /** Reads and listings so far. */
+  reads = 0;
+  mayDelete = true;
   readonly logged: string[] = [];
   fault: (write: number) => Fault | undefined = () => undefined;
 
@@ -49,6 +52,7 @@ class Fixture {
     const { clock, store, random } = this;
     const call = async <T>(isWrite: boolean, run: () => Promise<T>): Promise<T> => {
       await sleep(clock, 1 + random.below(20));
+      if (!isWrite) this.reads += 1;
       const fault = isWrite && !process.isKilled ? this.fault(++this.writes) : undefined;
       if (process.isKilled) return new Promise(() => {});
       if (fault === "fail before" || process.isCutOff) throw new StoreError("down", true);
@@ -62,7 +66,10 @@ class Fixture {
       read: (name) => call(false, () => store.read(name)),
       list: (folder) => call(false, () => store.list(folder)),
       create: (name, bytes) => call(true, () => store.create(name, bytes)),
-      remove: (name) => call(true, () => store.remove(name)),
+      remove: (name) =>
+        call(true, () =>
+          this.mayDelete ? store.remove(name) : Promise.reject(new StoreError("denied", false)),
+        ),
     };
     const archiver = new Archiver({
       ...{ intervalMs: 500, baseEveryMs: 86_400_000, keepMs: undefined, keyspace: undefined, ...options },
@@ -390,5 +397,161 @@ describe("an archiver (R80)", () => {
     await fixture.load(10_000);
     expect(fixture.ageMs(await fixture.check())).toBeLessThan(1_000);
     expect(processes.flatMap(({ end }) => end ?? [])).toEqual([]);
+  });
+});
+
+describe("an archiver's health (R94)", () => {
+  const remove = (fixture: Fixture, pattern: RegExp): void => {
+    const names = [...fixture.store.objects.keys()].filter((name) => pattern.test(name));
+    expect(names).not.toEqual([]);
+    for (const name of names) fixture.store.objects.delete(name);
+  };
+  const removeIndex = async (fixture: Fixture): Promise<void> => {
+    const { tail } = await openArchive(fixture.store);
+    expect(tail?.head.index).toBeLessThan(tail?.head.segment ?? 0);
+    fixture.store.objects.delete(segmentName(tail?.head.index ?? 0));
+  };
+  const deletions: [string, (fixture: Fixture) => unknown][] = [
+    ["a chunk of the base", (fixture) => remove(fixture, /^bases.*000002.ndjson/)],
+    ["the base", (fixture) => remove(fixture, /^bases/)],
+    ["a segment", (fixture) => remove(fixture, /000000000005.ndjson/)],
+    ["the segment with the index", removeIndex],
+    ["the whole archive", (fixture) => remove(fixture, /./)],
+  ];
+  /** Runs until the archiver has said that the archive is damaged, and again until it is healthy. */
+  const heals = async (fixture: Fixture, { archiver }: Process): Promise<void> => {
+    const problems = new Set<string | undefined>();
+    const isHealed = () => archiver.status.problem === undefined && problems.size > 1;
+    for (let ms = 0; ms < 120_000 && !isHealed(); ms += 50) {
+      if (ms % 1_000 === 0) fixture.cluster.write([{ keyspace: "default", key: "a", value: `${ms}` }]);
+      await fixture.run(50);
+      problems.add(archiver.status.problem);
+    }
+    expect(isHealed()).toBe(true);
+    expect([...problems].join()).toContain("damaged");
+    expect(fixture.logged.join("\n")).toMatch(/is damaged: .* is missing.*stored a base/s);
+    await fixture.load(3_000);
+    const archive = await fixture.check();
+    expect(fixture.ageMs(archive)).toBeLessThan(1_000);
+    // The cluster's record claims no time that the objects lack.
+    await fixture.run(11_000);
+    const { restorable, gaps, damaged, loss } = fixture.cluster.reports.at(-1)!;
+    expect([damaged, loss?.detail]).toEqual([false, expect.stringContaining("is missing")]);
+    const later = await openArchive(fixture.store);
+    const ends = [restorable!.from, restorable!.to, ...gaps.flatMap(({ from, to }) => [from - 1, to + 1])];
+    for (const at of ends) expect(await stateAt(later, at)).toEqual(fixture.cluster.stateAt(at));
+  };
+  const running = async (options?: Partial<ArchiverOptions>): Promise<[Fixture, Process]> => {
+    const [fixture, process] = await started(options);
+    await fixture.load(3_000);
+    expect(process.archiver.status.problem).toBeUndefined();
+    fixture.logged.length = 0;
+    return [fixture, process];
+  };
+
+  it.each(deletions)("after %s is deleted, it says so, is not ready, and takes a base", async (_, damage) => {
+    const [fixture, process] = await running();
+    await damage(fixture);
+    await heals(fixture, process);
+  });
+
+  it.each(deletions)("it does the same if it was killed just after %s was deleted", async (_, damage) => {
+    const [fixture, first] = await running();
+    await damage(fixture);
+    await fixture.load(1_000);
+    first.isKilled = true;
+    await heals(fixture, fixture.start());
+  });
+
+  it("finds a loss only once, and keeps the base that a lost one was to replace", async () => {
+    const options = { baseEveryMs: 20_000, keepMs: 25_000 };
+    const [fixture, first] = await running(options);
+    await fixture.load(20_000);
+    const [older, newer] = (await openArchive(fixture.store)).index.spans[0]!.bases;
+    remove(fixture, new RegExp(newer!.name));
+    await fixture.load(10_000, () => expect(first.archiver.status.problem).toBeUndefined());
+    first.isKilled = true;
+    fixture.start(options);
+    await fixture.load(15_000);
+    expect(fixture.logged.filter((line) => line.includes("is damaged"))).toHaveLength(1);
+    const archive = await fixture.check();
+    expect(archive.index.spans[0]?.bases.map(({ name }) => name)).toContain(older!.name);
+    await fixture.load(20_000);
+    expect((await fixture.check()).index.spans[0]?.bases.map(({ cut }) => cut)).not.toContainEqual(
+      expect.anything(),
+    );
+  });
+
+  it("takes no object that it prunes for a lost one, and logs pruning only after the deletes", async () => {
+    const [fixture] = await running({ baseEveryMs: 1_000, keepMs: 1_000 });
+    await fixture.load(62_000);
+    expect(fixture.logged.join()).toContain("pruned");
+    expect(fixture.logged.join()).not.toContain("damaged");
+    fixture.mayDelete = false;
+    await fixture.load(400);
+    fixture.logged.length = 0;
+    await fixture.load(20_000);
+    expect(fixture.logged.join()).not.toContain("pruned");
+    expect(fixture.cluster.reports.at(-1)?.error).toBe("pruning: denied");
+    fixture.mayDelete = true;
+    await fixture.load(16_000);
+    expect(fixture.logged.join()).toContain("pruned");
+    expect(fixture.cluster.reports.at(-1)).not.toHaveProperty("error");
+  });
+
+  it("costs an idle archive eight reads and six reports a minute", async () => {
+    const [fixture] = await running();
+    await fixture.run(60_000);
+    const before = [fixture.reads, fixture.cluster.reports.length] as const;
+    await fixture.run(60_000);
+    expect([fixture.reads - before[0], fixture.cluster.reports.length - before[1]]).toEqual([8, 6]);
+  });
+
+  it("leaves a deleted archive to the archiver that writes it, and ends if another archive replaces it", async () => {
+    const [fixture, first] = await running();
+    const second = fixture.start();
+    await fixture.load(2_000);
+    await fixture.run(40_000);
+    remove(fixture, /./);
+    await fixture.run(100_000);
+    await fixture.load(2_000);
+    expect([first, second].filter(({ archiver }) => archiver.status.isActive)).toHaveLength(1);
+    expect(fixture.ageMs(await fixture.check())).toBeLessThan(1_000);
+    fixture.store.objects.set(markerName, Buffer.from(`{"archive":1,"id":"${"0".repeat(32)}"}`));
+    await fixture.run(31_000);
+    expect(`${first.end} ${second.end}`).toContain("now holds another archive");
+  });
+
+  it("takes one base of each keyspace on request, and reports its stop", async () => {
+    const [fixture, process] = await running();
+    fixture.cluster.create("users");
+    await fixture.run(60_000);
+    fixture.cluster.baseRequest = 7;
+    await fixture.run(15_000);
+    expect(fixture.cluster.baseRequest).toBeUndefined();
+    await fixture.run(30_000);
+    expect((await fixture.check()).index.spans.map(({ bases }) => bases.length)).toEqual([2, 2]);
+    process.archiver.stop();
+    await fixture.run(3_000);
+    expect([process.end, fixture.cluster.reports.at(-1)]).toMatchObject([
+      "stopped",
+      { stopped: true, gap_count: 1 },
+    ]);
+  });
+
+  it("archives a cluster that takes no reports, says so once, and reports after its upgrade", async () => {
+    const fixture = new Fixture();
+    fixture.cluster.isOld = true;
+    const { archiver } = fixture.start({ keyspace: "default" });
+    expect(archiver.status.problem).toContain("no time is restorable");
+    await fixture.run(60_000);
+    expect(archiver.status).toMatchObject({ problem: undefined, reportedMicros: 0, errors: { cluster: 0 } });
+    expect(fixture.logged.filter((line) => line.startsWith("warning"))).toEqual([
+      expect.stringContaining("partial archive: it holds only keyspace default"),
+      expect.stringMatching(/cannot report .* needs cluster version 7/),
+    ]);
+    fixture.cluster.isOld = false;
+    await fixture.run(11_000);
+    expect(fixture.cluster.reports.at(-1)).toMatchObject({ keyspace: "default", damaged: false });
   });
 });

@@ -1,11 +1,19 @@
+import { archiveLimits } from "#proto";
 import { formatTime } from "#proto/times";
+import { rangesOf, recordedCoverage } from "../archive/archive-index.ts";
+import type { Loss } from "../archive/losses.ts";
+import { markerName } from "../archive/objects.ts";
 import { Archive, openArchive } from "../archive/reader.ts";
+import type { Tail } from "../archive/segments.ts";
+import { partialText } from "../archive/warnings.ts";
 import { ensureArchive, SegmentWriter } from "../archive/writer.ts";
 import { sleep } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
 import type { Store } from "../base/store.ts";
 import { Appender, type AppenderParts, type ArchiverOptions } from "./appender.ts";
+import { restoreMarker, tailAfterLostIndex } from "./lost-objects.ts";
 import { FatalError, Retries } from "./retries.ts";
+import { Supervision } from "./supervision.ts";
 
 /** A waiting archiver takes over when the other one's next segment is this much overdue. */
 const takeOverMs = 5_000;
@@ -13,9 +21,16 @@ const takeOverMs = 5_000;
 const lastWritesMs = 1_000;
 /** A stop gives up on the last segment after this long. */
 const stopMsMax = 5_000;
+/** No archiver pauses longer between two segments. */
+const pauseMsMax = 60_000;
+/** Above this lag, plus the interval between segments, the archiver is not ready. */
+const readyLagMsMax = 60_000;
 
 export type ArchiverParts = ArchiverOptions &
-  Pick<AppenderParts, "store" | "source" | "clock" | "log" | "random">;
+  Pick<AppenderParts, "store" | "source" | "clock" | "log" | "random"> & {
+    /** Where users of the cluster find the archive, if the store's location is relative. */
+    readonly location?: string;
+  };
 
 export interface ArchiverStatus {
   /** Whether this archiver writes the archive, and does not wait for another one. */
@@ -28,6 +43,13 @@ export interface ArchiverStatus {
   readonly objects: number;
   readonly errors: Readonly<Record<"store" | "cluster", number>>;
   readonly lastError: string;
+  /** Why the archive cannot be relied on (R94). It names no object and no location. */
+  readonly problem: string | undefined;
+  readonly isDamaged: boolean;
+  readonly isPartial: boolean;
+  /** The start of the last complete check, and the last recorded report, in µs since 1970; 0 without one. */
+  readonly checkedMicros: number;
+  readonly reportedMicros: number;
 }
 
 /**
@@ -37,9 +59,12 @@ export interface ArchiverStatus {
 export class Archiver {
   readonly #parts: AppenderParts;
   readonly #startMicros: number;
+  readonly #location: string;
   readonly #stored = { storedMicros: 0, bytes: 0, objects: 0 };
   #archive: Archive | undefined;
   #appender: Appender | undefined;
+  #supervision: Supervision | undefined;
+  #cancelStopLimit = (): void => {};
   #isStopping = false;
   #isWoken = false;
   #endWait = (): void => {};
@@ -47,6 +72,7 @@ export class Archiver {
 
   constructor(parts: ArchiverParts) {
     this.#startMicros = parts.clock.wallMicros();
+    this.#location = parts.location ?? parts.store.location;
     this.#parts = {
       ...parts,
       store: this.#counted(parts.store),
@@ -61,11 +87,45 @@ export class Archiver {
 
   get status(): ArchiverStatus {
     const { clock, retries, keyspace } = this.#parts;
-    const safeMicros =
-      this.#appender?.safeMicros ?? this.#archive?.restorableRanges(keyspace).at(-1)?.toMicros;
-    const lagMs = Math.max(0, clock.wallMicros() - (safeMicros || this.#startMicros)) / 1_000;
     const { errors, lastError } = retries;
-    return { isActive: this.#appender !== undefined, lagMs, ...this.#stored, errors, lastError };
+    const checkAgeMs = this.#supervision?.checkAgeMs;
+    return {
+      isActive: this.#appender !== undefined,
+      lagMs: this.#lagMs,
+      ...this.#stored,
+      errors,
+      lastError,
+      problem: this.#problem,
+      isDamaged: this.#appender?.isDamaged ?? false,
+      isPartial: keyspace !== undefined,
+      checkedMicros: checkAgeMs === undefined ? 0 : clock.wallMicros() - checkAgeMs * 1_000,
+      reportedMicros: this.#supervision?.reportedMicros ?? 0,
+    };
+  }
+
+  get #safeMicros(): number {
+    if (this.#appender !== undefined) return this.#appender.safeMicros;
+    const tail = this.#archive?.tail;
+    if (tail === undefined) return 0;
+    return (
+      rangesOf(recordedCoverage(tail.index, tail.head.untilMicros), this.#parts.keyspace).at(-1)?.toMicros ??
+      0
+    );
+  }
+
+  get #lagMs(): number {
+    return Math.max(0, this.#parts.clock.wallMicros() - (this.#safeMicros || this.#startMicros)) / 1_000;
+  }
+
+  /** A waiting archiver checks nothing, and relies on the losses that the other one records. */
+  get #problem(): string | undefined {
+    if (this.#appender?.isDamaged === true)
+      return "the archive is damaged, and a new base is not complete yet";
+    if (this.#safeMicros === 0) return "no time is restorable yet";
+    if (this.#lagMs > readyLagMsMax + this.#parts.intervalMs) return "the archive is not recent";
+    if (this.#supervision === undefined) return undefined;
+    const { checkAgeMs = Number.POSITIVE_INFINITY } = this.#supervision;
+    return checkAgeMs > archiveLimits.checkAgeMsMax ? "the archive has no recent check" : undefined;
   }
 
   /** Resolves after `stop`. @throws BackupError if the archive or the cluster is the wrong one */
@@ -76,6 +136,7 @@ export class Archiver {
     }).finally(() => {
       this.#isStopping = true;
       this.#appender?.close();
+      this.#supervision?.close();
     });
   }
 
@@ -87,24 +148,24 @@ export class Archiver {
     if (this.#appender === undefined) this.#end.resolve();
     else {
       const what = `stopped without a last segment: ${this.#parts.retries.lastError || "it took too long"}`;
-      this.#parts.clock.after(stopMsMax, () => this.#end.reject(new BackupError("unavailable", what)));
+      this.#cancelStopLimit = this.#parts.clock.after(stopMsMax, () =>
+        this.#end.reject(new BackupError("unavailable", what)),
+      );
     }
   }
 
   async #follow(): Promise<void> {
-    const { store, retries, log, random } = this.#parts;
+    const { store, retries, log, random, keyspace } = this.#parts;
     let archive = await this.#open();
+    if (keyspace !== undefined) log(`warning: ${partialText(store.location, keyspace)}`);
     this.#archive = archive;
     while (!this.#isStopping) {
-      const { tail, tailDamage } = archive;
-      if (tailDamage !== undefined) {
-        const fix =
-          "repair it from a copy, or use another destination; kvorum backup verify lists the damage";
-        throw new BackupError("failed", `${tailDamage.message}\n  ${fix}`);
-      }
+      const { tail, loss } = await this.#endOf(archive);
       const untilMicros = tail?.head.untilMicros ?? 0;
       log(`archiving to ${store.location}${untilMicros === 0 ? "" : `, after ${formatTime(untilMicros)}`}`);
-      if (await this.#append(new SegmentWriter(store, archive.id, tail, random.hex(8)))) return;
+      const appender = new Appender(this.#parts, new SegmentWriter(store, archive.id, tail, random.hex(8)));
+      if (loss !== undefined) appender.noteLoss(loss);
+      if (await this.#append(appender, archive)) return;
       log(`another follower writes to ${store.location}; waiting until it stops`);
       retries.hasWorked = true;
       // The known tail may be pruned, so that no later segment follows it.
@@ -114,11 +175,23 @@ export class Archiver {
     }
   }
 
+  /** @throws BackupError if the last segments are damaged in a way that an operator should see first */
+  async #endOf(archive: Archive): Promise<{ readonly tail: Tail | undefined; readonly loss?: Loss }> {
+    const { tail, tailDamage } = archive;
+    if (tailDamage === undefined) return { tail };
+    const end = await this.#parts.retries.run("the archive", () => tailAfterLostIndex(archive));
+    if (end !== undefined) return end;
+    const fix = "repair it from a copy, or use another destination; kvorum backup verify lists the damage";
+    throw new BackupError("failed", `${tailDamage.message}\n  ${fix}`);
+  }
+
   /** The cluster is checked first, so that a wrong argument leaves no archive behind. */
   async #open(): Promise<Archive> {
     const { store, source, retries, keyspace, random } = this.#parts;
-    const isNew = (await retries.run("the archive", () => store.list(""))).length === 0;
-    if (isNew) {
+    const names = await retries.run("the archive", () => store.list(""));
+    if (names.includes("segments") && !names.includes(markerName))
+      await retries.run("the archive", () => restoreMarker(store, keyspace));
+    if (names.length === 0) {
       const { keyspaces } = await retries.run("the list of keyspaces", () => source.survey());
       if (keyspace !== undefined && !keyspaces.some(({ name }) => name === keyspace))
         throw new BackupError("notFound", `keyspace ${keyspace} does not exist`);
@@ -135,10 +208,12 @@ export class Archiver {
   }
 
   /** @returns true after a stop, false if another archiver has taken over */
-  async #append(writer: SegmentWriter): Promise<boolean> {
+  async #append(appender: Appender, { marker }: Archive): Promise<boolean> {
     const { clock, intervalMs } = this.#parts;
-    const appender = new Appender(this.#parts, writer);
+    const parts = { ...this.#parts, marker, location: this.#location, lagMs: () => this.#lagMs };
+    const supervision = new Supervision(parts, appender);
     this.#appender = appender;
+    this.#supervision = supervision;
     for (;;) {
       const isLast = this.#isStopping;
       if (isLast) {
@@ -148,11 +223,18 @@ export class Archiver {
       const startMs = clock.nowMs();
       this.#isWoken = false;
       if (!(await appender.round(isLast))) break;
-      if (isLast) return true;
+      if (isLast) {
+        this.#cancelStopLimit();
+        await supervision.reportStop();
+        return true;
+      }
+      supervision.afterRound();
       await this.#wait(startMs + intervalMs - clock.nowMs());
     }
     appender.close();
+    supervision.close();
     this.#appender = undefined;
+    this.#supervision = undefined;
     return this.#isStopping;
   }
 
@@ -160,7 +242,8 @@ export class Archiver {
     const { clock, retries, intervalMs } = this.#parts;
     for (let seenMs = clock.nowMs(); !this.#isStopping; await sleep(clock, intervalMs)) {
       if (await retries.run("the archive", () => archive.refresh())) seenMs = clock.nowMs();
-      const pauseMs = archive.tail?.head.pauseMs ?? 0;
+      // Without a tail the archive was deleted, and the other archiver may be about to continue it.
+      const pauseMs = archive.tail?.head.pauseMs ?? pauseMsMax;
       if (pauseMs === 0 || clock.nowMs() - seenMs >= pauseMs + takeOverMs) return;
     }
   }

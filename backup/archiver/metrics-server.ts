@@ -3,26 +3,24 @@ import { createServer, type Server } from "node:http";
 import { followerMetrics } from "#proto";
 import type { ArchiverStatus } from "./archiver.ts";
 
-/** Above this lag, plus the interval between segments, `/readyz` fails. */
-const readyLagMsMax = 60_000;
 const connectionsMax = 64;
 
 /**
- * Serves `/metrics`, `/healthz` (the process runs) and `/readyz` (the archive is recent). The responses have
- * only numbers, so they need no token.
+ * Serves `/metrics`, `/healthz` (the process runs) and `/readyz` (a recent state is checked and restorable).
+ * The responses have only numbers and fixed texts, so they need no token.
  * @throws the error of the operating system if the address cannot be used
  */
 export async function serveMetrics(
   address: { readonly host: string; readonly port: number },
-  intervalMs: number,
   status: () => ArchiverStatus,
 ): Promise<Server> {
   const respond = (path: string | undefined): readonly [number, string] => {
     if (path === "/metrics") return [200, metricsText(status())];
     if (path === "/healthz") return [200, "ok\n"];
     if (path !== "/readyz") return [404, "not found: try /metrics, /healthz or /readyz\n"];
-    const { lagMs } = status();
-    return [lagMs > readyLagMsMax + intervalMs ? 503 : 200, `the lag is ${Math.round(lagMs)} ms\n`];
+    const { lagMs, problem } = status();
+    const lag = `the lag is ${Math.round(lagMs)} ms\n`;
+    return problem === undefined ? [200, lag] : [503, `${lag}${problem}\n`];
   };
   const server = createServer(({ url = "" }, response) => {
     const [code, text] = respond(url.split("?")[0]);
@@ -33,7 +31,8 @@ export async function serveMetrics(
   return server;
 }
 
-function metricsText({ lagMs, storedMicros, isActive, errors, bytes, objects }: ArchiverStatus): string {
+function metricsText(status: ArchiverStatus): string {
+  const { lagMs, storedMicros, isActive, errors, bytes, objects } = status;
   const samples: Record<keyof typeof followerMetrics, readonly string[]> = {
     kvorum_backup_lag_seconds: [` ${lagMs / 1_000}`],
     kvorum_backup_last_success_timestamp_seconds: [` ${storedMicros / 1e6}`],
@@ -43,6 +42,10 @@ function metricsText({ lagMs, storedMicros, isActive, errors, bytes, objects }: 
     ),
     kvorum_backup_stored_bytes_total: [` ${bytes}`],
     kvorum_backup_stored_objects_total: [` ${objects}`],
+    kvorum_backup_damaged: [` ${Number(status.isDamaged)}`],
+    kvorum_backup_partial: [` ${Number(status.isPartial)}`],
+    kvorum_backup_last_check_timestamp_seconds: [` ${status.checkedMicros / 1e6}`],
+    kvorum_backup_last_report_timestamp_seconds: [` ${status.reportedMicros / 1e6}`],
   };
   const lines = Object.entries(followerMetrics).flatMap(([name, { type, help }]) => [
     `# HELP ${name} ${help}`,

@@ -7,6 +7,8 @@ const firstPauseMs = 100;
 const pauseMsMax = 5_000;
 /** A failure that goes on is logged again after this long, or when the cluster reports another code. */
 const repeatLogMs = 60_000;
+/** After this many failures in a row, that of a task is lasting. */
+const lastingFailures = 4;
 
 /** An error that no retry can fix, and that ends the archiver. */
 export class FatalError extends BackupError {}
@@ -22,6 +24,8 @@ export class Retries {
   readonly #random: Random;
   readonly #log: (text: string) => void;
   readonly #loggedMs = new Map<string, number>();
+  /** The latest message of each task whose failure is lasting. */
+  readonly #lasting = new Map<string, string>();
 
   constructor(clock: Timers, random: Random, log: (text: string) => void) {
     this.#random = random;
@@ -29,14 +33,25 @@ export class Retries {
     this.#log = log;
   }
 
+  /** The message of a task that has failed several times, and has not succeeded since. */
+  get lastingError(): string | undefined {
+    return [...this.#lasting.values()].at(-1);
+  }
+
   /** Retries `attempt` until it succeeds. @param what - names the task in the log */
   async run<T>(what: string, attempt: () => Promise<T>): Promise<T> {
-    for (let failures = 0; ; failures++) {
-      try {
-        return await attempt();
-      } catch (error) {
-        await this.backOff(what, error, failures);
+    try {
+      for (let failures = 0; ; failures++) {
+        try {
+          return await attempt();
+        } catch (error) {
+          if (failures >= lastingFailures && error instanceof Error)
+            this.#lasting.set(what, `${what}: ${error.message}`);
+          await this.backOff(what, error, failures);
+        }
       }
+    } finally {
+      this.#lasting.delete(what);
     }
   }
 

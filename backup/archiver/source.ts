@@ -1,8 +1,8 @@
-import { commitTimesSince } from "#proto";
+import { type ApiType, commitTimesSince } from "#proto";
 import { basePath, durationOf, type Received } from "#proto/responses";
 import type { KeyspaceFacts } from "../archive/archive-index.ts";
 import type { Survey } from "../archive/index-changes.ts";
-import { type Cluster, fetchAll, fetchOne, type Query } from "../base/cluster.ts";
+import { type Cluster, fetchAll, fetchOne, type Query, sendJson } from "../base/cluster.ts";
 import { BackupError, ClusterError } from "../base/errors.ts";
 
 type Lines = AsyncIterable<readonly string[]>;
@@ -22,6 +22,8 @@ export interface Source {
   feed(keyspace: string, afterMicros: number | undefined, isHurried: boolean): Promise<Lines>;
   /** One part of a backup. @param start - in hex; empty for the first part */
   part(keyspace: string, start: string): Promise<Lines>;
+  /** Records the state of the archive in the cluster. */
+  report(report: ApiType<"ArchiveReport">): Promise<ApiType<"ArchiveReceipt">>;
 }
 
 /** @param progressMs - how often an idle, hurried feed reports its resolved time */
@@ -67,6 +69,8 @@ export function clusterSource(client: Cluster, progressMs: number): Source {
       }),
     part: (keyspace, start) =>
       open(`${basePath(keyspace)}/backup`, { part: start === "" ? undefined : start }),
+    report: async (report) =>
+      (await sendJson(client, "POST", "/v1/admin/archives", report)) as ApiType<"ArchiveReceipt">,
   };
 }
 

@@ -5,6 +5,7 @@ import { type Cluster, fetchOne, sendJson } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError, ClusterError, isTransient } from "../base/errors.ts";
 import type { Store } from "../base/store.ts";
+import { Contact } from "./contact.ts";
 import { advance, GapError, planLoad } from "./replay.ts";
 import { fetchStatus, type Position, type Status, standbyPath } from "./state.ts";
 import { keysOf, keyspacesOf, Stopped, Target } from "./target.ts";
@@ -24,6 +25,8 @@ export interface ReplayerOptions {
   readonly confirm: (effect: string) => Promise<void>;
   /** The id of a position that may be discarded with its data. */
   readonly reload: string | undefined;
+  /** Where `kvorum promote` finds the archive, if the store's location is relative. */
+  readonly location?: string;
 }
 
 /**
@@ -35,6 +38,7 @@ export class Replayer {
   readonly #store: Store;
   readonly #options: ReplayerOptions;
   readonly #id: string;
+  readonly #contact: Contact;
   #archive: Archive | undefined;
   /** The position has named this process, so any other name there means a takeover. */
   #hasClaimed = false;
@@ -48,6 +52,7 @@ export class Replayer {
     this.#store = store;
     this.#options = options;
     this.#id = context.random.hex(8);
+    this.#contact = new Contact(context, this.#id, options.location ?? store.location);
   }
 
   /**
@@ -56,6 +61,14 @@ export class Replayer {
    * @throws BackupError if only the operator can help
    */
   async run(): Promise<string | undefined> {
+    try {
+      return await this.#run();
+    } finally {
+      this.#contact.close();
+    }
+  }
+
+  async #run(): Promise<string | undefined> {
     const { cluster, log, onStop } = this.#context;
     onStop(() => {
       this.#isStopped = true;
@@ -84,15 +97,17 @@ export class Replayer {
   async #follow(status: Status): Promise<void> {
     this.#archive ??= await openArchive(this.#store);
     const [context, archive, checkStop] = [this.#context, this.#archive, this.#checkStop];
-    await archive.refresh();
+    await this.#contact.refresh(archive);
     const target = await this.#attach(archive, status);
+    this.#contact.start();
     try {
-      for (let idlePolls = 0; idlePolls < idlePollsMax; await archive.refresh()) {
+      for (let idlePolls = 0; idlePolls < idlePollsMax; await this.#contact.refresh(archive)) {
         checkStop();
         const { phase } = target.position;
         const hasAdvanced = await advance({ context, archive, target, checkStop });
         if (phase === "loading" || this.#retryMs > 0) this.#report(followingText(archive, target.position));
         this.#retryMs = 0;
+        this.#contact.error = undefined;
         idlePolls = hasAdvanced ? 0 : idlePolls + 1;
         if (!hasAdvanced) await context.sleep(pollMs);
       }
@@ -169,8 +184,10 @@ export class Replayer {
     const code = error instanceof ClusterError ? error.problem.code : undefined;
     const isOutdated = code === "conflict" || code === "standby" || code === "no_such_keyspace";
     if (!isOutdated && !isTransient(error)) throw error;
-    if (error instanceof Error && (!isOutdated || this.#retryMs > 0))
+    if (error instanceof Error && (!isOutdated || this.#retryMs > 0)) {
+      this.#contact.error = error.message;
       this.#report(`${error.message}; retrying`);
+    }
     this.#retryMs = Math.min(retryMsMax, 2 * this.#retryMs || 50);
     await this.#context.sleep(this.#retryMs);
   }
@@ -196,9 +213,10 @@ function promotedText({ state }: Status, { id, time }: Position): string {
   return `the cluster was promoted${at}, and follows no archive\n  ${next}\n`;
 }
 
-function followingText({ store }: Archive, { phase, time }: Position): string {
-  if (phase === "loading" || time === undefined) return `loading ${store.location}`;
-  return `following ${store.location} from ${formatTime(time)}`;
+function followingText({ store, marker }: Archive, { phase, time }: Position): string {
+  const partial = marker.keyspace === undefined ? "" : ` (partial: only keyspace ${marker.keyspace})`;
+  if (phase === "loading" || time === undefined) return `loading ${store.location}${partial}`;
+  return `following ${store.location} from ${formatTime(time)}${partial}`;
 }
 
 function withReload(what: string, { id, phase }: Position): BackupError {

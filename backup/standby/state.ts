@@ -20,7 +20,21 @@ export async function fetchStatus(cluster: Cluster): Promise<Status> {
   }
 }
 
-export function describeStatus({ state, position, lag_ms: lagMs = 0 }: Status): string {
+export function describeStatus(status: Status): string {
+  const { contact, warning } = status;
+  return [
+    stateText(status),
+    ...(contact === undefined ? [] : [contactText(contact)]),
+    ...(warning === undefined ? [] : [warning]),
+  ].join("; ");
+}
+
+function contactText({ age_ms: ageMs, archive: { end, keyspace } }: ApiType<"StandbyContact">): string {
+  const partial = keyspace === undefined ? "" : `, and is partial: it holds only keyspace ${keyspace}`;
+  return `at the last contact, ${(ageMs / 1000).toFixed(1)} s ago, the archive ended at ${formatTime(end)}${partial}`;
+}
+
+function stateText({ state, position, lag_ms: lagMs = 0 }: Status): string {
   const { archive, time, load } = position ?? {};
   switch (state) {
     case "primary":

@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { existsSync, readdirSync } from "node:fs";
-import { link, mkdir, open, readdir, readFile, rm, rmdir } from "node:fs/promises";
+import { link, mkdir, open, readdir, readFile, rm, rmdir, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { errorCode } from "#proto/responses";
 import { markerName } from "../archive/objects.ts";
@@ -21,6 +21,8 @@ export class DirectoryStore implements Store {
   /** Folders whose own entries are known to be durable. */
   readonly #synced = new Set<string>();
   #prepared: Promise<void> | undefined;
+  /** The file system of the directory, once it is prepared. */
+  #device: number | undefined;
 
   constructor(location: string) {
     this.location = location;
@@ -33,6 +35,7 @@ export class DirectoryStore implements Store {
 
   create(name: string, bytes: Uint8Array): Promise<boolean> {
     return this.#attempt("write", name, async () => {
+      if (name === markerName && (await this.#isOnSameDevice())) this.#prepared = undefined;
       this.#prepared ??= this.#prepare().catch((error: unknown) => {
         this.#prepared = undefined;
         throw error;
@@ -77,15 +80,25 @@ export class DirectoryStore implements Store {
   }
 
   /**
-   * Runs once, so that a directory that disappears later, for example by an unmount, causes errors and is not
-   * replaced by a part of an archive. It also removes the temporary files of killed processes; a live one
-   * retries its write.
+   * Runs only before the first object and before a marker, so that a directory that disappears causes
+   * errors, and is not replaced by a part of an archive. It also removes the temporary files of killed
+   * processes; a live one retries its write.
    */
   async #prepare(): Promise<void> {
     const folder = join(this.#root, unfinishedFolder);
     await mkdir(folder, { recursive: true, mode: 0o700 });
     await unless(["EACCES"], syncFolder(dirname(this.#root)));
     for (const name of await readdir(folder)) await rm(join(folder, name), { force: true });
+    this.#device = (await stat(folder)).dev;
+    this.#synced.clear();
+  }
+
+  /** Tells a deleted directory from an unmounted one, which must not be replaced on another disk (R94). */
+  async #isOnSameDevice(): Promise<boolean> {
+    for (let path = this.#root; ; path = dirname(path)) {
+      const found = await unless(["ENOENT"], stat(path));
+      if (found !== undefined) return found.dev === this.#device;
+    }
   }
 
   async #link(from: string, name: string): Promise<boolean> {

@@ -79,8 +79,8 @@ export class ArchiveFixture {
     this.#index = { ...writer.index, cluster: "fixture" };
   }
 
-  static async create(store: Store = new MemoryStore()): Promise<ArchiveFixture> {
-    const { id } = await ensureArchive(store, { id: random.hex(16) });
+  static async create(store: Store = new MemoryStore(), keyspace?: string): Promise<ArchiveFixture> {
+    const { id } = await ensureArchive(store, { id: random.hex(16), keyspace });
     return new ArchiveFixture(store, new SegmentWriter(store, id, undefined, "fixture"));
   }
 

@@ -1,3 +1,4 @@
+import type { ApiType } from "#proto";
 import type { Random, VirtualClock } from "#runtime";
 import type { Survey } from "../archive/index-changes.ts";
 import type { Source } from "../archiver/source.ts";
@@ -35,6 +36,10 @@ export class ModelCluster implements Source {
   delivered = 0;
   /** Progress events without a transaction. Each costs every idle shard of its keyspace a log entry. */
   idleProgress = 0;
+  readonly reports: ApiType<"ArchiveReport">[] = [];
+  /** Whether it is of a release without records of archives. */
+  isOld = false;
+  baseRequest: number | undefined;
   readonly #states: { readonly micros: number; readonly state: State }[] = [];
   readonly #keyspaces = new Map<string, ModelKeyspace>();
   readonly #clock: VirtualClock;
@@ -114,6 +119,14 @@ export class ModelCluster implements Source {
   async nowMicros(): Promise<number> {
     await this.#request();
     return this.#clock.wallMicros();
+  }
+
+  async report(report: ApiType<"ArchiveReport">): Promise<ApiType<"ArchiveReceipt">> {
+    await this.#request();
+    if (this.isOld) throw failure("no_such_route");
+    this.reports.push(report);
+    if (report.base_served === this.baseRequest) this.baseRequest = undefined;
+    return { id: "model", ...(this.baseRequest === undefined ? {} : { base_request: this.baseRequest }) };
   }
 
   isRecoveryOf(cluster: string, earlier: string): Promise<boolean> {
@@ -207,6 +220,6 @@ export class ModelCluster implements Source {
   }
 }
 
-function failure(code: "unavailable" | "compacted" | "no_such_keyspace"): ClusterError {
+function failure(code: "unavailable" | "compacted" | "no_such_keyspace" | "no_such_route"): ClusterError {
   return new ClusterError("unavailable", code, { code });
 }

@@ -1,4 +1,4 @@
-/** The one judgement of an archive's health, which the command line and the dashboard repeat (R94). @module */
+/** Judges an archive's health, which the command line and the dashboard repeat (R94). @module */
 import { type ApiType, archiveLimits, shortArchiveId } from "#proto";
 import type { Model } from "../model/model.ts";
 import type { ArchiveReport, ArchiveRow } from "../state/records.ts";
@@ -59,6 +59,6 @@ function healthOf(report: ArchiveReport, nowMicros: number): Health {
   if (checkAgeMs > archiveLimits.checkAgeMsMax)
     return failing("unchecked", `its last check was ${Math.round(checkAgeMs / 60_000)} min ago`);
   if (loss !== undefined && nowMicros - loss.time < lossShownMicros)
-    return failing("ok", `it lost an object before ${isoOf(loss.time)}: ${loss.detail}`);
+    return failing("ok", `it lost an object at about ${isoOf(loss.time)}: ${loss.detail}`);
   return error === undefined ? { state: "ok" } : { state: "ok", problem: error };
 }

@@ -342,8 +342,8 @@ export class Leader {
   }
 
   /**
-   * Proposes audit records or an archiver's report. They do not count as proposals in flight, or a steady flow
-   * of them would keep the leader from planning and from serving admin requests.
+   * Proposes audit records or an archiver's report. They do not count as proposals in flight, or a steady
+   * flow of them would keep the leader from planning and from serving admin requests.
    */
   record(command: Command, done: (result: ProposalOutcome) => void): void {
     if (!this.#active || checkClusterVersion(command, this.#clusterVersion) !== undefined)

@@ -84,7 +84,7 @@ const records = {
       "cluster.raise": { version: "positive" },
       /** Makes the cluster a standby, or promotes it. */
       "cluster.standby": { on: "boolean" },
-      /** Closes the cluster for a rebuild. An unfinished one of another source must be named in `replaces`. */
+      /** Closes the cluster for a rebuild. `replaces` must name an unfinished one of another source. */
       "cluster.close": { source: "string", replaces: "string?" },
       /** Ends the rebuild of `source`, whose revisions are below `floorMicros`; without one, only opens. */
       "cluster.open": { source: "string?", floorMicros: "uint?", force: "flag" },

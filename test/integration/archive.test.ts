@@ -22,7 +22,7 @@ it("a follower resumes without a gap after kill -9, and archives the last write 
   await second.untilLogged(/archiving to .*, after/);
   const metrics = async (): Promise<string> => (await fetch(`http://${address}/metrics`)).text();
   await expect.poll(metrics).toMatch(/^kvorum_backup_stored_objects_total (?:[2-9]|\d\d+)$/m);
-  expect((await fetch(`http://${address}/readyz`)).status).toBe(200);
+  await expect.poll(async () => (await fetch(`http://${address}/readyz`)).status).toBe(200);
   const last = await cluster.put("last", "4");
   await second.stop();
   expect(second.exit, second.logTail).toEqual({ code: 0, signal: null });

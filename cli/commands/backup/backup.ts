@@ -6,6 +6,7 @@ import { consistent, json, keyspace } from "../../args/flags.ts";
 import type { Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
 import { environmentOf } from "./environment.ts";
+import { noteImplicitKeyspace } from "./scope.ts";
 import { keyringOf } from "./store.ts";
 
 /** `kvorum backup DIR|-` */
@@ -19,6 +20,7 @@ export const backup: Run = async (context) => {
     isConsistent: values.get(consistent, false),
     keyring: await keyringOf(context, target),
   };
+  noteImplicitKeyspace(context);
   if (target === "-") {
     const write = (chunk: Uint8Array): Promise<void> => {
       io.out(chunk);

@@ -8,6 +8,7 @@ import type { Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { environmentOf } from "./environment.ts";
 import { baseEvery, interval, keep, metrics } from "./flags.ts";
+import { absoluteLocation, noteImplicitKeyspace } from "./scope.ts";
 import { openArchiveStore } from "./store.ts";
 
 const dayMs = 86_400_000;
@@ -27,11 +28,13 @@ export const followCluster: Run = async (context) => {
     throw new UsageError("--interval: expected a duration from 200ms to 1m");
   if (options.baseEveryMs < 1_000) throw new UsageError("--keep and --base-every: expected at least 1s");
   const { cluster, clock, random, log } = environmentOf(context);
+  noteImplicitKeyspace(context);
   const { store, keyring } = await openArchiveStore(context, args[0] ?? "", "archiver");
   if (keyring !== undefined) log(`encrypting with the key ${keyring.recipient}`);
   const archiver = new Archiver({
     ...options,
     store,
+    location: absoluteLocation(args[0] ?? ""),
     source: clusterSource(cluster, Math.min(Math.ceil(options.intervalMs / 2), 5_000)),
     clock,
     log,
@@ -40,7 +43,7 @@ export const followCluster: Run = async (context) => {
   const address = values.get(metrics);
   const server =
     address &&
-    (await serveMetrics(address, options.intervalMs, () => archiver.status).catch((error: unknown) => {
+    (await serveMetrics(address, () => archiver.status).catch((error: unknown) => {
       const what = `--metrics: cannot listen on ${addressText(address)}: ${errorCode(error)}`;
       throw new CommandError(exitCodes.failed, what);
     }));

@@ -150,3 +150,23 @@ it("a directory store never replaces an object, and does not re-create a directo
   rmSync(root, { recursive: true });
   await expect(store.create("a/b/d", Buffer.of(1))).rejects.toThrow("ENOENT");
 });
+
+it("a directory store re-creates a deleted directory for its marker (R94)", async () => {
+  const store = new DirectoryStore(join(folder, "deleted", "archive"));
+  await store.create("a/b/c", Buffer.of(1));
+  rmSync(join(folder, "deleted"), { recursive: true });
+  for (const name of ["archive.json", "a/b/d"]) expect(await store.create(name, Buffer.of(1))).toBe(true);
+});
+
+it("verify and a backup say that they cover only one keyspace (R94)", async () => {
+  const partial = join(folder, "partial");
+  await ArchiveFixture.create(new DirectoryStore(partial), "users");
+  expect((await cli.kvorum(["backup", "verify", partial])).out).toMatch(/^partial .* only keyspace users$/m);
+  cli.respond = () => problem(403, "forbidden");
+  for (const flags of [[], ["--follow"]]) {
+    const { err } = await cli.kvorum(["backup", join(folder, "none"), ...flags], {
+      environment: { KVORUM_KEYSPACE: "users" },
+    });
+    expect(err).toContain("only keyspace users, because KVORUM_KEYSPACE is set");
+  }
+});

@@ -29,6 +29,8 @@ export async function verify(context: Context, source: string): Promise<number> 
     keyspaces: keyspaces.map(({ name, ranges: own }) => ({ name, ranges: own.map(times) })),
     ...{ bases, segments, transactions, damaged, damage },
     encryption_keys: used,
+    lost: checked.lost || undefined,
+    partial: checked.keyspace,
   };
   print(context, document, () => textOf(checked) + keyLines(used));
   return damaged > 0 || ranges.length === 0 ? exitCodes.failed : exitCodes.ok;
@@ -43,6 +45,8 @@ function textOf({
   bases,
   segments,
   transactions,
+  lost,
+  keyspace: only,
 }: Checked): string {
   const periods = [
     ...ranges.map((range) => ({ ...range, text: `restorable  ${rangeText(range)}` })),
@@ -51,10 +55,12 @@ function textOf({
   const listOf = (all: readonly TimeRange[]): string => all.map(rangeText).join(", ") || "none";
   const different = keyspaces.filter((keyspace) => listOf(keyspace.ranges) !== listOf(ranges));
   const lines = [
+    ...(only === undefined ? [] : [`partial     it holds only keyspace ${only}`]),
     ...periods.sort((a, b) => a.fromMicros - b.fromMicros).map(({ text }) => text),
     ...(ranges.length === 0 ? ["no time is restorable"] : []),
     ...different.map(({ name, ranges: own }) => `keyspace ${name} alone: ${listOf(own)}`),
     ...damage.map((text) => `damaged: ${text}`),
+    ...(lost === 0 ? [] : [`lost earlier, and made up for by new bases: ${plural(lost, "object")}`]),
     `bases: ${bases}, segments: ${segments}, transactions: ${transactions}, damaged objects: ${damaged}`,
   ];
   return `${lines.join("\n")}\n`;

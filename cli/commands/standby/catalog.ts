@@ -1,11 +1,12 @@
 import { clientSettings } from "../../args/flags.ts";
 import type { Command } from "../../command.ts";
-import { confirmed, drainUntil, whileLoading } from "./flags.ts";
+import { encryptionKeyFile, s3Addressing } from "../backup/flags.ts";
+import { archiveSource, confirmed, drainUntil, whileLoading } from "./flags.ts";
 
 export const standbyCommands: readonly Command[] = [
   {
     name: "standby",
-    summary: "Show a standby's position and lag, or make this cluster reject writes",
+    summary: "Show a standby's position, lag and last contact, or make this cluster reject writes",
     args: ["[action]"],
     examples: ["kvorum standby", "kvorum standby enter    # on the primary, before a planned switch"],
     actions: ["enter"],
@@ -15,11 +16,19 @@ export const standbyCommands: readonly Command[] = [
   },
   {
     name: "promote",
-    summary: "Make a standby accept writes, and stop its follower",
+    summary: "Make a standby accept writes once it has reached the end of its archive",
     args: [],
     examples: ["kvorum promote", "kvorum promote --until 2026-03-01T12:00:01.000000Z --yes"],
     passes: false,
-    settings: [confirmed, drainUntil, whileLoading, ...clientSettings],
+    settings: [
+      confirmed,
+      drainUntil,
+      whileLoading,
+      archiveSource,
+      encryptionKeyFile,
+      s3Addressing,
+      ...clientSettings,
+    ],
     load: async () => (await import("./commands.ts")).promote,
   },
 ];

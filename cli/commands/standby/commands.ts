@@ -1,11 +1,12 @@
 import {
   awaitPosition,
+  type CaughtUp,
+  catchUp,
   describeStatus,
   type Environment,
   enterStandby,
   fetchStatus,
   promoteStandby,
-  type Status,
 } from "#backup";
 import { fetchOne, print } from "../../api/documents.ts";
 import { UsageError } from "../../args/setting.ts";
@@ -13,8 +14,9 @@ import { formatTime, timeResolver } from "../../args/times.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { environmentOf } from "../backup/environment.ts";
+import { openArchiveStore } from "../backup/store.ts";
 import { confirm } from "./confirm.ts";
-import { confirmed, drainUntil, whileLoading } from "./flags.ts";
+import { archiveSource, confirmed, drainUntil, whileLoading } from "./flags.ts";
 
 /** `kvorum standby [enter]` */
 export const standby: Run = async (context) => {
@@ -47,7 +49,7 @@ export const promote: Run = async (context) => {
   if (force && values.source(whileLoading) !== "flag")
     throw new UsageError("promote: --force is valid only on the command line");
   const environment = environmentOf(context);
-  const status = await drain(context, environment);
+  const { status, warnings } = await drain(context, environment, force);
   const { state } = status;
   if (status.serial === 0) throw new CommandError(exitCodes.failed, "this cluster is not a standby");
   if (state === "loading" && !force) {
@@ -56,6 +58,7 @@ export const promote: Run = async (context) => {
   }
   if (state !== "primary" && state !== "promoting") {
     io.err(`standby: ${describeStatus(status)}\n`);
+    for (const warning of warnings) environment.log(`warning: ${warning}`);
     if (!values.get(confirmed, false))
       await confirm(context, "promote", "makes the cluster accept writes, and it can follow no further");
   }
@@ -63,14 +66,28 @@ export const promote: Run = async (context) => {
   const time = promoted.position?.time;
   const data = time === undefined ? "" : `; it has every transaction of its source up to ${formatTime(time)}`;
   const what = state === "primary" ? "the cluster was promoted already" : "the cluster accepts writes";
-  return print(context, promoted, () => `${what}${data}\n`);
+  // The command knows more of the archive than the cluster does.
+  return print(context, { ...promoted, warning: warnings.join("; ") || undefined }, () => `${what}${data}\n`);
 };
 
-/** Reads the status, after the standby has reached `--until`. */
-async function drain({ values, io }: Context, environment: Environment): Promise<Status> {
+/** Reads the status, after the standby has reached `--until` and, unless forced, the end of its archive. */
+async function drain(context: Context, environment: Environment, force: boolean): Promise<CaughtUp> {
+  const { values, io } = context;
   const first = await fetchStatus(environment.cluster);
   const untilMicros = await timeResolver(values, async () => first.time)(drainUntil);
-  if (untilMicros === undefined) return first;
-  const onWait = (): void => io.err(`waiting for ${formatTime(untilMicros)}: ${describeStatus(first)}\n`);
-  return awaitPosition(environment, first, untilMicros, onWait);
+  const onWait = (): void =>
+    io.err(`waiting for ${formatTime(untilMicros ?? 0)}: ${describeStatus(first)}\n`);
+  const status =
+    untilMicros === undefined ? first : await awaitPosition(environment, first, untilMicros, onWait);
+  if (status.state !== "following") return { status, warnings: [] };
+  if (force)
+    return {
+      status,
+      warnings: ["--force does not wait for the end of the archive, whose later writes are lost"],
+    };
+  return catchUp(environment, status, {
+    untilMicros,
+    location: values.get(archiveSource),
+    openStore: async (location) => (await openArchiveStore(context, location, "promotion")).store,
+  });
 }

@@ -21,10 +21,15 @@ export const confirmed: Setting<boolean> = switchSetting({
 });
 export const whileLoading: Setting<boolean> = switchSetting({
   flag: "force",
-  help: "promote a standby that is loading, although its data is incomplete",
+  help: "promote at once, even if the standby is loading or the archive has later writes",
 });
 export const drainUntil: Setting<TimeArgument> = timeSetting({
   flag: "until",
   value: "TIME",
   help: "first wait until the standby has every transaction up to TIME, which kvorum standby enter prints",
+});
+export const archiveSource: Setting<string> = textSetting({
+  flag: "archive",
+  value: "SOURCE",
+  help: "where to look for the archive's end if the replayer is silent (default: the location that it reported)",
 });

@@ -1,7 +1,7 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { DirectoryStore, type Keyring } from "#backup";
 import {
   ArchiveFixture,
@@ -162,6 +162,8 @@ it("a promotion fences the follower, and only a fresh decision makes it follow a
   expect((await fixture.kvorum("status")).out).toMatch(
     /standby +following archive \w+, complete up to 2020-/,
   );
+  // A promotion waits for a replayer that has just reported.
+  cluster.clock.advance(6_000);
   expect(await fixture.kvorum("promote")).toMatchObject(failure(2, "--yes"));
   await fixture.transfers(4, 400);
   const pass = fixture.onApply;
@@ -181,6 +183,7 @@ it("a promotion fences the follower, and only a fresh decision makes it follow a
   expect(cluster.values("mine")).toEqual(["mine"]);
   await fixture.follow(reloadOf(out));
   expect([fixture.stored, cluster.values("mine")]).toEqual([fixture.balances, [undefined]]);
+  cluster.clock.advance(6_000);
   expect(await fixture.kvorum(`promote --yes --until ${fixture.time}`)).toMatchObject({ code: 0 });
   expect((await fixture.follow(reloadOf(out))).out).toContain("was promoted");
   expect(cluster.put("mine")).toMatchObject({ kind: "put" });
@@ -365,4 +368,63 @@ it("follows an encrypted archive, and without its key leaves the cluster as it i
   writeFileSync(path, keyFileOf(oldKey, newKey));
   expect(await fixture.follow(flag)).toMatchObject({ code: 0 });
   expect(fixture.stored).toEqual(fixture.balances);
+});
+
+describe("promote and the end of the archive (R94)", () => {
+  /** A standby whose replayer has reported, and has then stopped. */
+  async function abandoned(): Promise<Fixture> {
+    const fixture = await Fixture.open();
+    await fixture.follow();
+    await expect.poll(async () => (await fixture.kvorum("standby")).out).toContain("at the last contact");
+    fixture.cluster.clock.advance(11_000);
+    return fixture;
+  }
+
+  it("does not drop a write that was archived after the replayer died, unless forced", async () => {
+    const fixture = await abandoned();
+    await fixture.write({ key: "late", value: "1" });
+    expect((await fixture.kvorum("standby")).out).toMatch(/the archive ended at 2020-.*silent for \d+ s/);
+    expect((await fixture.kvorum("doctor")).out).toMatch(/^warning +standby: .*silent/m);
+    expect(await fixture.kvorum("promote --yes")).toMatchObject(failure(1, "the archive has later ones"));
+    expect(fixture.cluster.put("mine")).toMatchObject({ code: "standby" });
+    expect(await fixture.kvorum("promote --yes --force")).toMatchObject(failure(0, "later writes are lost"));
+  });
+
+  it("does not drop a keyspace whose keys are only in its base", async () => {
+    const fixture = await abandoned();
+    fixture.archive.keyspace("users");
+    await fixture.archive.base("users", [{ key: "u", value: "1" }], fixture.time + 1);
+    await fixture.segment();
+    expect(await fixture.kvorum("promote --yes")).toMatchObject(failure(1, "the archive has later ones"));
+  });
+
+  it("needs no replayer if only the archive's time has advanced", async () => {
+    const fixture = await abandoned();
+    await fixture.segment();
+    const { code, out, err } = await fixture.kvorum("promote --yes --json");
+    expect([code, err]).toEqual([0, expect.stringContaining("the archive has no writes after")]);
+    expect(JSON.parse(out)).not.toHaveProperty("warning");
+  });
+
+  it("warns if the store is gone too, and finds it where --archive says", async () => {
+    const fixture = await abandoned();
+    await fixture.write({ key: "late", value: "1" });
+    renameSync(join(fixture.folder, "a"), join(fixture.folder, "b"));
+    expect(await fixture.kvorum("promote --yes --archive DIR/b")).toMatchObject(failure(1, "later ones"));
+    expect(await fixture.kvorum("promote --yes --archive DIR/c")).toMatchObject(
+      failure(1, "holds no archive"),
+    );
+    const { code, out } = await fixture.kvorum("promote --yes --json");
+    expect([code, JSON.parse(out).warning]).toEqual([
+      0,
+      expect.stringMatching(/will be lost: .* is unknown/),
+    ]);
+  });
+
+  it("warns if the archive ends in a gap that no replayer can pass", async () => {
+    const fixture = await abandoned();
+    fixture.archive.keyspace("users");
+    await fixture.write({ key: "late", value: "1" });
+    expect(await fixture.kvorum("promote --yes")).toMatchObject(failure(0, "in a gap"));
+  });
 });

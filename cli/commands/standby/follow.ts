@@ -4,6 +4,7 @@ import { UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
 import { environmentOf } from "../backup/environment.ts";
+import { absoluteLocation } from "../backup/scope.ts";
 import { openArchiveStore } from "../backup/store.ts";
 import { confirm } from "./confirm.ts";
 import { followArchive, reload } from "./flags.ts";
@@ -32,6 +33,7 @@ export const restoreAndFollow: Run = async (context) => {
       if (!values.get(yes, false)) await confirm(context, "restore", effect);
     },
     reload: values.get(reload),
+    location: absoluteLocation(source),
   };
   const { store } = await openArchiveStore(context, source, "replayer");
   const promoted = await new Replayer(environmentOf(context), store, options).run();

@@ -1,0 +1,89 @@
+import { type ApiType, archivesSince, reportText, standbyContactEveryMs } from "#proto";
+import { invariant } from "#runtime";
+import type { Archive } from "../archive/reader.ts";
+import { sendJson } from "../base/cluster.ts";
+import type { Environment } from "../base/environment.ts";
+import { BackupError, hasCode } from "../base/errors.ts";
+import { standbyPath } from "./state.ts";
+
+/** A standby of an earlier version is tried again this rarely, in case it has been upgraded. */
+const unsupportedPauseMs = 30_000;
+
+/**
+ * Tells a standby what its replayer knows of the archive's end (R94). It has its own timer, so that it also
+ * reports during a long load or while the store is down, and no failure of it stops the replay.
+ */
+export class Contact {
+  /** Why the replayer is retrying. */
+  error: string | undefined;
+  readonly #context: Environment;
+  readonly #follower: string;
+  readonly #location: string;
+  #seen: { readonly archive: Archive; readonly atMs: number } | undefined;
+  #state: "idle" | "running" | "closed" = "idle";
+  #isUnsupported = false;
+  #cancel = (): void => {};
+
+  constructor(context: Environment, follower: string, location: string) {
+    this.#context = context;
+    this.#follower = follower;
+    this.#location = location;
+  }
+
+  /** Looks for the end. The result covers every segment that was stored before the call. */
+  async refresh(archive: Archive): Promise<void> {
+    const atMs = this.#context.clock.nowMs();
+    await archive.refresh();
+    // An archive that was deleted or damaged has no end that a promotion could rely on.
+    const hasEnd = archive.tail !== undefined && archive.tailDamage === undefined;
+    if (hasEnd || this.#seen === undefined) this.#seen = { archive, atMs };
+  }
+
+  /** Call it once the position names this replayer. */
+  start(): void {
+    if (this.#state !== "idle") return;
+    this.#state = "running";
+    void this.#send();
+  }
+
+  close(): void {
+    this.#state = "closed";
+    this.#cancel();
+  }
+
+  async #send(): Promise<void> {
+    const { cluster, clock, log } = this.#context;
+    try {
+      await sendJson(cluster, "PUT", `${standbyPath}/contact`, {
+        follower: this.#follower,
+        archive: this.#report(),
+      });
+      this.#isUnsupported = false;
+    } catch (error) {
+      // The replay meets any other failure of the cluster too, and reports it.
+      if (!(error instanceof BackupError)) throw error;
+      const isUnsupported = hasCode(error, "no_such_route") || hasCode(error, "blocked");
+      if (isUnsupported && !this.#isUnsupported)
+        log(`warning: below cluster version ${archivesSince} the standby cannot show the archive's end`);
+      this.#isUnsupported ||= isUnsupported;
+    }
+    if (this.#state === "closed") return;
+    const pauseMs = this.#isUnsupported ? unsupportedPauseMs : standbyContactEveryMs;
+    this.#cancel = clock.after(pauseMs, () => void this.#send());
+  }
+
+  #report(): ApiType<"FollowedArchive"> {
+    invariant(this.#seen !== undefined, "a replayer reads the archive before it claims the position");
+    const { archive, atMs } = this.#seen;
+    const { keyspace } = archive.marker;
+    return {
+      location: reportText(this.#location),
+      ...(keyspace === undefined ? {} : { keyspace }),
+      end: archive.tail?.head.untilMicros ?? 0,
+      restorable_end: archive.restorableRanges().at(-1)?.toMicros ?? 0,
+      ...(archive.lastWriteMicros === 0 ? {} : { last_write: archive.lastWriteMicros }),
+      read_age_ms: Math.round(this.#context.clock.nowMs() - atMs),
+      ...(this.error === undefined ? {} : { error: reportText(this.error) }),
+    };
+  }
+}
