@@ -482,6 +482,7 @@ function checkConfig(config: CoreConfig): void {
   invariant(config.heartbeatTicks > 0, "heartbeatTicks must be positive");
   invariant(config.electionTicks > config.heartbeatTicks, "electionTicks must exceed heartbeatTicks");
   invariant(config.maxInflightMessages > 0, "maxInflightMessages must be positive");
+  invariant((config.maxEntriesPerMessage ?? 1) > 0, "maxEntriesPerMessage must be positive");
   invariant(config.maxCommittedBytesPerReady > 0, "maxCommittedBytesPerReady must be positive");
   invariant(
     config.maxInflightBytes === 0 || config.maxInflightBytes >= config.maxEntriesBytesPerMessage,

@@ -220,6 +220,26 @@ describe("sending", () => {
     expect(cluster.texts(2)).toHaveLength(6);
   });
 
+  it("R13: a lagging follower gets a limited number of entries for each response", () => {
+    const cluster = led({ config: { maxEntriesPerMessage: 4 } });
+    cluster.isolate(2);
+    for (let i = 0; i < 30; i++) cluster.propose(1, "x");
+    cluster.settle();
+    cluster.lose();
+    cluster.tick(1);
+    const entriesPerRound: number[] = [];
+    for (let round = 0; round < 20; round++) {
+      cluster.process(1);
+      const appends = cluster.pool.filter(({ kind, to }) => kind === "append" && to === 2);
+      entriesPerRound.push(appends.flatMap(({ entries }) => entries ?? []).length);
+      cluster.deliver(2);
+      cluster.process(2);
+      cluster.deliver(1);
+    }
+    expect(entriesPerRound.filter((count) => count > 0)).toEqual([4, 4, 4, 4, 4, 4, 4, 2]);
+    expect(cluster.texts(2)).toHaveLength(30);
+  });
+
   it("the commit index is sent only to followers that can use it", () => {
     const cluster = led();
     cluster.settle();

@@ -178,9 +178,13 @@ export class RaftLog {
   }
 
   /** Entries from `low` onward, up to `maxBytes` but at least one; undefined if compacted. */
-  entriesFrom(low: number, maxBytes: number): readonly Entry[] | undefined {
+  entriesFrom(
+    low: number,
+    maxBytes: number,
+    maxCount: number = Number.POSITIVE_INFINITY,
+  ): readonly Entry[] | undefined {
     if (low > this.#last) return noEntries;
-    return this.slice(low, this.#last + 1, maxBytes);
+    return this.slice(low, Math.min(this.#last + 1, low + maxCount), maxBytes);
   }
 
   /** Entries in [low, high), up to `maxBytes` but at least one; undefined if compacted. */

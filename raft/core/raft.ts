@@ -171,10 +171,11 @@ export class Raft {
     const previous = peer.next - 1;
     const previousTerm = this.log.term(previous);
     if (previousTerm === undefined) return this.#sendSnapshot(peer);
+    const { maxEntriesBytesPerMessage, maxEntriesPerMessage } = this.config;
     let entries: readonly Entry[] | undefined = [];
     // With a full window, send only empty appends. They reveal whether the appends in flight were lost.
     if (peer.state !== "Replicate" || !peer.inflights.full) {
-      entries = this.log.entriesFrom(peer.next, this.config.maxEntriesBytesPerMessage);
+      entries = this.log.entriesFrom(peer.next, maxEntriesBytesPerMessage, maxEntriesPerMessage);
       if (entries === undefined) return this.#sendSnapshot(peer);
     }
     if (entries.length === 0 && !ifEmpty) return false;
@@ -188,6 +189,7 @@ export class Raft {
       commit,
     });
     peer.sentEntries(entries.length, dataBytes(entries));
+    if (entries.length === maxEntriesPerMessage) peer.flowPaused = true;
     peer.sentCommit = commit;
     return true;
   }

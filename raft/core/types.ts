@@ -145,6 +145,11 @@ export interface CoreConfig {
   readonly checkQuorum: boolean;
   readonly readOnly: "safe" | "lease";
   readonly maxEntriesBytesPerMessage: number;
+  /**
+   * A follower that lacks more entries gets this many for each of its responses, so that its return does not
+   * make the leader read a long log in one step. By default there is no limit, as in etcd.
+   */
+  readonly maxEntriesPerMessage?: number;
   readonly maxInflightMessages: number;
   /** 0 for no limit. */
   readonly maxInflightBytes: number;

@@ -35,6 +35,8 @@ export const defaultTiming: HostTiming = {
  */
 export interface HostLimits {
   readonly maxEntriesBytesPerMessage: number;
+  /** Bounds the log that a leader reads for each response of a lagging follower (R13). */
+  readonly maxEntriesPerMessage: number;
   readonly maxInflightMessages: number;
   readonly maxInflightBytes: number;
   readonly maxUncommittedBytes: number;
@@ -65,6 +67,7 @@ const mebibyte = 1024 * 1024;
 
 export const defaultLimits: HostLimits = {
   maxEntriesBytesPerMessage: 2 * mebibyte,
+  maxEntriesPerMessage: 128,
   maxInflightMessages: 256,
   maxInflightBytes: 8 * mebibyte,
   maxUncommittedBytes: 64 * mebibyte,

@@ -37,6 +37,7 @@ export function coreConfig(
     checkQuorum: true,
     readOnly: "safe",
     maxEntriesBytesPerMessage: limits.maxEntriesBytesPerMessage,
+    maxEntriesPerMessage: limits.maxEntriesPerMessage,
     maxInflightMessages: limits.maxInflightMessages,
     maxInflightBytes: limits.maxInflightBytes,
     maxUncommittedBytes: limits.maxUncommittedBytes,

@@ -80,6 +80,7 @@ export class HostFuzz {
         sliceRows: 4,
         maxEntryBytes: 200,
         maxEntriesBytesPerMessage: 400,
+        maxEntriesPerMessage: 3,
         ...(isCrowded ? narrowWindows : {}),
       },
       syncDelayMs: (random) => (this.#slow && slowest > 0 ? random.below(slowest * 1000) / 1000 : 0),
