@@ -212,7 +212,7 @@ export abstract class Exchange implements AccountedRequest {
     try {
       if (this.#heldSinceMs === undefined) serve?.();
       else if (this.isDisconnected) this.complete();
-      else if (this.#confirmToken()) serve?.();
+      else if (this.confirmToken()) serve?.();
     } catch (error) {
       this.failWith(error);
     }
@@ -223,7 +223,7 @@ export abstract class Exchange implements AccountedRequest {
    * client's retry is judged by the present grant.
    * @returns false if the request has failed
    */
-  #confirmToken(): boolean {
+  confirmToken(): boolean {
     if (this.#options.tokens.refresh(this.grant) !== undefined) return true;
     this.fail(
       new Problem("unavailable", "the token has ended or lost a permission while the request waited"),
@@ -316,7 +316,7 @@ export abstract class Exchange implements AccountedRequest {
     this.#admissionDeadlineMs ??= clock.nowMs() + this.timeoutMs;
     const reject = (): void => this.fail(new Problem("too_busy", tooMuchUnreadText, { retryAfterMs: 1_000 }));
     const retry = (): void => {
-      if (this.#confirmToken()) serveAgain();
+      if (this.confirmToken()) serveAgain();
     };
     unread.defer({ bytes, deadlineMs: this.#admissionDeadlineMs, isBlocking, retry, reject });
     return false;

@@ -133,8 +133,10 @@ export class HttpListener {
     } catch (error) {
       return exchange.failWith(error);
     }
-    if (this.#burst.isActive) this.#burst.defer(() => admit(exchange, body, serve));
-    else admit(exchange, body, serve);
+    if (!this.#burst.isActive) return admit(exchange, body, serve);
+    this.#burst.defer(() => {
+      if (exchange.confirmToken()) admit(exchange, body, serve);
+    });
   }
 
   bodyLimits(exchange: Pick<Exchange, "resource" | "target">): BodyLimits {
