@@ -22,6 +22,27 @@ describe("a call", () => {
     expect(other).not.toBe(first);
   });
 
+  it("requests routes elsewhere if its first address is gone, although all calls go to a leader", async () => {
+    const fixture = new ClientFixture({ leaderRouting: true });
+    let leader = "n2";
+    const gone = new Set<string>();
+    fixture.answer = ({ server, what }) => {
+      if (gone.has(server)) return { fails: "ECONNREFUSED" };
+      const headers = { "kvorum-served-by": what.startsWith("PUT") ? leader : server };
+      return { headers, body: { partition: "range", shards: [{ start: "", leader }] } };
+    };
+    const put = () => fixture.settle(fixture.kv.put("a", "x"));
+    while (fixture.trail.at(-1) !== "n2 PUT /v1/kv/a") await put();
+    gone.add("n1");
+    leader = "n3";
+    for (let calls = 0; calls < 4; calls++) {
+      await put();
+      fixture.nowMs += 2_000;
+    }
+    const forRoutes = fixture.trail.filter((request) => request.endsWith("/routes"));
+    expect(forRoutes).toEqual(["n1", "n1", "n2"].map((server) => `${server} GET /v1/routes`));
+  });
+
   it("R85: waits for a rate before it tries any address", async () => {
     const fixture = new ClientFixture();
     const limited = problem(429, "rate_limited", {

@@ -138,7 +138,11 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         { ms: routesMs },
         undefined,
         replyOf,
-      );
+      ).catch((error: unknown) => {
+        // The calls may all go to leaders, and then none would notice that this address is gone.
+        if (at === this.#first) this.#first = (at + 1) % urls.length;
+        throw error;
+      });
     if (leaderRouting && urls.length > 1)
       this.#leaders = new Leaders({ addresses: urls.length, nowMs: seams.nowMs, get });
   }

@@ -60,6 +60,27 @@ it("in a hash keyspace, ranges and transactions have no leader", async () => {
   expect(severalKeys.filter((request) => leaders.routeOf(request, 0) !== undefined)).toEqual([]);
 });
 
+it("after a leader has moved, fetches the routes, and identifies only the addresses that it does not know", async () => {
+  const body = new TextEncoder().encode('{"partition":"range","shards":[{"start":"","leader":"n1"}]}');
+  const requests: string[] = [];
+  const get = (path: string, at = 0): Promise<Reply> => {
+    requests.push(`${at}${path}`);
+    const headers = new Headers({ "kvorum-served-by": `n${at + 1}` });
+    return Promise.resolve({ status: 200, headers, body });
+  };
+  let nowMs = 0;
+  const leaders = new Leaders({ addresses: 3, nowMs: () => nowMs, get });
+  const route = () => leaders.routeOf({ path: "/v1/kv/a" }, nowMs);
+  for (let calls = 0; calls < 50; calls++) route();
+  await expect.poll(() => route()?.at).toBe(0);
+  leaders.onWritten(route()!, "n2");
+  leaders.onUnreachable(2);
+  requests.length = 0;
+  nowMs = 2_000;
+  expect(route()?.at).toBe(1);
+  await expect.poll(() => requests).toEqual(["0/v1/routes", "2/readyz"]);
+});
+
 it("learns no leader from a transaction, which another shard may have served", async () => {
   const leaders = await withRoutes("range", "m/");
   leaders.onWritten(leaders.routeOf({ path: "/v1/txn", routingKey: "a" }, 0)!, "n2");

@@ -102,6 +102,8 @@ export class Leaders {
 
   #refresh(space: string, keyspace: Keyspace): void {
     const { addresses, get, nowMs } = this.#options;
+    // A moved leader is no reason to doubt a known address, and many clients notice it at the same time.
+    const known = keyspace.isOutdated ? [...this.#addresses.values()] : [];
     keyspace.fetchedMs = nowMs();
     keyspace.fetchedCalls = this.#calls;
     keyspace.isOutdated = false;
@@ -111,7 +113,7 @@ export class Leaders {
         keyspace.isOutdated ||= reply.status >= 500;
         if (reply.status !== 200) return;
         keyspace.table = new RouteTable(jsonOf(reply));
-        for (let at = 0; at < addresses; at++) this.#identify(at);
+        for (let at = 0; at < addresses; at++) if (!known.includes(at)) this.#identify(at);
       })
       .catch(() => {
         keyspace.isOutdated = true;

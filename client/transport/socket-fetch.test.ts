@@ -136,6 +136,16 @@ it("a token with a line break inside is never sent", async () => {
   expect(sockets).toEqual([]);
 });
 
+it.each(["/v1/routes", "/v1/ks/a/routes", "/readyz", "/kv/readyz"])(
+  "%s goes over a plain socket",
+  async (path) => {
+    const { origin } = await serve((socket, request) => socket.write(response(request.split(" ")[1]!)));
+    const { signal } = new AbortController();
+    const reply = await socketFetch(origin + path, { method: "GET", headers: {}, body: null, signal })!;
+    expect(Buffer.from(await reply.arrayBuffer()).toString()).toBe(path);
+  },
+);
+
 it("a program that intercepts or traces node:http sees the key requests", async () => {
   const kv = new Kvorum((await serve(echo)).origin);
   const traced = vi.fn();

@@ -10,12 +10,13 @@ import type { ChunkReader, HeadFields, HttpInit, HttpResponse } from "./http.ts"
 import { builtin, idleMs, isObserved, poolOf } from "./node-fetch.ts";
 import { type ResponseHandler, ResponseReader } from "./response-reader.ts";
 
-const dataRoutes = "kv[/?]|txn[?]|scan[?]|count[?]|leases[/?]|multiplex$|(watch)[?]";
+const dataRoutes = "kv[/?]|txn[?]|scan[?]|count[?]|leases[/?]|multiplex$|routes$|(watch)[?]";
+const dataTarget = `v1(?:/ks/[^/?]+)?/(?:${dataRoutes})[!-~]*`;
 /**
  * Captures the origin and the target, and whether that is a watch. The other responses are bounded, and so
  * need no backpressure. An address with credentials, or a target that needs escaping, does not match.
  */
-const dataUrl = new RegExp(`^(https?://[^/@]+)((?:/[^/?]+)*?/v1(?:/ks/[^/?]+)?/(?:${dataRoutes})[!-~]*)$`);
+const dataUrl = new RegExp(`^(https?://[^/@]+)((?:/[^/?]+)*?/(?:readyz|${dataTarget}))$`);
 const idleConnectionsMax = 256;
 /** A watch's socket is not read while this much of its body is unread. */
 const unreadBytesMax = 64 * 1024;

@@ -103,9 +103,22 @@ describe("routing", () => {
       "/leases//renew",
       "/leases/a/b",
     ];
-    const ends = [...ranges, ...leases, "/txn?a", "/batch", "/multiplex", "/watch", "/history"];
-    const names = ["key", "scan", "count", "txn", "batch", "multiplex", "leases", "lease", "leaseRenewal"];
-    for (const url of spaces.flatMap((space) => ends.map((end) => space + end))) {
+    const ends = [...ranges, ...leases, "/txn?a", "/batch", "/multiplex", "/routes", "/watch", "/history"];
+    const names = [
+      "key",
+      "scan",
+      "count",
+      "txn",
+      "batch",
+      "multiplex",
+      "leases",
+      "lease",
+      "leaseRenewal",
+      "routes",
+      "readyz",
+    ];
+    const pages = ["/readyz", "/readyz?a", "/readyz/", "/healthz"];
+    for (const url of [...pages, ...spaces.flatMap((space) => ends.map((end) => space + end))]) {
       const target = await route(url);
       expect(directTarget(url), url).toEqual(names.includes(target.name ?? "") ? target : undefined);
     }

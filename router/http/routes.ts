@@ -92,11 +92,12 @@ export class ApiService implements Service {
       leases: (exchange, body) => leases.serveAll(exchange, body),
       lease: (exchange) => leases.serveOne(exchange),
       leaseRenewal: (exchange) => leases.renew(exchange),
+      routes: (exchange) => serveRouteTable(exchange, cache),
+      readyz: (exchange) => pages.readyz(exchange),
     };
     this.#handlers = {
       ...this.#directHandlers,
       reservations: (exchange, body) => serveReservation(exchange, body, router, cache),
-      routes: (exchange) => serveRouteTable(exchange, cache),
       watch: (exchange) => this.#watch.serve(exchange),
       history: (exchange) => serveHistory(exchange, { router, nodeName }),
       undo: (exchange) => serveUndo(exchange, router),
@@ -121,7 +122,6 @@ export class ApiService implements Service {
       settingDescriptions: (exchange) => dashboard.settingDescriptions(exchange),
       views: (exchange) => dashboard.views(exchange),
       healthz: (exchange) => pages.healthz(exchange),
-      readyz: (exchange) => pages.readyz(exchange),
       metrics: (exchange) => pages.metrics(exchange),
       local: (exchange) => pages.local(exchange),
       openapi: (exchange) => pages.openapi(exchange),

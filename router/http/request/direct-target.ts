@@ -3,7 +3,18 @@ import { resources, variantsOf } from "../api/resources.ts";
 import { keyTarget, splitUrl, type Target } from "./target.ts";
 
 /** Besides keys: the routes that applications call often, and whose handlers need nothing of node:http. */
-const names = ["scan", "count", "txn", "batch", "multiplex", "leases", "lease", "leaseRenewal"] as const;
+const names = [
+  "scan",
+  "count",
+  "txn",
+  "batch",
+  "multiplex",
+  "leases",
+  "lease",
+  "leaseRenewal",
+  "routes",
+  "readyz",
+] as const;
 
 export type DirectName = "key" | (typeof names)[number];
 
