@@ -1,11 +1,12 @@
 import { setFlagsFromString } from "node:v8";
 import type { Clock } from "#runtime";
 
-const periodMs = 250;
+/** Short, because a follower that becomes a leader would compile all its functions within one longer period. */
+const periodMs = 100;
 /** A period is busy if the event loop was idle for less than this share of it. */
 const idleShareMin = 0.5;
 /** Early optimisation needs this many periods in a row that are not busy. */
-const quietPeriodsMin = 4;
+const quietPeriodsMin = 10;
 
 /** V8's thresholds for optimising a function: after a few hundred calls, and its defaults. */
 export const thresholds: Readonly<Record<"early" | "usual", readonly string[]>> =
