@@ -1,4 +1,5 @@
 import { expect, it } from "vitest";
+import { groupOfRow, metaTags } from "#proto";
 import { type Random, seededRandom } from "#runtime";
 import { Cluster } from "../testing/recovery.ts";
 
@@ -73,4 +74,23 @@ it.each(seeds)("R43: a recovery during a split or merge keeps every surviving ke
   const isRepaired = (): boolean => c.isHealthy && c.shards().every(({ replicas }) => replicas.length === 3);
   c.until("all shards have three replicas", isRepaired, 300_000);
   expectServed();
+});
+
+it("R43, R93: a shard that is recreated empty inherits no list of splits", () => {
+  const c = new Cluster(["n1", "n2", "n3"], { shards: 3, replicas: 1, partition: "hash" });
+  for (const { id } of c.shards()) expect(c.admin("shards.split", { id })).toMatchObject({ status: 202 });
+  c.until("the splits", () => c.shards().length === 6 && c.isHealthy);
+  for (const name of [...c.nodes.keys()]) c.stop(name);
+  const plan = c.plan("n1");
+  c.recover(plan, "n1");
+  const splitRows = {
+    family: "meta",
+    start: Uint8Array.of(metaTags.hostSplits),
+    end: Uint8Array.of(metaTags.hostSplits + 1),
+  } as const;
+  const { rows } = c.on("n1", (engine) => engine.scan(splitRows, { limit: 100 }));
+  const withSplits = rows.filter((_, at) => at % 2 === 0).map(groupOfRow);
+  const fates = withSplits.map((group) => plan.shards.find(({ id }) => id === group)?.fate);
+  expect(plan.shards.map(({ fate }) => fate)).toContain("empty");
+  expect(fates).toEqual(["whole"]);
 });

@@ -135,6 +135,16 @@ describe("splitting while clients write", () => {
     c.until("split", () => c.shards().length > 1 && c.isHealthy, 120_000);
     expectAll(c, 24);
   });
+
+  it("an idle keyspace that outgrows split_bytes ends with its leaders spread evenly", () => {
+    const c = new Cluster(["n1", "n2", "n3"], { shards: 1, replicas: 3, partition: "range" });
+    const big = Buffer.alloc(8_192, 1);
+    for (let n = 0; n < 64; n++) c.put(keyOf(n), big);
+    c.admin("config.set", { changes: { split_bytes: 65_536 } });
+    const counts = (): number[] => [...c.nodes.values()].map(({ shards }) => shards.ledShards().length);
+    c.until("split", () => c.shards().length > 8 && c.isHealthy);
+    c.until("spread", () => Math.max(...counts()) - Math.min(...counts()) <= 1, 10_000);
+  });
 });
 
 describe("moving while clients write", () => {
