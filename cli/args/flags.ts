@@ -375,7 +375,7 @@ export const keyspace: Setting<string> = textSetting(
 export const keyspacePartition: Setting<Partition> = choiceSetting(
   {
     ...partitionNamed,
-    help: "how keys are distributed over shards: hash or range (default: hash with --slots, otherwise that of the default keyspace)",
+    help: "how keys are distributed over shards: hash or range (default: that of the default keyspace; hash with --slots, and with --shards in a cluster of --prefer-range)",
   },
   partitions,
 );
@@ -383,7 +383,7 @@ export const keyspaceShards: Setting<number> = integerSetting(
   {
     flag: "shards",
     value: "N",
-    help: "initial number of shards (default: the cluster's bootstrap setting; 1 for a range keyspace)",
+    help: "initial number of shards (default: the cluster's --shards, or else 16; 1 for a range keyspace)",
   },
   1,
   65_536,

@@ -47,6 +47,8 @@ export interface BootstrapOptions {
   readonly historyMs?: number;
   /** The cluster starts closed to clients (R95). */
   readonly isClosed?: true;
+  /** The layout is that of `--prefer-range`, which no flag has named (ADR 71). */
+  readonly prefersRange?: true;
 }
 
 export interface NodeOptions extends ServerOptions {

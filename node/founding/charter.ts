@@ -19,7 +19,11 @@ export function clusterIdOf(charter: Charter): ClusterId {
 
 export function describeTerms(terms: FoundingTerms): string {
   const { expect, shards, replicas, partition, version, supports, historyMs, isClosed } = terms;
-  const flags = `--bootstrap-expect ${expect} --shards ${shards} --replicas ${replicas} --partition ${partition}`;
+  const layout =
+    terms.prefersRange === true
+      ? `--prefer-range --replicas ${replicas}`
+      : `--shards ${shards} --replicas ${replicas} --partition ${partition}`;
+  const flags = `--bootstrap-expect ${expect} ${layout}`;
   const history = historyMs === undefined ? "" : ` --history ${historyMs}ms`;
   const closed = isClosed === true ? " --start-closed" : "";
   return `${flags}${history}${closed} (build ${version}, cluster version ${supports})`;

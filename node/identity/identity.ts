@@ -20,6 +20,8 @@ export interface BootstrapSpec {
   readonly historyMs?: number;
   /** The cluster starts closed to clients (R95). */
   readonly isClosed?: true;
+  /** The layout is that of `--prefer-range`, which no flag has named (ADR 71). */
+  readonly prefersRange?: true;
 }
 
 /**
@@ -101,6 +103,7 @@ export function readIdentity(engine: Engine): Identity | undefined {
       partition: w.choice(["hash", "range"] as const),
       ...w.optional((last) => ({ historyMs: last.integer(1) })),
       ...(w.any() === true ? ({ isClosed: true } as const) : {}),
+      ...(w.any() === true ? ({ prefersRange: true } as const) : {}),
     };
   });
   const clusterVersion = f.optional((r) => r.integer(1)) ?? 1;
@@ -140,7 +143,9 @@ export function putIdentity(batch: Batch, identity: Identity): void {
   batch.put("meta", identityKey, encode(fields));
 }
 
-function specFields({ shards, replicas, partition, historyMs, isClosed }: BootstrapSpec): readonly unknown[] {
-  if (isClosed === true) return [shards, replicas, partition, historyMs ?? null, true];
+function specFields(spec: BootstrapSpec): readonly unknown[] {
+  const { shards, replicas, partition, historyMs, isClosed = false, prefersRange = false } = spec;
+  if (isClosed || prefersRange)
+    return [shards, replicas, partition, historyMs ?? null, isClosed, prefersRange];
   return [shards, replicas, partition, ...(historyMs === undefined ? [] : [historyMs])];
 }

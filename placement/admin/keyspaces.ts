@@ -6,6 +6,7 @@ import type { Model } from "../model/model.ts";
 import { nameRule } from "../state/apply/result.ts";
 import { withSizeLimit } from "../state/apply/size-limits.ts";
 import type { Command } from "../state/commands.ts";
+import type { KeyspaceSpec } from "../state/records.ts";
 import { findKeyspace } from "../state/state.ts";
 import {
   type AdminContext,
@@ -24,20 +25,30 @@ const slotsMax = 65_536;
 /** The initial boundaries of a range keyspace are two bytes long. */
 const shardsMax = 65_536;
 
+type Layout = Pick<KeyspaceSpec, "partition" | "shards">;
+
+interface LayoutRequest {
+  readonly partition: Layout["partition"] | undefined;
+  readonly shards: number | undefined;
+  readonly slots: number | undefined;
+}
+
+/** The layout of a bootstrap without flags. */
+const hashLayout: Layout = { partition: "hash", shards: 16 };
+
 /**
  * `{name, partition?, slots?, shards?, replicas?, tier?, history_ms?, max_bytes?}`. Defaults come from the
  * bootstrap and the `replicas` setting.
  */
 export function createKeyspace(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
-  const defaults = model.state.cluster?.defaultKeyspace;
   const keyspace = parameters.requiredText("name");
   const requested = parameters.integer("slots", 1, slotsMax);
-  // Only a hash keyspace has slots.
-  const defaultPartition = requested === undefined ? (defaults?.partition ?? "hash") : "hash";
-  const partition = parameters.choice("partition", ["hash", "range"] as const) ?? defaultPartition;
-  const defaultShards = partition === "hash" ? Math.min(defaults?.shards ?? 16, requested ?? slotsMax) : 1;
-  const shards = parameters.integer("shards", 1, shardsMax) ?? defaultShards;
+  const { partition, shards } = layoutOf(model, {
+    slots: requested,
+    partition: parameters.choice("partition", ["hash", "range"] as const),
+    shards: parameters.integer("shards", 1, shardsMax),
+  });
   const own = parameters.integer("replicas", 1, 5);
   const replicas = own ?? model.settings.replicas;
   const tier = parameters.choice("tier", keyspaceTiers);
@@ -77,6 +88,20 @@ export function createKeyspace(context: AdminContext, parameters: Parameters, re
   };
   const limited = maxBytes === 0 ? command : { ...command, maxBytes };
   submit(context, { command: limited, status: 201, body, isOperation: false }, respond);
+}
+
+/**
+ * Completes a requested layout from that of the bootstrap. A preference for ranges applies only to a request
+ * that names nothing, so each parameter means the same with and without it (ADR 71).
+ */
+function layoutOf({ state: { cluster } }: Model, request: LayoutRequest): Layout {
+  const isNamed = (request.partition ?? request.shards ?? request.slots) !== undefined;
+  const inherited = isNamed && cluster?.prefersRange === true ? undefined : cluster?.defaultKeyspace;
+  const defaults = inherited ?? hashLayout;
+  // Only a hash keyspace has slots.
+  const partition = request.partition ?? (request.slots === undefined ? defaults.partition : "hash");
+  const defaultShards = partition === "hash" ? Math.min(defaults.shards, request.slots ?? slotsMax) : 1;
+  return { partition, shards: request.shards ?? defaultShards };
 }
 
 /** `{name, tier?, history_ms?, max_bytes?}`. The schedulers then move the replicas to their tier. */

@@ -27,7 +27,8 @@ export const bootstrapNodeId: NodeId = 1;
 /** The first replica of group 0 for `--bootstrap`. The node is node 1, replica 1 and the only voter. */
 export function bootstrapReplica(
   options: ClusterNames & {
-    readonly defaultKeyspace: KeyspaceSpec & Pick<Charter["terms"], "historyMs" | "isClosed">;
+    readonly defaultKeyspace: KeyspaceSpec &
+      Pick<Charter["terms"], "historyMs" | "isClosed" | "prefersRange">;
     readonly node: BootstrapNode;
     readonly wallMicros: number;
   },
@@ -84,7 +85,7 @@ function writeFirstRows(
   { secret, wallMicros, terms, founders }: Charter,
   voters: readonly ReplicaDescriptor[],
 ): void {
-  const { shards, replicas, partition, version, supports, historyMs, isClosed } = terms;
+  const { shards, replicas, partition, version, supports, historyMs, isClosed, prefersRange } = terms;
   tables.putCluster({
     id: clusterId,
     name: clusterName,
@@ -93,6 +94,7 @@ function writeFirstRows(
     defaultKeyspace: { shards, replicas, partition },
     secret,
     ...(historyMs === undefined ? {} : { defaultHistoryMs: historyMs }),
+    ...(prefersRange === true ? { prefersRange } : {}),
   });
   if (isClosed === true) tables.putStandby({ on: false, serial: 0, isClosed });
   let node = 1;

@@ -36,6 +36,8 @@ const records = {
     ignoresTierLabels: "flag",
     /** The key history with which the default keyspace is created. */
     defaultHistoryMs: "positive?",
+    /** `defaultKeyspace` comes from `--prefer-range`, and not from `--shards` or `--partition` (ADR 71). */
+    prefersRange: "flag",
   },
   /** The next ids to assign. Ids are never reused. */
   Counters: {

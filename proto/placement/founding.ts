@@ -19,6 +19,8 @@ const records = {
     historyMs: "positive?",
     /** The cluster starts closed to clients (R95). */
     isClosed: "flag",
+    /** The layout is that of `--prefer-range` (ADR 71). */
+    prefersRange: "flag",
   },
   Founder: { name: "string", nonce: "string", http: "string", labels: "Labels", id: "positive" },
   /** A node that could become a founder. It has an `id` if its NATS login is restricted to one. */

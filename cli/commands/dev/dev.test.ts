@@ -59,7 +59,9 @@ describe("npm start", () => {
     "with %o and the variables %o creates a %s keyspace of %i shards",
     (flags, environment, partition, shards) => {
       const { spec } = options({ ...start, ...flags }, environment);
-      expect(planDev(spec, undefined)).toMatchObject({ partition, shards });
+      const plan = planDev(spec, undefined);
+      expect(plan).toMatchObject({ partition, shards });
+      expect(plan.prefersRange === true).toBe(shards === 1);
     },
   );
 

@@ -31,7 +31,8 @@ export interface DevPlan {
   readonly shards: number;
   readonly replicas: number;
   readonly partition: Partition;
-  /** These two apply only when the cluster is created. */
+  /** These three apply only when the cluster is created. */
+  readonly prefersRange?: true;
   readonly historyMs?: number;
   readonly isClosed?: true;
   readonly httpPort: number;
@@ -61,11 +62,15 @@ export function planDev(spec: DevSpec, existing: ExistingCluster | undefined): D
       throw new UsageError(`--replicas ${count}: the cluster has only ${plural(nodes, "node")}`);
   }
   checkPorts(spec, nodes);
+  const { shards, partition } = existing ?? spec.layout;
+  // An interrupted first run leaves an existing cluster that is yet to be created.
+  const isSameLayout = shards === spec.layout.shards && partition === spec.layout.partition;
   return {
     nodes,
-    shards: existing?.shards ?? spec.layout.shards,
+    shards,
     replicas,
-    partition: existing?.partition ?? spec.layout.partition,
+    partition,
+    ...(spec.layout.prefersRange === true && isSameLayout ? { prefersRange: true } : {}),
     ...(spec.historyMs === undefined ? {} : { historyMs: spec.historyMs }),
     ...(spec.isClosed === true && existing === undefined ? { isClosed: true } : {}),
     httpPort: spec.httpPort,

@@ -199,15 +199,12 @@ class DevCluster {
     const port = this.#plan.httpPort + number - 1;
     const paths = nodePaths(this.#directory, name);
     rotateLog(paths.log);
-    const { shards, replicas, partition, historyMs, isClosed } = this.#plan;
+    const { shards, replicas, partition, prefersRange, historyMs, isClosed } = this.#plan;
     const bootstrap = [
       "--bootstrap",
-      "--shards",
-      `${shards}`,
+      ...(prefersRange === true ? ["--prefer-range"] : ["--shards", `${shards}`, "--partition", partition]),
       "--replicas",
       `${replicas}`,
-      "--partition",
-      partition,
       ...(historyMs === undefined ? [] : ["--history", `${historyMs}ms`]),
       ...(isClosed === true ? ["--start-closed"] : []),
     ];

@@ -87,7 +87,7 @@ export async function newClusterFiles(
       .join(""),
     settings: {
       bootstrap_expect: hosts.length,
-      ...layout,
+      ...(layout.prefersRange === true ? { prefer_range: true } : layout),
       ...(hosts.length < 3 ? { replicas: 1 } : {}),
       ...(historyMs === 0 ? {} : { history: durationText(historyMs) }),
       data: "/var/lib/kvorum",

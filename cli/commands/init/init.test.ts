@@ -62,6 +62,7 @@ describe("a new cluster", () => {
     await init(...flags, ...three);
     const { founding } = nodeOptions(valuesOf("node", "hosts/a.example/kvorum.json"));
     expect(founding).toMatchObject({ partition, shards });
+    expect(founding?.prefersRange === true).toBe(flags.length === 0);
   });
 
   it("has a valid node configuration for each host, and one for the operator", async () => {

@@ -42,7 +42,7 @@ describe("a node's options", () => {
 
   it("--prefer-range gives a new cluster one range shard, unless a flag names another layout", () => {
     const flags = { bootstrap: "true", "prefer-range": "true" };
-    expect(node(flags).bootstrap).toEqual({ shards: 1, replicas: 3, partition: "range" });
+    expect(node(flags).bootstrap).toEqual({ shards: 1, replicas: 3, partition: "range", prefersRange: true });
     expect(node({ ...flags, shards: "4" }).bootstrap).toEqual({ shards: 4, replicas: 3, partition: "hash" });
     expect(() => node({ "prefer-range": "true" })).toThrow("--prefer-range needs --bootstrap");
   });
