@@ -77,6 +77,22 @@ describe("a shard whose split's child has not committed an entry (R93)", () => {
     expect(orderOf(...afterSplit(step, [2, 1, 4]))).toBeDefined();
   });
 
+  it.each([
+    { deleted: 3, working: [], isOrdered: true },
+    // The child has its data, and will elect a leader.
+    { deleted: 3, working: [21, 22], isOrdered: false },
+    // The replica that leaves is on a node that may have the child's only rows.
+    { deleted: 2, working: [], isOrdered: false },
+  ])(
+    "replaces a voter despite a lost child only if its node is deleted: %o",
+    ({ deleted, working, isOrdered }) => {
+      const [model, row] = afterSplit(swap, [1, 2, 3]);
+      Object.assign(model.shards.get(2) ?? {}, { working: new Set(working) });
+      const nodes = new Map([...model.nodes].filter(([id]) => id !== deleted));
+      expect(orderOf({ ...model, nodes }, row) !== undefined).toBe(isOrdered);
+    },
+  );
+
   it("keeps its voters while the split is not recorded", () => {
     const model = modelOf(4, [{ id: 1, on: [1, 2, 3] }]);
     const lead = model.shards.get(1)?.lead;

@@ -168,8 +168,12 @@ function failureReason(
 
 /** A change of voters and a merge both end in the destruction of replicas (R93). */
 function splitObstacle(model: Model, group: GroupModel, step: Step): string | undefined {
-  const destroysReplicas = step.kind === "freeze" || (step.kind === "conf" && step.joint);
-  return destroysReplicas ? whyVotersMustStay(model, group) : undefined;
+  const { replicas } = group.descriptor;
+  if (step.kind === "freeze") return whyVotersMustStay(model, group, replicas);
+  if (step.kind !== "conf" || !step.joint) return undefined;
+  const demoted = step.changes.filter(({ kind }) => kind !== "voter").map(({ id }) => id);
+  const leaving = replicas.filter(({ replicaId }) => demoted.includes(replicaId));
+  return whyVotersMustStay(model, group, leaving);
 }
 
 /**

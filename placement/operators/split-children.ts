@@ -1,4 +1,4 @@
-import type { NodeId, ShardDescriptor } from "#proto";
+import type { NodeId, ReplicaDescriptor, ShardDescriptor } from "#proto";
 import type { GroupModel, Model } from "../model/model.ts";
 
 /**
@@ -7,16 +7,25 @@ import type { GroupModel, Model } from "../model/model.ts";
  * destruction would delete them (R93). A leader is reported only after it has committed an entry.
  *
  * Placement does not store ancestry, so any younger shard with the same voters counts as a child. The wait
- * therefore ends by itself: the nodes that give this shard a quorum give the other one a quorum too.
+ * therefore ends by itself: the nodes that give this shard a quorum give the other one a quorum too. The
+ * exception is a child whose data no live replica has. It does not delay the replacement of a deleted node,
+ * which can never return with the rows.
+ * @param leaving - the replicas that would be destroyed
  */
-export function whyVotersMustStay(model: Model, shard: GroupModel): string | undefined {
+export function whyVotersMustStay(
+  model: Model,
+  shard: GroupModel,
+  leaving: readonly ReplicaDescriptor[],
+): string | undefined {
   const { descriptor, lead } = shard;
   if (shard.keyspace === undefined) return undefined;
   if (lead !== undefined && lead.descriptor.epoch.version > descriptor.epoch.version)
     return `a split or merge of shard ${shard.id} is not recorded yet`;
+  const areDeleted = leaving.length > 0 && leaving.every(({ nodeId }) => !model.nodes.has(nodeId));
   for (const other of model.shards.values()) {
-    if (other.lead === undefined && mayBeChild(other.descriptor, descriptor))
-      return `shard ${other.id} has no leader, and its data may depend on the replicas of shard ${shard.id}`;
+    if (other.lead !== undefined || !mayBeChild(other.descriptor, descriptor)) continue;
+    if (areDeleted && other.working.size === 0) continue;
+    return `shard ${other.id} has no leader, and its data may depend on the replicas of shard ${shard.id}`;
   }
   return undefined;
 }
