@@ -138,6 +138,11 @@ export class Placement {
     if (this.#started) this.#agent.leadershipChanged(view);
   }
 
+  /** Notifies placement's leader that this node is shutting down, so that it orders no leader to it (R35). */
+  announceStop(): void {
+    if (this.#started) this.#agent.announceStop();
+  }
+
   /** The cluster settings, as last received. */
   get settings(): Settings {
     return this.#agent.settings;

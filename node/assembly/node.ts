@@ -464,6 +464,7 @@ export class AssembledNode {
   /** Why the node is not ready; empty if it is. */
   notReadyReasons(): readonly string[] {
     if (this.#stopped || this.#readiness === undefined) return ["the node has stopped"];
+    if (this.#stopping) return ["the node is stopping"];
     const reasons = this.#readiness.reasons();
     return reasons.length > 0 ? reasons : this.tokens.notReadyReasons();
   }
@@ -483,6 +484,7 @@ export class AssembledNode {
     const { clock } = this.#options;
     const untilMs = clock.nowMs() + handOverMs;
     this.#stopping = true;
+    this.placement.announceStop();
     this.#setDraining(true);
     const poll = (): void => {
       if (this.#stopped || this.host.leadersToTransfer === 0 || clock.nowMs() >= untilMs) done();

@@ -182,3 +182,12 @@ it("R72: a node cannot be stopped beside a draining one, or if it has a shard's 
   );
   expect(verdicts().join()).toContain("would have 0 of 1 voter: it has too few replicas");
 });
+
+it("R35, R72: a stopping node is not ready, and no other can be stopped beside it", () => {
+  const cluster = new TestCluster(["n1", "n2", "n3"], spec);
+  untilCanStop(cluster, "n2");
+  cluster.node("n3").handOver(() => {});
+  expect(cluster.node("n3").notReadyReasons()).toEqual(["the node is stopping"]);
+  cluster.clock.advance(100);
+  expect(canStop(cluster, "n2")).toMatchObject(blockedBy("n3 is stopping"));
+});

@@ -31,6 +31,8 @@ export type Backend =
 
 export interface Listeners {
   readonly url: string;
+  /** The number of data requests that have been completed over HTTP. */
+  readonly servedRequests: () => number;
   /** Reloads tokens and certificates. */
   reload(): Promise<void>;
   /** Rejects new requests, and gives those in flight a short time to finish. */
@@ -110,6 +112,7 @@ export async function startListeners(
   const scheme = credentials.tls === undefined ? "http" : "https";
   return {
     url: `${scheme}://${addressText({ host: http.host, port })}`,
+    servedRequests: () => server.dataLatencies.reduce((sum, count) => sum + count, 0),
     reload: () => reloadCredentials(options, replace),
     close: async () => {
       stopSampling();

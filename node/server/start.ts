@@ -26,6 +26,7 @@ import { PermanentError } from "../config/permanent-error.ts";
 import { buildVersion } from "../config/version.ts";
 import { type AssembledNode, type AssembledRouter, assembleNode, assembleRouter } from "../mod.ts";
 import { readCredentials } from "./credentials.ts";
+import { handOverLeadersAndClients } from "./hand-over.ts";
 import { type Listeners, startListeners } from "./listeners.ts";
 
 export { readCredentials };
@@ -293,7 +294,8 @@ function running(
     reload: () => listeners.reload(),
     stop: async ({ handOver }) => {
       // Transfer leadership while requests can still be routed, and close the listeners after that.
-      if (handOver) await new Promise<void>((resolve) => node.handOver(resolve));
+      const parts = { node, clock: realClock(), servedRequests: listeners.servedRequests };
+      if (handOver) await new Promise<void>((resolve) => handOverLeadersAndClients(parts, resolve));
       await listeners.close();
       await new Promise<void>((resolve) => node.stop({ handOver: false }, resolve));
       for (const wire of wires) await wire.close();

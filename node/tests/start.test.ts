@@ -1,5 +1,5 @@
-import { describe, expect, it } from "vitest";
-import { defaultTiming } from "#raft/host";
+import { describe, expect, it, vi } from "vitest";
+import { defaultLimits, defaultTiming } from "#raft/host";
 import type { BootstrapSpec } from "../identity/identity.ts";
 import { TestCluster } from "../testing/cluster.ts";
 
@@ -59,6 +59,39 @@ describe("a restarted node", () => {
     });
     expect([...counts]).toEqual([0, 1, 2, 3, 4, 5]);
   });
+
+  it.each(names)(
+    "R35: gets leaders again within seconds, although it kept reporting during its stop: %s",
+    (name) => {
+      const cluster = new TestCluster(names, spec);
+      cluster.clock.advance(10_000);
+      cluster.wait<void>("the hand-over", (done) => cluster.node(name).handOver(done));
+      cluster.clock.advance(1_000);
+      cluster.stop(name);
+      cluster.clock.advance(3_000);
+      cluster.start(name);
+      cluster.until("it has its share", () => ledBy(cluster, name) === 5, 15_000);
+      const operations = [...(cluster.model?.state.operations.values() ?? [])];
+      expect(operations.filter(({ state }) => state === "failed")).toEqual([]);
+    },
+  );
+});
+
+it("R13: a leader reads the log that a returning follower has missed in slices", () => {
+  const cluster = new TestCluster(names, { shards: 1, replicas: 3, partition: "range" });
+  cluster.stop("n3");
+  const { maxEntriesPerMessage } = defaultLimits;
+  for (let i = 0; i < 3 * maxEntriesPerMessage; i++) {
+    cluster.write(`k${i}`, "v", () => {});
+    cluster.clock.advance(2);
+  }
+  // A quiesced group releases its cached entries.
+  cluster.clock.advance(3_000);
+  const scans = ["n1", "n2"].map((name) => vi.spyOn(cluster.node(name).engine, "scan"));
+  cluster.start("n3");
+  cluster.until("n3 has caught up", () => cluster.nodes.size === 3 && cluster.isCaughtUp);
+  const logReads = scans.flatMap(({ mock }) => mock.calls).filter(([{ family }]) => family === "raft");
+  expect(Math.max(...logReads.map(([, { limit }]) => limit))).toBe(maxEntriesPerMessage);
 });
 
 it("R18, R35: no read waits for a retry while a stopping node transfers its leaders", () => {

@@ -53,6 +53,7 @@ function problemOf(
   if (node === undefined) return `the replica of the removed node ${name} is not rebuilt yet`;
   if (node.liveness !== "up") return `${name} is ${node.liveness}`;
   if (node.row.membership === "draining") return `${name} is draining`;
+  if (node.reported?.isStopping === true) return `${name} is stopping`;
   if (group.leader === undefined) return "it has no leader";
   return group.working.has(replicaId) && isCaughtUp(group, replicaId)
     ? undefined

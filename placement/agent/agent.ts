@@ -57,6 +57,7 @@ export class Agent {
   #inFlight = false;
   #reportAgain = false;
   #sentAtMs = Number.NEGATIVE_INFINITY;
+  #isStopping = false;
   #stopped = false;
   #cancel: Cancel = () => {};
   /** Pending timers other than the one for the next report. */
@@ -83,6 +84,11 @@ export class Agent {
 
   start(): void {
     this.#report();
+  }
+
+  announceStop(): void {
+    this.#isStopping = true;
+    this.reportSoon();
   }
 
   stop(): void {
@@ -175,6 +181,7 @@ export class Agent {
       absent: this.#nodesToCheck.filter((node) => host().suspected(node)),
       replicas,
       removed,
+      ...(this.#isStopping ? { isStopping: true } : {}),
     });
     this.#sentAtMs = clock.nowMs();
     this.#inFlight = true;

@@ -31,7 +31,7 @@ export interface NodeModel {
   readonly clockBad: boolean;
   /** Up, reporting, active and without clock skew. The node can receive new replicas. */
   readonly usable: boolean;
-  /** Usable for some time, with a healthy disk. The node can receive leaders. */
+  /** Usable for some time, with a healthy disk, and not stopping. The node can receive leaders. */
   readonly settled: boolean;
 }
 
@@ -188,8 +188,8 @@ export function buildNodes(input: ModelInput): Map<NodeId, NodeModel> {
     const clockBad = off.has(row.id);
     const usable =
       liveness === "up" && reported !== undefined && row.membership === "active" && clockBad === false;
-    const hasHealthyDisk = reported?.ailment === undefined;
-    const settled = usable && hasHealthyDisk && nowMs - reported.sinceMs >= settledAfterMs;
+    const acceptsLeaders = reported?.ailment === undefined && reported?.isStopping !== true;
+    const settled = usable && acceptsLeaders && nowMs - reported.sinceMs >= settledAfterMs;
     nodes.set(row.id, {
       row,
       liveness,

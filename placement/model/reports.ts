@@ -29,6 +29,7 @@ export interface ReportedNode {
   readonly fsyncP99Ms: number;
   readonly ailment?: DiskCondition | undefined;
   readonly cachedBytes?: number | undefined;
+  readonly isStopping?: true | undefined;
   readonly routes: RouteVersion;
   readonly settingsVersion: number;
   readonly absent: ReadonlySet<NodeId>;
@@ -99,6 +100,7 @@ export class ReportStore {
       fsyncP99Ms: report.fsyncP99Ms,
       ailment: report.ailment,
       cachedBytes: report.cachedBytes,
+      isStopping: report.isStopping,
       routes: report.routes,
       settingsVersion: report.settingsVersion,
       absent: new Set(report.absent),
@@ -107,7 +109,8 @@ export class ReportStore {
     if (full) this.#changed = undefined;
     for (const { group } of report.replicas) this.#changed?.add(group);
     for (const group of report.removed) this.#changed?.add(group);
-    const changed = full || !steady || report.removed.length > 0 || report.ailment !== same.ailment;
+    const isSameCondition = report.ailment === same?.ailment && report.isStopping === same?.isStopping;
+    const changed = full || !steady || report.removed.length > 0 || !isSameCondition;
     if (changed || report.replicas.length === 0) return { wantFull: false, changed };
     const isOnlyTraffic = report.replicas.every((replica) => {
       const before = same.replicas.get(replica.group);

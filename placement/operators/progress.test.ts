@@ -47,6 +47,12 @@ it("a leader that is being removed waits for a successor, unless all others are 
   expect(checkOperations(model)).toEqual([{ name: "operation.advance", id: 5, at: 1 }]);
 });
 
+it("a transfer to a node that has begun to stop is cancelled, not failed (R35)", () => {
+  const [model] = transferring(0, "up");
+  Object.assign(model.nodes.get(2) ?? {}, { reported: { isStopping: true } });
+  expect(checkOperations(model)).toMatchObject([{ name: "operation.end", state: "cancelled" }]);
+});
+
 describe("a shard whose split's child has not committed an entry (R93)", () => {
   const swap = { kind: "conf", changes: [{ kind: "remove", id: 13 }], joint: true, added: [] } as const;
   const learner = { kind: "conf", changes: [{ kind: "learner", id: 14 }], joint: false, added: [] } as const;

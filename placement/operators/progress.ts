@@ -66,6 +66,10 @@ function progress(model: Model, operation: OperationRow, limiter: MoveLimiter): 
     return next;
   }
   if (step === undefined || isDone(model, group, step)) return next;
+  if (operation.kind === "transfer_leader" && isTargetStopping(model, group, step)) {
+    // A failure would keep leaders from the node for a minute, although it may be back in seconds.
+    return { name: "operation.end", id, state: "cancelled", detail: "the target is stopping" };
+  }
   if (step.kind === "suggest") {
     const hint = hintFor(model, group, step);
     if (hint !== undefined && hint.boundaries.length > 0) {
@@ -82,6 +86,12 @@ function progress(model: Model, operation: OperationRow, limiter: MoveLimiter): 
   // The removed replica is now an orphan, so its destroy order is repeated even after the operation ends.
   if (step.kind === "gone") return next;
   return { name: "operation.end", id, state: "failed", detail: failed };
+}
+
+function isTargetStopping({ nodes }: Model, { descriptor }: GroupModel, step: Step): boolean {
+  if (step.kind !== "transfer") return false;
+  const target = descriptor.replicas.find(({ replicaId }) => replicaId === step.to);
+  return target !== undefined && nodes.get(target.nodeId)?.reported?.isStopping === true;
 }
 
 /** Returns the split hint of the replica that received the order, if it is for the shard's current range. */

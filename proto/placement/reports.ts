@@ -123,6 +123,8 @@ const records = {
     ailment: "Ailment?",
     /** The data in the node's caches. */
     cachedBytes: "uint?",
+    /** The process is transferring its leaders, and then exits (R35). */
+    isStopping: "flag",
   },
 
   MemberChange: { kind: "MemberChangeKind", id: "positive" },
