@@ -17,7 +17,7 @@ export class Progress {
   state: "Probe" | "Replicate" | "Snapshot" = "Probe";
   /** Index of the snapshot in flight; 0 in other states. */
   pendingSnapshot = 0;
-  /** Appends are paused until a response arrives: after a probe or a full message, or if the window is full. */
+  /** Appends wait for a response: after a probe or a full message, or while the window is full. */
   flowPaused = false;
   /** The host has paused entries and snapshots to this replica, while the others form a quorum. */
   held = false;

@@ -1,7 +1,7 @@
 import { setFlagsFromString } from "node:v8";
 import type { Clock } from "#runtime";
 
-/** Short, because a follower that becomes a leader would compile all its functions within one longer period. */
+/** Short, because a follower that becomes a leader would otherwise compile all its functions at once. */
 const periodMs = 100;
 /** A period is busy if the event loop was idle for less than this share of it. */
 const idleShareMin = 0.5;
