@@ -165,7 +165,10 @@ export class Archive {
     for (const span of this.index.spans) {
       if (!includes(lifeOf(span), timeMicros) || (only ?? span.keyspace.name) !== span.keyspace.name)
         continue;
-      const base = span.bases.findLast((one) => includes(rangeOfBase(this.#coverage, span, one), timeMicros));
+      const usable = span.bases.filter((one) => includes(rangeOfBase(this.#coverage, span, one), timeMicros));
+      // A base that is cut before this time is the last resort: its missing object may have been put back.
+      const base =
+        usable.findLast(({ cut }) => (cut?.untilMicros ?? timeMicros) >= timeMicros) ?? usable.at(-1);
       if (base !== undefined) keyspaces.push(await this.planBase(span, base, only));
     }
     return { timeMicros, keyspaces, only };
@@ -336,7 +339,7 @@ export class Archive {
     return undefined;
   }
 
-  get #coverage(): Coverage {
+  get #coverage(): Required<Coverage> {
     const limitOf = ({ name, segment, afterMicros }: Base): number => {
       if (this.#damagedBases.has(name)) return 0;
       let limitMicros = Number.MAX_SAFE_INTEGER;
@@ -355,7 +358,11 @@ export class Archive {
   }
 
   #advice(only: string | undefined): string {
-    const ranges = this.restorableRanges(only);
+    // The objects of other times were not read, so the losses that the index records count too.
+    const { limitOf, ...coverage } = this.#coverage;
+    const recordedLimitOf = (base: Base): number =>
+      Math.min(limitOf(base), base.cut?.untilMicros ?? coverage.untilMicros);
+    const ranges = rangesOf({ ...coverage, limitOf: recordedLimitOf }, only);
     if (ranges.length === 0) return "\n  no time can be restored";
     const omitted = ranges.length - rangesShownMax;
     const more = omitted > 0 ? `\n  and ${omitted} earlier ranges, which kvorum backup verify lists` : "";

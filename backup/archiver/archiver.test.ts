@@ -1,5 +1,6 @@
 import { setImmediate as flush } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
+import { formatTime } from "#proto/times";
 import { type Random, seededRandom, VirtualClock } from "#runtime";
 import { includes } from "../archive/archive-index.ts";
 import { checkArchive } from "../archive/check.ts";
@@ -40,6 +41,8 @@ class Fixture {
   /** Reads and listings so far. */
   reads = 0;
   mayDelete = true;
+  /** Reads and listings never end. */
+  isStalled = false;
   readonly logged: string[] = [];
   fault: (write: number) => Fault | undefined = () => undefined;
 
@@ -53,6 +56,7 @@ class Fixture {
     const call = async <T>(isWrite: boolean, run: () => Promise<T>): Promise<T> => {
       await sleep(clock, 1 + random.below(20));
       if (!isWrite) this.reads += 1;
+      if (!isWrite && this.isStalled) return new Promise(() => {});
       const fault = isWrite && !process.isKilled ? this.fault(++this.writes) : undefined;
       if (process.isKilled) return new Promise(() => {});
       if (fault === "fail before" || process.isCutOff) throw new StoreError("down", true);
@@ -418,6 +422,21 @@ describe("an archiver's health (R94)", () => {
     ["the segment with the index", removeIndex],
     ["the whole archive", (fixture) => remove(fixture, /./)],
   ];
+  /** Neither the last report nor the error of a restore names a time that the objects lack. */
+  const checkReport = async ({ cluster, store }: Fixture): Promise<void> => {
+    const { restorable, gaps, gap_count: count, damaged } = cluster.reports.at(-1)!;
+    expect([damaged, count]).toEqual([false, gaps.length]);
+    const archive = await openArchive(store);
+    const ends = [restorable!.from, ...gaps.flatMap(({ from, to }) => [from - 1, to + 1]), restorable!.to];
+    const advice = await archive.plan(1).then(String, String);
+    expect(advice.match(/(?<=restorable: )\S+/g)).toEqual(
+      ends
+        .filter((_, i) => i % 2 === 0)
+        .slice(-8)
+        .map(formatTime),
+    );
+    for (const at of ends) expect(await stateAt(archive, at)).toEqual(cluster.stateAt(at));
+  };
   /** Runs until the archiver has said that the archive is damaged, and again until it is healthy. */
   const heals = async (fixture: Fixture, { archiver }: Process): Promise<void> => {
     const problems = new Set<string | undefined>();
@@ -433,13 +452,9 @@ describe("an archiver's health (R94)", () => {
     await fixture.load(3_000);
     const archive = await fixture.check();
     expect(fixture.ageMs(archive)).toBeLessThan(1_000);
-    // The cluster's record claims no time that the objects lack.
     await fixture.run(11_000);
-    const { restorable, gaps, damaged, loss } = fixture.cluster.reports.at(-1)!;
-    expect([damaged, loss?.detail]).toEqual([false, expect.stringContaining("is missing")]);
-    const later = await openArchive(fixture.store);
-    const ends = [restorable!.from, restorable!.to, ...gaps.flatMap(({ from, to }) => [from - 1, to + 1])];
-    for (const at of ends) expect(await stateAt(later, at)).toEqual(fixture.cluster.stateAt(at));
+    expect(fixture.cluster.reports.at(-1)?.loss?.detail).toContain("is missing");
+    await checkReport(fixture);
   };
   const running = async (options?: Partial<ArchiverOptions>): Promise<[Fixture, Process]> => {
     const [fixture, process] = await started(options);
@@ -497,6 +512,50 @@ describe("an archiver's health (R94)", () => {
     await fixture.load(16_000);
     expect(fixture.logged.join()).toContain("pruned");
     expect(fixture.cluster.reports.at(-1)).not.toHaveProperty("error");
+  });
+
+  it("delays no segment for a check or a report that never ends, and is then not ready", async () => {
+    const [fixture, { archiver }] = await running();
+    fixture.isStalled = true;
+    fixture.cluster.report = () => new Promise(() => {});
+    await fixture.load(35_000, () => expect(archiver.status.lagMs).toBeLessThan(1_000));
+    await fixture.run(900_000);
+    expect(archiver.status.problem).toContain("no recent check");
+  });
+
+  const seeds = Array.from({ length: Number(process.env["SEEDS"] ?? 3) }, (_, i) => i + 1);
+  it.each(seeds)("reports only true states after random deletions and kills, seed %i", async (seed) => {
+    const fixture = new Fixture(seed);
+    const { random, cluster, store } = fixture;
+    const options = { baseEveryMs: 8_000, keepMs: pick(random, [100_000, undefined]) };
+    let process = fixture.start(options);
+    await fixture.load(3_000);
+    const events = [
+      () =>
+        store.objects.delete(
+          pick(
+            random,
+            [...store.objects.keys()].filter((name) => name !== markerName),
+          ),
+        ),
+      () => cluster.create(pick(random, ["p", "q"])),
+      () => {
+        process.isKilled = true;
+        process = fixture.start(options);
+      },
+    ];
+    await fixture.load(20_000, () => random.chance(0.1) && pick(random, events)());
+    // An archive that has lost every index is left to its operator.
+    if (process.end?.includes("repair it from a copy")) {
+      store.objects.clear();
+      process = fixture.start(options);
+    }
+    await fixture.run(120_000);
+    expect([process.end, process.archiver.status.problem]).toEqual([undefined, undefined]);
+    process.archiver.stop();
+    await fixture.run(5_000);
+    await checkReport(fixture);
+    await fixture.check();
   });
 
   it("costs an idle archive eight reads and six reports a minute", async () => {
