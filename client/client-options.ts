@@ -23,6 +23,7 @@ import {
   defaultWarn,
   overFetch,
 } from "./transport/defaults.ts";
+import { withChannels } from "./transport/platform.ts";
 
 const timeoutMsDefault = 10_000;
 
@@ -46,7 +47,7 @@ export interface KvorumOptions {
   readonly timeout?: Duration | undefined;
   /** If false, each call makes one attempt at one address. Default: true. */
   readonly retry?: boolean | undefined;
-  /** If false, concurrent calls do not share HTTP requests. Default: true. */
+  /** If false, concurrent calls do not share HTTP requests, nor watches connections. Default: true. */
   readonly batching?: boolean | undefined;
   /** If false, a key is not sent to the address of its shard's leader. Default: true. */
   readonly leaderRouting?: boolean | undefined;
@@ -118,14 +119,16 @@ export function callerFor({
 }: KvorumOptions): Caller {
   const seams = { ...defaultSeams, ...options.seams };
   const custom = options.fetch ?? seams.fetch;
+  const { batching = true } = options;
+  const builtIn = batching ? withChannels(defaultFetch) : defaultFetch;
   return new ObservedCaller({
     urls: addressesOf(urls),
     token: typeof token === "function" ? token : () => token,
     timeoutMs: options.timeout === undefined ? timeoutMsDefault : msOf(options.timeout),
     retry: options.retry ?? true,
     seams,
-    fetch: custom === undefined ? defaultFetch : overFetch(custom),
-    batching: options.batching ?? true,
+    fetch: custom === undefined ? builtIn : overFetch(custom),
+    batching,
     leaderRouting: options.leaderRouting ?? true,
   });
 }

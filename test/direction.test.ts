@@ -79,7 +79,7 @@ const real: readonly RegExp[] = [
   /^storage\/(disk\/|assembly\/data-directory\.ts$)/,
   /^storage\/journal\/node-files\.ts$/,
   /^adapters\/(unstorage|express-session)\.ts$/,
-  /^client\/(transport\/(defaults|node-fetch|socket-fetch|platform)|testing\/fixture)\.ts$/,
+  /^client\/(transport\/(defaults|node-fetch|socket-fetch|watch-channel|platform)|testing\/fixture)\.ts$/,
   /^sim\/(main|cli)[^/]*\.ts$/,
   /^sim\/kit\/real-world\.ts$/,
   /^(web|test|bench)\//,

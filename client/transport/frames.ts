@@ -1,6 +1,6 @@
 /**
- * The framing of `POST /v1/multiplex`, shared by the client and the server. A frame is the lengths of its
- * head and body as two big-endian 32-bit integers, then the head in UTF-8, then the body.
+ * The framing of `POST /v1/multiplex` and of watch channels, shared by the client and the server. A frame is
+ * the lengths of its head and body as two big-endian 32-bit integers, then the head in UTF-8, then the body.
  * @module
  */
 
@@ -64,6 +64,11 @@ export class FrameReader {
     return this.#bytes > 0;
   }
 
+  /** The bytes that have arrived of an incomplete frame. */
+  get partialBytes(): number {
+    return this.#bytes;
+  }
+
   /** @param onFrame - `body` is a view of the input */
   push(chunk: Uint8Array, onFrame: (head: string, body: Uint8Array) => void): void {
     this.#chunks.push(chunk);
@@ -99,3 +104,15 @@ export function joined(chunks: readonly Uint8Array[]): Uint8Array {
   }
   return bytes;
 }
+
+/** The `Upgrade` protocol of a watch channel, which carries frames in both directions (ADR 72). */
+export const channelProtocol = "kvorum-watches";
+/**
+ * The most watches on one channel. Each may have a window of unread events, so this bounds the server's
+ * buffer for a connection, and what is read again if the connection is lost.
+ */
+export const channelWatchesMax = 32;
+/** The client acknowledges the events of a watch whenever it has consumed this many bytes of them. */
+export const acknowledgedBytesMin: number = 32 * 1024;
+/** The size limit of a frame that a client sends on a channel. */
+export const channelFrameBytesMax: number = 32 * 1024;

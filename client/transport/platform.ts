@@ -7,6 +7,7 @@ import type { Seams } from "../base/seams.ts";
 import type { HttpFetch } from "./http.ts";
 import { builtin, canBypassFetch, closeIdle, nodeFetch, pooled } from "./node-fetch.ts";
 import { closeIdleSockets, socketFetch } from "./socket-fetch.ts";
+import { channelFetch, retireChannels } from "./watch-channel.ts";
 
 export const soon: Seams["soon"] = builtin<{ setImmediate: Seams["soon"] }>("timers")?.setImmediate;
 
@@ -24,6 +25,19 @@ export function cheapest(global: HttpFetch): HttpFetch {
   send.closeIdle = (url) => {
     closeIdle(url);
     closeIdleSockets(url);
+  };
+  return send;
+}
+
+/** Lets watches share connections, whenever sockets behave like the global `fetch`. `plain` sends the rest. */
+export function withChannels(plain: HttpFetch): HttpFetch {
+  const send: HttpFetch = (url, init) => {
+    const shared = url.includes("/watch?") && canBypassFetch() ? channelFetch(url, init) : undefined;
+    return shared?.then((response) => response ?? plain(url, init)) ?? plain(url, init);
+  };
+  send.closeIdle = (url) => {
+    plain.closeIdle?.(url);
+    retireChannels(url);
   };
   return send;
 }

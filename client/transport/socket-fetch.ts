@@ -61,6 +61,23 @@ export function closeIdleSockets(url: string): void {
     if (name.startsWith(start)) for (const idle of pool.splice(0)) idle.close();
 }
 
+/** @param onData - returns false to pause the socket. Its bytes are valid only during the call. */
+export function connect({ protocol, hostname, port }: URL, onData: (bytes: Buffer) => boolean): Socket {
+  const isSecure = protocol === "https:";
+  const host = hostname.replace(/[[\]]/g, "");
+  const net = builtin("net") as typeof import("node:net");
+  readBuffer ??= Buffer.allocUnsafe(64 * 1024);
+  const buffer = readBuffer;
+  const callback = (count: number): boolean => onData(buffer.subarray(0, count));
+  const options = { host, port: Number(port || (isSecure ? 443 : 80)), onread: { buffer, callback } };
+  // TLS does not allow an IP address as the server's name.
+  const named = net.isIP(host) === 0 ? { ...options, servername: host } : options;
+  const socket = isSecure
+    ? (builtin("tls") as typeof import("node:tls")).connect(named)
+    : net.connect(options);
+  return socket.setNoDelay().setKeepAlive(true, 1_000);
+}
+
 function connectionTo(origin: string, poolName: string): Connection {
   const name = `${origin} ${poolName}`;
   let pool = pools.get(name);
@@ -83,21 +100,9 @@ class Connection {
   readonly #pool: Connection[];
   #response: SocketResponse | undefined;
 
-  constructor({ protocol, hostname, port }: URL, pool: Connection[]) {
-    const isSecure = protocol === "https:";
-    const host = hostname.replace(/[[\]]/g, "");
-    const net = builtin("net") as typeof import("node:net");
-    readBuffer ??= Buffer.allocUnsafe(64 * 1024);
-    const buffer = readBuffer;
-    const callback = (count: number): boolean => this.#onData(buffer.subarray(0, count));
-    const options = { host, port: Number(port || (isSecure ? 443 : 80)), onread: { buffer, callback } };
-    // TLS does not allow an IP address as the server's name.
-    const named = net.isIP(host) === 0 ? { ...options, servername: host } : options;
+  constructor(url: URL, pool: Connection[]) {
     this.#pool = pool;
-    this.#socket = isSecure
-      ? (builtin("tls") as typeof import("node:tls")).connect(named)
-      : net.connect(options);
-    this.#socket.setNoDelay().setKeepAlive(true, 1_000);
+    this.#socket = connect(url, (bytes) => this.#onData(bytes));
     this.#socket.on("error", (error) => this.close(error));
     this.#socket.on("end", () => {
       this.#response?.reader.end();

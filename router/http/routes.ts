@@ -28,6 +28,7 @@ import { StandbyHandlers } from "./handlers/standby.ts";
 import { TransactionHandler } from "./handlers/transaction.ts";
 import { serveUndo } from "./handlers/undo.ts";
 import { WatchHandler, type WatchOptions } from "./handlers/watch.ts";
+import { ResponseOutput, type WatchOutput } from "./handlers/watch-output.ts";
 import type { DirectName } from "./request/direct-target.ts";
 import { parseJsonObject } from "./request/json-body.ts";
 import { schemaRef } from "./request/validation.ts";
@@ -98,7 +99,7 @@ export class ApiService implements Service {
     this.#handlers = {
       ...this.#directHandlers,
       reservations: (exchange, body) => serveReservation(exchange, body, router, cache),
-      watch: (exchange) => this.#watch.serve(exchange),
+      watch: (exchange) => this.#watch.serve(exchange, new ResponseOutput(exchange, clock)),
       history: (exchange) => serveHistory(exchange, { router, nodeName }),
       undo: (exchange) => serveUndo(exchange, router),
       backup: (exchange) => backup.serve(exchange),
@@ -134,6 +135,11 @@ export class ApiService implements Service {
   /** The fast path calls the handlers of its routes directly. @throws Problem */
   serveFastPath(exchange: Exchange & ChunkedResponse, body: Uint8Array): void {
     this.#directHandlers[exchange.target.name as DirectName](exchange, body);
+  }
+
+  /** Serves a watch that arrived on a channel. @throws Problem */
+  serveWatch(exchange: Exchange & WatchOutput): void {
+    this.#watch.serve(exchange, exchange);
   }
 
   register(app: FastifyInstance): void {

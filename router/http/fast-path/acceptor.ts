@@ -4,6 +4,7 @@ import { type Cancel, invariant } from "#runtime";
 import { connectionEvent } from "../server/tls.ts";
 import { FastConnection, type FastPathService } from "./connection.ts";
 import { keepAliveMs } from "./exchange.ts";
+import { type ChannelService, channelRequestIn, WatchChannel } from "./watch-channel.ts";
 
 /** The interval at which connections are checked for timeouts. */
 const sweepMs = 5_000;
@@ -16,10 +17,11 @@ const requestMs = 5_000;
  */
 export class FastPathAcceptor {
   readonly #connections = new Set<FastConnection>();
-  readonly #service: FastPathService;
+  readonly #channels = new Set<WatchChannel>();
+  readonly #service: FastPathService & ChannelService;
   #cancelSweep: Cancel = () => {};
 
-  constructor(server: Server, service: FastPathService) {
+  constructor(server: Server, service: FastPathService & ChannelService) {
     this.#service = service;
     const event = connectionEvent(server);
     const [accept, ...others] = server.listeners(event) as ((socket: Socket) => void)[];
@@ -30,6 +32,11 @@ export class FastPathAcceptor {
       this.#scheduleSweep();
       server.once("close", () => this.#cancelSweep());
     });
+  }
+
+  /** Closes the watch channels. Call it after their watches were ended. */
+  drain(): void {
+    for (const channel of this.#channels) channel.end();
   }
 
   /** Closes idle connections. Call it once the server is shutting down. */
@@ -45,11 +52,13 @@ export class FastPathAcceptor {
   /** Destroys all remaining connections. */
   closeAll(): void {
     for (const connection of this.#connections) connection.destroy();
+    for (const channel of this.#channels) channel.destroy();
   }
 
   #take(socket: Socket, accept: (socket: Socket) => void): void {
     const connection = new FastConnection(socket, this.#service, (rest) => {
       this.#connections.delete(connection);
+      if (this.#upgrade(socket, rest)) return;
       accept(socket);
       if (socket.readableEnded) {
         // `unshift` is not allowed after the end of a stream, and node:http has missed the `end` event.
@@ -62,6 +71,20 @@ export class FastPathAcceptor {
     });
     this.#connections.add(connection);
     socket.once("close", () => this.#connections.delete(connection));
+  }
+
+  /**
+   * node:http is not involved, because a listener for its `upgrade` event would take every request with an
+   * `Upgrade` header away from fastify.
+   * @returns whether the connection has become a watch channel
+   */
+  #upgrade(socket: Socket, rest: Buffer): boolean {
+    const fields = channelRequestIn(rest, socket, this.#service);
+    if (fields === undefined) return false;
+    const channel = new WatchChannel(socket, fields, this.#service);
+    this.#channels.add(channel);
+    socket.once("close", () => this.#channels.delete(channel));
+    return true;
   }
 
   #scheduleSweep(): void {

@@ -3,15 +3,14 @@ import type { WatchEvent, WatchedChange, WatchListener } from "#router/routing";
 import type { Cancel, Clock } from "#runtime";
 import { Problem, problemFields } from "../api/problem.ts";
 import { jsonOfBytes } from "../request/byte-values.ts";
-import { clientEndedText, type ServerExchange } from "../server/server-exchange.ts";
-import { stalledMs } from "../server/unread.ts";
+import type { Exchange } from "../server/exchange.ts";
+import { clientEndedText } from "../server/server-exchange.ts";
 import { shardsHead } from "./failures.ts";
 import { headFields } from "./results.ts";
+import type { WatchOutput } from "./watch-output.ts";
 
 /** Above this many unread bytes the watch pauses until the client catches up. */
 const unreadBytesMax = 256 * 1024;
-/** How long a client has to read the rest of an ended stream before it is disconnected. */
-const lingerMs = 5_000;
 /** The interval between heartbeats while the watch waits for a byte rate. Clients expect data every 5 s. */
 const heartbeatMs = 4_000;
 
@@ -30,9 +29,10 @@ export interface StreamOptions {
   readonly onEnd: () => void;
 }
 
-/** Writes one watch to its HTTP response. */
+/** Writes one watch to its output. */
 export class WatchStream implements WatchListener {
-  readonly #exchange: ServerExchange;
+  readonly #exchange: Exchange;
+  readonly #output: WatchOutput;
   readonly #options: StreamOptions;
   #watch: Parameters<WatchListener["started"]>[0] | undefined;
   #isOpen = false;
@@ -46,21 +46,27 @@ export class WatchStream implements WatchListener {
    */
   #owesEvent = false;
 
-  constructor(exchange: ServerExchange, options: StreamOptions) {
+  constructor(exchange: Exchange, output: WatchOutput, options: StreamOptions) {
     this.#exchange = exchange;
+    this.#output = output;
     this.#options = options;
-    exchange.response.once("close", () => this.#release());
-    exchange.response.on("error", () => this.#release());
-    exchange.response.on("drain", () => {
-      if (!this.#isFull) return;
-      this.#setFull(false);
-      if (!this.#pauseForRate()) this.#watch?.resume();
+    output.listen({
+      closed: () => this.#release(),
+      drained: () => {
+        if (!this.#isFull) return;
+        this.#setFull(false);
+        if (!this.#pauseForRate()) this.#watch?.resume();
+      },
+      clientEnded: () => this.end("bad_request", clientEndedText),
+      tokenEnded: (problem) => {
+        if (!this.#isEnded) this.#fail(problem);
+      },
     });
   }
 
-  /** Bytes that were written but that the client has not read yet. */
-  get unreadBytes(): number {
-    return this.#exchange.response.writableLength;
+  /** The memory that the unread events take. */
+  get bufferedBytes(): number {
+    return this.#output.bufferedBytes;
   }
 
   started(watch: Parameters<WatchListener["started"]>[0]): void {
@@ -70,43 +76,27 @@ export class WatchStream implements WatchListener {
 
   event(event: WatchEvent, token: string): boolean {
     this.#token = token;
-    if (this.#isOpen) this.#write(event);
-    else if (!this.#begin(event)) return false;
+    const format = this.#options.type === watchTypes.lines ? line : message;
+    const [type, fields] = this.#describe(event);
+    const text = format(type, token, fields);
+    if (this.#isOpen) this.#output.write(text);
+    else if (!this.#open(text)) return false;
     this.#owesEvent = event.kind === "transaction" && !this.#owesEvent;
-    if (this.unreadBytes <= unreadBytesMax) return !this.#pauseForRate();
+    if (this.#output.unreadBytes <= unreadBytesMax) return !this.#pauseForRate();
     this.#setFull(true);
     return false;
   }
 
-  /** Sends the head and the first event in one packet. @returns false if the response has ended */
-  #begin(event: WatchEvent): boolean {
-    const { method, response } = this.#exchange;
-    const { socket } = response;
-    socket?.cork();
-    const isOpen = this.#open();
-    if (isOpen && method !== "HEAD") this.#write(event);
-    socket?.uncork();
-    if (isOpen && method === "HEAD") response.end();
-    return isOpen && method !== "HEAD";
-  }
-
-  #write(event: WatchEvent): void {
-    const format = this.#options.type === watchTypes.lines ? line : message;
-    const [type, fields] = this.#describe(event);
-    this.#exchange.write(format(type, this.#token, fields));
-  }
-
   /** @returns whether the token's byte rate is used up. The watch then resumes later, and loses nothing. */
   #pauseForRate(): boolean {
-    const { account, response } = this.#exchange;
+    const { account } = this.#exchange;
     if (this.#owesEvent || account?.limiter?.isOverByteRate !== true) return false;
-    // The server causes this silence, so it must not count against the client.
-    response.socket?.setTimeout?.(0);
+    this.#output.setPaused?.(true);
     this.#scheduleHeartbeat();
     account.limiter.pause(() => {
       this.#cancelHeartbeat?.();
       if (this.#isEnded) return;
-      response.socket?.setTimeout?.(stalledMs);
+      this.#output.setPaused?.(false);
       this.#watch?.resume();
     });
     return true;
@@ -121,7 +111,7 @@ export class WatchStream implements WatchListener {
     this.#cancelHeartbeat?.();
     if (this.#isEnded) return;
     this.#cancelHeartbeat = this.#options.clock.after(heartbeatMs, () => {
-      this.#exchange.response.write(this.#options.type === watchTypes.lines ? " " : ":\n\n");
+      this.#output.heartbeat(this.#options.type === watchTypes.lines ? " " : ":\n\n");
       this.#scheduleHeartbeat();
     });
   }
@@ -139,16 +129,13 @@ export class WatchStream implements WatchListener {
       this.#release();
       return;
     }
-    const { response, requestId } = this.#exchange;
-    const fields = problemFields(problem, requestId, undefined);
+    const fields = problemFields(problem, this.#exchange.requestId, undefined);
     const { type: _, ...others } = fields;
-    response.end(
+    this.#output.end(
       this.#options.type === watchTypes.lines
         ? line("problem", this.#token, JSON.stringify(others))
         : message("problem", this.#token, JSON.stringify(fields)),
     );
-    const cancel = this.#options.clock.after(lingerMs, () => response.destroy());
-    response.once("close", cancel);
     this.#release();
   }
 
@@ -159,7 +146,8 @@ export class WatchStream implements WatchListener {
     this.ended(code, detail);
   }
 
-  #open(): boolean {
+  /** @returns false if no more events can follow */
+  #open(firstEvent: string): boolean {
     const { type, ownName } = this.#options;
     const head = [
       `Content-Type: ${type}`,
@@ -171,12 +159,9 @@ export class WatchStream implements WatchListener {
     ];
     // Opening checks the token after the head is sent, so its error must already become an event.
     this.#isOpen = true;
-    this.#exchange.onTokenEnd = (problem) => {
-      if (!this.#isEnded) this.#fail(problem);
-    };
-    this.#isOpen = this.#exchange.open(200, head.join("\r\n") + shardsHead(this.#watch?.shards ?? []));
-    this.#exchange.whenClientEnds(() => this.end("bad_request", clientEndedText));
-    return this.#isOpen && !this.#isEnded;
+    if (this.#output.open(head.join("\r\n") + shardsHead(this.#watch?.shards ?? []), firstEvent)) return true;
+    this.#release();
+    return false;
   }
 
   #release(): void {

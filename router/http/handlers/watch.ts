@@ -6,7 +6,8 @@ import { authoriseRange } from "../auth/access.ts";
 import { requireType } from "../request/accept.ts";
 import { checkKey, readRequest } from "../request/data-request.ts";
 import { badParameter, type Query } from "../request/query.ts";
-import type { ServerExchange } from "../server/server-exchange.ts";
+import type { Exchange } from "../server/exchange.ts";
+import type { WatchOutput } from "./watch-output.ts";
 import { WatchStream, watchTypes } from "./watch-stream.ts";
 
 const defaultWatchesMax = 5_000;
@@ -47,7 +48,7 @@ export class WatchHandler {
   }
 
   /** @throws Problem */
-  serve(exchange: ServerExchange): void {
+  serve(exchange: Exchange, output: WatchOutput): void {
     const type = requireType(exchange, ...types);
     const { keyspace, grant, query, timeoutMs } = readRequest(exchange);
     const ranges = readRanges(query);
@@ -61,7 +62,7 @@ export class WatchHandler {
     const initial = query.take("initial") ?? false;
     const order = readOrder(query);
     const parameter = from === undefined ? "after" : "from";
-    const stream = new WatchStream(exchange, {
+    const stream = new WatchStream(exchange, output, {
       type,
       source: typeof lastId === "string" ? "Last-Event-ID" : `parameter "${parameter}"`,
       values,
@@ -87,10 +88,10 @@ export class WatchHandler {
     const giveUp = (): void => stream.end("too_slow", "the client read nothing for a minute");
     this.#full.set(stream, this.#options.clock.after(stalledTimeoutMs, giveUp));
     let unread = 0;
-    for (const full of this.#full.keys()) unread += full.unreadBytes;
+    for (const full of this.#full.keys()) unread += full.bufferedBytes;
     for (const [full] of this.#full) {
       if (unread <= unreadBytesMax) return;
-      unread -= full.unreadBytes;
+      unread -= full.bufferedBytes;
       full.end("too_slow", "too many events are waiting for slow clients on this node");
     }
   }

@@ -1,6 +1,7 @@
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { Problem } from "../api/problem.ts";
+import type { Grant } from "../auth/access.ts";
 import { chunkOf } from "../request/byte-values.ts";
 import type { Target } from "../request/target.ts";
 import {
@@ -142,13 +143,7 @@ export class ServerExchange extends Exchange implements ChunkedResponse, OpenStr
       const { socket } = this.request;
       this.#streams.delete(this);
       this.response.once("finish", () => socket.destroy());
-      // A client may have a new token by now, or need only the remaining permissions, so it should reconnect.
-      const more = { fields: { retryable: true } };
-      this.onTokenEnd(
-        this.#tokens.isValid(this.grant)
-          ? new Problem("forbidden", "the token has lost a permission", more)
-          : new Problem("unauthenticated", "the token was revoked or replaced, or has expired", more),
-      );
+      this.onTokenEnd(tokenEndProblem(this.#tokens, this.grant));
     }
   }
 
@@ -233,6 +228,15 @@ export class ServerExchange extends Exchange implements ChunkedResponse, OpenStr
     if (last) fields.push("Connection", "close");
     this.response.writeHead(status, fields);
   }
+}
+
+/** The error that ends a stream whose token no longer has `grant`. */
+export function tokenEndProblem(tokens: ExchangeOptions["tokens"], grant: Grant): Problem {
+  // A client may have a new token by now, or need only the remaining permissions, so it should reconnect.
+  const more = { fields: { retryable: true } };
+  return tokens.isValid(grant)
+    ? new Problem("forbidden", "the token has lost a permission", more)
+    : new Problem("unauthenticated", "the token was revoked or replaced, or has expired", more);
 }
 
 /** Splits a head into alternating names and values. */

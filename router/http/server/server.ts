@@ -1,5 +1,6 @@
 import type { Server } from "node:http";
 import type { InjectOptions, LightMyRequestResponse } from "fastify";
+import { noBytes } from "#proto";
 import type { Cancel, Random } from "#runtime";
 import type { TokenRule } from "../auth/access.ts";
 import { type GateRules, RequestGate } from "../auth/gate.ts";
@@ -153,6 +154,7 @@ export class HttpServer {
   drain(): void {
     this.#shared.closing = true;
     for (const listener of this.#listeners) listener.drain();
+    this.#fastPath.drain();
   }
 
   /** Stops listening, waits up to `graceMs` for requests in flight, and then destroys all connections. */
@@ -189,6 +191,8 @@ export class HttpServer {
       },
       serve: (exchange, body) =>
         this.#listener.serveFastPath(exchange, body, () => api.serveFastPath(exchange, body)),
+      serveWatch: (exchange) =>
+        this.#listener.serveFastPath(exchange, noBytes, () => exchange.run(() => api.serveWatch(exchange))),
       onTruncated: (socket) => this.#listenerOptions.clientErrors.respond(new Error("cut short"), socket),
     });
   }
