@@ -227,6 +227,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
           ? attempt({ ms: shareMs }, 0)
           : hedge({
               seams,
+              addresses: urls.length,
               stepMs,
               endMs,
               attempt,

@@ -7,6 +7,8 @@ export type Tried<T> = ({ readonly result: T } | Failure) & { readonly attempt?:
 
 export interface HedgeOptions<T> {
   readonly seams: Pick<Seams, "after" | "nowMs">;
+  /** The number of addresses. An attempt's index, modulo this, selects one. */
+  readonly addresses: number;
   /** The time between the starts of two attempts. */
   readonly stepMs: number;
   /** When the call times out, in monotonic time. */
@@ -18,6 +20,7 @@ export interface HedgeOptions<T> {
 }
 
 interface Hedge extends Limit {
+  readonly index: number;
   readonly startMs: number;
   failure?: Failure;
   tookMs?: number;
@@ -27,10 +30,11 @@ interface Hedge extends Limit {
  * Hedged requests, for example to a load balancer with a hung node behind it. While no attempt has a result,
  * another starts after each step. Earlier ones stay in flight, because the client cannot tell a hung node
  * from a slow call. The first result ends all others. A failure is returned only after all have ended, since
- * any may still be applied (R24).
+ * any may still be applied (R24). With several addresses, one that fails is followed by the next untried one
+ * at once, and one with an attempt in flight is passed over.
  */
 export function hedge<T>(options: HedgeOptions<T>): Promise<Tried<T>> {
-  const { seams, stepMs, endMs, attempt, onFailure } = options;
+  const { seams, addresses, stepMs, endMs, attempt, onFailure } = options;
   return new Promise((resolve, reject) => {
     const hedges: Hedge[] = [];
     let cancelStep: (() => void) | undefined;
@@ -42,28 +46,38 @@ export function hedge<T>(options: HedgeOptions<T>): Promise<Tried<T>> {
     const finish = (winner: Hedge, tried: Tried<T>): void => {
       isOver = true;
       cancelStep?.();
-      for (const [index, one] of hedges.entries()) {
+      for (const one of hedges) {
         if (one === winner) continue;
         one.expire?.();
-        onFailure(one.failure ?? failureOfError(timedOut), index, one.tookMs ?? seams.nowMs() - one.startMs);
+        const tookMs = one.tookMs ?? seams.nowMs() - one.startMs;
+        onFailure(one.failure ?? failureOfError(timedOut), one.index, tookMs);
       }
-      resolve({ ...tried, attempt: hedges.indexOf(winner) });
+      resolve({ ...tried, attempt: winner.index });
     };
     const onTried = (own: Hedge, tried: Tried<T>): void => {
       if (isOver) return;
       if ("result" in tried) return finish(own, tried);
       own.failure = tried;
       own.tookMs = seams.nowMs() - own.startMs;
-      if (!hedges.every(({ failure }) => failure)) return;
+      if (!hedges.every(({ failure }) => failure)) {
+        if (hedges.length < addresses) step();
+        return;
+      }
       // A response says more than its absence.
       const chosen = hedges.find(isFinal) ?? hedges.findLast(({ failure }) => failure?.problem) ?? own;
       finish(chosen, chosen.failure ?? tried);
     };
+    const nextIndex = (): number => {
+      const next = (hedges.at(-1)?.index ?? -1) + 1;
+      for (let index = next; index < next + addresses; index++)
+        if (hedges.every((one) => one.failure || (index - one.index) % addresses !== 0)) return index;
+      return next;
+    };
     const start = (): void => {
       const startMs = seams.nowMs();
-      const own: Hedge = { startMs, ms: endMs - startMs };
+      const own: Hedge = { index: nextIndex(), startMs, ms: endMs - startMs };
       hedges.push(own);
-      attempt(own, hedges.length - 1).then(
+      attempt(own, own.index).then(
         (tried) => onTried(own, tried),
         (error: unknown) => {
           isOver = true;
@@ -75,6 +89,7 @@ export function hedge<T>(options: HedgeOptions<T>): Promise<Tried<T>> {
       cancelStep = seams.after(stepMs, step);
     };
     const step = (): void => {
+      cancelStep?.();
       if (hedges.some(isFinal)) return expireAll();
       // An attempt with so little time would only put the outcome in doubt.
       if (endMs - seams.nowMs() >= stepMs / 2) start();

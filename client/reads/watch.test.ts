@@ -71,6 +71,33 @@ describe("a watch", () => {
     expect(fixture.received.map(({ server }) => server)).toEqual(["n1", "n2", "n2"]);
   });
 
+  it("opens at the last address without further delay, if the first is silent and the others are down", async () => {
+    const fixture = new ClientFixture({ urls: "http://n1,http://n2,http://n3,http://n4", timeout: "9s" });
+    fixture.answer = ({ server }) => {
+      if (server === "n1") return "silence";
+      return server === "n4" ? { pieces: [begun], stays: true } : { fails: "ECONNREFUSED" };
+    };
+    expect(await next(fixture, fixture.kv.watch({ prefix: "a" }), 1)).toEqual(["ready"]);
+    expect([fixture.nowMs, fixture.received.length]).toEqual([3_000, 4]);
+  });
+
+  it("tries a busy address again, and not the one that is silent", async () => {
+    const fixture = new ClientFixture({ urls: "http://n1,http://n2", timeout: "9s" });
+    fixture.answer = ({ server }) => {
+      if (server === "n1") return "silence";
+      return fixture.nowMs < 5_000 ? problem(503, "unavailable") : { pieces: [begun], stays: true };
+    };
+    expect(await next(fixture, fixture.kv.watch({ prefix: "a" }), 1)).toEqual(["ready"]);
+    expect(fixture.received.map(({ server }) => server)).toEqual(["n1", "n2", "n2"]);
+  });
+
+  it("reports a rejection at once, although another address is silent", async () => {
+    const fixture = new ClientFixture({ timeout: "9s" });
+    fixture.answer = ({ server }) => (server === "n1" ? "silence" : problem(403, "forbidden"));
+    expect(await next(fixture, fixture.kv.watch({ prefix: "a" }), 1)).toEqual(["forbidden"]);
+    expect(fixture.nowMs).toBe(3_000);
+  });
+
   it("resumes after the last event if a connection breaks or a server stops", async () => {
     const fixture = new ClientFixture();
     answering(
