@@ -20,6 +20,11 @@ const responseBytesMax = 1024 * 1024;
 const bumpEveryMs = 250;
 /** Minimum interval between the passes over all subscribers that narrow the poll after some have left. */
 const narrowEveryMs = 1_000;
+/**
+ * How often leader changes may replace a poll before one has a response. A new poll has no backoff and no
+ * deadline so far, and replicas that name each other as the leader would replace it at every round trip.
+ */
+const leaderChangesMax = 4;
 
 /** A watch's cursor that has caught up with the shard's history. It reads its position from the feed. */
 export interface Subscriber {
@@ -87,6 +92,8 @@ export class Feed extends WheelTimer {
   /** When to request a no-op entry. Undefined if none is needed. */
   #bumpAtMs: number | undefined;
   #lastBumpMs = Number.NEGATIVE_INFINITY;
+  /** Since the last response. */
+  #leaderChanges = 0;
 
   constructor(owner: FeedOwner, shard: GroupId, upTo: number) {
     super();
@@ -164,7 +171,9 @@ export class Feed extends WheelTimer {
 
   /** Polls again, because the previous leader may never respond. */
   followLeader(): void {
-    if (this.#state.kind === "polling") this.run();
+    if (this.#state.kind !== "polling") return;
+    this.#leaderChanges += 1;
+    if (this.#leaderChanges <= leaderChangesMax) this.run();
   }
 
   override run(): void {
@@ -227,6 +236,7 @@ export class Feed extends WheelTimer {
     };
     const poll = new ChangesPoll(this.#owner, this.shard, "leader", params, (result) => {
       if (floor) this.#bumpAtMs = undefined;
+      this.#leaderChanges = 0;
       this.#state = { kind: "pausing", coverage };
       if (result.kind !== "changes") return this.drop();
       // Only the head of the log is certain to follow the split or merge that began this version.

@@ -1,6 +1,13 @@
 import fc from "fast-check";
 import { afterEach, describe, expect, it, vi } from "vitest";
-import { changesMethod, decodeChangesRequest, type KeyRange, noBytes, prefixEnd } from "#proto";
+import {
+  changesMethod,
+  decodeChangesRequest,
+  encodeChangesResult,
+  type KeyRange,
+  noBytes,
+  prefixEnd,
+} from "#proto";
 import { seededRandom } from "#runtime";
 import { everything, TestWatcher, WatchFixture } from "../testing/watch-fixture.ts";
 import { OrderedWatch } from "./ordered/ordered-watch.ts";
@@ -185,6 +192,32 @@ describe.each([false, true])("a filtered poll (the shard ignores the filter: %s)
       "mmm",
       "nnn",
     ]);
+  });
+});
+
+describe("while the replicas name each other as the leader", () => {
+  function confused(): { b: WatchFixture; client: TestWatcher } {
+    const b = new WatchFixture(seededRandom(1));
+    const client = new TestWatcher(b, everything);
+    b.clock.advance(100);
+    b.rpc.onCall = (call) => {
+      const hint = encodeChangesResult({ kind: "not_now", detail: "", leader: (call.node % 3) + 1 });
+      if (call.method === changesMethod) b.clock.after(1, () => call.reply(hint));
+    };
+    b.cache.setLeader(1, 1);
+    return { b, client };
+  }
+
+  it("a feed backs off", () => {
+    const { b } = confused();
+    b.clock.advance(5_000);
+    expect(pollsOf(b).length).toBeLessThan(100);
+  });
+
+  it("its watches end in time, so that their clients try another node", () => {
+    const { b, client } = confused();
+    b.clock.advance(65_000);
+    expect(client.ended).toBe("unavailable");
   });
 });
 
