@@ -45,8 +45,12 @@ export class Selection {
 
   /** The smallest subrange of `range` that contains all its selected keys. Undefined if it has none. */
   within(range: KeyRange): KeyRange | undefined {
-    const parts = this.spans.flatMap((span) => commonRange(range, span) ?? []);
-    return parts.length === 0 ? undefined : parts.reduce(hullOf);
+    let hull: KeyRange | undefined;
+    for (const span of this.spans) {
+      const part = commonRange(range, span);
+      if (part !== undefined) hull = hull === undefined ? part : hullOf(hull, part);
+    }
+    return hull;
   }
 }
 

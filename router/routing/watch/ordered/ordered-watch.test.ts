@@ -283,6 +283,18 @@ describe("idle shards", () => {
       expect(b.clock.wallMicros() - timeOf(received.at(-1))).toBeLessThan(6_500_000);
   });
 
+  it("are bumped at the moment at which a write waits for them", () => {
+    const b = new WatchFixture(seededRandom(1), ["m", "t"]);
+    const client = opened(b);
+    b.put("a");
+    b.clock.advance(200);
+    const [before, sent] = [b.floors, client.received.length];
+    b.put("m");
+    // A poll's response and a bump take up to 5 ms each.
+    b.clock.advance(11);
+    expect([b.floors - before, client.received[sent]?.event.kind]).toEqual([2, "transaction"]);
+  });
+
   it("advance as often as the client asks for progress", () => {
     const b = new WatchFixture(seededRandom(1), ["m"]);
     const client = opened(b, { ordered: { progressMs: 200 } });

@@ -30,6 +30,8 @@ const transactionBytesMax = 32 * 2 ** 20;
  */
 const bumpAfterMsMin = 16;
 const bumpAfterMsMax = 256;
+/** A shard that is this far behind, in µs, has so few writes that it is bumped without waiting for one. */
+const idleMicros = 50_000;
 /** How long the progress event of an idle watch waits for the bumps that precede it. */
 const progressAfterMs = 250;
 /** How far a start that no shard has reached may be ahead of this process's clock, in µs. */
@@ -307,9 +309,11 @@ export class OrderedWatch extends BaseWatch {
     if (this.isFull || micros <= this.#resolvedMicros) return;
     for (const cursor of this.cursors) if (cursor.resolvedMicros < micros) cursor.awaitFeed();
     if (this.#overdue !== undefined) return;
+    const isFirstWait = this.#bumpAfterMs === bumpAfterMsMin;
     this.#overdue = { micros, atMs: this.context.clock.nowMs() + this.#bumpAfterMs };
     this.#bumpAfterMs = Math.min(2 * this.#bumpAfterMs, bumpAfterMsMax);
     this.#setTimer();
+    if (isFirstWait) this.#bump(micros - idleMicros);
   }
 
   override run(): void {
