@@ -121,6 +121,8 @@ export interface Plan extends MachinesPlan {
   readonly pairs: number;
   /** The number of clients that watch all keys. */
   readonly watchers: number;
+  /** The number of clients that watch a few keys and prefixes each. */
+  readonly narrowWatchers: number;
   /** The fraction of writes that are sent several times with one idempotency key. */
   readonly idShare: number;
   /** The fraction of those that have a sequence number of a client session instead. */
@@ -191,6 +193,7 @@ export function planRun(seed: number, faultMs = 7000): Plan {
     keys: pick(random, [1, 2, 3, 6, 12, 24]),
     ...planJoined(random.fork("joined")),
     watchers: pick(random.fork("watchers"), [0, 0, 1, 2]),
+    narrowWatchers: pick(random.fork("narrow watchers"), [0, 0, 3, 8]),
     idShare: pick(random.fork("ids"), [0, 0, 0.1, 0.3]),
     sessionShare: pick(random.fork("sessions"), [0, 0.5, 1]),
     valueBytesMax: pick(random, [16, 16, 200, 2000, 20_000]),

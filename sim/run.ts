@@ -18,8 +18,8 @@ import { Monitor } from "./probes/monitor.ts";
 import { Trace } from "./probes/trace.ts";
 import { StorePhases } from "./store-phases.ts";
 import { TierPhases } from "./tier-phases.ts";
-import { allOf } from "./workload/keys.ts";
-import { knownChanges, Watcher } from "./workload/watcher.ts";
+import { allOf, keysOf } from "./workload/keys.ts";
+import { knownChanges, narrowWatch, Watcher } from "./workload/watcher.ts";
 import { Workload } from "./workload/workload.ts";
 
 export interface RunOptions {
@@ -126,11 +126,13 @@ class Run {
       endpoints: () => this.#cluster.endpoints.filter(({ alive }) => alive || !killsNodes),
       onResponse: (operation) => this.#traceResponse(operation),
     });
-    this.#watchers = Array.from({ length: plan.watchers }, (_, i) => {
+    this.#watchers = Array.from({ length: plan.watchers + plan.narrowWatchers }, (_, i) => {
       const name = `w${i + 1}`;
       const endpoints = (): readonly Endpoint[] => this.#cluster.endpoints;
       const { clock } = world;
+      const keys = allOf(keysOf(plan));
       return new Watcher({
+        ...(i < plan.watchers ? {} : narrowWatch(keys, random.fork(`${name} keys`))),
         name,
         keyspace: "default",
         partition: plan.partition,

@@ -29,6 +29,7 @@ export function planStoreRun(seed: number): Plan {
     counters: 0,
     pairs: 0,
     watchers: 0,
+    narrowWatchers: 0,
     valueBytesMax: 16,
     thinkMsMax: 500,
     // Heartbeats and ticks would otherwise be most of the run's cost.

@@ -88,6 +88,6 @@ export {
   type UndoPosition,
   undoPasses,
 } from "./undo/types.ts";
-export type { WatchEvent, WatchedChange, WatchListener } from "./watch/base-watch.ts";
+export { BaseWatch, type WatchEvent, type WatchedChange, type WatchListener } from "./watch/base-watch.ts";
 export { decodeToken, encodeToken } from "./watch/token.ts";
 export type { WatchIntent } from "./watch/watches.ts";

@@ -19,6 +19,7 @@ export function calmPlan(seed: number): Plan {
     counters: 0,
     pairs: 0,
     watchers: 0,
+    narrowWatchers: 0,
     idShare: 0,
     sessionShare: 0,
     valueBytesMax: 16,

@@ -1,7 +1,9 @@
 import { placementGroup } from "#proto";
 import type { StateMachine } from "#raft/host";
+import { BaseWatch } from "#router/routing";
 import { ShardStateMachine } from "#shard";
 import type { Range } from "#storage";
+import type { NodeProcess } from "../cluster/assembly.ts";
 import { MachineWrapper } from "../probes/machine-wrapper.ts";
 import { all, using, withMerges, withSnapshots, withSplits } from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
@@ -32,7 +34,28 @@ class OmitsHistory extends MachineWrapper {
   }
 }
 
+/** A router keeps the filter of its polls when a watch of other keys opens. */
+function keepsPollFilter({ router }: NodeProcess): void {
+  const watch = router.watch.bind(router);
+  router.watch = (intent, listener) =>
+    watch(intent, {
+      started: (begun) => {
+        if (begun instanceof BaseWatch) begun.feeds.filter.noteAdded = () => {};
+        listener.started(begun);
+      },
+      ended: (code, detail) => listener.ended(code, detail),
+      event: (event, token) => listener.event(event, token),
+    });
+}
+
 export const historyMutants: readonly Mutant[] = [
+  {
+    name: "poll-filter-is-stale",
+    about: "R27: the filter of a poll omits the keys of a later watch",
+    stalls: "watchers receive every change",
+    plan: using({ narrowWatchers: 12, keys: 24, faultMs: 4000 }),
+    node: keepsPollFilter,
+  },
   {
     name: "history-lost-on-split",
     about: "R27: the child of a split cannot find the earlier changes of its keys",

@@ -1,5 +1,6 @@
-import { type Change, decodeKey, noBytes } from "#proto";
+import { type Change, decodeKey, inRange, type KeyRange, keyAfter, noBytes, prefixEnd } from "#proto";
 import type { WatchEvent, WatchIntent } from "#router/routing";
+import type { Random } from "#runtime";
 import { partsOf } from "../checker/effects.ts";
 import type { History, KeyResponse, Moment } from "../checker/history.ts";
 import { Violation } from "../checker/violation.ts";
@@ -26,14 +27,34 @@ export interface KnownChange {
 export interface WatcherOptions extends MovingWatchOptions {
   readonly keyspace: string;
   readonly partition: "hash" | "range";
+  /** Of user keys. Default: all. */
+  readonly ranges?: readonly KeyRange[];
   readonly textOf: (bytes: Uint8Array) => string;
   readonly onChange?: (key: string, change: WatchedChange) => void;
   readonly history: Pick<History, "moment">;
 }
 
-/** A client that watches all keys. It must receive each change exactly once, in order per key (R27). */
+/**
+ * Selects up to three of the keys, each by itself or by one of its prefixes. The watch mostly stays at its
+ * router, because a router filters its polls only after a second without a new prefix.
+ */
+export function narrowWatch(
+  keys: readonly string[],
+  random: Random,
+): Pick<WatcherOptions, "ranges" | "moves"> {
+  const ranges = Array.from({ length: 1 + random.below(3) }, (): KeyRange => {
+    const key = Buffer.from(keys[random.below(keys.length)] ?? "", "latin1");
+    if (random.chance(0.5)) return { start: key, end: keyAfter(key) };
+    const start = key.subarray(0, 1 + random.below(key.length));
+    return { start, end: prefixEnd(start) ?? noBytes };
+  });
+  return { ranges, moves: { share: 0.5, afterMsMax: 6_000 } };
+}
+
+/** A client that must receive each change of its keys exactly once, in order per key, and no other (R27). */
 export class Watcher extends MovingWatch {
   readonly #options: WatcherOptions;
+  readonly #ranges: readonly KeyRange[];
   readonly #received = new Map<string, WatchedChange[]>();
   /** Whether the watch starts with one event for each existing key. */
   readonly #isInitial: boolean;
@@ -46,11 +67,12 @@ export class Watcher extends MovingWatch {
   constructor(options: WatcherOptions) {
     super(options);
     this.#options = options;
+    this.#ranges = options.ranges ?? [{ start: noBytes, end: noBytes }];
     this.#isInitial = options.random.chance(0.5);
   }
 
   protected intentOf(resume: Pick<WatchIntent, "from">): Omit<WatchIntent, "timeoutMs"> {
-    const ranges = [{ start: noBytes, end: noBytes }];
+    const ranges = this.#ranges;
     return { keyspace: this.#options.keyspace, ranges, initial: this.#isInitial, values: true, ...resume };
   }
 
@@ -64,6 +86,8 @@ export class Watcher extends MovingWatch {
   #receive({ kind, key: encoded, revision, value }: Change): void {
     const { partition, name, textOf, onChange } = this.#options;
     const key = Buffer.from(decodeKey(encoded, partition)).toString("latin1");
+    if (!this.#selects(key))
+      throw new Violation("watches deliver only their keys", `${name}: ${key} ${kind}`);
     const received = this.#received.get(key) ?? [];
     const last = received.at(-1);
     const isAbsent = last !== undefined && last.kind !== "put";
@@ -80,6 +104,11 @@ export class Watcher extends MovingWatch {
     this.#received.set(key, received);
   }
 
+  #selects(key: string): boolean {
+    const bytes = Buffer.from(key, "latin1");
+    return this.#ranges.some(({ start, end }) => inRange(bytes, start, end));
+  }
+
   /** Describes the first change that should have been delivered but is missing or different, if any. */
   missing(changes: Iterable<KnownChange>): string | undefined {
     for (const { key, called, ...expected } of changes) {
@@ -87,7 +116,7 @@ export class Watcher extends MovingWatch {
       const isCovered =
         (called?.order ?? -1) > (this.#startedAt?.order ?? Number.POSITIVE_INFINITY) ||
         expected.revision > (received[0]?.revision ?? Number.POSITIVE_INFINITY);
-      if (!isCovered) continue;
+      if (!isCovered || !this.#selects(key)) continue;
       const found = received.find(({ revision }) => revision === expected.revision);
       if (found?.kind !== expected.kind || found.value !== (expected.value ?? found.value))
         return `${key}: ${JSON.stringify(expected)}, received ${JSON.stringify(found ?? "nothing")}`;

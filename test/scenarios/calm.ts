@@ -17,6 +17,7 @@ export function calmPlan(changes: Partial<Plan> = {}): Plan {
     counters: 0,
     pairs: 0,
     watchers: 0,
+    narrowWatchers: 0,
     idShare: 0,
     valueBytesMax: 100,
     thinkMsMax: 20,
