@@ -60,8 +60,8 @@ export interface Request extends Routed {
    */
   readonly once?: boolean;
   /**
-   * A slow attempt stays in flight while the next address is tried. Each attempt at a stream takes a new
-   * connection, so under a burst of them, abandoning one would only move it to the end of another queue.
+   * A slow attempt stays in flight while the next address is tried. Under a burst of watches, abandoning one
+   * would only move it to the end of another queue.
    */
   readonly hedging?: boolean;
   /** Error codes that are returned as responses instead of thrown. */
