@@ -29,7 +29,7 @@ export function cheapest(global: HttpFetch): HttpFetch {
   return send;
 }
 
-/** Lets watches share connections, whenever sockets behave like the global `fetch`. `plain` sends the rest. */
+/** Lets watches share connections, if sockets behave like the global `fetch`. `plain` sends the rest. */
 export function withChannels(plain: HttpFetch): HttpFetch {
   const send: HttpFetch = (url, init) => {
     const shared = url.includes("/watch?") && canBypassFetch() ? channelFetch(url, init) : undefined;

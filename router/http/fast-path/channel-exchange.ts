@@ -4,7 +4,7 @@ import type { Target } from "../request/target.ts";
 import { Exchange, type ExchangeOptions, type OpenStream, type RequestFields } from "../server/exchange.ts";
 import { tokenEndProblem } from "../server/server-exchange.ts";
 
-/** A client that has read everything leaves less than this unacknowledged, so a paused watch always resumes. */
+/** A client that has read everything leaves less than this unacknowledged, so its watch resumes. */
 const drainedBytesMax = 2 * acknowledgedBytesMin;
 
 /** What an exchange needs from its channel. */
