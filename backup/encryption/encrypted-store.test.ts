@@ -102,6 +102,16 @@ describe("an encrypted archive (R96)", () => {
     expect(fixture.plainNames()).toEqual([markerName, recordName]);
   });
 
+  it("gets its record with the next segment if the response to its new marker was lost", async () => {
+    const fixture = await Fixture.archived(oldKey);
+    const store = await fixture.open(oldKey);
+    const writer = await writerOf(store);
+    fixture.raw.objects.delete(recordName);
+    expect(await store.create(markerName, Buffer.of())).toBe(false);
+    await append(writer);
+    expect(fixture.plainNames()).toEqual([markerName, recordName]);
+  });
+
   it("reports any object as damaged that is plain, altered or cut short", async () => {
     const fixture = await Fixture.archived(oldKey);
     const { objects } = fixture.raw;

@@ -55,6 +55,8 @@ export class EncryptedStore implements Store {
     await this.#load();
     if (this.#keyring === undefined) return this.#store.create(name, bytes);
     const isMarker = name === markerName;
+    // A marker is created again after its loss, which may have included the record.
+    if (isMarker) this.#isRecorded = false;
     if (!(await this.#store.create(name, isMarker ? bytes : await this.#keyring.encrypt(bytes))))
       return false;
     if (isMarker) this.#noteNewMarker();
@@ -101,9 +103,8 @@ export class EncryptedStore implements Store {
     this.#isRecorded = true;
   }
 
-  /** The archive is new, or has lost its marker and possibly its record. */
+  /** A new archive is encrypted from its start, even before it has a segment. */
   #noteNewMarker(): void {
-    this.#isRecorded = false;
     if (this.#fromSegment === Number.POSITIVE_INFINITY && !this.#hasPlainObjects) this.#fromSegment = 1;
   }
 

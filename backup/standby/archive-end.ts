@@ -3,7 +3,7 @@ import { standbyContactEveryMs, standbySilentMs } from "#proto";
 import { formatTime } from "#proto/times";
 import { type Archive, openArchive } from "../archive/reader.ts";
 import type { Environment } from "../base/environment.ts";
-import { BackupError } from "../base/errors.ts";
+import { BackupError, KeyError } from "../base/errors.ts";
 import type { Store } from "../base/store.ts";
 import { fetchStatus, type Status } from "./state.ts";
 
@@ -104,6 +104,9 @@ async function readEnd({ clock }: Environment, status: Status, options: CatchUpO
   try {
     return await Promise.race([read(), timeout]);
   } catch (error) {
+    // A forgotten key must not cost the writes that the archive may have (R96).
+    if (error instanceof KeyError)
+      throw new KeyError(`${error.message}\n  or promote unchecked, with --force`);
     // An operator who names the archive expects it to be checked.
     if (!(error instanceof BackupError) || options.location !== undefined) throw error;
     return { kind: "unknown", why: `the end of ${location} is unknown (${error.message})` };

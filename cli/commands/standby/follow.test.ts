@@ -390,6 +390,18 @@ describe("promote and the end of the archive (R94)", () => {
     expect(await fixture.kvorum("promote --yes --force")).toMatchObject(failure(0, "later writes are lost"));
   });
 
+  it("does not drop a write because the archive's key is missing (R96)", async () => {
+    const fixture = await Fixture.open(await keyringOf(oldKey));
+    writeFileSync(join(fixture.folder, "key"), keyFileOf(oldKey));
+    const flag = `--encryption-key-file ${join(fixture.folder, "key")}`;
+    await fixture.follow(flag);
+    await expect.poll(async () => (await fixture.kvorum("standby")).out).toContain("at the last contact");
+    fixture.cluster.clock.advance(11_000);
+    await fixture.write({ key: "late", value: "1" });
+    expect(await fixture.kvorum("promote --yes")).toMatchObject(failure(1, "is encrypted: pass its key"));
+    expect(await fixture.kvorum(`promote --yes ${flag}`)).toMatchObject(failure(1, "has later ones"));
+  });
+
   it("does not drop a keyspace whose keys are only in its base", async () => {
     const fixture = await abandoned();
     fixture.archive.keyspace("users");
