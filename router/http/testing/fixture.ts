@@ -141,7 +141,8 @@ export class HttpFixture {
     const serverClock = realClock();
     const later = (run: () => void): void => {
       if (this.delayMs === 0) serverClock.soon(run);
-      else serverClock.after(this.delayMs, run);
+      // On a busy machine a timer can fire before the callbacks of `soon` that were queued before it.
+      else serverClock.after(this.delayMs, () => serverClock.soon(run));
     };
     const rpc = { call: () => {}, serve: () => {}, send: () => {}, forget: () => {} };
     const common = { clock: this.routerClock, random: seededRandom(1), rpc, logger: silentLogger };
