@@ -15,6 +15,7 @@ export { Spool } from "./base/spool.ts";
 export type { Store } from "./base/store.ts";
 export { parseKeyFile } from "./encryption/key-file.ts";
 export type { Keyring } from "./encryption/keyring.ts";
+export { configurationLine } from "./format/configuration.ts";
 export {
   byteLength,
   exceedsTtlLimit,
@@ -24,6 +25,9 @@ export {
   type Row,
   rowFields,
 } from "./format/rows.ts";
+export { describeClosure, openCluster } from "./rebuild/closure.ts";
+export { neverRestored } from "./rebuild/omissions.ts";
+export { Rebuild, type Rebuilt } from "./rebuild/rebuild.ts";
 export { archiveSections } from "./restore/archive-source.ts";
 export { backupSections, type Input, type SavedBackup } from "./restore/backup-source.ts";
 export { batchesOf, checkValueSize, putAll } from "./restore/bulk-put.ts";
@@ -33,6 +37,7 @@ export { type Restored, totalOf } from "./restore/result.ts";
 export type { Sections } from "./restore/section.ts";
 export { type BackupOptions, backUpToFolder, backUpToStream, completeLine } from "./single/backup.ts";
 export { type CaughtUp, catchUp } from "./standby/archive-end.ts";
+export { raiseAbovePosition } from "./standby/floor.ts";
 export { awaitPosition, enterStandby, promoteStandby } from "./standby/promotion.ts";
 export { Replayer } from "./standby/replayer.ts";
 export { describeStatus, fetchStatus, type Status } from "./standby/state.ts";

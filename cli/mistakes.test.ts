@@ -17,9 +17,9 @@ function check(command: Command, words: readonly string[]): readonly string[] {
 }
 
 /** A new command must be added to one of these lists. */
-const changingKeys = "put del undo incr touch batch txn import restore queues".split(" ");
+const changingKeys = "put del undo incr touch batch txn import restore queues rebuild".split(" ");
 const others = [
-  ...["standby", "promote", "archives", "tokens", "certs", "audit", "top"],
+  ...["standby", "promote", "open", "archives", "tokens", "certs", "audit", "top"],
   ..."dev node host router init nats-config get scan count history watch leases export snapshots backup status nodes shards".split(
     " ",
   ),

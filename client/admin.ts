@@ -96,6 +96,7 @@ export interface Admin {
   /** Makes the cluster reject all clients until `openCluster`. For `kvorum rebuild`, like the next four. */
   closeCluster(fields: Fields<"Closing">, options?: Call): Returns<"Closure">;
   openCluster(fields?: Fields<"Opening">, options?: Call): Returns<"Closure">;
+  raiseFloor(fields: Fields<"RevisionFloor">, options?: Call): Returns<"RevisionFloor">;
   exportHashes(fields?: None, options?: Call): Returns<"TokenHashes">;
   importHashes(fields: Fields<"TokenHashes">, options?: Call): Returns<"ImportedTokens">;
   /** Lists all matching records of the audit log, newest first. Times are RFC 3339, or µs since 1970. */
@@ -177,6 +178,7 @@ const routes: Readonly<Record<Exclude<keyof Admin, "waitForOperation">, string>>
   promote: "POST promote",
   closeCluster: "POST close",
   openCluster: "POST open",
+  raiseFloor: "POST floor",
   exportHashes: "GET hashes",
   importHashes: "PUT hashes",
   listAudit: "GET audit",

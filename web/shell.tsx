@@ -117,6 +117,12 @@ export function Shell({
             <strong>{label}.</strong> {cluster.data.verdict.sentence} This page may be out of date.
           </Notice>
         )}
+        {cluster.data?.status?.cluster.closed === true && (
+          <Notice tone="warning">
+            <strong>This cluster is closed.</strong> It rejects all reads and writes until{" "}
+            <code>kvorum rebuild</code> has finished, or <code>kvorum open</code> has run.
+          </Notice>
+        )}
         {cluster.data?.status?.cluster.standby === true && (
           <Notice tone="info">
             <strong>This cluster is a standby.</strong> It serves reads, and rejects writes and undos until it

@@ -2,6 +2,7 @@
 import { isName, type Partition } from "#proto";
 import { asDocument } from "#proto/responses";
 import { formatTime } from "#proto/times";
+import { type Configuration, isConfiguration } from "../format/configuration.ts";
 import { isCount, segmentOfBase } from "./objects.ts";
 
 /** A dump of one keyspace. With the changes above `afterMicros` it gives any state from `timeMicros` on. */
@@ -94,6 +95,8 @@ export interface ArchiveIndex {
   readonly unseen: readonly TimeRange[];
   /** The latest object that was found missing, and the time at which the archive ended then. */
   readonly loss?: { readonly timeMicros: number; readonly detail: string };
+  /** The latest one, for any time. Earlier releases do not write it. */
+  readonly configuration?: Configuration;
 }
 
 export const emptyIndex: ArchiveIndex = {
@@ -197,12 +200,13 @@ export function rangeText({ fromMicros, toMicros }: TimeRange): string {
 }
 
 export function isIndex(value: unknown): value is ArchiveIndex {
-  const { cluster, lastKeyspace, lastSpan, startMicros, firstSegment, spans, unseen, loss } =
+  const { cluster, lastKeyspace, lastSpan, startMicros, firstSegment, spans, unseen, loss, configuration } =
     asDocument(value);
   return (
     typeof cluster === "string" &&
     [lastKeyspace, lastSpan, startMicros, firstSegment].every(isCount) &&
     isListOf(spans, isSpan) &&
+    (configuration === undefined || isConfiguration(configuration)) &&
     isListOf(unseen, (range) => hasCounts(range, "fromMicros", "toMicros")) &&
     (loss === undefined || (hasCounts(loss, "timeMicros") && typeof asDocument(loss)["detail"] === "string"))
   );

@@ -2,6 +2,7 @@
  * The changes that an archiver makes to the index. A function that changes nothing returns its input.
  * @module
  */
+import { type Configuration, limitedTo } from "../format/configuration.ts";
 import {
   type ArchiveIndex,
   type Base,
@@ -75,6 +76,7 @@ export interface Survey {
   /** The id of the keyspace that was created last. Ids are consecutive. */
   readonly lastKeyspace: number;
   readonly keyspaces: readonly KeyspaceFacts[];
+  readonly configuration?: Configuration;
 }
 
 export interface Findings {
@@ -134,5 +136,12 @@ export async function reconcile(
     if ((only ?? keyspace.name) === keyspace.name)
       next = startSpan(next, keyspace, isNew ? "started" : "created", untilMicros);
   }
-  return next;
+  return survey.configuration === undefined
+    ? next
+    : withConfiguration(next, limitedTo(only, survey.configuration));
+}
+
+function withConfiguration(index: ArchiveIndex, configuration: Configuration): ArchiveIndex {
+  const isSame = JSON.stringify(index.configuration) === JSON.stringify(configuration);
+  return isSame ? index : { ...index, configuration };
 }

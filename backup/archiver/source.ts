@@ -4,6 +4,7 @@ import type { KeyspaceFacts } from "../archive/archive-index.ts";
 import type { Survey } from "../archive/index-changes.ts";
 import { type Cluster, fetchAll, fetchOne, type Query, sendJson } from "../base/cluster.ts";
 import { BackupError, ClusterError } from "../base/errors.ts";
+import { ConfigurationReader } from "../configuration/reader.ts";
 
 type Lines = AsyncIterable<readonly string[]>;
 
@@ -27,7 +28,12 @@ export interface Source {
 }
 
 /** @param progressMs - how often an idle, hurried feed reports its resolved time */
-export function clusterSource(client: Cluster, progressMs: number): Source {
+export function clusterSource(
+  client: Cluster,
+  progressMs: number,
+  log: (text: string) => void = () => {},
+): Source {
+  const configurations = new ConfigurationReader(client, log);
   let streams = 0;
   // Each stream starts at another node, so that a node that is cut off cannot hold every retry.
   const open = (path: string, query: Query): Promise<Lines> =>
@@ -55,7 +61,8 @@ export function clusterSource(client: Cluster, progressMs: number): Source {
       const isCurrent = known?.cluster === cluster && known.lastKeyspace === lastKeyspace;
       const listed = isCurrent && early !== undefined ? early : await list();
       known = { cluster, lastKeyspace };
-      return { cluster, lastKeyspace, keyspaces: listed.map(factsOf) };
+      const keyspaces = listed.map(factsOf);
+      return { cluster, lastKeyspace, keyspaces, configuration: await configurations.read(status, listed) };
     },
     nowMicros: () => client.nowMicros(),
     isRecoveryOf: (cluster, earlier) => client.isRecoveryOf(cluster, earlier),

@@ -1,8 +1,9 @@
 import { createHash } from "node:crypto";
 import { isName, type Partition } from "#proto";
-import { asDocument, type Document, plainText } from "#proto/responses";
+import { asDocument, type Document, documentsOf, plainText } from "#proto/responses";
 import { plural, type TextLine } from "#runtime";
 import { BackupError } from "../base/errors.ts";
+import { type Configuration, isConfiguration } from "./configuration.ts";
 import { parseRow, type Row } from "./rows.ts";
 
 /**
@@ -42,7 +43,19 @@ export type PartLine =
   /** The trailer: the part is complete and its checksum matches. */
   | { readonly kind: "end"; readonly keys: number }
   /** The last line of a complete backup. */
-  | { readonly kind: "complete"; readonly parts: number };
+  | {
+      readonly kind: "complete";
+      readonly parts: number;
+      /** All parts show one point in time. */
+      readonly isConsistent: boolean;
+      /** Earlier releases omit it. */
+      readonly configuration: Configuration | undefined;
+    };
+
+/** The last line of a backup has this checksum of its configuration, as each part has one of its rows. */
+export function checksumOf(configuration: unknown): string {
+  return createHash("sha256").update(JSON.stringify(configuration)).digest("hex");
+}
 
 /** Parses and validates the lines of consecutive parts. */
 export class PartReader {
@@ -66,7 +79,8 @@ export class PartReader {
       const { complete, parts } = fields;
       if (typeof complete === "boolean") {
         if (typeof parts !== "number") throw this.#damaged("the number of parts is invalid");
-        return { kind: "complete", parts };
+        const isConsistent = documentsOf(fields["keyspaces"]).every(({ consistent }) => consistent === true);
+        return { kind: "complete", parts, isConsistent, configuration: this.#configurationIn(fields) };
       }
       if (fields["key"] !== undefined)
         throw this.#damaged("a key precedes the header; for an export, use kvorum import");
@@ -95,6 +109,12 @@ export class PartReader {
   /** Call at the end of the input. @throws BackupError if the last part is incomplete */
   end(): void {
     if (this.#head !== undefined) throw this.#damaged("it is cut short");
+  }
+
+  #configurationIn({ configuration, configuration_sha256: sha256 }: Document): Configuration | undefined {
+    if (configuration === undefined && sha256 === undefined) return undefined;
+    if (isConfiguration(configuration) && sha256 === checksumOf(configuration)) return configuration;
+    throw this.#damaged("the checksum of its configuration does not match");
   }
 
   #damaged(why: string): BackupError {

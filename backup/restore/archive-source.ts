@@ -28,8 +28,14 @@ export function archiveSections(
       yield await readIntactPlan(context, archive, at, options.keyspace, async (plan) => {
         await rows.close();
         rows = new SortedRows(context.temporary);
-        await reduce(archive, plan, options, rows, onKeys);
-        return sectionOf(context.clock, plan, rows);
+        const revision = await reduce(archive, plan, options, rows, onKeys);
+        return {
+          ...(await contentOf(context.clock, plan, rows)),
+          archive: archive.id,
+          lastRevision: Math.max(revision, archive.tail?.head.untilMicros ?? 0),
+          isConsistent: true,
+          configuration: archive.index.configuration,
+        };
       });
     } finally {
       await rows.close();
@@ -37,14 +43,18 @@ export function archiveSections(
   };
 }
 
-/** Leaves in `rows` the last selected row of each key. A key whose TTL had ended by then is absent. */
+/**
+ * Leaves in `rows` the last selected row of each key. A key whose TTL had ended by then is absent.
+ * @returns the highest revision among the changes, which may be above their commit time (R75)
+ */
 async function reduce(
   archive: Archive,
   plan: Plan,
   selection: Selection,
   rows: SortedRows,
   onKeys: (keys: number) => void,
-): Promise<void> {
+): Promise<number> {
+  let lastRevision = 0;
   const put = (keyspace: string, row: Row, revision: number): void => {
     const hasEnded = row.expiresMs !== undefined && row.expiresMs * 1_000 <= plan.timeMicros;
     if (selectsKey(selection, row.key))
@@ -61,6 +71,7 @@ async function reduce(
   for await (const transactions of archive.changes(plan)) {
     for (const { changes } of transactions) {
       for (const change of changes) {
+        lastRevision = Math.max(lastRevision, change.revision);
         const name = names.get(change.span) ?? "";
         if (change.type === "put") put(name, change.row, change.revision);
         else if (selectsKey(selection, change.key)) rows.set(name, change.key, undefined);
@@ -69,13 +80,14 @@ async function reduce(
     }
     await rows.spill();
   }
+  return lastRevision;
 }
 
-async function sectionOf(
+async function contentOf(
   clock: Timers,
   { timeMicros, keyspaces: planned }: Plan,
   sorted: SortedRows,
-): Promise<Section> {
+): Promise<Pick<Section, "time" | "asOf" | "keyspaces" | "isSorted" | "rows">> {
   const keyspaces = new Map(planned.map((keyspace) => [keyspace.name, shapeOf(clock, keyspace)]));
   await sorted.summarize((name) => keyspaces.get(name)?.rows);
   return {

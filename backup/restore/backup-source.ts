@@ -193,7 +193,9 @@ class Survey {
   readonly #keyspaces: SavedKeyspace[] = [];
   /** When the first and the last part were read. */
   #times: readonly string[] = [];
-  #isComplete = false;
+  #lastRevision = 0;
+  /** Set while the last line that was added ends the backup. */
+  #complete: Extract<PartLine, { kind: "complete" }> | undefined;
 
   constructor(clock: Timers, selection: Selection, onKeys: (keys: number) => void) {
     this.#clock = clock;
@@ -202,7 +204,7 @@ class Survey {
   }
 
   add(line: PartLine, file?: string): void {
-    this.#isComplete = line.kind === "complete";
+    this.#complete = line.kind === "complete" ? line : undefined;
     const last = this.#keyspaces.at(-1);
     if (line.kind === "complete") this.#order.end(line.parts);
     else if (line.kind === "item" && last !== undefined) {
@@ -214,6 +216,8 @@ class Survey {
     } else if (line.kind === "head") {
       const { head } = line;
       this.#order.add(head, file);
+      // The revision of a part is its shard's clock.
+      if (head.revision > this.#lastRevision) this.#lastRevision = head.revision;
       if (head.start === "" || last === undefined) this.#keyspaces.push(new SavedKeyspace(this.#clock, head));
       else last.addPart(head);
       if (!selectsKeyspace(this.#selection, head.keyspace)) return;
@@ -227,6 +231,9 @@ class Survey {
     const selection = this.#selection;
     return {
       asOf: this.#times.join(" to "),
+      lastRevision: this.#lastRevision,
+      isConsistent: this.#complete?.isConsistent === true,
+      configuration: this.#complete?.configuration,
       keyspaces: this.#keyspaces.splice(0).filter(({ name }) => selectsKeyspace(selection, name)),
       isSorted: false,
       rows: () => rowsOf(content(), selection),
@@ -234,6 +241,6 @@ class Survey {
   }
 
   end(): void {
-    if (!this.#isComplete) throw new BackupError("failed", "the backup is cut short");
+    if (this.#complete === undefined) throw new BackupError("failed", "the backup is cut short");
   }
 }

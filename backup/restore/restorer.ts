@@ -3,19 +3,21 @@
  * @module
  */
 
-import { plainText } from "#proto/responses";
-import { type Api, withAction } from "../base/cluster.ts";
+import { basePath, plainText } from "#proto/responses";
+import { type Api, fetchAll, withAction } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
 import { interruptible, type UntilInterrupted } from "../base/interruption.ts";
 import { Spool } from "../base/spool.ts";
 import { Batcher, checkValueSize, type Write } from "./bulk-put.ts";
-import { KeyspaceRestorer } from "./keyspaces.ts";
+import { KeyspaceRestorer, type KeyspaceState } from "./keyspaces.ts";
 import type { RestoreOptions } from "./options.ts";
 import type { Restored, RestoredKeyspace } from "./result.ts";
+import { RevisionFloor } from "./revision-floor.ts";
 import type { SourceKeyspace } from "./saved-keyspace.ts";
 import { batchesIn, type SavedRow, type SavedRows, type Section, type Sections } from "./section.ts";
 import { SortedRows } from "./sorted-rows.ts";
+import { StoredRows } from "./stored-rows.ts";
 import { Target } from "./target.ts";
 
 const batchesInFlightMax = 4;
@@ -53,12 +55,16 @@ export class Restorer {
   readonly #operator: RestoreOperator;
   readonly #action: string;
   readonly #keyspaces: KeyspaceRestorer;
+  readonly #floor: RevisionFloor;
   readonly #progress: RestoreProgress;
   readonly #untilInterrupted: UntilInterrupted;
   /** By the keyspace's name in the source. */
   readonly #targets = new Map<string, { readonly source: SourceKeyspace; readonly target: Target }>();
   /** The selected keyspaces of the source, also those without a selected key. */
   readonly #found = new Set<string>();
+  readonly #withOtherKeys: string[] = [];
+  /** The source says that it has every keyspace of its cluster. */
+  #isWholeCluster = false;
   #times: Pick<Section, "time" | "asOf"> = { asOf: "" };
   #api: Api | undefined;
 
@@ -68,6 +74,7 @@ export class Restorer {
     this.#context = context;
     this.#options = options;
     this.#keyspaces = new KeyspaceRestorer(context, options.into);
+    this.#floor = new RevisionFloor(context);
     this.#progress = operator.progress;
     this.#untilInterrupted = interruptible(context);
   }
@@ -85,7 +92,13 @@ export class Restorer {
     } finally {
       progress.hide();
     }
-    await this.#keyspaces.startHistory(this.#operator.historyCommand);
+    await this.#finish();
+  }
+
+  /** Like `restoreAll`, for a source of one section that the caller has opened. */
+  async restoreOne(section: Section): Promise<void> {
+    await this.#restore(section).finally(() => this.#progress.hide());
+    await this.#finish();
   }
 
   /** @throws BackupError if the source lacks the keyspace or the prefix */
@@ -113,7 +126,15 @@ export class Restorer {
       }),
     );
     const skipped = [...this.#found].filter((name) => !this.#targets.has(name));
-    return { ...this.#times, options: this.#options, action: this.#action, keyspaces, skipped };
+    const withOtherKeys = this.#withOtherKeys;
+    return {
+      ...this.#times,
+      options: this.#options,
+      action: this.#action,
+      keyspaces,
+      skipped,
+      withOtherKeys,
+    };
   }
 
   async #restore(section: Section): Promise<void> {
@@ -121,6 +142,7 @@ export class Restorer {
     this.#times =
       section.time === undefined ? { asOf: section.asOf } : { time: section.time, asOf: section.asOf };
     for (const { name } of section.keyspaces) this.#found.add(name);
+    this.#isWholeCluster = section.configuration !== undefined && section.configuration.only === undefined;
     if (into !== undefined && this.#found.size > 1)
       throw new BackupError(
         "usage",
@@ -130,6 +152,7 @@ export class Restorer {
     const keyspaces = section.keyspaces.filter(({ rows }) => prefix === undefined || rows.keys > 0);
     await this.#check(keyspaces);
     if (keyspaces.length === 0) return;
+    await this.#floor.check(section.lastRevision);
     const keys = keyspaces.reduce((sum, { rows }) => sum + rows.keys, 0);
     if (overwrite === true) return this.#overwrite(section, keyspaces, keys);
     await this.#prepare(keyspaces);
@@ -160,15 +183,39 @@ export class Restorer {
 
   async #prepare(keyspaces: readonly SourceKeyspace[]): Promise<void> {
     if (this.#options.dryRun === true) return;
+    const inState = (state: KeyspaceState["state"]): readonly string[] =>
+      keyspaces
+        .map(({ name }) => this.#options.into ?? name)
+        .filter((name) => this.#keyspaces.stateOf(name).state === state);
+    // A token that may not raise the floor fails before the first change.
+    await this.#floor.raise(inState("found"));
     await this.#keyspaces.create(keyspaces);
+    await this.#floor.raise(inState("created"));
     for await (const _ of this.#untilInterrupted(this.#keyspaces.split(keyspaces)));
+  }
+
+  async #finish(): Promise<void> {
+    await this.#keyspaces.startHistory(this.#operator.historyCommand);
+    await this.#findOtherKeys();
+  }
+
+  async #findOtherKeys(): Promise<void> {
+    const { keyspace, prefix, into, overwrite, dryRun } = this.#options;
+    for (const { target } of overwrite === true ? [] : this.#targets.values())
+      if (await target.hasOtherKeys(prefix, dryRun !== true)) this.#withOtherKeys.push(target.name);
+    if (!this.#isWholeCluster || (keyspace ?? prefix ?? into) !== undefined) return;
+    const api = this.#context.cluster.open();
+    for (const { name = "" } of await fetchAll<"Keyspace">(api, "/v1/admin/keyspaces")) {
+      const stored = new StoredRows(this.#context, api, basePath(name));
+      if (!this.#found.has(name) && (await stored.hasMoreThan(0))) this.#withOtherKeys.push(name);
+    }
   }
 
   async *#missingJobs(section: Section): AsyncIterable<Job> {
     for await (const { keyspace, rows } of batchesIn(section)) {
       const target = this.#targets.get(keyspace)?.target;
       const run = async (): Promise<void> => {
-        const writes = (await target?.planMissing(rows)) ?? [];
+        const writes = (await target?.planMissing(rows, !this.#floor.isNeeded)) ?? [];
         if (this.#options.dryRun !== true) await target?.write(writes, false);
       };
       yield { keys: rows.length, run };

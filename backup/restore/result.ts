@@ -19,6 +19,11 @@ export interface Restored extends Pick<Section, "time" | "asOf"> {
   readonly keyspaces: readonly RestoredKeyspace[];
   /** The keyspaces of the source that have no key with the prefix. */
   readonly skipped: readonly string[];
+  /**
+   * The keyspaces of the cluster that have keys which the source lacks. Later writes leave such keys, but so
+   * does the restore of an older backup.
+   */
+  readonly withOtherKeys: readonly string[];
 }
 
 export function totalOf({ keyspaces }: Restored): Counts {

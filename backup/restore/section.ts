@@ -1,5 +1,6 @@
 /** What a restore reads from any source. @module */
 
+import type { Configuration } from "../format/configuration.ts";
 import type { Row } from "../format/rows.ts";
 import { Batcher } from "./bulk-put.ts";
 import type { SourceKeyspace } from "./saved-keyspace.ts";
@@ -28,6 +29,13 @@ export interface Section {
   readonly time?: number;
   /** The time or times that the content shows, for the user. */
   readonly asOf: string;
+  /** The id of an archive. */
+  readonly archive?: string;
+  /** No revision that the source has, at any of its times, is higher. */
+  readonly lastRevision: number;
+  /** Whether the content is the state at one time. */
+  readonly isConsistent: boolean;
+  readonly configuration: Configuration | undefined;
   readonly keyspaces: readonly SourceKeyspace[];
   /** Whether the rows come in the order of the keyspaces' names, and then of their keys. */
   readonly isSorted: boolean;

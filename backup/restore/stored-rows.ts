@@ -66,6 +66,23 @@ export class StoredRows {
     }
   }
 
+  /** False also if that is unknown, like `isEmpty`. */
+  async hasMoreThan(keys: number, prefix = ""): Promise<boolean> {
+    const path = `${this.#base}/count`;
+    let total = 0;
+    let cursor: string | undefined;
+    try {
+      do {
+        const page = asDocument(await this.#api.json({ method: "GET", path, query: { prefix, cursor } }));
+        total += Number(page["count"] ?? 0);
+        cursor = typeof page["cursor"] === "string" && page["cursor"] !== "" ? page["cursor"] : undefined;
+      } while (cursor !== undefined && total <= keys);
+    } catch (error) {
+      if (!(error instanceof BackupError)) throw error;
+    }
+    return total > keys;
+  }
+
   /** The keys with a prefix, in order and in pages. */
   scan(prefix: JsonBytes = "", limit: number = pageRows): AsyncIterable<readonly ScannedRow[]> {
     return pagesOf(this.#api, `${this.#base}/scan`, { prefix: bytesOf(prefix), limit: String(limit) });

@@ -65,15 +65,30 @@ export class Target {
     this.#wasEmpty = await this.#stored.isEmpty(prefix);
   }
 
-  /** @returns the writes for those rows of a batch that are missing or older in the cluster */
-  async planMissing(batch: readonly SavedRow[]): Promise<readonly PlannedWrite[]> {
+  /**
+   * Whether the selection has a key that the source lacks. To be called last. It stops counting above the
+   * source's keys, so a small source never costs a scan of a large keyspace.
+   * @param isWritten - false after a dry run
+   */
+  async hasOtherKeys(prefix: string | undefined, isWritten: boolean): Promise<boolean> {
+    const { restored, differing, unchanged, newer, raced } = this.counts;
+    const shared = (isWritten ? restored : differing) + unchanged + newer + raced;
+    return !this.#wasEmpty && (await this.#stored.hasMoreThan(shared, prefix));
+  }
+
+  /**
+   * @param replacesOlder - false if the cluster's revisions cannot be compared with the source's
+   * @returns the writes for those rows of a batch that are missing or older in the cluster
+   */
+  async planMissing(batch: readonly SavedRow[], replacesOlder: boolean): Promise<readonly PlannedWrite[]> {
     const rows = batch.filter((row) => !isExpired(row, this.#context.clock));
     this.counts.expired += batch.length - rows.length;
     const found = this.#wasEmpty ? [] : await this.#stored.get(rows);
     const writes: PlannedWrite[] = [];
     for (const [i, row] of rows.entries()) {
       const stored = found[i];
-      if (stored === undefined || stored.revision < row.revision) writes.push(this.#put(row, stored));
+      if (stored === undefined || (replacesOlder && stored.revision < row.revision))
+        writes.push(this.#put(replacesOlder ? row : { ...row, revision: 0 }, stored));
       else this.counts[isSameRow(row, stored) ? "unchanged" : "newer"] += 1;
     }
     return writes;

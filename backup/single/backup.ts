@@ -1,13 +1,15 @@
 import { join } from "node:path";
 import { basePath } from "#proto/responses";
 import { plural } from "#runtime";
-import { type Api, fetchAll, type Query } from "../base/cluster.ts";
+import { type Api, fetchAll, fetchOne, type Query } from "../base/cluster.ts";
 import { type Environment, wallMs } from "../base/environment.ts";
 import { BackupError, hasCode, KeyError } from "../base/errors.ts";
 import type { Files } from "../base/files.ts";
+import { ConfigurationReader } from "../configuration/reader.ts";
 import { encryptedFiles, writeEncrypted } from "../encryption/encrypted-files.ts";
 import type { Keyring } from "../encryption/keyring.ts";
-import { type PartHead, PartOrder } from "../format/parts.ts";
+import { type Configuration, limitedTo } from "../format/configuration.ts";
+import { checksumOf, type PartHead, PartOrder } from "../format/parts.ts";
 import { checkPart, completeName, partPath, partsIn, writePart } from "./part-files.ts";
 
 /** Back-off before each retry of a part. A retry reads the whole part again. */
@@ -53,7 +55,8 @@ export async function backUpToFolder(
   if ((await files.kindOf(complete)) !== undefined)
     throw new BackupError("failed", `${folder} already holds a complete backup: use another directory`);
   const done = await backUp({ ...context, files }, options, folder, async () => {});
-  await files.write(`${complete}.unfinished`, [completeLine(done)]);
+  const last = completeLine(done, await readConfiguration(context, options));
+  await files.write(`${complete}.unfinished`, [last]);
   await files.rename(`${complete}.unfinished`, complete);
   return done;
 }
@@ -72,7 +75,7 @@ export async function backUpToStream(
         for await (const chunk of files.read(path)) await write(chunk);
         await files.remove(path);
       });
-      await write(Buffer.from(completeLine(done)));
+      await write(Buffer.from(completeLine(done, await readConfiguration(context, options))));
     });
   } finally {
     await files.remove(folder);
@@ -80,9 +83,26 @@ export async function backUpToStream(
 }
 
 /** The last line of a backup, and the content of the file that marks one as complete. */
-export function completeLine(keyspaces: readonly BackedUp[]): string {
+export function completeLine(keyspaces: readonly BackedUp[], configuration?: Configuration): string {
   const parts = keyspaces.reduce((sum, one) => sum + one.parts, 0);
-  return `${JSON.stringify({ complete: true, parts, keyspaces })}\n`;
+  const checked = configuration && { configuration, configuration_sha256: checksumOf(configuration) };
+  return `${JSON.stringify({ complete: true, parts, keyspaces, ...checked })}\n`;
+}
+
+/** The keys matter more, so a failure is a warning. */
+async function readConfiguration(
+  { cluster, log }: Environment,
+  { keyspace }: BackupOptions,
+): Promise<Configuration | undefined> {
+  try {
+    const listed = await fetchAll<"Keyspace">(cluster.open(), "/v1/admin/keyspaces");
+    const status = keyspace === undefined ? await fetchOne<"Cluster">(cluster, "/v1/admin/cluster") : {};
+    return limitedTo(keyspace, await new ConfigurationReader(cluster, log).read(status, listed));
+  } catch (error) {
+    if (!(error instanceof BackupError)) throw error;
+    log(`warning: the settings and the stored tokens are left out: ${error.message}`);
+    return undefined;
+  }
 }
 
 async function backUp(

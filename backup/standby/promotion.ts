@@ -12,13 +12,13 @@ const snapshotKeyspacesMax = 256;
 
 /** Makes a cluster reject writes, and waits for those in flight. */
 export async function enterStandby(cluster: Cluster): Promise<void> {
-  await change(cluster, "PUT", standbyPath, {});
+  await sendRepeatable(cluster, "PUT", standbyPath, {});
   await awaitWritesInFlight(cluster);
 }
 
 /** @param force - accepts a standby that is loading */
-export function promoteStandby(cluster: Cluster, force: boolean): Promise<Status> {
-  return change(cluster, "POST", "/v1/admin/promote", force ? { force } : {});
+export async function promoteStandby(cluster: Cluster, force: boolean): Promise<Status> {
+  return (await sendRepeatable(cluster, "POST", "/v1/admin/promote", force ? { force } : {})) as Status;
 }
 
 /** The barrier of a snapshot passes only after every write that a shard has accepted is applied (R54). */
@@ -57,11 +57,16 @@ export async function awaitPosition(
 }
 
 /** Sends a request that is safe to repeat. */
-async function change(cluster: Cluster, method: "PUT" | "POST", path: string, body: object): Promise<Status> {
+export async function sendRepeatable(
+  cluster: Cluster,
+  method: "PUT" | "POST",
+  path: string,
+  body: object,
+): Promise<unknown> {
   let inDoubt: BackupError | undefined;
   for (let tries = 1; ; tries++) {
     try {
-      return (await sendJson(cluster, method, path, body)) as Status;
+      return await sendJson(cluster, method, path, body);
     } catch (error) {
       if (!isTransient(error)) throw error;
       if (error.kind === "unknown") inDoubt = error;

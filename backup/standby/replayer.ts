@@ -5,6 +5,7 @@ import { type Cluster, fetchOne, sendJson } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError, ClusterError, isTransient } from "../base/errors.ts";
 import type { Store } from "../base/store.ts";
+import { ConfigurationFollower } from "./configuration-follower.ts";
 import { Contact } from "./contact.ts";
 import { advance, GapError, planLoad } from "./replay.ts";
 import { fetchStatus, type Position, type Status, standbyPath } from "./state.ts";
@@ -27,6 +28,8 @@ export interface ReplayerOptions {
   readonly reload: string | undefined;
   /** Where `kvorum promote` finds the archive, if the store's location is relative. */
   readonly location?: string;
+  /** The standby also gets the settings, the keyspaces' options and the stored tokens. */
+  readonly withConfiguration?: boolean;
 }
 
 /**
@@ -39,6 +42,7 @@ export class Replayer {
   readonly #options: ReplayerOptions;
   readonly #id: string;
   readonly #contact: Contact;
+  readonly #configuration: ConfigurationFollower | undefined;
   #archive: Archive | undefined;
   /** The position has named this process, so any other name there means a takeover. */
   #hasClaimed = false;
@@ -53,6 +57,7 @@ export class Replayer {
     this.#options = options;
     this.#id = context.random.hex(8);
     this.#contact = new Contact(context, this.#id, options.location ?? store.location);
+    if (options.withConfiguration === true) this.#configuration = new ConfigurationFollower(context);
   }
 
   /**
@@ -104,6 +109,7 @@ export class Replayer {
       for (let idlePolls = 0; idlePolls < idlePollsMax; await this.#contact.refresh(archive)) {
         checkStop();
         const { phase } = target.position;
+        await this.#configuration?.follow(archive.index.configuration, phase === "loading");
         const hasAdvanced = await advance({ context, archive, target, checkStop });
         if (phase === "loading" || this.#retryMs > 0) this.#report(followingText(archive, target.position));
         this.#retryMs = 0;
@@ -144,7 +150,16 @@ export class Replayer {
   async #begin(archive: Archive, { position, serial, state }: Status): Promise<Position> {
     const context = this.#context;
     const { location } = archive.store;
-    const { cluster, cluster_id: id } = await fetchOne<"Cluster">(context.cluster, "/v1/admin/cluster");
+    const {
+      cluster,
+      cluster_id: id,
+      closed,
+    } = await fetchOne<"Cluster">(context.cluster, "/v1/admin/cluster");
+    if (closed === true)
+      throw new BackupError(
+        "unavailable",
+        `cluster ${cluster} is closed: to make it a standby, run kvorum open`,
+      );
     if (id === archive.index.cluster) {
       const what = `${location} is the archive of cluster ${cluster} itself: give the standby's --url`;
       throw new BackupError("failed", what);

@@ -34,11 +34,11 @@ function contactText({ age_ms: ageMs, archive: { end, keyspace } }: ApiType<"Sta
   return `at the last contact, ${(ageMs / 1000).toFixed(1)} s ago, the archive ended at ${formatTime(end)}${partial}`;
 }
 
-function stateText({ state, position, lag_ms: lagMs = 0 }: Status): string {
+function stateText({ state, position, closed, lag_ms: lagMs = 0 }: Status): string {
   const { archive, time, load } = position ?? {};
   switch (state) {
     case "primary":
-      return "not a standby: it accepts writes";
+      return closed === true ? "not a standby: it is closed to clients" : "not a standby: it accepts writes";
     case "read_only":
       return "rejects writes, and follows no archive";
     case "promoting":

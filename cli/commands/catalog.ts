@@ -2,6 +2,7 @@ import * as set from "../args/flags.ts";
 import type { Command } from "../command.ts";
 import * as audit from "./admin/audit-flags.ts";
 import { topRows, within } from "./admin/flags.ts";
+import { rebuildCommands } from "./backup/rebuild-catalog.ts";
 import { dataCommands } from "./data/catalog.ts";
 import { certsCommand, initCommand } from "./init/command.ts";
 import { queuesCommand } from "./queues/command.ts";
@@ -282,6 +283,7 @@ export const commands: readonly Command[] = [
     settings: [set.wait, ...set.clientSettings],
     load: async () => (await import("./admin/archives.ts")).archives,
   },
+  ...rebuildCommands,
   ...standbyCommands,
   {
     name: "recover",

@@ -217,6 +217,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: kvorum_closed{job="kvorum", instance="a"}
+        values: 1x10 0x10
+    alert_rule_test:
+      - alertname: KvorumClosed
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum }
+            exp_annotations:
+              summary: The cluster is closed, and serves no client.
+              runbook: docs/guides/monitoring.md#kvorumclosed
+      - { alertname: KvorumClosed, eval_time: 12m }
+
+  - interval: 1m
+    input_series:
       - series: kvorum_keyspace_bytes{job="kvorum", instance="a", keyspace="users"}
         values: 800x10 950x10
       - series: kvorum_keyspace_max_bytes{job="kvorum", instance="a", keyspace="users"}

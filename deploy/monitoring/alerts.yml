@@ -118,6 +118,13 @@ groups:
         annotations:
           summary: "The standby is loading, and cannot be promoted."
           runbook: docs/guides/monitoring.md#kvorumstandbyloading
+      - alert: KvorumClosed
+        expr: max by (job, namespace) (kvorum_closed{job=~".*kvorum.*"}) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The cluster is closed, and serves no client."
+          runbook: docs/guides/monitoring.md#kvorumclosed
       - alert: KvorumKeyspaceNearlyFull
         expr: |
           max by (job, namespace, keyspace) (

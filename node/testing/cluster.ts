@@ -27,8 +27,9 @@ export class TestCluster extends VirtualCluster<string> {
     names: readonly string[] = [],
     bootstrap?: BootstrapSpec,
     options: Partial<AssembleOptions> = {},
+    seed = 11,
   ) {
-    super(11, "net");
+    super(seed, "net");
     if (bootstrap === undefined) return;
     for (const [i, name] of names.entries()) this.start(name, i === 0 ? { ...options, bootstrap } : options);
     this.until("ready", () => this.nodes.size === names.length && this.isHealthy);

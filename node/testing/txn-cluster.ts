@@ -24,9 +24,10 @@ export class TxnCluster extends TestCluster {
     partition: "hash" | "range" = "range",
     shards: number = partition === "hash" ? 4 : 1,
     replicas = 3,
-    more: Pick<BootstrapSpec, "isClosed"> = {},
+    /** Clusters with different seeds have different ids and secrets. */
+    { seed, ...more }: Pick<BootstrapSpec, "isClosed"> & { readonly seed?: number } = {},
   ) {
-    super(["n1", "n2", "n3"], { shards, replicas, partition, ...more });
+    super(["n1", "n2", "n3"], { shards, replicas, partition, ...more }, {}, seed);
     if (partition === "range") this.reshape("shards.split", { id: 1, at: "m" }, 2);
     this.front = this.startRouter();
   }

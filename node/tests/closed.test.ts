@@ -12,10 +12,9 @@ const retryable = { status: 503, body: { code: "unavailable", retryable: true } 
 const hourMicros = 3_600_000_000;
 
 async function started(isClosed: boolean): Promise<TokenCluster> {
-  const cluster = new TokenCluster("hash", 4, 1, isClosed ? { isClosed } : {});
+  const cluster = new TokenCluster("hash", 4, 1, isClosed ? { isClosed, seed: 12 } : {});
   onTestFinished(() => cluster.close());
-  // Two clusters must not generate the same secrets.
-  await cluster.listenAll({ random: cluster.random.fork(`http ${isClosed}`) });
+  await cluster.listenAll();
   return cluster;
 }
 
@@ -146,6 +145,20 @@ it("R11: a cluster below version 7 is not closed", () => {
   const cluster = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "hash" }, { supports: 6 });
   expect(cluster.admin("cluster.close", { source: "a" })).toMatchObject({ code: "blocked" });
   expect(cluster.admin("tokens.import", { tokens: [] })).toMatchObject({ code: "blocked" });
+});
+
+it("R95: a floor raises the revisions of every shard, by at most a day", async () => {
+  const cluster = await started(false);
+  const revision = cluster.clock.wallMicros() + hourMicros;
+  const raise = async (to: number, token = "root") =>
+    (await cluster.send(token, "POST /v1/admin/floor", { keyspace: "default", revision: to })).status;
+  expect(await raise(revision, await cluster.create("writer", [{ role: "write" }]))).toBe(403);
+  expect([await raise(revision + 24 * hourMicros), await raise(revision)]).toEqual([400, 200]);
+  for (let i = 0; i < 24; i++) {
+    const { body } = await cluster.send<{ revision: number }>("root", `PUT /v1/kv/k${i}`, 1);
+    expect(body.revision).toBeGreaterThan(revision);
+    expect(body.revision).toBeLessThan(revision + hourMicros);
+  }
 });
 
 it("R95: exported tokens work after an import, which spares the cluster's own", async () => {

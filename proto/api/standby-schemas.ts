@@ -10,6 +10,7 @@ export const standbySchemas = {
         type: "string",
         enum: ["primary", "read_only", "loading", "following", "promoting"],
       },
+      closed: { description: "True while a `primary` is closed to clients", type: "boolean" },
       serial: { description: "How often the cluster has become a standby", type: "integer" },
       time: { description: "The responding node's clock, in µs since 1970", type: "integer" },
       lag_ms: { description: "While it follows: `time` minus the time of the position", type: "integer" },

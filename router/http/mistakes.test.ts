@@ -80,6 +80,7 @@ const valid: Readonly<Record<string, Request>> = {
   promote: { body: { force: true } },
   closeCluster: { body: { source: "a", replaces: "b" } },
   openCluster: { body: { source: "a", revision: 7, force: true } },
+  raiseFloor: { body: { keyspace: "a", revision: 7 } },
   importHashes: {
     body: { tokens: [{ name: "a", sha256: "a".repeat(64), grants: [{ role: "read" }], created: 7 }] },
   },

@@ -113,6 +113,7 @@ export class ApiService implements Service {
       standbyKeyspaces: (exchange, body) => standby.keyspace(exchange, body),
       standbyContact: (exchange, body) => standby.contact(exchange, body),
       promotion: (exchange, body) => standby.promote(exchange, body),
+      revisionFloor: (exchange, body) => standby.floor(exchange, body),
       audit: (exchange) => serveAudit(exchange, router, nodeName),
       start: (exchange) => dashboard.start(exchange),
       dashboardFile: (exchange) => dashboard.file(exchange),

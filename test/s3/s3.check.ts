@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { Client } from "minio";
 import { afterAll, beforeAll, expect, it } from "vitest";
+import { rebuildDrill } from "../integration/rebuild-drill.ts";
 import { FollowedCluster } from "../support/launcher/followed.ts";
 import { freePorts } from "../support/launcher/ports.ts";
 import { ManagedProcess } from "../support/launcher/processes.ts";
@@ -229,6 +230,14 @@ it("writes single backups that age opens, and restores one that age has encrypte
   execFileSync("age", ["-e", "-i", keyFile, "-o", stock], { input: plain });
   expect(await cluster.run(`restore ${stock} --into stock ${flag}`)).toMatchObject({ code: 0, err: "" });
   expect(await cluster.values("stock")).toMatchObject({ large: value });
+});
+
+it("rebuilds a lost cluster from an encrypted archive, under running clients (R95)", {
+  timeout: 240_000,
+}, () => {
+  const keyFile = join(scope.folder(), "backup.key");
+  execFileSync("age-keygen", ["-o", keyFile], { stdio: "ignore" });
+  return rebuildDrill("s3://backups/drill", { ...environment, KVORUM_ENCRYPTION_KEY_FILE: keyFile });
 });
 
 it("signs with the credentials of a profile", async () => {

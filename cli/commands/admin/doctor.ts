@@ -1,6 +1,6 @@
 import { execFileSync } from "node:child_process";
 import { statfsSync } from "node:fs";
-import { BackupError, describeStatus, fetchStatus } from "#backup";
+import { BackupError, describeClosure, describeStatus, fetchStatus } from "#backup";
 import { findNatsServer } from "#transport";
 import { defaultUrls, openApi } from "../../api/api.ts";
 import { fetchOne } from "../../api/documents.ts";
@@ -87,6 +87,7 @@ async function cluster(context: Context): Promise<readonly Finding[]> {
     return [
       { check: "cluster", verdict: "ok", detail: `reachable at ${where}` },
       shardHealth(found),
+      ...closure(found),
       ...(found.standby === true ? [await standbyHealth(context)] : []),
       ...((found.archives ?? []) as readonly Archive[]).map(archiveHealth),
       ...(await history(context)),
@@ -106,6 +107,12 @@ async function certificates(context: Context): Promise<readonly Finding[]> {
     throw error;
   });
   return verdicts.map((verdict) => ({ check: "certificates", ...verdict }));
+}
+
+/** A closed cluster is ready, so that a rebuild can reach it, but it serves no client. */
+function closure(found: Received<"Cluster">): readonly Finding[] {
+  const detail = describeClosure(found);
+  return detail === undefined ? [] : [{ check: "closed", verdict: "failed", detail }];
 }
 
 async function standbyHealth(context: Context): Promise<Finding> {

@@ -1,3 +1,4 @@
+import { describeClosure } from "#backup";
 import { plural } from "#runtime";
 import { fetchOne, print } from "../../api/documents.ts";
 import type { Received } from "../../api/response-types.ts";
@@ -16,11 +17,13 @@ export const status: Run = orWithoutQuorum(async (context) => {
     cluster.standby === true
       ? [["standby", await (await import("../standby/state.ts")).statusText(context)] as [string, unknown]]
       : [];
+  const closure = describeClosure(cluster);
   return print(context, cluster, () =>
     facts([
       ["cluster", `${cluster.cluster} (${cluster.cluster_id})`],
       ["version", cluster.version],
       ...standby,
+      ...(closure === undefined ? [] : [["closed", closure] as [string, unknown]]),
       [
         "placement",
         `leader ${placement.leader ?? "none"}, term ${placement.term}, on ${listText(placement.members)}`,

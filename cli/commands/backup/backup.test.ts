@@ -61,6 +61,7 @@ function serving({ url }: MockRequest): MockResponse {
     return { body: JSON.stringify({ items, cursor: null }) };
   }
   const found: Readonly<Record<string, string>> = {
+    "/v1/admin/cluster": "{}",
     "/v1/admin/config": '{"max_value_bytes":100}',
     "/v1/backup": first,
     "/v1/backup?part=62": second,
@@ -108,6 +109,8 @@ describe("kvorum backup", () => {
       "/v1/backup?part=62&snapshot=s1",
       "/v1/ks/users/backup?snapshot=s1",
       "/v1/snapshots/s1",
+      "/v1/admin/keyspaces",
+      "/v1/admin/cluster",
     ]);
   });
 
@@ -164,7 +167,7 @@ describe("kvorum backup", () => {
     fixture.requests.length = 0;
     fixture.respond = serving;
     expect(await fixture.kvorum(["backup", folder, "--keyspace", "default"])).toMatchObject({ code: 0 });
-    expect(urls()).toEqual(["/v1/admin/keyspaces", "/v1/backup?part=62"]);
+    expect(urls()).toEqual(["/v1/admin/keyspaces", "/v1/backup?part=62", "/v1/admin/keyspaces"]);
   });
 
   it.each([

@@ -5,7 +5,9 @@ import {
   durationSetting,
   type Setting,
   switchSetting,
+  type TimeArgument,
   textSetting,
+  timeSetting,
 } from "../../args/setting.ts";
 
 export const follow: Setting<boolean> = switchSetting({
@@ -68,3 +70,17 @@ export const s3Addressing: Setting<"path" | "virtual"> = choiceSetting(
 export const s3Settings: readonly Setting<unknown>[] = [s3Sse, s3SseKmsKeyId, s3Addressing];
 /** Of every command that reads or writes a backup or an archive. */
 export const storeSettings: readonly Setting<unknown>[] = [encryptionKeyFile, ...s3Settings];
+
+export const rebuildAt: Setting<TimeArgument> = timeSetting({
+  flag: "at",
+  value: "TIME",
+  help: "rebuild an archive's state at TIME, such as 2026-03-01T12:00:00Z or 10m (default: its latest)",
+});
+export const replaceRebuild: Setting<boolean> = switchSetting({
+  flag: "overwrite",
+  help: "replace the data of an unfinished rebuild from another source",
+});
+export const whileUnfinished: Setting<boolean> = switchSetting({
+  flag: "force",
+  help: "open although a rebuild has not finished, so that the data is incomplete",
+});

@@ -35,7 +35,7 @@ export const followCluster: Run = async (context) => {
     ...options,
     store,
     location: absoluteLocation(args[0] ?? ""),
-    source: clusterSource(cluster, Math.min(Math.ceil(options.intervalMs / 2), 5_000)),
+    source: clusterSource(cluster, Math.min(Math.ceil(options.intervalMs / 2), 5_000), log),
     clock,
     log,
     random,

@@ -39,6 +39,29 @@ export function summaryText(result: Restored): string {
   ].join(", ");
 }
 
+/** The keyspaces that differ from the source after the restore. */
+function mixedKeyspaces({ keyspaces, withOtherKeys }: Restored): readonly string[] {
+  const withNewer = keyspaces.filter(({ counts }) => counts.newer > 0).map(({ name }) => name);
+  return [...new Set([...withNewer, ...withOtherKeys])];
+}
+
+/** A restored key has a new revision, so it cannot be told from a later write, and both causes are named. */
+export function mixtureLines(result: Restored): readonly string[] {
+  const names = mixedKeyspaces(result);
+  if (names.length === 0) return [];
+  const which = `${names.length === 1 ? "keyspace" : "keyspaces"} ${names.join(", ")}`;
+  const known = new Set(result.keyspaces.map(({ name }) => name));
+  const unknown = names.filter((name) => !known.has(name));
+  return [
+    `warning: the result is a mixture: ${which} kept keys that differ from the source, or that it lacks`,
+    "they are later writes, or were left by the restore of another backup, such as an older one",
+    ...(unknown.length === names.length
+      ? []
+      : ["to replace the newer keys too, and delete added ones, pass --overwrite"]),
+    ...unknown.map((name) => `the source has no keyspace ${name}, and a restore deletes none`),
+  ];
+}
+
 /** What was changed before a failure. */
 export function failureText(context: Context, result: Restored): string {
   const { restored, deleted, unknown } = totalOf(result);
@@ -76,6 +99,7 @@ export function resultDocument(context: Context, result: Restored): object {
   const total = totalOf(result);
   const { overwrite = false, dryRun = false } = options;
   const { unchanged, expired } = total;
+  const mixed = mixedKeyspaces(result);
   return {
     restored: dryRun ? total.missing + total.differing : total.restored,
     newer: total.newer + total.raced + (overwrite ? 0 : unchanged),
@@ -83,6 +107,7 @@ export function resultDocument(context: Context, result: Restored): object {
     unchanged: overwrite || unchanged > 0 ? unchanged : undefined,
     deleted: overwrite ? total[dryRun ? "extra" : "deleted"] : undefined,
     time,
+    mixed: mixed.length > 0 ? mixed : undefined,
     ...(overwrite && !dryRun ? { action: result.action, undo: undoCommands(context, result) } : {}),
     ...(dryRun
       ? {

@@ -154,7 +154,7 @@ describe("without --overwrite", () => {
   });
 
   it("--dry-run has the counts of the real run", async () => {
-    const counts = { restored: 2, newer: 2, unchanged: 1, expired: 0 };
+    const counts = { restored: 2, newer: 2, unchanged: 1, expired: 0, mixed: ["default"] };
     expect(JSON.parse((await restore(input, "--dry-run --json")).out)).toMatchObject(counts);
     expect(writes()).toEqual([]);
     expect(JSON.parse((await restore(input, "--json")).out)).toEqual(counts);

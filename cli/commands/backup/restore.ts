@@ -14,18 +14,19 @@ import { plural } from "#runtime";
 import { openApi } from "../../api/api.ts";
 import { print } from "../../api/documents.ts";
 import { serverTimeMicros } from "../../api/server-time.ts";
-import { at, stream, yes } from "../../args/flags.ts";
-import { UsageError } from "../../args/setting.ts";
+import { at as restoreAt, stream, yes } from "../../args/flags.ts";
+import { type Setting, type TimeArgument, UsageError } from "../../args/setting.ts";
 import { timeResolver } from "../../args/times.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
-import { followArchive, reload } from "../standby/flags.ts";
+import { followArchive, reload, withConfiguration } from "../standby/flags.ts";
 import { environmentOf, withProgress } from "./environment.ts";
 import { restoreOptionsOf } from "./restore-options.ts";
 import { RestoreProgress } from "./restore-progress.ts";
 import {
   failureText,
   historyCommand,
+  mixtureLines,
   planText,
   resultDocument,
   summaryText,
@@ -43,10 +44,11 @@ export const restore: Run = async (context) => {
   await io.limitHeapGrowth?.();
   if (values.get(followArchive, false))
     return (await import("../standby/follow.ts")).restoreAndFollow(context);
-  if (values.source(reload) === "flag") throw new UsageError("restore: --reload needs --follow");
+  for (const setting of [reload, withConfiguration])
+    if (values.source(setting) === "flag") throw new UsageError(`restore: --${setting.flag} needs --follow`);
   const options = restoreOptionsOf(context);
   const environment = environmentOf(context);
-  const sections = await sectionsOf(context, environment, options);
+  const sections = await sectionsOf(context, environment, options, { command: "restore", at: restoreAt });
   const restorer = new Restorer(environment, options, {
     progress: new RestoreProgress(io),
     confirm: (plan) => confirmOverwrite(context, plan),
@@ -59,7 +61,7 @@ export const restore: Run = async (context) => {
   }
   restorer.checkFound();
   const result = restorer.result();
-  const { expired, newer } = totalOf(result);
+  const { expired } = totalOf(result);
   if (options.dryRun === true)
     print(
       context,
@@ -71,22 +73,23 @@ export const restore: Run = async (context) => {
     const asOf = result.time === undefined ? "" : `, as of ${result.asOf}`;
     print(context, resultDocument(context, result), () => `${summaryText(result)}${asOf}\n`);
   }
-  if (newer > 0) io.err(`kvorum: to replace the newer keys too, and delete added ones, pass --overwrite\n`);
+  for (const line of mixtureLines(result)) io.err(`kvorum: ${line}\n`);
   for (const line of undoLines(context, result)) io.err(`${line}\n`);
   return exitCodes.ok;
 };
 
-async function sectionsOf(
+export async function sectionsOf(
   context: Context,
   environment: Environment,
   options: RestoreOptions,
+  { command, at }: { readonly command: string; readonly at: Setting<TimeArgument> },
 ): Promise<Sections> {
   const { values, args } = context;
   const [source = ""] = args;
   if (!isArchive(source)) {
     if (values.get(at) !== undefined)
       throw new UsageError(
-        `restore: --at needs an archive, which kvorum backup --follow writes, and ${source} is none`,
+        `${command}: --at needs an archive, which kvorum backup --follow writes, and ${source} is none`,
       );
     return backupSections(environment, await savedBackupOf(context, source), options);
   }

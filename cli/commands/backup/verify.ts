@@ -2,6 +2,7 @@ import {
   backupSections,
   type Checked,
   checkArchive,
+  configurationLine,
   isArchive,
   openArchive,
   rangeText,
@@ -19,7 +20,8 @@ import { openArchiveStore } from "./store.ts";
 export async function verify(context: Context, source: string): Promise<number> {
   if (!isArchive(source)) return verifyBackup(context, source);
   const { store, keyring } = await openArchiveStore(context, source);
-  const checked = await checkArchive(await openArchive(store));
+  const archive = await openArchive(store);
+  const checked = await checkArchive(archive);
   const used = keyring && [...keyring.used].sort();
   const { ranges, gaps, keyspaces, damage, damaged, bases, segments, transactions } = checked;
   const times = ({ fromMicros, toMicros }: TimeRange): object => ({ from: fromMicros, to: toMicros });
@@ -32,7 +34,11 @@ export async function verify(context: Context, source: string): Promise<number> 
     lost: checked.lost || undefined,
     partial: checked.keyspace,
   };
-  print(context, document, () => textOf(checked) + keyLines(used));
+  print(
+    context,
+    document,
+    () => textOf(checked) + configurationLine(archive.index.configuration) + keyLines(used),
+  );
   return damaged > 0 || ranges.length === 0 ? exitCodes.failed : exitCodes.ok;
 }
 
@@ -79,12 +85,14 @@ async function verifyBackup(context: Context, source: string): Promise<number> {
   };
   const backup = await savedBackupOf(context, source);
   const sections = backupSections(environmentOf(context), backup, {});
-  for await (const { keyspaces, asOf } of sections(count)) {
+  let contents = "";
+  for await (const { keyspaces, asOf, configuration } of sections(count)) {
+    contents = configurationLine(configuration);
     found.keyspaces.push(...keyspaces.map(({ name }) => name));
     found.as_of = asOf;
   }
   const { keyspaces, keys, as_of: asOf } = found;
   const used = backup.keyring && [...backup.keyring.used].sort();
   const summary = `intact: ${plural(keys, "key")} of ${keyspaces.join(", ")}, as of ${asOf}\n`;
-  return print(context, { ...found, encryption_keys: used }, () => summary + keyLines(used));
+  return print(context, { ...found, encryption_keys: used }, () => summary + contents + keyLines(used));
 }

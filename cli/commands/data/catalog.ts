@@ -2,7 +2,7 @@ import * as set from "../../args/flags.ts";
 import type { Setting } from "../../args/setting.ts";
 import type { Command } from "../../command.ts";
 import { followSettings, storeSettings } from "../backup/flags.ts";
-import { followArchive, reload } from "../standby/flags.ts";
+import { followArchive, reload, withConfiguration } from "../standby/flags.ts";
 
 const range = [set.prefix, set.start, set.end];
 const document = { args: [], passes: false, ...writing([set.file, set.idempotencyId]) };
@@ -278,6 +278,7 @@ export const dataCommands: readonly Command[] = [
       set.stream,
       followArchive,
       reload,
+      withConfiguration,
       ...storeSettings,
     ]),
     load: async () => (await import("../backup/restore.ts")).restore,

@@ -7,6 +7,7 @@ import {
   enterStandby,
   fetchStatus,
   promoteStandby,
+  raiseAbovePosition,
 } from "#backup";
 import { fetchOne, print } from "../../api/documents.ts";
 import { UsageError } from "../../args/setting.ts";
@@ -62,6 +63,7 @@ export const promote: Run = async (context) => {
     if (!values.get(confirmed, false))
       await confirm(context, "promote", "makes the cluster accept writes, and it can follow no further");
   }
+  if (state !== "primary") await raiseAbovePosition(environment, status);
   const promoted = await promoteStandby(environment.cluster, force);
   const time = promoted.position?.time;
   const data = time === undefined ? "" : `; it has every transaction of its source up to ${formatTime(time)}`;

@@ -15,6 +15,10 @@ export const reload: Setting<string> = textSetting({
   value: "ID",
   help: "with --follow, discard the standby's data and load the archive again; ID is printed when that is needed",
 });
+export const withConfiguration: Setting<boolean> = switchSetting({
+  flag: "with-configuration",
+  help: "with --follow, also take over the settings, each keyspace's history, limit and tier, and the stored tokens",
+});
 export const confirmed: Setting<boolean> = switchSetting({
   flag: "yes",
   help: "do not ask for confirmation",

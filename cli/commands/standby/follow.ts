@@ -7,7 +7,7 @@ import { environmentOf } from "../backup/environment.ts";
 import { absoluteLocation } from "../backup/scope.ts";
 import { openArchiveStore } from "../backup/store.ts";
 import { confirm } from "./confirm.ts";
-import { followArchive, reload } from "./flags.ts";
+import { followArchive, reload, withConfiguration } from "./flags.ts";
 
 /** `kvorum restore ARCHIVE --follow` */
 export const restoreAndFollow: Run = async (context) => {
@@ -34,6 +34,7 @@ export const restoreAndFollow: Run = async (context) => {
     },
     reload: values.get(reload),
     location: absoluteLocation(source),
+    withConfiguration: values.get(withConfiguration, false),
   };
   const { store } = await openArchiveStore(context, source, "replayer");
   const promoted = await new Replayer(environmentOf(context), store, options).run();

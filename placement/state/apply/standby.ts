@@ -1,4 +1,4 @@
-import { closedText } from "#proto";
+import { closedText, systemKeyspace } from "#proto";
 import type { CommandOf } from "../commands.ts";
 import type { Tables } from "../tables.ts";
 import { type Applied, done, rejected } from "./result.ts";
@@ -59,7 +59,7 @@ function openCluster(tables: Tables, command: CommandOf<"cluster.open">, atMicro
   }
   tables.putStandby({ on, serial, rebuildSource: source });
   const recoveredMicros = Math.max(atMicros, floorMicros);
-  for (const keyspace of [...tables.state.keyspaces.values()])
-    tables.putKeyspace({ ...keyspace, recoveredMicros });
+  const restored = [...tables.state.keyspaces.values()].filter(({ name }) => name !== systemKeyspace);
+  for (const keyspace of restored) tables.putKeyspace({ ...keyspace, recoveredMicros });
   return done(0, { atMicros, kind: "opened", reason: `the cluster was rebuilt from ${source}` });
 }

@@ -4,7 +4,8 @@ export const rebuildResources = {
     path: "/v1/admin/close",
     POST: {
       id: "closeCluster",
-      summary: "Close the cluster to clients for a rebuild, and wait until it rejects them",
+      summary:
+        "Close the cluster for a rebuild; it then serves only an admin's data requests with `Kvorum-Rebuild: 1`",
       placementOperation: "cluster.close",
       body: "Closing",
       responses: { 200: "Closure" },

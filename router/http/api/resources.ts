@@ -7,7 +7,7 @@ import { keyResources } from "./keys.ts";
 import { leaseResources } from "./leases.ts";
 import type { Method, Operation, Resource } from "./operation.ts";
 import { pageResources } from "./pages.ts";
-import { rebuildResources } from "./rebuild.ts";
+import { floorResources, rebuildResources } from "./rebuild.ts";
 import { snapshotResources } from "./snapshots.ts";
 import { standbyResources } from "./standby.ts";
 import { tokenResources } from "./tokens.ts";
@@ -25,6 +25,7 @@ const kinds: Readonly<Record<Kind, Readonly<Record<string, Resource>>>> = {
     ...leaseResources,
     ...snapshotResources,
     ...standbyResources,
+    ...floorResources,
     ...auditResources,
   },
   admin: { ...adminResources, ...tokenResources, ...rebuildResources, ...archiveResources },
@@ -38,6 +39,7 @@ export type HandledName =
   | keyof typeof leaseResources
   | keyof typeof snapshotResources
   | keyof typeof standbyResources
+  | keyof typeof floorResources
   | keyof typeof auditResources
   | keyof typeof dashboardResources
   | keyof typeof pageResources;

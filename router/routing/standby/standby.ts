@@ -140,6 +140,7 @@ export class Standby {
     const warning = applied === undefined ? undefined : warningOf(contact);
     return {
       state,
+      ...(this.#options.cache.isClusterClosed ? { closed: true } : {}),
       serial,
       time,
       ...(applied === undefined ? {} : { lag_ms: lagMsOf(applied, time) }),

@@ -1,0 +1,37 @@
+/** What a rebuild cannot restore, because its source or its cluster lacks it. @module */
+import type { Received } from "#proto/responses";
+import type { Section } from "../restore/section.ts";
+
+/** What no source has. */
+export const neverRestored = "leases and the keys that end with them, key history, and the audit log";
+
+export function omissionsOf(section: Section, listed: readonly Received<"Keyspace">[]): readonly string[] {
+  const times = `one point in time: the parts of the backup are as of ${section.asOf}, so a transaction may be incomplete`;
+  return [
+    ...configurationOmissions(section),
+    ...shapeOmissions(section, listed),
+    ...(section.isConsistent ? [] : [times]),
+  ];
+}
+
+function configurationOmissions({ configuration }: Section): readonly string[] {
+  if (configuration === undefined)
+    return ["settings, size limits and stored tokens: the source has none, as in releases up to 0.6.0"];
+  if (configuration.only !== undefined)
+    return [
+      `other keyspaces, settings and stored tokens: the source has only keyspace ${configuration.only}`,
+    ];
+  if (configuration.tokens !== undefined) return [];
+  return ["stored tokens: the source was written without an admin token, or below cluster version 7"];
+}
+
+/** A keyspace that exists keeps its shape. That is always so for `default`, which the founders create. */
+function shapeOmissions({ keyspaces }: Section, listed: readonly Received<"Keyspace">[]): readonly string[] {
+  return keyspaces.flatMap(({ name, shape }) => {
+    const found = listed.find((one) => one.name === name) ?? {};
+    return (["partition", "slots", "replicas"] as const)
+      .filter((field) => shape[field] !== undefined && found[field] !== undefined)
+      .filter((field) => shape[field] !== found[field])
+      .map((field) => `${field} ${shape[field]} of keyspace ${name}: it existed with ${found[field]}`);
+  });
+}

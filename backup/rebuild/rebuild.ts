@@ -1,0 +1,241 @@
+import { rebuildSince } from "#proto";
+import { asDocument, basePath, type Received } from "#proto/responses";
+import { invariant } from "#runtime";
+import { type Cluster, fetchAll, fetchOne, sendOnce } from "../base/cluster.ts";
+import type { Environment } from "../base/environment.ts";
+import { BackupError, isTransient } from "../base/errors.ts";
+import { applyKeyspaceOptions, applySettings, applyTokens } from "../configuration/apply.ts";
+import { hashesPath } from "../configuration/reader.ts";
+import { type RestoreOperator, Restorer } from "../restore/restorer.ts";
+import { type Restored, totalOf } from "../restore/result.ts";
+import { RevisionFloor } from "../restore/revision-floor.ts";
+import type { Section, Sections } from "../restore/section.ts";
+import { keysOf, keyspacesOf } from "../standby/target.ts";
+import { asRebuild, closeCluster, openCluster } from "./closure.ts";
+import { omissionsOf } from "./omissions.ts";
+
+/** How long a rebuild waits for a cluster that is still being founded. */
+const startMsMax = 60_000;
+const startPollMs = 500;
+
+export interface RebuildOptions {
+  /** The data of an unfinished rebuild from another source may be replaced. */
+  readonly overwrite: boolean;
+}
+
+export type Rebuilt =
+  /** An earlier run has finished, and nothing was changed. */
+  | { readonly state: "unchanged"; readonly source: string }
+  | {
+      readonly state: "rebuilt";
+      readonly source: string;
+      readonly restored: Restored;
+      /** The number of stored tokens in the source. */
+      readonly tokens: number;
+      /** Each thing that was not restored, with the reason. */
+      readonly omissions: readonly string[];
+    };
+
+/**
+ * Makes a new cluster equal to a source while it is closed to clients, and then opens it (R95). Placement
+ * records the source, and the rebuild has no other state. Only a rebuild writes to a closed cluster, so a
+ * later run resumes by an overwrite, which is correct whatever an earlier one has left.
+ */
+export class Rebuild {
+  readonly #context: Environment;
+  /** For the requests to the closed cluster. */
+  readonly #closed: Environment;
+  readonly #options: RebuildOptions;
+  readonly #operator: Omit<RestoreOperator, "confirm">;
+  readonly #floor: RevisionFloor;
+  #hasBegun = false;
+
+  constructor(context: Environment, options: RebuildOptions, operator: Omit<RestoreOperator, "confirm">) {
+    this.#context = context;
+    this.#closed = { ...context, cluster: asRebuild(context.cluster) };
+    this.#options = options;
+    this.#operator = operator;
+    this.#floor = new RevisionFloor(context);
+  }
+
+  /** Whether this run may have changed the cluster, which then stays closed after a failure. */
+  get hasBegun(): boolean {
+    return this.#hasBegun;
+  }
+
+  /** @param sections - must yield the whole source as one section @throws BackupError */
+  async run(sections: Sections): Promise<Rebuilt> {
+    const status = await this.#awaitCluster();
+    await this.#checkCluster(status);
+    const { progress } = this.#operator;
+    progress.start("checked");
+    try {
+      for await (const section of sections((keys) => progress.advance(keys))) {
+        progress.hide();
+        return await this.#rebuild(status, section);
+      }
+    } finally {
+      progress.hide();
+    }
+    invariant(false, "a source has a section");
+  }
+
+  async #awaitCluster(): Promise<Received<"Cluster">> {
+    const { cluster, clock, sleep, log } = this.#context;
+    const endMs = clock.nowMs() + startMsMax;
+    for (let tries = 0; ; tries++) {
+      try {
+        if (!(await keyspacesOf(cluster)).includes("default"))
+          throw new BackupError("unavailable", "the default keyspace does not exist yet: start all nodes");
+        return await fetchOne<"Cluster">(cluster, "/v1/admin/cluster");
+      } catch (error) {
+        if (!isTransient(error) || clock.nowMs() >= endMs) throw error;
+        if (tries === 0) log(`waiting for the cluster: ${error.message}`);
+        await sleep(startPollMs);
+      }
+    }
+  }
+
+  /** The checks that need no source, whose verification takes long. */
+  async #checkCluster(status: Received<"Cluster">): Promise<void> {
+    const { cluster: name, version, standby, closed, rebuild_source: earlier } = status;
+    if ((version ?? 0) < rebuildSince) {
+      const what = `a rebuild needs cluster version ${rebuildSince}, but the cluster is at version ${version}`;
+      throw new BackupError("failed", `${what}: found it with this release`);
+    }
+    if (standby === true)
+      throw new BackupError("failed", `cluster ${name} is a standby: promote it, or rebuild another one`);
+    // Without admin access, the next request would only find the cluster closed.
+    await fetchOne(this.#context.cluster, hashesPath);
+    if (earlier !== undefined) return;
+    const [occupied] = await occupiedKeyspaces((closed === true ? this.#closed : this.#context).cluster);
+    if (occupied !== undefined) throw otherData(`cluster ${name} has keys in keyspace ${occupied}`);
+  }
+
+  async #rebuild(status: Received<"Cluster">, section: Section): Promise<Rebuilt> {
+    const { cluster } = this.#context;
+    const { cluster: name, closed, rebuild_source: earlier } = status;
+    const source = sourceOf(section);
+    if (earlier !== undefined && closed !== true) {
+      if (earlier === source) return { state: "unchanged", source };
+      throw otherData(`cluster ${name} was rebuilt from ${earlier}, and is open`);
+    }
+    if (earlier !== undefined && !isSameSource(earlier, section) && !this.#options.overwrite) {
+      const what = `cluster ${name} has the data of an unfinished rebuild from ${earlier}`;
+      throw new BackupError("failed", `${what}: repeat that one, or replace its data with --overwrite`);
+    }
+    await this.#floor.checkReplacing(section.lastRevision);
+    this.#hasBegun = true;
+    await closeCluster(cluster, { source, ...(earlier === undefined ? {} : { replaces: earlier }) });
+    if (earlier !== undefined) await this.#removeOtherKeyspaces(section);
+    else if (closed !== true) await this.#checkStillEmpty();
+    const restored = await this.#load(section, earlier !== undefined);
+    const omissions = await this.#configure(section);
+    const { revision } = this.#floor;
+    await openCluster(cluster, { source, ...(revision === 0 ? {} : { revision }) });
+    return {
+      state: "rebuilt",
+      source,
+      restored,
+      tokens: section.configuration?.tokens?.length ?? 0,
+      omissions,
+    };
+  }
+
+  /** Clients of a cluster that was founded open may have written during the verification. */
+  async #checkStillEmpty(): Promise<void> {
+    const [occupied] = await occupiedKeyspaces(this.#closed.cluster);
+    if (occupied === undefined) return;
+    await openCluster(this.#context.cluster, { force: true });
+    this.#hasBegun = false;
+    throw otherData(`a client has written to keyspace ${occupied} meanwhile`);
+  }
+
+  /** An overwrite deletes keys only in the keyspaces of its source. */
+  async #removeOtherKeyspaces({ keyspaces }: Section): Promise<void> {
+    const { cluster } = this.#closed;
+    for (const name of await occupiedKeyspaces(cluster)) {
+      if (keyspaces.some((keyspace) => keyspace.name === name)) continue;
+      if (name === "default") await deleteAllKeys(cluster, name);
+      else await sendOnce(cluster, { method: "DELETE", path: `/v1/admin/keyspaces/${name}`, body: {} });
+    }
+  }
+
+  /** The source can hold values and bytes above limits that were lowered later, so these are lifted first. */
+  async #load(section: Section, overwrite: boolean): Promise<Restored> {
+    const { cluster } = this.#context;
+    const { settings = {}, keyspaces = [] } = section.configuration ?? {};
+    const largest = section.keyspaces.reduce((bytes, { rows }) => Math.max(bytes, rows.largest.bytes), 0);
+    await applySettings(cluster, settings, largest);
+    await applyKeyspaceOptions(
+      cluster,
+      keyspaces.map(({ name, tier }) => ({ name, tier, max_bytes: 0 })),
+    );
+    const lastRevision = Math.max(section.lastRevision, this.#floor.revision);
+    const restorer = new Restorer(
+      this.#closed,
+      { overwrite },
+      { ...this.#operator, confirm: async () => {} },
+    );
+    await restorer.restoreOne({ ...section, lastRevision });
+    const restored = restorer.result();
+    const { newer, raced } = totalOf(restored);
+    if (newer + raced > 0 || restored.withOtherKeys.length > 0)
+      throw new BackupError("failed", "another process has written keys during the rebuild");
+    await this.#floor.raise(await keyspacesOf(cluster));
+    return restored;
+  }
+
+  /** History starts after the load, which therefore saves no versions. @returns the omissions */
+  async #configure(section: Section): Promise<readonly string[]> {
+    const { cluster } = this.#context;
+    const { settings = {}, keyspaces, tokens = [] } = section.configuration ?? {};
+    const histories = section.keyspaces
+      .filter(({ name, historyMs }) => historyMs > 0 && keyspaces?.some((one) => one.name === name) !== true)
+      .map(({ name, historyMs }) => ({ name, history_ms: historyMs }));
+    return [
+      ...omissionsOf(section, await fetchAll<"Keyspace">(cluster.open(), "/v1/admin/keyspaces")),
+      ...(await applySettings(cluster, settings)),
+      ...(await applyKeyspaceOptions(cluster, [...histories, ...(keyspaces ?? [])])),
+      // An empty list removes the tokens of another source.
+      ...(await applyTokens(cluster, tokens)),
+    ];
+  }
+}
+
+/** The name under which placement records the source. */
+function sourceOf({ archive, asOf }: Section): string {
+  const text = archive === undefined ? `the backup of ${asOf}` : `archive ${archive} at ${asOf}`;
+  return text.replaceAll(/[^ -~]/g, "?").slice(0, 200);
+}
+
+/** An archive may have grown since the earlier run. */
+function isSameSource(earlier: string, section: Section): boolean {
+  return earlier === sourceOf(section) || earlier.startsWith(`archive ${section.archive} at `);
+}
+
+function otherData(what: string): BackupError {
+  const fix = "rebuild a new cluster that was founded with --start-closed, or add keys with kvorum restore";
+  return new BackupError("failed", `${what}, so nothing was changed\n  ${fix}`);
+}
+
+async function occupiedKeyspaces(cluster: Cluster): Promise<readonly string[]> {
+  const occupied: string[] = [];
+  for (const name of await keyspacesOf(cluster)) {
+    for await (const _ of keysOf(cluster, name, 1)) {
+      occupied.push(name);
+      break;
+    }
+  }
+  return occupied;
+}
+
+async function deleteAllKeys(cluster: Cluster, keyspace: string): Promise<void> {
+  const path = `${basePath(keyspace)}/scan`;
+  let cursor: string | undefined;
+  do {
+    const query = { prefix: "", all: "true", cursor };
+    const page = asDocument(await cluster.open().json({ method: "DELETE", path, query, harmless: true }));
+    cursor = typeof page["cursor"] === "string" ? page["cursor"] : undefined;
+  } while (cursor !== undefined);
+}

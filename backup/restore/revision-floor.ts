@@ -1,0 +1,90 @@
+import { floorLeadMsMax } from "#proto";
+import { formatTime } from "#proto/times";
+import { fetchOne } from "../base/cluster.ts";
+import type { Environment } from "../base/environment.ts";
+import { BackupError } from "../base/errors.ts";
+
+/** A lead up to this is waited out, which needs no admin token. Clocks and their readings differ by that. */
+const waitedMsMax = 2_000;
+/** How far after the end of a source its lost cluster may have issued revisions, which clients still hold. */
+const lostWritesMicros = 60_000_000;
+
+/**
+ * Keeps the revisions of a restore, and of all later writes, above those of its source (R95). Revisions are
+ * clock readings, so that needs work only if the cluster's clock is behind the source's.
+ */
+export class RevisionFloor {
+  readonly #context: Environment;
+  /** The cluster's clock has passed this time. */
+  #passedMicros = 0;
+  /** 0 while no floor is needed. */
+  #revision = 0;
+
+  constructor(context: Environment) {
+    this.#context = context;
+  }
+
+  /** Whether the cluster's clock is behind, so that a lower revision does not prove an earlier write. */
+  get isNeeded(): boolean {
+    return this.#revision > 0;
+  }
+
+  get revision(): number {
+    return this.#revision;
+  }
+
+  /** Compares the clocks, and changes nothing. @throws BackupError if the source is too far ahead */
+  async check(lastRevision: number): Promise<void> {
+    if (lastRevision <= this.#passedMicros) return;
+    this.#passedMicros = await this.#clusterMicros();
+    const leadMs = (lastRevision - this.#passedMicros) / 1_000;
+    if (leadMs > floorLeadMsMax)
+      throw new BackupError("failed", `${this.#behindText(lastRevision)}: correct the clocks of its hosts`);
+    if (leadMs > waitedMsMax) this.#revision = Math.max(this.#revision, lastRevision);
+    else if (leadMs > 0) await this.#context.sleep(Math.ceil(leadMs));
+  }
+
+  /** Like `check`, for a cluster that replaces the source. Its floor also covers the lost writes. */
+  async checkReplacing(lastRevision: number): Promise<void> {
+    await this.check(lastRevision);
+    if (this.isNeeded) await this.check(lastRevision + lostWritesMicros);
+  }
+
+  /** Raises the clocks of the keyspaces' shards, if that is needed. @throws BackupError */
+  async raise(keyspaces: readonly string[]): Promise<void> {
+    const revision = this.#revision;
+    for (const keyspace of this.isNeeded ? keyspaces : []) {
+      const request = {
+        method: "POST",
+        path: "/v1/admin/floor",
+        headers: { "content-type": "application/json" },
+        body: JSON.stringify({ keyspace, revision }),
+        harmless: true,
+      } as const;
+      try {
+        await this.#context.cluster.open().call(request);
+      } catch (error) {
+        if (!(error instanceof BackupError) || error.kind === "unavailable" || error.kind === "unknown")
+          throw error;
+        const why = `its revisions cannot be raised: ${error.message}`;
+        const fix = "correct the clocks of its hosts, or use an admin token and a cluster of this release";
+        throw new BackupError("failed", `${this.#behindText(revision)}, and ${why}\n  ${fix}`);
+      }
+    }
+  }
+
+  /** A proxy may replace the `Date` header, so that is only the fallback for other tokens and releases. */
+  async #clusterMicros(): Promise<number> {
+    const { cluster } = this.#context;
+    const status = await fetchOne<"Standby">(cluster, "/v1/admin/standby").catch((error: unknown) => {
+      if (error instanceof BackupError) return undefined;
+      throw error;
+    });
+    return status?.time ?? (await cluster.nowMicros());
+  }
+
+  #behindText(revision: number): string {
+    const clock = formatTime(this.#passedMicros);
+    return `the source reaches ${formatTime(revision)}, but the cluster's clock shows ${clock}`;
+  }
+}

@@ -1,0 +1,317 @@
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { DirectoryStore, openArchive } from "#backup";
+import { ArchiveFixture, partLines } from "#backup/testing";
+import { ServedCluster } from "#node/served-cluster";
+import { CliFixture, type Given, type Outcome } from "../../testing/fixture.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "kvorum-rebuild-"));
+afterAll(() => rmSync(folder, { recursive: true }));
+const hourMicros = 3_600_000_000;
+const failure = (text: string) => ({ code: 1, err: expect.stringContaining(text) });
+const success = (text: string) => ({ code: 0, out: expect.stringContaining(text) });
+
+/** A cluster without a token file, so that a request without a token is an administrator's. */
+class Site {
+  readonly cluster: ServedCluster;
+  url = "";
+
+  private constructor(isClosed: boolean) {
+    this.cluster = new ServedCluster("hash", 2, 1, isClosed ? { isClosed, seed: 12 } : {});
+  }
+
+  static async start(state: "open" | "closed"): Promise<Site> {
+    const site = new Site(state === "closed");
+    const { front, nodes, clock } = site.cluster;
+    // The commands read the real clock, for idempotency keys and for the start of an archive.
+    const offsetMicros = Date.now() * 1_000 + 30_000_000;
+    clock.wallMicros = () => offsetMicros + Math.floor(clock.nowMs() * 1_000);
+    for (const { tokens } of [front, ...nodes.values()]) tokens.start();
+    site.url = await site.cluster.listen({ storedTokens: front.tokens.table });
+    return site;
+  }
+
+  static async forTest(state: "open" | "closed"): Promise<Site> {
+    const site = await Site.start(state);
+    onTestFinished(() => site.cluster.close());
+    return site;
+  }
+
+  async kvorum(line: string, given: Given = {}): Promise<Outcome> {
+    return this.#run(await CliFixture.open(), line, given);
+  }
+
+  #run(cli: CliFixture, line: string, given: Given): Promise<Outcome> {
+    cli.close();
+    const environment = { KVORUM_URL: this.url, ...given.environment };
+    return this.cluster.settled(
+      cli.kvorum(line.replace("DIR", folder).split(" "), { ...given, environment }),
+    );
+  }
+
+  async json(line: string) {
+    const { code, out, err } = await this.kvorum(`${line} --json`);
+    expect(code, err).toBe(0);
+    return JSON.parse(out);
+  }
+
+  admin(path: string, method = "GET", body?: object) {
+    const sent = body && { headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
+    const request = fetch(`${this.url}/v1/admin/${path}`, { method, ...sent });
+    return this.cluster.settled(request.then(async (response) => JSON.parse(await response.text())));
+  }
+
+  async secret(name: string, role: string): Promise<string> {
+    return (await this.admin("tokens", "POST", { name, grants: [{ role }] })).secret;
+  }
+
+  /** Runs a follower until a condition holds. */
+  async follow(line: string, condition: () => Promise<void>): Promise<Outcome> {
+    const cli = await CliFixture.open();
+    const running = this.#run(cli, line, {});
+    const ended = running.then(({ err }) => Promise.reject(new Error(`the follower has exited: ${err}`)));
+    await Promise.race([vi.waitFor(condition, { timeout: 30_000 }), ended]).finally(() => cli.stop());
+    return running;
+  }
+}
+
+/** A backup stream as releases up to 0.6.0 wrote it. */
+function backupOf(
+  keyspaces: Readonly<Record<string, Readonly<Record<string, string>>>>,
+  revision = 100,
+): Given {
+  const parts = Object.entries(keyspaces).map(([keyspace, values]) => {
+    const rows = Object.entries(values).map(([key, value]) => ({ key, value }));
+    return partLines({ keyspace, revision, at: `revision ${revision}` }, rows);
+  });
+  return { input: [...parts.flat(), JSON.stringify({ complete: true, parts: parts.length })].join("\n") };
+}
+
+describe("a cluster's configuration (R95)", () => {
+  let source: Site;
+  let app = "";
+  const options = { name: "users", tier: "auto", history_ms: 60_000, max_bytes: 2 ** 20 };
+  const large = "v".repeat(1_500_000);
+  const archived = async (name: string) => await openArchive(new DirectoryStore(join(folder, name)));
+  beforeAll(async () => {
+    source = await Site.start("open");
+    await source.admin("config", "PATCH", { max_value_bytes: 2_000_000, max_open_snapshots: 7 });
+    await source.kvorum("put large", { input: large });
+    await source.admin("config", "PATCH", { max_value_bytes: 1_200_000 });
+    await source.admin("keyspaces", "POST", { ...options, shards: 1 });
+    await source.admin("keyspaces/default", "PATCH", { history_ms: 120_000 });
+    await source.kvorum("put ada 1 --keyspace users");
+    await source.secret("revoked", "read");
+    await source.follow("backup DIR/archive --follow --interval 200ms", async () => {
+      const archive = await archived("archive");
+      expect(archive.restorableRanges()).not.toEqual([]);
+      if (app === "") {
+        app = await source.secret("app", "write");
+        await source.admin("tokens/revoked", "DELETE");
+      }
+      expect(archive.index.configuration?.tokens?.map(({ name }) => name)).toEqual(["app"]);
+    });
+    await source.kvorum("backup DIR/backup --consistent");
+  }, 60_000);
+  afterAll(() => source.cluster.close());
+
+  async function expectConfiguration(site: Site, maxValueBytes: number): Promise<void> {
+    expect(await site.admin("config")).toMatchObject({
+      max_value_bytes: maxValueBytes,
+      max_open_snapshots: 7,
+    });
+    expect((await site.admin("keyspaces")).items).toMatchObject([{ history_ms: 120_000 }, options]);
+    expect(await site.admin("hashes")).toEqual(await source.admin("hashes"));
+  }
+
+  it.each(["archive", "backup"])(
+    "is rebuilt from its %s, with a value above the latest limit",
+    async (name) => {
+      const site = await Site.forTest("closed");
+      expect(await site.kvorum("status")).toMatchObject(success("until kvorum rebuild has finished"));
+      expect(await site.kvorum("doctor")).toMatchObject({
+        code: 1,
+        out: expect.stringMatching(/failed +closed/),
+      });
+      expect(await site.kvorum(`backup verify DIR/${name}`)).toMatchObject(success("and 1 stored token"));
+      expect(await site.json(`rebuild DIR/${name}`)).toMatchObject({ keys: 2, tokens: 1, not_restored: [] });
+      await expectConfiguration(site, 1_200_000);
+      expect(await site.kvorum(`get ada --keyspace users --token ${app}`)).toMatchObject(success("1"));
+      expect(await site.kvorum("get large")).toMatchObject(success(large));
+      await site.kvorum("del ada --keyspace users");
+      expect(await site.kvorum(`rebuild DIR/${name}`)).toMatchObject(success("nothing was changed"));
+      expect((await site.kvorum("get ada --keyspace users")).code).toBe(3);
+    },
+  );
+
+  it("is followed by a standby on request", async () => {
+    const site = await Site.forTest("closed");
+    expect(await site.kvorum("standby")).toMatchObject(success("closed to clients"));
+    expect(await site.kvorum("open")).toMatchObject(success("is open"));
+    await site.admin("config", "PATCH", { max_value_bytes: 1_600_000 });
+    const line = "restore DIR/archive --follow --with-configuration";
+    expect((await site.follow(line, () => expectConfiguration(site, 1_600_000))).code).toBe(0);
+    expect(await site.kvorum(`get ada --keyspace users --token ${app}`)).toMatchObject(success("1"));
+  });
+
+  it("has the tokens only for an administrator's whole backup, and the rebuild lists the rest", async () => {
+    const hash = (await source.admin("hashes")).tokens[0].sha256;
+    expect((await source.kvorum("backup DIR/printed --json")).out).not.toContain(hash);
+    expect((await source.kvorum("backup - --keyspace users")).out).not.toContain(hash);
+    const { out, err } = await source.kvorum(`backup - --token ${app}`);
+    expect([out.includes(hash), err]).toEqual([false, expect.stringContaining("stored tokens are left out")]);
+    const site = await Site.forTest("closed");
+    expect(await site.kvorum("backup verify -", { input: out })).toMatchObject(success("but not the stored"));
+    await site.admin("config", "PATCH", { placement_replicas: 1 });
+    const rebuilt = await site.kvorum("rebuild -", { input: out });
+    expect(rebuilt).toMatchObject(success("stored tokens: the source was written without an admin token"));
+    expect(rebuilt.out).toContain("placement_replicas=3: this cluster keeps its 1");
+    expect(rebuilt.out).toContain("a transaction may be incomplete");
+  });
+
+  it("has a checksum in a backup", async () => {
+    await source.kvorum("backup DIR/damaged");
+    const path = join(folder, "damaged/backup.json");
+    writeFileSync(path, readFileSync(path, "utf8").replace('"role":"write"', '"role":"admin"'));
+    expect(await source.kvorum("backup verify DIR/damaged")).toMatchObject(failure("checksum"));
+  });
+
+  it("lets a restore name the keyspace that only an older backup had", async () => {
+    const site = await Site.forTest("open");
+    await site.admin("config", "PATCH", { max_value_bytes: 2_000_000 });
+    await site.kvorum("restore -", backupOf({ dropped: { a: "1" } }));
+    expect(await site.json("restore DIR/backup --overwrite --yes")).toMatchObject({ mixed: ["dropped"] });
+  });
+});
+
+describe("a rebuild (R95)", () => {
+  const older = backupOf({ default: { a: "old", b: "old" }, dropped: { a: "old" } });
+  const latest = backupOf({ default: { a: "new", c: "new" } }, 200);
+
+  /** Fails the rebuild after its keys are written. */
+  async function interrupt(site: Site, backup: Given): Promise<void> {
+    const { router } = site.cluster.front;
+    const admin = router.admin.bind(router);
+    const spy = vi.spyOn(router, "admin").mockImplementation((request, timeoutMs, done) => {
+      if (request.operation !== "tokens.import") admin(request, timeoutMs, done);
+      else done({ kind: "error", code: "conflict", detail: "interrupted" });
+    });
+    expect(await site.kvorum("rebuild -", backup)).toMatchObject(failure("repeat the command to resume"));
+    spy.mockRestore();
+    expect((await site.kvorum("get a --timeout 1s")).code).toBe(5);
+  }
+
+  it("resumes, and stays closed until then", async () => {
+    const site = await Site.forTest("closed");
+    await interrupt(site, latest);
+    expect(await site.kvorum("open")).toMatchObject(failure("has not finished"));
+    expect(await site.kvorum("status")).toMatchObject(success("repeat it if it has stopped"));
+    const resumed = await site.kvorum("rebuild -", latest);
+    expect(resumed).toMatchObject(success("2 keys in 1 keyspace"));
+    expect(resumed.out).toContain("settings, size limits and stored tokens: the source has none");
+    expect(site.cluster.values("a", "c")).toEqual(["new", "new"]);
+  });
+
+  it("leaves nothing of another source, and replaces that only on request", async () => {
+    const site = await Site.forTest("closed");
+    await interrupt(site, older);
+    expect(await site.kvorum("rebuild -", latest)).toMatchObject(failure("--overwrite"));
+    expect((await site.kvorum("rebuild - --overwrite", latest)).code).toBe(0);
+    expect(site.cluster.values("a", "b", "c")).toEqual(["new", undefined, "new"]);
+    expect((await site.admin("keyspaces")).items).toMatchObject([{ name: "default" }]);
+    expect(await site.kvorum("rebuild - --overwrite", older)).toMatchObject(failure("nothing was changed"));
+  });
+
+  it("empties the default keyspace if only the replaced source had it", async () => {
+    const site = await Site.forTest("closed");
+    await interrupt(site, older);
+    expect((await site.kvorum("rebuild - --overwrite", backupOf({ other: { a: "1" } }, 300))).code).toBe(0);
+    expect(site.cluster.values("a", "b")).toEqual([undefined, undefined]);
+  });
+
+  it("needs an admin token and a cluster without keys, which may be open", async () => {
+    const site = await Site.forTest("open");
+    const writer = await site.secret("writer", "write");
+    expect(await site.kvorum(`rebuild - --token ${writer}`, latest)).toMatchObject(failure("needs admin"));
+    await site.kvorum("put invoices 1");
+    expect(await site.kvorum("rebuild -", latest)).toMatchObject(failure("has keys in keyspace default"));
+    expect((await site.kvorum("del invoices")).code).toBe(0);
+    expect((await site.kvorum("rebuild -", latest)).code).toBe(0);
+    expect(await site.kvorum(`get a --token ${writer}`)).toMatchObject(success("new"));
+  });
+
+  it("changes nothing if its source is damaged", async () => {
+    const site = await Site.forTest("closed");
+    const input = String(latest.input).replace("new", "bad");
+    expect(await site.kvorum("rebuild -", { input })).toMatchObject(failure("damaged"));
+    expect(await site.admin("cluster")).not.toHaveProperty("rebuild_source");
+  });
+});
+
+describe("on a clock that is an hour slow, revisions exceed those of the lost cluster (R95)", () => {
+  /** @returns the archive's end */
+  async function archiveAhead(site: Site, name: string): Promise<number> {
+    const end = site.cluster.clock.wallMicros() + hourMicros;
+    const archive = await ArchiveFixture.create(new DirectoryStore(join(folder, name)));
+    archive.keyspace("default");
+    await archive.base("default", [{ key: "a", value: "1" }], end - 2_000);
+    await archive.segment(end, [{ time: end - 1, changes: [{ key: "a", value: "2" }] }]);
+    return end;
+  }
+
+  async function expectAbove(site: Site, end: number): Promise<void> {
+    expect(site.cluster.values("a")).toEqual(["2"]);
+    // The lost cluster has issued revisions after the end of its archive.
+    for (const key of "abcdef") expect((await site.json(`put ${key} 3`)).revision).toBeGreaterThan(end + 1e7);
+  }
+
+  it("after a rebuild", async () => {
+    const site = await Site.forTest("closed");
+    const end = await archiveAhead(site, "rebuilt");
+    expect((await site.kvorum("rebuild DIR/rebuilt")).code).toBe(0);
+    await expectAbove(site, end);
+  });
+
+  it("after a promotion", async () => {
+    const site = await Site.forTest("open");
+    const end = await archiveAhead(site, "promoted");
+    await site.follow("restore DIR/promoted --follow", async () => {
+      expect((await site.admin("standby")).position.time).toBe(end);
+    });
+    expect((await site.kvorum("promote --yes --force")).code).toBe(0);
+    await expectAbove(site, end);
+  });
+});
+
+describe("a restore (R95)", () => {
+  it("does not revert later writes when it is repeated on a clock that is an hour slow", async () => {
+    const site = await Site.forTest("open");
+    const revision = site.cluster.clock.wallMicros() + hourMicros;
+    const backup = backupOf({ default: { a: "old", b: "old" }, users: { a: "old" } }, revision);
+    const writer = await site.secret("writer", "write");
+    expect(await site.kvorum(`restore - --token ${writer}`, backup)).toMatchObject(
+      failure("correct the clocks"),
+    );
+    await site.kvorum("put b later");
+    expect(await site.kvorum("restore -", backup)).toMatchObject(success("restored 2 keys, kept 1"));
+    for (const keyspace of ["default", "users"])
+      expect((await site.json(`put a later --keyspace ${keyspace}`)).revision).toBeGreaterThan(revision);
+    expect(await site.kvorum("restore -", backup)).toMatchObject(success("restored 0 keys, kept 3"));
+    expect(site.cluster.values("a", "b")).toEqual(["later", "later"]);
+    const farAhead = backupOf({ default: { c: "1" } }, revision + 24 * hourMicros);
+    expect(await site.kvorum("restore -", farAhead)).toMatchObject(failure("correct the clocks"));
+  });
+
+  it("of the latest backup after an older one reports the mixture, also of deleted keys alone", async () => {
+    const site = await Site.forTest("open");
+    const older = backupOf({ default: { a: "1", deleted: "1" } });
+    expect((await site.kvorum("restore -", older)).err).not.toContain("mixture");
+    expect((await site.kvorum("restore -", older)).err).not.toContain("mixture");
+    const latest = backupOf({ default: { a: "1", added: "1" } }, 200);
+    for (const flags of [" --dry-run", ""])
+      expect((await site.kvorum(`restore -${flags}`, latest)).err).toContain("mixture: keyspace default");
+    expect((await site.kvorum("restore - --overwrite --yes", latest)).err).not.toContain("mixture");
+  });
+});

@@ -1,0 +1,88 @@
+import { neverRestored, openCluster, Rebuild, type Rebuilt, totalOf } from "#backup";
+import { plural } from "#runtime";
+import { fetchOne, print } from "../../api/documents.ts";
+import { type Setting, UsageError } from "../../args/setting.ts";
+import type { Context, Run } from "../../command.ts";
+import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { environmentOf, withProgress } from "./environment.ts";
+import { rebuildAt, replaceRebuild, whileUnfinished } from "./flags.ts";
+import { sectionsOf } from "./restore.ts";
+import { RestoreProgress } from "./restore-progress.ts";
+import { historyCommand } from "./restore-report.ts";
+
+/** `kvorum rebuild SOURCE` */
+export const rebuild: Run = async (context) => {
+  const { io, values } = context;
+  await io.limitHeapGrowth?.();
+  requireCommandLine(context, "rebuild", [rebuildAt, replaceRebuild]);
+  const environment = environmentOf(context);
+  const sections = await sectionsOf(context, environment, {}, { command: "rebuild", at: rebuildAt });
+  const options = { overwrite: values.get(replaceRebuild, false) };
+  const job = new Rebuild(environment, options, { progress: new RestoreProgress(io), historyCommand });
+  const result = await job.run(sections).catch((error: unknown) => {
+    throw job.hasBegun
+      ? withProgress(error, "the rebuild has not finished: repeat the command to resume it")
+      : error;
+  });
+  return print(context, documentOf(result), () => textOf(result));
+};
+
+/** `kvorum open` */
+export const open: Run = async (context) => {
+  requireCommandLine(context, "open", [whileUnfinished]);
+  const force = context.values.get(whileUnfinished, false);
+  const { cluster, closed, rebuild_source: source } = await fetchOne<"Cluster">(context, "/v1/admin/cluster");
+  if (closed === true && source !== undefined && !force) {
+    const advice = "repeat kvorum rebuild, or accept the incomplete data with --force";
+    throw new CommandError(exitCodes.failed, `the rebuild from ${source} has not finished\n  ${advice}`);
+  }
+  // A server of an earlier release has no such route, and is never closed.
+  if (closed === true) await openCluster(environmentOf(context).cluster, force ? { force } : {});
+  const what = closed === true ? "is open to clients" : "was open already";
+  return print(context, { closed: false }, () => `cluster ${cluster} ${what}\n`);
+};
+
+/** A variable that is meant for other commands must not choose what this one discards. */
+function requireCommandLine(
+  { values }: Context,
+  command: string,
+  settings: readonly Setting<unknown>[],
+): void {
+  for (const setting of settings) {
+    if (!["flag", "default"].includes(values.source(setting)))
+      throw new UsageError(`${command}: --${setting.flag} is valid only on the command line`);
+  }
+}
+
+function documentOf(result: Rebuilt): object {
+  const { state, source } = result;
+  if (result.state === "unchanged") return { state, source };
+  const { restored, unchanged, expired } = totalOf(result.restored);
+  const { time, keyspaces } = result.restored;
+  return {
+    state,
+    source,
+    time,
+    keys: restored + unchanged,
+    expired,
+    keyspaces: keyspaces.map(({ name }) => name),
+    tokens: result.tokens,
+    not_restored: result.omissions,
+  };
+}
+
+function textOf(result: Rebuilt): string {
+  if (result.state === "unchanged")
+    return `the cluster was rebuilt from ${result.source} already, and is open; nothing was changed\n`;
+  const { restored, unchanged, expired } = totalOf(result.restored);
+  const keys = `${plural(restored + unchanged, "key")} in ${plural(result.restored.keyspaces.length, "keyspace")}`;
+  const lines = [
+    `rebuilt from ${result.source}: ${keys}, ${plural(result.tokens, "stored token")}`,
+    "not restored:",
+    ...result.omissions.map((text) => `  ${text}`),
+    ...(expired === 0 ? [] : [`  ${plural(expired, "key")} that had expired`]),
+    `  ${neverRestored}`,
+    "the cluster is open to clients; archive it to a new destination with kvorum backup --follow",
+  ];
+  return `${lines.join("\n")}\n`;
+}

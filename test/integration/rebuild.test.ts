@@ -1,0 +1,11 @@
+// @module-tag slow
+import { afterAll, it } from "vitest";
+import { Scope } from "../support/launcher/scope.ts";
+import { rebuildDrill } from "./rebuild-drill.ts";
+
+const scope = new Scope();
+afterAll(() => scope.end());
+
+it("R95: a lost cluster is rebuilt at its address under running clients", { timeout: 240_000 }, () =>
+  rebuildDrill(scope.folder()),
+);
