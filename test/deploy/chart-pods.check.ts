@@ -116,6 +116,9 @@ it(
       async () => (await sh(`node -e '${natsSerial}'`)).trim() === serialNumber,
       slowly,
     );
+    await until("the Job has backdated it", () => logOf("backdate").includes("is valid from"), slowly);
+    // The hook must recognise this revision's authority in the backdated one.
+    await kubelet.plane.helm("rollback", "db", "4");
     await kubelet.plane.call("PATCH", "secrets/db-kvorum-auth", { stringData: { "nats-token": "1renewed" } });
     const hasToken = async (name: string): Promise<boolean> =>
       (await kubelet.container(name).exec(["grep", "-q", "1renewed", "/tmp/nats-server.conf"])).code === 0;

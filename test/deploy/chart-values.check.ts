@@ -1,5 +1,5 @@
 /** Applies installs and upgrades of the chart to a Kubernetes API server. No pod runs. @module */
-import { X509Certificate } from "node:crypto";
+import { createPrivateKey, X509Certificate } from "node:crypto";
 import { afterEach, beforeAll, expect, it } from "vitest";
 import { fileScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
@@ -89,6 +89,7 @@ it("all options are accepted under the restricted Pod Security Standard, and sca
   const options = [
     "replicaCount=1,tls.enabled=true,ipv6=true,networkPolicy.enabled=true,networkPolicy.extraPorts={6379}",
     "priorityClassName=high,runAsUser=4711,zoneSpread=required,backup.destination=s3://backups,backup.existingSecret=s3",
+    "standby.source=/backup/a,standby.existingClaim=a,standby.encryptionSecret=age,backup.s3.caConfigMap=ca",
     "extraVolumes[0].name=own,extraVolumes[0].configMap.name=own",
     "extraVolumeMounts[0].name=own,extraVolumeMounts[0].mountPath=/etc/own",
   ];
@@ -129,6 +130,39 @@ it("a certificate lasts 825 days, and is renewed under the same authority", asyn
     "tls.crt": expect.not.stringContaining(second["tls.crt"]!),
   });
 });
+
+it.each(["true", "false"])(
+  "a Job backdates each new certificate by a day, and Helm still renews it (server-side apply: %s)",
+  async (isServerSide) => {
+    const backdated = async (change: () => Promise<unknown>): Promise<Record<string, string>> => {
+      await change();
+      const issued = new X509Certificate((await secret("tls"))["tls.crt"]!);
+      await plane.runJob();
+      const files = await secret("tls");
+      const [authority, own] = [
+        new X509Certificate(files["ca.crt"]!),
+        new X509Certificate(files["tls.crt"]!),
+      ];
+      const hoursOf = (from: string, to: string): number =>
+        Math.round((Date.parse(to) - Date.parse(from)) / 3.6e6);
+      for (const { validFrom } of [authority, own]) expect(hoursOf(validFrom, issued.validFrom)).toBe(24);
+      expect(hoursOf(own.validFrom, own.validTo)).toBe(825 * 24);
+      expect(
+        own.verify(authority.publicKey) && own.checkPrivateKey(createPrivateKey(files["tls.key"]!)),
+      ).toBe(true);
+      return files;
+    };
+    const first = await backdated(() =>
+      install("tls.enabled=true", charts.current, `--server-side=${isServerSide}`),
+    );
+    const second = await backdated(() => upgrade("hosts={10.0.0.9}"));
+    expect(new X509Certificate(second["tls.crt"]!).checkIP("10.0.0.9")).toBe("10.0.0.9");
+    expect(second["ca.crt"]).toBe(first["ca.crt"]);
+    await upgrade("shards=16");
+    expect(await secret("tls")).toEqual(second);
+    await expect(plane.call("GET", "roles/db-kvorum-backdate")).rejects.toThrow("NotFound");
+  },
+);
 
 it("a Secret from another authority is rejected, until it has the present one or downtime is accepted", async () => {
   await install("tls.enabled=true");

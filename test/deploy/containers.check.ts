@@ -5,12 +5,21 @@
 import { chownSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";
+import { keyFileOf, oldKey } from "#backup/testing";
 import { fileScope, testScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
 import { buildImage, Container, type ContainerSpec, type Image } from "./container.ts";
 import { Network } from "./machine.ts";
 import { metricNamesIn, monitoringQueries } from "./monitoring.ts";
-import { dataOf, deployedPod, type Pod, parseManifests, podsOf, probeCommand } from "./pods.ts";
+import {
+  dataOf,
+  deployedPod,
+  type Manifest,
+  type Pod,
+  parseManifests,
+  podsOf,
+  probeCommand,
+} from "./pods.ts";
 import { requireTools, tool } from "./tools.ts";
 
 const images = fileScope();
@@ -212,3 +221,63 @@ it.each([{ tls: true }, { tls: false }])(
     expect(metricNamesIn(monitoringQueries()).filter((name) => !out.includes(`# TYPE ${name} `))).toEqual([]);
   },
 );
+
+it("a release's encrypted archive feeds a standby, and rebuilds a release that has started closed", async () => {
+  const keys = { kind: "Secret", metadata: { name: "age" }, data: { "backup.key": btoa(keyFileOf(oldKey)) } };
+  const render = async (release: string, values: string): Promise<Manifest[]> => {
+    const all = `image.repository=kvorum,replicaCount=1,nats.replicaCount=1,${values}`;
+    const text = await tool(["helm", "template", release, "deploy/helm/kvorum", "-n", "ns", "--set", all]);
+    return [...parseManifests(text), keys as unknown as Manifest];
+  };
+  const [primary, standby, closed] = [
+    await render("a", "backup.destination=/backup/a,backup.existingClaim=a,backup.encryptionSecret=age"),
+    await render("b", "standby.source=/backup/a,standby.existingClaim=a,standby.encryptionSecret=age"),
+    await render("c", "startClosed=true"),
+  ];
+  const servers = [primary, standby, closed].flatMap((manifests) => podsOf(scope, manifests, "ns"));
+  const backup = deployedPod(scope, primary, "a-kvorum-backup");
+  const follower = deployedPod(scope, standby, "b-kvorum-standby");
+  const network = await Network.create(
+    scope,
+    [...servers, backup, follower].map(({ spec: { name }, dnsName }) => [
+      name,
+      dnsName,
+      name.replace(/(?<=kvorum)-0$/, ".ns.svc.cluster.local"),
+    ]),
+  );
+  const running = new Map<string, Container>();
+  for (const { spec } of [...servers, backup])
+    running.set(spec.name, await Container.start(scope, network, image, spec));
+  const [a, b, c] = ["a", "b", "c"].map((name) => running.get(`${name}-kvorum-0`)!) as [
+    Container,
+    Container,
+    Container,
+  ];
+  const untilRun = (container: Container, line: string) => until(line, () => run(container, line), slowly);
+  await untilRun(a, "kvorum put a kept --json");
+  const archiver = running.get("a-kvorum-backup")!;
+  await untilRun(archiver, "kvorum backup verify /backup/a");
+  const keyless = run(archiver, "kvorum backup verify /backup/a", { KVORUM_ENCRYPTION_KEY_FILE: "" });
+  await expect(keyless).rejects.toThrow("encrypted");
+
+  const mounts = { ...follower.spec.mounts, "/backup": backup.spec.mounts["/backup"]! };
+  const replayer = await Container.start(scope, network, image, { ...follower.spec, mounts });
+  expect(await untilRun(b, "kvorum get a")).toContain("kept");
+  await expect(run(b, "kvorum put a b")).rejects.toThrow("standby");
+  await a.stop();
+  await archiver.stop();
+
+  const node = servers.find(({ spec }) => spec.name === "c-kvorum-0")!;
+  const probe = probeCommand(node.container, node.container.readinessProbe, network.addressOf(node.dnsName));
+  await until("the closed node is ready", async () => (await c.exec(probe)).code === 0, slowly);
+  await expect(run(c, "kvorum put a early --timeout 2s")).rejects.toThrow("closed");
+  await run(replayer, "kvorum rebuild /backup/a", {
+    KVORUM_URL: "http://c-kvorum.ns.svc.cluster.local:7401",
+    KVORUM_TOKEN: dataOf(closed, "Secret", "c-kvorum-auth")["admin-token"],
+  });
+  expect(await run(c, "kvorum get a")).toContain("kept");
+
+  await run(b, "kvorum promote --yes");
+  expect(await replayer.process.exited).toMatchObject({ code: 0 });
+  await run(b, "kvorum put a promoted");
+});

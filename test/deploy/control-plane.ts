@@ -10,7 +10,7 @@ import { root } from "../support/launcher/root.ts";
 import type { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
 import { Machine, type Network } from "./machine.ts";
-import type { Manifest } from "./pods.ts";
+import type { Manifest, PodSpec } from "./pods.ts";
 import { requireTools, tool } from "./tools.ts";
 
 /** The release whose chart and image the checks upgrade. */
@@ -155,6 +155,26 @@ export class ControlPlane {
     const namespace = kind.startsWith("Validating") ? "" : "/namespaces/ns";
     const path = `/${apiVersion === "v1" ? "api" : "apis"}/${apiVersion}${namespace}/${plural}/${metadata.name}`;
     return this.call("PATCH", `${path}?fieldManager=gitops&force=true`, manifest, "apply-patch+yaml");
+  }
+
+  /** Runs the script of the release's only Job on this machine, with the Job's variables and rights. */
+  async runJob(): Promise<string> {
+    const [job] = await this.list<{ spec: { template: { spec: PodSpec & { serviceAccountName: string } } } }>(
+      "jobs",
+    );
+    const { containers, serviceAccountName } = job!.spec.template.spec;
+    const path = `serviceaccounts/${serviceAccountName}/token`;
+    const { status } = await this.call<{ status: { token: string } }>("POST", path, { spec: {} });
+    this.#machine.write("/run/secrets/kubernetes.io/serviceaccount/token", status.token);
+    this.#machine.write("/run/secrets/kubernetes.io/serviceaccount/ca.crt", this.certificate);
+    const [{ command = [], env }] = containers;
+    const environment = {
+      ...Object.fromEntries(env.map(({ name, value = "" }) => [name, value])),
+      KUBERNETES_SERVICE_HOST: "10.77.0.1",
+      KUBERNETES_SERVICE_PORT: "6443",
+    };
+    const line = command.join(" ").replace("/etc/kvorum", `${charts.current}/files`);
+    return await this.#machine.sh(line, { environment });
   }
 
   /** @returns its stdout @throws Error if Helm fails, or passes on a warning of the API server */

@@ -12,6 +12,7 @@ it.each([
   "compose.yaml",
   "helm/kvorum/templates/nodes.yaml",
   "helm/kvorum/templates/backup.yaml",
+  "helm/kvorum/templates/_follower.tpl",
 ])("each KVORUM_ variable in %s stands for a flag", (file) => {
   // A build argument does not reach a node.
   const text = read(`deploy/${file}`).replace(/^ARG .*$/gm, "");

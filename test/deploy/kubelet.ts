@@ -79,7 +79,7 @@ export class Kubelet {
     ];
     const network = await Network.create(
       scope,
-      [["control"], ["controller"], ["prepare"], ...names],
+      [["control"], ["controller"], ["prepare"], ["backdate"], ...names],
       options.family,
     );
     const plane = await ControlPlane.start(scope, network);

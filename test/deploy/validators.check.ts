@@ -63,6 +63,7 @@ it("the chart passes helm lint, rejects bad values, and limits the alerts to its
 it.each([
   ["shards=16", "24h"],
   ["history=365d", "365d"],
+  ["history=1d08h", "115200s"],
   ...["off", "false", "0", "null"].map((value) => [`history=${value}`, undefined]),
 ])("with %s, the nodes found a cluster with the history %s", async (values = "", history) => {
   expect(dataOf(await render(values), "ConfigMap", "db-kvorum-settings")["KVORUM_HISTORY"]).toBe(history);
@@ -172,8 +173,60 @@ it("the backup has a read token, its credentials and no private key, and is scra
   expect(without.filter(({ metadata }) => metadata.name.endsWith("backup"))).toEqual([]);
 });
 
+it("a follower reaches S3 by a service account, with the store's options and a mounted key", async () => {
+  const store = (own: string): string =>
+    [
+      "serviceAccountName=archiver",
+      "encryptionSecret=age",
+      "s3.region=eu-west-1",
+      "s3.addressing=virtual",
+      "s3.caConfigMap=ca",
+    ]
+      .map((value) => `${own}.${value}`)
+      .join();
+  const backup =
+    "backup.destination=s3://backups/b,backup.role=admin,backup.s3.sse=aws:kms,backup.s3.sseKmsKeyId=alias/k";
+  const standby = "standby.source=s3://backups/a,standby.withConfiguration=true,standby.reload=0a1b2c3d";
+  const manifests = await render(
+    [backup, store("backup"), standby, store("standby"), "networkPolicy.enabled=true"].join(),
+  );
+  const options = "--encryption-key-file /etc/kvorum/encryption/backup.key --s3-addressing virtual";
+  for (const [name, command] of Object.entries({
+    backup: `backup s3://backups/b --follow ${options} --s3-sse aws:kms --s3-sse-kms-key-id alias/k`,
+    standby: `restore s3://backups/a --follow --with-configuration --reload 0a1b2c3d ${options}`,
+  })) {
+    const deployment = find(manifests, "Deployment", `db-kvorum-${name}`);
+    const pod = deployment.spec.template.spec;
+    expect(pod).toMatchObject({ serviceAccountName: "archiver", automountServiceAccountToken: false });
+    expect(pod.containers[0].args).toEqual(command.split(" "));
+    expect(pod.containers[0].envFrom).toBeUndefined();
+    expect(pod.volumes).toMatchObject([{}, { secret: { secretName: "age" } }, { configMap: { name: "ca" } }]);
+    expect(variablesOf(deployment)).toMatchObject({
+      KVORUM_TOKEN: { secretKeyRef: { key: "admin-token" } },
+      AWS_REGION: "eu-west-1",
+      AWS_CA_BUNDLE: "/etc/kvorum/store/ca.crt",
+    });
+  }
+  expect(JSON.stringify(find(manifests, "NetworkPolicy", "db-kvorum-node"))).toContain('"standby"');
+});
+
+it("durations of several units reach the pods as one, which an older image can parse", async () => {
+  const manifests = await render(`${toS3},backup.keep=2w,drainFor=1m30s`);
+  expect(variablesOf(find(manifests, "Deployment", "db-kvorum-backup"))["KVORUM_KEEP"]).toBe("1209600s");
+  const [node] = find(manifests, "StatefulSet", "db-kvorum").spec.template.spec.containers;
+  expect(node.lifecycle?.preStop.exec.command.at(-1)).toBe("90s");
+});
+
 it.each([
-  ...["366d", "24", "1.5h", "true"].map((value) => [`history=${value}`, "from 1s to 365d"]),
+  ["drainFor=30s1m", "expected a duration"],
+  ["drainFor=0s", "expected a duration"],
+  ["backup.encryptionSecret=age", "need backup.destination"],
+  [`${toClaim},backup.s3.sse=AES256`, "only to S3"],
+  [`${toS3},backup.s3.endpoint=https://key:secret@s3`, "schema"],
+  ["standby.source=s3://backups", "or standby.serviceAccountName"],
+  ["standby.source=/backup/a,standby.existingClaim=a,startClosed=true", "cannot become a standby"],
+  [`${toS3},standby.source=s3://backups/db/,standby.existingSecret=s3`, "belongs to one cluster"],
+  ...["366d", "1h30", "24", "1.5h", "true"].map((value) => [`history=${value}`, "from 1s to 365d"]),
   ["backup.existingSecret=s3", "need backup.destination"],
   ["backup.destination=s3://backups", "needs backup.existingSecret"],
   ["backup.destination=s3://key:secret@backups", "no login"],

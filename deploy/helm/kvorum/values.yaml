@@ -23,6 +23,8 @@ admissionPolicy: auto
 # How long the keyspace `default` of a new cluster keeps old versions of keys: 1s to 365d, or off. An existing cluster
 # ignores it; use `kvorum keyspaces set default --history`.
 history: 24h
+# Whether a new cluster rejects its clients until `kvorum rebuild` or `kvorum open`. An existing cluster ignores it.
+startClosed: false
 clusterDomain: cluster.local
 
 # Further flags of `kvorum node`, as variables: [{ name: KVORUM_LOG_LEVEL, value: debug }]
@@ -114,11 +116,47 @@ backup:
   destination: ""
   # How far back a restore can go, or forever.
   keep: 14d
-  # For S3: a Secret with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and AWS_REGION or AWS_ENDPOINT_URL.
+  # The role of its token. With `admin`, the archive also has the stored tokens, which a rebuild restores.
+  role: read
+  # For S3: a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. It may have other AWS_ variables.
   existingSecret: ""
+  # For S3, in place of that Secret: an existing service account that has a role for the bucket, or `default` for the
+  # role of the machine.
+  serviceAccountName: ""
+  s3:
+    # One of these two is required, here or as a variable: AWS's region, or the URL of another store.
+    region: ""
+    endpoint: ""
+    # `path` or `virtual`. Default: path.
+    addressing: ""
+    # Server-side encryption: AES256, aws:kms or aws:kms:dsse, and the KMS key.
+    sse: ""
+    sseKmsKeyId: ""
+    # A ConfigMap whose `ca.crt` has the authorities of the store's certificate.
+    caConfigMap: ""
+  # A Secret whose `backup.key` is a file of age-keygen. It encrypts the archive. Keep a copy outside this cluster.
+  encryptionSecret: ""
   # For a directory: the PersistentVolumeClaim to mount at /backup.
   existingClaim: ""
   # Further flags of `kvorum backup`, as variables: [{ name: KVORUM_INTERVAL, value: 2s }]
+  extraEnv: []
+  resources:
+    requests: { cpu: 250m, memory: 256Mi }
+    limits: { memory: 1Gi }
+
+standby:
+  # Runs `kvorum restore --follow` from another cluster's archive, which makes this empty cluster its standby.
+  source: ""
+  # Whether the standby also follows the primary's settings and stored tokens.
+  withConfiguration: false
+  # The id that the pod's log prints if the standby must discard its data and load the archive again.
+  reload: ""
+  # The rest is as in `backup`.
+  existingSecret: ""
+  serviceAccountName: ""
+  s3: { region: "", endpoint: "", addressing: "", caConfigMap: "" }
+  encryptionSecret: ""
+  existingClaim: ""
   extraEnv: []
   resources:
     requests: { cpu: 250m, memory: 256Mi }

@@ -169,6 +169,24 @@ securityContext:
 {{ .Values.tls.existingSecret | default (printf "%s-tls" (include "kvorum.name" .)) }}
 {{- end -}}
 
+{{/* Takes a duration of whole numbers, such as 90s or 1h30m. Returns its seconds, or 0 for other text. */}}
+{{- define "kvorum.seconds" -}}
+{{- $units := dict "w" 604800 "d" 86400 "h" 3600 "m" 60 "s" 1 -}}
+{{- $seconds := 0 -}}
+{{- if regexMatch "^([0-9]{1,8}w)?([0-9]{1,8}d)?([0-9]{1,8}h)?([0-9]{1,8}m)?([0-9]{1,8}s)?$" . -}}
+{{- range regexFindAll "[0-9]+[a-z]" . -1 -}}
+{{- $seconds = mul (regexFind "[0-9]+" . | atoi) (get $units (trunc -1 .)) | add $seconds -}}
+{{- end -}}
+{{- end -}}
+{{- $seconds -}}
+{{- end -}}
+
+{{/* Rewrites such a duration as one number and one unit, which an older image needs. Empty if it is invalid or zero. */}}
+{{- define "kvorum.duration" -}}
+{{- $seconds := include "kvorum.seconds" . -}}
+{{- if ne $seconds "0" }}{{ regexMatch "^[0-9]+[smhd]$" . | ternary . (printf "%ss" $seconds) }}{{ end -}}
+{{- end -}}
+
 {{/*
 The value of --history; empty for none. YAML reads a bare `off` as false, and an upgrade with --reuse-values may have no
 value. The bounds are checked here, because a node with a bad value would not start.
@@ -176,14 +194,11 @@ value. The bounds are checked here, because a node with a bad value would not st
 {{- define "kvorum.history" -}}
 {{- $text := .Values.history | default "off" | toString -}}
 {{- if not (has $text (list "off" "0")) -}}
-{{- $seconds := 0 -}}
-{{- if regexMatch "^[1-9][0-9]{0,7}[smhd]$" $text -}}
-{{- $seconds = mul (regexFind "[0-9]+" $text) (get (dict "s" 1 "m" 60 "h" 3600 "d" 86400) (trunc -1 $text)) -}}
-{{- end -}}
+{{- $seconds := include "kvorum.seconds" $text | int -}}
 {{- if or (eq $seconds 0) (gt $seconds 31536000) -}}
 {{- fail (printf "history: expected a duration from 1s to 365d, such as 24h, or off, got %q" $text) -}}
 {{- end -}}
-{{- $text -}}
+{{- include "kvorum.duration" $text -}}
 {{- end -}}
 {{- end -}}
 

@@ -1,6 +1,7 @@
 {{/*
-The data of the generated Secrets, as JSON: `auth`, `tls` and `ca`, and the date `renewAfter`. Several templates need
-the same random values, so the first call stores them in the values, which all templates share.
+The data of the generated Secrets, as JSON: `auth`, `tls` and `ca`, the date `renewAfter`, and for a new certificate
+`validFrom`, the Unix time to which it is backdated. Several templates need the same random values, so the first call
+stores them in the values, which all templates share.
 */}}
 {{- define "kvorum.secrets" -}}
 {{- if not (hasKey .Values "_secrets") -}}
@@ -57,6 +58,14 @@ the same random values, so the first call stores them in the values, which all t
 {{- if dig "metricsToken" (hasKey $data "metrics-token") .Values.auth }}true{{ end -}}
 {{- end -}}
 
+{{/*
+Takes a certificate as a Secret holds it. Returns its first line of base64, which has the random serial number, and which
+backdating leaves unchanged.
+*/}}
+{{- define "kvorum.serial" -}}
+{{ b64dec . | regexFind "[A-Za-z0-9+/]{64}" }}
+{{- end -}}
+
 {{/* The authority is kept, so that a renewed certificate is trusted at once. */}}
 {{- define "kvorum.tlsData" -}}
 {{- $name := include "kvorum.name" . -}}
@@ -67,7 +76,8 @@ the same random values, so the first call stores them in the values, which all t
 {{- $renewAfter := dig "metadata" "annotations" "kvorum/renew-after" "" $old -}}
 {{- $hasHosts := eq (dig "metadata" "annotations" "kvorum/hosts" "" $old) $hosts -}}
 {{- $isDue := and $renewAfter (lt $renewAfter (now | date "2006-01-02")) -}}
-{{- $canRenew := and $data $ca (eq (get $ca "tls.crt") (get $data "ca.crt")) -}}
+{{- $canRenew := and $data $ca (eq (include "kvorum.serial" (get $ca "tls.crt")) (include "kvorum.serial" (get $data "ca.crt"))) -}}
+{{- $validFrom := "" -}}
 {{- if and $data (not $hasHosts) (not $canRenew) -}}
 {{- fail (printf "the certificate does not name these hosts, and its authority's key was not kept: delete the Secret %s, upgrade, and give clients the new ca.crt" (include "kvorum.tlsSecret" .)) -}}
 {{- end -}}
@@ -83,8 +93,9 @@ the same random values, so the first call stores them in the values, which all t
 {{- if regexMatch "^[0-9.]+$|:" . }}{{ $addresses = append $addresses . }}{{ else }}{{ $names = append $names . }}{{ end -}}
 {{- end -}}
 {{- $cert := genSignedCert $name $addresses $names 825 (buildCustomCert (get $ca "tls.crt") (get $ca "tls.key")) -}}
-{{- $data = dict "ca.crt" (get $ca "tls.crt") "tls.crt" (b64enc $cert.Cert) "tls.key" (b64enc $cert.Key) -}}
+{{- $validFrom = now | dateModify "-24h" | unixEpoch -}}
+{{- $data = dict "ca.crt" (dig "ca.crt" (get $ca "tls.crt") ($data | default dict)) "tls.crt" (b64enc $cert.Cert) "tls.key" (b64enc $cert.Key) -}}
 {{- $renewAfter = now | dateModify "8760h" | date "2006-01-02" -}}
 {{- end -}}
-{{- dict "tls" $data "ca" $ca "renewAfter" $renewAfter | toJson -}}
+{{- dict "tls" $data "ca" $ca "renewAfter" $renewAfter "validFrom" $validFrom | toJson -}}
 {{- end -}}

@@ -23,6 +23,9 @@ spec:
   ingress:
     - ports: [{ port: 7401 }]
       from: {{- include "kvorum.peers" (list $ "node" "backup" "controller" "prepare") | trim | nindent 8 }}
+        {{- if ($.Values.standby).source }}
+        {{- include "kvorum.peers" (list $ "standby") | trim | nindent 8 }}
+        {{- end }}
     - ports: [{ port: 7401 }{{ range $values.extraPorts }}, { port: {{ . }} }{{ end }}]
       {{- with $values.clients }}
       from: {{ toJson . }}

@@ -3,6 +3,7 @@
 {{- $scheme := .Values.tls.enabled | ternary "HTTPS" "HTTP" }}
 {{- /* An upgrade with --reuse-values does not see the default. */}}
 {{- $stopWait := .Values.safeToStopWaitSeconds | default 120 | int }}
+{{- $drainFor := include "kvorum.duration" .Values.drainFor | required "drainFor: expected a duration such as 10m or 1h30m" }}
 {{- $nats := list }}
 {{- range splitList "," (include "kvorum.natsHosts" .) }}
 {{- $nats = append $nats (printf "%s://%s:4222" ($.Values.tls.enabled | ternary "tls" "nats") .) }}
@@ -25,6 +26,9 @@ data:
   KVORUM_REPLICAS: {{ ge (int .Values.replicaCount) 3 | ternary 3 1 | quote }}
   {{- with include "kvorum.history" . }}
   KVORUM_HISTORY: {{ quote . }}
+  {{- end }}
+  {{- if .Values.startClosed }}
+  KVORUM_START_CLOSED: "true"
   {{- end }}
 ---
 apiVersion: apps/v1
@@ -122,7 +126,7 @@ spec:
             failureThreshold: 3
           lifecycle:
             preStop:
-              exec: { command: [sh, /etc/kvorum/scripts/stop.sh, {{ $stopWait }}s, {{ .Values.drainFor }}] }
+              exec: { command: [sh, /etc/kvorum/scripts/stop.sh, {{ $stopWait }}s, {{ $drainFor }}] }
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/kvorum }

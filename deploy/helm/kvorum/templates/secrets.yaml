@@ -31,7 +31,7 @@ data: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- with $secrets.ca }}
 ---
-# No pod mounts the authority's key.
+# No pod mounts the authority's key, and only the Job of backdate.yaml may read it.
 apiVersion: v1
 kind: Secret
 type: kubernetes.io/tls

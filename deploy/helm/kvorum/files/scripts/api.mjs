@@ -87,13 +87,14 @@ function call({ method, url, tokenFile, caFile, type, body }) {
  * @param {string} group - such as `api/v1`
  * @param {string} path - below the pod's namespace
  * @param {unknown} [body]
+ * @param {string} [patchType]
  * @returns {Promise<T>}
  */
-export function kubernetes(method, group, path, body) {
+export function kubernetes(method, group, path, body, patchType = "application/merge-patch+json") {
   const host = variable("KUBERNETES_SERVICE_HOST").replace(/^.*:.*$/, "[$&]");
   const server = `https://${host}:${variable("KUBERNETES_SERVICE_PORT")}`;
   const url = `${server}/${group}/namespaces/${variable("NAMESPACE")}/${path}`;
-  const type = method === "PATCH" ? "application/merge-patch+json" : "application/json";
+  const type = method === "PATCH" ? patchType : "application/json";
   const files = { tokenFile: `${account}/token`, caFile: `${account}/ca.crt` };
   return /** @type {Promise<T>} */ (call({ method, url, type, body, ...files }));
 }

@@ -27,7 +27,7 @@ import {
 
 /**
  * @type {{ replicaCount: number, tls: boolean, acceptDowntime: boolean, identity: Record<string, string>,
- *   digests: Record<string, string> }}
+ *   digests: Record<string, string>, authoritySerial?: string }}
  */
 const wanted = JSON.parse(variable("WANTED"));
 const count = wanted.replicaCount;
@@ -59,10 +59,17 @@ function checkValues(set) {
       "a change of tls.enabled stops the cluster until all pods restart: set acceptDowntime=true",
     );
   for (const [file, digest] of Object.entries(wanted.digests))
-    if (existsSync(file) && createHash("sha256").update(readFileSync(file)).digest("hex") !== digest)
-      throw new Error(
-        `this would replace ${file}, and disconnect the nodes: use helm upgrade, or set auth.existingSecret and tls.existingSecret`,
-      );
+    checkKept(file, (text) => createHash("sha256").update(text).digest("hex") === digest);
+  // A backdated authority has another digest.
+  checkKept("/etc/kvorum/tls/ca.crt", (text) => text.includes(wanted.authoritySerial ?? ""));
+}
+
+/** @param {string} file @param {(text: string) => boolean} isWanted */
+function checkKept(file, isWanted) {
+  if (existsSync(file) && !isWanted(readFileSync(file, "utf8")))
+    throw new Error(
+      `this would replace ${file}, and disconnect the nodes: use helm upgrade, or set auth.existingSecret and tls.existingSecret`,
+    );
 }
 
 /** @param {Member[]} all */
