@@ -571,7 +571,7 @@ export const permanentExitCode: Setting<number> = integerSetting(
   {
     flag: "permanent-exit-code",
     value: "CODE",
-    help: "exit with CODE after an error that only an operator can correct, so that a supervisor stops restarting: 7 to 125",
+    help: "exit code of a server or a follower after an error that only an operator can correct: 7 to 125",
   },
   // The lower codes also stand for transient errors, and shells use the higher ones.
   7,

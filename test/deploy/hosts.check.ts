@@ -1,7 +1,8 @@
 /** Follows the deployment guide: from the tarball, over ssh, to hosts in network namespaces. @module */
-import { readdirSync, readFileSync } from "node:fs";
+import { chmodSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, it } from "vitest";
+import { keyFileOf, newKey, oldKey } from "#backup/testing";
 import { printFigure } from "../support/figures.ts";
 import { inheritedEnvironment } from "../support/launcher/processes.ts";
 import { root } from "../support/launcher/root.ts";
@@ -12,7 +13,7 @@ import { Machine, Network, npmAccess } from "./machine.ts";
 import { newerNatsServer, requireTools, tool } from "./tools.ts";
 
 const scope = fileScope();
-const names = ["operator", "a.example", "b.example", "c.example", "d.example", "e.example", "f.example"];
+const names = ["operator", ...[..."abcdefgh"].map((letter) => `${letter}.example`)];
 const machines = new Map<string, Machine>();
 /** Starts a fresh machine with that name. */
 let network: Network;
@@ -65,8 +66,10 @@ beforeAll(async () => {
     scope,
     names.map((name) => [name]),
   );
+  const mounts = { "/mnt/shared": scope.folder() };
+  chmodSync(mounts["/mnt/shared"], 0o755);
   boot = async (name) => {
-    const each = await Machine.start(scope, { name, copies });
+    const each = await Machine.start(scope, { name, copies, mounts });
     machines.set(name, each);
     await network.connect(each);
     each.write("/root/.npmrc", `offline=true\nregistry=${registry}\n`);
@@ -356,7 +359,7 @@ describe("another cluster, with a backup", () => {
     const host = machine("f.example");
     await operate("kvorum init --cluster saved --add --backup s3://backups/saved f.example");
     await expect(operate("kvorum-saved/deploy.sh kvorum-*.tgz f.example")).rejects.toThrow(
-      "has no value for AWS_ACCESS_KEY_ID",
+      "has no value for AWS_REGION",
     );
     const path = "/root/kvorum-saved/hosts/f.example/backup.env";
     const credentials =
@@ -365,6 +368,7 @@ describe("another cluster, with a backup", () => {
       [credentials.replace("secret", "secret # of prod"), "line 2: systemd would read the comment"],
       [credentials.replace("first", '"first" # of prod'), "line 1: systemd would read the comment"],
       [credentials.replace("secret", '""'), "has no value for AWS_SECRET_ACCESS_KEY"],
+      [credentials.replaceAll(/^(?=AWS_[AS])/gm, "export "), "has no value for AWS_ACCESS_KEY_ID"],
       [credentials.replace(/./gs, "$&\0"), "backup.env is not UTF-8"],
     ] as const) {
       machine("operator").write(path, text, 0o600);
@@ -388,5 +392,118 @@ describe("another cluster, with a backup", () => {
     expect(await until("the follower's token works", () => host.sh(read), { everyMs: 1_000 })).toContain(
       "archived",
     );
+  });
+});
+
+describe("a cluster with an encrypted archive on shared storage", () => {
+  const operate = (folder: string, script: string): Promise<string> =>
+    asOperator(`export KVORUM_CONFIG=/root/${folder}/admin.json; ${script}`);
+  const create = (folder: string, flags: string): Promise<string> =>
+    operate(
+      folder,
+      `KVORUM_CONFIG= kvorum init --dir ${folder} --encryption-key-file age.key ${flags}; ${folder}/deploy.sh kvorum-*.tgz`,
+    );
+  const untilFailed = (host: string, unit: string): Promise<unknown> =>
+    until(
+      `${unit} has failed`,
+      async () => (await machine(host).exec(["systemctl", "is-failed", unit])).code === 0,
+      {
+        everyMs: 500,
+      },
+    );
+
+  beforeAll(async () => {
+    await asOperator("command -v kvorum || npm install --global ./kvorum-*.tgz");
+    machine("operator").write("/root/age.key", keyFileOf(oldKey), 0o600);
+    // The earlier clusters would only take CPU time.
+    for (const name of names.slice(1, 7)) await machine(name).stop();
+  });
+
+  it("rotates its key by deploy.sh, which never drops a key that only the host has", async () => {
+    const host = machine("g.example");
+    await create("lost", "--backup /mnt/shared/a --backup-role admin g.example");
+    expect(await host.sh("stat -c '%U %a' /etc/kvorum/backup.key")).toBe("kvorum-backup 600\n");
+    const pid = await host.sh("cat /run/kvorum-backup.pid");
+    await host.sh(`echo ${newKey.secret} >>/etc/kvorum/backup.key`);
+    await expect(asOperator("lost/deploy.sh")).rejects.toThrow("has a key that the folder's lacks");
+    await asOperator(
+      `echo ${newKey.secret} >>age.key; cp age.key lost/hosts/g.example/backup.key; lost/deploy.sh`,
+    );
+    expect(await host.sh("cat /run/kvorum-backup.pid")).not.toBe(pid);
+    await operate("lost", "kvorum put a archived");
+    await expect(asOperator("kvorum backup verify /mnt/shared/a")).rejects.toThrow("encrypted");
+  });
+
+  it("has a standby that accepts the same clients, and whose unit ends at the promotion", async () => {
+    const host = machine("h.example");
+    const owner = (await host.sh("stat -c %u /mnt/shared/a")).trim();
+    await host.sh(`useradd --system --user-group --uid ${owner} kvorum-standby`);
+    const out = await create(
+      "west",
+      "--cluster west --credentials-from lost --standby /mnt/shared/a h.example",
+    );
+    expect(out).toMatch(/^(loading|following)/m);
+    const verified = await host.exec(["systemd-analyze", "verify", "kvorum-standby.service"]);
+    expect(verified).toEqual({ code: 0, out: "", err: "" });
+    const asClient = (line: string) => operate("lost", `${line} --url https://h.example:7401`);
+    await until("the standby has the write", () => asClient("kvorum get a"), { everyMs: 1_000 });
+    await expect(asClient("kvorum put a b")).rejects.toThrow("standby");
+    await machine("g.example").stop();
+    await asClient("kvorum promote --yes");
+    await until(
+      "the follower has ended",
+      async () => (await host.sh("cat /run/kvorum-standby.code")) === "0\n",
+    );
+    await asClient("kvorum put a promoted");
+  });
+
+  it("is rebuilt on a new host, which rejects the old clients until then", async () => {
+    await boot("g.example");
+    await create("rebuilt", "--start-closed --credentials-from lost --backup /mnt/shared/b g.example");
+    await expect(operate("lost", "kvorum put a early --timeout 2s")).rejects.toThrow("closed");
+    await operate("rebuilt", "kvorum rebuild /mnt/shared/a --encryption-key-file age.key");
+    expect(await operate("lost", "kvorum get a")).toContain("archived");
+    await until(
+      "the new archive restores",
+      () => asOperator("kvorum backup verify /mnt/shared/b --encryption-key-file age.key"),
+      {
+        everyMs: 1_000,
+      },
+    );
+  });
+
+  it("has units that fail after a permanent error", async () => {
+    const host = machine("g.example");
+    for (const [unit, mistake] of Object.entries({
+      "kvorum-backup":
+        "sed -i s,shared/b,shared/a, /etc/systemd/system/kvorum-backup.service; chown -R kvorum-backup /mnt/shared/a",
+      kvorum: `sed -i 's/"n1"/"n2"/' /etc/kvorum/kvorum.json`,
+      "kvorum-nats": "sed -i s/max_pending/max_pendign/ /etc/kvorum/nats-server.conf",
+    })) {
+      await host.sh(`${mistake}; systemctl restart ${unit}`);
+      await untilFailed("g.example", unit);
+      expect(await host.sh(`cat /run/${unit}.code`), unit).toBe("78\n");
+    }
+  });
+
+  it("has a backup that needs no static keys", async () => {
+    const host = machine("h.example");
+    // It stands for the endpoint of a role's credentials, and for a store that only records who calls it.
+    const role = {
+      AccessKeyId: "role",
+      SecretAccessKey: "s",
+      Token: "t",
+      Expiration: "2100-01-01T00:00:00Z",
+    };
+    const server = `require("http").createServer((request, response) => {
+      console.log(request.url, request.headers.authorization);
+      response.writeHead(request.url === "/role" ? 200 : 503).end('${JSON.stringify(role)}');
+    }).listen(9000, "127.0.0.1")`;
+    const requests = host.spawn(["node", "-e", server]);
+    await asOperator(`KVORUM_CONFIG= kvorum init --dir roles --credentials-from west --cluster west --backup s3://backups/west h.example
+      sed -i 's,^AWS_ENDPOINT_URL=,&http://127.0.0.1:9000,' roles/hosts/h.example/backup.env
+      echo AWS_CONTAINER_CREDENTIALS_FULL_URI=http://127.0.0.1:9000/role >>roles/hosts/h.example/backup.env
+      roles/deploy.sh h.example`);
+    await requests.untilLogged(/^\/backups.*Credential=role\//m);
   });
 });

@@ -253,7 +253,14 @@ export const dataCommands: readonly Command[] = [
       "kvorum backup verify s3://backups/prod",
     ],
     passes: false,
-    settings: [set.consistent, set.at, ...followSettings, ...storeSettings, ...set.dataSettings],
+    settings: [
+      set.consistent,
+      set.at,
+      ...followSettings,
+      set.permanentExitCode,
+      ...storeSettings,
+      ...set.dataSettings,
+    ],
     load: async () => (await import("../backup/command.ts")).backupCommand,
   },
   {
@@ -279,6 +286,7 @@ export const dataCommands: readonly Command[] = [
       followArchive,
       reload,
       withConfiguration,
+      set.permanentExitCode,
       ...storeSettings,
     ]),
     load: async () => (await import("../backup/restore.ts")).restore,

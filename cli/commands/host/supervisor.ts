@@ -53,7 +53,7 @@ export class HostSupervisor {
     }));
   }
 
-  /** Whether every node that was launched has failed permanently, so that a restart of the host is useless. */
+  /** Whether every launched node has failed permanently, so that a restart of the host is useless. */
   get hasFailedPermanently(): boolean {
     return this.#members.every(
       ({ process, hasFailedPermanently }) => process === undefined || hasFailedPermanently,

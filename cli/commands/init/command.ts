@@ -1,5 +1,6 @@
 import * as set from "../../args/flags.ts";
 import type { Command } from "../../command.ts";
+import { storeSettings } from "../backup/flags.ts";
 import {
   certsDeploy,
   certsDir,
@@ -8,7 +9,9 @@ import {
   initBackup,
   initBackupHost,
   initBackupKeep,
+  initBackupRole,
   initCluster,
+  initCredentialsFrom,
   initDir,
   initHistory,
   initLabels,
@@ -16,6 +19,9 @@ import {
   initNodes,
   initPartition,
   initShards,
+  initStandby,
+  initStandbyHost,
+  initWithConfiguration,
 } from "./flags.ts";
 
 export const initCommand: Command = {
@@ -27,6 +33,8 @@ export const initCommand: Command = {
     "kvorum init --cluster eu --nodes 6 10.0.0.1 10.0.0.2 10.0.0.3",
     "kvorum init --partition hash --shards 128 a.example b.example c.example",
     "kvorum init --history 7d --backup s3://backups/prod a.example b.example c.example",
+    "kvorum init --cluster west --standby s3://backups/prod x.example y.example z.example",
+    "kvorum init --dir rebuilt --start-closed --credentials-from kvorum-prod a.example b.example c.example",
     "kvorum init --add d.example",
   ],
   passes: false,
@@ -40,9 +48,16 @@ export const initCommand: Command = {
     initShards,
     initPartition,
     initHistory,
+    set.startClosed,
+    initCredentialsFrom,
     initBackup,
     initBackupHost,
     initBackupKeep,
+    initBackupRole,
+    initStandby,
+    initStandbyHost,
+    initWithConfiguration,
+    ...storeSettings,
     set.config,
   ],
   load: async () => (await import("./init.ts")).init,

@@ -179,4 +179,22 @@ ${waitForBackup}
 END
   echo "the backup runs on $host"
 done
+
+# A follower stores its position once it has verified the archive.
+await_standby() {
+  as_root "$1" <<'END'
+standby() { env -i PATH="$PATH" /usr/local/bin/kvorum standby --config /etc/kvorum/standby.json "$@" </dev/null; }
+end=$(($(date +%s) + 60))
+until standby --json | grep -q '"position"'; do
+  if systemctl is-failed --quiet kvorum-standby || [ "$(date +%s)" -gt "$end" ]; then exit 1; fi
+  sleep 1
+done
+standby
+END
+}
+
+for host in "$@"; do
+  [ ! -f "$host/kvorum-standby.service" ] || await_standby "$host" ||
+    fail "the cluster is no standby yet, because its follower has failed or still verifies the archive: see journalctl -u kvorum-standby on $host"
+done
 `;

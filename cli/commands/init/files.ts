@@ -4,12 +4,12 @@ import { join } from "node:path";
 import { addressText } from "#node/config";
 import type { Layout } from "../../args/layout.ts";
 import { type NatsUser, natsConfiguration, newSecret } from "../server/nats-config.ts";
-import type { Backup } from "./backup.ts";
 import { createAuthority, issueCertificate, type KeyedCertificate } from "./certificates.ts";
 import { deployScript } from "./deploy-script.ts";
+import type { Follower } from "./followers.ts";
 import { type Host, nodeIdsOf } from "./hosts.ts";
 import { installScript } from "./install-script.ts";
-import { backupUnit, natsUnit, nodeUnit } from "./units.ts";
+import { followerUnit, natsUnit, nodeUnit } from "./units.ts";
 
 export interface File {
   readonly text: string;
@@ -35,10 +35,16 @@ export interface Cluster {
   readonly hosts: readonly (Host & { readonly path: string })[];
 }
 
+/** What the clients of a cluster trust and present. */
+export interface Credentials extends Pick<Cluster, "authority" | "trusted" | "tokens"> {
+  /** The unrestricted token that `init` wrote for this role, if `tokens` has one. */
+  readonly tokenOf: (role: string) => string | undefined;
+}
+
 /** Applies to the hosts that one command adds. */
 export interface HostOptions {
   readonly labels: Readonly<Record<string, string>>;
-  readonly backup: Backup | undefined;
+  readonly followers: readonly Follower[];
 }
 
 export interface ClusterOptions extends HostOptions {
@@ -47,6 +53,9 @@ export interface ClusterOptions extends HostOptions {
   readonly layout: Layout;
   /** 0 for no key history. */
   readonly historyMs: number;
+  readonly isClosed: boolean;
+  /** Those of another cluster; undefined creates new ones. */
+  readonly credentials: Credentials | undefined;
 }
 
 const httpPort = 7401;
@@ -60,8 +69,10 @@ export const secret = (text: string): File => ({ text, mode: 0o600 });
 export const script = (text: string): File => ({ text, mode: 0o755 });
 export const json = (value: object): string => `${JSON.stringify(value, null, 2)}\n`;
 
-const credentialsTemplate = `# The credentials of the continuous backup. install.sh copies this file to /etc/kvorum/backup.env unless that
+function variablesTemplate(name: Follower["name"]): string {
+  return `# How the ${name} reaches its store. install.sh copies this file to /etc/kvorum/${name}.env unless that
 # exists, so make later changes on the host.
+# Leave both empty to use the host's instance role:
 AWS_ACCESS_KEY_ID=
 AWS_SECRET_ACCESS_KEY=
 # For AWS, such as eu-west-1:
@@ -69,27 +80,41 @@ AWS_REGION=
 # For another store, such as https://s3.example:9000:
 AWS_ENDPOINT_URL=
 `;
+}
+
+async function newCredentials(name: string): Promise<Credentials> {
+  const authority = await createAuthority(name);
+  return { authority, trusted: authority.cert, tokens: "", tokenOf: () => undefined };
+}
 
 export async function newClusterFiles(
   name: string,
   hosts: readonly Host[],
-  { dir, layout, historyMs, ...options }: ClusterOptions,
+  { dir, layout, historyMs, isClosed, credentials, ...options }: ClusterOptions,
 ): Promise<Files> {
-  const authority = await createAuthority(name);
-  const tokens = { admin: newSecret(), write: newSecret(), read: newSecret(), metrics: newSecret() };
+  const { authority, trusted, tokens: inherited, tokenOf } = credentials ?? (await newCredentials(name));
+  const secretOf = (role: string): string => tokenOf(role) ?? newSecret();
+  const tokens = {
+    admin: secretOf("admin"),
+    write: secretOf("write"),
+    read: secretOf("read"),
+    metrics: secretOf("metrics"),
+  };
+  const newLines = Object.entries(tokens)
+    .filter(([role]) => tokenOf(role) === undefined)
+    .map(([role, token]) => `${token} ${role}:${role}\n`);
   const cluster: Cluster = {
     name,
     authority,
-    trusted: authority.cert,
+    trusted,
     routeSecret: newSecret(),
-    tokens: Object.entries(tokens)
-      .map(([role, token]) => `${token} ${role}:${role}\n`)
-      .join(""),
+    tokens: inherited + newLines.join(""),
     settings: {
       bootstrap_expect: hosts.length,
       ...(layout.prefersRange === true ? { prefer_range: true } : layout),
       ...(hosts.length < 3 ? { replicas: 1 } : {}),
       ...(historyMs === 0 ? {} : { history: durationText(historyMs) }),
+      ...(isClosed ? { start_closed: true } : {}),
       data: "/var/lib/kvorum",
       token_file: installedTokenFile,
       tls_cert: "/etc/kvorum/cert.pem",
@@ -104,7 +129,7 @@ export async function newClusterFiles(
   const hostFiles = Object.entries(await newHostFiles(cluster, hosts, options));
   return {
     ".gitignore": plain("*\n"),
-    "ca.pem": plain(authority.cert),
+    "ca.pem": plain(trusted),
     "ca.key": secret(authority.key),
     "admin.json": secret(json({ url, tls_ca: join(dir, "ca.pem"), token: tokens.admin })),
     ...Object.fromEntries(
@@ -137,17 +162,18 @@ export function natsUserOf(host: Host): NatsUser {
 
 /**
  * Returns a folder for each added host. Its NATS server opens the routes to all others, and its nodes may log
- * in to any server. A backup calls only the added hosts, because only they get its token.
+ * in to any server. A follower calls only the added hosts, because only they get its token.
  */
 export async function newHostFiles(
   cluster: Cluster,
   added: readonly Host[],
-  { labels, backup }: HostOptions,
+  { labels, followers }: HostOptions,
 ): Promise<Files> {
   const users = [...cluster.hosts, ...added].map(natsUserOf);
   const natsServer = secret(natsConfiguration(cluster.name, users, users, cluster.routeSecret));
-  const backupToken = newSecret();
-  const tokens = secret(cluster.tokens + (backup === undefined ? "" : `${backupToken} backup:read\n`));
+  const followerTokens = { backup: newSecret(), standby: newSecret() };
+  const newLines = followers.map(({ name, role }) => `${followerTokens[name]} ${name}:${role}\n`);
+  const tokens = secret(cluster.tokens + newLines.join(""));
   const files: Record<string, File> = {};
   for (const each of added) {
     const { host, nodeId, nodes } = each;
@@ -174,18 +200,29 @@ export async function newHostFiles(
       "kvorum.service": plain(nodeUnit(each)),
       "kvorum-nats.service": plain(natsUnit(each)),
       "install.sh": script(installScript),
-      ...(backup?.host === host ? backupFiles(backup, added, backupToken) : {}),
     };
     for (const [name, file] of Object.entries(own)) files[`${host}/${name}`] = file;
+  }
+  for (const follower of followers) {
+    const own = followerFiles(follower, added, followerTokens[follower.name]);
+    for (const [name, file] of Object.entries(own)) files[`${follower.host}/${name}`] = file;
   }
   return files;
 }
 
-function backupFiles(backup: Backup, hosts: readonly Host[], token: string): Files {
-  const url = hosts.map(({ host }) => httpUrlOf(host));
+function followerFiles(follower: Follower, hosts: readonly Host[], token: string): Files {
+  const { name, isS3, keys } = follower;
+  const settings = {
+    url: hosts.map(({ host }) => httpUrlOf(host)),
+    tls_ca: "/etc/kvorum/ca.pem",
+    token,
+    encryption_key_file: keys === undefined ? undefined : `/etc/kvorum/${name}.key`,
+    ...follower.settings,
+  };
   return {
-    "backup.json": secret(json({ url, tls_ca: "/etc/kvorum/ca.pem", token })),
-    "kvorum-backup.service": plain(backupUnit(backup)),
-    ...(backup.isS3 ? { "backup.env": secret(credentialsTemplate) } : {}),
+    [`${name}.json`]: secret(json(settings)),
+    [`kvorum-${name}.service`]: plain(followerUnit(follower)),
+    ...(isS3 ? { [`${name}.env`]: secret(variablesTemplate(name)) } : {}),
+    ...(keys === undefined ? {} : { [`${name}.key`]: secret(keys) }),
   };
 }

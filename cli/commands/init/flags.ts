@@ -2,7 +2,7 @@
 import { parseTypedDurationMs } from "#client/duration";
 import type { Partition } from "#node/config";
 import * as set from "../../args/flags.ts";
-import { listSetting, type Setting, switchSetting, textSetting } from "../../args/setting.ts";
+import { choiceSetting, listSetting, type Setting, switchSetting, textSetting } from "../../args/setting.ts";
 
 export const initCluster: Setting<string> = { ...set.cluster, help: "name of the cluster (default prod)" };
 export const initDir: Setting<string> = textSetting({
@@ -55,6 +55,33 @@ export const initBackupKeep: Setting<string> = textSetting(
       ? undefined
       : `expected a duration of at least 1s, such as 14d, or forever, got ${JSON.stringify(text)}`,
 );
+export const initBackupRole: Setting<"read" | "admin"> = choiceSetting(
+  {
+    flag: "backup-role",
+    value: "ROLE",
+    help: "with --backup: its token's role: read (default), or admin, which also archives the stored tokens",
+  },
+  ["read", "admin"],
+);
+export const initStandby: Setting<string> = textSetting({
+  flag: "standby",
+  value: "SOURCE",
+  help: "make the cluster a standby: one host follows the archive at s3://bucket/path or in an absolute directory there",
+});
+export const initStandbyHost: Setting<string> = textSetting({
+  flag: "standby-host",
+  value: "HOST",
+  help: "with --standby: the host that follows it (default: the last one)",
+});
+export const initWithConfiguration: Setting<boolean> = switchSetting({
+  flag: "with-configuration",
+  help: "with --standby: also follow the primary's settings and stored tokens",
+});
+export const initCredentialsFrom: Setting<string> = textSetting({
+  flag: "credentials-from",
+  value: "DIR",
+  help: "take the authority and the tokens from another cluster's folder, so that its clients can use this one",
+});
 export const initLabels: Setting<Readonly<Record<string, string>>> = {
   ...set.labels,
   help: "further labels for the nodes of these hosts, such as zone=b",

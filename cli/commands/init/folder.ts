@@ -11,7 +11,7 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { BackupError } from "#backup";
-import { tokenComment } from "#proto";
+import { parseTokenLines, tokenComment } from "#proto";
 import { decodePem, decodeText } from "#runtime";
 import { certificatesOf } from "#transport";
 import { parseConfigFile } from "../../args/config-file.ts";
@@ -20,10 +20,10 @@ import { resolve, UsageError, type Values } from "../../args/setting.ts";
 import type { Context } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { routeSecretOf } from "../server/nats-config.ts";
-import { findAuthority, type KeyedCertificate } from "./certificates.ts";
-import { finishChanges } from "./changes.ts";
+import { authorityProblem, findAuthority, type KeyedCertificate } from "./certificates.ts";
+import { finishChanges, hasPendingChanges } from "./changes.ts";
 import { deployScript } from "./deploy-script.ts";
-import { type Cluster, type File, type Files, plain, script } from "./files.ts";
+import { type Cluster, type Credentials, type File, type Files, plain, script } from "./files.ts";
 import { initCluster, initDir } from "./flags.ts";
 import { type Host, parseHost } from "./hosts.ts";
 import { installScript } from "./install-script.ts";
@@ -41,6 +41,7 @@ const foundingKeys = [
   "partition",
   "prefer_range",
   "history",
+  "start_closed",
 ];
 
 export function folderOf(values: Values): string {
@@ -118,6 +119,29 @@ export function openCluster(values: Values): Cluster {
   if (wanted !== cluster.name)
     throw new Error(`${dir} belongs to the cluster ${cluster.name}, not ${wanted}`);
   return cluster;
+}
+
+/**
+ * Reads what the clients of another cluster have, from its folder. The tokens of its followers are omitted,
+ * because they belong to its hosts.
+ * @throws Error that names the missing or invalid file, and quotes no secret
+ */
+export function readCredentials(dir: string): Credentials {
+  if (!exists(join(dir, "hosts")))
+    throw new Error(`--credentials-from: ${dir} is not a folder of kvorum init`);
+  if (hasPendingChanges(dir)) throw new Error(`a command in ${dir} was interrupted: run kvorum certs there`);
+  const { authority, trusted, tokens } = readCluster(dir);
+  const problem = authorityProblem(authority);
+  if (problem !== undefined) throw new Error(`the authority in ${dir} cannot issue certificates: ${problem}`);
+  const lines = parseTokenLines(tokens);
+  if (typeof lines === "string") throw new Error(`the tokens of the first host in ${dir}: ${lines}`);
+  // A role whose token was removed or limited gets a new one.
+  const tokenOf = (role: string): string | undefined =>
+    lines.find(
+      ({ level, name = role, keyspace }) => level === role && name === role && keyspace === undefined,
+    )?.token;
+  const kept = tokens.replaceAll(/^\S+ (?:backup|standby):(?:read|admin)\n/gm, "");
+  return { authority, trusted, tokens: kept, tokenOf };
 }
 
 export function readPem(path: string): string {

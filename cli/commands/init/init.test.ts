@@ -4,10 +4,13 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, wr
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { keyFileOf, oldKey } from "#backup/testing";
 import { silentLogger } from "#runtime";
 import { connectNats, freePort, startNatsServer } from "#transport";
+import { startClosed } from "../../args/flags.ts";
 import { fileKey, resolve } from "../../args/setting.ts";
 import { CliFixture, type Outcome } from "../../testing/fixture.ts";
+import { storeSettings } from "../backup/flags.ts";
 import { commands } from "../catalog.ts";
 import { planHost } from "../host/plan.ts";
 import { nodeOptions } from "../server/server.ts";
@@ -210,6 +213,17 @@ describe("a new cluster", () => {
     [["--backup", "/mnt/a", "--backup-host", "b", "a"], "b is not among the hosts"],
     [["--backup", "/mnt/a", "--backup-keep", "14", "a"], "or forever"],
     [["--backup-keep", "14d", "a"], "--backup-keep needs --backup"],
+    [["--backup-role", "admin", "a"], "--backup-role needs --backup"],
+    [["--standby", "/a;id", "a"], "--standby: expected s3://"],
+    [["--standby-host", "a", "a"], "--standby-host needs --standby"],
+    [["--standby", "/mnt/a", "--start-closed", "a"], "cannot become a standby"],
+    [["--standby", "/mnt/a", "--backup", "/mnt/a/", "a"], "another place than --standby"],
+    [["--encryption-key-file", "keys", "a"], "needs --backup or --standby"],
+    [["--backup", "/mnt/a", "--encryption-key-file", "missing", "a"], "--encryption-key-file: ENOENT"],
+    [
+      ["--backup", "/mnt/a", "--standby", "s3://backups", "--s3-sse", "AES256", "a"],
+      "needs --backup with s3://",
+    ],
     [Array.from({ length: 100 }, (_, at) => `h${at}`), "at most 99 hosts"],
   ])("is not written for the arguments %j", async (args, message) => {
     expect(await init(...args)).toMatchObject({ code: 2, err: expect.stringContaining(message) });
@@ -304,6 +318,100 @@ describe("--backup", () => {
   });
 });
 
+describe("--standby", () => {
+  it("gives a host a follower with an admin token of its own, beside a backup", async () => {
+    const flags =
+      "--standby s3://backups/a --standby-host a --with-configuration --backup /mnt/b --backup-role admin";
+    expect((await init(...flags.split(" "), "a", "b")).out).toContain("rejects writes until kvorum promote");
+    expect(read("hosts/a/kvorum-standby.service")).toContain(
+      "EnvironmentFile=/etc/kvorum/standby.env\nExecStart=/usr/local/bin/kvorum restore s3://backups/a --follow --config /etc/kvorum/standby.json\n",
+    );
+    for (const name of ["standby.env", "standby.json"])
+      expect(statSync(join(dir, "hosts/a", name)).mode & 0o777).toBe(0o600);
+    const [standby, backup] = ["a/standby", "b/backup"].map((path) => JSON.parse(read(`hosts/${path}.json`)));
+    expect(standby).toMatchObject({ with_configuration: true });
+    valuesOf("restore", "hosts/a/standby.json");
+    for (const host of ["a", "b"])
+      expect(read(`hosts/${host}/tokens`)).toContain(
+        `${backup.token} backup:admin\n${standby.token} standby:admin\n`,
+      );
+  });
+});
+
+describe("the options of the store", () => {
+  const keys = keyFileOf(oldKey);
+
+  it("reach the followers, and only their hosts get the keys", async () => {
+    writeFileSync(join(parent, "keys"), keys);
+    const flags =
+      "--backup s3://backups/b --standby s3://backups/a --standby-host a --s3-sse-kms-key-id alias/k";
+    const more = ["--s3-addressing", "virtual", "--encryption-key-file", join(parent, "keys")];
+    expect((await init(...flags.split(" "), ...more, "a", "b", "c")).out).toContain("off the hosts too");
+    const copies = Object.entries(contents()).filter(([, text]) => text === keys);
+    expect(copies.map(([path]) => path).sort()).toEqual(["hosts/a/standby.key", "hosts/c/backup.key"]);
+    for (const [path] of copies) expect(statSync(join(dir, path)).mode & 0o777).toBe(0o600);
+    const optionsOf = (command: string, path: string) =>
+      storeSettings.map((setting) => valuesOf(command, path).get(setting));
+    expect(optionsOf("backup", "hosts/c/backup.json")).toEqual([
+      "/etc/kvorum/backup.key",
+      undefined,
+      "alias/k",
+      "virtual",
+    ]);
+    expect(optionsOf("restore", "hosts/a/standby.json")).toEqual([
+      "/etc/kvorum/standby.key",
+      undefined,
+      undefined,
+      "virtual",
+    ]);
+  });
+
+  it("are rejected with a mistyped key, which the message does not quote", async () => {
+    writeFileSync(join(parent, "keys"), keys.replace(/.\n$/, "\n"));
+    const { code, err } = await init(
+      "--backup",
+      "/mnt/a",
+      "--encryption-key-file",
+      join(parent, "keys"),
+      "a",
+    );
+    expect([code, err]).toEqual([2, expect.stringContaining("mistyped")]);
+    expect(err).not.toContain("AGE-SECRET");
+  });
+});
+
+describe("a cluster for a rebuild", () => {
+  it("is closed by its founders only", async () => {
+    expect((await init("--start-closed", ...three)).out).toContain("kvorum rebuild");
+    expect(valuesOf("node", "hosts/a.example/kvorum.json").get(startClosed)).toBe(true);
+    await init("--add", "d.example");
+    expect(JSON.parse(read("hosts/d.example/kvorum.json"))).not.toHaveProperty("start_closed");
+  });
+
+  it("keeps the authority and the clients' tokens of the lost one, but no revoked token and no host's", async () => {
+    await init("--backup", "/mnt/a", "a");
+    const lost = dir;
+    const path = "hosts/a/tokens";
+    writeFileSync(join(dir, path), `${read(path).replace(/^.* read:read\n/m, "")}app write users/`);
+    const before = contents();
+    dir = join(parent, "rebuilt");
+    expect(await init("--credentials-from", lost, "a")).toMatchObject({ code: 0 });
+    for (const name of ["ca.pem", "ca.key", "admin.token", "write.token", "metrics.token"])
+      expect(read(name), name).toBe(before[name]);
+    expect(read("read.token")).not.toBe(before["read.token"]);
+    const kept = before[path]!.replace(/^.* backup:read\n/m, "");
+    expect(read(path)).toBe(`${kept}\n${read("read.token").trim()} read:read\n`);
+    const { publicKey } = new X509Certificate(before["ca.pem"]!);
+    expect(new X509Certificate(read("hosts/a/cert.pem")).verify(publicKey)).toBe(true);
+  });
+
+  it("is not written without the lost one's folder", async () => {
+    const outcome = await init("--credentials-from", parent, "a");
+    expect(outcome).toMatchObject({ code: 1, err: expect.stringContaining("not a folder of kvorum init") });
+    expect(readdirSync(parent)).toEqual([]);
+  });
+});
+
 describe("--add", () => {
   it("gives a host no setting for key history, which an earlier release would reject", async () => {
     await init(...three);
@@ -365,6 +473,8 @@ describe("--add", () => {
     [["--cluster", "other", "d.example"], "belongs to the cluster prod"],
     [["--shards", "4", "d.example"], "only to a new cluster"],
     [["--partition", "hash", "d.example"], "only to a new cluster"],
+    [["--start-closed", "d.example"], "only to a new cluster"],
+    [["--credentials-from", "old", "d.example"], "only to a new cluster"],
     [["--history", "1h", "d.example"], "use kvorum keyspaces set"],
     [["--backup", "/mnt/a", "--backup-host", "a.example", "d.example"], "not among the hosts"],
   ])("writes nothing for the arguments %j", async (args, message) => {

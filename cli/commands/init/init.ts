@@ -1,11 +1,11 @@
 import { basename, dirname, join, resolve } from "node:path";
 import { packageVersion } from "#node/config";
+import { startClosed } from "../../args/flags.ts";
 import { layoutOf } from "../../args/layout.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { shellWord } from "../../output/shell.ts";
 import { checkInherited, planAdditions } from "./additions.ts";
-import { type Backup, planBackup } from "./backup.ts";
 import { authorityProblem } from "./certificates.ts";
 import { commitChanges } from "./changes.ts";
 import { addedName } from "./deploy-script.ts";
@@ -13,12 +13,14 @@ import { httpUrlOf, newClusterFiles, newHostFiles, plain } from "./files.ts";
 import {
   initAdd,
   initCluster,
+  initCredentialsFrom,
   initHistory,
   initLabels,
   initNodeId,
   initNodes,
   initPartition,
   initShards,
+  initStandby,
 } from "./flags.ts";
 import {
   changingFolder,
@@ -27,8 +29,10 @@ import {
   folderOf,
   holdingFolder,
   openCluster,
+  readCredentials,
   scriptUpdates,
 } from "./folder.ts";
+import { type Follower, planFollowers } from "./followers.ts";
 import { type Host, planHosts } from "./hosts.ts";
 
 const historyMsDefault = 24 * 3_600_000;
@@ -48,19 +52,28 @@ export const init: Run = (context) => {
 };
 
 /** @returns the text for the operator */
-async function createCluster({ values, args }: Context, dir: string): Promise<string> {
+async function createCluster(context: Context, dir: string): Promise<string> {
+  const { values, args } = context;
+  const isClosed = values.get(startClosed, false);
+  if (isClosed && values.get(initStandby) !== undefined)
+    throw new UsageError(
+      "--standby excludes --start-closed, because a closed cluster cannot become a standby",
+    );
   if (values.source(initNodeId) === "flag") throw new UsageError("--node-id needs --add");
   const hosts = planHosts(args, [], { nodes: values.get(initNodes, 1), firstId: 1 });
-  const backup = planBackup(values, hosts);
+  const followers = await planFollowers(context, hosts);
   const path = resolve(dir);
   if (exists(path)) throw new Error(`${dir} already exists: pass --add to add hosts to it, or another --dir`);
   if (!exists(dirname(path))) throw new Error(`${dirname(path)} does not exist`);
+  const source = values.get(initCredentialsFrom);
   const options = {
     dir: path,
     layout: layoutOf(values, true),
     historyMs: values.get(initHistory, historyMsDefault),
     labels: values.get(initLabels, {}),
-    backup,
+    followers,
+    isClosed,
+    credentials: source === undefined ? undefined : readCredentials(source),
   };
   const files = Object.entries(await newClusterFiles(values.get(initCluster, "prod"), hosts, options));
   createFolders(
@@ -68,17 +81,18 @@ async function createCluster({ values, args }: Context, dir: string): Promise<st
     Object.fromEntries(files.map(([name, file]) => [`${basename(path)}/${name}`, file])),
   );
   const warning = "With fewer than three hosts, each key has one replica, and no host may fail.\n";
-  return `${hostLines(dir, hosts)}${hosts.length < 3 ? warning : ""}${backupLines(dir, backup)}
+  return `${hostLines(dir, hosts)}${hosts.length < 3 ? warning : ""}${followerLines(dir, followers)}
 ${dir} holds the cluster's secrets: keep it private, and back it up. Next:
 
   ${deployCommand(dir)}
   export KVORUM_CONFIG=${shellWord(join(path, "admin.json"))}
   kvorum status
-`;
+${isClosed ? "  kvorum rebuild SOURCE    # or kvorum open: until then, the cluster rejects its clients\n" : ""}`;
 }
 
-async function addHosts({ values, args, commands }: Context, dir: string): Promise<string> {
-  for (const setting of [initShards, initPartition])
+async function addHosts(context: Context, dir: string): Promise<string> {
+  const { values, args, commands } = context;
+  for (const setting of [initShards, initPartition, startClosed, initCredentialsFrom])
     if (values.source(setting) === "flag")
       throw new UsageError(`--${setting.flag} applies only to a new cluster`);
   if (values.source(initHistory) === "flag")
@@ -93,8 +107,8 @@ async function addHosts({ values, args, commands }: Context, dir: string): Promi
     nodes: values.get(initNodes, 1),
     firstId: values.get(initNodeId),
   });
-  const backup = planBackup(values, hosts);
-  const own = await newHostFiles(cluster, hosts, { labels: values.get(initLabels, {}), backup });
+  const followers = await planFollowers(context, hosts);
+  const own = await newHostFiles(cluster, hosts, { labels: values.get(initLabels, {}), followers });
   const { files, unchanged } = planAdditions(dir, cluster, hosts);
   const scripts = scriptUpdates(dir, cluster);
   commitChanges(dir, {
@@ -104,7 +118,7 @@ async function addHosts({ values, args, commands }: Context, dir: string): Promi
     ...Object.fromEntries(Object.entries(own).map(([path, file]) => [`hosts/${path}`, file])),
   });
   const warnings = unchanged.map((path) => `${path} has no list of users: authorize the new hosts there.\n`);
-  return `${hostLines(dir, hosts)}${backupLines(dir, backup)}${scripts.note}${warnings.join("")}
+  return `${hostLines(dir, hosts)}${followerLines(dir, followers)}${scripts.note}${warnings.join("")}
 Next:
 
   ${deployCommand(dir)} ${hosts.map(({ host }) => host).join(" ")}
@@ -119,13 +133,27 @@ function hostLines(dir: string, hosts: readonly Host[]): string {
   return lines.join("");
 }
 
-function backupLines(dir: string, backup: Backup | undefined): string {
-  if (backup === undefined) return "";
-  const { host, destination, isS3, keep } = backup;
-  const task = isS3
-    ? `Enter the credentials in ${join(dir, "hosts", host, "backup.env")} before you deploy.`
-    : "Mount storage there that survives the loss of the cluster.";
-  return `${host} backs up to ${destination}, and keeps ${keep ?? "everything"}.\n${task}\n`;
+function followerLines(dir: string, followers: readonly Follower[]): string {
+  return followers.flatMap((follower) => linesAbout(dir, follower).map((line) => `${line}\n`)).join("");
+}
+
+function linesAbout(dir: string, { name, host, location, isS3, keep, keys }: Follower): string[] {
+  const isBackup = name === "backup";
+  const lines = [
+    isBackup
+      ? `${host} backs up to ${location}, and keeps ${keep ?? "everything"}.`
+      : `${host} follows ${location}. The cluster rejects writes until kvorum promote.`,
+  ];
+  const variables = join(dir, "hosts", host, `${name}.env`);
+  if (isS3)
+    lines.push(
+      `Enter the credentials in ${variables} before you deploy; an instance role needs only the region.`,
+    );
+  else if (isBackup) lines.push("Mount storage there that survives the loss of the cluster.");
+  else lines.push("Mount the archive there, so that the user kvorum-standby can read it.");
+  if (isBackup && keys !== undefined)
+    lines.push("Keep the encryption keys off the hosts too: no restore works without them.");
+  return lines;
 }
 
 function deployCommand(dir: string): string {

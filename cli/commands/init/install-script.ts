@@ -6,7 +6,7 @@ export const installScript: string = `#!/bin/sh
 # Installs this folder on its host, and starts the services. Run it as root:
 #   sh install.sh [kvorum-VERSION.tgz]      (default: a tarball in this folder, if there is one)
 # It can be repeated. Running services reload their tokens and certificates, and are not restarted;
-# only the backup, if this host has it, restarts for a new build or new settings, and continues its archive.
+# only the follower of a backup or a standby restarts for a new build or new settings, and continues its work.
 set -eu
 umask 022
 # The services find their programs in these folders only.
@@ -38,22 +38,42 @@ END
 }
 problem=$(check_certificates) || fail "$problem"
 users="kvorum kvorum-nats"
+followers=
+for name in backup standby; do
+  [ ! -f "$here/kvorum-$name.service" ] || { followers="$followers $name" && users="$users kvorum-$name"; }
+done
 archive=
-if [ -f "$here/kvorum-backup.service" ]; then
-  users="$users kvorum-backup"
-  archive=$(sed -n 's/^ReadWritePaths=//p' "$here/kvorum-backup.service")
-fi
+[ ! -f "$here/kvorum-backup.service" ] || archive=$(sed -n 's/^ReadWritePaths=//p' "$here/kvorum-backup.service")
 [ -z "$archive" ] || [ -d "$(dirname "$archive")" ] || fail "$(dirname "$archive") does not exist: mount the backup's storage"
-if [ -f "$here/backup.env" ] && [ ! -e /etc/kvorum/backup.env ]; then
-  require_utf8 backup.env
+# check_variables FILE
+check_variables() {
+  require_utf8 "$1"
   # The message has only the line's number, because the line may hold a secret.
-  line=$(sed -En "/^AWS_[A-Z0-9_]+=([[:space:]]*(\\"[^\\"]*\\"|'[^']*')|[^\\"']*)[[:space:]]+#/{=;q;}" "$here/backup.env")
-  [ -z "$line" ] || fail "backup.env, line $line: systemd would read the comment as part of the value: move it to its own line"
-  for name in AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY "AWS_REGION|AWS_DEFAULT_REGION|AWS_ENDPOINT_URL|AWS_ENDPOINT_URL_S3"; do
-    grep -Eq "^($name)=.*[^[:space:]\\"']" "$here/backup.env" ||
-      fail "backup.env in this host's folder has no value for $name: expected a line that starts with NAME=VALUE"
+  line=$(sed -En "/^AWS_[A-Z0-9_]+=([[:space:]]*(\\"[^\\"]*\\"|'[^']*')|[^\\"']*)[[:space:]]+#/{=;q;}" "$here/$1")
+  [ -z "$line" ] || fail "$1, line $line: systemd would read the comment as part of the value: move it to its own line"
+  needed="AWS_REGION|AWS_DEFAULT_REGION|AWS_ENDPOINT_URL|AWS_ENDPOINT_URL_S3"
+  # Without static keys, the follower uses a role. A line that systemd would ignore, as with "export", counts as a key.
+  if grep -Eq "^[^#]*AWS_(ACCESS_KEY_ID|SECRET_ACCESS_KEY)=.*[^[:space:]\\"']" "$here/$1"; then
+    needed="AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY $needed"
+  fi
+  for variable in $needed; do
+    grep -Eq "^($variable)=.*[^[:space:]\\"']" "$here/$1" ||
+      fail "$1 in this host's folder has no value for $variable: expected a line that starts with NAME=VALUE"
   done
-fi
+}
+keys_in() { grep -ho '^AGE-SECRET-KEY-[0-9A-Z]*' "$@" | sort -u; }
+# check_keys FILE: a key that was added on the host may be the only copy.
+check_keys() {
+  require_utf8 "$1"
+  [ -f "/etc/kvorum/$1" ] || return 0
+  all=$(keys_in "$here/$1" "/etc/kvorum/$1")
+  [ "$all" = "$(keys_in "$here/$1")" ] ||
+    fail "/etc/kvorum/$1 has a key that the folder's lacks: copy it to the folder, or delete it on the host too"
+}
+for name in $followers; do
+  [ ! -f "$here/$name.env" ] || [ -e "/etc/kvorum/$name.env" ] || check_variables "$name.env"
+  [ ! -f "$here/$name.key" ] || check_keys "$name.key"
+done
 
 if ! has nats-server; then
   apt-get update -qq
@@ -79,7 +99,10 @@ for file in ca.pem cert.pem kvorum.json; do stage "$file" 644 root root; done
 stage key.pem 640 root kvorum
 stage tokens 600 kvorum root
 stage nats-server.conf 600 kvorum-nats root
-[ ! -f kvorum-backup.service ] || stage backup.json 600 kvorum-backup root
+for name in $followers; do
+  stage "$name.json" 600 "kvorum-$name" root
+  [ ! -f "$name.key" ] || stage "$name.key" 600 "kvorum-$name" root
+done
 # A running server would only log a bad file, keep a revoked token, and fail at its next start.
 for file in kvorum.json nats-server.conf; do
   (umask 077 && sed -E 's,/etc/kvorum/(ca.pem|cert.pem|key.pem|tokens)",/etc/kvorum/.\\1",g' "$file" >"/etc/kvorum/.check-$file")
@@ -94,12 +117,13 @@ fi
 # Running services read these files at any time, so each is replaced in one step.
 for file in $staged; do mv "/etc/kvorum/.$file" "/etc/kvorum/$file"; done
 install -m 644 kvorum.service kvorum-nats.service /etc/systemd/system
-[ ! -f kvorum-backup.service ] || install -m 644 kvorum-backup.service /etc/systemd/system
-# The credentials may have been rotated on the host. Only systemd reads them.
-if [ -f backup.env ]; then
-  [ -e /etc/kvorum/backup.env ] || install -m 600 backup.env /etc/kvorum
-  cmp -s backup.env /etc/kvorum/backup.env || echo "kept /etc/kvorum/backup.env, which differs from the folder's"
-fi
+for name in $followers; do
+  install -m 644 "kvorum-$name.service" /etc/systemd/system
+  [ -f "$name.env" ] || continue
+  # The credentials may have been rotated on the host. Only systemd reads them.
+  [ -e "/etc/kvorum/$name.env" ] || install -m 600 "$name.env" /etc/kvorum
+  cmp -s "$name.env" "/etc/kvorum/$name.env" || echo "kept /etc/kvorum/$name.env, which differs from the folder's"
+done
 # A directory with contents keeps its owner, because it may have another use.
 if [ -n "$archive" ] && { [ ! -e "$archive" ] || [ -z "$(find "$archive/" -mindepth 1 -maxdepth 1 ! -name lost+found)" ]; }; then
   install -d -m 700 -o kvorum-backup -g kvorum-backup "$archive"
@@ -119,13 +143,13 @@ END
 }
 server=$(await_certificates) || fail "\${server:-a server} has not loaded the certificate: see journalctl -u kvorum -u kvorum-nats"
 echo "the node is running"
-if [ -f kvorum-backup.service ]; then
-  systemctl enable --quiet kvorum-backup
+for name in $followers; do
+  systemctl enable --quiet "kvorum-$name"
   # The follower reads ca.pem for each request, and these files only when it starts.
-  settings=$(cat kvorum-backup.service backup.json /etc/kvorum/backup.env 2>/dev/null | sha256sum)
-  if [ $# -gt 0 ] || ! systemctl is-active --quiet kvorum-backup || [ "$settings" != "$(cat /etc/kvorum/.backup-started 2>/dev/null)" ]; then
-    systemctl restart kvorum-backup
-    (umask 077 && echo "$settings" >/etc/kvorum/.backup-started)
+  settings=$(cat "kvorum-$name.service" "$name.json" "/etc/kvorum/$name.env" "$name.key" 2>/dev/null | sha256sum)
+  if [ $# -gt 0 ] || ! systemctl is-active --quiet "kvorum-$name" || [ "$settings" != "$(cat "/etc/kvorum/.$name-started" 2>/dev/null)" ]; then
+    systemctl restart "kvorum-$name"
+    (umask 077 && echo "$settings" >"/etc/kvorum/.$name-started")
   fi
-fi
+done
 `;

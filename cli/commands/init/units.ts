@@ -1,10 +1,24 @@
 /** The systemd units of a host. @module */
 import { addressText } from "#node/config";
-import type { Backup } from "./backup.ts";
+import { exitCodes } from "../../exit-codes.ts";
+import type { Follower } from "./followers.ts";
 import type { Host } from "./hosts.ts";
 
-const common = `Restart=always
-RestartSec=2
+/** EX_CONFIG of sysexits.h. */
+const permanentExitCode = 78;
+
+/** A wait without a limit would keep the whole cluster down after a power failure that also stops NTP. */
+const clockWaitUptimeSecondsMax = 120;
+
+/** time-sync.target is reached at once, unless the administrator has enabled a service that delays it. */
+const waitForClock = `while [ "$$(cut -d . -f 1 /proc/uptime)" -lt ${clockWaitUptimeSecondsMax} ] && timedatectl show | grep -qx NTPSynchronized=no; do sleep 1; done`;
+
+/** It is a variable, because an earlier build would reject the flag. */
+const failOnPermanentError = `# The unit fails after an error that a restart would repeat, and restarts without a limit after any other.
+Environment=KVORUM_PERMANENT_EXIT_CODE=${permanentExitCode}
+RestartPreventExitStatus=${exitCodes.usage} ${permanentExitCode}`;
+
+const common = `RestartSec=2
 LimitNOFILE=65536
 NoNewPrivileges=yes
 PrivateTmp=yes
@@ -18,9 +32,9 @@ WantedBy=multi-user.target
 export function nodeUnit({ nodes }: Host): string {
   return `[Unit]
 Description=Kvorum node
-Wants=network-online.target kvorum-nats.service
+Wants=network-online.target time-sync.target kvorum-nats.service
 # At shutdown, the node transfers its leaderships before NATS stops.
-After=network-online.target kvorum-nats.service
+After=network-online.target time-sync.target kvorum-nats.service
 StartLimitIntervalSec=0
 
 [Service]
@@ -28,44 +42,61 @@ User=kvorum
 StateDirectory=kvorum
 StateDirectoryMode=0700
 Environment=GLIBC_TUNABLES=glibc.malloc.hugetlb=1
+# Revisions and expiries follow the clock. Wait until it is synchronised, or until ${clockWaitUptimeSecondsMax} s after the boot.
+ExecStartPre=sh -c '${waitForClock}'
+TimeoutStartSec=${clockWaitUptimeSecondsMax + 60}
 ExecStart=/usr/local/bin/kvorum ${nodes > 1 ? "host" : "node"} --config /etc/kvorum/kvorum.json
 KillMode=mixed
 TimeoutStopSec=30
 ExecReload=kill -HUP $MAINPID
+${failOnPermanentError}
+Restart=always
 ${common}`;
 }
 
 export function natsUnit({ host }: Host): string {
+  const server = "nats-server -c /etc/kvorum/nats-server.conf";
+  const address = addressText({ host, port: 6222 });
   return `[Unit]
 Description=NATS server for Kvorum
-Wants=network-online.target
-After=network-online.target
+Wants=network-online.target time-sync.target
+After=network-online.target time-sync.target
 StartLimitIntervalSec=0
 
 [Service]
 User=kvorum-nats
 # The group may read the host's key.
 SupplementaryGroups=kvorum
+# The server exits with 1 after any error, so a check comes first: only a bad configuration fails the unit.
 # By default the server would advertise an address that its certificate does not name.
-ExecStart=nats-server -c /etc/kvorum/nats-server.conf --cluster_advertise ${addressText({ host, port: 6222 })}
+ExecStart=sh -c '${server} -t; [ $$? != 1 ] || exit ${permanentExitCode}; exec ${server} --cluster_advertise "${address}"'
 ExecReload=kill -HUP $MAINPID
+RestartPreventExitStatus=${permanentExitCode}
+Restart=always
 ${common}`;
 }
 
-/** The unit has no `ExecReload`, because SIGHUP stops the follower. */
-export function backupUnit({ destination, isS3, keep }: Backup): string {
-  const flags = `--follow${keep === undefined ? "" : ` --keep ${keep}`} --metrics 127.0.0.1:7490`;
+/**
+ * The unit has no `ExecReload`, because SIGHUP stops the follower. It starts after the node, and so after the
+ * node's wait for the clock.
+ */
+export function followerUnit({ name, location, isS3, keep }: Follower): string {
+  const isBackup = name === "backup";
+  const command = isBackup
+    ? `backup ${location} --follow${keep === undefined ? "" : ` --keep ${keep}`} --metrics 127.0.0.1:7490`
+    : `restore ${location} --follow`;
+  // All other paths are read-only.
+  const directory = isBackup ? `ReadWritePaths=${location}\n` : "";
   return `[Unit]
-Description=Continuous backup of Kvorum
-Wants=network-online.target
-# At shutdown, the follower stores the last writes before this host's node stops.
-After=network-online.target kvorum.service
-${isS3 ? "" : `RequiresMountsFor=${destination}\n`}StartLimitIntervalSec=0
+Description=${isBackup ? "Continuous backup of Kvorum" : "Follower of a Kvorum standby"}
+Wants=network-online.target time-sync.target
+# At shutdown, the follower finishes its work before this host's node stops.
+After=network-online.target time-sync.target kvorum.service
+${isS3 ? "" : `RequiresMountsFor=${location}\n`}StartLimitIntervalSec=0
 
 [Service]
-User=kvorum-backup
-${isS3 ? "EnvironmentFile=/etc/kvorum/backup.env" : `ReadWritePaths=${destination}`}
-ExecStart=/usr/local/bin/kvorum backup ${destination} ${flags} --config /etc/kvorum/backup.json
+User=kvorum-${name}
+${isS3 ? `EnvironmentFile=/etc/kvorum/${name}.env\n` : directory}ExecStart=/usr/local/bin/kvorum ${command} --config /etc/kvorum/${name}.json
 UMask=0077
 CapabilityBoundingSet=
 LockPersonality=yes
@@ -76,5 +107,7 @@ ProtectKernelTunables=yes
 RestrictAddressFamilies=AF_INET AF_INET6 AF_NETLINK AF_UNIX
 RestrictNamespaces=yes
 RestrictSUIDSGID=yes
+${failOnPermanentError}
+${isBackup ? "Restart=always" : "# The follower exits with 0 after a promotion.\nRestart=on-failure"}
 ${common}`;
 }
