@@ -23,8 +23,8 @@ export interface Base {
 }
 
 /**
- * Limits what a base restores (R94). Only reports and pruning heed it: a restore reads what it needs in any
- * case, and so can use an object that was put back.
+ * Limits what a base restores (R94). Reports and pruning heed it. A restore still tries such a base if it
+ * has no other, and so can use an object that was put back.
  */
 export interface Cut {
   /** The last time that it restores; 0 if one of its own objects is missing. */

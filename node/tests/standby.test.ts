@@ -215,7 +215,8 @@ it("a position is advanced once, and not after a promotion (R82)", () => {
   cluster.until("the follower has its result", () => outcomes.length > 0);
   expect(outcomes).toMatchObject([{ kind: "failed", outcome: "not_applied" }]);
   expect(cluster.values("a", "z")).toEqual(["1", "1"]);
-  expect(cluster.any.router.standby.gauges).toEqual({ isStandby: false, isLoading: false, lagMs: 0 });
+  const gauges = { isStandby: false, isClosed: false, isLoading: false, lagMs: 0 };
+  expect(cluster.any.router.standby.gauges).toEqual(gauges);
   const late = { name: "late", standby_serial: 1 };
   expect(cluster.admin("keyspaces.create", late)).toMatchObject({ code: "conflict" });
   expect(cluster.admin("standby.set", { on: true, serial: 1 })).toMatchObject({ code: "conflict" });
