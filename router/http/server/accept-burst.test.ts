@@ -44,11 +44,12 @@ it("a server accepts the connections in its backlog before it serves their reque
     return respond(intent);
   };
   const request = "GET /v1/kv/a HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n";
-  await Promise.all(Array.from({ length: burstConnectionsMax }, () => rawRequest(port, request)));
-  expect([...acceptedAtReads]).toEqual([burstConnectionsMax]);
+  await Promise.all(Array.from({ length: 20 }, () => rawRequest(port, request)));
+  expect([...acceptedAtReads]).toEqual([20]);
 });
 
 it("R83: a request whose token is revoked during the burst is not served", async () => {
+  const connections = 8;
   const token = "t".repeat(32);
   const rulesOf = (text: string) => parseTokenFile(`${text} admin\n`) as TokenRule[];
   const fixture = httpFixtures(onTestFinished)({ tokens: rulesOf(token) });
@@ -56,14 +57,12 @@ it("R83: a request whose token is revoked during the burst is not served", async
   let accepted = 0;
   const onAccepted = (): void => {
     accepted += 1;
-    if (accepted === burstConnectionsMax) fixture.server.replaceTokens(rulesOf("u".repeat(32)));
+    if (accepted === connections) fixture.server.replaceTokens(rulesOf("u".repeat(32)));
   };
   subscribe("net.server.socket", onAccepted);
   onTestFinished(() => void unsubscribe("net.server.socket", onAccepted));
   const request = `PUT /v1/kv/a HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer ${token}\r\n\r\n`;
-  const responses = await Promise.all(
-    Array.from({ length: burstConnectionsMax }, () => rawRequest(port, request)),
-  );
+  const responses = await Promise.all(Array.from({ length: connections }, () => rawRequest(port, request)));
   expect(fixture.writes).toEqual([]);
   expect(new Set(responses.map(({ status }) => status))).toEqual(new Set([401, 503]));
 });

@@ -1,14 +1,15 @@
 /**
- * The most connections that are accepted before the waiting requests are served. A long burst would sustain
- * itself, because clients open another connection for each call while they get no response.
+ * The most connections that are accepted before the waiting requests are served. With fewer, the backlog of a
+ * saturated node grows to seconds. A longer burst would sustain itself, because clients open a connection for
+ * each call while they get no response.
  */
-export const burstConnectionsMax = 8;
+export const burstConnectionsMax = 64;
 
 /**
  * Makes requests wait while new connections are being accepted (ADR 69). libuv accepts one connection per
  * iteration of the event loop, and the iterations of a busy node take tens of milliseconds. A request on the
  * hundredth new connection would wait for seconds, and clients would meanwhile open more. Iterations that
- * serve no request are short, so the backlog shrinks several times as fast.
+ * serve no request are short, so the backlog is gone in milliseconds.
  */
 export class AcceptBurst {
   readonly #afterPoll: (run: () => void) => void;
