@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { DirectoryStore, openArchive } from "#backup";
-import { ArchiveFixture, partLines } from "#backup/testing";
+import { ArchiveFixture, keyFileOf, newKey, oldKey, partLines } from "#backup/testing";
 import { ServedCluster } from "#node/served-cluster";
 import { CliFixture, type Given, type Outcome } from "../../testing/fixture.ts";
 
@@ -125,6 +125,21 @@ describe("a cluster's configuration (R95)", () => {
     expect((await site.admin("keyspaces")).items).toMatchObject([{ history_ms: 120_000 }, options]);
     expect(await site.admin("hashes")).toEqual(await source.admin("hashes"));
   }
+
+  it("is hidden in an encrypted backup, and rebuilt from that only with its key (R96)", async () => {
+    const given = { files: { right: keyFileOf(oldKey), wrong: keyFileOf(newKey) } };
+    await source.kvorum("backup DIR/encrypted --consistent --encryption-key-file right", given);
+    expect(readFileSync(join(folder, "encrypted", "backup.json"), "latin1")).not.toContain("max_value_bytes");
+    const site = await Site.forTest("closed");
+    const before = await site.admin("config");
+    const line = "rebuild DIR/encrypted --encryption-key-file";
+    expect(await site.kvorum("rebuild DIR/encrypted")).toMatchObject(failure("is encrypted"));
+    expect(await site.kvorum(`${line} wrong`, given)).toMatchObject(failure("no key in wrong decrypts"));
+    expect(await site.admin("cluster")).not.toHaveProperty("rebuild_source");
+    expect(await site.admin("config")).toEqual(before);
+    expect(await site.kvorum(`${line} right`, given)).toMatchObject({ code: 0 });
+    expect(await site.admin("hashes")).toEqual(await source.admin("hashes"));
+  });
 
   it.each(["archive", "backup"])(
     "is rebuilt from its %s, with a value above the latest limit",
