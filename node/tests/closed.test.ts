@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { connect } from "node:net";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { encodeFrames, multiplexType } from "#client/frames";
+import { channelProtocol, encodeFrames, multiplexType } from "#client/frames";
 import { type ApiType, closedText } from "#proto";
 import { TestCluster } from "../testing/cluster.ts";
 import { type Ports, TokenCluster } from "../testing/token-cluster.ts";
@@ -67,6 +67,16 @@ describe("R95: a cluster that is founded closed", () => {
     const { text } = await fetched(`${ports.http}/v1/multiplex`, { method: "POST", headers, body });
     expect(text).toContain("0 503");
     expect(text).toContain(closedText);
+  });
+
+  it("rejects a watch on a channel", async () => {
+    const socket = connect(Number(new URL(ports.http).port), "127.0.0.1");
+    onTestFinished(() => void socket.destroy());
+    const fields = `Connection: Upgrade\r\nUpgrade: ${channelProtocol}\r\nAuthorization: Bearer root`;
+    socket.write(`GET /v1/watch HTTP/1.1\r\nHost: localhost\r\n${fields}\r\n\r\n`);
+    expect(String(await cluster.settled(once(socket, "data")))).toContain(" 101 ");
+    socket.write(encodeFrames([{ head: "1 GET /v1/watch?prefix=", body: "" }]));
+    expect(String(await cluster.settled(once(socket, "data")))).toContain(closedText);
   });
 
   it("rejects Redis", async () => {
