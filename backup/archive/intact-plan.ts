@@ -1,5 +1,6 @@
 import type { Environment } from "../base/environment.ts";
 import { DamageError } from "./objects.ts";
+import { rejectIfPruned } from "./pruned.ts";
 import type { Archive, Plan } from "./reader.ts";
 import { warningsOf } from "./warnings.ts";
 
@@ -31,6 +32,7 @@ export async function readIntactPlan<Result>(
     } catch (error) {
       // Without a plan, the damage before it explains why the time is not restorable.
       if (!(error instanceof DamageError)) throw plan === undefined ? (avoided.at(-1) ?? error) : error;
+      await rejectIfPruned(archive, error);
       if (avoided.some(({ object }) => object === error.object)) throw error;
       avoided.push(error);
     }

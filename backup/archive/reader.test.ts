@@ -124,3 +124,27 @@ describe("an archive (R80)", () => {
     await expect(timesOf(archive, 200, 400)).rejects.toThrow("are pruned");
   });
 });
+
+describe("a last segment that is lost, and written again (R80)", () => {
+  async function openThenReplace(): Promise<{ archive: Archive; fork: ArchiveFixture }> {
+    const { fixture, store } = await build();
+    const archive = await openArchive(store);
+    store.objects.delete(segmentName(5));
+    const fork = await fixture.fork();
+    fork.keyspace("users");
+    await fork.segment(300);
+    return { archive, fork };
+  }
+
+  it("fails a read that counts on the lost one, and does not end it early", async () => {
+    const { archive } = await openThenReplace();
+    await expect(stateAt(archive, 400)).rejects.toThrow(`${segmentName(5)} was lost or replaced`);
+  });
+
+  it("gives a reader that follows the end the index of the new one", async () => {
+    const { archive, fork } = await openThenReplace();
+    await fork.segment(500);
+    await archive.refresh();
+    expect(archive.index.spans.map(({ keyspace }) => keyspace.name)).toEqual(["default", "users"]);
+  });
+});

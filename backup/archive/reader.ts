@@ -124,6 +124,12 @@ export class Archive {
     return this.#tail?.head.segment !== before;
   }
 
+  /** Finds the end by a list, since pruning may have removed the segments that follow the known one. */
+  async relist(): Promise<void> {
+    this.#refreshesUntilList = 0;
+    await this.refresh();
+  }
+
   /** @returns false if the end must be found by a list */
   async #followTail(): Promise<boolean> {
     for (let steps = 0; steps < tailStepsMax; steps++) {
@@ -134,6 +140,7 @@ export class Archive {
       if (bytes === undefined) return true;
       try {
         const { head, sha256, index = tail.index } = decodeSegment(this.store, this.id, number, bytes);
+        if (head.previous !== tail.sha256) return false;
         this.#tail = { head, sha256, index };
         this.#refreshesUntilList = tailStepsMax;
       } catch (error) {
@@ -282,11 +289,20 @@ export class Archive {
   ): AsyncIterable<readonly ArchivedTransaction[]> {
     let previous = this.#cursor?.head.segment === first - 1 ? this.#cursor : undefined;
     let number = first;
+    const tail = this.#tail;
+    // After the loss of the last segments, an archiver writes others under their numbers.
+    const replaced = (): DamageError =>
+      new DamageError(
+        this.store,
+        segmentName(number),
+        "was lost or replaced while the archive was being read",
+      );
     try {
       for await (const { bytes } of readAhead(this.store, this.#namesFrom(first), segmentsAhead)) {
         const segment = decodeSegment(this.store, this.id, number, bytes);
         const { head, sha256 } = segment;
         if (previous !== undefined) checkChain(this.store, previous, segment);
+        if (number === tail?.head.segment && sha256 !== tail.sha256) throw replaced();
         if (number === first && head.afterMicros > afterMicros) {
           const what = `the changes after ${formatTime(afterMicros)} are pruned from ${this.store.location}`;
           throw new BackupError("failed", `${what}${this.#advice(only)}`);
@@ -300,6 +316,7 @@ export class Archive {
         if (head.untilMicros >= untilMicros) return;
         number += 1;
       }
+      throw replaced();
     } catch (error) {
       const reachedMicros = previous?.head.untilMicros ?? 0;
       throw this.#noted(error, only, () => this.#damagedSegments.set(number, reachedMicros));

@@ -135,15 +135,23 @@ export interface Tail {
   readonly index: ArchiveIndex;
 }
 
+interface FoundTail {
+  readonly tail: Tail | undefined;
+  readonly damage: DamageError | undefined;
+}
+
 /**
  * Finds the last segment that is intact and has an intact index. An undamaged archive costs three lists and
  * two reads.
  * @returns no tail if there is no such segment; and the damage that hides the later segments, if any
  */
-export async function findTail(
-  store: Store,
-  archive: string,
-): Promise<{ readonly tail: Tail | undefined; readonly damage: DamageError | undefined }> {
+export async function findTail(store: Store, archive: string): Promise<FoundTail> {
+  const found = await searchTail(store, archive);
+  // An archiver may have gone on and pruned the listed segments before they were read.
+  return found.damage === undefined ? found : searchTail(store, archive);
+}
+
+async function searchTail(store: Store, archive: string): Promise<FoundTail> {
   const read = async (number: number): Promise<Segment> =>
     decodeSegment(store, archive, number, await store.read(segmentName(number)));
   let damage: DamageError | undefined;

@@ -96,6 +96,7 @@ export class SegmentWriter {
     invariant(untilMicros >= this.untilMicros, "the archived time never decreases (R80)");
     const tail = this.#tail;
     const segment = this.segment + 1;
+    invariant(index.firstSegment <= segment, "pruning keeps the last segment (R80)");
     const isKept = tail?.index === index && segment - tail.head.index < segmentsPerIndexMax;
     const head: SegmentHead = {
       archive: this.#archive,

@@ -1,13 +1,18 @@
 /** Brings a standby from its position to a later state of the archive. @module */
 import { createHash } from "node:crypto";
 import { formatTime } from "#proto/times";
-import { includes, lifeOf, type Span } from "../archive/archive-index.ts";
+import { invariant } from "#runtime";
+import { includes, lifeOf, rangesOf, type Span } from "../archive/archive-index.ts";
 import { readIntactPlan } from "../archive/intact-plan.ts";
+import { DamageError } from "../archive/objects.ts";
+import { rejectIfPruned } from "../archive/pruned.ts";
 import type { Archive, Plan, PlannedKeyspace } from "../archive/reader.ts";
+import type { ArchivedTransaction } from "../archive/segments.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
 import { checkValueSize } from "../restore/bulk-put.ts";
 import { RowSummary } from "../restore/saved-keyspace.ts";
+import { isAfter, type Place, placeAfter } from "./position.ts";
 import type { Position } from "./state.ts";
 import { type Change, keyspacesOf, type Progress, putOf, type Target } from "./target.ts";
 
@@ -22,6 +27,15 @@ interface PlannedLoad {
 
 /** The keyspaces whose changes are applied, by span, each from a time on. */
 type Selection = ReadonlyMap<number, { readonly name: string; readonly afterMicros: number }>;
+
+/** The keyspaces of a load. */
+interface Division {
+  /** Those that are loaded from their bases. */
+  readonly fresh: readonly PlannedKeyspace[];
+  readonly selection: Selection;
+  /** The load needs the transactions after this time. */
+  readonly afterMicros: number;
+}
 
 /** The archive cannot lead from the standby's position to a later state. Only a reload can. */
 export class GapError extends BackupError {
@@ -44,6 +58,15 @@ export interface Replay {
  * @throws GapError
  */
 export async function advance(replay: Replay): Promise<boolean> {
+  try {
+    return await step(replay);
+  } catch (error) {
+    if (error instanceof DamageError) await rejectIfPruned(replay.archive, error);
+    throw error;
+  }
+}
+
+async function step(replay: Replay): Promise<boolean> {
   const { archive, target } = replay;
   const { time, load: progress } = target.position;
   if (progress !== undefined || time === undefined) {
@@ -57,7 +80,8 @@ export async function advance(replay: Replay): Promise<boolean> {
     return false;
   }
   const untilMicros = Math.min(next.toMicros, lastMicrosOfSpans(archive, time));
-  if (next.fromMicros <= time + 1 && untilMicros > time) {
+  const isContiguous = next.fromMicros <= time + 1;
+  if (isContiguous && untilMicros > time) {
     const selection = new Map(held.map(({ id, keyspace }) => [id, { name: keyspace.name, afterMicros: 0 }]));
     await applyTransactions(replay, selection, untilMicros, { phase: "following" });
   } else {
@@ -66,11 +90,18 @@ export async function advance(replay: Replay): Promise<boolean> {
   return true;
 }
 
-/** The keyspaces that a standby holds at a time. @throws GapError if that time is pruned */
-function spansAt({ index, store }: Archive, micros: number | undefined): readonly Span[] {
+/**
+ * The keyspaces that a standby holds at a time.
+ * @throws GapError if that time is pruned, or if the segments that led to it were lost and others took their
+ * place
+ */
+function spansAt({ index, store, tail }: Archive, micros: number | undefined): readonly Span[] {
   if (micros === undefined) return [];
   if (micros < index.startMicros)
     throw new GapError(`the changes after ${formatTime(micros)} are pruned from ${store.location}`);
+  const untilMicros = tail?.head.untilMicros ?? 0;
+  if (micros <= untilMicros && !rangesOf({ index, untilMicros }).some((range) => includes(range, micros)))
+    throw new GapError(`${store.location} has lost the state at ${formatTime(micros)}`);
   return index.spans.filter((span) => includes(lifeOf(span), micros));
 }
 
@@ -84,13 +115,14 @@ function lastMicrosOfSpans({ index }: Archive, micros: number): number {
  * Divides a plan's keyspaces into those that continue from `fromMicros`, and those that need their base.
  * @throws GapError if the archive lacks changes of a keyspace that the standby holds
  */
-function divide(archive: Archive, plan: Plan, fromMicros: number | undefined) {
+function divide(archive: Archive, plan: Plan, fromMicros: number | undefined): Division {
+  invariant(plan.timeMicros > (fromMicros ?? 0), "a load leads to a later state (R82)");
   const held = spansAt(archive, fromMicros);
   const fresh = plan.keyspaces.filter(({ span }) => !held.some(({ id }) => id === span));
-  for (const { id, keyspace, cause } of archive.index.spans) {
-    if (!fresh.some(({ span }) => span === id)) continue;
-    const before = held.find((span) => span.keyspace.name === keyspace.name);
-    if (before?.keyspace.id !== keyspace.id && (before === undefined || cause !== "recovered")) continue;
+  const freshSpans = archive.index.spans.filter(({ id }) => fresh.some(({ span }) => span === id));
+  const broken = freshSpans.find((span) => held.some((earlier) => isResumedBy(earlier, span)));
+  if (broken !== undefined) {
+    const { keyspace, cause } = broken;
     const period = `from ${formatTime(fromMicros ?? 0)} to ${formatTime(plan.timeMicros)}`;
     const why =
       cause === "recovered" ? "its source was recovered" : "changes were dropped before they were archived";
@@ -102,11 +134,17 @@ function divide(archive: Archive, plan: Plan, fromMicros: number | undefined) {
       return [one.span, { name: one.name, afterMicros }];
     }),
   );
-  const afterMicros = [...selection.values()].reduce(
-    (min, one) => Math.min(min, one.afterMicros),
-    plan.timeMicros,
-  );
+  const afterMicros = Math.min(plan.timeMicros, ...[...selection.values()].map((one) => one.afterMicros));
   return { fresh, selection, afterMicros };
+}
+
+/**
+ * Whether a later span goes on with the keyspace of an earlier one, after a gap. Otherwise it has another
+ * keyspace, possibly of the same name. A recovery may have changed the id.
+ */
+function isResumedBy(earlier: Span, later: Span): boolean {
+  if (earlier.keyspace.name !== later.keyspace.name) return false;
+  return earlier.keyspace.id === later.keyspace.id || later.cause === "recovered";
 }
 
 /**
@@ -171,19 +209,19 @@ async function load(replay: Replay, { plan, start }: PlannedLoad): Promise<void>
   const done = target.position.load?.parts ?? 0;
   if (done === 0 && target.position.time === undefined)
     await prepareKeyspaces(replay, plan, fresh, fromMicros);
-  let parts = 0;
-  for (const keyspace of fresh) {
-    for (const part of keyspace.parts) {
-      if (parts++ < done) continue;
-      const progress = loaded(parts - 1);
-      for await (const lines of archive.baseLines({ ...keyspace, parts: [part] }))
-        for (const line of lines)
-          if (line.kind === "item") await target.add([putOf(keyspace.name, line.row)], progress);
-      await target.add([], loaded(parts));
-    }
+  const parts = fresh.flatMap((keyspace) => keyspace.parts.map((part) => ({ ...keyspace, parts: [part] })));
+  invariant(done <= parts.length, "a resumed load has the same bases (R82)");
+  for (const [number, part] of parts.entries()) {
+    if (number < done) continue;
+    const progress = loaded(number);
+    for await (const lines of archive.baseLines(part))
+      for (const line of lines)
+        if (line.kind === "item") await target.add([putOf(part.name, line.row)], progress);
+    await target.add([], loaded(number + 1));
   }
-  if (target.position.time === undefined) await target.flush({ ...loaded(parts), time: afterMicros });
-  await applyTransactions(replay, selection, plan.timeMicros, loaded(parts));
+  const afterBases = loaded(parts.length);
+  if (target.position.time === undefined) await target.flush({ ...afterBases, time: afterMicros });
+  await applyTransactions(replay, selection, plan.timeMicros, afterBases);
 }
 
 /** Leaves the keyspaces of the plan, of which the `fresh` ones are empty. A first load keeps their shapes. */
@@ -214,21 +252,28 @@ async function applyTransactions(
   untilMicros: number,
   meanwhile: Progress,
 ): Promise<void> {
-  const { time: afterMicros = 0, beyond: applied = 0 } = target.position;
-  // Transactions can share a time, so a position counts those that it has of the next one.
-  let [time, beyond] = [afterMicros, 0];
-  for await (const transactions of archive.transactions(afterMicros, untilMicros)) {
-    for (const { timeMicros, changes } of transactions) {
-      [time, beyond] = [timeMicros - 1, timeMicros - 1 === time ? beyond + 1 : 1];
-      if (time === afterMicros && beyond <= applied) continue;
-      const selected = changes.flatMap((change): Change[] => {
-        const keyspace = selection.get(change.span);
-        if (keyspace === undefined || timeMicros <= keyspace.afterMicros) return [];
-        const { name } = keyspace;
-        return [change.type === "put" ? putOf(name, change.row) : { keyspace: name, key: change.key }];
-      });
-      await target.add(selected, { ...meanwhile, time, beyond });
+  const { time, beyond = 0 } = target.position;
+  invariant(time !== undefined && time <= untilMicros, "a replay starts at a time before its end (R82)");
+  const stored: Place = { time, beyond };
+  let place: Place = { time, beyond: 0 };
+  for await (const transactions of archive.transactions(time, untilMicros)) {
+    for (const transaction of transactions) {
+      place = placeAfter(place, transaction.timeMicros);
+      if (isAfter(place, stored))
+        await target.add(changesOf(transaction, selection), { ...meanwhile, ...place });
     }
   }
+  const end: Place = { time: untilMicros, beyond: 0 };
+  invariant(!isAfter(stored, place), "the archive has the transactions that a position counts (R82)");
+  invariant(!isAfter(place, end), "no transaction after the end is replayed (R82)");
   await target.flush({ phase: "following", time: untilMicros });
+}
+
+function changesOf({ timeMicros, changes }: ArchivedTransaction, selection: Selection): readonly Change[] {
+  return changes.flatMap((change): Change[] => {
+    const keyspace = selection.get(change.span);
+    if (keyspace === undefined || timeMicros <= keyspace.afterMicros) return [];
+    const { name } = keyspace;
+    return [change.type === "put" ? putOf(name, change.row) : { keyspace: name, key: change.key }];
+  });
 }

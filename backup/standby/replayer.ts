@@ -30,6 +30,8 @@ export interface ReplayerOptions {
   readonly location?: string;
   /** The standby also gets the settings, the keyspaces' options and the stored tokens. */
   readonly withConfiguration?: boolean;
+  /** The most changes in one transaction. Default: the cluster's limit. */
+  readonly batchChangesMax?: number;
 }
 
 /**
@@ -139,7 +141,13 @@ export class Replayer {
       throw withReload(what, position);
     }
     const claimed = isNew ? await this.#begin(archive, status) : { ...position, follower: this.#id };
-    const target = new Target(this.#context.cluster, claimed, revision, this.#checkStop);
+    const target = new Target(
+      this.#context.cluster,
+      claimed,
+      revision,
+      this.#checkStop,
+      this.#options.batchChangesMax,
+    );
     if (!isOwn) await target.flush(claimed);
     if (!this.#hasClaimed) this.#report(followingText(archive, claimed));
     this.#hasClaimed = true;
@@ -167,8 +175,10 @@ export class Replayer {
     if (archive.restorableRanges().length === 0 && archive.tailDamage === undefined)
       throw new BackupError("unavailable", `${location} has no complete base yet`);
     const occupied = await occupiedKeyspace(context.cluster);
-    if (occupied !== undefined && position === undefined)
+    if (occupied !== undefined && position === undefined) {
+      await this.#checkUnclaimed();
       await this.#confirmOverwrite(`cluster ${cluster}`, occupied);
+    }
     this.#report(`verifying ${location}`);
     const { start } = await planLoad({ context, archive, checkStop: this.#checkStop }, "latest");
     // The verification takes long, and a promotion during it must not be reversed.
@@ -176,11 +186,18 @@ export class Replayer {
     const entered = (await sendJson(context.cluster, "PUT", standbyPath, wanted)) as Status;
     const written = occupied === undefined ? await occupiedKeyspace(context.cluster) : undefined;
     if (written !== undefined && position === undefined) {
+      await this.#checkUnclaimed();
       this.#report("a client has written meanwhile; to accept writes again: kvorum promote");
       await this.#confirmOverwrite(`cluster ${cluster}`, written);
     }
     const identity = { id: context.random.hex(4), archive: archive.id, follower: this.#id };
     return { ...identity, serial: entered.serial, phase: "loading", load: start };
+  }
+
+  /** The keys that were found are a client's only if the cluster still has no position. */
+  async #checkUnclaimed(): Promise<void> {
+    if ((await fetchStatus(this.#context.cluster)).position === undefined) return;
+    throw new ClusterError("failed", "another follower has begun to load this standby", { code: "conflict" });
   }
 
   async #confirmOverwrite(cluster: string, keyspace: string): Promise<void> {

@@ -1,5 +1,6 @@
 import { type ApiType, standbyChangeBytesMax, txnOpsMax } from "#proto";
 import { asDocument, basePath, bytesOf } from "#proto/responses";
+import { invariant } from "#runtime";
 import { type Cluster, fetchAll, pagesOf, sendJson } from "../base/cluster.ts";
 import { byteLength, type JsonBytes, type Row } from "../format/rows.ts";
 import { type Position, standbyPath } from "./state.ts";
@@ -32,6 +33,7 @@ export class Stopped extends Error {}
 export class Target {
   readonly #cluster: Cluster;
   readonly #checkStop: () => void;
+  readonly #changesMax: number;
   #position: Position;
   #revision: number;
   /** The last change of each key. */
@@ -41,7 +43,14 @@ export class Target {
   #progress: Progress | undefined;
 
   /** @param checkStop - throws `Stopped` after a signal */
-  constructor(cluster: Cluster, position: Position, revision: number, checkStop: () => void) {
+  constructor(
+    cluster: Cluster,
+    position: Position,
+    revision: number,
+    checkStop: () => void,
+    changesMax: number = txnOpsMax,
+  ) {
+    this.#changesMax = changesMax;
     this.#cluster = cluster;
     this.#position = position;
     this.#revision = revision;
@@ -56,9 +65,9 @@ export class Target {
   /** Adds changes that must become visible together, and the progress after them. */
   async add(changes: readonly Change[], progress: Progress): Promise<void> {
     const bytes = changes.reduce((sum, change) => sum + sizeOf(change), 0);
-    if (this.#batch.size + changes.length > txnOpsMax || this.#batchBytes + bytes > batchBytesMax)
+    if (this.#batch.size + changes.length > this.#changesMax || this.#batchBytes + bytes > batchBytesMax)
       await this.flush();
-    if (changes.length > txnOpsMax || bytes > standbyChangeBytesMax) {
+    if (changes.length > this.#changesMax || bytes > standbyChangeBytesMax) {
       // The archive has the whole value for each append or renewed TTL, so a transaction can be far larger
       // there than it was. The standby is loading between its pieces, and a restart repeats them all.
       const before = { ...this.#position, phase: "loading" } as const;
@@ -76,6 +85,8 @@ export class Target {
     if (progress === undefined) return;
     const { time: _, beyond: __, load: ___, ...identity } = this.#position;
     const position = { ...identity, ...progress };
+    const isWhole = position.time !== undefined && position.load === undefined;
+    invariant(position.phase !== "following" || isWhole, "a standby follows only after its load (R82)");
     const batch = [...this.#batch.values()];
     // JSON may write six characters for one byte of text.
     const changes = this.#batchBytes > batchBytesMax ? batch.map(inBase64) : batch;
@@ -90,14 +101,16 @@ export class Target {
 
   async changeKeyspace(change: Omit<ApiType<"StandbyKeyspace">, "revision">): Promise<void> {
     await this.flush();
+    invariant(this.#position.phase === "loading", "keyspaces change only during a load (R82)");
     await sendJson(this.#cluster, "POST", `${standbyPath}/keyspaces`, {
       revision: this.#revision,
       ...change,
     });
   }
 
-  /** Deletes all keys of a keyspace. The standby must be loading. */
+  /** Deletes all keys of a keyspace. */
   async clear(keyspace: string): Promise<void> {
+    invariant(this.#position.phase === "loading", "keys are discarded only during a load (R82)");
     for await (const keys of keysOf(this.#cluster, keyspace, txnOpsMax)) {
       const deletes = keys.map((key) => ({ keyspace, key }));
       await this.add(deletes, this.#position);

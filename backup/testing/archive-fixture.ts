@@ -4,6 +4,7 @@ import type { ArchiveIndex, KeyspaceFacts, Span } from "../archive/archive-index
 import { BaseWriter } from "../archive/bases.ts";
 import { addBase, changeSpan, liveSpans, prune, startSpan } from "../archive/index-changes.ts";
 import { baseName } from "../archive/objects.ts";
+import { openArchive } from "../archive/reader.ts";
 import { transactionLine } from "../archive/segments.ts";
 import { ensureArchive, SegmentWriter } from "../archive/writer.ts";
 import type { Store } from "../base/store.ts";
@@ -82,6 +83,16 @@ export class ArchiveFixture {
   static async create(store: Store = new MemoryStore(), keyspace?: string): Promise<ArchiveFixture> {
     const { id } = await ensureArchive(store, { id: random.hex(16), keyspace });
     return new ArchiveFixture(store, new SegmentWriter(store, id, undefined, "fixture"));
+  }
+
+  /**
+   * A second writer that goes on from the present end, as an archiver does after the loss of later segments.
+   */
+  async fork(): Promise<ArchiveFixture> {
+    const { id, index, tail } = await openArchive(this.store);
+    const fork = new ArchiveFixture(this.store, new SegmentWriter(this.store, id, tail, "fork"));
+    fork.#index = index;
+    return fork;
   }
 
   /** Creates a keyspace at the end of the archive. If it exists, a gap starts, which its next base ends. */

@@ -1,5 +1,13 @@
 /** Fixtures for the tests of this module, of the command and of the simulator. @module */
+
+export { DamageError } from "../archive/objects.ts";
+export { Archive } from "../archive/reader.ts";
+export { Appender } from "../archiver/appender.ts";
+export { BaseJob } from "../archiver/base-job.ts";
+export { fetchAll, type Request, sendJson } from "../base/cluster.ts";
+export { StoreError } from "../base/store.ts";
 export { EncryptedStore } from "../encryption/encrypted-store.ts";
+export { Target as StandbyTarget } from "../standby/target.ts";
 export {
   ArchiveFixture,
   type GivenRow,
