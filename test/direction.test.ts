@@ -244,7 +244,7 @@ function importViolations(file: string, name: string): string[] {
   // Leaves that the client must ship and the server shares.
   if (/^#client\/(duration|frames)$/.test(name) && from !== "client") return [];
   // Leaves that commands load without the rest of their module.
-  if (/^#proto\/(times|responses)$/.test(name) && (from === "cli" || from === "backup")) return [];
+  if (/^#proto\/(times|responses)$/.test(name) && ["cli", "backup", "sim"].includes(from)) return [];
   if (name.startsWith("#")) {
     // Tests may use the fixtures of other modules.
     const entry = inTests ? name.slice(1).replace(/\/fixture$/, "") : name.slice(1);

@@ -1,4 +1,4 @@
-import type { GroupId, NodeId, Settings, ShardDescriptor } from "#proto";
+import type { GroupId, KeyspaceDescriptor, NodeId, Settings, ShardDescriptor } from "#proto";
 import type { Core, CoreConfig } from "#raft/core";
 import type { GroupHost, StateMachine } from "#raft/host";
 import type { RouteCache, Router, TokenSync } from "#router/routing";
@@ -59,6 +59,7 @@ export interface RouterProcess {
 export interface PlacementView {
   readonly shards: readonly ShardDescriptor[];
   readonly nodes: readonly { readonly name: string; readonly membership: string }[];
+  readonly keyspaces: readonly KeyspaceDescriptor[];
   /** The placement group. */
   readonly own: ShardDescriptor;
   /** The ids of the keyspaces whose tier is `cold` or `auto`. */

@@ -112,6 +112,7 @@ function viewOf(model: AssembledNode["placement"]["model"]): PlacementView | und
   return {
     shards: [...model.shards.values()].map((shard) => shard.descriptor),
     nodes: [...nodes.values()].map(({ name, membership }) => ({ name, membership })),
+    keyspaces: [...keyspaces.values()],
     own,
     coldKeyspaces: [...keyspaces.values()].filter(({ tier }) => tier !== undefined).map(({ id }) => id),
     get decisions() {

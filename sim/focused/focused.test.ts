@@ -5,6 +5,7 @@ import { calmPlan } from "../mutants/calm-plan.ts";
 import { withSessionsAcrossShards } from "../mutants/cross-shard-session-mutants.ts";
 import { describeFailure } from "../report.ts";
 import { runSeed } from "../run.ts";
+import { archive } from "./archive/mod.ts";
 import { lockDelay } from "./lock-delay.ts";
 import { oldRouters } from "./old-routers.ts";
 import { recovery } from "./recovery.ts";
@@ -60,6 +61,24 @@ it("R83: a revocation holds behind a cut link, and after a restart beside a stal
 
 it("R93: a child survives the loss of the only node that has applied its split", () =>
   expectExercised(splitQuorum, ["children read"]));
+
+it("R80 to R82: an archive and a standby hold only states that their source had", () =>
+  expectExercised(archive, [
+    "archivers that lost a segment to another",
+    "prunings",
+    "positions of a standby that is following",
+    "restores into a cluster",
+  ]));
+
+it("R37: the seed determines a run with an archive and a standby", async () => {
+  const short: Focus = {
+    ...archive,
+    plan: (seed) => ({ ...archive.plan(seed), nodes: 1, replicas: 1, faultMs: 500, faults: [] }),
+  };
+  const first = await runFocused(short, 1, { hashing: true });
+  expect(first).toMatchObject({ violation: undefined, trace: expect.any(String) });
+  expect(await runFocused(short, 1, { hashing: true })).toEqual(first);
+});
 
 it("R59: a client session's transaction across shards applies once, through whichever routers", () => {
   const adjust = () => ({ ...withSessionsAcrossShards(calmPlan(1)), faultMs: 300 });

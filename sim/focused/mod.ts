@@ -3,6 +3,7 @@
  * @module
  */
 import type { Experiment } from "../mutants/hunt.ts";
+import { archive } from "./archive/mod.ts";
 import { largeRanges } from "./large-ranges.ts";
 import { lockDelay } from "./lock-delay.ts";
 import { oldRouters } from "./old-routers.ts";
@@ -22,6 +23,7 @@ export const focuses: readonly Focus[] = [
   reservations,
   largeRanges,
   splitQuorum,
+  archive,
 ];
 
 export const focusedExperiments: readonly Experiment[] = focuses.flatMap((focus) =>
@@ -30,7 +32,8 @@ export const focusedExperiments: readonly Experiment[] = focuses.flatMap((focus)
       name: mutant.name,
       ...(mutant.stalls === undefined ? {} : { stalls: mutant.stalls }),
       async run(seed, isMutated) {
-        const { violation, report } = await runFocused(focus, seed, isMutated ? { mutant } : {});
+        const biased = { ...focus, ...mutant.runs };
+        const { violation, report } = await runFocused(biased, seed, isMutated ? { mutant } : {});
         return violation && { violation, report };
       },
     }),

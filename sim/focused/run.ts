@@ -14,13 +14,15 @@ import { realWorld } from "../kit/real-world.ts";
 import type { Mutant } from "../mutants/mutant.ts";
 import type { Plan } from "../plan.ts";
 import { Monitor } from "../probes/monitor.ts";
-import { Trace } from "../probes/trace.ts";
+import { LabelledTrace, Trace } from "../probes/trace.ts";
 import { pickOne } from "../workload/choices.ts";
 import { Requests } from "../workload/requests.ts";
 
 export interface FocusedMutant extends Omit<Mutant, "plan"> {
   /** Patches a class for the duration of a run. @returns a function that removes the patch */
   readonly install?: () => () => void;
+  /** Replaces the runs of its focus, if too few of those expose the bug. The control run has it too. */
+  readonly runs?: Pick<Focus, "plan" | "phases">;
 }
 
 /** A feature that the ordinary clients and checks cannot cover. */
@@ -60,8 +62,10 @@ export async function runFocused(
   const uninstall = mutant?.install?.();
   try {
     await focus.phases(run);
-    cluster.compareStates();
-    cluster.checkTiling();
+    for (const one of run.clusters) {
+      one.compareStates();
+      one.checkTiling();
+    }
   } catch (error) {
     run.fail(error);
   } finally {
@@ -94,6 +98,8 @@ export class FocusedRun {
   /** A process reads the assembly, the monitor and the mutant when it starts, so a phase may replace them. */
   readonly world: { -readonly [K in keyof World]: World[K] };
   readonly cluster: SimCluster;
+  /** `cluster`, and those that a phase has added. */
+  readonly clusters: SimCluster[] = [];
   readonly exercised: Record<string, number> = {};
   operations = 0;
   /** False once the clients must start no further action. */
@@ -106,7 +112,24 @@ export class FocusedRun {
   constructor(plan: Plan, mutant: Mutant | undefined, hashing: boolean) {
     const clock = new VirtualClock();
     const random = seededRandom(`focused run/${plan.seed}`);
-    const trace = new Trace(hashing);
+    this.plan = plan;
+    this.world = this.#newWorld({ plan, clock, random, trace: new Trace(hashing), mutant });
+    this.cluster = new SimCluster(this.world);
+    this.clusters.push(this.cluster);
+    this.#requests = new Requests(clock);
+  }
+
+  /** Adds a cluster with a network and checks of its own, under the same clock. The caller starts it. */
+  addCluster(name: string, plan: Plan): SimCluster {
+    const { clock, random, trace, mutant } = this.world;
+    const own = { plan, clock, random: random.fork(name), trace: new LabelledTrace(trace, name), mutant };
+    const cluster = new SimCluster(this.#newWorld(own));
+    this.clusters.push(cluster);
+    return cluster;
+  }
+
+  #newWorld(parts: Pick<World, "plan" | "clock" | "random" | "trace" | "mutant">): World {
+    const { plan, clock, random, trace } = parts;
     const onBug = (violation: Violation): void => this.fail(violation);
     const network = new SimNetwork({
       clock,
@@ -115,23 +138,9 @@ export class FocusedRun {
       logger: new SimLogger({ name: "the network", trace, nowMs: () => clock.nowMs(), onBug }),
     });
     const monitor = new Monitor((group, term, _, disk) =>
-      this.note(`group ${group} term ${term}: ${disk} became leader`),
+      trace.note(clock.nowMs(), `group ${group} term ${term}: ${disk} became leader`),
     );
-    const assembly = productAssembly;
-    this.plan = plan;
-    this.world = {
-      plan,
-      fewestShards: plan.shards,
-      clock,
-      random,
-      network,
-      trace,
-      monitor,
-      assembly,
-      mutant,
-    };
-    this.cluster = new SimCluster(this.world);
-    this.#requests = new Requests(clock);
+    return { ...parts, fewestShards: plan.shards, network, monitor, assembly: productAssembly };
   }
 
   get nowMs(): number {
@@ -201,8 +210,8 @@ export class FocusedRun {
         this.#needsTurn = false;
         await realWorld.turn();
       }
-      const { violation } = this.world.monitor;
-      if (violation !== undefined) throw violation;
+      for (const { world } of this.clusters)
+        if (world.monitor.violation !== undefined) throw world.monitor.violation;
       if (++this.#events > eventsMax) throw new Violation("the run terminates", `${eventsMax} events`);
     } while (clock.step(endMs));
     clock.advance(endMs - this.nowMs);
@@ -259,6 +268,11 @@ export class FocusedRun {
   }
 
   // ---- clients
+
+  /** Lets pending promises and streams run before the next event. */
+  requestTurn(): void {
+    this.#needsTurn = true;
+  }
 
   /** Waits for a callback under the virtual clock. */
   wait<T>(start: (done: (result: T) => void) => void): Promise<T> {

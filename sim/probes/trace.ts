@@ -59,6 +59,30 @@ export class Trace {
   }
 }
 
+/** Adds the events of a second cluster to the run's trace, under the cluster's name. */
+export class LabelledTrace extends Trace {
+  readonly #trace: Trace;
+  readonly #label: string;
+
+  constructor(trace: Trace, label: string) {
+    super(trace.hashing);
+    this.#trace = trace;
+    this.#label = label;
+  }
+
+  override note(nowMs: number, text: string): void {
+    this.#trace.note(nowMs, `${this.#label}: ${text}`);
+  }
+
+  override mark(nowMs: number, text: string): void {
+    this.#trace.mark(nowMs, text);
+  }
+
+  override feed(nowMs: number, what: string, data: Uint8Array): void {
+    this.#trace.feed(nowMs, what, data);
+  }
+}
+
 function hex(lane: number): string {
   return (lane >>> 0).toString(16).padStart(8, "0");
 }

@@ -23,6 +23,7 @@ const focusedRuns = {
   reservations: "reservations",
   "large-ranges": "large scans and range deletes",
   "split-quorum": "splits that followers pass by a snapshot",
+  archive: "an archive, a standby and a restore",
 };
 
 export function listParts(options: Options): readonly Part[] {
