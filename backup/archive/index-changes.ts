@@ -77,6 +77,8 @@ export interface Survey {
   readonly lastKeyspace: number;
   readonly keyspaces: readonly KeyspaceFacts[];
   readonly configuration?: Configuration;
+  /** How far a commit time can be ahead of the cluster's time, as an archiver reads it. Default: 0. */
+  readonly clockErrorMs?: number;
 }
 
 export interface Findings {
@@ -105,6 +107,9 @@ export async function reconcile(
   const isRecovered = !isNew && index.cluster !== cluster;
   const listed = new Map(survey.keyspaces.map((keyspace) => [keyspace.name, keyspace]));
   const presentMicros = async (): Promise<number> => Math.max(untilMicros, await findings.presentMicros());
+  // No keyspace that was deleted before the survey has a later commit time.
+  const deletedMicros = async (): Promise<number> =>
+    (await presentMicros()) + 1_000 * (survey.clockErrorMs ?? 0);
   let next =
     index.cluster === cluster && index.lastKeyspace === lastKeyspace
       ? index
@@ -115,7 +120,7 @@ export async function reconcile(
   if (!isNew && only === undefined && fresh.length < lastKeyspace - index.lastKeyspace)
     next = {
       ...next,
-      unseen: [...next.unseen, { fromMicros: untilMicros + 1, toMicros: await presentMicros() }],
+      unseen: [...next.unseen, { fromMicros: untilMicros + 1, toMicros: await deletedMicros() }],
     };
   for (const span of liveSpans(index)) {
     const keyspace = listed.get(span.keyspace.name);
@@ -127,7 +132,8 @@ export async function reconcile(
         next = changeSpan(next, span.id, { keyspace });
       continue;
     }
-    const goneMicros = keyspace === undefined ? await presentMicros() : untilMicros;
+    const isDeleted = keyspace === undefined || (!isSame && !isRecovered);
+    const goneMicros = isDeleted ? await deletedMicros() : untilMicros;
     next = changeSpan(next, span.id, { end: { untilMicros, goneMicros } });
     const cause = isRecovered ? "recovered" : isSame ? "compacted" : "created";
     if (keyspace !== undefined) next = startSpan(next, keyspace, cause, untilMicros);

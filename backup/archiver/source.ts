@@ -6,6 +6,9 @@ import { type Cluster, fetchAll, fetchOne, type Query, sendJson } from "../base/
 import { BackupError, ClusterError } from "../base/errors.ts";
 import { ConfigurationReader } from "../configuration/reader.ts";
 
+/** A node's clock is read from a `Date` header, which has whole seconds. */
+const dateResolutionMs = 1_000;
+
 type Lines = AsyncIterable<readonly string[]>;
 
 /** The cluster that an archiver archives. Every failure is a BackupError. */
@@ -62,7 +65,10 @@ export function clusterSource(
       const listed = isCurrent && early !== undefined ? early : await list();
       known = { cluster, lastKeyspace };
       const keyspaces = listed.map(factsOf);
-      return { cluster, lastKeyspace, keyspaces, configuration: await configurations.read(status, listed) };
+      const configuration = await configurations.read(status, listed);
+      // The clocks of the responding node and of a shard's leader may be off in opposite directions (R25).
+      const clockErrorMs = dateResolutionMs + 2 * Number(status.config?.["max_clock_skew_ms"] ?? 0);
+      return { cluster, lastKeyspace, keyspaces, configuration, clockErrorMs };
     },
     nowMicros: () => client.nowMicros(),
     isRecoveryOf: (cluster, earlier) => client.isRecoveryOf(cluster, earlier),

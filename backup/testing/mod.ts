@@ -7,6 +7,7 @@ export { BaseJob } from "../archiver/base-job.ts";
 export { fetchAll, type Request, sendJson } from "../base/cluster.ts";
 export { StoreError } from "../base/store.ts";
 export { EncryptedStore } from "../encryption/encrypted-store.ts";
+export type { RestoreOperator } from "../restore/restorer.ts";
 export { Target as StandbyTarget } from "../standby/target.ts";
 export {
   ArchiveFixture,

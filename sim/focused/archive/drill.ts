@@ -10,6 +10,7 @@ import { ClientProcess } from "./client-process.ts";
 import { FaultyStore } from "./faulty-store.ts";
 import { Load } from "./load.ts";
 import type { ArchivePlan } from "./plan.ts";
+import { RebuildDrill } from "./rebuild.ts";
 import type { RequestFaults } from "./request-faults.ts";
 import { RestoreDrill } from "./restore.ts";
 import { Service } from "./service.ts";
@@ -24,7 +25,9 @@ const intervalMs = 200;
 const registrationMs = 5_000;
 const catchUpMsMax = 30_000;
 
-/** The phases of a run: a source, its archive and a standby under faults; a promotion; a restore. */
+/**
+ * The phases of a run: a source, its archive and a standby under faults; a promotion; a restore or a rebuild.
+ */
 export class Drill {
   readonly #run: FocusedRun;
   readonly #plan: ArchivePlan;
@@ -73,14 +76,32 @@ export class Drill {
     await this.#start();
     await this.#injectFaults();
     const lastMicros = timeline.ledger.transactions.at(-1)?.micros ?? 0;
-    const isRestorable = await this.#awaitArchive(lastMicros);
+    // A lost segment may be later than the last write.
+    const afterLossMicros = run.world.clock.wallMicros() + 1_000 * run.plan.wallOffsetMsMax;
+    const isRestorable = await this.#awaitArchive(this.#hasLostObject ? afterLossMicros : lastMicros);
     this.#loseSource();
     if (isRestorable) await this.#failOver(lastMicros);
     checkStandby(this.#standby.timeline, timeline, run.clockErrorMs);
     this.#countPositions();
     await this.#audit.checkVersions(this.#store);
-    if (!isRestorable) return;
-    const restore = new RestoreDrill(run, timeline, this.#standby, this.#store.memory.objects);
+    if (isRestorable) await (this.#plan.rebuilds ? this.#rebuild() : this.#restore());
+  }
+
+  async #rebuild(): Promise<void> {
+    const run = this.#run;
+    const plan = { ...this.#plan.standby, nodes: 1, replicas: 1 };
+    for (const node of this.#standby.cluster.nodes) node.kill({ keep: "all" });
+    const target = new Site(run, run.addCluster("new cluster", plan));
+    target.cluster.start();
+    await run.advance(registrationMs);
+    target.requestFaults.probability = this.#plan.requestFaults;
+    const rebuild = new RebuildDrill(run, this.#source.timeline, target, this.#store.memory.objects);
+    await run.complete("the cluster can be rebuilt", catchUpMsMax, () => rebuild.attempt());
+  }
+
+  async #restore(): Promise<void> {
+    const run = this.#run;
+    const restore = new RestoreDrill(run, this.#source.timeline, this.#standby, this.#store.memory.objects);
     this.#standby.requestFaults.probability = this.#plan.restoreFaults;
     await run.complete("the archive can be restored", catchUpMsMax, () => restore.attempt());
   }
@@ -141,9 +162,9 @@ export class Drill {
         .then(() => this.#tryPromotion().catch((error: unknown) => run.fail(error)));
     } else run.startClients("standby's client", 1, 500, (random) => this.#writeToStandby(random));
     if (plan.losesObjectAtMs !== undefined)
-      run.world.clock.after(plan.losesObjectAtMs, () =>
-        this.#store.loseObject(run.world.random.fork("loss")),
-      );
+      run.world.clock.after(plan.losesObjectAtMs, () => {
+        if (run.isLoading) this.#store.loseObject(run.world.random.fork("loss"));
+      });
     this.#standby.cluster.setNetwork({ ...calmLink, ...plan.standby.network });
     this.#standby.cluster.faults.schedule(plan.standby.faults);
     await run.injectFaults();
@@ -176,7 +197,7 @@ export class Drill {
   }
 
   /**
-   * Waits until the source lists its archive as healthy up to the last write, and all that it lists can be
+   * Waits until the source lists its archive as healthy up to a time, and all that it lists can be
    * restored. After a loss that needs a check and a new base (R94).
    * @returns false if the archivers have left the loss to an operator
    */

@@ -130,6 +130,7 @@ function calmRuns(changes: Partial<ArchivePlan>): Pick<Focus, "plan" | "phases">
     restoreFaults: 0,
     processFaultMsMax: 1_000_000,
     batchChangesMax: 1_000,
+    rebuilds: false,
     promotesAtMs: undefined,
   };
   return {

@@ -35,6 +35,8 @@ export interface ArchivePlan {
   readonly processFaultMsMax: number;
   /** The changes that a replayer sends in one transaction. */
   readonly batchChangesMax: number;
+  /** A new cluster is rebuilt from the archive, in place of the restore into the standby. */
+  readonly rebuilds: boolean;
   /** The standby is promoted at this time of the faults; undefined: after it has caught up. */
   readonly promotesAtMs: number | undefined;
 }
@@ -74,6 +76,7 @@ export function planArchive(seed: number): ArchivePlan {
     restoreFaults: pick(random, [0, 0.03, 0.1]),
     processFaultMsMax: pick(random, [1_000, 2_000, 6_000]),
     batchChangesMax: pick(random, [2, 3, 4, 1_000]),
+    rebuilds: random.fork("rebuild").chance(0.2),
     promotesAtMs: random.chance(0.3) ? faultMs / 2 + random.below(faultMs / 2) : undefined,
   };
 }

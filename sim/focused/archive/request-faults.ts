@@ -5,6 +5,8 @@ import type { ClientProcess } from "./client-process.ts";
 export const latencyMsMin = 4;
 const latencyMsMax = 12;
 const delayMsMax = 1_500;
+/** A request whose outcome is unknown has been served after this long. */
+export const lateMsMax: number = delayMsMax + 100;
 const kinds = ["is lost", "loses its response", "is slow", "is served after its timeout"] as const;
 
 export interface RequestFaults {
@@ -21,17 +23,17 @@ export interface RequestFaults {
  */
 export async function sendWithFaults<T>(
   run: FocusedRun,
-  process: ClientProcess,
+  client: ClientProcess,
   { target, probability }: RequestFaults,
   what: string,
   serve: () => Promise<T | undefined>,
 ): Promise<T | undefined> {
-  const { random } = process;
+  const { random } = client;
   const fault = kinds.find(() => random.chance(probability));
   run.operations += 1;
-  run.world.trace.mark(run.nowMs, `${process.name} ${what}`);
+  run.world.trace.mark(run.nowMs, `${client.name} ${what}`);
   if (fault !== undefined) {
-    run.note(`FAULT ${process.name}: ${what} ${fault}`);
+    run.note(`FAULT ${client.name}: ${what} ${fault}`);
     run.cluster.faults.count(`a request to the ${target} ${fault}`);
   }
   const latencyMs = latencyMsMin + random.below(latencyMsMax - latencyMsMin);
@@ -40,6 +42,6 @@ export async function sendWithFaults<T>(
   const served = arrival.then(() => (fault === "is lost" ? undefined : serve()));
   served.catch((error: unknown) => run.fail(error));
   const response = await (fault === "is served after its timeout" ? run.sleep(latencyMs) : served);
-  await process.wait(0);
+  await client.wait(0);
   return response === undefined || fault === "loses its response" ? undefined : response;
 }

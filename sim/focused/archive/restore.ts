@@ -8,6 +8,7 @@ import {
   Restorer,
   totalOf,
 } from "#backup";
+import type { RestoreOperator } from "#backup/testing";
 import { DamageError } from "#backup/testing";
 import type { Random } from "#runtime";
 import { isAbsentDelete } from "../../checker/past/ledger.ts";
@@ -17,13 +18,12 @@ import { pickOne } from "../../workload/choices.ts";
 import type { FocusedRun } from "../run.ts";
 import { ClientProcess } from "./client-process.ts";
 import { storeOf } from "./faulty-store.ts";
+import { lateMsMax } from "./request-faults.ts";
 import type { Site } from "./site.ts";
 
 /** Covers the latency of a write, from which a restored TTL counts, and a restore's own tolerance. */
-const expiryErrorMs = 5_000;
-/** A write that has been reported as unknown is served within this time. */
-const lateMsMax = 1_600;
-const operator = {
+export const expiryErrorMs = 5_000;
+export const silentOperator: RestoreOperator = {
   progress: { start() {}, advance() {}, hide() {} },
   confirm: () => Promise.resolve(),
   historyCommand: () => "",
@@ -57,7 +57,7 @@ export class RestoreDrill {
     if (++this.#attempts === 1) damageOne(this.#random, store.objects);
     const environment = this.#target.environmentFor(new ClientProcess(run, `restore ${this.#attempts}`));
     const options: RestoreOptions = { overwrite: true };
-    const restorer = new Restorer(environment, options, operator);
+    const restorer = new Restorer(environment, options, silentOperator);
     const serial = ledger.changeCount;
     const failure = await restorer.restoreAll(archiveSections(environment, archive, micros, options)).then(
       () => undefined,

@@ -12,7 +12,7 @@ export interface ServiceOptions {
   readonly name: string;
   readonly speed: number;
   /** The command. Its end is that of the process. */
-  readonly main: (process: ClientProcess) => Promise<unknown>;
+  readonly main: (client: ClientProcess) => Promise<unknown>;
   /** Whether the run's faults explain an exit with this error. */
   readonly mayFail: (error: BackupError) => boolean;
 }
@@ -37,28 +37,28 @@ export class Service {
   start(): void {
     if (!this.#isSupervised || this.#processes.size >= processesMax) return;
     const { name, speed, main } = this.#options;
-    const process = new ClientProcess(this.#run, `${name} ${++this.#starts}`, speed);
-    this.#processes.add(process);
-    process.log("starts");
-    process
+    const client = new ClientProcess(this.#run, `${name} ${++this.#starts}`, speed);
+    this.#processes.add(client);
+    client.log("starts");
+    client
       .wait(0)
-      .then(() => main(process))
+      .then(() => main(client))
       .then(
-        () => this.#end(process, restartMs),
-        (error: unknown) => this.#onError(process, error),
+        () => this.#end(client, restartMs),
+        (error: unknown) => this.#onError(client, error),
       );
   }
 
   /** Kills, stops or pauses a process, or starts a second one beside it. */
   disturb(random: Random): void {
     if (!this.isRunning) return;
-    const process = pickOne(random, [...this.#processes]);
+    const client = pickOne(random, [...this.#processes]);
     const fault = weighted(random, { killed: 3, stopped: 1, paused: 3, doubled: 2 });
-    this.#run.note(`FAULT ${process.name} is ${fault}`);
+    this.#run.note(`FAULT ${client.name} is ${fault}`);
     this.#run.cluster.faults.count(`${this.#options.name} ${fault}`);
-    if (fault === "killed") this.#end(process, pickOne(random, [10, restartMs, 1_500]));
-    if (fault === "stopped") process.stop();
-    if (fault === "paused") process.pause(100 + random.below(2_000));
+    if (fault === "killed") this.#end(client, pickOne(random, [10, restartMs, 1_500]));
+    if (fault === "stopped") client.stop();
+    if (fault === "paused") client.pause(100 + random.below(2_000));
     if (fault === "paused" || fault === "doubled") this.start();
   }
 
@@ -69,20 +69,20 @@ export class Service {
 
   kill(): void {
     this.endSupervision();
-    for (const process of [...this.#processes]) this.#end(process, 0);
+    for (const client of [...this.#processes]) this.#end(client, 0);
   }
 
-  #onError(process: ClientProcess, error: unknown): void {
+  #onError(client: ClientProcess, error: unknown): void {
     if (!(error instanceof BackupError)) return this.#run.fail(error);
-    process.log(error.message);
-    if (this.#options.mayFail(error)) this.#end(process, restartMs);
-    else this.#run.fail(new Violation("a command outlasts faults", `${process.name}: ${error.message}`));
+    client.log(error.message);
+    if (this.#options.mayFail(error)) this.#end(client, restartMs);
+    else this.#run.fail(new Violation("a command outlasts faults", `${client.name}: ${error.message}`));
   }
 
-  #end(process: ClientProcess, restartAfterMs: number): void {
-    process.log("has ended");
-    process.kill();
-    this.#processes.delete(process);
+  #end(client: ClientProcess, restartAfterMs: number): void {
+    client.log("has ended");
+    client.kill();
+    this.#processes.delete(client);
     this.#run.world.clock.after(restartAfterMs, () => {
       if (!this.isRunning) this.start();
     });

@@ -29,11 +29,11 @@ export class Site {
     this.#observe();
   }
 
-  /** What a command in `process` gets, if it has this cluster's address. */
-  environmentFor(process: ClientProcess): Environment {
-    const { timers, random, log, onStop } = process;
+  /** What a command in `client` gets, if it has this cluster's address. */
+  environmentFor(client: ClientProcess): Environment {
+    const { timers, random, log, onStop } = client;
     return {
-      cluster: this.#http.openFor(process),
+      cluster: this.#http.openFor(client),
       clock: timers,
       random,
       temporary: {
