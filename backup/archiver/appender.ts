@@ -69,6 +69,8 @@ interface Round {
 export class Appender {
   /** The latest time that is restorable, or has the same state as a restorable one; 0 if there is none. */
   safeMicros = 0;
+  /** Every transaction that was received before this monotonic time is restorable. */
+  safeMs: number;
   /** Whether a loss has taken the latest state, and no new base has made up for it yet (R94). */
   isDamaged = false;
   /** Whether the stored segments make any time restorable. */
@@ -97,6 +99,7 @@ export class Appender {
     this.#parts = parts;
     this.#writer = writer;
     this.#takenMicros = writer.untilMicros;
+    this.safeMs = parts.clock.nowMs();
     this.#prunedMicros = writer.index.cluster === "" ? undefined : writer.index.startMicros;
     this.#updateSafeTime();
     this.#updateHealth();
@@ -277,6 +280,9 @@ export class Appender {
   #updateSafeTime(): void {
     const coverage = recordedCoverage(this.coverage.index, this.#takenMicros);
     this.safeMicros = rangesOf(coverage, this.#parts.keyspace).at(-1)?.toMicros ?? 0;
+    if (this.safeMicros < this.#takenMicros) return;
+    const drainedMs = [...this.#feeds.values()].map((feed) => feed.drainedMs);
+    this.safeMs = Math.min(this.#parts.clock.nowMs(), ...drainedMs);
   }
 
   /** Unlike the safe time, the health counts only what is stored. */

@@ -41,6 +41,8 @@ class Fixture {
   /** Reads and listings so far. */
   reads = 0;
   mayDelete = true;
+  /** How far the archivers' wall clock is behind the cluster's commit times. */
+  slowMicros = 0;
   /** Reads and listings never end. */
   isStalled = false;
   readonly logged: string[] = [];
@@ -81,7 +83,7 @@ class Fixture {
       source: this.cluster,
       clock: {
         nowMs: () => clock.nowMs(),
-        wallMicros: () => clock.wallMicros(),
+        wallMicros: () => clock.wallMicros() - this.slowMicros,
         after: (ms, run) => clock.after(ms, () => process.isKilled || run()),
       },
       log: (text) => this.logged.push(text),
@@ -477,6 +479,30 @@ describe("an archiver's health (R94)", () => {
     first.isKilled = true;
     await heals(fixture, fixture.start());
   });
+
+  it.each(["an idle keyspace's time stands still", "the store rejects writes"])(
+    "shows the lag on a clock that is an hour slow, if %s",
+    async (cause) => {
+      const fixture = new Fixture();
+      const { cluster } = fixture;
+      fixture.slowMicros = 3_600_000_000;
+      cluster.create("idle");
+      const feed = cluster.feed.bind(cluster);
+      let isStill = false;
+      async function* still(events: AsyncIterable<readonly string[]>): AsyncIterable<readonly string[]> {
+        for await (const lines of events) yield isStill ? ['{"type":"progress","time":1}'] : lines;
+      }
+      cluster.feed = async (...args) => (args[0] === "idle" ? still(await feed(...args)) : feed(...args));
+      const { archiver } = fixture.start();
+      await fixture.run(70_000);
+      expect(archiver.status.problem).toBeUndefined();
+      if (cause.includes("store")) fixture.fault = () => "fail before";
+      else isStill = true;
+      cluster.write([{ keyspace: "default", key: "a", value: "1" }]);
+      await fixture.run(70_000);
+      expect(archiver.status.problem).toBe("the archive is not recent");
+    },
+  );
 
   it("finds a loss only once, and keeps the base that a lost one was to replace", async () => {
     const options = { baseEveryMs: 20_000, keepMs: 25_000 };

@@ -113,8 +113,12 @@ export class Archiver {
     );
   }
 
+  /** The wall clock alone would hide any lag while it is behind the commit times, as after a floor (R95). */
   get #lagMs(): number {
-    return Math.max(0, this.#parts.clock.wallMicros() - (this.#safeMicros || this.#startMicros)) / 1_000;
+    const { clock } = this.#parts;
+    const ageMs = (clock.wallMicros() - (this.#safeMicros || this.#startMicros)) / 1_000;
+    const waitedMs = this.#appender === undefined ? 0 : clock.nowMs() - this.#appender.safeMs;
+    return Math.max(ageMs, waitedMs);
   }
 
   /** A waiting archiver checks nothing, and relies on the losses that the other one records. */

@@ -27,6 +27,8 @@ export interface Buffered {
   readonly timeMicros: number;
   readonly id: string;
   readonly changes: string;
+  /** In monotonic ms. */
+  readonly receivedMs: number;
 }
 
 export interface FeedOwner {
@@ -61,6 +63,8 @@ export class FeedBuffer {
   #isClosed = false;
   #resume = (): void => {};
   #hurriedMs: number;
+  /** When the cluster last sent an event; before the first, when the feed was created. */
+  #receivedMs: number;
   #hurriedOthersMs = Number.NEGATIVE_INFINITY;
   /** Ends the wait for the next lines of a connection that is not hurried. */
   #interrupt = (): void => {};
@@ -71,6 +75,7 @@ export class FeedBuffer {
     this.keyspace = keyspace.name;
     this.#owner = owner;
     this.#hurriedMs = owner.clock.nowMs();
+    this.#receivedMs = owner.clock.nowMs();
     // No restore needs a change from before the span's first base.
     this.#afterMicros = bases[0] === undefined ? undefined : Math.max(untilMicros, bases[0].afterMicros);
   }
@@ -78,6 +83,11 @@ export class FeedBuffer {
   /** The time of the last buffered transaction; 0 if there is none. */
   get latestMicros(): number {
     return this.#buffered.at(-1)?.timeMicros ?? 0;
+  }
+
+  /** The monotonic time before which the feed has received nothing that is still buffered. */
+  get drainedMs(): number {
+    return this.#buffered[0]?.receivedMs ?? this.#receivedMs;
   }
 
   /** Resolves when the feed is closed or compacted. */
@@ -160,6 +170,7 @@ export class FeedBuffer {
   /** @returns whether the feed has advanced */
   #receive(lines: readonly string[]): boolean {
     const [before, size] = [this.resolvedMicros, this.size];
+    this.#receivedMs = this.#owner.clock.nowMs();
     for (const line of lines) this.#add(documentOf(line));
     if (before === 0 && this.resolvedMicros > 0) this.#owner.wake();
     const nowMs = this.#owner.clock.nowMs();
@@ -179,7 +190,7 @@ export class FeedBuffer {
       throw invalid("an event is unknown");
     if (time <= (this.#afterMicros ?? time)) throw invalid("a transaction is out of order");
     const texts = documentsOf(changes).map((change) => JSON.stringify(this.#archived(change)));
-    const transaction = { timeMicros: time, id, changes: texts.join() };
+    const transaction = { timeMicros: time, id, changes: texts.join(), receivedMs: this.#receivedMs };
     this.#buffered.push(transaction);
     this.size += sizeOf([transaction]);
     this.#resolve(time - 1);
