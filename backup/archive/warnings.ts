@@ -20,17 +20,24 @@ export function warningsOf(archive: Archive, plan: Plan, at: number | "latest"):
   return [...partial, earlierText(archive, plan, endMicros)];
 }
 
-function earlierText(archive: Archive, { timeMicros, only }: Plan, endMicros: number): string {
+/** The keyspaces of a plan that can be restored alone to a later time than the plan's. */
+export function laterKeyspaces(archive: Archive, { timeMicros, only }: Plan): readonly string[] {
+  if (only !== undefined) return [];
+  return liveSpans(archive.index)
+    .map(({ keyspace }) => keyspace.name)
+    .filter((name) => (archive.restorableRanges(name).at(-1)?.toMicros ?? 0) > timeMicros);
+}
+
+function earlierText(archive: Archive, plan: Plan, endMicros: number): string {
+  const { timeMicros, only } = plan;
   const what = `${archive.store.location} ends at ${formatTime(endMicros)}, but the latest state of ${only === undefined ? "all its keyspaces" : `keyspace ${only}`} is that of ${formatTime(timeMicros)}`;
   const gap = archive.gaps().findLast(({ toMicros }) => toMicros > timeMicros);
   const why = gap === undefined ? "" : ` (${gap.reason})`;
-  const later = liveSpans(archive.index)
-    .map(({ keyspace }) => keyspace.name)
-    .filter(
-      (name) => only === undefined && (archive.restorableRanges(name).at(-1)?.toMicros ?? 0) > timeMicros,
-    );
+  const later = laterKeyspaces(archive, plan);
   if (later.length === 0) return `${what}${why}`;
   const more = later.length > keyspacesNamedMax ? ", and those that kvorum backup verify lists" : "";
   const names = later.slice(0, keyspacesNamedMax).join(", ");
-  return `${what}${why}\n  restore --keyspace NAME restores the later writes of these: ${names}${more}`;
+  // A restored key has a new revision, so a restore without `--overwrite` would keep it.
+  const command = "restore --keyspace NAME --overwrite";
+  return `${what}${why}\n  ${command} restores the later writes of these: ${names}${more}`;
 }

@@ -2,6 +2,7 @@
 import { formatTime } from "#proto/times";
 import { readIntactPlan } from "../archive/intact-plan.ts";
 import type { Archive, Plan, PlannedKeyspace } from "../archive/reader.ts";
+import { laterKeyspaces } from "../archive/warnings.ts";
 import type { Environment, Timers } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
 import type { Row } from "../format/rows.ts";
@@ -32,15 +33,21 @@ export function archiveSections(
         return {
           ...(await contentOf(context.clock, plan, rows)),
           archive: archive.id,
+          lacksLaterWrites: at === "latest" && laterKeyspaces(archive, plan).length > 0,
           lastRevision: Math.max(revision, archive.tail?.head.untilMicros ?? 0),
           isConsistent: true,
-          configuration: archive.index.configuration,
+          configuration: configurationOf(archive),
         };
       });
     } finally {
       await rows.close();
     }
   };
+}
+
+/** Releases up to 0.6.0 record only in the marker that an archive is partial. */
+function configurationOf({ index, marker: { keyspace: only } }: Archive): Section["configuration"] {
+  return index.configuration ?? (only === undefined ? undefined : { keyspaces: [], only });
 }
 
 /**

@@ -191,6 +191,7 @@ export class Restorer {
     await this.#floor.raise(inState("found"));
     await this.#keyspaces.create(keyspaces);
     await this.#floor.raise(inState("created"));
+    this.#floor.warnOnce();
     for await (const _ of this.#untilInterrupted(this.#keyspaces.split(keyspaces)));
   }
 

@@ -19,6 +19,7 @@ export class RevisionFloor {
   #passedMicros = 0;
   /** 0 while no floor is needed. */
   #revision = 0;
+  #hasWarned = false;
 
   constructor(context: Environment) {
     this.#context = context;
@@ -71,6 +72,14 @@ export class RevisionFloor {
         throw new BackupError("failed", `${this.#behindText(revision)}, and ${why}\n  ${fix}`);
       }
     }
+  }
+
+  /** A raised clock advances only by its shard's own entries, and an archive only as far as all clocks. */
+  warnOnce(): void {
+    if (!this.isNeeded || this.#hasWarned) return;
+    this.#hasWarned = true;
+    const advice = "correct the clocks of its hosts, because until then its new writes may not be archived";
+    this.#context.log(`warning: ${this.#behindText(this.#revision)}: ${advice}`);
   }
 
   /** A proxy may replace the `Date` header, so that is only the fallback for other tokens and releases. */

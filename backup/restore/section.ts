@@ -31,6 +31,8 @@ export interface Section {
   readonly asOf: string;
   /** The id of an archive. */
   readonly archive?: string;
+  /** The latest state was requested, but a gap keeps later writes of some keyspaces out of it. */
+  readonly lacksLaterWrites?: boolean;
   /** No revision that the source has, at any of its times, is higher. */
   readonly lastRevision: number;
   /** Whether the content is the state at one time. */

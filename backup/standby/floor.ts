@@ -14,6 +14,7 @@ export async function raiseAbovePosition(context: Environment, { position, time 
   try {
     await floor.checkReplacing(position.time);
     await floor.raise(await keyspacesOf(context.cluster));
+    floor.warnOnce();
   } catch (error) {
     if (!(error instanceof BackupError)) throw error;
     context.log(`warning: new revisions may be below those of the source: ${error.message}`);

@@ -257,6 +257,33 @@ describe("a rebuild (R95)", () => {
     expect(await site.kvorum(`get a --token ${writer}`)).toMatchObject(success("new"));
   });
 
+  it("drops the writes after a keyspace without a base only on request, and can add them", async () => {
+    const site = await Site.forTest("closed");
+    const archive = await ArchiveFixture.create(new DirectoryStore(join(folder, "gap")));
+    archive.keyspace("default");
+    await archive.base("default", [{ key: "invoices", value: "1" }], 100);
+    await archive.segment(200);
+    archive.keyspace("users");
+    await archive.segment(300, [{ time: 250, changes: [{ key: "invoices", value: "125" }] }]);
+    const { code, err } = await site.kvorum("rebuild DIR/gap");
+    expect(code).toBe(1);
+    expect(await site.admin("cluster")).not.toHaveProperty("rebuild_source");
+    expect((await site.kvorum(`rebuild DIR/gap ${/--at [^;]+/.exec(err)?.[0]}`)).code).toBe(0);
+    expect(site.cluster.values("invoices")).toEqual(["1"]);
+    const flags = /restore (--.*) restores/.exec(err)?.[1]?.replace("NAME", "default");
+    expect((await site.kvorum(`restore DIR/gap ${flags} --yes`)).code).toBe(0);
+    expect(site.cluster.values("invoices")).toEqual(["125"]);
+  });
+
+  it("lists the other keyspaces as not restored from a partial archive of release 0.6.0", async () => {
+    const site = await Site.forTest("closed");
+    const archive = await ArchiveFixture.create(new DirectoryStore(join(folder, "partial")), "default");
+    archive.keyspace("default");
+    await archive.base("default", [], 100);
+    await archive.segment(200);
+    expect(await site.kvorum("rebuild DIR/partial")).toMatchObject(success("has only keyspace default"));
+  });
+
   it("changes nothing if its source is damaged", async () => {
     const site = await Site.forTest("closed");
     const input = String(latest.input).replace("new", "bad");
@@ -285,7 +312,8 @@ describe("on a clock that is an hour slow, revisions exceed those of the lost cl
   it("after a rebuild", async () => {
     const site = await Site.forTest("closed");
     const end = await archiveAhead(site, "rebuilt");
-    expect((await site.kvorum("rebuild DIR/rebuilt")).code).toBe(0);
+    const { code, err } = await site.kvorum("rebuild DIR/rebuilt");
+    expect([code, err.match(/may not be archived/g)?.length]).toEqual([0, 1]);
     await expectAbove(site, end);
   });
 
@@ -295,7 +323,10 @@ describe("on a clock that is an hour slow, revisions exceed those of the lost cl
     await site.follow("restore DIR/promoted --follow", async () => {
       expect((await site.admin("standby")).position.time).toBe(end);
     });
-    expect((await site.kvorum("promote --yes --force")).code).toBe(0);
+    expect(await site.kvorum("promote --yes --force")).toMatchObject({
+      code: 0,
+      err: expect.stringContaining("may not be archived"),
+    });
     await expectAbove(site, end);
   });
 });
