@@ -6,6 +6,11 @@ import { tokenEndProblem } from "../server/server-exchange.ts";
 
 /** A client that has read everything leaves less than this unacknowledged, so its watch resumes. */
 const drainedBytesMax = 2 * acknowledgedBytesMin;
+/**
+ * A larger event is sent in parts. The client sees only whole frames, and reconnects if none arrives for a
+ * while, so on a slow connection it would never receive a large one.
+ */
+const partBytesMax = 32 * 1024;
 
 /** What an exchange needs from its channel. */
 export interface FrameSink {
@@ -63,7 +68,9 @@ export class ChannelExchange extends Exchange implements WatchOutput, OpenStream
     const bytes = Buffer.byteLength(event);
     this.account?.sent(bytes);
     this.unreadBytes += bytes;
-    this.#send("", event);
+    if (bytes <= partBytesMax) return this.#send("", event);
+    const encoded = Buffer.from(event);
+    for (let at = 0; at < bytes; at += partBytesMax) this.#send("", encoded.subarray(at, at + partBytesMax));
   }
 
   heartbeat(text: string): void {

@@ -111,6 +111,16 @@ it("each watch of a channel has its own request, response and end", async () => 
   expect(peer.textOf(0)).toMatch(/^<0 200\r\n.*<0>\{"type":"progress".*<0 end>.*"code":"compacted"/s);
 });
 
+it("a large event is sent in parts, so that a slow connection does not look silent", async () => {
+  const peer = await Peer.of(createFixture());
+  await peer.watch(0);
+  peer.at(0).listener.event(large, "t1");
+  await peer.receives(0, /"t1".*\}\n$/s);
+  const [, , ...parts] = peer.textOf(0).split("<0>");
+  expect(parts.length).toBeGreaterThan(1);
+  expect(JSON.parse(parts.join(""))).toMatchObject({ token: "t1", value: "x".repeat(100_000) });
+});
+
 describe("a watch frees its place among the node's", () => {
   it("when it is cancelled, and the others continue", async () => {
     const peer = await Peer.of(createFixture({ watchesMax: 2 }));
