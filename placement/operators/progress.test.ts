@@ -99,6 +99,14 @@ describe("a shard whose split's child has not committed an entry (R93)", () => {
     },
   );
 
+  it("keeps a deleted node's voter while a node that is down may return with the child's data", () => {
+    const [model, row] = afterSplit(swap, [1, 2, 3]);
+    Object.assign(model.shards.get(2) ?? {}, { working: new Set() });
+    Object.assign(model.nodes.get(2) ?? {}, { liveness: "down" });
+    const nodes = new Map([...model.nodes].filter(([id]) => id !== 3));
+    expect(orderOf({ ...model, nodes }, row)).toBeUndefined();
+  });
+
   it("keeps its voters while the split is not recorded", () => {
     const model = modelOf(4, [{ id: 1, on: [1, 2, 3] }]);
     const lead = model.shards.get(1)?.lead;

@@ -8,8 +8,8 @@ import type { GroupModel, Model } from "../model/model.ts";
  *
  * Placement does not store ancestry, so any younger shard with the same voters counts as a child. The wait
  * therefore ends by itself: the nodes that give this shard a quorum give the other one a quorum too. The
- * exception is a child whose data no live replica has. It does not delay the replacement of a deleted node,
- * which can never return with the rows.
+ * exception is a lost child. It does not delay the replacement of a deleted node, which can never return with
+ * the rows.
  * @param leaving - the replicas that would be destroyed
  */
 export function whyVotersMustStay(
@@ -24,10 +24,22 @@ export function whyVotersMustStay(
   const areDeleted = leaving.length > 0 && leaving.every(({ nodeId }) => !model.nodes.has(nodeId));
   for (const other of model.shards.values()) {
     if (other.lead !== undefined || !mayBeChild(other.descriptor, descriptor)) continue;
-    if (areDeleted && other.working.size === 0) continue;
+    if (areDeleted && isLost(model, other)) continue;
     return `shard ${other.id} has no leader, and its data may depend on the replicas of shard ${shard.id}`;
   }
   return undefined;
+}
+
+/**
+ * Whether no live replica has the shard's data, and no absent node can return with it. After one replacement
+ * the parent has other voters, so nothing would protect its replica on such a node any more.
+ */
+function isLost({ nodes }: Model, { descriptor, working }: GroupModel): boolean {
+  if (working.size > 0) return false;
+  return voterNodes(descriptor).every((id) => {
+    const node = nodes.get(id);
+    return node === undefined || node.liveness === "up";
+  });
 }
 
 function mayBeChild(child: ShardDescriptor, parent: ShardDescriptor): boolean {
