@@ -102,15 +102,6 @@ groups:
         annotations:
           summary: "The standby is more than a minute behind its source."
           runbook: docs/guides/monitoring.md#kvorumstandbylagging
-      - alert: KvorumReplayerSilent
-        expr: |
-          max by (job, namespace) (kvorum_standby_contact_age_seconds{job=~".*kvorum.*"}) > 60
-          unless max by (job, namespace) (kvorum_standby_loading{job=~".*kvorum.*"}) > 0
-        for: 2m
-        labels: { severity: warning }
-        annotations:
-          summary: "The standby does not know where its archive ends."
-          runbook: docs/guides/monitoring.md#kvorumreplayersilent
       - alert: KvorumStandbyLoading
         expr: max by (job, namespace) (kvorum_standby_loading{job=~".*kvorum.*"}) > 0
         for: 15m
@@ -270,3 +261,12 @@ groups:
         annotations:
           summary: "The gaps of archive {{ $labels.archive }} have grown by over a minute within an hour."
           runbook: docs/guides/monitoring.md#kvorumarchivegap
+      - alert: KvorumReplayerSilent
+        expr: |
+          max by (job, namespace) (kvorum_standby_contact_age_seconds{job=~".*kvorum.*"}) > 60
+          unless max by (job, namespace) (kvorum_standby_loading{job=~".*kvorum.*"}) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The standby does not know where its archive ends."
+          runbook: docs/guides/monitoring.md#kvorumreplayersilent
