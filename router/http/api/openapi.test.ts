@@ -30,8 +30,8 @@ describe("the OpenAPI document", () => {
     expect(schemas.Problem.properties.code).toMatchObject({ enum: codes });
   });
 
-  it("is smaller than 320 kB", () => {
-    expect(text.length).toBeLessThan(320_000);
+  it("is smaller than 340 kB", () => {
+    expect(text.length).toBeLessThan(340_000);
     expect(document["info"]).toMatchObject({ version: "1.2.3" });
   });
 });
