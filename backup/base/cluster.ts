@@ -21,6 +21,8 @@ export interface Request {
   readonly onUnknown?: () => void;
   /** The query or body for a further attempt, if it depends on the time, as the rest of a TTL does. */
   readonly rebuild?: () => Pick<Request, "query" | "body">;
+  /** The time limit of all attempts together, if the user has set none. Default: 5 s. */
+  readonly defaultTimeoutMs?: number;
 }
 
 /** A series of requests with a common time limit. Each method throws a ClusterError if its request fails. */

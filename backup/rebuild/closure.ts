@@ -4,6 +4,12 @@ import type { Received } from "#proto/responses";
 import type { Api, Cluster, Request } from "../base/cluster.ts";
 import { sendRepeatable } from "../standby/promotion.ts";
 
+/**
+ * The addresses share a request's time limit. With a short one, a slow cluster receives each batch again at
+ * the next address while it still applies the first copy, and the rebuild fails.
+ */
+const requestMsMax = 60_000;
+
 export async function closeCluster(cluster: Cluster, closing: ApiType<"Closing">): Promise<void> {
   await sendRepeatable(cluster, "POST", "/v1/admin/close", closing);
 }
@@ -25,6 +31,7 @@ export function asRebuild(cluster: Cluster): Cluster {
   const marked = (request: Request): Request => ({
     ...request,
     headers: { ...request.headers, "kvorum-rebuild": "1" },
+    defaultTimeoutMs: requestMsMax,
   });
   const open = (turn?: number): Api => {
     const api = cluster.open(turn);

@@ -50,6 +50,23 @@ describe("--timeout", () => {
     expect(first.requests[0]?.timeoutMs).toBe(60_000);
   });
 
+  it("is a minute for the keys of a rebuild, unless it is set", async () => {
+    const documents: Record<string, object> = {
+      "/v1/admin/cluster": { version: 7, closed: true },
+      "/v1/admin/keyspaces": { items: [{ name: "default" }], cursor: null },
+    };
+    first.respond = ({ url }) => {
+      const document = documents[new URL(url, first.url).pathname];
+      return { body: JSON.stringify(document ?? { items: [], cursor: null }) };
+    };
+    const scanTimeoutMs = async (...flags: readonly string[]) => {
+      await kvorum("rebuild", "-", ...flags);
+      return first.requests.findLast(({ url }) => url.includes("/scan"))?.timeoutMs;
+    };
+    expect(await scanTimeoutMs()).toBeGreaterThan(20_000);
+    expect(await scanTimeoutMs("--timeout", "10s")).toBeLessThanOrEqual(5_000);
+  });
+
   it("bounds a stream that never ends", async () => {
     first.respond = () => ({ body: '{"key":"a","value":"v"}\n', afterBody: "go on" });
     second.respond = first.respond;

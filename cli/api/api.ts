@@ -22,8 +22,8 @@ const rateWaitMsMax = 600_000;
 
 /**
  * The cluster at `--url`, through the client's retry loop. `--timeout` bounds all requests of one `Api`
- * together; without it, each request has 5 s. Every method throws a CommandError with the exit code of the
- * failure.
+ * together; without it, each request has its `defaultTimeoutMs`. Every method throws a CommandError with the
+ * exit code of the failure.
  */
 export interface Api {
   call(request: Request): Promise<Reply>;
@@ -80,7 +80,8 @@ export function openApi(
   ): Promise<T> {
     const tls = await readTls();
     const policy = new RetryPolicy(request, bases);
-    const timeoutMs = Number.isFinite(endMs) ? endMs - io.nowMs() : defaultTimeoutMs;
+    const ownTimeoutMs = request.defaultTimeoutMs ?? defaultTimeoutMs;
+    const timeoutMs = Number.isFinite(endMs) ? endMs - io.nowMs() : ownTimeoutMs;
     if (timeoutMs < 1) throw policy.error;
     const path = targetOf(request);
     const caller = new Caller({

@@ -28,6 +28,8 @@ export interface Request extends Omit<ClientRequest, "query" | "accepts"> {
   readonly onUnknown?: () => void;
   /** The query or body for a further attempt, if it depends on the time, as the rest of a TTL does. */
   readonly rebuild?: () => Pick<Request, "query" | "body">;
+  /** The time limit of all attempts together, if the user has set none. Default: 5 s. */
+  readonly defaultTimeoutMs?: number;
 }
 
 /** The path with its query. Keys are bytes, so a parameter may be bytes too. */
