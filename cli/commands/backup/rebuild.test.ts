@@ -137,7 +137,9 @@ describe("a cluster's configuration (R95)", () => {
     expect(await site.kvorum(`${line} wrong`, given)).toMatchObject(failure("no key in wrong decrypts"));
     expect(await site.admin("cluster")).not.toHaveProperty("rebuild_source");
     expect(await site.admin("config")).toEqual(before);
-    expect(await site.kvorum(`${line} right`, given)).toMatchObject({ code: 0 });
+    expect(await site.kvorum(`${line} right`, given)).toMatchObject(
+      success("--follow --encryption-key-file"),
+    );
     expect(await site.admin("hashes")).toEqual(await source.admin("hashes"));
   });
 

@@ -5,7 +5,7 @@ import { type Setting, UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { environmentOf, withProgress } from "./environment.ts";
-import { rebuildAt, replaceRebuild, whileUnfinished } from "./flags.ts";
+import { encryptionKeyFile, rebuildAt, replaceRebuild, whileUnfinished } from "./flags.ts";
 import { sectionsOf } from "./restore.ts";
 import { RestoreProgress } from "./restore-progress.ts";
 import { historyCommand } from "./restore-report.ts";
@@ -24,7 +24,8 @@ export const rebuild: Run = async (context) => {
       ? withProgress(error, "the rebuild has not finished: repeat the command to resume it")
       : error;
   });
-  return print(context, documentOf(result), () => textOf(result));
+  const isEncrypted = values.get(encryptionKeyFile) !== undefined;
+  return print(context, documentOf(result), () => textOf(result, isEncrypted));
 };
 
 /** Clients act on the state as soon as the cluster opens, so a warning would come too late (R95). */
@@ -86,18 +87,19 @@ function documentOf(result: Rebuilt): object {
   };
 }
 
-function textOf(result: Rebuilt): string {
+function textOf(result: Rebuilt, isEncrypted: boolean): string {
   if (result.state === "unchanged")
     return `the cluster was rebuilt from ${result.source} already, and is open; nothing was changed\n`;
   const { restored, unchanged, expired } = totalOf(result.restored);
   const keys = `${plural(restored + unchanged, "key")} in ${plural(result.restored.keyspaces.length, "keyspace")}`;
+  const archiver = `kvorum backup --follow${isEncrypted ? " --encryption-key-file FILE" : ""}`;
   const lines = [
     `rebuilt from ${result.source}: ${keys}, ${plural(result.tokens, "stored token")}`,
     "not restored:",
     ...result.omissions.map((text) => `  ${text}`),
     ...(expired === 0 ? [] : [`  ${plural(expired, "key")} that had expired`]),
     `  ${neverRestored}`,
-    "the cluster is open to clients; archive it to a new destination with kvorum backup --follow",
+    `the cluster is open to clients; archive it to a new destination with ${archiver}`,
   ];
   return `${lines.join("\n")}\n`;
 }
