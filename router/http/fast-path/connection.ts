@@ -293,6 +293,7 @@ export class FastConnection implements Receiver {
     onResponse: this.#onResponse,
     isDisconnected: () => this.#socket.destroyed,
     hasClientEnded: () => this.#hasClientEnded,
+    disconnect: () => this.destroy(),
   };
 
   readonly #flush = (): void => {

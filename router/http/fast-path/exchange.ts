@@ -1,7 +1,7 @@
 import { STATUS_CODES } from "node:http";
 import type { Clock } from "#runtime";
 import type { Target } from "../request/target.ts";
-import { type ChunkedResponse, Exchange, type ExchangeOptions } from "../server/exchange.ts";
+import { type ChunkedResponse, Exchange, type ExchangeOptions, type OpenStream } from "../server/exchange.ts";
 import type { ParsedFields } from "./head-parser.ts";
 
 /** How long a connection may be idle between requests. */
@@ -16,10 +16,11 @@ export interface ExchangeOwner {
   isDisconnected(): boolean;
   /** Whether the client has closed its side. */
   hasClientEnded(): boolean;
+  disconnect(): void;
 }
 
 /** An exchange on the fast path. It serialises its own response, to the same bytes as node:http would. */
-export class FastExchange extends Exchange implements ChunkedResponse {
+export class FastExchange extends Exchange implements ChunkedResponse, OpenStream {
   /** What is ready of the serialised response and has not been sent, as Latin-1. */
   text: string | undefined = undefined;
   /** A large body, which is sent separately from `text`. */
@@ -30,6 +31,7 @@ export class FastExchange extends Exchange implements ChunkedResponse {
   /** The request failed from overload or a timeout, so its response's size does not predict later ones. */
   isOverload = false;
   readonly #owner: ExchangeOwner;
+  readonly #shared: ExchangeOptions;
 
   constructor(
     method: string,
@@ -41,6 +43,7 @@ export class FastExchange extends Exchange implements ChunkedResponse {
   ) {
     super(method, fields, target, requestId, options);
     this.#owner = owner;
+    this.#shared = options;
   }
 
   /** The size of `text` and `body`. */
@@ -76,7 +79,15 @@ export class FastExchange extends Exchange implements ChunkedResponse {
     if (isFinal) text += "0\r\n\r\n";
     this.text = (this.text ?? "") + text;
     this.isComplete = isFinal;
+    if (isFinal) this.#shared.streams.delete(this);
+    else this.#shared.streams.add(this);
+    this.checkToken();
     this.#owner.onResponse(this, text.length);
+  }
+
+  /** A response in parts is a stream, which ends with its token (R83). */
+  checkToken(): void {
+    if (this.#shared.tokens.refresh(this.grant) === undefined) this.#owner.disconnect();
   }
 
   /** Adds the status line and the fields of the connection. */
