@@ -7,6 +7,9 @@ it.each([
   ["a process that a test starts", cleanEnvironment],
   ["a process that inherits the environment", inheritedEnvironment],
 ])("%s has no AWS variable but those that prevent lookups", (_, environment) => {
-  const variables = Object.entries(environment()).filter(([name]) => name.startsWith("AWS_"));
+  // Another test of this worker may have loaded the credential chain, which silences a warning by a variable.
+  const variables = Object.entries(environment()).filter(([name]) =>
+    /^AWS_(?!SDK_JS_NODE_VERSION)/.test(name),
+  );
   expect(Object.fromEntries(variables)).toEqual(noAwsLookups);
 });
