@@ -290,6 +290,8 @@ describe("the package as it is packed", () => {
       "top",
       "count --prefix a",
       "queues",
+      "archives",
+      "open",
       "nats-config --cluster prod a.example b.example c.example",
       "init a.example b.example c.example",
       "certs",
@@ -301,6 +303,12 @@ describe("the package as it is packed", () => {
     await kvorum("import", await kvorum("export"));
     await kvorum("backup backup");
     await kvorum("restore backup");
+    const rebuilt = await runCommand(process.execPath, [main, "rebuild", "backup"], {
+      folder: app,
+      environment,
+    });
+    expect(rebuilt).toMatchObject({ code: 1, err: expect.stringContaining("so nothing was changed") });
+    ran.add("rebuild");
     // Its exit code depends on the machine.
     const doctor = await runCommand(process.execPath, [main, "doctor"], { folder: app, environment });
     expect(doctor.out).toContain("nats-server");
