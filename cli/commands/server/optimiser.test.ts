@@ -45,5 +45,5 @@ it("optimises early only after a second in which the event loop had time to spar
   expect(flagsAfter(10_000, 0.1)).toEqual([]);
   expect(flagsAfter(750, 0.9)).toEqual([]);
   expect(flagsAfter(10_000, 0.9)).toEqual(thresholds.early);
-  expect(flagsAfter(150, 0.1)).toEqual(thresholds.usual);
+  expect(flagsAfter(250, 0.1)).toEqual(thresholds.usual);
 });

@@ -1,12 +1,11 @@
 import { setFlagsFromString } from "node:v8";
 import type { Clock } from "#runtime";
 
-/** Short, because a follower that becomes a leader would otherwise compile all its functions at once. */
-const periodMs = 100;
+const periodMs = 250;
 /** A period is busy if the event loop was idle for less than this share of it. */
 const idleShareMin = 0.5;
 /** Early optimisation needs this many periods in a row that are not busy. */
-const quietPeriodsMin = 10;
+const quietPeriodsMin = 4;
 
 /** V8's thresholds for optimising a function: after a few hundred calls, and its defaults. */
 export const thresholds: Readonly<Record<"early" | "usual", readonly string[]>> =
