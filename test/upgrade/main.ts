@@ -121,8 +121,9 @@ async function upgrade(cluster: Cluster, checkout: string, partition: Partition)
   say(
     `cluster version ${before} → ${await versionOf(cluster)}; calls that failed: ${failed.join("; ") || "none"}`,
   );
-  const violations = [...gating, ...recorder.verdict(), ...(await increments.violations())];
-  violations.push(...(await loads.finish()));
+  // The verdict blocks this process, which renews the leases of the loads.
+  const ofLoads = await loads.finish();
+  const violations = [...gating, ...recorder.verdict(), ...(await increments.violations()), ...ofLoads];
   say(`${increments.calls} increments through this build's client`);
   if (violations.length === 0)
     say(`${load.results.length} calls, ${recorder.acknowledged} writes acknowledged, 0 lost, linearizable`);
