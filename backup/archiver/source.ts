@@ -2,7 +2,7 @@ import { type ApiType, commitTimesSince } from "#proto";
 import { basePath, durationOf, type Received } from "#proto/responses";
 import type { KeyspaceFacts } from "../archive/archive-index.ts";
 import type { Survey } from "../archive/index-changes.ts";
-import { type Cluster, fetchAll, fetchOne, type Query, sendJson } from "../base/cluster.ts";
+import { type Cluster, getCluster, listKeyspaces, type Query, sendJson } from "../base/cluster.ts";
 import { BackupError, ClusterError } from "../base/errors.ts";
 import { ConfigurationReader } from "../configuration/reader.ts";
 
@@ -44,15 +44,14 @@ export function clusterSource(
   // Each stream starts at another node, so that a node that is cut off cannot hold every retry.
   const open = (path: string, query: Query): Promise<Lines> =>
     client.open(streams++).lines({ method: "GET", path, query }, true);
-  const list = (): Promise<readonly Received<"Keyspace">[]> =>
-    fetchAll<"Keyspace">(client.open(), "/v1/admin/keyspaces");
+  const list = (): Promise<readonly Received<"Keyspace">[]> => listKeyspaces(client.open());
   let known: Omit<Survey, "keyspaces"> | undefined;
   return {
     async survey() {
       // The list must be read after its count, so that it lacks a counted keyspace only if that was deleted.
       // The count rarely changes, so both are requested together: each survey delays a segment.
       const [status, early] = await Promise.all([
-        fetchOne<"Cluster">(client, "/v1/admin/cluster"),
+        getCluster(client),
         known === undefined ? undefined : list(),
       ]);
       const { cluster_id: cluster, version, keyspaces_created: lastKeyspace } = status;

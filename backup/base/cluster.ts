@@ -63,6 +63,18 @@ export async function fetchAll<Name extends SchemaName>(
   return items;
 }
 
+export function listKeyspaces(api: Api): Promise<readonly Received<"Keyspace">[]> {
+  return fetchAll<"Keyspace">(api, "/v1/admin/keyspaces");
+}
+
+export function getCluster(cluster: Cluster): Promise<Received<"Cluster">> {
+  return fetchOne<"Cluster">(cluster, "/v1/admin/cluster");
+}
+
+export function getSettings(cluster: Cluster): Promise<Received<"Settings">> {
+  return fetchOne<"Settings">(cluster, "/v1/admin/config");
+}
+
 const jsonHeaders = { "content-type": "application/json" };
 
 /** Sends a write that is not retried if its outcome is unknown. */

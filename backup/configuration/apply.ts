@@ -4,7 +4,7 @@
  * @module
  */
 import { asDocument } from "#proto/responses";
-import { type Cluster, fetchAll, type Request, sendOnce } from "../base/cluster.ts";
+import { type Cluster, listKeyspaces, type Request, sendOnce } from "../base/cluster.ts";
 import { ClusterError } from "../base/errors.ts";
 import type { Configuration, KeyspaceOptions } from "../format/configuration.ts";
 import { hashesPath, optionsOf } from "./reader.ts";
@@ -50,7 +50,7 @@ export async function applyKeyspaceOptions(
   cluster: Cluster,
   wanted: readonly (Pick<KeyspaceOptions, "name"> & Partial<KeyspaceOptions>)[],
 ): Promise<readonly string[]> {
-  const listed = (await fetchAll<"Keyspace">(cluster.open(), keyspacesPath)).map(optionsOf);
+  const listed = (await listKeyspaces(cluster.open())).map(optionsOf);
   const existing = new Map(listed.map((options) => [options.name, options]));
   const missed: string[] = [];
   for (const options of wanted) {

@@ -1,7 +1,7 @@
 import { rebuildSince } from "#proto";
 import { asDocument, basePath, type Received } from "#proto/responses";
 import { invariant } from "#runtime";
-import { type Cluster, fetchAll, fetchOne, sendOnce } from "../base/cluster.ts";
+import { type Cluster, fetchOne, getCluster, listKeyspaces, sendOnce } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError, ClusterError, isTransient } from "../base/errors.ts";
 import { applyKeyspaceOptions, applySettings, applyTokens } from "../configuration/apply.ts";
@@ -90,7 +90,7 @@ export class Rebuild {
       try {
         if (!(await keyspacesOf(cluster)).includes("default"))
           throw new BackupError("unavailable", "the default keyspace does not exist yet: start all nodes");
-        return await fetchOne<"Cluster">(cluster, "/v1/admin/cluster");
+        return await getCluster(cluster);
       } catch (error) {
         if (!isTransient(error) || clock.nowMs() >= endMs) throw error;
         if (error instanceof ClusterError && error.problem.token_awaits_rebuild === true) {
@@ -215,7 +215,7 @@ export class Rebuild {
       .filter(({ name, historyMs }) => historyMs > 0 && keyspaces?.some((one) => one.name === name) !== true)
       .map(({ name, historyMs }) => ({ name, history_ms: historyMs }));
     return [
-      ...omissionsOf(section, await fetchAll<"Keyspace">(cluster.open(), "/v1/admin/keyspaces")),
+      ...omissionsOf(section, await listKeyspaces(cluster.open())),
       ...(await applySettings(cluster, settings)),
       ...(await applyKeyspaceOptions(cluster, [...histories, ...(keyspaces ?? [])])),
       // An empty list removes the tokens of another source.

@@ -15,7 +15,7 @@ import {
   type Problem,
   plainText,
 } from "#proto/responses";
-import { type Api, type Cluster, longRequestMsMax, type Request } from "../base/cluster.ts";
+import { type Api, type Cluster, getSettings, longRequestMsMax, type Request } from "../base/cluster.ts";
 import { type Environment, type Timers, wallMs } from "../base/environment.ts";
 import { BackupError, ClusterError } from "../base/errors.ts";
 import type { JsonBytes, Row } from "../format/rows.ts";
@@ -303,9 +303,7 @@ async function holds(api: Api, base: string, { key, value }: Write): Promise<boo
 export async function checkValueSize(cluster: Cluster, bytes: number, describe: string): Promise<void> {
   let limit: unknown;
   try {
-    limit = asDocument(await cluster.open().json({ method: "GET", path: "/v1/admin/config" }))[
-      "max_value_bytes"
-    ];
+    limit = (await getSettings(cluster))["max_value_bytes"];
   } catch (error) {
     if (!(error instanceof BackupError)) throw error;
   }

@@ -1,6 +1,6 @@
 import { type Backoff, backoffMs } from "#client/backoff";
 import { asDocument, type Received } from "#proto/responses";
-import { fetchAll, fetchOne, sendOnce } from "../base/cluster.ts";
+import { fetchOne, listKeyspaces, sendOnce } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
 import type { Shape, SourceKeyspace } from "./saved-keyspace.ts";
@@ -48,8 +48,7 @@ export class KeyspaceRestorer {
    */
   async inspect(keyspaces: readonly SourceKeyspace[]): Promise<void> {
     const unseen = keyspaces.filter(({ name }) => !this.#states.has(this.#into ?? name));
-    const existing =
-      unseen.length === 0 ? [] : await fetchAll<"Keyspace">(this.#context.cluster.open(), path);
+    const existing = unseen.length === 0 ? [] : await listKeyspaces(this.#context.cluster.open());
     for (const saved of unseen) {
       const name = this.#into ?? saved.name;
       const found = existing.find((one) => one.name === name);

@@ -4,7 +4,7 @@
  */
 
 import { basePath, plainText, withAction } from "#proto/responses";
-import { type Api, fetchAll } from "../base/cluster.ts";
+import { type Api, listKeyspaces } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
 import { interruptible, type UntilInterrupted } from "../base/interruption.ts";
@@ -207,7 +207,7 @@ export class Restorer {
       if (await target.hasOtherKeys(prefix, dryRun !== true)) this.#withOtherKeys.push(target.name);
     if (!this.#isWholeCluster || (keyspace ?? prefix ?? into) !== undefined) return;
     const api = this.#context.cluster.open();
-    for (const { name = "" } of await fetchAll<"Keyspace">(api, "/v1/admin/keyspaces")) {
+    for (const { name = "" } of await listKeyspaces(api)) {
       const stored = new StoredRows(this.#context, api, basePath(name));
       if (!this.#found.has(name) && (await stored.hasMoreThan(0))) this.#withOtherKeys.push(name);
     }

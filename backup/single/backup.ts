@@ -2,7 +2,7 @@ import { join } from "node:path";
 import { type Backoff, backoffMs } from "#client/backoff";
 import { basePath } from "#proto/responses";
 import { plural } from "#runtime";
-import { type Api, fetchAll, fetchOne, type Query } from "../base/cluster.ts";
+import { type Api, getCluster, listKeyspaces, type Query } from "../base/cluster.ts";
 import { type Environment, wallMs } from "../base/environment.ts";
 import { BackupError, hasCode, KeyError } from "../base/errors.ts";
 import type { Files } from "../base/files.ts";
@@ -100,8 +100,8 @@ async function readConfiguration(
   { keyspace }: BackupOptions,
 ): Promise<Configuration | undefined> {
   try {
-    const listed = await fetchAll<"Keyspace">(cluster.open(), "/v1/admin/keyspaces");
-    const status = keyspace === undefined ? await fetchOne<"Cluster">(cluster, "/v1/admin/cluster") : {};
+    const listed = await listKeyspaces(cluster.open());
+    const status = keyspace === undefined ? await getCluster(cluster) : {};
     return limitedTo(keyspace, await new ConfigurationReader(cluster, log).read(status, listed));
   } catch (error) {
     if (!(error instanceof BackupError)) throw error;
@@ -119,7 +119,7 @@ async function backUp(
   const { cluster, clock } = context;
   const api = cluster.open();
   const wanted = options.keyspace;
-  const all = await fetchAll<"Keyspace">(api, "/v1/admin/keyspaces");
+  const all = await listKeyspaces(api);
   const names = all.flatMap(({ name }) => (name === undefined ? [] : [name]));
   if (wanted !== undefined && !names.includes(wanted))
     throw new BackupError("notFound", `keyspace ${wanted} does not exist`);

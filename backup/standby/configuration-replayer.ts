@@ -1,4 +1,4 @@
-import { fetchAll, fetchOne } from "../base/cluster.ts";
+import { getSettings, listKeyspaces } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
 import { applyKeyspaceOptions, applySettings, applyTokens } from "../configuration/apply.ts";
@@ -44,11 +44,11 @@ export class ConfigurationReplayer {
   async #apply(configuration: Configuration, isLoading: boolean): Promise<void> {
     const { cluster } = this.#context;
     const { settings = {}, keyspaces, tokens } = configuration;
-    const listed = isLoading ? [] : await fetchAll<"Keyspace">(cluster.open(), "/v1/admin/keyspaces");
+    const listed = isLoading ? [] : await listKeyspaces(cluster.open());
     const next = JSON.stringify([configuration, listed.map(({ serial }) => serial)]);
     if (next === this.#applied) return;
     // The standby may lag, so it must still accept the values from before a limit was lowered.
-    const { max_value_bytes: limit } = await fetchOne<"Settings">(cluster, "/v1/admin/config");
+    const { max_value_bytes: limit } = await getSettings(cluster);
     const missed = [
       ...(await applySettings(cluster, settings, Number(limit))),
       ...(await applyKeyspaceOptions(cluster, isLoading ? [] : keyspaces)),

@@ -2,7 +2,7 @@ import { type Backoff, backoffMs } from "#client/backoff";
 import { formatTime } from "#proto/times";
 import { DamageError } from "../archive/objects.ts";
 import { type Archive, openArchive } from "../archive/reader.ts";
-import { type Cluster, fetchOne, sendJson } from "../base/cluster.ts";
+import { type Cluster, getCluster, sendJson } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError, ClusterError, isTransient } from "../base/errors.ts";
 import type { Store } from "../base/store.ts";
@@ -162,11 +162,7 @@ export class Replayer {
   async #begin(archive: Archive, { position, serial, state }: Status): Promise<Position> {
     const context = this.#context;
     const { location } = archive.store;
-    const {
-      cluster,
-      cluster_id: id,
-      closed,
-    } = await fetchOne<"Cluster">(context.cluster, "/v1/admin/cluster");
+    const { cluster, cluster_id: id, closed } = await getCluster(context.cluster);
     if (closed === true)
       throw new BackupError(
         "unavailable",
