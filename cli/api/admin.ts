@@ -1,7 +1,7 @@
 import { type AdminRequest, adminMethodsOf } from "#client/admin";
 import type { Partly } from "#proto/responses";
 import type { Context } from "../command.ts";
-import { type Api, openApi } from "./api.ts";
+import { type Api, openApi, parseResponse } from "./api.ts";
 import { asDocument, type Document, fetchAll } from "./documents.ts";
 import { queryOf } from "./request.ts";
 
@@ -38,5 +38,5 @@ async function sendChange(api: Api, { method, path, query, body = {} }: AdminReq
   const content = fields === "{}" ? {} : { headers: { "content-type": "application/json" }, body: fields };
   const reply = await api.call({ method, path, query: queryOf(query), once: true, ...content });
   const text = new TextDecoder().decode(reply.body);
-  return text === "" ? {} : asDocument(JSON.parse(text));
+  return text === "" ? {} : asDocument(parseResponse(text));
 }

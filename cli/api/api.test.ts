@@ -27,6 +27,14 @@ const unknown = { outcome: "unknown", retryable: true };
 const refused = { outcome: "not_applied", retryable: true };
 const done: MockResponse = { body: '{"revision":7}' };
 
+it.each(["status", "nodes drain n1"])("says so if the response to %s is not JSON", async (command) => {
+  first.respond = () => ({ body: "<html>" });
+  expect(await kvorum(...command.split(" "))).toMatchObject({
+    code: 1,
+    err: expect.stringContaining("is not JSON"),
+  });
+});
+
 describe("--timeout", () => {
   it("covers all URLs together, and gives each a share", async () => {
     first.respond = () => "silence";
