@@ -68,8 +68,8 @@ it("the cost of a write includes rare compactions", () => {
 });
 
 it("the table of shards has a column for each cluster, also for one that was not killed", () => {
-  const kills = [300, 900, 400].map((gapMs) => ({ led: 334, gapMs, medianShardMs: 200, recoveryMs: 4_000 }));
-  const failover = { probeMs: 40, acknowledged: 5000, failed: 12, lost: 1, staleReads: 2, kills };
+  const kills = [300, 900, 400].map((gapMs) => ({ led: 334, gapMs, probeMs: 40, recoveryMs: 4_000 }));
+  const failover = { acknowledged: 5000, failed: 12, lost: 1, staleReads: 2, kills };
   const common = {
     readyMs: 4200,
     nodeResidentBytes: 200 * 2 ** 20,

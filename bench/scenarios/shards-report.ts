@@ -26,7 +26,7 @@ export function shardsReport(results: readonly ShardsResult[]): string {
         "failed calls of these",
         ({ bursts: { write, read, scan } }) => write.failed + read.failed + scan.failed,
       ),
-      killed("gap without a kill, ms", ({ probeMs }) => probeMs),
+      killed("gap without a kill, ms", ({ kills }) => median(kills.map(({ probeMs }) => probeMs))),
       killed("gap, median, ms", (failover) => median(gaps(failover))),
       killed("gap, largest, ms", (failover) => Math.max(...gaps(failover))),
       killed("lost writes and stale reads", ({ lost, staleReads }) => lost + staleReads),

@@ -29,7 +29,7 @@ export interface ShardsResult {
 
 /** The delay before the idle measurement, during which groups quiesce and caches and the JIT settle. */
 const settleMs = 10_000;
-/** Beyond this, the gap would measure the writes of the probe, and each recovery would take minutes. */
+/** Beyond this, each recovery would take minutes. */
 const failoverShardsMax = 2_000;
 
 export async function measureShards(kvorum: Kvorum, options: ShardsOptions): Promise<ShardsResult> {
