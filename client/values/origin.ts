@@ -98,18 +98,30 @@ function traceArray(stored: unknown[], seen: unknown[], name: string, visitor: V
 
 /** False if the schema has filtered or sorted the array, so that the positions do not correspond. */
 function hasSameElements(stored: unknown[], seen: unknown[]): boolean {
-  if (stored.length !== seen.length) return false;
-  const both = [stored, seen.map(jsonFormOf)];
-  const first = both[1]?.[0];
-  const isShared = (field: string): boolean =>
-    both.every((list) => list.every((element) => isObject(element) && isScalar(element[field])));
-  const shared = isObject(first) ? Object.keys(first).filter(isShared) : [];
-  const summaryOf = (element: unknown): string =>
-    isObject(element) ? shared.map((field) => element[field]).join("\0") : `${jsonTextOf(element)}`;
-  const [before = [], after = []] = both.map((list) => list.map(summaryOf));
-  if (before.every((summary, i) => summary === after[i])) return true;
-  after.sort();
-  return before.sort().some((summary, i) => summary !== after[i]);
+  return stored.length === seen.length && !isReordered(stored, seen);
+}
+
+/**
+ * Whether two lists, or one field of their objects at any depth, have the same values in different orders.
+ * Each field is compared alone, because the schema may have changed the others.
+ */
+function isReordered(stored: unknown[], output: unknown[]): boolean {
+  if (stored.every((value, i) => value === output[i])) return false;
+  const seen = output.map(jsonFormOf);
+  const summaryOf = (value: unknown): string => (isObject(value) ? "{}" : `${jsonTextOf(value)}`);
+  const before = stored.map(summaryOf);
+  const after = seen.map(summaryOf);
+  const isEqual = (): boolean => before.every((summary, i) => summary === after[i]);
+  if (!isEqual()) {
+    before.sort();
+    after.sort();
+    if (isEqual()) return true;
+  }
+  const first = seen.find(isObject);
+  if (first === undefined || !stored.some(isObject)) return false;
+  const valuesOf = (list: unknown[], field: string): unknown[] =>
+    list.map((value) => (isObject(value) ? value[field] : undefined));
+  return Object.keys(first).some((field) => isReordered(valuesOf(stored, field), valuesOf(seen, field)));
 }
 
 /** The name of a stored field that the output lacks, at any depth. It is cheap enough for every read. */

@@ -2,7 +2,7 @@
  * Keeps the stored data that a schema hides through a read-modify-write (R98, ADR 79).
  * @module
  */
-import type { Warn } from "../arguments/check.ts";
+import { ignore, type Warn } from "../arguments/check.ts";
 import type { Key } from "../base/types.ts";
 import { textOf } from "./bytes.ts";
 import {
@@ -74,7 +74,8 @@ export class Rewrite {
       encode: (value) => this.#encode(codec, parts, place, value),
       decode: async (bytes) => {
         const decoded = await parts.read(bytes);
-        if (!this.#hasEnded) this.#trace(parts, place, decoded);
+        const constants = await constantsOf(parts, bytes, decoded);
+        if (!this.#hasEnded) this.#trace(parts, place, decoded, constants);
         return decoded.value;
       },
     };
@@ -112,10 +113,15 @@ export class Rewrite {
     for (const value of this.#marked) Reflect.deleteProperty(value, mark);
   }
 
-  #trace<T>({ schema }: SchemaParts<T>, place: Place, { encoded, stored, value: output }: Decoded<T>): void {
+  #trace<T>(
+    { schema }: SchemaParts<T>,
+    place: Place,
+    { encoded, stored, value: output }: Decoded<T>,
+    constants: ReadonlySet<object>,
+  ): void {
     const visitor: Visitor = {
-      part: (value, origin) => this.#traced.set(value, { origin, place }),
-      element: (value, origin) => this.#mark(value, { origin, place }),
+      part: (value, origin) => constants.has(value) || this.#traced.set(value, { origin, place }),
+      element: (value, origin) => constants.has(value) || this.#mark(value, { origin, place }),
     };
     const id = idOf(place);
     const origin = traceOrigin(stored, output, JSON.stringify(id), visitor);
@@ -184,6 +190,24 @@ export class Rewrite {
     const restored = await restore(parts, encoded, patches.all, this.#warn);
     return withLargeIntegers(restored, integers, this.#warn);
   }
+}
+
+/**
+ * Finds the objects that a schema returns for every read, such as the fallback of `catch`, by reading again.
+ * One of them may stand in many places and keys, so its identity says nothing about its origin.
+ * @returns a set that has those of `decoded`; empty if the read has hidden nothing
+ */
+async function constantsOf<T>(
+  parts: SchemaParts<T>,
+  bytes: Uint8Array,
+  decoded: Decoded<T>,
+): Promise<Set<object>> {
+  const objects = new Set<object>();
+  if (!traceOrigin(decoded.stored, decoded.value, "", { part: ignore, element: ignore })?.hides)
+    return objects;
+  const { stored, value } = await parts.read(bytes);
+  traceOrigin(stored, value, "", { part: (part) => objects.add(part), element: ignore });
+  return objects;
 }
 
 /**

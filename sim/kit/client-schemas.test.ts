@@ -240,6 +240,38 @@ describe("R98: a schema that changes its input", () => {
     expect(warnings).toHaveLength(1);
   });
 
+  it.each<[string, (n: number) => object]>([
+    ["a date", (n) => ({ at: new Date(n).toISOString() })],
+    ["a nested field", (n) => ({ rank: { n } })],
+    ["a field beside a changed one", (n) => ({ n, name: `N${n}` })],
+  ])("notices that it has sorted an array by %s", async (_, fieldsOf) => {
+    const Item = z.object({
+      done: z.boolean(),
+      at: z.coerce.date().optional(),
+      rank: z.object({ n: z.number() }).optional(),
+      n: z.number().optional(),
+      name: z.string().toLowerCase().optional(),
+    });
+    const orderOf = ({ at, rank, n }: z.infer<typeof Item>): number => Number(at ?? rank?.n ?? n);
+    const codec = json(z.array(Item).transform((list) => list.sort((a, b) => orderOf(a) - orderOf(b))));
+    const before = [2, 1].map((n) => ({ done: false, ...fieldsOf(n), x: n }));
+    expect(await updated(codec, before, (old) => old.slice(0, 1))).not.toMatchObject([{ x: 2 }]);
+    expect(warnings).toEqual([expect.stringContaining("a write drops stored data")]);
+  });
+
+  it("does not take its constant fallback for one value that has moved between keys", async () => {
+    const tags = z.array(z.string()).catch([]);
+    const codec = json(z.object({ n: z.number(), tags, look: z.object({ c: z.string() }).catch({ c: "" }) }));
+    const before = [1, 2].map((n) => ({ n, tags: [n], look: { c: n, [`x${n}`]: n } }));
+    await kv.putMany([...before, { n: 3 }].map((value) => [`k/${value.n}`, value] as const));
+    await kv.transaction(async (tx) => {
+      const keys = tx.at("k/", codec);
+      for (const { key, value } of await keys.scan({})) keys.put(key, { ...value, n: 0 });
+    });
+    const after = [...before, { tags: [], look: { c: "" } }].map((value) => ({ ...value, n: 0 }));
+    expect([await Promise.all(["k/1", "k/2", "k/3"].map((key) => raw(key))), warnings]).toEqual([after, []]);
+  });
+
   it("keeps the fields through a change of variant, except those that the new one reads", async () => {
     const open = z.object({ state: z.literal("open") });
     const closed = z.object({ state: z.literal("closed"), reason: z.string().optional() });
