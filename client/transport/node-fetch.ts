@@ -21,8 +21,9 @@ export function builtin<T>(name: string): T | undefined {
 }
 
 /**
- * Whether a function has the name, the number of parameters and the properties of one of Node's own. Mocks
- * and wrappers differ in one of these, or are proxies. So do the native functions of other runtimes.
+ * Whether a function has the name, the number of parameters and the properties of one of Node's own. Mocks,
+ * most wrappers and the native functions of other runtimes differ in one of these, or are proxies. It judges
+ * only the functions that are in place when the client loads; identity reveals every later replacement.
  */
 function isOriginal(candidate: unknown, name: string, parameters: number): boolean {
   const util = builtin<typeof import("node:util")>("util");
@@ -65,20 +66,23 @@ function isPlainAgent(dispatcher: Globals[symbol]): boolean {
 
 /** The diagnostics channels on which `node:http` reports a client's requests. */
 let channels: readonly { readonly hasSubscribers: boolean }[] | undefined;
-const checkedRequests = new WeakMap<object, boolean>();
+const originalRequests = [originalRequest("http", 3), originalRequest("https", 0)];
+
+/** @returns undefined if the program had replaced it before it loaded the client */
+function originalRequest(protocol: string, parameters: number): unknown {
+  const request = builtin<HttpModule>(protocol)?.request;
+  return isOriginal(request, "request", parameters) ? request : undefined;
+}
 
 /** Whether the program intercepts or traces the requests of `node:http`, as mocks and instrumentation do. */
 export function isObserved(url: string): boolean {
-  const protocol = protocolOf(url);
-  const { request } = builtin(protocol) as HttpModule;
-  if (!checkedRequests.has(request))
-    checkedRequests.set(request, isOriginal(request, "request", protocol === "http" ? 3 : 0));
+  const { request } = builtin(protocolOf(url)) as HttpModule;
   channels ??= ["request.created", "request.start", "response.finish"].map((name) =>
     (builtin("diagnostics_channel") as typeof import("node:diagnostics_channel")).channel(
       `http.client.${name}`,
     ),
   );
-  return !checkedRequests.get(request) || channels.some(({ hasSubscribers }) => hasSubscribers);
+  return !originalRequests.includes(request) || channels.some(({ hasSubscribers }) => hasSubscribers);
 }
 
 /**

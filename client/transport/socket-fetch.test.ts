@@ -2,10 +2,12 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import http from "node:http";
+import https from "node:https";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import tls from "node:tls";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { Kvorum } from "../kvorum.ts";
+import { isObserved } from "./node-fetch.ts";
 import { closeIdleSockets, socketFetch } from "./socket-fetch.ts";
 
 /** A server that passes each request, of one packet, to `respond`. */
@@ -155,6 +157,20 @@ it("a program that intercepts or traces node:http sees the key requests", async 
   onTestFinished(() => intercepted.mockRestore());
   await kv.get("a");
   expect([traced.mock.calls.length, intercepted.mock.calls.length]).toEqual([1, 1]);
+});
+
+it.each([
+  ["http", http],
+  ["https", https],
+])("a wrapper of %s.request is noticed although it has the name and length of Node's", (protocol, module) => {
+  const original = module.request;
+  onTestFinished(() => void Object.assign(module, { request: original }));
+  function request(...args: Parameters<typeof original>): unknown {
+    return Reflect.apply(original, module, args);
+  }
+  expect(isObserved(`${protocol}://a`)).toBe(false);
+  Object.assign(module, { request: Object.defineProperty(request, "length", { value: original.length }) });
+  expect(isObserved(`${protocol}://a`)).toBe(true);
 });
 
 it("R41: a watch's socket is paused while its events are unread, and resumed when they are read", async () => {
