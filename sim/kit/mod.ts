@@ -11,7 +11,7 @@ export type { TestCluster, TestClusterOptions, TestNode } from "./types.ts";
 
 /**
  * Starts a simulated cluster. Resolves when every shard has its replicas and a leader.
- * @throws TypeError if `partition` or `startTime` is invalid
+ * @throws TypeError if `nodes`, `shards`, `partition` or `startTime` is invalid
  * @throws Error if the cluster does not form within 60 s of virtual time
  */
 export async function startTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
@@ -19,6 +19,9 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
   if (partition !== "hash" && partition !== "range")
     throw new TypeError(`partition must be "hash" or "range", not ${JSON.stringify(partition)}`);
   const { shards = partition === "hash" ? 4 : 1 } = options;
+  for (const [name, count] of Object.entries({ nodes, shards }))
+    if (!Number.isInteger(count) || count < 1)
+      throw new TypeError(`${name} must be a positive integer, not ${JSON.stringify(count)}`);
   const simulation = formCluster(seed, { nodes, shards, partition }, startMsOf(options.startTime));
   const cluster = new Cluster(seed, simulation, clock === "real");
   for (const node of cluster.nodes) await node.open();

@@ -40,12 +40,16 @@ export function environmentSeed(): number | undefined {
   return seed === undefined || seed === "" ? undefined : Number(seed);
 }
 
+/** A shard rejects writes after the year 2112, and a test needs time to advance. */
+const startMsMax = Date.UTC(2100, 0);
+
 /**
  * @returns the time at which a cluster starts, in ms since the Unix epoch; by default the present
  * @throws TypeError if it is not a valid date
  */
 export function startMsOf(startTime: Date | undefined): number {
   if (startTime === undefined) return realWorld.wallMs();
-  if (startTime instanceof Date && startTime.getTime() > 0) return startTime.getTime();
-  throw new TypeError(`startTime must be a Date after 1970, not ${String(startTime)}`);
+  const startMs = startTime instanceof Date ? startTime.getTime() : 0;
+  if (startMs > 0 && startMs <= startMsMax) return startMs;
+  throw new TypeError(`startTime must be a Date after 1970 and up to 2100, not ${String(startTime)}`);
 }

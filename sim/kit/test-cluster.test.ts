@@ -217,3 +217,8 @@ async function* linesOf(response: Response): AsyncGenerator<Record<string, unkno
     }
   }
 }
+
+it.each([{ nodes: 0 }, { shards: 1.5 }, { startTime: new Date("2300-01-01") }])(
+  "the option %j is rejected by its name",
+  (options) => expect(startTestCluster(options)).rejects.toThrow(`${Object.keys(options)[0]} must be a`),
+);
