@@ -61,11 +61,15 @@ function unfinished<T>(own: Declared<T>, name: string, error: unknown): unknown 
   return new KvorumError(error.code, `${error.message}. ${consequence}`, { ...error, cause: error.cause });
 }
 
+/** Holds a key up to which a build has indexed all records. */
+function progressKey(index: StoredIndex): string {
+  return prefixOf(index).slice(0, -1);
+}
+
 async function completeIndex<T>(own: Declared<T>, index: StoredIndex, options?: Call): Promise<void> {
   const { name } = index;
   const { records, entries } = viewsOf(own);
-  // Holds a key up to which all records are indexed. A drop deletes it with the entries.
-  const progress = prefixOf(index).slice(0, -1);
+  const progress = progressKey(index);
   const start = (await entries.get(progress, options))?.value ?? "";
   await inSlices(
     (cursor) => records.scan({ start }, { ...options, cursor, limit: sliceRecords, keysOnly: true }),
@@ -155,13 +159,15 @@ function changeIndex<T>(
   change: (old: StoredIndex | undefined, definition: Definition) => StoredIndex,
 ): Promise<StoredIndex> {
   return own.kv.transaction(async (tx) => {
-    const { root } = txViewsOf(own, tx);
+    const { root, entries } = txViewsOf(own, tx);
     const stored = (await root.get(definitionKey))?.value;
     const definition = stored ?? (await initialDefinition(own));
     const old = definition.find((one) => one.name === name);
     const index = change(old, definition);
     if (index !== old || !stored)
       root.put(definitionKey, [...definition.filter((one) => one !== old), index]);
+    // A full keyspace accepts the definition only together with a delete (R85).
+    if (index.state === "dropped") entries.delete(progressKey(index));
     return index;
   }, options);
 }

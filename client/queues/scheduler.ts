@@ -1,5 +1,6 @@
 import type { Cancel } from "#runtime";
 import { ignore } from "../arguments/check.ts";
+import { KvorumError } from "../base/errors.ts";
 import type { Call, Entry } from "../base/types.ts";
 import { waitingKey } from "../jobs/layout.ts";
 import { encoded } from "../jobs/store.ts";
@@ -10,7 +11,10 @@ import type { Worker } from "./context.ts";
 import type { Partition } from "./partition.ts";
 import { nextTimeMs, parseRecord, recordPrefix, type ScheduleRecord, templatePrefix } from "./schedules.ts";
 
-/** The wait after the cron function has failed. Its result can depend on the time, as when clocks change. */
+/**
+ * The wait after a full keyspace has rejected a job, or the cron function has failed. The function's result
+ * can depend on the time, as when clocks change.
+ */
 const retryMs = 60_000;
 
 /** A version of a schedule that has a next time. */
@@ -110,15 +114,14 @@ export class Scheduler<T> {
   /** The periods that have passed without a worker get one job together. */
   async #add(name: string, pending: Pending, nowMs: number): Promise<void> {
     const { record, revision, nextMs: dueMs } = pending;
-    const { store, report } = this.#worker;
+    const { store } = this.#worker;
     const { prefix, keys } = this.#partition;
     let nextMs: number | null;
     try {
       nextMs = nextTimeMs(name, record, nowMs, store.cron);
     } catch (error) {
       // Another worker may be able to evaluate the expression first.
-      this.#pending.set(name, { ...pending, tryAtMs: nowMs + retryMs });
-      return report(error);
+      return this.#defer(name, pending, nowMs, error);
     }
     const template = await keys.get(templatePrefix + name, this.#call);
     if (template === null) return;
@@ -129,6 +132,23 @@ export class Scheduler<T> {
       op.put(recordKey, { ...record, nextMs }),
       op.put(jobKey, null, { codec: encoded(template.value, template.contentType) }),
     ];
-    await sendTransaction(store.space, { if: [when.revision(recordKey, revision)], then }, true, this.#call);
+    try {
+      await sendTransaction(
+        store.space,
+        { if: [when.revision(recordKey, revision)], then },
+        true,
+        this.#call,
+      );
+    } catch (error) {
+      // The consumer must continue, because its jobs are what makes room (R85).
+      if (!KvorumError.is(error, "keyspace_full")) throw error;
+      this.#defer(name, pending, nowMs, error);
+    }
+  }
+
+  #defer(name: string, pending: Pending, nowMs: number, error: unknown): void {
+    // The watch may have brought a later version during the request.
+    if (!this.#pending.has(name)) this.#pending.set(name, { ...pending, tryAtMs: nowMs + retryMs });
+    this.#worker.report(error);
   }
 }

@@ -6,14 +6,14 @@
 import { kindOf } from "../arguments/check.ts";
 import { msOf } from "../arguments/duration.ts";
 import { badParameter } from "../base/errors.ts";
-import type { Call } from "../base/types.ts";
+import type { Call, Entry, Value } from "../base/types.ts";
 import { Deadline } from "../callbacks/deadline.ts";
 import { attemptsDefault } from "../jobs/layout.ts";
 import type { CronFunction } from "../jobs/types.ts";
 import { op } from "../operations/operations.ts";
 import { sendTransaction } from "../operations/transaction.ts";
-import { textOf } from "../values/bytes.ts";
-import { bytes } from "../values/codec.ts";
+import { textOf, toBytes } from "../values/bytes.ts";
+import { bytes, type Codec } from "../values/codec.ts";
 import type { OpenQueue } from "./context.ts";
 import { decodeIfValid } from "./inspect.ts";
 import type { Schedule, ScheduleOptions } from "./types.ts";
@@ -86,9 +86,24 @@ export async function declareSchedule<T>(
     const firstMs = nextTimeMs(name, timing, store.clock.reachedMs, store.cron);
     const stored = entry ? parseRecord(entry.value) : undefined;
     const nextMs = stored && isSameTiming(stored, timing) ? stored.nextMs : firstMs;
-    tx.at(prefix).put(recordPrefix + name, { ...timing, priority, attempts, nextMs });
+    const record = { ...timing, priority, attempts, nextMs };
+    // Workers declare their schedules when they start, also in a full keyspace, which rejects the writes.
+    if (JSON.stringify(stored) === JSON.stringify(record)) {
+      const template = await tx.at(prefix, bytes).get(templatePrefix + name);
+      if (template && (await holdsPayload(template, payload))) return;
+    }
+    tx.at(prefix).put(recordPrefix + name, record);
     tx.at(prefix, payload).put(templatePrefix + name, "");
   }, deadline.call());
+}
+
+async function holdsPayload(
+  { value, contentType }: Entry<Uint8Array>,
+  payload: Codec<Value>,
+): Promise<boolean> {
+  const wanted = toBytes(await payload.encode(""));
+  const isEqual = value.length === wanted.length && value.every((byte, i) => byte === wanted[i]);
+  return isEqual && contentType === payload.contentType;
 }
 
 function isSameTiming(a: Timing, b: Timing): boolean {

@@ -91,6 +91,7 @@ export async function work<T>(
 
 /** The message of a failed request names random keys, so its warning would be new each time. */
 function causeOf(error: unknown): unknown {
+  if (KvorumError.is(error, "keyspace_full")) return "keyspace_full: delete keys, or raise the size limit";
   return KvorumError.is(error) && error.status > 0 && error.code !== "conflict" ? error.code : error;
 }
 

@@ -1,7 +1,7 @@
 import type { Checker, Model } from "../model/model.ts";
 import type { Command } from "../state/commands.ts";
 
-/** The size of a full keyspace is logged again after it has changed by this share, for error messages. */
+/** The size of a full keyspace is logged again after it has changed by this share, for its reserve. */
 const relogShare = 0.05;
 
 export interface KeyspaceSize {
@@ -24,7 +24,7 @@ export function keyspaceSize({ shards }: Model, keyspace: number): KeyspaceSize 
 
 /**
  * Records which keyspaces have reached their size limits (R85). A full keyspace stays full while the size of
- * a shard is unknown, so that an election does not open it.
+ * a shard is unknown, so that an election does not open it. The growth of the other shards still counts.
  */
 export const recordFullKeyspaces: Checker = (model) =>
   [...model.state.keyspaces.values()].flatMap(({ id, sizeLimit }): Command[] => {
@@ -32,6 +32,7 @@ export const recordFullKeyspaces: Checker = (model) =>
     const { maxBytes, fullBytes } = sizeLimit;
     const { bytes, isComplete } = keyspaceSize(model, id);
     if (fullBytes === undefined) return bytes < maxBytes ? [] : [{ name: "keyspace.full", id, bytes }];
-    const hasChanged = bytes < maxBytes || Math.abs(bytes - fullBytes) > fullBytes * relogShare;
-    return isComplete && hasChanged ? [{ name: "keyspace.full", id, bytes }] : [];
+    const hasGrown = bytes > fullBytes * (1 + relogShare);
+    const hasShrunk = isComplete && (bytes < maxBytes || bytes < fullBytes * (1 - relogShare));
+    return hasGrown || hasShrunk ? [{ name: "keyspace.full", id, bytes }] : [];
   });

@@ -1,6 +1,6 @@
 import type { Txn, TxnOp, TxnOpFailure, TxnOpResult } from "#proto";
 import type { Clock } from "#runtime";
-import { addsData, failedForOthers } from "./core/admission/size-gate.ts";
+import { rejectedAmong } from "./core/admission/size-gate.ts";
 import type { ReadSpec } from "./core/calls/replica-read-call.ts";
 import type { Failure, Served, TxnOutcome } from "./core/outcome.ts";
 import { isFailure, type Procedure, run, wait } from "./core/procedure.ts";
@@ -42,17 +42,18 @@ export function executeOps(
   }
   const txn = { if: none, then: ops, else: none, mode: "independent" } as const;
   router.execute({ keyspace, txn, timeoutMs, id, client, attribution }, (outcome) => {
-    if (failedForOthers(outcome, ops)) {
-      const others = ops.flatMap((op, i) => (addsData(op) ? [] : [i]));
+    const isRejected = rejectedAmong(outcome, ops);
+    if (isRejected !== undefined) {
+      const others = ops.flatMap((op, i) => (isRejected(op) ? [] : [i]));
       const request = {
         keyspace,
-        ops: ops.filter((op) => !addsData(op)),
+        ops: ops.filter((op) => !isRejected(op)),
         timeoutMs,
         id,
         client,
         attribution,
       };
-      for (const [i, op] of ops.entries()) if (addsData(op)) done(outcomeOfOp(outcome, i), i);
+      for (const [i, op] of ops.entries()) if (isRejected(op)) done(outcomeOfOp(outcome, i), i);
       executeOps(router, request, (own, i) => done(own, others[i] ?? 0));
       return;
     }

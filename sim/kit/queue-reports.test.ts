@@ -1,7 +1,7 @@
 /** What a queue reports to its application: warnings, errors and the results of `add`. */
 import { afterAll, afterEach, expect, it } from "vitest";
 import * as z from "zod";
-import { json } from "#client";
+import { json, Kvorum } from "#client";
 import { startTestCluster } from "./mod.ts";
 import { empty, fail, QueueFixture } from "./queue-fixture.ts";
 
@@ -18,6 +18,15 @@ it("an outage gives one warning, however many sessions it ends", async () => {
   await cluster.advance("9s");
   expect(new Set(worker.requests.map(({ what }) => what)).size).toBeGreaterThan(3);
   expect(worker.warnings).toEqual([expect.stringMatching(/^queue "outage": .*(unavailable|timeout)$/)]);
+});
+
+it("a worker that a full keyspace rejects warns of the remedy", async () => {
+  const problem = { code: "keyspace_full", status: 507, detail: "", retryable: false };
+  const stop = new AbortController();
+  const fetch = async () => Response.json(problem, { status: 507 });
+  const client = new Kvorum({ fetch, seams: { warn: (message) => stop.abort(message) } });
+  await client.queue("full").work(fail, { signal: stop.signal });
+  expect(stop.signal.reason).toMatch(/keyspace_full: delete keys, or raise the size limit$/);
 });
 
 it("without onError, each failed attempt is a warning, and these silence no other", async () => {

@@ -68,7 +68,7 @@ export const errorTexts: Readonly<Record<Code, string>> = {
   storage_full:
     "Too few replicas of the shard have free disk space to form a quorum. Writes that add data are rejected; reads and deletes still work. Free up space or add a node.",
   keyspace_full:
-    "The keyspace has reached its `max_bytes`. Writes that add data are rejected; reads and deletes still work. Delete keys, or raise the limit with `kvorum keyspaces set NAME --max-bytes SIZE`.",
+    "The keyspace has reached its `max_bytes`. Writes that add data are rejected; reads and deletes still work. Locks, and transactions that also delete a key, work until a reserve above the limit is used up. Delete keys, or raise the limit with `kvorum keyspaces set NAME --max-bytes SIZE`.",
 };
 
 export function errorsPage(): string {

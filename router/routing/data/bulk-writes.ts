@@ -4,7 +4,7 @@
  */
 import { type Attribution, emptyTxn, type GroupId, type Txn, type TxnOp } from "#proto";
 import type { Random } from "#runtime";
-import { addsData, failedForOthers } from "../core/admission/size-gate.ts";
+import { rejectedAmong } from "../core/admission/size-gate.ts";
 import type { TxnOutcome, WrittenTimes } from "../core/outcome.ts";
 import { all, type Procedure } from "../core/procedure.ts";
 import type { RouteCache } from "../core/routes/route-cache.ts";
@@ -40,8 +40,11 @@ export function* writeByShard(
 ): Procedure<BulkOutcome[]> {
   function* write(part: readonly TxnOp[]): Procedure<BulkOutcome[]> {
     const outcome = yield* execute({ ...emptyTxn, then: part, mode: "independent" });
-    if (failedForOthers(outcome, part))
-      return [{ ops: part.filter(addsData), outcome }, ...(yield* write(part.filter((op) => !addsData(op))))];
+    const isRejected = rejectedAmong(outcome, part);
+    if (isRejected !== undefined) {
+      const others = yield* write(part.filter((op) => !isRejected(op)));
+      return [{ ops: part.filter(isRejected), outcome }, ...others];
+    }
     if (outcome.kind !== "failed" || outcome.code !== "cross_shard" || part.length === 1)
       return [{ ops: part, outcome }];
     // A split has separated the keys.
