@@ -2,9 +2,10 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { channelProtocol, encodeFrames, multiplexType } from "#client/frames";
-import { type ApiType, closedText } from "#proto";
+import { type ApiType, closedText, noBytes } from "#proto";
 import { TestCluster } from "../testing/cluster.ts";
 import { type Ports, TokenCluster } from "../testing/token-cluster.ts";
+import { bytes, TxnCluster } from "../testing/txn-cluster.ts";
 
 const rebuild = { "kvorum-rebuild": "1" };
 const unrestored = `kvorum_${"a".repeat(64)}`;
@@ -103,6 +104,7 @@ describe("R95: a cluster that is founded closed", () => {
     const writer = await cluster.create("writer", [{ role: "write" }]);
     expect(await cluster.send(writer, "PUT /v1/kv/a", 1, rebuild)).toMatchObject(retryable);
     expect((await cluster.send("root", "PUT /v1/kv/a", 1, rebuild)).status).toBe(200);
+    expect((await cluster.send("root", "DELETE /v1/scan?prefix=b", undefined, rebuild)).status).toBe(200);
     expect((await cluster.send("root", "PUT /v1/admin/standby", {})).status).toBe(409);
     expect((await cluster.send(writer, "POST /v1/admin/open", {})).status).toBe(403);
   });
@@ -149,6 +151,59 @@ it("R95: only the rebuild that has begun can finish, and a finished one cannot b
     [409, 409],
   );
   expect((await cluster.send("root", "GET /v1/kv/a")).status).toBe(404);
+});
+
+describe("R95: an operation that was admitted before the cluster", () => {
+  const range = { start: bytes("a"), end: bytes("b") };
+  const intent = { keyspace: "default", range, timeoutMs: 9_000 };
+  const closed = { kind: "failed", code: "unavailable", detail: closedText, outcome: "not_applied" };
+  const change = (cluster: TxnCluster, operation: "close" | "open"): void =>
+    expect(cluster.admin(`cluster.${operation}`, { source: "a" })).toMatchObject({ kind: "ok" });
+
+  /** Runs a range delete, and changes the state before its first write. */
+  function deleteAcross(cluster: TxnCluster, operation: "close" | "open"): unknown {
+    const held: (() => void)[] = [];
+    const outcomes: unknown[] = [];
+    const more = {
+      isRebuild: operation === "open",
+      whenPermitted: (resume: () => void) => held.push(resume),
+    };
+    cluster.front.router.deleteRange({ ...intent, ...more }, (outcome) => outcomes.push(outcome));
+    cluster.until("the delete waits", () => held.length > 0);
+    change(cluster, operation);
+    held[0]?.();
+    cluster.until("the delete has ended", () => outcomes.length > 0);
+    return outcomes[0];
+  }
+
+  it.each(["hash", "range"] as const)("was closed or opened deletes no %s-partitioned key", (partition) => {
+    const cluster = new TxnCluster(partition);
+    cluster.put("a", "1");
+    expect(deleteAcross(cluster, "close")).toMatchObject(closed);
+    expect(deleteAcross(cluster, "open")).toMatchObject({ code: "conflict", outcome: "not_applied" });
+    expect(cluster.values("a")).toEqual(["1"]);
+  });
+
+  it("was closed reverts no key, and purges no version", () => {
+    const cluster = new TxnCluster("range");
+    const { router, services } = cluster.front;
+    cluster.setHistory(600_000);
+    cluster.clock.advance(1_000);
+    const undo = { ...intent, sinceMicros: cluster.clock.wallMicros(), isDryRun: false };
+    cluster.put("a", "1");
+    const versions = router.versions;
+    const held: (() => void)[] = [];
+    router.versions = (...request) => held.push(() => router.versions(...request));
+    const outcomes: unknown[] = [];
+    services.undo(undo, (outcome) => outcomes.push(outcome));
+    router.versions = versions;
+    change(cluster, "close");
+    held[0]?.();
+    router.purge({ ...intent, keys: { start: noBytes, end: noBytes } }, (outcome) => outcomes.push(outcome));
+    cluster.until("both have ended", () => outcomes.length === 2);
+    expect(outcomes).toMatchObject([closed, closed]);
+    expect(cluster.values("a")).toEqual(["1"]);
+  });
 });
 
 it("R11: a cluster below version 7 is not closed", () => {

@@ -14,7 +14,7 @@ import type { RequestHandler, Rpc } from "#transport";
 import { beforeWindow, checkPast } from "./core/admission/past-window.ts";
 import { type Patience, ReadAdmission, type ReadPermit, subjectOf } from "./core/admission/read-admission.ts";
 import { sizeLimitFailure } from "./core/admission/size-gate.ts";
-import { isForeignWrite, standbyFailure } from "./core/admission/standby-gate.ts";
+import { fenceFailure, isForeignWrite, standbyFailure } from "./core/admission/standby-gate.ts";
 import { type Admin, AdminCall, type AdminOutcome } from "./core/calls/admin-call.ts";
 import type { Context } from "./core/calls/call.ts";
 import {
@@ -351,27 +351,32 @@ export class Router {
 
   /** Deletes a range, not atomically. It may stop early; `rest` then says where to continue. */
   deleteRange(intent: RangeDeleteIntent, done: (outcome: RangeDeleteOutcome) => void): void {
-    if (this.context.cache.isStandby) return done(this.#unlessStale(standbyFailure));
-    const { keyspace } = intent;
+    const { keyspace, isRebuild } = intent;
+    const unlessFenced = (reject: (failure: Failure) => void, proceed: () => void): void => {
+      const failure = fenceFailure(this.context.cache, isRebuild);
+      if (failure === undefined) proceed();
+      else reject(failure);
+    };
     const access: KeyspaceAccess = {
       scan: (params, timeoutMs, found) => this.scan({ ...params, keyspace, timeoutMs }, found),
       execute: (write, timeoutMs, executed) =>
-        this.#execute({ ...write, keyspace, timeoutMs }, false, executed),
+        unlessFenced(executed, () => this.#execute({ ...write, keyspace, timeoutMs }, false, executed)),
       hasSlices: () => this.clusterVersion() >= deleteSlicesSince,
       deleteSlice: (write, timeoutMs, deleted) => {
         this.stats.writes++;
         const reject = (failure: Failure): void => deleted({ ...failure, outcome: "not_applied" });
-        this.#admit({ keyspace, timeoutMs }, overheadBytes, reject, (_, leftMs, permit) =>
-          sendSlice(this.context, write, leftMs, permit, deleted),
+        unlessFenced(reject, () =>
+          this.#admit({ keyspace, timeoutMs }, overheadBytes, reject, (_, leftMs, permit) =>
+            sendSlice(this.context, write, leftMs, permit, deleted),
+          ),
         );
       },
     };
-    run(new RangeDelete(access, this.context, intent).run(), done);
+    unlessFenced(done, () => run(new RangeDelete(access, this.context, intent).run(), done));
   }
 
   /** Deletes the versions that key history has of some keys. The caller checks for `commitTimesSince`. */
   purge(intent: PurgeIntent, done: (outcome: PurgeOutcome) => void): void {
-    if (this.context.cache.isStandby) return done(this.#unlessStale(standbyFailure));
     this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs, permit) => {
       permit.release();
       run(

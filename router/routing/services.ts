@@ -5,10 +5,9 @@ import { Accounts } from "./access/tenants/accounts.ts";
 import { RateLimits } from "./access/tenants/rate-limits.ts";
 import { Sharing } from "./access/tenants/sharing.ts";
 import { TokenSync } from "./access/tokens/token-sync.ts";
-import { standbyFailure } from "./core/admission/standby-gate.ts";
+import { fenceFailure } from "./core/admission/standby-gate.ts";
 import { run } from "./core/procedure.ts";
 import { encodedIn } from "./core/routes/route-map.ts";
-import { unlessStale } from "./core/routes/staleness.ts";
 import type { Router } from "./router.ts";
 import type { LeaseBackend } from "./services/leases/calls.ts";
 import { Leases } from "./services/leases/leases.ts";
@@ -70,11 +69,16 @@ export class Services {
   undo(intent: UndoIntent, done: (outcome: UndoOutcome) => void): void {
     const router = this.#router;
     const { context } = router;
-    if (context.cache.isStandby && !intent.isDryRun) return done(unlessStale(context.cache, standbyFailure));
+    const fenced = intent.isDryRun ? undefined : fenceFailure(context.cache);
+    if (fenced !== undefined) return done(fenced);
     const backend: UndoBackend = {
       read: (...request) => router.read(...request),
       versions: (...request) => router.versions(...request),
-      execute: (...request) => router.execute(...request),
+      execute: (write, executed) => {
+        const failure = fenceFailure(context.cache);
+        if (failure === undefined) router.execute(write, executed);
+        else executed(failure);
+      },
       leases: this.leases,
     };
     run(new Undo(backend, context, intent).run(), done);

@@ -107,7 +107,8 @@ export class ScanHandler {
     const page = readDeletePage(exchange, query);
     authoriseRange(grant, "write", page.range);
     const whenPermitted = exchange.audit?.start();
-    this.#options.router.deleteRange({ keyspace, ...page, timeoutMs, whenPermitted }, (outcome) => {
+    const intent = { keyspace, ...page, timeoutMs, whenPermitted, isRebuild: exchange.isRebuild };
+    this.#options.router.deleteRange(intent, (outcome) => {
       if (outcome.kind === "failed") return this.#fail(exchange, outcome);
       const { deleted, rest, action } = outcome;
       exchange.audit?.note({ count: deleted, action, isPartial: rest !== undefined });

@@ -1,6 +1,7 @@
 import { closedText, isWriteOp, standbyPositionKey, standbyText, systemKeyspace } from "#proto";
 import type { Failure } from "../outcome.ts";
 import type { RouteCache } from "../routes/route-cache.ts";
+import { unlessStale } from "../routes/staleness.ts";
 import type { TxnIntent } from "../txn.ts";
 import type { TxnRequest } from "../txn-request.ts";
 
@@ -40,4 +41,12 @@ const openFailure: Failure = {
 export function closureFailure(routes: ClosureRoutes, isRebuild: boolean): Failure | undefined {
   if (routes.isClusterClosed === isRebuild || !routes.loaded) return undefined;
   return routes.isClusterClosed ? closedFailure : openFailure;
+}
+
+/**
+ * Checked before each write of a range delete, a purge or an undo, because the cluster may have become a
+ * standby (R82), or have been closed or opened (R95), since the request was admitted.
+ */
+export function fenceFailure(routes: RouteCache, isRebuild = false): Failure | undefined {
+  return routes.isStandby ? unlessStale(routes, standbyFailure) : closureFailure(routes, isRebuild);
 }

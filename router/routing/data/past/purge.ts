@@ -13,6 +13,7 @@ import {
   purgeMethod,
   readPurgeResponse,
 } from "#proto";
+import { fenceFailure } from "../../core/admission/standby-gate.ts";
 import type { Attempt, Context } from "../../core/calls/call.ts";
 import { ReplicaReadCall } from "../../core/calls/replica-read-call.ts";
 import type { Failure } from "../../core/outcome.ts";
@@ -47,6 +48,8 @@ export function* purge(
   // `from` comes from a client's cursor, which must not reach other keys.
   let start = compareBytes(from, span.start) > 0 ? from : span.start;
   for (let hasProgress = false; ; ) {
+    const fenced = fenceFailure(context.cache);
+    if (fenced !== undefined) return hasProgress ? { kind: "purged", rest: start } : fenced;
     const slice = { span: { ...span, start }, inSlots };
     const response = yield* wait<PurgeResponse | Failure>((done) => {
       new PurgeCall(context, keyspace, slice, Math.min(leftMs(), callMsMax), done).advance();

@@ -52,6 +52,8 @@ export interface RangeDeleteIntent {
   /** The `times` of the previous page, which this page extends. */
   readonly times?: WrittenTimes | undefined;
   readonly timeoutMs: number;
+  /** A rebuild deletes only while the cluster is closed, and a client only while it is open (R95). */
+  readonly isRebuild?: boolean | undefined;
   /** Calls back once the delete may write or end, as when its audit record is stored (R84). */
   readonly whenPermitted?: ((resume: () => void) => void) | undefined;
   /** Tests and the simulator use small slices, so that a few keys take the path of a large range. */
