@@ -546,6 +546,33 @@ describe("an undo of several pages", () => {
     listings.mockRestore();
   });
 
+  it("R78: ends although a page cannot read all the changes between the keys of a transaction", () => {
+    f.as("good", put("j!records/c"));
+    f.as("bad", put("j!a"), put("j!records/a"), put("j!z"));
+    f.as("bad", put("j!b"), put("j!y"));
+    f.as("bad", put("j!c"), put("j!records/c", "bad"));
+    f.as("good", put("j!definition", JSON.stringify([{ name: "younger", generation: 1, state: "ready" }])));
+    f.each("good", [put("j!y", "good"), ...numbered("j!m", 60).map((key) => put(key))]);
+    // Each listing returns one version, and takes a fortieth of the timeout.
+    const { router } = f.front;
+    const versions = router.versions.bind(router);
+    const listings = vi.spyOn(router, "versions").mockImplementation((intent, done) => {
+      f.clock.after(125, () => versions({ ...intent, limit: 1 }, done));
+    });
+    onTestFinished(() => listings.mockRestore());
+    const results = {
+      "j!a": "deleted",
+      "j!records/a": "deleted",
+      "j!z": "deleted",
+      "j!b": "linked",
+      "j!y": "changed",
+      "j!c": "linked",
+      "j!records/c": "index",
+    };
+    expect(f.undo("j!")).toEqual(results);
+    expect(f.values("j!a", "j!z", "j!b", "j!c")).toEqual([undefined, undefined, "old", "old"]);
+  });
+
   it("R77: stops if the window passes its start during the run", () => {
     f.each(
       "bad",

@@ -183,6 +183,32 @@ describe("R99: an undo of a collection", () => {
     expect(await contentsOf(name)).toEqual(before);
   });
 
+  it("does what its dry run says if the action has deleted the definition before the records", async () => {
+    const { mistake, undo } = await usersNamed("early");
+    const before = await contentsOf("early");
+    await kv.deleteRange({ start: "early!", end: "early!records/" }, mistake);
+    await kv.deleteRange({ prefix: "early!" }, mistake);
+    expect(await undo("records/")).toMatchObject({ restored: 0, skipped: 2 });
+    await undo();
+    expect(await contentsOf("early")).toEqual(before);
+  });
+
+  it.each(["12", "21"])("reverts a failed delete and its repeat in the order %s", async (order) => {
+    const parts = ["definition", "index/", "lists/", "records/"];
+    // In a hash keyspace, the first attempt can delete any of the parts.
+    for (let subset = 1; subset < 2 ** parts.length - 1; subset++) {
+      const name = `twice-${order}-${subset}`;
+      const prefix = `${name}!`;
+      await usersNamed(name);
+      const before = await contentsOf(name);
+      for (const part of parts.filter((_, i) => (subset >> i) % 2 === 1))
+        await kv.deleteRange({ prefix: prefix + part }, { action: "delete-1" });
+      await kv.deleteRange({ prefix }, { action: "delete-2" });
+      for (const attempt of order) await kv.undo({ prefix }, { action: `delete-${attempt}` });
+      expect(await contentsOf(name)).toEqual(before);
+    }
+  });
+
   it("reverts an import of an older state, and a delete that has stopped halfway", async () => {
     const { users, mistake, undo } = await usersNamed("import");
     const saved = await kv.scan({ prefix: "import!" }).toArray();

@@ -44,8 +44,14 @@ export function nextPass(at: UndoPosition): UndoPosition | undefined {
   return { ...at, pass: "linked", kept: [[0, timeMicrosMax]] };
 }
 
-export function mayFitOneRound({ linkedKeys, linkedBytes }: UndoPosition): boolean {
-  return linkedKeys <= roundKeysMax && linkedBytes <= roundBytesMax;
+/** Starts the pass `linked` again in several rounds, after the survey that its records then need. */
+export function divided(at: UndoPosition): UndoPosition {
+  const next = { ...at, isDivided: true };
+  return needsRecordSurvey(next) ? { ...next, pass: "survey", hasGrown: false, surveys: 1 } : next;
+}
+
+export function mayFitOneRound({ linkedKeys, linkedBytes, isDivided }: UndoPosition): boolean {
+  return !isDivided && linkedKeys <= roundKeysMax && linkedBytes <= roundBytesMax;
 }
 
 /**

@@ -31,6 +31,8 @@ import { inBatches } from "./writes.ts";
 const readingShare = 0.4;
 /** The versions in a listing of one key. */
 const keyVersionsMax = 64;
+/** With fewer listings, a round that runs out of time has met slow shards, and not too many versions. */
+const longRoundListingsMin = 16;
 
 /** What an undo reads through. */
 export interface ReadBackend {
@@ -65,6 +67,7 @@ export class UndoReader {
   readonly #ownAction: string;
   readonly #deadlineMs: number;
   #hasBegun: boolean;
+  #rounds = 0;
 
   constructor(
     backend: ReadBackend,
@@ -99,14 +102,18 @@ export class UndoReader {
     return resolvedMicros;
   }
 
-  *round(at: UndoPosition): Procedure<Round> {
+  /** @returns undefined if the linked keys lie among more versions than a whole page can read */
+  *round(at: UndoPosition): Procedure<Round | undefined> {
     const { pass, start, untilMicros } = at;
     const { sinceMicros, range: whole } = this.#intent;
     if ((sinceMicros ?? 0) > untilMicros) return { keys: [], next: undefined };
     // A position comes from a client, so it must not widen the range that was authorised.
     const range = pass === "keys" || pass === "derived" ? whole : intersection(whole, at.linkedRange);
     const rules = this.#rules(untilMicros);
-    const mustFinish = pass === "linked" && !at.isDivided && mayFitOneRound(at);
+    const mustFinish = pass === "linked" && mayFitOneRound(at);
+    // Only the first round has the page's whole timeout.
+    const mayGiveUp = mustFinish && start === undefined && this.#rounds === 0;
+    this.#rounds += 1;
     const keys: KeyChanges[] = [];
     let bytes = 0;
     let open: KeyChanges | undefined;
@@ -116,14 +123,12 @@ export class UndoReader {
       if (key === undefined || !mayConcern(pass, key)) return;
       keys.push(key);
       bytes += key.bytes;
-      const { firstMicros } = key;
-      if (firstMicros !== undefined)
-        this.firstMicros = Math.min(this.firstMicros ?? firstMicros, firstMicros);
+      this.#noteFirst(key);
     };
     // The filters are applied here, because a later change that they reject must protect its key.
     const listing = { range, order: "key", sinceMicros, rows: "both", limit: roundKeysMax / 2 } as const;
     let position: SliceStart | undefined = start && { key: start };
-    for (;;) {
+    for (let listings = 1; ; listings++) {
       const { versions, rest }: VersionsPage = yield* this.#list({ ...listing, position });
       for (const version of versions) {
         if (open !== undefined && !equalBytes(open.key, version.key)) close();
@@ -138,8 +143,9 @@ export class UndoReader {
       // The next round reads an unfinished key from its first version, so a round must get past one key.
       const isEnough = keys.length > roundKeysMax || bytes > roundBytesMax || !(mustFinish || this.mayRead);
       if (isEnough && !equalBytes(position.key, start ?? noBytes)) return { keys, next: position.key };
-      if (this.hasUsed(workingShare) && open !== undefined && open.versions > roundKeysMax)
-        throw tooManyVersions(open);
+      if (!this.hasUsed(workingShare)) continue;
+      if (open !== undefined && open.versions > roundKeysMax) throw tooManyVersions(open);
+      if (mayGiveUp && listings >= longRoundListingsMin) return undefined;
     }
   }
 
@@ -164,6 +170,13 @@ export class UndoReader {
     return versions;
   }
 
+  /** The latest version of one key up to a time. */
+  *latest(key: Uint8Array, untilMicros: number): Procedure<ListedVersion | undefined> {
+    const range = rangeOfKey(key);
+    const { versions } = yield* this.#list({ range, order: "time", untilMicros, rows: "both", limit: 1 });
+    return versions[0];
+  }
+
   /** Reads one key as a round does. */
   *changes(key: Uint8Array, untilMicros: number): Procedure<KeyChanges> {
     const changes = new KeyChanges(key, this.#rules(untilMicros));
@@ -171,6 +184,7 @@ export class UndoReader {
       changes.add(version);
       return !changes.isDecided;
     });
+    this.#noteFirst(changes);
     return changes;
   }
 
@@ -198,6 +212,11 @@ export class UndoReader {
   /** Whether this share of the page's timeout has passed. */
   hasUsed(share: number): boolean {
     return this.leftMs <= (1 - share) * this.#intent.timeoutMs;
+  }
+
+  /** Callers take `firstMicros` as `since`, which must select the same changes, also outside the range. */
+  #noteFirst({ firstMicros }: KeyChanges): void {
+    if (firstMicros !== undefined) this.firstMicros = Math.min(this.firstMicros ?? firstMicros, firstMicros);
   }
 
   /** @param visit - returns whether to go on */

@@ -61,7 +61,7 @@ export interface UndoPosition {
   /** Whether this pass has added to `kept`. */
   readonly hasGrown: boolean;
   readonly surveys: number;
-  /** A round of the pass `linked` has had only a part of the linked keys, so each key is written alone. */
+  /** No round of the pass `linked` can have all the linked keys, so each key is written alone. */
   readonly isDivided: boolean;
   /** A record is to be reverted whose selected changes include a transaction with other keys. */
   readonly hasRecords: boolean;

@@ -8,7 +8,7 @@ import { Batches, type Finished } from "./batches.ts";
 import { Collections } from "./collections/collections.ts";
 import type { KeyPlan } from "./key-plan.ts";
 import { keptSpansMax, settle } from "./linked.ts";
-import { firstPosition, nextPass, roundKeysMax } from "./position.ts";
+import { divided, firstPosition, nextPass, roundKeysMax } from "./position.ts";
 import { hasKey } from "./ranges.ts";
 import { outOfTime, type ReadBackend, UndoReader } from "./reader.ts";
 import { RoundPlan } from "./round-plan.ts";
@@ -99,11 +99,13 @@ export class Undo {
    */
   *#round(at: UndoPosition): Procedure<UndoPosition | undefined> {
     for (let retries = 0; ; retries++) {
-      const { keys, next } = yield* this.#reader.round(at);
+      const round = yield* this.#reader.round(at);
+      if (round === undefined) return divided(at);
+      const { keys, next } = round;
       const collections = this.#collections(at);
       yield* collections.open(keys);
       const isLive = yield* this.#reader.liveLeases(keys);
-      const plan = new RoundPlan(at, { keys, next }, collections, isLive);
+      const plan = new RoundPlan(at, round, collections, isLive);
       const batches = this.#batches(at, plan, collections);
       yield* batches.run();
       this.#failure = batches.failure;
@@ -131,6 +133,7 @@ export class Undo {
       mayWrite,
       get: (key) => reader.get(key),
       versions: (key, sinceMicros, enoughMicros) => reader.versions(key, sinceMicros, enoughMicros),
+      latest: (key, micros) => reader.latest(key, micros),
       changes: (key) => reader.changes(key, untilMicros),
       write: isDryRun ? undefined : (op) => this.#writeOne(op),
     });

@@ -4,6 +4,7 @@
  * @module
  */
 import {
+  equalBytes,
   extents,
   type ListedVersion,
   type StoredValue,
@@ -35,6 +36,7 @@ export interface KeyReader {
   get(key: Uint8Array): Procedure<StoredValue | undefined>;
   /** The key's versions from `sinceMicros` on, oldest first. It may stop after one from `enoughMicros` on. */
   versions(key: Uint8Array, sinceMicros: number, enoughMicros?: number): Procedure<ListedVersion[]>;
+  latest(key: Uint8Array, untilMicros: number): Procedure<ListedVersion | undefined>;
   /** What the undo's selection makes of the key's versions. */
   changes(key: Uint8Array): Procedure<KeyChanges>;
 }
@@ -172,8 +174,18 @@ export class Collection {
       // A bulk write that has also changed the record has made the present list for it.
       const { isPending } = yield* this.#reader.changes(recordKey);
       if (!isPending) list = bypass.before;
+    } else if (bypass?.isLatest === true && list === undefined) {
+      // The undo of another delete may have brought back the record alone, while there was no definition.
+      const listed = yield* this.#lastRow(recordKey, bypass.micros);
+      if (listed !== undefined && equalBytes(listed.value, row.value)) list = bypass.before;
     }
     return { condition, entries: this.#live(parseList(list)) };
+  }
+
+  /** The last row that a record had before a time. A range delete may have removed it before its list. */
+  *#lastRow(recordKey: Uint8Array, micros: number): Procedure<StoredValue | undefined> {
+    const [next] = yield* this.#reader.versions(recordKey, micros, micros);
+    return next?.previous ?? (yield* this.#reader.latest(recordKey, micros))?.previous;
   }
 
   #correction(plan: KeyPlan, op: TxnOp, conditions: readonly TxnCompare[]): KeyPlan {
