@@ -366,6 +366,21 @@ it("a blocking list of sessions reports one that ends while its watch opens", as
   expect(f.clock.nowMs() - startMs).toBeLessThan(5_000);
 });
 
+it("R73: a write to a key with a TTL keeps a lock that is acquired before its commit", async () => {
+  const f = await new Fixture().listen();
+  const holder = await f.session();
+  const rival = await f.session();
+  const lifetime = { kind: "for", ms: 3_600_000 } as const;
+  await f.settle(f.commit([put("lock"), { kind: "touch", key: Buffer.from("lock"), lifetime }]));
+  f.beforeCommit = async () =>
+    expect((await f.send("PUT", `kv/lock?acquire=${holder}`, "held", 1)).text).toBe("true");
+  expect((await f.settle(f.send("PUT", "kv/lock", "written"))).text).toBe("true");
+  expect((await f.settle(f.send("PUT", `kv/lock?acquire=${rival}`, "taken"))).text).toBe("false");
+  expect(JSON.parse((await f.settle(f.send("GET", "kv/lock"))).text)).toMatchObject([
+    { Session: holder, Value: btoa("written") },
+  ]);
+});
+
 describe("a session that has ended holds no lock, although its keys are not yet released", () => {
   /** Ends the session as its TTL would, with the cleanup delayed. */
   async function lockedKey(): Promise<{ f: Fixture; Session: string; end: () => Promise<void> }> {

@@ -251,10 +251,11 @@ export class TxnBuilder {
   /** Writes a value and leaves the key's lock as it is. */
   #put(written: Keyed & Value): undefined {
     const present = this.#entries.get(latin1Of(written.key));
-    if (present !== undefined && present.lockIndex > 0) this.#readChecked(written.key);
-    // A key that was never locked is written without a condition, and so must keep a lock that is taken
-    // meanwhile.
-    const keepsLock = this.#hasLeases && present?.hasTtl !== true;
+    const hasTtl = present?.hasTtl === true;
+    // A put that removes a TTL also removes a lock, so it must not follow one that is taken meanwhile.
+    if (hasTtl || (present?.lockIndex ?? 0) > 0) this.#readChecked(written.key);
+    // Any other key that was never locked is written without a condition, and so must keep such a lock.
+    const keepsLock = this.#hasLeases && !hasTtl;
     return this.#write(written, present?.session, keepsLock ? { lifetime: { kind: "kept" } } : {});
   }
 
