@@ -307,9 +307,11 @@ export const conditional: Readonly<Record<string, Check>> = { ifRevision: revisi
 /** A delete ends any lifetime. */
 export const deleting: typeof lifetime = { ttl: unused, keepTtl: unused, lease: unused };
 
+/** A replay would return a lock or lease that has another holder, or whose TTL started before the call. */
+const holding = { ...call, idempotencyKey: unused, ttl: duration };
+
 const locking: Table<LockOptions> = {
-  ...call,
-  ttl: duration,
+  ...holding,
   // A number that is not positive means not to wait.
   wait: nullable((given, own, warn) =>
     typeof given === "number" && !Number.isNaN(given) ? given : `${duration(given, own, warn)}`,
@@ -458,7 +460,7 @@ export const clientMethods: Methods = {
         ttl: duration,
       }),
     },
-    lease: { options: withTtl({ ...call, ttl: duration }) },
+    lease: { options: withTtl(holding) },
     lock: { key, options: withTtl(locking) },
   },
 };
