@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it, vi } from "vitest";
 import { leaseKeysMax } from "#proto";
 import { leaseCondition, type TxnOutcome } from "#router/routing";
 import {
@@ -73,6 +73,68 @@ describe("R61: a key is attached only to a live lease that lists it", () => {
     const lease = cluster.grant(1_000, "reused");
     cluster.clock.advance(10_000);
     expect(cluster.grant(1_000, "reused")).not.toBe(lease);
+  });
+
+  describe("a grant's retry during which its records age out", () => {
+    const keepMs = 5_000;
+    let cluster: LeaseCluster;
+
+    beforeAll(() => {
+      cluster = new LeaseCluster();
+      cluster.admin("config.set", { changes: { idempotency_keep_ms: keepMs } });
+    });
+
+    /** Repeats a grant just within the retention. Its second transaction is delayed beyond that. */
+    function retryLate(id: string): unknown {
+      const { clock } = cluster;
+      const { router } = cluster.any;
+      const execute = router.executeAsIs.bind(router);
+      cluster.run(keepMs - 1_000);
+      const spy = vi
+        .spyOn(router, "executeAsIs")
+        .mockImplementationOnce(execute)
+        .mockImplementationOnce((...request) => clock.after(2_000, () => execute(...request)));
+      const { leases } = cluster.any.services;
+      const outcome = cluster.wait("the retry", (done) =>
+        leases.grant({ ttlMs: hourMs, id, timeoutMs }, done),
+      );
+      spy.mockRestore();
+      return outcome;
+    }
+
+    it("does not empty the list of the live lease", () => {
+      const lease = cluster.grant(hourMs, "live");
+      cluster.attach(lease, ["a"]);
+      retryLate("live");
+      cluster.call("revoke", lease);
+      expect(cluster.present(["a"])).toEqual([]);
+    });
+
+    it("does not revive the ended lease", () => {
+      const lease = cluster.grant(hourMs, "ended");
+      cluster.call("revoke", lease);
+      const outcome = retryLate("ended");
+      expect(cluster.call("show", lease)).toMatchObject(noSuchLease);
+      expect(outcome).toMatchObject({ code: "unavailable", outcome: "not_applied" });
+      expect(cluster.attach(cluster.grant(hourMs, "ended"), ["b"])).toMatchObject(applied);
+    });
+  });
+
+  it("a retry creates the lease whose first attempt has only drawn the id, and the next retry finds it", () => {
+    const cluster = new LeaseCluster();
+    const { router, services } = cluster.any;
+    const execute = router.executeAsIs.bind(router);
+    const spy = vi
+      .spyOn(router, "executeAsIs")
+      .mockImplementationOnce(execute)
+      .mockImplementationOnce(() => {});
+    services.leases.grant({ ttlMs: hourMs, id: "interrupted", timeoutMs }, () => {});
+    cluster.until("the id is drawn", () => spy.mock.calls.length === 2);
+    const lease = cluster.grant(hourMs, "interrupted");
+    expect(cluster.attach(lease, ["a"])).toMatchObject(applied);
+    expect(cluster.grant(hourMs, "interrupted")).toBe(lease);
+    expect(cluster.call("show", lease)).toMatchObject({ keys: [{ keyspace: "default" }] });
+    expect(() => cluster.grant(1_000, "interrupted")).toThrow("a different request");
   });
 
   it("the limit counts attached keys only, and a request beyond it changes nothing", () => {

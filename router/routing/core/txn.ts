@@ -33,6 +33,11 @@ export interface TxnIntent {
   readonly addsNoData?: boolean | undefined;
   /** The caller needs no results, so the outcome may have none, and need not wait for the finishes (R87). */
   readonly omitsResults?: boolean | undefined;
+  /**
+   * Never applies the transaction: the outcome is the one recorded under `id`, or else `not_found`. Only for
+   * a transaction whose keys no split can divide.
+   */
+  readonly onlyReplays?: boolean | undefined;
   readonly timeoutMs: number;
 }
 

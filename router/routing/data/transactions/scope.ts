@@ -9,18 +9,22 @@ import {
 } from "#proto";
 import type { Context } from "../../core/calls/call.ts";
 import { type Failure, isIdempotencyConflict, type TxnOutcome } from "../../core/outcome.ts";
-import { type Procedure, start } from "../../core/procedure.ts";
+import { type Procedure, rejection, start } from "../../core/procedure.ts";
 import { derivedIdempotencyKey, derivedKeysSince } from "../../core/write-identity.ts";
 import { Coordinator, type CoordinatorSpec, undecided } from "./coordinator.ts";
-import { fingerprintOfRequest, homeOf, scopeOf, type Target } from "./plan.ts";
+import { fingerprintOfRequest, homeOf, type Resolved, scopeOf, type Target } from "./plan.ts";
 import type { StepResult, StepSender } from "./step-sender.ts";
 import { failedVote } from "./tally.ts";
 import { emptyPart, type MayDecide } from "./try.ts";
+
+/** The fields that distinguish the decides without a part. */
+type Purpose = Pick<Decide, "txnId" | "votes">;
 
 /** A decide with these votes and no part changes no key, and is recorded under its idempotency key. */
 const bindingVote = failedVote;
 /** A decide with these votes replays a record if there is one, and is otherwise rejected unrecorded. */
 const lookUpVote: Vote = { ...failedVote, holds: true, then: { readBytes: txnReadBytesMax + 1 } };
+const lookUp: Purpose = { txnId: "look-up", votes: lookUpVote };
 /**
  * The `txnId` in a binding's record says which idempotency key the attempts start with at the home. Both
  * texts are stored, and never change.
@@ -41,6 +45,36 @@ export function coordinate(through: Coordination, spec: CoordinatorSpec): Proced
   if (id === undefined || scope === undefined || isSame(scope, homeOf(spec.txn)))
     return new Coordinator(through.context, through.sender, spec).run();
   return new BoundTransaction(through, spec, id, scope).run();
+}
+
+/**
+ * Requests the result that the home has recorded for a transaction of one entry. It records nothing itself.
+ * @returns `not_found` if the idempotency key has no record
+ */
+export function* replayRecord(
+  sender: StepSender,
+  txn: Resolved,
+  id: string,
+  timeoutMs: number,
+): Procedure<TxnOutcome> {
+  const step = emptyDecide(lookUp, fingerprintOfRequest(txn));
+  const result = yield* sender.call(homeOf(txn), step, timeoutMs, { id });
+  if (result.kind !== "responded") return result;
+  return rejection("not_found", "the idempotency key has no record").failure;
+}
+
+/** A decide that changes no key. */
+function emptyDecide(purpose: Purpose, fingerprint: Fingerprint): Decide {
+  return {
+    kind: "decide",
+    ticket: 1,
+    priority: 0,
+    hasElse: false,
+    ...purpose,
+    part: emptyPart,
+    parts: [],
+    fingerprint,
+  };
 }
 
 function isSame(a: Target, b: Target): boolean {
@@ -150,26 +184,12 @@ class BoundTransaction {
 
   /** @returns a replay if the home has recorded this request as `id`; a conflict if another */
   #lookUp(id: string): Procedure<StepResult> {
-    return this.#decideNothing(homeOf(this.#spec.txn), id, { txnId: "look-up", votes: lookUpVote });
+    return this.#decideNothing(homeOf(this.#spec.txn), id, lookUp);
   }
 
-  /** Sends a decide that changes no key. */
-  *#decideNothing(
-    target: Target,
-    id: string,
-    fields: Pick<Decide, "txnId" | "votes">,
-  ): Procedure<StepResult> {
+  *#decideNothing(target: Target, id: string, purpose: Purpose): Procedure<StepResult> {
     const { context, sender } = this.#through;
-    const step: Decide = {
-      kind: "decide",
-      ticket: 1,
-      priority: 0,
-      hasElse: false,
-      ...fields,
-      part: emptyPart,
-      parts: [],
-      fingerprint: this.#fingerprint,
-    };
+    const step = emptyDecide(purpose, this.#fingerprint);
     const result = yield* sender.call(target, step, this.#spec.deadlineMs - context.clock.nowMs(), { id });
     this.#attempts += result.attempts;
     return result;

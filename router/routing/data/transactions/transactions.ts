@@ -23,7 +23,7 @@ import { attributionIn, entryIdentityOf, identityOf } from "../../core/write-ide
 import { Completion } from "./completion.ts";
 import type { CoordinatorSpec } from "./coordinator.ts";
 import { neutralKeyspace } from "./plan.ts";
-import { coordinate } from "./scope.ts";
+import { coordinate, replayRecord } from "./scope.ts";
 import { StepSender } from "./step-sender.ts";
 import { ValidatedReads } from "./validated-reads.ts";
 
@@ -63,6 +63,7 @@ export class Transactions {
   }
 
   run(given: Admitted): void {
+    if (given.intent.onlyReplays === true) return this.#replay(given);
     if (!isReadOnly(given.intent.txn)) return this.#runInLog(given);
     const admitted = withoutIdentity(given);
     const { intent, timeoutMs } = admitted;
@@ -75,6 +76,15 @@ export class Transactions {
         return this.#runInLog({ ...admitted, timeoutMs: startMs + timeoutMs - clock.nowMs() });
       admitted.permit.release();
       admitted.done(outcome ?? this.sender.shuttingDown());
+    });
+  }
+
+  #replay({ intent, names, keyspace, timeoutMs, permit, done }: Admitted): void {
+    invariant(intent.id !== undefined && names.length === 1, "a replay has one keyspace and a record's key");
+    const txn = { request: intent.txn, names, routesOf: () => keyspace };
+    run(replayRecord(this.sender, txn, intent.id, timeoutMs), (outcome) => {
+      permit.release();
+      done(outcome);
     });
   }
 

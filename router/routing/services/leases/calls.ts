@@ -1,7 +1,7 @@
 import { emptyTxn, type LeaseMember, type StoredValue, systemKeyspace, type TxnResult } from "#proto";
 import type { Clock } from "#runtime";
 import type { Admin, AdminOutcome } from "../../core/calls/admin-call.ts";
-import type { ReadOutcome, ScanOutcome, TxnOutcome } from "../../core/outcome.ts";
+import type { ReadOutcome, ScanOutcome, Served, TxnOutcome } from "../../core/outcome.ts";
 import { orFail, type Procedure, ProcedureFailure, rejection, wait } from "../../core/procedure.ts";
 import type { TxnIntent } from "../../core/txn.ts";
 import type { TxnRequest } from "../../core/txn-request.ts";
@@ -62,14 +62,27 @@ export class Calls {
   }
 
   /** Runs an atomic transaction whose default keyspace is the internal one. */
-  *execute(txn: Partial<TxnRequest>, id?: string): Procedure<TxnResult> {
+  *execute(txn: Partial<TxnRequest>, id?: string): Procedure<TxnResult & Pick<Served, "replayed">> {
+    return orFail<TxnResult>(yield* this.#send(txn, { id }));
+  }
+
+  /**
+   * Returns the recorded result of a transaction whose keys share a hash tag, and never applies it.
+   * @returns undefined if the idempotency key has no record
+   */
+  *replay(txn: Partial<TxnRequest>, id: string): Procedure<TxnResult | undefined> {
+    const outcome = yield* this.#send(txn, { id, onlyReplays: true });
+    return outcome.kind === "failed" && outcome.code === "not_found" ? undefined : orFail<TxnResult>(outcome);
+  }
+
+  #send(txn: Partial<TxnRequest>, options: Pick<TxnIntent, "id" | "onlyReplays">): Procedure<TxnOutcome> {
     const intent = {
       keyspace: systemKeyspace,
       txn: { ...emptyTxn, ...txn },
-      id,
+      ...options,
       timeoutMs: this.timeoutMs(),
     };
-    return orFail<TxnResult>(yield* wait<TxnOutcome>((done) => this.backend.execute(intent, done)));
+    return wait((done) => this.backend.execute(intent, done));
   }
 
   /** The names of all keyspaces. Asks placement, because a route cache may not know a new keyspace yet. */

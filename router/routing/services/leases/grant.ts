@@ -7,6 +7,7 @@ import {
   leaseOwnersSince,
   leaseRowKey,
   lifetimeOf,
+  type TxnResult,
   timeOfId,
 } from "#proto";
 import type { Random } from "#runtime";
@@ -38,6 +39,8 @@ export interface GrantIntent extends Pick<Lease, "ttlMs" | "session"> {
 interface Candidate {
   readonly lease: LeaseId;
   readonly leadingOps: TxnRequest["then"];
+  /** An earlier attempt has drawn the id, and may have created the lease. */
+  readonly wasDrawnBefore?: boolean | undefined;
 }
 
 /**
@@ -123,14 +126,32 @@ function* drawId(calls: Calls, id: string): Procedure<Candidate> {
   const result = yield* calls.execute({ then: [{ kind: "delete", key }] }, id);
   const drawn = result.kind === "applied" ? result.results[0] : undefined;
   if (drawn?.kind !== "deleted") throw rejection("internal", "the shard did not draw a revision");
-  return { lease: leaseIdOfHex(tag + digestOf(`${drawn.revision} ${id}`).slice(0, 24)), leadingOps: [] };
+  const lease = leaseIdOfHex(tag + digestOf(`${drawn.revision} ${id}`).slice(0, 24));
+  return { lease, leadingOps: [], wasDrawnBefore: result.replayed };
+}
+
+/**
+ * Finds the result of an earlier attempt to create the lease. Its record may have aged out since the id was
+ * drawn again, and the transaction would then revive the lease, or empty its list (R61). The record of the
+ * draw ages out first, so if that is still there afterwards, no other has existed.
+ * @returns undefined if no attempt has created the lease
+ */
+function* replayCreation(
+  calls: Calls,
+  txn: Partial<TxnRequest>,
+  id: string,
+  lease: LeaseId,
+): Procedure<TxnResult | undefined> {
+  const recorded = yield* calls.replay(txn, id);
+  if (recorded !== undefined || (yield* drawId(calls, id)).lease === lease) return recorded;
+  throw rejection("unavailable", "the record of this Idempotency-Key has just expired: repeat the grant");
 }
 
 /** Writes both rows of the lease. */
 function* writeRows(
   calls: Calls,
   { ttlMs, session, lockDelayMs = 0, id }: GrantIntent,
-  { lease, leadingOps }: Candidate,
+  { lease, leadingOps, wasDrawnBefore }: Candidate,
   owner: string | undefined,
 ): Procedure<Lease> {
   const key = leaseRowKey("lease", lease);
@@ -142,7 +163,10 @@ function* writeRows(
     { ...put, key: leaseRowKey("members", lease), value: members },
     { kind: "get", key } as const,
   ];
-  const result = yield* calls.execute({ then: ops }, id);
+  const txn = { then: ops };
+  const isRetry = id !== undefined && wasDrawnBefore === true;
+  const recorded = isRetry ? yield* replayCreation(calls, txn, id, lease) : undefined;
+  const result = recorded ?? (yield* calls.execute(txn, id));
   const row = result.kind === "applied" ? result.results.at(-1) : undefined;
   if (row?.kind !== "found") throw rejection("internal", "the shard did not create the lease");
   return decodeLease(lease, row.stored);
