@@ -145,6 +145,22 @@ describe("a short range delete", () => {
     expect(list(cluster, cluster.any.router, "a")).toEqual(["a", "a0"]);
   });
 
+  it("of the only shard of a hash keyspace writes one entry, however many slots are occupied", () => {
+    const cluster = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "hash" });
+    const { stats } = cluster.any.router;
+    const keys = [...named("other/", 300), "a/1", "{a}1"];
+    let written = 0;
+    for (const key of keys) cluster.write(key, "v", () => written++);
+    cluster.until("the keys are written", () => written === keys.length);
+    const requestsOf = (prefix: string): { scans: number; writes: number } => {
+      const before = { ...stats };
+      expect(remove(cluster, prefix)).toMatchObject({ deleted: 1 });
+      return { scans: stats.scans - before.scans, writes: stats.writes - before.writes };
+    };
+    expect(requestsOf("a/")).toEqual({ scans: 1, writes: 1 });
+    expect(requestsOf("{a}")).toEqual({ scans: 0, writes: 1 });
+  });
+
   it.each([
     { partition: "hash", scans: 1 },
     { partition: "range", scans: 0 },

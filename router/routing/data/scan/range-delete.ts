@@ -5,6 +5,7 @@ import {
   keepsHistory,
   noBytes,
   type Sliced,
+  sharedSlot,
   type Txn,
 } from "#proto";
 import type { Permit } from "#runtime";
@@ -79,8 +80,8 @@ type Remainder = Pick<Exclude<RangeDeleteOutcome, Failure>, "rest" | "from">;
 /**
  * Deletes a range until it is empty or time runs out (ADR 60). It scans a page of keys and deletes them by
  * name, which writes only to the shards that have some. If more remain, the shards find and delete them in
- * slices. A range within one shard needs no scan, and starts with a slice. Below the cluster version of
- * slices, all rounds are of the first kind.
+ * slices. Keys that are contiguous in one shard need no scan, and start with a slice. Below the cluster
+ * version of slices, all rounds are of the first kind.
  */
 export class RangeDelete {
   readonly #access: KeyspaceAccess;
@@ -116,7 +117,7 @@ export class RangeDelete {
     let range = whole;
     while (this.#pace.leftMs >= (1 - workingShare) * timeoutMs) {
       const routes = this.#access.hasSlices() ? this.#context.cache.keyspace(keyspace) : undefined;
-      if (routes !== undefined && (this.#hasAdvanced || from !== undefined || isInOneShard(routes, range))) {
+      if (routes !== undefined && (this.#hasAdvanced || from !== undefined || isContiguous(routes, range))) {
         yield* this.#awaitPermission();
         return this.#end(yield* this.#deleteInSlices(routes, range));
       }
@@ -263,9 +264,17 @@ export class RangeDelete {
   }
 }
 
-function isInOneShard(routes: KeyspaceRoutes, range: KeyRange): boolean {
-  const { span } = selectionOf(routes, range);
+/**
+ * Whether the keys are stored next to each other in one shard. A slice searches only a few slots of a hash
+ * keyspace, so a short range in all slots would take many log entries.
+ */
+function isContiguous(
+  { descriptor: { partition, slots }, sorted }: KeyspaceRoutes,
+  range: KeyRange,
+): boolean {
+  const { start, end } = range;
+  if (partition === "hash") return sharedSlot(start, end, slots) !== undefined;
   const isInside = (boundary: Uint8Array): boolean =>
-    compareBytes(boundary, span.start) > 0 && (span.end.length === 0 || compareBytes(boundary, span.end) < 0);
-  return !routes.sorted.some(({ shard }) => isInside(shard.start));
+    compareBytes(boundary, start) > 0 && (end.length === 0 || compareBytes(boundary, end) < 0);
+  return !sorted.some(({ shard }) => isInside(shard.start));
 }
