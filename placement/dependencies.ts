@@ -44,6 +44,8 @@ export interface ShardReporter {
   ratesOf(group: GroupId): ShardRates | undefined;
   /** Defined while the shard is frozen for a merge. */
   frozenOf(group: GroupId): Frozen | undefined;
+  /** The shard's cuts of open snapshots, oldest first. */
+  cutsOf?(group: GroupId): readonly { readonly name: string }[] | undefined;
   /** The serial of the history setting that the local replica has applied. */
   historySerialOf?(group: GroupId): number | undefined;
   /** Finds split keys in the local replica. It reads the shard's data, so call it only for an order. */

@@ -283,6 +283,7 @@ export class AssembledNode {
         hasSizeLimit: (keyspace) => this.routes.keyspaceById(keyspace)?.descriptor.sizeLimit !== undefined,
         ratesOf: (group) => this.shards.ratesOf(group),
         frozenOf: (group) => this.shards.machineOf(group)?.frozen,
+        cutsOf: (group) => this.shards.machineOf(group)?.cuts.all,
         historySerialOf: (group) => this.shards.machineOf(group)?.versions.limits?.serial,
         suggestSplit: (group, spec) => this.shards.suggestSplit(group, spec),
       },

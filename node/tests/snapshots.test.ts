@@ -54,14 +54,9 @@ class Cluster extends RecoverableCluster {
     return outcome.snapshots;
   }
 
-  getAt(snapshot: string, key: string): ReadOutcome {
-    const intent = {
-      keyspace: "default",
-      key: Buffer.from(key),
-      consistency: "linearizable",
-      timeoutMs,
-    } as const;
-    return this.wait("a read", (done) => this.any.router.read({ ...intent, snapshot }, done));
+  getAt(snapshot: string, key: string, keyspace = "default", through: AssembledNode = this.any): ReadOutcome {
+    const intent = { keyspace, key: Buffer.from(key), consistency: "linearizable", timeoutMs } as const;
+    return this.wait("a read", (done) => through.router.read({ ...intent, snapshot }, done));
   }
 
   /** The values of all keys, in key order, read in small pages. */
@@ -97,6 +92,11 @@ class Cluster extends RecoverableCluster {
     const state = (): string => (this.admin("operations.get", { id }).body as { state: string }).state;
     this.until(operation, () => state() !== "running");
     return state();
+  }
+
+  createKeyspace(name: string): void {
+    expect(this.admin("keyspaces.create", { name, shards: 1 })).toMatchObject({ kind: "ok" });
+    this.until("the route is known", () => this.any.routes.keyspace(name) !== undefined);
   }
 
   configure(settings: Record<string, number | boolean>): void {
@@ -253,12 +253,82 @@ describe("a snapshot over all shards", () => {
     expect(c.list()).toEqual([]);
   });
 
-  it("R55: is named by the failure of a merge that it prevents", () => {
+  it("R55: is named by the failure of a merge that it prevents, the oldest first", () => {
     const c = new Cluster(2);
+    const [oldest, newest] = [c.open(), c.open()];
+    const nameOf = (id: string): string | undefined => c.list().find((listed) => listed.id === id)?.name;
+    const failure = (): string | undefined => {
+      expect(c.operate("shards.merge", { id: 1, with: 2 })).toBe("failed");
+      return [...(c.model?.state.operations.values() ?? [])].findLast(({ kind }) => kind === "merge")?.detail;
+    };
+    expect(failure()).toContain(`snapshot ${nameOf(oldest)} and 1 more are open in shard 2`);
+    c.remove(oldest);
+    expect(failure()).toContain(`snapshot ${nameOf(newest)} is open in shard 2`);
+    c.remove(newest);
+    expect(c.operate("shards.merge", { id: 1, with: 2 })).toBe("done");
+  });
+
+  it("blocks neither a drain, a decommission nor the deletion of a keyspace", { tags: ["slow"] }, () => {
+    const c = new Cluster(2, "hash", ["n1", "n2", "n3", "n4"]);
+    c.createKeyspace("other");
+    c.putAll("old");
+    const id = c.open({ keyspaces: ["default", "other"] });
+    c.putAll("new");
+    expect(c.operate("nodes.drain", { name: "n2" })).toBe("done");
+    expect(c.operate("nodes.decommission", { name: "n2" })).toBe("done");
+    expect(c.operate("keyspaces.delete", { name: "other" })).toBe("done");
+    expect(c.renew(id)).toMatchObject({ kind: "renewed" });
+    expect(c.valuesAt(id)).toEqual(keys.map(() => "old"));
+    expect(c.list()).toMatchObject([{ id, keyspaces: ["default"] }]);
+  });
+
+  it("is gone in a keyspace that was deleted and created again", () => {
+    const c = new Cluster(1);
+    c.createKeyspace("other");
+    const id = c.open({ keyspaces: ["other"] });
+    expect(c.operate("keyspaces.delete", { name: "other" })).toBe("done");
+    c.createKeyspace("other");
+    expect([c.getAt(id, "k", "other"), c.renew(id)]).toMatchObject([gone, gone]);
+    expect(c.getAt(id, "k")).toMatchObject({ code: "bad_parameter" });
+  });
+
+  it("R100: is not rejected by a node that has missed a keyspace's new creation", { tags: ["slow"] }, () => {
+    const c = new Cluster(1, "hash", ["n1", "n2", "n3", "n4"]);
+    const cutOff = c.node("n4");
+    // Its polls for tokens tell the node whether it has contact.
+    cutOff.services.tokens.start();
+    c.createKeyspace("other");
+    c.until("the route is known", () => cutOff.routes.keyspace("other") !== undefined && c.isHealthy);
+    c.network.partition(["n4"], ["n1", "n2", "n3"]);
+    c.until("its routes may be stale", () => cutOff.routes.mayBeStale);
+    expect(c.admin("keyspaces.delete", { name: "other" })).toMatchObject({ kind: "ok" });
+    c.createKeyspace("other");
+    const id = c.open({ keyspaces: ["other"] });
+    expect(c.getAt(id, "k", "other", cutOff)).toMatchObject({ code: "unavailable" });
+  });
+
+  it("is listed with the time of its opening, although its shard is unchanged since an earlier one", () => {
+    const c = new Cluster(1);
+    c.remove(c.open());
+    c.clock.advance(3_000);
+    const beforeMs = Math.floor(c.clock.wallMicros() / 1000);
     c.open();
-    expect(c.operate("shards.merge", { id: 1, with: 2 })).toBe("failed");
-    const merge = [...(c.model?.state.operations.values() ?? [])].find(({ kind }) => kind === "merge");
-    expect(merge?.detail).toMatch(/^step \d+ did not finish within 5 s: shard 2 .*kvorum snapshots$/);
+    expect(c.list()[0]?.openedMs).toBeGreaterThanOrEqual(beforeMs);
+  });
+
+  it("is not starved by narrower snapshots, whose shards rest at different times", () => {
+    const c = new Cluster(1, "range");
+    for (const at of ["d", "c", "b"]) expect(c.operate("shards.split", { id: 1, at })).toBe("done");
+    const { snapshots } = c.any.router;
+    const repeat = (key: string): void => {
+      const range = { start: Buffer.from(key), end: Buffer.from(`${key}0`) };
+      snapshots.open({ ...whole, range, ttlMs: 1 }, () => repeat(key));
+    };
+    for (const key of ["a", "b", "c", "d"]) {
+      repeat(key);
+      c.clock.advance(50);
+    }
+    expect(c.tryOpen({ timeoutMs: 400 }, c.node("n2"))).toMatchObject({ kind: "opened" });
   });
 
   it("R86: keeps a reserve for other principals when one holds all places, also after a restart", () => {

@@ -11,6 +11,7 @@ import { keyspaceSize } from "../checkers/size-limits.ts";
 import { conditionOf, isJoining } from "../model/conditions.ts";
 import { loadOf } from "../model/load.ts";
 import { type GroupModel, type Model, type NodeModel, nameOf } from "../model/model.ts";
+import { snapshotObstacle } from "../operators/merge.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import { groupOf } from "../operators/progress.ts";
 import { buildLayout } from "../planner/build-layout.ts";
@@ -256,7 +257,10 @@ function blockedOn(model: Model, row: OperationRow): string | undefined {
   if (row.target !== undefined && model.shards.get(row.target)?.leader === undefined)
     return `shard ${row.target} has no leader`;
   if (step?.kind === "freeze")
-    return "waiting for all replicas of both shards to catch up and for the source to freeze";
+    return (
+      snapshotObstacle(group) ??
+      "waiting for all replicas of both shards to catch up and for the source to freeze"
+    );
   if (step?.kind === "turn" && row.move !== undefined) {
     const full = new MoveLimiter(model).full(row.move).map((node) => nameOf(model, node));
     return full.length === 0 ? undefined : `max_concurrent_moves is reached on ${full.join(" and ")}`;

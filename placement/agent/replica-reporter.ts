@@ -46,6 +46,8 @@ export class ReplicaReporter {
   readonly #used = new Set<GroupId>();
   readonly #stats = new Map<GroupId, { readonly atMs: number; readonly stats: ShardStats | undefined }>();
   readonly #hints = new Map<GroupId, { readonly atMs: number; readonly hint: SplitHint }>();
+  /** The shards that report their snapshots. If all did, each snapshot would change the report of each. */
+  readonly #reportingSnapshots = new Set<GroupId>();
   readonly #stalls = new Stalls();
   /** The groups that the current rotation has yet to inspect. */
   #unswept: GroupId[] = [];
@@ -82,6 +84,11 @@ export class ReplicaReporter {
         : { ...head, boundaries: [], blocked: respond.reason };
     this.#hints.set(group, { atMs: this.#parts.clock.nowMs(), hint });
     this.touch(group);
+  }
+
+  /** Adds a shard's open snapshots to its next reports, until it has none. */
+  reportSnapshots(group: GroupId): void {
+    this.#reportingSnapshots.add(group);
   }
 
   /** Returns the replicas that changed since they were last acknowledged, or all if `full` is set. */
@@ -178,6 +185,7 @@ export class ReplicaReporter {
       this.#unconfirmed.delete(group);
       this.#stats.delete(group);
       this.#hints.delete(group);
+      this.#reportingSnapshots.delete(group);
       this.#stalls.forget(group);
     }
     for (const report of replicas) {
@@ -222,6 +230,7 @@ export class ReplicaReporter {
     const splitHint = this.#hintOf(view.group, descriptor, nowMs);
     const frozen = this.#frozenOf(view, descriptor);
     const historySerial = this.#parts.shards.historySerialOf?.(view.group);
+    const snapshots = this.#snapshotsOf(view.group);
     return {
       descriptor,
       peers: this.#peers(view, descriptor, nowMs),
@@ -235,7 +244,17 @@ export class ReplicaReporter {
       ...(historySerial === undefined ? {} : { historySerial }),
       ...(stats?.isOneKey === true ? { isOneKey: true } : {}),
       ...(stats?.versionBytes ? { versionBytes: Math.round(stats.versionBytes) } : {}),
+      ...(snapshots === undefined ? {} : { snapshots }),
     };
+  }
+
+  #snapshotsOf(group: GroupId): LeadReport["snapshots"] {
+    if (!this.#reportingSnapshots.has(group)) return undefined;
+    const cuts = this.#parts.shards.cutsOf?.(group) ?? [];
+    const [oldest] = cuts;
+    if (oldest !== undefined) return { oldest: oldest.name, count: cuts.length };
+    this.#reportingSnapshots.delete(group);
+    return undefined;
   }
 
   /** An acknowledged entry is durable on the follower (R2), and an applied entry is durable on the leader. */

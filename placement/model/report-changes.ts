@@ -43,6 +43,7 @@ export function stateDiffers(previous: ReplicaReport, now: ReplicaReport): boole
   if (!isSameEpoch(a.descriptor.epoch, b.descriptor.epoch)) return true;
   if (a.peers.length !== b.peers.length) return true;
   if (a.frozen?.index !== b.frozen?.index || a.frozen?.everywhere !== b.frozen?.everywhere) return true;
+  if (a.snapshots?.oldest !== b.snapshots?.oldest || a.snapshots?.count !== b.snapshots?.count) return true;
   if (a.rooted !== b.rooted || a.historySerial !== b.historySerial) return true;
   return (
     a.isOneKey !== b.isOneKey ||

@@ -99,8 +99,19 @@ function mayFreeze(source: GroupModel, target: GroupModel): boolean {
 }
 
 /**
- * Explains the timeout of a freeze that was ordered and did not take effect. Reports do not have the reason,
- * but a shard rejects a valid freeze only under a snapshot (R55) or locks (R53), and locks drain quickly.
+ * Names the snapshot that keeps a shard from freezing (R55), if its leader reports one. Any reader sees an
+ * operation, and could delete a snapshot by its id. The name serves only an administrator.
+ */
+export function snapshotObstacle({ id, lead }: GroupModel): string | undefined {
+  if (lead?.snapshots === undefined) return undefined;
+  const { oldest, count } = lead.snapshots;
+  const subject = count === 1 ? `snapshot ${oldest} is` : `snapshot ${oldest} and ${count - 1} more are`;
+  return `${subject} open in shard ${id}; wait, or delete it with kvorum snapshots rm ${oldest}`;
+}
+
+/**
+ * Explains the timeout of a freeze that was ordered and did not take effect. A shard rejects a valid freeze
+ * only under a snapshot (R55) or locks (R53), and a leader of an earlier release reports neither.
  */
 export function freezeObstacle(
   model: Model,
@@ -110,7 +121,10 @@ export function freezeObstacle(
   const target = targetOf(model, operation);
   const isOrdered = target !== undefined && mayFreeze(source, target);
   if (!isOrdered || !isAsReported(source) || source.lead?.frozen !== undefined) return undefined;
-  return `shard ${source.id} did not freeze, which an open snapshot or a pending transaction prevents; list the snapshots with kvorum snapshots`;
+  return (
+    snapshotObstacle(source) ??
+    `shard ${source.id} did not freeze, which an open snapshot or a pending transaction prevents; list the snapshots with kvorum snapshots`
+  );
 }
 
 /** Records a merge after the target's leader reports a range that includes the source's. */

@@ -44,6 +44,10 @@ export const snapshotSchemas = {
           "The snapshot's id. If that has over 256 characters, predates cluster version 6 or reaches none of the shards, a name that serves only to delete the snapshot",
         type: "string",
       },
+      name: {
+        description: "What a failed merge calls the snapshot. An administrator can delete it by this name",
+        type: "string",
+      },
       keyspaces: { type: "array", items: { $ref: "#/components/schemas/Name" } },
       start: { $ref: "#/components/schemas/Bytes" },
       end: { $ref: "#/components/schemas/Bytes" },

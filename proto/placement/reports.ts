@@ -37,6 +37,12 @@ const records = {
     /** Why the shard cannot be split; otherwise empty. */
     blocked: "string",
   },
+  /** The snapshots that are open in a shard. */
+  OpenSnapshots: {
+    /** The name of the oldest one's cut. */
+    oldest: "string",
+    count: "positive",
+  },
   /** The part of a report that only the leader of a group sends. */
   LeadReport: {
     descriptor: "ShardDescriptor",
@@ -59,6 +65,8 @@ const records = {
     isOneKey: "flag",
     /** The part of `bytes` that is key history. Absent if there is none. */
     versionBytes: "uint?",
+    /** Present only after an order to freeze, which they void (R55). */
+    snapshots: "OpenSnapshots?",
   },
   /** The requests that one replica serves, whether it is the leader or not. */
   LoadReport: {

@@ -115,7 +115,8 @@ export class CutHandler {
         return respond(pending, { kind: "probed", ...times, ...this.#countOf(machine, step) });
       }
       case "drain":
-        if (!pauses.begin(group, step.barrier, this.#stepMs(step.shards))) return respond(pending, resting);
+        if (!pauses.begin(group, step.barrier, this.#stepMs(step.shards), step.shards))
+          return respond(pending, resting);
         return this.#drain(pending, step.barrier);
       case "hold":
         if (!pauses.has(group, step.barrier)) return respond(pending, lapsed);

@@ -20,7 +20,9 @@ interface Barrier {
 /** A shard that has barriers, or rests after them. Times are monotonic. */
 interface PausedShard {
   readonly barriers: Map<string, Barrier>;
-  readonly joinUntilMs: number;
+  joinUntilMs: number;
+  /** The most shards that one of its barriers has covered since its last complete rest. */
+  width: number;
   restUntilMs: number;
   /** When the oldest of the present barriers began. */
   busySinceMs: number;
@@ -71,18 +73,24 @@ export class WritePauses {
   }
 
   /**
-   * Begins a barrier, which must hold within `stepMs`.
+   * Begins a barrier, which must hold within `stepMs`. It may interrupt the rest after narrower barriers.
+   * These could otherwise starve it, by keeping one of its shards resting at all times.
+   * @param width - the number of shards that it covers
    * @returns false if the shard rests
    */
-  begin(group: GroupId, id: string, stepMs: number): boolean {
+  begin(group: GroupId, id: string, stepMs: number, width: number): boolean {
     if (this.has(group, id)) return true;
     const nowMs = this.#clock.nowMs();
+    const joinUntilMs = nowMs + stepMs * joinShare;
     let shard = this.#shards.get(group);
     shard?.cancelTimer();
     if (shard === undefined || (shard.barriers.size === 0 && nowMs >= shard.restUntilMs)) {
-      const times = { joinUntilMs: nowMs + stepMs * joinShare, restUntilMs: nowMs, busySinceMs: nowMs };
-      shard = { ...times, barriers: new Map(), pause: undefined, cancelTimer: () => {} };
+      const times = { joinUntilMs, restUntilMs: nowMs, busySinceMs: nowMs };
+      shard = { ...times, width, barriers: new Map(), pause: undefined, cancelTimer: () => {} };
       this.#shards.set(group, shard);
+    } else if (width > shard.width) {
+      shard.width = width;
+      shard.joinUntilMs = joinUntilMs;
     } else if (nowMs >= shard.joinUntilMs) {
       this.#forgetAfterRest(group, shard);
       return false;

@@ -20,6 +20,7 @@ const columns: readonly Column<Received<"ListedSnapshot">>[] = [
   { title: "KEPT", cell: (snapshot) => bytesText(snapshot.kept_bytes), right: true },
   { title: "OPENED", cell: (snapshot) => snapshot.opened },
   { title: "EXPIRES", cell: (snapshot) => snapshot.expires },
+  { title: "NAME", cell: (snapshot) => snapshot.name },
 ];
 
 const list: Action = {

@@ -137,6 +137,7 @@ export class SnapshotHandlers {
     const { start, end } = this.#options.router.snapshots.scopeOf(id)?.range ?? {};
     return {
       id,
+      name,
       keyspaces,
       ...(start?.length ? { start: jsonOfBytes(start) } : {}),
       ...(end?.length ? { end: jsonOfBytes(end) } : {}),

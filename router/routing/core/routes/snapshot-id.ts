@@ -8,6 +8,7 @@ import {
   ProtocolError,
   snapshotTtlMsMax,
 } from "#proto";
+import type { Random } from "#runtime";
 import type { KeyRange } from "./route-map.ts";
 
 /** Limits of a snapshot's scope, which keep its id short enough for a URL. */
@@ -15,6 +16,8 @@ export const snapshotKeyspacesMax = 256;
 export const snapshotBoundBytesMax = 256;
 
 const format = 1;
+const randomBytes = 16;
+const timeBytes = 6;
 
 /** The keys that a snapshot covers: the same range of user keys in each keyspace. */
 export interface SnapshotScope {
@@ -27,6 +30,23 @@ export interface SnapshotScope {
 export interface SnapshotId extends SnapshotScope {
   readonly nonce: Uint8Array;
   readonly ttlMs: number;
+}
+
+/**
+ * Random bytes, and then the time of opening. Earlier releases reject an id with a further field, but accept
+ * a nonce of any length.
+ * @param openedMs - wall clock in ms since 1970
+ */
+export function newNonce(random: Random, openedMs: number): Uint8Array {
+  const time = Buffer.alloc(timeBytes);
+  time.writeUIntBE(openedMs, 0, timeBytes);
+  return Buffer.concat([Buffer.from(random.hex(randomBytes), "hex"), time]);
+}
+
+/** Undefined if an earlier release has opened the snapshot. */
+export function openedMsOf({ nonce }: SnapshotId): number | undefined {
+  const hasTime = nonce.length === randomBytes + timeBytes;
+  return hasTime ? Buffer.from(nonce).readUIntBE(randomBytes, timeBytes) : undefined;
 }
 
 export function encodeSnapshotId({ nonce, ttlMs, keyspaces, range }: SnapshotId): string {

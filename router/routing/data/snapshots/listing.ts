@@ -1,5 +1,5 @@
 import { rangesOverlap } from "#proto";
-import { decodeSnapshotId } from "../../core/routes/snapshot-id.ts";
+import { decodeSnapshotId, openedMsOf, type SnapshotId } from "../../core/routes/snapshot-id.ts";
 import { encodedRange, type Span, type SpanResult } from "./fan-out.ts";
 
 /** An open snapshot, summed over its shards. */
@@ -25,12 +25,15 @@ export function snapshotsIn(results: readonly SpanResult[]): ListedSnapshot[] {
     for (const { name, id, micros, expiresMs, savedBytes } of result.cuts) {
       const sum = found.get(name);
       const keyspaces = sum?.keyspaces ?? [];
+      const decoded = decodeSnapshotId(id);
+      // A cut has the time of an earlier snapshot if its shard has not changed since.
+      const openedMs = (decoded && openedMsOf(decoded)) ?? Math.floor(micros / 1000);
       found.set(name, {
         name,
-        id: sum?.id ?? (reaches(id, span) ? id : undefined),
+        id: sum?.id ?? (decoded !== undefined && reaches(decoded, span) ? id : undefined),
         keyspaces: keyspaces.includes(keyspace) ? keyspaces : [...keyspaces, keyspace].sort(),
         shards: (sum?.shards ?? 0) + 1,
-        openedMs: Math.max(sum?.openedMs ?? 0, Math.floor(micros / 1000)),
+        openedMs: Math.max(sum?.openedMs ?? 0, openedMs),
         expiresMs: Math.min(sum?.expiresMs ?? expiresMs, expiresMs),
         keptBytes: (sum?.keptBytes ?? 0) + savedBytes,
       });
@@ -43,9 +46,7 @@ export function snapshotsIn(results: readonly SpanResult[]): ListedSnapshot[] {
  * Whether a close by the id goes to the span's shard. A split also copies a cut to shards outside the
  * snapshot's range, where only its name can close it (R71).
  */
-function reaches(id: string, { keyspace, start, end }: Span): boolean {
-  const range = decodeSnapshotId(id)?.range;
-  if (range === undefined) return false;
+function reaches({ range }: SnapshotId, { keyspace, start, end }: Span): boolean {
   const scope = encodedRange(keyspace, range);
   return rangesOverlap(scope.start, scope.end, start, end);
 }

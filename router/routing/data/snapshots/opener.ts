@@ -4,7 +4,7 @@ import type { Context } from "../../core/calls/call.ts";
 import { type Failure, failureOf } from "../../core/outcome.ts";
 import { type Procedure, run, wait } from "../../core/procedure.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
-import { cutNameOf, encodeSnapshotId } from "../../core/routes/snapshot-id.ts";
+import { cutNameOf, encodeSnapshotId, newNonce } from "../../core/routes/snapshot-id.ts";
 import { type FanOutOutcome, fanOut, type Span, type SpanResult, type SpanStep, spansOf } from "./fan-out.ts";
 
 export type OpenOutcome =
@@ -148,9 +148,10 @@ export class Opener {
   #newSnapshot({ ttlMs }: Caller): { id: string; cut: CutTtl; expiresMs: number } {
     const { cache, clock, random } = this.#context;
     const { keyspaces, range, ownership, hasLabels } = this.#options;
-    const nonce = Buffer.from(random.hex(16), "hex");
+    const openedMs = Math.floor(clock.wallMicros() / 1000);
+    const nonce = newNonce(random, openedMs);
     const id = encodeSnapshotId({ nonce, ttlMs, keyspaces: keyspaces.map((k) => k.descriptor.id), range });
-    const expiresMs = Math.floor(clock.wallMicros() / 1000) + ttlMs;
+    const expiresMs = openedMs + ttlMs;
     const { clusterId: cluster } = cache;
     const label = hasLabels()
       ? { cluster, id: id.length > storedIdLengthMax ? "" : id, ...ownership }

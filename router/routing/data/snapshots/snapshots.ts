@@ -5,6 +5,7 @@ import {
   compareBytes,
   cutLabelsSince,
   hexOf,
+  type KeyspaceDescriptor,
   noBytes,
   snapshotsSince,
   snapshotTtlMsMax,
@@ -17,6 +18,7 @@ import { type Procedure, ProcedureFailure, run, wait } from "../../core/procedur
 import type { KeyspaceLookup } from "../../core/routes/keyspace-lookup.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
 import { cutNameOf, decodeSnapshotId, type SnapshotId, scopeError } from "../../core/routes/snapshot-id.ts";
+import { unlessStale } from "../../core/routes/staleness.ts";
 import { type FanOutOutcome, fanOut, type SpanResult, spansOf } from "./fan-out.ts";
 import { type ListedSnapshot, snapshotsIn } from "./listing.ts";
 import { Opener, type OpenOutcome } from "./opener.ts";
@@ -125,8 +127,7 @@ export class Snapshots {
   checkRead(id: string, { descriptor }: KeyspaceRoutes, { start, end }: KeyRange): Failure | undefined {
     const decoded = decodeSnapshotId(id);
     if (decoded === undefined) return this.#failure("bad_parameter", malformed);
-    if (!decoded.keyspaces.includes(descriptor.id))
-      return this.#failure("bad_parameter", `the snapshot does not cover keyspace ${descriptor.name}`);
+    if (!decoded.keyspaces.includes(descriptor.id)) return this.#uncovered(decoded, descriptor);
     const { range } = decoded;
     const endsInside = range.end.length === 0 || (end.length > 0 && compareBytes(end, range.end) <= 0);
     if (compareBytes(start, range.start) < 0 || !endsInside)
@@ -137,6 +138,19 @@ export class Snapshots {
   /** Fails the callers that wait for a snapshot. */
   expire(detail: string): void {
     for (const opener of [...this.#openers.values()]) opener.expire(detail);
+  }
+
+  /** A keyspace that was created again has a higher id, and the snapshot may cover another of that name. */
+  #uncovered({ keyspaces }: SnapshotId, { id, name }: KeyspaceDescriptor): Failure {
+    const { cache } = this.#context;
+    const unknown = keyspaces.filter((covered) => cache.keyspaceById(covered) === undefined);
+    if (unknown.some((covered) => covered < id))
+      return this.#failure(
+        "snapshot_gone",
+        `the snapshot covers a deleted keyspace, not the present ${name}`,
+      );
+    const failure = this.#failure("bad_parameter", `the snapshot does not cover keyspace ${name}`);
+    return unknown.length > 0 ? unlessStale(cache, failure) : failure;
   }
 
   *#open(
