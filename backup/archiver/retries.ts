@@ -1,5 +1,6 @@
-import { type Backoff, backoffMs } from "#client/backoff";
+import type { Backoff } from "#client/backoff";
 import type { Random } from "#runtime";
+import { jitteredBackoffMs } from "../base/backoff.ts";
 import { sleep, type Timers } from "../base/environment.ts";
 import { BackupError, ClusterError, KeyError } from "../base/errors.ts";
 import { StoreError } from "../base/store.ts";
@@ -75,9 +76,7 @@ export class Retries {
       this.#loggedMs.set(failure, nowMs);
       this.#log(`${this.lastError}; retrying`);
     }
-    // Half of the pause is random, so that tasks that were throttled together do not return together.
-    const halfMs = backoffMs(backoff, failures) / 2;
-    await sleep(this.#clock, halfMs + this.#random.below(halfMs));
+    await sleep(this.#clock, jitteredBackoffMs(backoff, failures, this.#random));
   }
 }
 

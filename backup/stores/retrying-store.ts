@@ -1,4 +1,5 @@
-import { type Backoff, backoffMs } from "#client/backoff";
+import type { Backoff } from "#client/backoff";
+import { jitteredBackoffMs } from "../base/backoff.ts";
 import type { Environment } from "../base/environment.ts";
 import { isTransient } from "../base/errors.ts";
 import { type Store, StoreError } from "../base/store.ts";
@@ -96,18 +97,16 @@ export class RetryingStore implements Store {
     log(`${error.message}; retrying for up to ${Math.ceil(leftMs / 1_000)} s`);
   }
 
-  /** Half of the pause is random, so that requests that failed together do not return together. */
   #pause(failures: number): Promise<void> {
     if (this.#isStopped) return Promise.resolve();
     const { random, sleep } = this.#options;
-    const halfMs = backoffMs(backoff, failures) / 2;
     return new Promise((resolve) => {
       const end = (): void => {
         this.#pauses.delete(end);
         resolve();
       };
       this.#pauses.add(end);
-      void sleep(halfMs + random.below(halfMs)).then(end);
+      void sleep(jitteredBackoffMs(backoff, failures, random)).then(end);
     });
   }
 }
