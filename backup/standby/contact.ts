@@ -1,5 +1,4 @@
-import { type ApiType, archivesSince, reportText, standbyContactEveryMs } from "#proto";
-import { invariant } from "#runtime";
+import { type ApiType, archivesSince, reportText, standbyContactEveryMs, standbySilentMs } from "#proto";
 import type { Archive } from "../archive/reader.ts";
 import { sendJson } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
@@ -8,6 +7,12 @@ import { standbyPath } from "./state.ts";
 
 /** A standby of an earlier version is tried again this rarely, in case it has been upgraded. */
 const unsupportedPauseMs = 30_000;
+
+/** The last look that has found the end of an archive, with the time of its start. */
+interface Look {
+  readonly archive: Archive;
+  readonly atMs: number;
+}
 
 /**
  * Tells a standby what its replayer knows of the archive's end (R94). It has its own timer, so that it also
@@ -19,7 +24,7 @@ export class Contact {
   readonly #context: Environment;
   readonly #replayerId: string;
   readonly #location: string;
-  #seen: { readonly archive: Archive; readonly atMs: number } | undefined;
+  #seen: Look | undefined;
   #state: "idle" | "running" | "closed" = "idle";
   #isUnsupported = false;
   #cancel = (): void => {};
@@ -33,17 +38,19 @@ export class Contact {
   /** Looks for the end. The result covers every segment that was stored before the call. */
   async refresh(archive: Archive): Promise<void> {
     const atMs = this.#context.clock.nowMs();
-    await archive.refresh();
+    // After an absence the next segment may be pruned or lost, which looks like the end without a list.
+    const wasAbsent = this.#seen !== undefined && atMs - this.#seen.atMs > standbySilentMs;
+    await (wasAbsent ? archive.relist() : archive.refresh());
     // An archive that was deleted or damaged has no end that a promotion could rely on.
     const hasEnd = archive.tail !== undefined && archive.tailDamage === undefined;
-    if (hasEnd || this.#seen === undefined) this.#seen = { archive, atMs };
+    if (hasEnd) this.#seen = { archive, atMs };
   }
 
   /** Call it once the position names this replayer. */
   start(): void {
     if (this.#state !== "idle") return;
     this.#state = "running";
-    void this.#send();
+    void this.#run();
   }
 
   close(): void {
@@ -51,12 +58,19 @@ export class Contact {
     this.#cancel();
   }
 
-  async #send(): Promise<void> {
-    const { cluster, clock, log } = this.#context;
+  async #run(): Promise<void> {
+    if (this.#seen !== undefined) await this.#send(this.#seen);
+    if (this.#state === "closed") return;
+    const pauseMs = this.#isUnsupported ? unsupportedPauseMs : standbyContactEveryMs;
+    this.#cancel = this.#context.clock.after(pauseMs, () => void this.#run());
+  }
+
+  async #send(look: Look): Promise<void> {
+    const { cluster, log } = this.#context;
     try {
       await sendJson(cluster, "PUT", `${standbyPath}/contact`, {
         follower: this.#replayerId,
-        archive: this.#report(),
+        archive: this.#report(look),
       });
       this.#isUnsupported = false;
     } catch (error) {
@@ -67,14 +81,9 @@ export class Contact {
         log(`warning: below cluster version ${archivesSince} the standby cannot show the archive's end`);
       this.#isUnsupported ||= isUnsupported;
     }
-    if (this.#state === "closed") return;
-    const pauseMs = this.#isUnsupported ? unsupportedPauseMs : standbyContactEveryMs;
-    this.#cancel = clock.after(pauseMs, () => void this.#send());
   }
 
-  #report(): ApiType<"FollowedArchive"> {
-    invariant(this.#seen !== undefined, "a replayer reads the archive before it claims the position");
-    const { archive, atMs } = this.#seen;
+  #report({ archive, atMs }: Look): ApiType<"FollowedArchive"> {
     const { keyspace } = archive.marker;
     return {
       location: reportText(this.#location),
