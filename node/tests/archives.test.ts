@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { type ApiType, archiveLimits, placementGroup, reportText } from "#proto";
 import { parseTokenFile, type TokenRule } from "#router/http";
 import type { Failure } from "#router/routing";
@@ -114,6 +114,21 @@ describe("the cluster's record of an archive (R94)", () => {
     expect((await shown()).base_request).toBe(second);
     expect((await report({ base_served: second })).body).toEqual({ id });
     expect((await send("POST archives/unknown/base")).status).toBe(404);
+  });
+
+  it("tells a live archiver from a silent one after all clocks have stepped back by an hour", async () => {
+    const { clock } = cluster;
+    const wallMicros = clock.wallMicros.bind(clock);
+    await report();
+    const stepped = vi.spyOn(clock, "wallMicros").mockImplementation(() => wallMicros() - 3.6e9);
+    onTestFinished(() => stepped.mockRestore());
+    const stateAfter = async (ms: number) => {
+      clock.advance(ms);
+      return (await shown()).state;
+    };
+    expect(await stateAfter(1_000)).toBe("silent");
+    await report();
+    expect([await stateAfter(1_000), await stateAfter(archiveLimits.silentMs)]).toEqual(["ok", "silent"]);
   });
 
   it("finds the archiver silent, also after the leader has changed and all nodes have restarted", async () => {

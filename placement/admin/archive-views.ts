@@ -20,7 +20,8 @@ export function archiveViews({ state, wallMicros }: Pick<Model, "state" | "wallM
 function archiveView(row: ArchiveRow, nowMicros: number): Archive {
   const { report, baseRequestMicros } = row;
   const { location, keyspace, by, restorable, gaps, checkAgeMs, loss } = report;
-  const contactAgeMs = Math.max(0, Math.round((nowMicros - row.reportedMicros) / 1_000));
+  // A time in the future is from before a step back of the clock, and must not count as recent.
+  const contactAgeMs = Math.round(Math.abs(nowMicros - row.reportedMicros) / 1_000);
   return {
     id: shortArchiveId(report.archive),
     location,

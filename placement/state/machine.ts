@@ -67,7 +67,9 @@ export class PlacementMachine implements StateMachine {
     const tables = new Tables(this.state, tx);
     tables.putClock(stampMicros);
     const results = commands.map((command) => {
-      const { result, events } = applyCommand(tables, command, stampMicros);
+      // A report's age is measured by the wall clock, which stays below the stamps after a step back (R94).
+      const atMicros = command.name === "archive.report" ? leaderMicros : stampMicros;
+      const { result, events } = applyCommand(tables, command, atMicros);
       for (const event of events) this.#options.onEvent(event);
       return result;
     });
