@@ -91,8 +91,20 @@ export function readCredentials(dir: string): Credentials {
     lines.find(
       ({ level, name = role, keyspace }) => level === role && name === role && keyspace === undefined,
     )?.token;
-  const kept = tokens.replaceAll(/^\S+ (?:backup|standby):(?:read|admin)\n/gm, "");
-  return { authority, trusted, tokens: kept, tokenOf };
+  const kept = tokens.split("\n").filter((line) => !hasServiceToken(line));
+  return { authority, trusted, tokens: kept.join("\n"), tokenOf };
+}
+
+/** Whether a line of a token file has the token that `init` writes for an archiver or a replayer. */
+function hasServiceToken(line: string): boolean {
+  const parsed = parseTokenLines(line);
+  if (typeof parsed === "string") return false;
+  return parsed.some(
+    ({ name, level, keyspace }) =>
+      (name === "backup" || name === "standby") &&
+      (level === "read" || level === "admin") &&
+      keyspace === undefined,
+  );
 }
 
 export function readPem(path: string): string {

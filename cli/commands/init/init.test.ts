@@ -5,12 +5,14 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, wr
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
-import { keyFileOf, oldKey } from "#backup/testing";
+import { parseKeyFile } from "#backup";
+import { keyFileOf, newKey, oldKey } from "#backup/testing";
 import { silentLogger } from "#runtime";
 import { connectNats, freePort, startNatsServer } from "#transport";
 import { startClosed } from "../../args/flags.ts";
 import { fileKey, resolve } from "../../args/setting.ts";
 import { createFolders } from "../../deployment/folder.ts";
+import { installScript } from "../../deployment/scripts.ts";
 import { CliFixture, type Outcome } from "../../testing/fixture.ts";
 import { storeSettings } from "../backup/flags.ts";
 import { commands } from "../catalog.ts";
@@ -367,6 +369,23 @@ describe("the options of the store", () => {
     ]);
   });
 
+  it.each<[string, string | Buffer]>([
+    ["indented", `  ${oldKey.secret}\n\t${newKey.secret} # new`],
+    ["after a byte order mark", `\ufeff${oldKey.secret}\r\n${newKey.secret}\r\n`],
+    ["with CR line endings", keyFileOf(oldKey, newKey).replaceAll("\n", "\r")],
+    ["in UTF-16", Buffer.from(`\ufeff${keyFileOf(oldKey, newKey)}`, "utf16le")],
+    ["beside a retired one", `${keyFileOf(oldKey, newKey)}# AGE-SECRET-KEY-1RETIRED\n`],
+  ])("have keys that install.sh finds as the command does, so that it replaces none: %s", async (_, text) => {
+    const path = join(parent, "keys");
+    writeFileSync(path, text);
+    expect((await parseKeyFile(path, readFileSync(path))).recipient).toBe(newKey.recipient);
+    const [definition] = /^keys_in\(\) \{(?:[^\n]*\}$|.*?^\}$)/ms.exec(installScript)!;
+    const { stdout } = spawnSync("sh", ["-c", `${definition}\nkeys_in "$0" "$0"`, path], {
+      encoding: "utf8",
+    });
+    expect(stdout).toBe(`${newKey.secret}\n${oldKey.secret}\n`);
+  });
+
   it("are rejected with a mistyped key, which the message does not quote", async () => {
     writeFileSync(join(parent, "keys"), keys.replace(/.\n$/, "\n"));
     const { code, err } = await init(
@@ -404,6 +423,17 @@ describe("a cluster for a rebuild", () => {
     expect(read(path)).toBe(`${kept}\n${read("read.token").trim()} read:read\n`);
     const { publicKey } = new X509Certificate(before["ca.pem"]!);
     expect(new X509Certificate(read("hosts/a/cert.pem")).verify(publicKey)).toBe(true);
+  });
+
+  it("omits the lost archiver's token however its line was edited, but keeps a client's of that name", async () => {
+    await init("a");
+    const lost = dir;
+    const edited = ["t1 backup:read ", "  t2 backup:admin", "t3\tstandby:admin", "t4 backup:read # host a"];
+    const kept = `${read("hosts/a/tokens")}# tenants\nt5 backup:read shop/\nt6 backup:write\n`;
+    writeFileSync(join(dir, "hosts/a/tokens"), `${edited.join("\n")}\n${kept}`);
+    dir = join(parent, "rebuilt");
+    expect(await init("--credentials-from", lost, "a")).toMatchObject({ code: 0 });
+    expect(read("hosts/a/tokens")).toBe(kept);
   });
 
   it("is not written without the lost one's folder", async () => {

@@ -82,7 +82,11 @@ check_variables() {
       fail "$1 in this host's folder has no value for $variable: expected a line that starts with NAME=VALUE"
   done
 }
-keys_in() { grep -ho '^AGE-SECRET-KEY-[0-9A-Z]*' "$@" | sort -u; }
+# keys_in FILE...: finds the keys in every form that kvorum reads, such as indented or in UTF-16.
+keys_in() {
+  for file in "$@"; do cat "$file" && echo; done | tr -d '\000' | tr '\r' '\n' |
+    LC_ALL=C sed -n 's/^[^#]*\(AGE-SECRET-KEY-[0-9A-Z]*\).*/\1/p' | sort -u
+}
 # check_keys FILE: a key that was added on the host may be the only copy.
 check_keys() {
   require_utf8 "$1"
