@@ -10,6 +10,7 @@ import { type RestoreOperator, Restorer } from "../restore/restorer.ts";
 import { type Restored, totalOf } from "../restore/result.ts";
 import { RevisionFloor } from "../restore/revision-floor.ts";
 import type { Section, Sections } from "../restore/section.ts";
+import { StoredRows } from "../restore/stored-rows.ts";
 import { keysOf, keyspacesOf } from "../standby/target.ts";
 import { asRebuild, closeCluster, openCluster } from "./closure.ts";
 import { omissionsOf } from "./omissions.ts";
@@ -198,10 +199,22 @@ export class Rebuild {
     await restorer.restoreOne({ ...section, lastRevision });
     const restored = restorer.result();
     const { newer, raced } = totalOf(restored);
-    if (newer + raced > 0 || restored.withOtherKeys.length > 0)
+    const hasOtherKeys = overwrite ? await this.#hasOtherKeys(restored) : restored.withOtherKeys.length > 0;
+    if (newer + raced > 0 || hasOtherKeys)
       throw new BackupError("failed", "another process has written keys during the rebuild");
     await this.#floor.raise(await keyspacesOf(cluster));
     return restored;
+  }
+
+  /** The earlier rebuild may still be running, and may have added keys since the overwrite compared them. */
+  async #hasOtherKeys({ keyspaces }: Restored): Promise<boolean> {
+    const { cluster } = this.#closed;
+    for (const name of await keyspacesOf(cluster)) {
+      const { restored = 0, unchanged = 0 } = keyspaces.find((one) => one.name === name)?.counts ?? {};
+      const stored = new StoredRows(this.#closed, cluster.open(), basePath(name));
+      if (await stored.hasMoreThan(restored + unchanged)) return true;
+    }
+    return false;
   }
 
   /**

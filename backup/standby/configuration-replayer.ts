@@ -3,6 +3,7 @@ import type { Environment } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
 import { applyKeyspaceOptions, applySettings, applyTokens } from "../configuration/apply.ts";
 import type { Configuration } from "../format/configuration.ts";
+import { fetchStatus } from "./state.ts";
 
 /** How often an unchanged configuration is checked, for keyspaces that the standby has created since. */
 const checkEveryMs = 2_000;
@@ -47,6 +48,9 @@ export class ConfigurationReplayer {
     const listed = isLoading ? [] : await listKeyspaces(cluster.open());
     const next = JSON.stringify([configuration, listed.map(({ serial }) => serial)]);
     if (next === this.#applied) return;
+    // No position fences these changes, and a promotion may have passed during a wait for the store (R82).
+    const { state } = await fetchStatus(cluster);
+    if (state !== "loading" && state !== "following") return;
     // The standby may lag, so it must still accept the values from before a limit was lowered.
     const { max_value_bytes: limit } = await getSettings(cluster);
     const missed = [

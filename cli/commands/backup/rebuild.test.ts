@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
-import { DirectoryStore, openArchive } from "#backup";
+import { DirectoryStore, openArchive, Restorer } from "#backup";
 import { ArchiveFixture, keyFileOf, newKey, oldKey, partLines, stateAt } from "#backup/testing";
 import { ServedCluster } from "#node/served-cluster";
 import { CliFixture, type Given, type Outcome } from "../../testing/fixture.ts";
@@ -174,6 +174,27 @@ describe("a cluster's configuration (R95)", () => {
     expect(await site.kvorum(`get ada --keyspace users --token ${app}`)).toMatchObject(success("1"));
   });
 
+  it("is not given to a standby that was promoted while its replayer waited for the store (R82)", async () => {
+    const site = await Site.forTest("closed");
+    await site.kvorum("open");
+    await site.admin("config", "PATCH", { max_value_bytes: 1_600_000 });
+    const store = new DirectoryStore(join(folder, "archive"));
+    const { read } = DirectoryStore.prototype;
+    const spy = vi.spyOn(DirectoryStore.prototype, "read").mockImplementation(async (name) => {
+      if ((await site.admin("standby")).state === "following") {
+        await site.admin("promote", "POST", {});
+        await site.admin("config", "PATCH", { max_open_snapshots: 9 });
+        await site.admin("keyspaces/users", "PATCH", { history_ms: 600_000 });
+      }
+      return read.call(store, name);
+    });
+    onTestFinished(() => spy.mockRestore());
+    const line = "restore DIR/archive --follow --with-configuration";
+    expect(await site.kvorum(line)).toMatchObject(success("was promoted"));
+    expect(await site.admin("config")).toMatchObject({ max_open_snapshots: 9 });
+    expect((await site.admin("keyspaces")).items[1]).toMatchObject({ history_ms: 600_000 });
+  });
+
   it("has the tokens only for an administrator's whole backup, and the rebuild lists the rest", async () => {
     const hash = (await source.admin("hashes")).tokens[0].sha256;
     expect((await source.kvorum("backup DIR/printed --json")).out).not.toContain(hash);
@@ -240,6 +261,30 @@ describe("a rebuild (R95)", () => {
     expect(site.cluster.values("a", "b", "c")).toEqual(["new", undefined, "new"]);
     expect((await site.admin("keyspaces")).items).toMatchObject([{ name: "default" }]);
     expect(await site.kvorum("rebuild - --overwrite", older)).toMatchObject(failure("nothing was changed"));
+  });
+
+  it.each([
+    ["in a keyspace of its source", backupOf({ default: { b: "old" } })],
+    ["in another keyspace", backupOf({ dropped: { b: "old" } })],
+  ])("does not open with the keys of a replaced rebuild that still runs: %s", async (_, replaced) => {
+    const site = await Site.forTest("closed");
+    const { restoreOne } = Restorer.prototype;
+    const spy = vi.spyOn(Restorer.prototype, "restoreOne");
+    onTestFinished(() => spy.mockRestore());
+    let second: Outcome | undefined;
+    // The first rebuild loads its keys after the second one has loaded its own.
+    spy.mockImplementationOnce(async function (this: Restorer, section) {
+      const loadFirst = () => restoreOne.call(this, section);
+      spy.mockImplementationOnce(function (this: Restorer, own) {
+        return restoreOne.call(this, own).then(loadFirst);
+      });
+      second = await site.kvorum("rebuild - --overwrite", latest);
+    });
+    expect((await site.kvorum("rebuild -", replaced)).code).toBe(1);
+    expect(second).toMatchObject(failure("another process has written keys"));
+    expect((await site.kvorum("rebuild -", latest)).code).toBe(0);
+    expect(site.cluster.values("a", "b", "c")).toEqual(["new", undefined, "new"]);
+    expect((await site.admin("keyspaces")).items).toMatchObject([{ name: "default" }]);
   });
 
   it("empties the default keyspace if only the replaced source had it", async () => {
