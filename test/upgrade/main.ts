@@ -56,7 +56,8 @@ async function main(): Promise<number> {
     say(`a cluster with ${partition} keyspaces`);
     let violations: readonly string[] = ["the upgrade did not finish"];
     try {
-      const layout = { partition, shards: partition === "hash" ? 16 : 1 };
+      // The first range shard holds all ASCII keys. The second lets a transaction span two.
+      const layout = { partition, shards: partition === "hash" ? 16 : 2 };
       const options = { ...layout, folder: scope.folder(), main: older };
       const cluster = await Cluster.startHealthy({ ...options, defer: (end) => scope.defer(end) });
       violations = await upgrade(cluster, checkout, partition);
@@ -140,10 +141,11 @@ async function upgrade(cluster: Cluster, checkout: string, partition: Partition)
 }
 
 const featuresSince = 5;
+/** They lie in several shards of either layout. */
+const spreadKeys = Array.from({ length: 10 }, (_, at) => [`upgraded/${at}`, `\u00ff/${at}`]).flat();
 /** What that cluster version adds. */
 const features: Readonly<Record<string, (kv: Kvorum) => Promise<unknown>>> = {
-  "transactions over several shards": (kv) =>
-    kv.txn({ then: Array.from({ length: 20 }, (_, i) => op.put(`upgraded/${i}`, i)) }),
+  "transactions over several shards": (kv) => kv.txn({ then: spreadKeys.map((key) => op.put(key, 1)) }),
   snapshots: async (kv) => (await kv.snapshot()).close(),
   leases: async (kv) => (await kv.lease({ ttl: "10s" })).revoke(),
 };
