@@ -21,10 +21,11 @@ export interface Files {
   read(path: string): AsyncIterable<Uint8Array>;
   /** Creates or replaces a file, and syncs it. */
   write(path: string, pieces: AsyncIterable<string | Uint8Array> | Iterable<string>): Promise<void>;
+  /** Renames a file within its folder, and syncs the folder. */
   rename(from: string, to: string): Promise<void>;
   /** Removes a file, or a folder with its content. It does nothing if there is neither. */
   remove(path: string): Promise<void>;
-  /** Creates the folder and its parents for the owner alone, unless they exist. */
+  /** Creates the folder and its parents for the owner alone, unless they exist, and syncs their names. */
   createFolder(path: string): Promise<void>;
   /** @returns the path of a new, empty folder */
   createTemporaryFolder(): Promise<string>;

@@ -5,6 +5,7 @@ import { dirname, join, resolve } from "node:path";
 import { errorCode } from "#proto/responses";
 import { markerName } from "../archive/objects.ts";
 import { type Store, StoreError } from "../base/store.ts";
+import { syncFolder, syncParent } from "./real-files.ts";
 
 /** Holds each object until it is synced. */
 const unfinishedFolder = ".unfinished";
@@ -87,7 +88,7 @@ export class DirectoryStore implements Store {
   async #prepare(): Promise<void> {
     const folder = join(this.#root, unfinishedFolder);
     await mkdir(folder, { recursive: true, mode: 0o700 });
-    await unless(["EACCES"], syncFolder(dirname(this.#root)));
+    await syncParent(this.#root);
     for (const name of await readdir(folder)) await rm(join(folder, name), { force: true });
     this.#device = (await stat(folder)).dev;
     this.#synced.clear();
@@ -147,15 +148,6 @@ function hasSegments(folder: string): boolean {
     return readdirSync(join(folder, "segments")).some((name) => /^\d{6}$/.test(name));
   } catch {
     return false;
-  }
-}
-
-async function syncFolder(path: string): Promise<void> {
-  const folder = await open(path, "r");
-  try {
-    await folder.sync();
-  } finally {
-    await folder.close();
   }
 }
 

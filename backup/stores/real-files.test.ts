@@ -1,7 +1,8 @@
 // test project: system
-import { existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
-import { expect, it } from "vitest";
-import { realTemporaryFiles } from "./real-files.ts";
+import { existsSync, readdirSync, readFileSync, readlinkSync, realpathSync } from "node:fs";
+import { open } from "node:fs/promises";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { realFiles, realTemporaryFiles } from "./real-files.ts";
 
 const descriptors = "/proc/self/fd";
 
@@ -21,4 +22,25 @@ it.runIf(existsSync(descriptors))("a temporary file leaves no plain text on the 
     expect(String(Buffer.concat(chunks))).toBe(`${text}more`);
   }
   await file.close();
+});
+
+it.runIf(existsSync(descriptors))("syncs every name of a backup, so that a power loss keeps it", async () => {
+  const root = realpathSync(await realFiles.createTemporaryFolder());
+  onTestFinished(() => realFiles.remove(root));
+  const handle = await open(root);
+  await handle.close();
+  const prototype = Object.getPrototypeOf(handle);
+  const { sync } = prototype;
+  const synced: string[] = [];
+  const spy = vi.spyOn(prototype, "sync").mockImplementation(function (this: typeof handle) {
+    synced.push(readlinkSync(`${descriptors}/${this.fd}`).replace(root, "."));
+    return sync.call(this);
+  });
+  onTestFinished(() => spy.mockRestore());
+
+  await realFiles.createFolder(`${root}/backup/default/`);
+  expect(synced.splice(0)).toEqual(["./backup", "."]);
+  await realFiles.write(`${root}/backup/default/part.unfinished`, ["row"]);
+  await realFiles.rename(`${root}/backup/default/part.unfinished`, `${root}/backup/default/part`);
+  expect(synced).toEqual(["./backup/default/part.unfinished", "./backup/default"]);
 });

@@ -2,7 +2,8 @@ import { createCipheriv, createDecipheriv, type Decipher, randomBytes } from "no
 import { createReadStream } from "node:fs";
 import { type FileHandle, mkdir, mkdtemp, open, readdir, rename, rm, stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join, resolve } from "node:path";
+import { errorCode } from "#proto/responses";
 import type { Files, TemporaryFiles } from "../base/files.ts";
 
 const chunkBytes = 2 ** 15;
@@ -27,13 +28,37 @@ export const realFiles: Files = {
       await file.close();
     }
   },
-  rename: (from, to) => rename(from, to),
+  async rename(from, to) {
+    await rename(from, to);
+    await syncParent(to);
+  },
   remove: (path) => rm(path, { recursive: true, force: true }),
   async createFolder(path) {
-    await mkdir(path, { recursive: true, mode: 0o700 });
+    const folder = resolve(path);
+    const firstCreated = (await mkdir(folder, { recursive: true, mode: 0o700 })) ?? folder;
+    for (let own = folder; own.length > firstCreated.length; own = dirname(own)) await syncParent(own);
+    await syncParent(firstCreated);
   },
   createTemporaryFolder: () => mkdtemp(join(tmpdir(), "kvorum-backup-")),
 };
+
+export async function syncFolder(path: string): Promise<void> {
+  const folder = await open(path, "r");
+  try {
+    await folder.sync();
+  } finally {
+    await folder.close();
+  }
+}
+
+/** Makes the name of a file or folder survive a power loss, unless its parent may not be read. */
+export async function syncParent(path: string): Promise<void> {
+  try {
+    await syncFolder(dirname(path));
+  } catch (error) {
+    if (errorCode(error) !== "EACCES") throw error;
+  }
+}
 
 /**
  * Files in `$TMPDIR`. The blocks of a removed file stay on the disk, so each file is encrypted with a key of
