@@ -37,6 +37,10 @@ export abstract class MovingWatch {
     return false;
   }
 
+  get hasStarted(): boolean {
+    return this.#connection > 0;
+  }
+
   get isStopped(): boolean {
     return this.#stopped;
   }

@@ -111,6 +111,7 @@ export class Watcher extends MovingWatch {
 
   /** Describes the first change that should have been delivered but is missing or different, if any. */
   missing(changes: Iterable<KnownChange>): string | undefined {
+    if (this.hasStarted && this.#startedAt === undefined) return `${this.#options.name} has not become ready`;
     for (const { key, called, ...expected } of changes) {
       const received = this.#received.get(key) ?? [];
       const isCovered =

@@ -81,7 +81,6 @@ export abstract class BaseWatch extends WheelTimer implements CursorOwner {
   readonly routes: KeyspaceRoutes;
   readonly selection: Selection;
   readonly values: boolean;
-  readonly mayStartEarly: boolean;
   isFull = false;
   cursors: readonly ShardCursor[] = [];
   protected isClosed = false;
@@ -95,7 +94,6 @@ export abstract class BaseWatch extends WheelTimer implements CursorOwner {
     this.routes = scope.routes;
     this.selection = spec.selection;
     this.values = spec.values;
-    this.mayStartEarly = spec.initial && spec.from === undefined;
     this.listener = listener;
     this.#closed = scope.closed;
   }

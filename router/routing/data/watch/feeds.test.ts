@@ -102,18 +102,15 @@ it("R27: a token that is issued while a response is dispatched passes no undeliv
 });
 
 describe("a new watch on a shard that has a feed", () => {
-  it("needs no request for its start if it reads the initial state", () => {
-    const b = new WatchFixture(seededRandom(1), ["m"]);
-    new TestWatcher(b, everything);
+  it.each([{}, { ordered: {} }])("does not open on a node that is cut off (%o)", (more) => {
+    const b = new WatchFixture(seededRandom(1));
+    new TestWatcher(b, everything, undefined, false, more);
     b.clock.advance(100);
-    b.put("a");
-    const before = pollsOf(b).length;
-    const client = new TestWatcher(b, everything, undefined, true);
-    expect([client.received.length, pollsOf(b).length]).toEqual([1, before]);
-    b.clock.advance(100);
-    b.put("z");
-    b.clock.advance(100);
-    expect(client.changes.map(({ revision }) => revision)).toEqual(b.changes.map(({ revision }) => revision));
+    b.shardOf("a").isDown = true;
+    // Without an event, the client sends the watch to another node.
+    const client = new TestWatcher(b, everything, undefined, true, more);
+    b.clock.advance(5_100);
+    expect([client.received, client.ended]).toEqual([[], "timeout"]);
   });
 
   it("opens without waiting for idle feeds, if its token cannot list all shards", () => {

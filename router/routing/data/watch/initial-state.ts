@@ -112,8 +112,11 @@ export class InitialState {
   #take(cursor: ShardCursor, params: PageParams, outcome: Exclude<PageOutcome, Failure>): void {
     const page = this.iterator.read(params, outcome);
     const revision = outcome.clockMicros;
-    // Read the page again if it came from another shard, or from a replica that lags behind the cursor.
-    if (page === undefined || outcome.shard !== cursor.shard || revision < cursor.upTo) return;
+    // The page is read again if it was incomplete, or came from another shard.
+    if (page === undefined || outcome.shard !== cursor.shard) return;
+    // The read is linearizable, so only a damaged token can put the cursor ahead of it.
+    if (revision < cursor.upTo)
+      return this.#owner.fail("compacted", `shard ${cursor.shard} has not reached the token's revision`);
     cursor.limitTo(revision);
     this.#page = { kind: "buffered", ...page, cursor, revision, at: 0 };
   }

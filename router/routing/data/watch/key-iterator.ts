@@ -48,7 +48,14 @@ export class KeyIterator {
   }
 
   get isExhausted(): boolean {
-    return this.position.range >= this.#selection.ranges.length;
+    return this.#unread.range >= this.#selection.ranges.length;
+  }
+
+  /** Where reading continues. After the last possible key of a range, that is the start of the next range. */
+  get #unread(): KeyPosition {
+    const { range, next } = this.position;
+    const end = this.#selection.spans[range]?.end ?? noBytes;
+    return end.length > 0 && compareBytes(next, end) >= 0 ? this.#startOf(range + 1) : this.position;
   }
 
   /** Whether the iterator has passed an encoded key. Only changes to such keys are delivered. */
@@ -58,8 +65,9 @@ export class KeyIterator {
     return own >= 0 && (own < range || (own === range && compareBytes(key, next) < 0));
   }
 
-  /** The next page request. */
+  /** Moves past a finished range, and returns the next page request. */
   params(): PageParams {
+    this.position = this.#unread;
     const { next } = this.position;
     const { slots } = this.#keyspace;
     const { keys, span, isInAllSlots } = this.#current();

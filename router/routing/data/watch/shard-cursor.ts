@@ -19,11 +19,6 @@ export interface CursorOwner extends PollScope {
   readonly values: boolean;
   /** Backpressure: the client accepts no events at present. */
   readonly isFull: boolean;
-  /**
-   * The watch may start before writes that are already acknowledged, because it reads its initial state
-   * afterwards. It then needs no request for a shard that has a feed.
-   */
-  readonly mayStartEarly: boolean;
   /** Whether a change from the log of shard `log` is to be delivered. */
   wants(change: Change, log: GroupId): boolean;
   /** Called before a cursor's `mayReadMerged` becomes true. */
@@ -119,10 +114,8 @@ export class ShardCursor implements CursorPosition, Subscriber {
     this.values = owner.values;
     this.#owner = owner;
     this.#received = { changes: [], log: shard, at: 0, end: 0, resolvedMicros: 0 };
-    if (start === undefined) {
-      const reached = owner.mayStartEarly ? owner.feeds.reachedRevision(shard, version) : undefined;
-      if (reached !== undefined) this.#startAt(reached);
-    } else if ("token" in start) this.#locate(start.token, { mayReadMerged: false });
+    if (start === undefined) return;
+    if ("token" in start) this.#locate(start.token, { mayReadMerged: false });
     else {
       this.#upTo = start.revision;
       this.#state = { kind: "resuming", of: start.of, mayReadMerged: start.mayReadMerged };

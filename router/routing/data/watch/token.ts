@@ -25,7 +25,7 @@ const withLastLog = 2;
 /**
  * Encodes a token: the format byte, the selection's fingerprint, the low watermark, and the shard positions
  * and `lastLog` as varints. The initial format adds the range index and the next key. A very long key is
- * truncated to fit, so a few rows may be delivered again.
+ * truncated to fit (see `mayBeTruncated`).
  *
  * The origin is written as the position of a shard that does not exist. Builds of cluster version 4 skip it,
  * so they can resume from the token. A watch resumed from one of their tokens may briefly need all pairs, and
@@ -59,6 +59,14 @@ export function endToken(to: ByteWriter, iterator: KeyPosition | undefined): str
   }
   const { buffer, byteOffset, length } = to.take();
   return Buffer.from(buffer, byteOffset, length).toString("base64url");
+}
+
+/**
+ * Whether the token may lack the end of its key. It then does not tell which keys of the initial state were
+ * delivered, so a plain watch could miss their deletions (R27). An ordered watch delivers those in any case.
+ */
+export function mayBeTruncated(token: string): boolean {
+  return token.length === tokenCharsMax;
 }
 
 export interface DecodedToken extends TokenContent {

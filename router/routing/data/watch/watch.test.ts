@@ -1,7 +1,7 @@
 // @module-tag slow
 import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
-import type { Change } from "#proto";
+import { type Change, type KeyRange, keyAfter } from "#proto";
 import { seededRandom } from "#runtime";
 import { table } from "../../testing/fixture.ts";
 import { everything, TestWatcher, WatchFixture } from "../../testing/watch-fixture.ts";
@@ -93,6 +93,77 @@ describe("a watch", () => {
     expect(client.ended).toBeUndefined();
     b.cache.applyTable(table(100, [], { keyspaces: [{ ...b.keyspace, id: 2 }] }));
     expect(client.ended).toBe("unavailable");
+  });
+});
+
+describe("an initial state (R27)", () => {
+  const only = (key: string): KeyRange => ({ start: Buffer.from(key), end: keyAfter(Buffer.from(key)) });
+  const isReady = ({ received }: TestWatcher): boolean =>
+    received.some(({ event }) => event.kind === "progress" && event.ready);
+
+  /** A watch of single keys that has paused after `events` events. */
+  function paused(keys: readonly string[], events: number): { b: WatchFixture; client: TestWatcher } {
+    const b = new WatchFixture(seededRandom(1), ["m"]);
+    for (const key of keys) b.put(key);
+    const client = new TestWatcher(b, keys.map(only), undefined, true);
+    client.room = events;
+    b.clock.advance(500);
+    return { b, client };
+  }
+
+  describe.each([2, 3, 4])("that is interrupted at the last key of a range, after %i events,", (events) => {
+    const keys = ["a", "b", "z"];
+
+    it("continues after backpressure", () => {
+      const { b, client } = paused(keys, events);
+      client.resume(Number.POSITIVE_INFINITY);
+      b.clock.advance(500);
+      expect([client.changes.map(name), isReady(client)]).toEqual([b.changes.map(name), true]);
+    });
+
+    it("continues from the token", () => {
+      const { b, client } = paused(keys, events);
+      const resumed = new TestWatcher(b, keys.map(only), client.received.at(-1)?.token);
+      b.clock.advance(500);
+      const delivered = [...client.changes, ...resumed.changes];
+      expect([delivered.map(name), isReady(resumed)]).toEqual([b.changes.map(name), true]);
+    });
+  });
+
+  it("continues soon after a merge, although only other keys change", () => {
+    const { b, client } = paused(["a", "z"], 1);
+    // This watch keeps a feed that receives nothing, and so stays behind the shard.
+    new TestWatcher(b, [only("a"), only("z")]);
+    b.clock.advance(100);
+    b.mergeAt("m", false, true);
+    b.clock.advance(50);
+    client.resume(Number.POSITIVE_INFINITY);
+    for (let ms = 0; ms < 500; ms++) {
+      b.put("0");
+      b.clock.advance(1);
+    }
+    expect(isReady(client)).toBe(true);
+  });
+
+  it.each([
+    [1_400, undefined, ["delete"]],
+    [1_600, "compacted", []],
+  ])("misses no deletion of a delivered key of %i bytes", (bytes, ended, kinds) => {
+    const key = "k".repeat(bytes);
+    const { b, client } = paused([key], 2);
+    b.put(key, "delete");
+    const resumed = new TestWatcher(b, [only(key)], client.received.at(-1)?.token);
+    b.clock.advance(500);
+    expect([resumed.ended, resumed.changes.map(({ kind }) => kind)]).toEqual([ended, kinds]);
+  });
+
+  it("is not read again and again for a damaged token that names a future revision", () => {
+    const { b, client } = paused(["a"], 1);
+    const token = decodeToken(client.received.at(-1)?.token ?? "") ?? expect.unreachable();
+    const position = { floor: 2 * token.position.floor, shardPositions: new Map() };
+    const resumed = new TestWatcher(b, [only("a")], encodeToken(token.selection, { ...token, position }));
+    b.clock.advance(500);
+    expect(resumed.ended).toBe("compacted");
   });
 });
 

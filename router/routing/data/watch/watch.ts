@@ -11,7 +11,7 @@ import {
 import { continuedIn } from "./cursor-layout.ts";
 import { InitialState, putOf } from "./initial-state.ts";
 import { KeyIterator } from "./key-iterator.ts";
-import { listedShardsMax, PositionTracker } from "./position-tracker.ts";
+import { listedShardsMax, PositionTracker, sharesShard } from "./position-tracker.ts";
 import { ShardCursor } from "./shard-cursor.ts";
 import { encodeToken, type TokenContent } from "./token.ts";
 
@@ -138,6 +138,12 @@ export class Watch extends BaseWatch {
         this.#send({ kind: "progress", ready: false });
         continue;
       }
+      if (this.#initial?.iterator.isExhausted) {
+        this.#initial.end();
+        this.#initial = undefined;
+        this.#send({ kind: "progress", ready: true });
+        continue;
+      }
       const cursor = this.cursors.reduce(earlier, undefined);
       const change = cursor?.next;
       const page = this.#initial?.ready;
@@ -154,15 +160,11 @@ export class Watch extends BaseWatch {
     return true;
   }
 
-  /** Delivers one row of the initial state, or the event that ends it. */
+  /** Delivers one row of the initial state, or requests the next page. */
   #deliverFromPage(initial: InitialState): void {
     const row = initial.shift();
-    if (row !== undefined) this.#sendChange(putOf(row, this.values));
-    else if (initial.iterator.isExhausted) {
-      initial.end();
-      this.#initial = undefined;
-      this.#send({ kind: "progress", ready: true });
-    } else initial.readNext();
+    if (row === undefined) initial.readNext();
+    else this.#sendChange(putOf(row, this.values));
   }
 
   #sendChange(change: Change): void {
@@ -189,7 +191,9 @@ export class Watch extends BaseWatch {
     // Called first, because it may unpause a cursor.
     if (this.#state.kind === "open") this.#initial?.readNext();
     this.readCursors();
-    if (!this.#isBlocked) return;
+    // After a merge, the next page waits until the shard's cursors have the same revision and are joined.
+    const isPageBlocked = this.#initial !== undefined && sharesShard(this.cursors);
+    if (!this.#isBlocked && !isPageBlocked) return;
     // After the cursors have joined their feeds, because only a feed can bump a clock.
     this.#bumpClocks();
     for (const cursor of this.cursors) cursor.awaitFeed();

@@ -7,7 +7,7 @@ import { ClockBumps } from "./ordered/clock-bumps.ts";
 import { OrderedWatch } from "./ordered/ordered-watch.ts";
 import { decodeOrderedToken, endOfTime, type OrderedPosition } from "./ordered/position.ts";
 import { Selection } from "./selection.ts";
-import { type DecodedToken, decodeToken, type TokenContent } from "./token.ts";
+import { type DecodedToken, decodeToken, mayBeTruncated, type TokenContent } from "./token.ts";
 import { Watch } from "./watch.ts";
 import { WatchedKeyspace } from "./watched-keyspace.ts";
 
@@ -50,6 +50,10 @@ const badToken: Rejection = {
 const otherHistory: Rejection = {
   code: "compacted",
   detail: "the token was issued before a recovery, by another cluster, or for a keyspace that was deleted",
+};
+const truncatedKey: Rejection = {
+  code: "compacted",
+  detail: "the initial state was interrupted at a key that is too long for a token",
 };
 
 /** All watches of this process. */
@@ -100,6 +104,7 @@ export class Watches {
       const from =
         token === undefined ? positionAfter(after) : this.#check(decodeToken(token), descriptor, selection);
       if (from !== undefined && "code" in from) return from;
+      if (token !== undefined && mayBeTruncated(token)) return truncatedKey;
       watch = new Watch({ ...scope, feeds: keyspace.feeds }, { ...spec, from }, listener);
       return watch;
     }
