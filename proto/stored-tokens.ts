@@ -72,8 +72,8 @@ const messages = {
     tag: "kind",
     variants: {
       /**
-       * `ageMs` is the time since placement's leader last confirmed `version`. `tokens` is an encoded list,
-       * present if the sender's table is older.
+       * `ageMs` is the time since placement's leader last confirmed `version`; `tokenTrustMs` for a first
+       * table from a follower. `tokens` is an encoded list, present if the sender's table is older.
        */
       table: { version: "uint", ageMs: "uint", tokens: "bytes?" },
       none: { leader: "positive?" },

@@ -46,8 +46,8 @@ export class TxnCluster extends TestCluster {
   }
 
   /** Cuts the links between the nodes and the router that was started last. */
-  cutOffRouter(): void {
-    this.network.partition([this.#routerName], [...this.nodes.keys()]);
+  cutOffRouter(nodes: readonly string[] = [...this.nodes.keys()]): void {
+    this.network.partition([this.#routerName], nodes);
   }
 
   reshape(operation: string, parameters: Record<string, unknown>, shards: number): void {

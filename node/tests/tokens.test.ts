@@ -7,6 +7,7 @@ import { Kvorum } from "#client";
 import { encodeFrames, multiplexType } from "#client/frames";
 import type { ApiType } from "#proto";
 import { invariant } from "#runtime";
+import type { AssembledNode } from "../mod.ts";
 import { tokenValues } from "../server/metrics.ts";
 import { TestCluster } from "../testing/cluster.ts";
 import { type Ports, TokenCluster } from "../testing/token-cluster.ts";
@@ -362,6 +363,17 @@ describe("R100: a process that has missed a change", () => {
     return { cluster, ports, createElsewhere, statusOf };
   }
 
+  /** No process has requested a table yet. */
+  function withoutListeners() {
+    const cluster = new TokenCluster("hash", 1);
+    cluster.clock.advance(5_000);
+    const [name = ""] = [...cluster.nodes].filter(([, node]) => node.placement.leads).map(([key]) => key);
+    const token = { name: "new", grants: write, digest: createHash("sha256").digest() };
+    const create = (through: AssembledNode): void =>
+      expect(cluster.admin("tokens.create", token, through)).toMatchObject({ kind: "ok" });
+    return { cluster, leader: { name, node: cluster.node(name) }, create };
+  }
+
   it("has no verdict on a new token in any protocol, but rejects what it knows to be wrong", async () => {
     const { cluster, ports, createElsewhere, statusOf } = await served();
     const revoked = await cluster.create("revoked", write);
@@ -385,6 +397,35 @@ describe("R100: a process that has missed a change", () => {
     cluster.cutOffRouter();
     cluster.stop(leader);
     expect(await statusOf(createElsewhere())).toBe(503);
+  });
+
+  it("has no verdict on a new token while only a follower has served its table", () => {
+    const { cluster, leader, create } = withoutListeners();
+    const { tokens } = cluster.front.services;
+    for (const { services } of cluster.nodes.values()) services.tokens.start();
+    cluster.cutOffRouter([leader.name]);
+    tokens.start();
+    cluster.until("the router has a table", () => tokens.table.version !== undefined);
+    create(leader.node);
+    expect([tokens.table.tokens, tokens.table.mayBeStale]).toEqual([[], true]);
+  });
+
+  it("has no verdict on a new token beside a leader that has been replaced without its knowledge", () => {
+    const { cluster, leader, create } = withoutListeners();
+    const other = cluster.node(leader.name === "n1" ? "n2" : "n1");
+    leader.node.services.tokens.start();
+    cluster.clock.advance(1_000);
+    // NATS reports that the node is gone, so its successor is elected early and does not wait for it.
+    cluster.network.isolate(leader.name);
+    cluster.until("placement has another leader", () => {
+      cluster.network.disconnect(leader.name);
+      return ![undefined, leader.node.nodeId].includes(other.routes.placementLeader);
+    });
+    // The successor's wait begins with the first poll that it receives.
+    other.services.tokens.start();
+    create(other);
+    const { table } = leader.node.services.tokens;
+    expect([table.tokens, table.mayBeStale]).toEqual([[], true]);
   });
 
   it("delays a change, which is nevertheless a replay only for a second request", async () => {

@@ -10,6 +10,7 @@ import {
   tokenListCodec,
   tokenTrustMs,
 } from "#proto";
+import { isQuorum } from "#raft/core";
 import type { Cancel } from "#runtime";
 import type { PlacementDependencies } from "../dependencies.ts";
 import type { Model } from "../model/model.ts";
@@ -65,13 +66,15 @@ export class TokenPublisher {
     this.#subscribe(from, version ?? 0);
     if (state() === undefined) return reply(this.#redirect());
     if (version === undefined) {
-      host().read(placementGroup, { lease: false, timeoutMs: readTimeoutMs }, ({ kind }) =>
-        reply(kind === "ready" ? this.#table(-1) : this.#redirect()),
-      );
+      host().read(placementGroup, { lease: false, timeoutMs: readTimeoutMs }, ({ kind }) => {
+        // The leader does not know of a follower's reader, which must therefore not trust the table (R100).
+        const ageMs = activeLeader() === undefined ? tokenTrustMs : 0;
+        reply(kind === "ready" ? this.#table(-1, ageMs) : this.#redirect());
+      });
       return;
     }
-    const respond = (): void => reply(activeLeader() === undefined ? this.#redirect() : this.#table(version));
-    if (activeLeader() === undefined) return respond();
+    const respond = (): void => reply(this.#mayConfirm() ? this.#table(version, 0) : this.#redirect());
+    if (!this.#mayConfirm()) return respond();
     this.#termStartMs();
     this.#recordUses(uses);
     if (version !== state()?.tokensVersion) return respond();
@@ -130,6 +133,19 @@ export class TokenPublisher {
     return behind.some(({ seenAtMs }) => nowMs - seenAtMs < tokenTrustMs);
   }
 
+  /**
+   * A leader that is cut off steps down over a second after its successor's election. What it confirmed
+   * meanwhile would be trusted for longer than the successor waits (R100).
+   */
+  #mayConfirm(): boolean {
+    const { activeLeader, host, state } = this.#options;
+    const conf = host().view(placementGroup)?.conf;
+    if (activeLeader() === undefined || conf === undefined) return false;
+    const replicas = state()?.own.replicas ?? [];
+    const live = replicas.filter(({ nodeId }) => !host().suspected(nodeId)).map(({ replicaId }) => replicaId);
+    return isQuorum(conf.voters, conf.outgoing, (replica) => live.includes(replica));
+  }
+
   /** No earlier than the start of this node's leadership. The first call in a term records it. */
   #termStartMs(): number {
     const leader = this.#options.activeLeader();
@@ -153,16 +169,16 @@ export class TokenPublisher {
     return { kind: "none", ...(leader === undefined ? {} : { leader }) };
   }
 
-  #table(known: number): TokenReply {
+  #table(known: number, ageMs: number): TokenReply {
     const state = this.#options.state();
     if (state === undefined) return this.#redirect();
     const version = state.tokensVersion;
-    if (version <= known) return { kind: "table", version, ageMs: 0 };
+    if (version <= known) return { kind: "table", version, ageMs };
     if (this.#encoded?.version !== version) {
       const tokens = tokenListCodec.encode([...state.tokens.values()].map(({ token }) => token));
       this.#encoded = { version, tokens };
     }
-    return { kind: "table", ageMs: 0, ...this.#encoded };
+    return { kind: "table", ageMs, ...this.#encoded };
   }
 
   #recordUses(reported: readonly TokenUse[]): void {

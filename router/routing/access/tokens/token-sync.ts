@@ -108,9 +108,9 @@ export class TokenSync {
     const wasNamed = this.#leader !== undefined;
     const sentAtMs = clock.nowMs();
     this.#request(to, tokenMethods.placement, uses, (reply, isCurrent) => {
-      if (isCurrent) {
+      if (isCurrent && reply?.kind === "table") {
         // A peer's table confirms nothing: the leader does not wait for a process that it cannot hear.
-        table.confirm(sentAtMs);
+        table.confirm(sentAtMs - reply.ageMs);
         table.acknowledge(uses);
         this.#leader = to;
         return this.#poll();
@@ -127,11 +127,12 @@ export class TokenSync {
     this.#cancel = this.#options.clock.after(retryMs, () => this.#poll());
   }
 
-  /** Every other attempt goes to the leader that the routes name. */
+  /** The first attempt, and every other one, goes to the leader that the routes name. */
   #nextMember(): NodeId | undefined {
     const { placementLeader, placementMembers: members } = this.#options.cache;
+    if (members.length === 0) return placementLeader;
     const attempt = this.#failures++;
-    const member = members[Math.floor(attempt / 2) % Math.max(1, members.length)];
+    const member = members[Math.floor(attempt / 2) % members.length];
     return attempt % 2 === 0 ? (placementLeader ?? member) : member;
   }
 
