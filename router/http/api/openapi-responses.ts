@@ -74,8 +74,9 @@ export class Responses {
 }
 
 function describe(body: ResponseBody): string {
-  const { description } = apiSchemas[itemOf(body)] as { readonly description?: string };
-  return isList(body) ? `A page of items. ${description}` : `${description}`;
+  const name = itemOf(body);
+  const { description = name } = apiSchemas[name] as { readonly description?: string };
+  return isList(body) ? `A page of items. ${description}` : description;
 }
 
 function headerRefs(...names: readonly ResponseHeader[]): Json {

@@ -19,6 +19,10 @@ describe("the OpenAPI document", () => {
     }
   });
 
+  it("describes a response whose schema has no description", () => {
+    expect(text).not.toContain('undefined"');
+  });
+
   it("gives each operation a unique id", () => {
     const ids = [...text.matchAll(/"operationId":"(\w+)"/g)].map(([, id]) => id);
     expect(ids.length).toBeGreaterThan(80);
