@@ -230,6 +230,17 @@ describe("idempotency keys", () => {
     expect(new Set(fixture.received.map(({ headers }) => headers.get("idempotency-key"))).size).toBe(ids);
   });
 
+  it("that were replaced too late for another attempt leave a retryable timeout", async () => {
+    const fixture = new ClientFixture();
+    fixture.serverOffMs = -3_600_000;
+    const busy = problem(503, "unavailable", { outcome: "not_applied", retry_after_ms: 5_000 });
+    const rejected = problem(400, "bad_parameter", { outcome: "not_applied" });
+    fixture.answer = ({ server }) => (server === "n3" ? rejected : busy);
+    const error = await failureOf(fixture, fixture.kv.put("a", "x", { timeout: "2s" }));
+    expect(error).toMatchObject({ code: "timeout", retryable: true, outcome: "not_applied" });
+    expect(error.attempts.map(({ code }) => code)).toEqual(["unavailable", "unavailable", "bad_parameter"]);
+  });
+
   it("that the caller supplies are used unchanged", async () => {
     const fixture = new ClientFixture();
     await fixture.settle(fixture.kv.increment("a", 1, { idempotencyKey: "visit-17" }));

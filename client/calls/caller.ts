@@ -295,7 +295,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         if (isRound) rounds += 1;
         // After three attempts, a short last attempt would only turn `too_busy` into a timeout.
         const leastMs = tried.code === "too_busy" && rotation > 1 ? tried.retryAfterMs : 0;
-        if (nowMs() + waitMs + leastMs >= endMs) throw state.failure(tried, options);
+        if (nowMs() + waitMs + leastMs >= endMs) throw state.failure(lastFailure(tried, isReplaced), options);
         if (waitMs > 0) await pause(seams, waitMs, options.signal);
       }
     } finally {
@@ -404,6 +404,11 @@ type Send<T> = (at: number, outgoing: Outgoing, limit: Limit) => Promise<Tried<T
 
 function doubting({ isInDoubt }: Outgoing, failure: Failure): Failure {
   return isInDoubt ? { ...failure, outcome: "unknown" } : failure;
+}
+
+/** The error of a call that has run out of time. A rejected ID that it has replaced is not the cause. */
+function lastFailure(failure: Failure, isIdReplaced: boolean): Failure {
+  return isIdReplaced ? { ...failureOfError(timedOut), outcome: failure.outcome } : failure;
 }
 
 /** How long an attempt at the only address may go without a response before another starts. */
