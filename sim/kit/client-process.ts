@@ -25,6 +25,8 @@ export class ClientProcess {
   readonly kv: Kvorum;
   readonly requests: Exchange[] = [];
   readonly warnings: string[] = [];
+  /** Called before each request is sent, so that a test can pause the process at that point. */
+  beforeRequest: (request: Exchange) => void = () => {};
   /** The responses to the requests that this accepts are lost, although the cluster has served them. */
   losesResponse: (request: Exchange) => boolean = () => false;
   /** Its wall clock minus the cluster's. A test may step it. */
@@ -51,6 +53,7 @@ export class ClientProcess {
       const isTxn = pathname.endsWith("/txn");
       const body = isTxn ? rewrite(`${init.body}`) : "";
       const request: Exchange = { what: `${init.method} ${decodeURIComponent(pathname)}`, body };
+      this.beforeRequest(request);
       await this.#running();
       this.requests.push(request);
       const signal = AbortSignal.any([this.#death.signal, ...(init.signal ? [init.signal] : [])]);

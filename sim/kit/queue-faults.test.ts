@@ -55,6 +55,8 @@ class Model {
   readonly ranked: string[][] = [];
   /** The runs of each job since it was added or retried. */
   readonly runs = new Map<string, number>();
+  /** Pauses the next worker that adds a scheduled job, so that another can add that period's job first. */
+  delaysNextTick = false;
   readonly #cluster: TestCluster;
   readonly #plan: Plan;
   readonly #random: Random;
@@ -205,6 +207,11 @@ class Model {
 
   #startWorker(): ClientProcess {
     const process = this.#startProcess();
+    process.beforeRequest = ({ body }) => {
+      if (!this.delaysNextTick || !body.includes("}/schedules/")) return;
+      this.delaysNextTick = false;
+      this.#pause(process, 2);
+    };
     const limit = isLimited(this.#plan) ? rate : undefined;
     const options = { concurrency: 1 + this.#random.below(3), ttl: ttlMs, backoff: 200, rate: limit };
     const working = process.kv.queue("q", json(Task)).work((job) => this.#handle(process, job), options);
@@ -264,7 +271,9 @@ async function run(plan: Plan): Promise<void> {
     while (!isProduced) await model.step();
     await produced;
     const scheduled = history.scheduled().length;
-    for (let steps = 0; history.scheduled().length <= scheduled; steps++) {
+    const isTickPending = (): boolean => model.delaysNextTick || model.isAnyPaused;
+    model.delaysNextTick = true;
+    for (let steps = 0; history.scheduled().length <= scheduled || isTickPending(); steps++) {
       expect(steps, "the schedule survives").toBeLessThan(60);
       await model.step();
     }
