@@ -84,7 +84,7 @@ check_variables() {
 }
 # keys_in FILE...: finds the keys in every form that kvorum reads, such as indented or in UTF-16.
 keys_in() {
-  for file in "$@"; do cat "$file" && echo; done | tr -d '\000' | tr '\r' '\n' |
+  for key_file in "$@"; do cat "$key_file" && echo; done | tr -d '\000' | tr '\r' '\n' |
     LC_ALL=C sed -n 's/^[^#]*\(AGE-SECRET-KEY-[0-9A-Z]*\).*/\1/p' | sort -u
 }
 # check_keys FILE: a key that was added on the host may be the only copy.
