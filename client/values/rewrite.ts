@@ -194,7 +194,7 @@ export class Rewrite {
 
 /**
  * Finds the objects that a schema returns for every read, such as the fallback of `catch`, by reading again.
- * One of them may stand in many places and keys, so its identity says nothing about its origin.
+ * Such an object can occur in several fields and keys, so its identity does not determine its origin.
  * @returns a set that has those of `decoded`; empty if the read has hidden nothing
  */
 async function constantsOf<T>(
