@@ -155,7 +155,10 @@ export class Archive {
     return false;
   }
 
-  /** The times at which one keyspace, or else all of them, can be restored. Ascending. */
+  /**
+   * The times at which one keyspace, or else all of them, can be restored. Ascending. A lost object counts only
+   * after a read has missed it, because it may have been put back.
+   */
   restorableRanges(keyspace?: string): readonly TimeRange[] {
     return rangesOf(this.#coverage, keyspace);
   }

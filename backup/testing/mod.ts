@@ -1,5 +1,6 @@
 /** Fixtures for the tests of this module, of the command and of the simulator. @module */
 
+export { rangesOf, recordedCoverage } from "../archive/archive-index.ts";
 export { DamageError } from "../archive/objects.ts";
 export { Archive } from "../archive/reader.ts";
 export { Appender } from "../archiver/appender.ts";

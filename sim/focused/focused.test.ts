@@ -80,6 +80,12 @@ it("R80 to R82: an archive and a standby hold only states that their source had"
     "restores into a cluster",
   ]));
 
+it("R94: after the loss of its only base, an archive restores the few times that it still lists", async () => {
+  const { violation, report, exercised } = await runFocused(archive, 204_848_056);
+  expect(violation, report).toBeUndefined();
+  expect(exercised["restores into a cluster"]).toBe(1);
+});
+
 it("R37: the seed determines a run with an archive and a standby", async () => {
   const short: Focus = {
     ...archive,

@@ -9,7 +9,7 @@ import {
   totalOf,
 } from "#backup";
 import type { RestoreOperator } from "#backup/testing";
-import { DamageError } from "#backup/testing";
+import { DamageError, rangesOf, recordedCoverage } from "#backup/testing";
 import type { Random } from "#runtime";
 import { isAbsentDelete } from "../../checker/past/ledger.ts";
 import type { Timeline } from "../../checker/past/timeline.ts";
@@ -52,7 +52,9 @@ export class RestoreDrill {
     const { ledger } = this.#target.timeline;
     const store = storeOf(this.#objects);
     const archive = await openArchive(store);
-    const { fromMicros, toMicros } = pickOne(this.#random, archive.restorableRanges());
+    // A restore would also try the times that a recorded loss has taken, but no report lists them (R94).
+    const listed = rangesOf(recordedCoverage(archive.index, archive.tail?.head.untilMicros ?? 0));
+    const { fromMicros, toMicros } = pickOne(this.#random, listed);
     const micros = fromMicros + this.#random.below(toMicros - fromMicros + 1);
     if (++this.#attempts === 1) damageOne(this.#random, store.objects);
     const environment = this.#target.environmentFor(new ClientProcess(run, `restore ${this.#attempts}`));
