@@ -67,6 +67,10 @@ export function listKeyspaces(api: Api): Promise<readonly Received<"Keyspace">[]
   return fetchAll<"Keyspace">(api, "/v1/admin/keyspaces");
 }
 
+export async function keyspaceNamesOf(cluster: Cluster): Promise<readonly string[]> {
+  return (await listKeyspaces(cluster.open())).map(({ name = "" }) => name);
+}
+
 export function getCluster(cluster: Cluster): Promise<Received<"Cluster">> {
   return fetchOne<"Cluster">(cluster, "/v1/admin/cluster");
 }

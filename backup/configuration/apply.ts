@@ -4,7 +4,7 @@
  * @module
  */
 import { asDocument } from "#proto/responses";
-import { type Cluster, listKeyspaces, type Request, sendOnce } from "../base/cluster.ts";
+import { type Cluster, getSettings, listKeyspaces, type Request, sendOnce } from "../base/cluster.ts";
 import { ClusterError } from "../base/errors.ts";
 import type { Configuration, KeyspaceOptions } from "../format/configuration.ts";
 import { hashesPath, optionsOf } from "./reader.ts";
@@ -20,7 +20,7 @@ export async function applySettings(
   settings: NonNullable<Configuration["settings"]>,
   valueBytesMin = 0,
 ): Promise<readonly string[]> {
-  const current = asDocument(await cluster.open().json({ method: "GET", path: settingsPath }));
+  const current = asDocument(await getSettings(cluster));
   const limit = Number(settings["max_value_bytes"] ?? current["max_value_bytes"]);
   const valueBytes = Math.max(limit, valueBytesMin);
   const differing = Object.entries({ ...settings, max_value_bytes: valueBytes }).filter(

@@ -1,7 +1,14 @@
 import { rebuildSince } from "#proto";
 import { asDocument, basePath, type Received } from "#proto/responses";
 import { invariant } from "#runtime";
-import { type Cluster, fetchOne, getCluster, listKeyspaces, sendOnce } from "../base/cluster.ts";
+import {
+  type Cluster,
+  fetchOne,
+  getCluster,
+  keyspaceNamesOf,
+  listKeyspaces,
+  sendOnce,
+} from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError, ClusterError, isTransient } from "../base/errors.ts";
 import { applyKeyspaceOptions, applySettings, applyTokens } from "../configuration/apply.ts";
@@ -11,7 +18,7 @@ import { type Restored, totalOf } from "../restore/result.ts";
 import { RevisionFloor } from "../restore/revision-floor.ts";
 import type { Section, Sections } from "../restore/section.ts";
 import { StoredRows } from "../restore/stored-rows.ts";
-import { keysOf, keyspacesOf } from "../standby/target.ts";
+import { keysOf } from "../standby/target.ts";
 import { asRebuild, closeCluster, openCluster } from "./closure.ts";
 import { omissionsOf } from "./omissions.ts";
 
@@ -89,7 +96,7 @@ export class Rebuild {
     const endMs = clock.nowMs() + startMsMax;
     for (let tries = 0; ; tries++) {
       try {
-        if (!(await keyspacesOf(cluster)).includes("default"))
+        if (!(await keyspaceNamesOf(cluster)).includes("default"))
           throw new BackupError("unavailable", "the default keyspace does not exist yet: start all nodes");
         return await getCluster(cluster);
       } catch (error) {
@@ -202,14 +209,14 @@ export class Rebuild {
     const hasOtherKeys = overwrite ? await this.#hasOtherKeys(restored) : restored.withOtherKeys.length > 0;
     if (newer + raced > 0 || hasOtherKeys)
       throw new BackupError("failed", "another process has written keys during the rebuild");
-    await this.#floor.raise(await keyspacesOf(cluster));
+    await this.#floor.raise(await keyspaceNamesOf(cluster));
     return restored;
   }
 
   /** The earlier rebuild may still be running, and may have added keys since the overwrite compared them. */
   async #hasOtherKeys({ keyspaces }: Restored): Promise<boolean> {
     const { cluster } = this.#closed;
-    for (const name of await keyspacesOf(cluster)) {
+    for (const name of await keyspaceNamesOf(cluster)) {
       const { restored = 0, unchanged = 0 } = keyspaces.find((one) => one.name === name)?.counts ?? {};
       const stored = new StoredRows(this.#closed, cluster.open(), basePath(name));
       if (await stored.hasMoreThan(restored + unchanged)) return true;
@@ -255,7 +262,7 @@ function otherData(what: string): BackupError {
 
 async function occupiedKeyspaces(cluster: Cluster): Promise<readonly string[]> {
   const occupied: string[] = [];
-  for (const name of await keyspacesOf(cluster)) {
+  for (const name of await keyspaceNamesOf(cluster)) {
     for await (const _ of keysOf(cluster, name, 1)) {
       occupied.push(name);
       break;

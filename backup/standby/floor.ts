@@ -1,8 +1,8 @@
+import { keyspaceNamesOf } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
 import { RevisionFloor } from "../restore/revision-floor.ts";
 import type { Status } from "./state.ts";
-import { keyspacesOf } from "./target.ts";
 
 /**
  * Before a promotion, makes later revisions exceed the source's although the standby's clock is behind (R95).
@@ -13,7 +13,7 @@ export async function raiseAbovePosition(context: Environment, { position, time 
   const floor = new RevisionFloor(context);
   try {
     await floor.checkReplacing(position.time);
-    await floor.raise(await keyspacesOf(context.cluster));
+    await floor.raise(await keyspaceNamesOf(context.cluster));
     floor.warnOnce();
   } catch (error) {
     if (!(error instanceof BackupError)) throw error;

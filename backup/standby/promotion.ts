@@ -3,7 +3,7 @@
  * @module
  */
 
-import { type Cluster, listKeyspaces, sendJson } from "../base/cluster.ts";
+import { type Cluster, keyspaceNamesOf, sendJson } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError, isTransient } from "../base/errors.ts";
 import { fetchStatus, type Status, standbyPath } from "./state.ts";
@@ -26,8 +26,7 @@ export async function promoteStandby(cluster: Cluster, force: boolean): Promise<
 
 /** The barrier of a snapshot passes only after every write that a shard has accepted is applied (R54). */
 async function awaitWritesInFlight(cluster: Cluster): Promise<void> {
-  const keyspaces = await listKeyspaces(cluster.open());
-  const names = keyspaces.map(({ name = "" }) => name);
+  const names = [...(await keyspaceNamesOf(cluster))];
   try {
     while (names.length > 0)
       await cluster.withSnapshot(names.splice(0, snapshotKeyspacesMax), async () => {});

@@ -11,13 +11,14 @@ import { DamageError } from "../archive/objects.ts";
 import { rejectIfPruned } from "../archive/pruned.ts";
 import type { Archive, Plan, PlannedKeyspace } from "../archive/reader.ts";
 import type { ArchivedTransaction } from "../archive/segments.ts";
+import { keyspaceNamesOf } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
 import { checkValueSize } from "../restore/bulk-put.ts";
 import { RowSummary } from "../restore/saved-keyspace.ts";
 import { isAfter, type Place, placeAfter } from "./position.ts";
 import type { Position } from "./state.ts";
-import { type Change, keyspacesOf, type Progress, putOf, type Target } from "./target.ts";
+import { type Change, type Progress, putOf, type Target } from "./target.ts";
 
 type Load = NonNullable<Position["load"]>;
 
@@ -234,7 +235,7 @@ async function prepareKeyspaces(
   fresh: readonly PlannedKeyspace[],
   fromMicros: number | undefined,
 ): Promise<void> {
-  for (const name of await keyspacesOf(context.cluster)) {
+  for (const name of await keyspaceNamesOf(context.cluster)) {
     const planned = plan.keyspaces.find((one) => one.name === name);
     if (planned !== undefined && !fresh.includes(planned)) continue;
     const isKept = name === "default" || (planned !== undefined && fromMicros === undefined);

@@ -2,7 +2,7 @@ import { type Backoff, backoffMs } from "#client/backoff";
 import { formatTime } from "#proto/times";
 import { DamageError } from "../archive/objects.ts";
 import { type Archive, openArchive } from "../archive/reader.ts";
-import { type Cluster, getCluster, sendJson } from "../base/cluster.ts";
+import { type Cluster, getCluster, keyspaceNamesOf, sendJson } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError, ClusterError, isTransient } from "../base/errors.ts";
 import type { Store } from "../base/store.ts";
@@ -10,7 +10,7 @@ import { ConfigurationReplayer } from "./configuration-replayer.ts";
 import { Contact } from "./contact.ts";
 import { advance, GapError, planLoad } from "./replay.ts";
 import { fetchStatus, type Position, type Status, standbyPath } from "./state.ts";
-import { keysOf, keyspacesOf, Stopped, Target } from "./target.ts";
+import { keysOf, Stopped, Target } from "./target.ts";
 
 /** The pause after the archive had nothing new. */
 const pollMs = 200;
@@ -259,6 +259,7 @@ function withReload(what: string, { id, phase }: Position): BackupError {
 }
 
 async function occupiedKeyspace(cluster: Cluster): Promise<string | undefined> {
-  for (const name of await keyspacesOf(cluster)) for await (const _ of keysOf(cluster, name, 1)) return name;
+  for (const name of await keyspaceNamesOf(cluster))
+    for await (const _ of keysOf(cluster, name, 1)) return name;
   return undefined;
 }

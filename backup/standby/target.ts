@@ -1,7 +1,7 @@
 import { type ApiType, standbyChangeBytesMax, txnOpsMax } from "#proto";
 import { asDocument, basePath, bytesOf } from "#proto/responses";
 import { invariant } from "#runtime";
-import { type Cluster, listKeyspaces, pagesOf, sendJson } from "../base/cluster.ts";
+import { type Cluster, pagesOf, sendJson } from "../base/cluster.ts";
 import { byteLength, type JsonBytes, type Row } from "../format/rows.ts";
 import { type Position, standbyPath } from "./state.ts";
 
@@ -117,10 +117,6 @@ export class Target {
     }
     await this.flush();
   }
-}
-
-export async function keyspacesOf(cluster: Cluster): Promise<readonly string[]> {
-  return (await listKeyspaces(cluster.open())).map(({ name = "" }) => name);
 }
 
 /** The pages of a keyspace's keys that are not empty. */
