@@ -45,7 +45,7 @@ export interface Element {
 }
 
 /** Receives the objects and arrays of the output. */
-export interface Visitor {
+interface Visitor {
   part(value: object, origin: Origin): void;
   /** An element of an array that hides data. The caller may copy it and move the copy. */
   element(value: object, origin: Origin): void;

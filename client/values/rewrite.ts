@@ -15,7 +15,7 @@ import {
   stringify,
 } from "./codec.ts";
 import { largeIntegersIn, withLargeIntegers } from "./large-integers.ts";
-import { jsonTextOf, type Origin, traceOrigin, type Visitor } from "./origin.ts";
+import { jsonTextOf, type Origin, traceOrigin } from "./origin.ts";
 import { type Patch, Patches, patched } from "./patches.ts";
 
 /** The fields of one value that are tried one by one. Each costs a validation of the whole value. */
@@ -38,6 +38,13 @@ export interface Place {
 interface Traced {
   readonly origin: Origin;
   readonly place: Place;
+}
+
+/** The origins of a value that was read, of its objects and arrays, and of the elements that need a mark. */
+interface Trace {
+  readonly origin: Origin | undefined;
+  readonly parts: ReadonlyMap<object, Origin>;
+  readonly elements: ReadonlyMap<object, Origin>;
 }
 
 /** One read of a key through a schema. */
@@ -74,8 +81,8 @@ export class Rewrite {
       encode: (value) => this.#encode(codec, parts, place, value),
       decode: async (bytes) => {
         const decoded = await parts.read(bytes);
-        const constants = await constantsOf(parts, bytes, decoded);
-        if (!this.#hasEnded) this.#trace(parts, place, decoded, constants);
+        const trace = await traceOf(parts, bytes, decoded, place);
+        if (!this.#hasEnded) this.#record(parts, place, decoded, trace);
         return decoded.value;
       },
     };
@@ -113,18 +120,15 @@ export class Rewrite {
     for (const value of this.#marked) Reflect.deleteProperty(value, mark);
   }
 
-  #trace<T>(
+  #record<T>(
     { schema }: SchemaParts<T>,
     place: Place,
-    { encoded, stored, value: output }: Decoded<T>,
-    constants: ReadonlySet<object>,
+    { encoded, value: output }: Decoded<T>,
+    { origin, parts, elements }: Trace,
   ): void {
-    const visitor: Visitor = {
-      part: (value, origin) => constants.has(value) || this.#traced.set(value, { origin, place }),
-      element: (value, origin) => constants.has(value) || this.#mark(value, { origin, place }),
-    };
+    for (const [value, from] of parts) this.#traced.set(value, { origin: from, place });
+    for (const [value, from] of elements) this.#mark(value, { origin: from, place });
     const id = idOf(place);
-    const origin = traceOrigin(stored, output, JSON.stringify(id), visitor);
     const reads = this.#reads.get(id) ?? new Map<object, Reading>();
     reads.delete(schema);
     reads.set(schema, { output, origin });
@@ -193,21 +197,31 @@ export class Rewrite {
 }
 
 /**
- * Finds the objects that a schema returns for every read, such as the fallback of `catch`, by reading again.
- * Such an object can occur in several fields and keys, so its identity does not determine its origin.
- * @returns a set that has those of `decoded`; empty if the read has hidden nothing
+ * Traces a read. If it has hidden data, a second read finds the objects that the schema returns for every read,
+ * such as the fallback of `catch`. Such an object can occur in several fields and keys, so its identity does not
+ * determine its origin, and the trace omits it.
  */
-async function constantsOf<T>(
-  parts: SchemaParts<T>,
+async function traceOf<T>(
+  schema: SchemaParts<T>,
   bytes: Uint8Array,
   decoded: Decoded<T>,
-): Promise<Set<object>> {
-  const objects = new Set<object>();
-  if (!traceOrigin(decoded.stored, decoded.value, "", { part: ignore, element: ignore })?.hides)
-    return objects;
-  const { stored, value } = await parts.read(bytes);
-  traceOrigin(stored, value, "", { part: (part) => objects.add(part), element: ignore });
-  return objects;
+  place: Place,
+): Promise<Trace> {
+  const parts = new Map<object, Origin>();
+  const elements = new Map<object, Origin>();
+  const origin = traceOrigin(decoded.stored, decoded.value, JSON.stringify(idOf(place)), {
+    part: (value, from) => parts.set(value, from),
+    element: (value, from) => elements.set(value, from),
+  });
+  if (origin?.hides) {
+    const omit = (value: object): void => {
+      parts.delete(value);
+      elements.delete(value);
+    };
+    const again = await schema.read(bytes);
+    traceOrigin(again.stored, again.value, "", { part: omit, element: ignore });
+  }
+  return { origin, parts, elements };
 }
 
 /**
