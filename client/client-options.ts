@@ -54,8 +54,7 @@ export interface KvorumOptions {
   readonly leaderRouting?: boolean | undefined;
   /**
    * Replaces the built-in transport. In Node that is sockets and `node:http`; it is the global `fetch`
-   * elsewhere, or if the program has replaced or configured that. A wrapper that is installed before the
-   * client loads, and has the original's `name` and `length`, is not noticed: pass `globalThis.fetch` here.
+   * elsewhere, or if the program has replaced or configured that.
    */
   readonly fetch?: Fetch | undefined;
   /** Traces calls, transactions and jobs: `openTelemetry()` of `kvorum/opentelemetry`. */

@@ -21,6 +21,14 @@ async function serve(listener: RequestListener): Promise<{ url: string; connecti
 let loads = 0;
 const written: RequestListener = (_request, response) => response.end('{"revision":1}');
 
+/** Instrumentation often copies the name and the length of the function that it wraps. */
+function lookalike(own) {
+  function wrapper(...args) {
+    return own(...args);
+  }
+  return Object.defineProperties(wrapper, { name: { value: own.name }, length: { value: own.length } });
+}
+
 it("in Node, calls bypass fetch and reuse their connections", async () => {
   const agents = new Set<string | undefined>();
   const { url, connections } = await serve((request, response) => {
@@ -50,6 +58,7 @@ it("a replaced global fetch is used", async () => {
 
 it.each([
   ["a wrapper", (own: typeof fetch) => (url: string, init: RequestInit) => own(url, init)],
+  ["a wrapper of the same name and length", lookalike],
   ["a proxy", (own: typeof fetch) => new Proxy(own, {})],
   ["a spy", (own: typeof fetch) => vi.fn(own)],
 ])("%s that replaced fetch before the client was loaded is used too", async (_, replace) => {
@@ -60,6 +69,19 @@ it.each([
   expect(await loadsAndBypasses()).toBe(true);
   vi.stubGlobal("fetch", replace(fetch));
   expect(await loadsAndBypasses()).toBe(false);
+});
+
+it("a wrapper that replaced http.request before the client was loaded sees its requests", async () => {
+  const http = process.getBuiltinModule("http");
+  const loadsAndIsObserved = async (): Promise<boolean> => {
+    vi.resetModules();
+    return (await import(/* @vite-ignore */ `./node-fetch.ts?${loads++}`)).isObserved("http://127.0.0.1");
+  };
+  expect(await loadsAndIsObserved()).toBe(false);
+  const { request } = http;
+  onTestFinished(() => void Object.assign(http, { request }));
+  http.request = lookalike(request);
+  expect(await loadsAndIsObserved()).toBe(true);
 });
 
 it.each([1, 2])("a global dispatcher %i with options of its own keeps fetch in use", async (version) => {

@@ -21,20 +21,18 @@ export function builtin<T>(name: string): T | undefined {
 }
 
 /**
- * Whether a function has the name, the number of parameters and the properties of one of Node's own. Mocks,
- * most wrappers and the native functions of other runtimes differ in one of these, or are proxies. It judges
- * only the functions that are in place when the client loads; identity reveals every later replacement.
+ * Judges a function that is in place when the client loads; identity reveals every later replacement. A wrapper
+ * can copy every property of Node's own function except its source text. If a release of Node changes that
+ * text, the client calls the function, which is only slower.
+ * @returns the function if it is Node's own
  */
-function isOriginal(candidate: unknown, name: string, parameters: number): boolean {
-  const util = builtin<typeof import("node:util")>("util");
-  if (typeof candidate !== "function" || util === undefined || util.types.isProxy(candidate)) return false;
-  const keys = Reflect.ownKeys(candidate).map(String).join();
-  return candidate.name === name && candidate.length === parameters && keys === "length,name,prototype";
+function ifOriginal(candidate: unknown, source: RegExp): unknown {
+  const isOriginal =
+    typeof candidate === "function" && source.test(Function.prototype.toString.call(candidate));
+  return isOriginal ? candidate : undefined;
 }
 
-/** Undefined if the program had replaced it before it loaded the client. Deno's has the shape of Node's. */
-const originalFetch =
-  isOriginal(globalThis.fetch, "fetch", 1) && !("Deno" in globalThis) ? globalThis.fetch : undefined;
+const originalFetch = builtin("http") && ifOriginal(globalThis.fetch, /internal\/deps\/undici/);
 
 let checkedDispatchers: readonly unknown[] = [];
 let isDefaultDispatcher = true;
@@ -66,13 +64,9 @@ function isPlainAgent(dispatcher: Globals[symbol]): boolean {
 
 /** The diagnostics channels on which `node:http` reports a client's requests. */
 let channels: readonly { readonly hasSubscribers: boolean }[] | undefined;
-const originalRequests = [originalRequest("http", 3), originalRequest("https", 0)];
-
-/** @returns undefined if the program had replaced it before it loaded the client */
-function originalRequest(protocol: string, parameters: number): unknown {
-  const request = builtin<HttpModule>(protocol)?.request;
-  return isOriginal(request, "request", parameters) ? request : undefined;
-}
+const originalRequests = ["http", "https"].map((protocol) =>
+  ifOriginal(builtin<HttpModule>(protocol)?.request, /^function request\(.*\bClientRequest\b/s),
+);
 
 /** Whether the program intercepts or traces the requests of `node:http`, as mocks and instrumentation do. */
 export function isObserved(url: string): boolean {
