@@ -156,8 +156,8 @@ export class Archive {
   }
 
   /**
-   * The times at which one keyspace, or else all of them, can be restored. Ascending. A lost object counts only
-   * after a read has missed it, because it may have been put back.
+   * The times at which one keyspace, or else all of them, can be restored. Ascending. A lost object counts
+   * only after a read has missed it, because it may have been put back.
    */
   restorableRanges(keyspace?: string): readonly TimeRange[] {
     return rangesOf(this.#coverage, keyspace);

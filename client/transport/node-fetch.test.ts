@@ -22,11 +22,11 @@ let loads = 0;
 const written: RequestListener = (_request, response) => response.end('{"revision":1}');
 
 /** Instrumentation often copies the name and the length of the function that it wraps. */
-function lookalike(own) {
-  function wrapper(...args) {
+function lookalike<F extends (...args: never[]) => unknown>(own: F): F {
+  function wrapper(...args: never[]) {
     return own(...args);
   }
-  return Object.defineProperties(wrapper, { name: { value: own.name }, length: { value: own.length } });
+  return Object.defineProperties(wrapper as F, { name: { value: own.name }, length: { value: own.length } });
 }
 
 it("in Node, calls bypass fetch and reuse their connections", async () => {

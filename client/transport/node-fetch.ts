@@ -21,9 +21,9 @@ export function builtin<T>(name: string): T | undefined {
 }
 
 /**
- * Judges a function that is in place when the client loads; identity reveals every later replacement. A wrapper
- * can copy every property of Node's own function except its source text. If a release of Node changes that
- * text, the client calls the function, which is only slower.
+ * Judges a function that is in place when the client loads; identity reveals every later replacement. A
+ * wrapper can copy every property of Node's own function except its source text. If a release of Node changes
+ * that text, the client calls the function, which is only slower.
  * @returns the function if it is Node's own
  */
 function ifOriginal(candidate: unknown, source: RegExp): unknown {

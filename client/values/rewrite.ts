@@ -197,9 +197,9 @@ export class Rewrite {
 }
 
 /**
- * Traces a read. If it has hidden data, a second read finds the objects that the schema returns for every read,
- * such as the fallback of `catch`. Such an object can occur in several fields and keys, so its identity does not
- * determine its origin, and the trace omits it.
+ * Traces a read. If it has hidden data, a second read finds the objects that the schema returns for every
+ * read, such as the fallback of `catch`. Such an object can occur in several fields and keys, so its identity
+ * does not determine its origin, and the trace omits it.
  */
 async function traceOf<T>(
   schema: SchemaParts<T>,

@@ -80,7 +80,7 @@ it("R80 to R82: an archive and a standby hold only states that their source had"
     "restores into a cluster",
   ]));
 
-it("R94: after the loss of its only base, an archive restores the few times that it still lists", async () => {
+it("R94: after the loss of its only base, an archive restores the times that it lists", async () => {
   const { violation, report, exercised } = await runFocused(archive, 204_848_056);
   expect(violation, report).toBeUndefined();
   expect(exercised["restores into a cluster"]).toBe(1);
