@@ -7,6 +7,12 @@ import { PageCall, type ScanSpec } from "./page-call.ts";
 import type { PageParams } from "./scan-merge.ts";
 import { type OtherPage, SharedPageCall } from "./shared-page-call.ts";
 
+/**
+ * A round of more pages shares no call. It outlasts the wait before a hedge even in a healthy cluster, and a
+ * late shared call repeats all of its pages for one token of the retry budget (R42).
+ */
+const sharedPagesMax = 1024;
+
 export type Page = Exclude<PageOutcome, Failure>;
 
 export interface RoundOptions<Part> {
@@ -51,7 +57,8 @@ export class PageRound<Part> {
   start(requests: ReadonlyMap<Part, PageParams>): void {
     const { mayShare, shardsAtOnce = requests.size } = this.#options;
     const isWhole = requests.size > 1 && shardsAtOnce >= requests.size;
-    const isShared = mayShare && isWhole && this.#context.clusterVersion() >= sharedScansSince;
+    const isShort = requests.size <= sharedPagesMax;
+    const isShared = mayShare && isWhole && isShort && this.#context.clusterVersion() >= sharedScansSince;
     const planned = this.#plan(requests, isShared);
     this.#missingPages = requests.size;
     this.#unstarted = planned.splice(shardsAtOnce);

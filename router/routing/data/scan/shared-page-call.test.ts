@@ -8,9 +8,10 @@ import {
   encodeValueRow,
   noBytes,
   type ReadRejection,
+  slotBoundary,
 } from "#proto";
 import type { ScanOutcome } from "../../core/outcome.ts";
-import { Fixture, respondToScan, scanOf, shard } from "../../testing/fixture.ts";
+import { Fixture, respondToScan, scanOf, shard, table } from "../../testing/fixture.ts";
 
 const rowOf = (key: string): Uint8Array[] => [
   encodeKey(Buffer.from(key), "hash", 256),
@@ -103,4 +104,25 @@ it("a short timeout names the shard that has not responded", () => {
   fixture.clock.advance(100);
   expect(outcomes).toMatchObject([{ kind: "failed", code: "timeout", shard: 8 }]);
   expect([fixture.router.inFlight, fixture.router.inFlightBytes]).toEqual([0, 0]);
+});
+
+it("R42: a slow scan of 2,048 shards repeats pages only within the retry budget", () => {
+  const slots = 2_048;
+  const routes = Array.from({ length: slots }, (_, slot) => ({
+    shard: shard(slot + 1, slot, slot + 1, { end: slot + 1 < slots ? slotBoundary(slot + 1) : noBytes }),
+    leader: 1,
+  }));
+  const fixture = new Fixture([], { clusterVersion: () => 7 });
+  const whole = table(1, routes);
+  fixture.cache.applyTable({ ...whole, keyspaces: whole.keyspaces.map((one) => ({ ...one, slots })) });
+  const page = { range: { start: noBytes, end: noBytes }, reverse: false, keysOnly: false };
+  const size = { limit: 10, maxBytes: 100_000 };
+  const intent = { ...page, ...size, keyspace: "default", consistency: "linearizable" } as const;
+  fixture.router.scan({ ...intent, timeoutMs: 5_000 }, () => {});
+  // The node is slow, but not silent.
+  fixture.rpc.lastSeenAtMs.set(1, fixture.clock.nowMs() + 1);
+  fixture.clock.advance(500);
+  const pages = fixture.scans.map(scanOf).reduce((sum, { others = [] }) => sum + 1 + others.length, 0);
+  expect(pages).toBeGreaterThanOrEqual(slots);
+  expect(pages).toBeLessThanOrEqual(slots + 100);
 });
