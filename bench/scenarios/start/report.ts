@@ -40,5 +40,5 @@ export function splitsReport(samples: readonly ClientSample[], shape: string): s
     samples.filter(({ layout }) => layout === own).map(({ perSecond }) => perSecond),
   );
   const rates = `${formatNumber(median(range))} PUT/s, and the hash keyspace ${formatNumber(median(hash))}`;
-  return `${shape} It takes ${rates}: a ratio of ${ratioText(range, hash)}.${failureNote(samples)}`;
+  return `${shape}\nIt takes ${rates}: a ratio of ${ratioText(range, hash)}.${failureNote(samples)}`;
 }
