@@ -1,11 +1,11 @@
-import { mkdirSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import {
   assertHistory,
   Dev,
   devPorts,
   type HttpClient,
   inheritedEnvironment,
-  root,
   type Scope,
 } from "#test/support";
 import type { HostPort } from "../load/requests.ts";
@@ -30,6 +30,8 @@ export interface KvorumOptions {
   readonly restart: boolean;
   /** Added to every disk sync. Defaults to 0. */
   readonly syncDelayMs?: number;
+  /** Further variables for all its processes. */
+  readonly environment?: Readonly<Record<string, string>>;
   /** The first node's Redis listener. By default there is none. */
   readonly redisPort?: number;
   /** The memory budget of each node. By default the nodes choose it. */
@@ -50,6 +52,8 @@ export interface Kvorum extends RunningSystem {
   readonly readyMs: number;
   /** The supervisor's process id. All other processes descend from it. */
   readonly supervisor: number;
+  /** How often a node has suspected another of being down, by their logs. */
+  suspicions(): number;
 }
 
 /**
@@ -72,7 +76,11 @@ export async function startKvorum(options: KvorumOptions, scope: Scope): Promise
     ...(options.memoryMib === undefined ? [] : ["--memory", `${options.memoryMib}MiB`]),
     ...(options.tokenFile === undefined ? [] : ["--token-file", options.tokenFile]),
   ];
-  const environment = { ...inheritedEnvironment(), ...slowSyncEnvironment(root, directory, syncDelayMs) };
+  const environment = {
+    ...inheritedEnvironment(),
+    ...slowSyncEnvironment(directory, syncDelayMs),
+    ...options.environment,
+  };
   const startedMs = performance.now();
   const { main } = options;
   const dev = new Dev({ folder: directory, ports, flags, environment, ...(main !== undefined && { main }) });
@@ -97,7 +105,13 @@ export async function startKvorum(options: KvorumOptions, scope: Scope): Promise
     assertAlive: () => dev.process.assertAlive(),
     lastOutput: () => [...dev.lines.slice(-20), dev.process.logTail].join("\n"),
     pids: () => serverPids(supervisor, nodeCount),
+    suspicions: () => countInLogs(join(dev.data, "logs"), "peer node is suspected to be down"),
   };
+}
+
+function countInLogs(folder: string, message: string): number {
+  const logs = readdirSync(folder).map((name) => readFileSync(join(folder, name), "utf8"));
+  return logs.join("").split(message).length - 1;
 }
 
 /** @throws Error if a process is missing, because a figure for the whole cluster would then be too low */

@@ -1,22 +1,15 @@
 /** Simulates slow disk syncs for both systems. @module */
-import { execFileSync } from "node:child_process";
-import { join } from "node:path";
+import { SlowDisk } from "#test/support";
 
 /**
- * For programs that sync through the C library, as Node and RocksDB do. Compiles `slow-sync.c` into
- * `directory`.
- * @returns the variables that preload it
+ * For programs that sync through the C library, as Node and RocksDB do.
+ * @returns the variables that preload a library, which is compiled into `directory`
  */
-export function slowSyncEnvironment(
-  root: string,
-  directory: string,
-  delayMs: number,
-): Readonly<Record<string, string>> {
+export function slowSyncEnvironment(directory: string, delayMs: number): Readonly<Record<string, string>> {
   if (delayMs === 0) return {};
-  const library = join(directory, "slow-sync.so");
-  const source = join(root, "bench/servers/slow-sync.c");
-  execFileSync("cc", ["-shared", "-fPIC", "-O2", "-Wall", "-Werror", "-o", library, source]);
-  return { LD_PRELOAD: library, SLOW_SYNC_US: String(Math.round(delayMs * 1000)) };
+  const disk = new SlowDisk(directory);
+  disk.setDelays({ readMs: 0, syncMs: delayMs });
+  return disk.environment;
 }
 
 /**

@@ -13,6 +13,7 @@ export { freePorts } from "./launcher/ports.ts";
 export { inheritedEnvironment, ManagedProcess } from "./launcher/processes.ts";
 export { root } from "./launcher/root.ts";
 export { Scope } from "./launcher/scope.ts";
+export { type DiskDelays, SlowDisk } from "./launcher/slow-disk.ts";
 export { until } from "./wait.ts";
 export { type CallResult, Recorder } from "./workload/recorder.ts";
 export { type Audit, isSuccess, Workload } from "./workload/workload.ts";
