@@ -6,6 +6,7 @@ import { measureClients } from "./scenarios/client/measure.ts";
 import { clientReport } from "./scenarios/client/report.ts";
 import { dataGrowth, type Growth, growthReport, measureGrowth, shardGrowth } from "./scenarios/growth.ts";
 import { measureHistory } from "./scenarios/history/measure.ts";
+import { measureLarge } from "./scenarios/large/measure.ts";
 import { measureMemory, memoryReport, memoryValueBytes } from "./scenarios/memory.ts";
 import { measureOperations } from "./scenarios/operations/measure.ts";
 import { operationsReport } from "./scenarios/operations/report.ts";
@@ -13,6 +14,8 @@ import { measureQueues, queueReport } from "./scenarios/queue/measure.ts";
 import { measureRedis, type RedisTarget, redisReport } from "./scenarios/redis.ts";
 import { measureReshape } from "./scenarios/reshape/measure.ts";
 import { reshapeReport } from "./scenarios/reshape/report.ts";
+import { measureFullNode } from "./scenarios/rows/full-node.ts";
+import { measureOpenings } from "./scenarios/rows/opening.ts";
 import { measureScale, scaleReport, shardsFor } from "./scenarios/scale.ts";
 import { measureService, type ServiceSample } from "./scenarios/service/measure.ts";
 import { serviceReport } from "./scenarios/service/report.ts";
@@ -141,6 +144,12 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<string>>> = 
         quietMs: run.reshapeQuietSeconds * 1000,
       }),
     ),
+
+  large: measureLarge,
+
+  opening: measureOpenings,
+
+  "full-node": measureFullNode,
 };
 
 function timed(run: Run): Run & ThroughputOptions {

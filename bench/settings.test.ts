@@ -17,6 +17,10 @@ describe("the command line", () => {
       expect(parseSettings(args).docs, args.join(" ")).toBe(false);
   });
 
+  it("publishes nothing from a run with a part that has no section", () => {
+    expect(parseSettings(["--only", "large,space"])).toMatchObject({ only: ["space", "large"], docs: false });
+  });
+
   it.each([
     ["--only", "scan"],
     ["--systems", "redis"],
@@ -24,6 +28,8 @@ describe("the command line", () => {
     ["--repetitions", "1.5"],
     ["--keys", "10000001"],
     ["--in-flight", "64,x"],
+    ["--large-disks", "fast"],
+    ["--fill-only"],
     ["--nothing"],
   ])("rejects %s %s", (...args) => {
     const silenced = vi.spyOn(process.stderr, "write").mockReturnValue(true);

@@ -5,6 +5,15 @@ import { keysMax, type System } from "./load/requests.ts";
 import { clientCalls } from "./scenarios/client/measure.ts";
 import type { ClientCall } from "./scenarios/client/process.ts";
 import { type HistoryRow, historyRows } from "./scenarios/history/fixture.ts";
+import {
+  type DiskName,
+  diskNames,
+  type LargeWorkload,
+  largeWorkloads,
+  type StoreName,
+  storeNames,
+} from "./scenarios/large/cases.ts";
+import { recordsMax } from "./scenarios/large/records.ts";
 import { type RowName, rowNames } from "./scenarios/operations/rows.ts";
 import { type StartRow, startRows } from "./scenarios/start/rows.ts";
 import { type Layout, layouts } from "./servers/kvorum.ts";
@@ -29,7 +38,10 @@ export const partNames = [
   "tenants",
   "reshape",
 ] as const;
-export type PartName = (typeof partNames)[number];
+/** These run only if `--only` names them, and only print their results. */
+const largePartNames = ["large", "opening", "full-node"] as const;
+export type PartName = (typeof partNames)[number] | (typeof largePartNames)[number];
+const allPartNames: readonly PartName[] = [...partNames, ...largePartNames];
 
 export interface Settings {
   readonly only: readonly PartName[];
@@ -88,6 +100,23 @@ export interface Settings {
   readonly tenantsSeconds: number;
   readonly reshapeMib: number;
   readonly reshapeQuietSeconds: number;
+  readonly largeStores: readonly StoreName[];
+  readonly largeDisks: readonly DiskName[];
+  readonly largeWorkloads: readonly LargeWorkload[];
+  readonly largeValueBytes: readonly number[];
+  readonly largeDataMib: number;
+  readonly largeMemoryMib: number;
+  readonly largeMongodbCacheMib: number;
+  readonly largeWarmUpSeconds: number;
+  readonly largeSeconds: number;
+  readonly largeTurns: number;
+  readonly openingRows: readonly number[];
+  readonly fullNodeRows: number;
+  readonly fullNodeSeconds: number;
+  readonly rowsMemoryMib: number;
+  /** The directory for filled stores that outlast the run. */
+  readonly keepStores?: string;
+  readonly fillOnly: boolean;
   /** The directory for the servers' data during the run. */
   readonly data: string;
   /** The run starts at or below this load average. By default it is a quarter of the cores. */
@@ -104,8 +133,8 @@ const neutral: ReadonlySet<string> = new Set(["only", "data", "docs"]);
 /** @throws CommanderError after it has printed a usage error or the help */
 export function parseSettings(argv: readonly string[]): Settings {
   const command = new Command("npm run bench --")
-    .description("measure Kvorum beside etcd and Redis, and update docs/benchmarks.md")
-    .option("--only <PARTS>", `any of ${partNames.join(", ")}`, someOf(partNames), partNames)
+    .description("measure Kvorum beside etcd, Redis and MongoDB, and update docs/benchmarks.md")
+    .option("--only <PARTS>", `any of ${allPartNames.join(", ")}`, someOf(allPartNames), partNames)
     .option("--data <DIR>", "directory for the servers' data, which is removed afterwards", "data/bench")
     .option("--no-docs", "only print the results, as every flag below implies")
     .option("--load-max <N>", "start at or below this load average (default: cores / 4)", positive)
@@ -119,9 +148,13 @@ export function parseSettings(argv: readonly string[]): Settings {
     .option("--load-processes <N>", "load generator processes", count, 1)
     .option("--seed <N>", "seed for keys and values", count, 1)
     .exitOverride();
-  const settings = withOwnOptions(withPeerOptions(command)).parse(argv, { from: "user" }).opts<Settings>();
+  withLargeOptions(withOwnOptions(withPeerOptions(command)));
+  const settings = command.parse(argv, { from: "user" }).opts<Settings>();
+  if (settings.fillOnly && settings.keepStores === undefined)
+    command.error("error: --fill-only needs --keep-stores DIR");
+  const hasSections = !largePartNames.some((name) => settings.only.includes(name));
   const given = Object.keys(settings).filter((name) => command.getOptionValueSource(name) === "cli");
-  return { ...settings, docs: settings.docs && given.every((name) => neutral.has(name)) };
+  return { ...settings, docs: settings.docs && hasSections && given.every((name) => neutral.has(name)) };
 }
 
 /** For the parts that compare Kvorum with another system. */
@@ -131,7 +164,7 @@ function withPeerOptions(command: Command): Command {
   return command
     .option("--systems <NAMES>", `${compared}: any of ${systems.join(", ")}`, someOf(systems), systems)
     .option("--layouts <NAMES>", `${compared}: any of ${layouts.join(", ")}`, someOf(layouts), layouts)
-    .option("--baseline <DIR>", `${compared}: a built checkout to compare with`)
+    .option("--baseline <DIR>", `${compared}, large, opening: a built checkout to compare with`)
     .option("--sync-delay-ms <N>", `${compared}: delay added to every disk sync`, positive, 0)
     .option("--service-rates <N,…>", "service: mean calls per second", counts, [100, 1_000])
     .option("--service-warm-up-seconds <N>", "service: warm-up of each system at each rate", positive, 20)
@@ -155,6 +188,28 @@ function withPeerOptions(command: Command): Command {
     .option("--queue-jobs <N>", "queue: length of the long queue", count, 1_000_000)
     .option("--queue-turn-jobs <N>", "queue: jobs in each turn", count, 10_000)
     .option("--queue-rounds <N>", "queue: turns of each case", count, 3);
+}
+
+function withLargeOptions(command: Command): Command {
+  const anyOf = (names: readonly string[]): string => `large: any of ${names.join(", ")}`;
+  const filled = "opening, full-node";
+  return command
+    .option("--large-stores <NAMES>", anyOf(storeNames), someOf(storeNames), storeNames)
+    .option("--large-disks <NAMES>", anyOf(diskNames), someOf(diskNames), diskNames)
+    .option("--large-workloads <NAMES>", anyOf(largeWorkloads), someOf(largeWorkloads), largeWorkloads)
+    .option("--large-value-bytes <N,…>", "large: one data set for each size", counts, [128, 1_000, 16_000])
+    .option("--large-data-mib <N>", "large: size of each data set", count, 96)
+    .option("--large-memory-mib <N>", "large: each node's budget", count, 384)
+    .option("--large-mongodb-cache-mib <N>", "large: the cache of each MongoDB server", count, 32)
+    .option("--large-warm-up-seconds <N>", "large: warm-up of the first workload", positive, 8)
+    .option("--large-seconds <N>", "large: length of each turn", positive, 1.5)
+    .option("--large-turns <N>", "large: turns of each store", count, 2)
+    .option("--opening-rows <N,…>", "opening: one store for each count", counts, [3_000_000, 30_000_000])
+    .option("--full-node-rows <N>", "full-node: number of rows", atMost(recordsMax), 100_000_000)
+    .option("--full-node-seconds <N>", "full-node: length of YCSB B", positive, 60)
+    .option("--rows-memory-mib <N>", `${filled}: the memory budget`, count, 1_024)
+    .option("--keep-stores <DIR>", `${filled}: keep the filled stores here, and reuse them`)
+    .option("--fill-only", `${filled}: fill the stores, and measure nothing`, false);
 }
 
 function withOwnOptions(command: Command): Command {

@@ -42,12 +42,12 @@ export function specOf(
 }
 
 /** Controls one application process. It inherits Node's flags, so `--cpu-prof` profiles the client too. */
-export class Application<Request extends object = Round, Result = RoundResult> {
+export class Application<Request extends object = Round, Result = RoundResult, Spec = ApplicationSpec> {
   readonly #child: ChildProcess;
   readonly #exited: Promise<string>;
 
   /** @param module - the program, relative to this file and without its extension */
-  constructor(spec: ApplicationSpec, module = "./process") {
+  constructor(spec: NoInfer<Spec>, module = "./process") {
     const program = new URL(`${module}${extname(fileURLToPath(import.meta.url))}`, import.meta.url);
     const child = fork(fileURLToPath(program), [JSON.stringify(spec)], { stdio: ["ignore", 2, 2, "ipc"] });
     this.#child = child;

@@ -30,7 +30,7 @@ export async function connect(spec: StoreSpec): Promise<Store> {
   return kvorumStore(client, new client.Kvorum(spec.urls));
 }
 
-export async function clientOf({ client }: StoreSpec): Promise<typeof ownClient> {
+export async function clientOf({ client }: Pick<StoreSpec, "client">): Promise<typeof ownClient> {
   return client === undefined ? ownClient : await import(pathToFileURL(client).href);
 }
 

@@ -1,0 +1,34 @@
+/** The stores, disks and workloads that `--only large` combines. @module */
+import type { DiskDelays } from "#test/support";
+
+export const storeNames = ["kvorum", "baseline", "mongodb"] as const;
+export type StoreName = (typeof storeNames)[number];
+
+export const diskNames = ["local", "slow"] as const;
+export type DiskName = (typeof diskNames)[number];
+
+export const diskDelays: Readonly<Record<DiskName, DiskDelays>> = {
+  local: { readMs: 0, syncMs: 0 },
+  slow: { readMs: 1, syncMs: 2 },
+};
+
+/**
+ * In the order in which they run. Those that write least come first, because a faster store writes more in
+ * its turns, which makes the stores' data differ.
+ */
+export const largeWorkloads = [
+  "get",
+  "ycsb-c",
+  "ycsb-e",
+  "ycsb-d",
+  "ycsb-b",
+  "ycsb-a",
+  "ycsb-f",
+  "put",
+  "put-history",
+  "bystander",
+  "backup",
+  "restore",
+  "delete",
+] as const;
+export type LargeWorkload = (typeof largeWorkloads)[number];

@@ -1,0 +1,54 @@
+/** Stores that are filled directly, without a node, and that can be kept between runs. @module */
+import { execFile } from "node:child_process";
+import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import type { Run } from "../../run.ts";
+
+export const rowValueBytes = 100;
+
+export interface StoreJob {
+  /** The built checkout whose storage module does the job. */
+  readonly checkout: string;
+  readonly directory: string;
+  readonly memoryMib: number;
+  /** Without this, the job opens the store and prints its `Footprint`. */
+  readonly fill?: { readonly keyspace: number; readonly rows: number };
+}
+
+/** What a process needs to open a store. */
+export interface Footprint {
+  /** V8's heap and the buffers outside it, after a collection. */
+  readonly heapBytes: number;
+  readonly residentBytes: number;
+  readonly cpuUs: number;
+  readonly estimatedRows: number;
+}
+
+/** @returns the job's output */
+export async function runStoreJob({ scope }: Run, job: StoreJob): Promise<string> {
+  const program = fileURLToPath(new URL("./process.js", import.meta.url));
+  const running = promisify(execFile)(process.execPath, ["--expose-gc", program, JSON.stringify(job)]);
+  running.child.stderr?.pipe(process.stderr);
+  scope.defer(() => void running.child.kill());
+  return (await running).stdout;
+}
+
+/** Fills a directory, unless an earlier run has left it complete in `--keep-stores`. @returns its path */
+export async function filledOnce(
+  run: Run,
+  name: string,
+  fill: (directory: string) => Promise<unknown>,
+): Promise<string> {
+  const directory = resolve(run.keepStores ?? run.directory, name);
+  const marker = join(directory, "filled");
+  if (existsSync(marker)) return directory;
+  run.log(`filling ${directory}`);
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory, { recursive: true });
+  await fill(directory);
+  writeFileSync(marker, "");
+  run.log(`filled ${directory}`);
+  return directory;
+}
