@@ -1,6 +1,6 @@
 /**
- * Writes one example of everything that a release stores from cluster version 6 on, with that release's own
- * node, commands and client. Extend it when a release stores something new.
+ * Writes one example of everything that cluster version 6 adds, with the release's own node, commands and
+ * client.
  * @module
  */
 import { join } from "node:path";

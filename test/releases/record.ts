@@ -12,6 +12,7 @@ import { type Contents, readKeys, readKeyspaces, readShards } from "./contents.t
 import { recordFeatures } from "./features-workload.ts";
 import { type SingleNode, startSingleNode } from "./single-node.ts";
 import { surfaceOf } from "./surface.ts";
+import { recordVersion7, version7Parts } from "./version-7-workload.ts";
 import { Workload } from "./workload.ts";
 
 const usage = "usage: node dist/test/releases/record.js NAME CHECKOUT (of the release, built there)";
@@ -35,11 +36,18 @@ async function record(scope: Scope, name: string, checkout: string): Promise<voi
   const featuresFolder = scope.folder();
   const hasFeatures = surface.includes("route /v1/history:");
   const features = hasFeatures ? await recordFeatures(scope, checkout, featuresFolder) : undefined;
+  const version7Folder = scope.folder();
+  const hasVersion7 = surface.includes("route /v1/admin/archives:");
+  const version7 = hasVersion7 ? await recordVersion7(scope, checkout, version7Folder) : undefined;
   mkdirSync(target);
   pack(join(target, "stored.tar.gz"), folder, parts);
   if (features !== undefined) {
     pack(join(target, "features.tar.gz"), featuresFolder, ["primary/n1", "archive", "standby/n1"]);
     writeFileSync(join(target, "features.json"), `${JSON.stringify(features)}\n`);
+  }
+  if (version7 !== undefined) {
+    pack(join(target, "version-7.tar.gz"), version7Folder, version7Parts);
+    writeFileSync(join(target, "version-7.json"), `${JSON.stringify(version7)}\n`);
   }
   await recordClient(checkout, target);
   writeFileSync(join(target, "surface.txt"), surface);

@@ -16,7 +16,7 @@ const read = (...path: string[]): string => readFileSync(join(here, ...path), "u
 const scope = fileScope();
 
 it("has the recordings", () => {
-  expect(releases).toEqual(expect.arrayContaining(["2427d1a", "c9b19ee", "8f93904", "406752c1"]));
+  expect(releases).toEqual(expect.arrayContaining(["2427d1a", "c9b19ee", "8f93904", "406752c1", "98d3d571"]));
 });
 
 it("the comparison of surfaces passes additions and reports removals", () => {

@@ -13,15 +13,19 @@ export interface SingleNodeOptions {
   /** The built command of another checkout. */
   readonly main?: string;
   readonly environment?: Readonly<Record<string, string>>;
+  /** The flags of a new cluster, in place of those for two hash shards. */
+  readonly foundingFlags?: readonly string[];
 }
 
 /** Starts a cluster of one node, which ends with `scope`, and waits until it serves. */
 export async function startSingleNode(scope: Scope, options: SingleNodeOptions): Promise<SingleNode> {
-  const { environment, ...rest } = options;
+  const { environment, foundingFlags, ...rest } = options;
   const cluster = await Cluster.startHealthy({
     ...rest,
     nodes: 1,
-    shards: 2,
+    ...(foundingFlags === undefined
+      ? { shards: 2 }
+      : { shards: 1, commonFlags: ["--bootstrap", ...foundingFlags] }),
     environmentOf: () => ({ environment: { KVORUM_REPLICAS: "1", ...environment } }),
     defer: (end) => scope.defer(end),
   });
