@@ -9,6 +9,7 @@ export { openStack, type StackParts } from "./assembly/stack.ts";
 export { CachedEngine } from "./cache/cached-engine.ts";
 export { Ballast, createBallast, releaseBallast } from "./disk/ballast.ts";
 export { measureDataDirectory } from "./disk/disk-usage.ts";
+export { openFilesLimit, storeFilesMax } from "./disk/open-files.ts";
 export {
   type Batch,
   type Caches,

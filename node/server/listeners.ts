@@ -5,7 +5,13 @@
 import { fileURLToPath } from "node:url";
 import type { Settings } from "#proto";
 import { ConsulService, legacyService, RedisServer } from "#router/compat";
-import { type HttpLimits, HttpServer, type HttpServerOptions, type MetricValues } from "#router/http";
+import {
+  type ConnectionLimit,
+  type HttpLimits,
+  HttpServer,
+  type HttpServerOptions,
+  type MetricValues,
+} from "#router/http";
 import { cryptoRandom, realClock } from "#runtime";
 import { healthValues } from "../assembly/health.ts";
 import { localView } from "../assembly/local-view.ts";
@@ -47,6 +53,7 @@ export async function startListeners(
   options: ServerOptions,
   credentials: Credentials,
   backend: Backend,
+  connections: ConnectionLimit,
 ): Promise<Listeners> {
   const { http, consulHttp, logger, corsOrigins, hosts } = options;
   const assembled = backend.kind === "node" ? backend.node : backend.router;
@@ -67,6 +74,7 @@ export async function startListeners(
     logger,
     random: cryptoRandom(),
     slowLog,
+    connections,
     limits: () => limitsOf(assembled.settings),
     readiness: () => readinessOf(assembled.notReadyReasons()),
     localView: ownView,

@@ -4,7 +4,7 @@
  */
 import { mkdir } from "node:fs/promises";
 import { createServer } from "node:net";
-import { serveWhileWaiting, type WaitingState } from "#router/http";
+import { ConnectionLimit, serveWhileWaiting, type WaitingState } from "#router/http";
 import { type Clock, cryptoRandom, type Logger, realClock } from "#runtime";
 import {
   Ballast,
@@ -13,6 +13,7 @@ import {
   type Engine,
   measureDataDirectory,
   openDataDirectory,
+  openFilesLimit,
   releaseBallast,
   StorageError,
 } from "#storage";
@@ -28,6 +29,7 @@ import type {
 import { PermanentError } from "../config/permanent-error.ts";
 import { buildVersion } from "../config/version.ts";
 import { type AssembledNode, type AssembledRouter, assembleNode, assembleRouter } from "../mod.ts";
+import { connectionBudget } from "./connection-budget.ts";
 import { readCredentials } from "./credentials.ts";
 import { handOverLeadersAndClients } from "./hand-over.ts";
 import { type Listeners, startListeners } from "./listeners.ts";
@@ -47,6 +49,8 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
   const clock = realClock();
   const credentials = await readCredentials(options).catch(throwAsPermanent);
   const http = await reservePort(options);
+  const servedMax = connectionBudget("node", openFilesLimit(), logger);
+  const connections = new ConnectionLimit({ clock, logger, servedMax });
   await mkdir(dataDir, { recursive: true });
   await checkFormat(dataDir).catch(throwStorageError);
   await releaseBallast(dataDir, { logger });
@@ -62,8 +66,9 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
     const onWaiting = (why: string, missingFounders?: number): void => {
       state = { why, missingFounders };
     };
-    const { hosts, corsOrigins } = options;
-    const waiting = { ...credentials, hosts, corsOrigins, http, random: cryptoRandom(), state: () => state };
+    const { name, hosts, corsOrigins } = options;
+    const listening = { ...credentials, name, hosts, corsOrigins, http, connections };
+    const waiting = { ...listening, random: cryptoRandom(), state: () => state };
     const freePort = options.founding === undefined ? undefined : await serveWhileWaiting(waiting);
     if (freePort !== undefined) closers.unshift(freePort);
     const denied = new Latch();
@@ -75,12 +80,8 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
     );
     closers.unshift(() => new Promise((resolve) => node.stop({ handOver: false }, resolve)));
     await freePort?.();
-    const listeners = await startListeners({ ...options, http }, credentials, {
-      kind: "node",
-      name: options.name,
-      node,
-      memoryBytes,
-    });
+    const backend = { kind: "node", name, node, memoryBytes } as const;
+    const listeners = await startListeners({ ...options, http }, credentials, backend, connections);
     return running(listeners, node, closeStorage, wires, fatal);
   } catch (error) {
     await closeAll(closers, logger);
@@ -97,6 +98,8 @@ export async function startRouter(options: RouterOptions): Promise<RunningServer
   const clock = realClock();
   const credentials = await readCredentials(options).catch(throwAsPermanent);
   const http = await reservePort(options);
+  const servedMax = connectionBudget("router", openFilesLimit(), logger);
+  const connections = new ConnectionLimit({ clock, logger, servedMax });
   const denied = new Latch();
   const wire = await connectTo(options, "router", denied);
   const closers: Closer[] = [() => wire.close()];
@@ -108,11 +111,8 @@ export async function startRouter(options: RouterOptions): Promise<RunningServer
       return assembleRouter({ cluster, ...named, ...dependencies, ...limitsOf(options) }, resolve);
     });
     closers.unshift(() => new Promise((resolve) => router.stop(resolve)));
-    const listeners = await startListeners({ ...options, http }, credentials, {
-      kind: "router",
-      name: name ?? "router",
-      router,
-    });
+    const backend = { kind: "router", name: name ?? "router", router } as const;
+    const listeners = await startListeners({ ...options, http }, credentials, backend, connections);
     return {
       httpUrl: listeners.url,
       ready: () => router.ready(),

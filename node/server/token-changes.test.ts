@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { parseTokenFile, type TokenRule } from "#router/http";
-import { silentLogger } from "#runtime";
+import { ConnectionLimit, parseTokenFile, type TokenRule } from "#router/http";
+import { realClock, silentLogger } from "#runtime";
 import type { ServerOptions } from "../config/options.ts";
 import { TestCluster } from "../testing/cluster.ts";
 import { settle } from "../testing/settle.ts";
@@ -43,7 +43,8 @@ it("R84: a server records each reload that changes its token file", async () => 
   };
   const cluster = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "hash" });
   const backend = { kind: "node", name: "n1", node: cluster.any, memoryBytes: 0 } as const;
-  const listeners = await startListeners(options, await readCredentials(options), backend);
+  const connections = new ConnectionLimit({ clock: realClock(), logger: silentLogger });
+  const listeners = await startListeners(options, await readCredentials(options), backend, connections);
   for (const text of ["s1 ada:admin\ns2 bob:read", "s2 bob:read\ns1 ada:admin", "s1 ada:admin"]) {
     writeFileSync(tokenFile, text);
     await listeners.reload();

@@ -3,7 +3,7 @@ import { createServer as createSecureServer } from "node:tls";
 import {
   Authenticator,
   backlog,
-  connectionsMax,
+  ConnectionLimit,
   renewIdentity,
   secureOptions,
   type TlsIdentity,
@@ -18,6 +18,8 @@ import { type DatabaseRouter, type DatabaseServices, Databases } from "./databas
 
 /** Grace period for commands in flight when the server closes. */
 const closeGraceMs = 2_000;
+/** Clients recognize this error by its text. */
+const tooManyClients = "-ERR max number of clients reached\r\n";
 
 export interface RedisServerOptions extends TokenSources {
   readonly router: DatabaseRouter;
@@ -35,6 +37,8 @@ export interface RedisServerOptions extends TokenSources {
   readonly clusterVersion: () => number;
   /** Accounts for the memory held for clients, shared by all listeners. */
   readonly unread: ConnectionOptions["unread"];
+  /** Shared by all listeners of the process. If absent, only the limit of each port applies. */
+  readonly connections?: ConnectionLimit;
   readonly slowLog?: ConnectionOptions["slowLog"];
 }
 
@@ -98,7 +102,8 @@ export class RedisServer {
       sockets.add(socket);
       socket.on("close", forget);
     });
-    this.#server.maxConnections = connectionsMax;
+    const limit = options.connections ?? new ConnectionLimit({ clock, logger });
+    limit.apply(this.#server, { rejection: () => tooManyClients });
   }
 
   /** @throws Error if the address cannot be bound */

@@ -1,4 +1,3 @@
-import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { type ApiType, describeSettings } from "#proto";
@@ -6,6 +5,7 @@ import { Problem } from "../api/problem.ts";
 import { authorise, authoriseLevel, fullGrant } from "../auth/access.ts";
 import { negotiate, weightOfCoding } from "../request/accept.ts";
 import type { Exchange } from "../server/exchange.ts";
+import { readStaticFile } from "./static-file.ts";
 import { type ClusterTop, topFor } from "./top.ts";
 
 export interface ActivityQuery {
@@ -170,7 +170,7 @@ export class DashboardHandlers {
     const accepted = String(exchange.headers["accept-encoding"] ?? "");
     const coding = ["br", "gzip"].find((offered) => weightOfCoding(accepted, offered) > 0);
     const path = join(this.#dashboard.folder, `${name}.${coding === "br" ? "br" : "gz"}`);
-    const bytes = await readFile(path).catch((error: NodeJS.ErrnoException) => {
+    const bytes = await readStaticFile(path).catch((error: NodeJS.ErrnoException) => {
       throw error.code === "ENOENT" ? noSuchFile() : error;
     });
     if (coding === undefined) exchange.respond(200, head + securityHead, gunzipSync(bytes));

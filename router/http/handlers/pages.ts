@@ -1,4 +1,3 @@
-import { readFile } from "node:fs/promises";
 import { createRequire } from "node:module";
 import type { ApiType } from "#proto";
 import type { RouteCache } from "#router/routing";
@@ -11,6 +10,7 @@ import { requireType } from "../request/accept.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { type HttpMetrics, routerValues } from "../server/metrics.ts";
 import type { Backend } from "../server/service.ts";
+import { readStaticFile } from "./static-file.ts";
 
 export interface Readiness {
   readonly ready: boolean;
@@ -107,7 +107,7 @@ export class Pages {
     requireType(exchange, "text/javascript");
     const head = "Content-Type: text/javascript; charset=utf-8\r\nCache-Control: max-age=86400\r\n";
     const path = createRequire(import.meta.url).resolve("rapidoc");
-    exchange.respond(200, head, await readFile(path));
+    exchange.respond(200, head, await readStaticFile(path));
   }
 
   docsErrors(exchange: Exchange): void {

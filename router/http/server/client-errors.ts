@@ -54,25 +54,29 @@ export class ClientErrors {
       socket.destroy();
       return;
     }
-    const problem = problemOf(error);
-    const id = this.#options.requestId();
-    // The request may have been a write. In any case nothing was applied.
-    const body = problemJson(problem, id, "not_applied");
-    const { status } = errorCodes[problem.code];
-    socket.end(
-      [
-        `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,
-        "Content-Type: application/problem+json",
-        `Content-Length: ${Buffer.byteLength(body)}`,
-        `Kvorum-Code: ${problem.code}`,
-        `Kvorum-Request-Id: ${id}`,
-        `Kvorum-Served-By: ${this.#options.ownName}`,
-        "Connection: close",
-        "",
-        body,
-      ].join("\r\n"),
-    );
+    socket.end(closingResponse(problemOf(error), this.#options));
   }
+}
+
+/** The last response of a connection, to a request that was not parsed. */
+export function closingResponse(problem: Problem, { ownName, requestId }: ClientErrorOptions): string {
+  const id = requestId();
+  // The request may have been a write. In any case nothing was applied.
+  const body = problemJson(problem, id, "not_applied");
+  const { status } = errorCodes[problem.code];
+  const { retryAfterMs } = problem.more;
+  return [
+    `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,
+    "Content-Type: application/problem+json",
+    `Content-Length: ${Buffer.byteLength(body)}`,
+    `Kvorum-Code: ${problem.code}`,
+    `Kvorum-Request-Id: ${id}`,
+    `Kvorum-Served-By: ${ownName}`,
+    ...(retryAfterMs === undefined ? [] : [`Retry-After: ${Math.ceil(retryAfterMs / 1000)}`]),
+    "Connection: close",
+    "",
+    body,
+  ].join("\r\n");
 }
 
 function problemOf(error: ClientError): Problem {

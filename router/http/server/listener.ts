@@ -11,6 +11,7 @@ import {
   type LightMyRequestResponse,
 } from "fastify";
 import { noBytes } from "#proto";
+import { invariant } from "#runtime";
 import { Problem } from "../api/problem.ts";
 import type { Registered } from "../api/resources.ts";
 import { plainAddress } from "../audit/request-audit.ts";
@@ -25,11 +26,13 @@ import { compileValidator } from "../request/validation.ts";
 import { AcceptBurst } from "./accept-burst.ts";
 import { exchangeOf, maskForRouting, unmaskTarget, unnamedTarget } from "./add-route.ts";
 import { type ClientErrors, connectCode } from "./client-errors.ts";
+import type { ConnectionLimit } from "./connection-limit.ts";
 import type { Exchange, ExchangeOptions } from "./exchange.ts";
 import { announcesBody } from "./linger.ts";
 import { PipelineQueue } from "./pipeline-queue.ts";
 import { ServerExchange } from "./server-exchange.ts";
 import type { HttpLimits, Service } from "./service.ts";
+import { httpSurplus } from "./surplus.ts";
 import { renewIdentity, secureServer, type TlsIdentity } from "./tls.ts";
 import { stalledMs, type UnreadResponses } from "./unread.ts";
 
@@ -39,8 +42,6 @@ const headBytesMax = 256 * 1024;
 const discardedBytesMax = 4 * 1024 * 1024;
 /** The time within which a request must arrive completely. */
 const requestTimeoutMs = 300_000;
-/** Per port, for any protocol. */
-export const connectionsMax = 10_000;
 export const backlog = 4_096;
 
 /** State that all listeners of a server share. */
@@ -50,6 +51,7 @@ export interface ListenerOptions {
   /** Requests that wait for earlier ones. In `shared.unread`, they would defer the reads they wait for. */
   readonly pipelined: UnreadResponses;
   readonly clientErrors: ClientErrors;
+  readonly connections: ConnectionLimit;
   /** Called for each request, because these settings can change at run time. */
   readonly limits: () => HttpLimits;
   /** @param supplied - the client's `X-Request-Id`, which is used if it is valid */
@@ -88,8 +90,12 @@ export class HttpListener {
 
   /** @param port - 0 for any free port */
   async listen(host: string, port: number): Promise<{ host: string; port: number }> {
+    const { connections, shared, requestId } = this.#options;
+    const surplus = httpSurplus({ ownName: shared.ownName, requestId: () => requestId(undefined) });
+    connections.apply(this.server, surplus);
     this.server.on("connection", () => this.#burst.onConnection());
     await this.#app.listen({ host, port, backlog });
+    for (const server of secondaryServers(this.#app)) connections.apply(server, surplus);
     this.#options.gate.allow(host);
     const address = this.server.address();
     return typeof address === "object" && address !== null
@@ -181,7 +187,6 @@ export class HttpListener {
     // due.
     Object.assign(app.server, { httpAllowHalfOpen: true });
     app.server.maxHeadersCount = 0;
-    app.server.maxConnections = connectionsMax;
     return app;
   }
 
@@ -309,6 +314,13 @@ function admit(exchange: Exchange, body: Uint8Array, serve: () => void): void {
   } catch (error) {
     exchange.failWith(error);
   }
+}
+
+/** fastify starts another server for each further address of `localhost`, and has no public list of them. */
+function secondaryServers(app: FastifyInstance): readonly Server[] {
+  const key = Object.getOwnPropertySymbols(app).find((one) => one.description === "fastify.serverBindings");
+  invariant(key !== undefined, "fastify lists its secondary servers");
+  return Reflect.get(app, key);
 }
 
 /** fastify applies none of its server options to a server from a factory. */

@@ -12,6 +12,7 @@ import type { WatchOptions } from "../handlers/watch.ts";
 import { BodyBudget } from "../request/body.ts";
 import { ApiService } from "../routes.ts";
 import { ClientErrors } from "./client-errors.ts";
+import { ConnectionLimit } from "./connection-limit.ts";
 import type { ExchangeOptions } from "./exchange.ts";
 import { HttpListener, type ListenerOptions, missingHost } from "./listener.ts";
 import { HttpMetrics } from "./metrics.ts";
@@ -26,6 +27,8 @@ export interface HttpServerOptions
     Pick<WatchOptions, "watchesMax">,
     Omit<PagesOptions & DashboardOptions, keyof Backend> {
   readonly random: Random;
+  /** Shared by all listeners of the process. If absent, only the limit of each port applies. */
+  readonly connections?: ConnectionLimit;
   readonly slowLog?: SlowLog;
   /** If absent, the server speaks plain HTTP. */
   readonly tls?: TlsIdentity;
@@ -80,6 +83,7 @@ export class HttpServer {
       shared: this.#shared,
       pipelined,
       clientErrors,
+      connections: options.connections ?? new ConnectionLimit({ clock, logger }),
       limits,
       requestId,
       tls,

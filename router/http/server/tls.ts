@@ -1,4 +1,4 @@
-import type { RequestListener, Server, ServerOptions } from "node:http";
+import type { RequestListener, ServerOptions } from "node:http";
 import { createServer, type Server as SecureServer } from "node:https";
 import type { Server as NetServer } from "node:net";
 import type { Duplex } from "node:stream";
@@ -64,7 +64,7 @@ function contextOf({ cert, key, clientCa }: TlsIdentity): { cert: string; key: s
   return { cert, key, ...(clientCa === undefined ? {} : { ca: clientCa }) };
 }
 
-/** The event through which the server passes a new connection to node:http's parser. */
-export function connectionEvent(server: Server): "connection" | "secureConnection" {
+/** The event through which the server passes a new connection to its protocol. */
+export function connectionEvent(server: NetServer): "connection" | "secureConnection" {
   return "setSecureContext" in server ? "secureConnection" : "connection";
 }

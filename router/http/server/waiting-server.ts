@@ -5,12 +5,15 @@ import type { Random } from "#runtime";
 import { Problem, problemJson } from "../api/problem.ts";
 import { RequestGate } from "../auth/gate.ts";
 import type { OriginRules } from "../auth/origin.ts";
-import { connectionsMax } from "./listener.ts";
+import type { ConnectionLimit } from "./connection-limit.ts";
+import { httpSurplus } from "./surplus.ts";
 import { secureServer, type TlsIdentity } from "./tls.ts";
 
 export interface WaitingServerOptions extends OriginRules {
   readonly http: { readonly host: string; readonly port: number };
   readonly tls?: TlsIdentity;
+  readonly name: string;
+  readonly connections: ConnectionLimit;
   readonly random: Random;
   readonly state: () => WaitingState;
 }
@@ -57,7 +60,7 @@ export async function serveWhileWaiting(options: WaitingServerOptions): Promise<
       .end(problemJson(problem, random.hex(8), isRead(request) ? undefined : "not_applied"));
   };
   const server = tls === undefined ? createServer(handle) : secureServer(tls, {}, handle);
-  server.maxConnections = connectionsMax;
+  options.connections.apply(server, httpSurplus({ ownName: options.name, requestId: () => random.hex(8) }));
   await once(server.listen(http.port, http.host), "listening");
   return async () => {
     if (!server.listening) return;

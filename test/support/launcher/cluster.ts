@@ -206,13 +206,12 @@ export class Cluster {
   }
 
   /** Creates a stateless router. The caller starts it, and it stops with the cluster. */
-  router(number: 1 | 2, flags: readonly string[] = []): Member {
+  router(number: 1 | 2, flags: readonly string[] = [], place: NodeEnvironment = {}): Member {
     const name = `router${number}`;
     const port = this.#firstPort + this.members.length + number - 1;
     const log = join(this.folder, `${name}.log`);
-    const router = new Member(name, port, log, [
-      ...[process.execPath, this.#main, "router", ...this.#common(port), ...flags],
-    ]);
+    const command = [process.execPath, this.#main, "router", ...this.#common(port, place), ...flags];
+    const router = new Member(name, port, log, command, undefined, place);
     this.#routers.push(router);
     return router;
   }
