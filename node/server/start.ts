@@ -55,7 +55,7 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
   await checkFormat(dataDir).catch(throwStorageError);
   await releaseBallast(dataDir, { logger });
   const engine = await openDataDirectory(dataDir, { logger, clock, memoryBytes }).catch(throwStorageError);
-  const ballast = new Ballast(dataDir, logger);
+  const ballast = new Ballast(dataDir, logger, memoryBytes);
   const closeStorage = async (): Promise<void> => {
     await Promise.all([engine.close(), ballast.close()]);
   };

@@ -89,6 +89,16 @@ describe("the ballast (R36)", () => {
     expect(await sizeAfter(1000)).toBe(memtableBudgetBytes.large);
   });
 
+  it("R36: grows further for the write buffers of a large memory budget", { tags: ["slow"] }, async ({
+    skip,
+  }) => {
+    skip(spaceOf(root).freeBytes < 2 ** 35, "too little is free on this disk");
+    const ballast = new Ballast(root, silentLogger, 2 * 2 ** 30);
+    ballast.grow(2 ** 40);
+    await ballast.close();
+    expect(statSync(join(root, "ballast")).size).toBe(2 ** 30);
+  });
+
   it("only warns if it cannot be resized", async () => {
     const { logger, seen } = warnings();
     const ballast = new Ballast(join(root, "missing"), logger);

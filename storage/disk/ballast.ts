@@ -4,6 +4,7 @@ import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import type { Logger } from "#runtime";
 import { memtableBudgetBytes } from "../limits/free-space.ts";
+import { planMemory, writeBuffersMax } from "../limits/memory-plan.ts";
 import { spaceOf } from "./file-system.ts";
 
 const fileName = "ballast";
@@ -73,10 +74,14 @@ export async function createBallast(dir: string, options: BallastOptions): Promi
 export class Ballast {
   readonly #dir: string;
   readonly #logger: Logger;
+  readonly #bytesMax: number;
   #bytes = defaultBytes;
   #resizing: Promise<unknown> = Promise.resolve();
 
-  constructor(dir: string, logger: Logger) {
+  /** @param memoryBytes - the node's memory budget, which limits its write buffers */
+  constructor(dir: string, logger: Logger, memoryBytes?: number) {
+    const buffersBytes = writeBuffersMax * planMemory(memoryBytes).writeBufferBytes;
+    this.#bytesMax = Math.max(memtableBudgetBytes.large, buffersBytes);
     this.#dir = dir;
     this.#logger = logger;
   }
@@ -110,7 +115,7 @@ export class Ballast {
    */
   #double(unflushedBytes: number): boolean {
     const before = this.#bytes;
-    while (this.#bytes < Math.min(2 * unflushedBytes, memtableBudgetBytes.large)) this.#bytes *= 2;
+    while (this.#bytes < Math.min(2 * unflushedBytes, this.#bytesMax)) this.#bytes *= 2;
     return this.#bytes > before;
   }
 

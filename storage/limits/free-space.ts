@@ -34,7 +34,7 @@ export function freeSpaceLevelOf(
   return freeBytes < low * (before === "enough" ? 1 : hysteresis) ? "low" : "enough";
 }
 
-/** The bounds of the ballast's size. It makes room for the flush of the write buffer at an opening. */
+/** The ballast of a quiet node, and of a busy one unless its write buffers are larger. */
 export const memtableBudgetBytes: { readonly small: number; readonly large: number } = {
   small: 64 * 2 ** 20,
   large: 512 * 2 ** 20,
