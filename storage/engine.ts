@@ -87,7 +87,14 @@ export interface CacheUsage {
   readonly capacityBytes: number;
 }
 
-/** What an engine reports about its caches. Neither member needs I/O. */
+/** The memory that grows with the data: the indexes and filters of open tables, and the size samples. */
+export interface IndexMemory {
+  readonly usedBytes: number;
+  /** The most that the memory budget has room for. */
+  readonly limitBytes: number;
+}
+
+/** What an engine reports about its caches. No member needs I/O. */
 export interface Caches {
   /**
    * The reads of user rows that neither the journal's memtable nor the row cache could serve: each such
@@ -96,18 +103,23 @@ export interface Caches {
   readonly readMisses: number;
   /** Only RocksDB has a block cache. */
   usage(): { readonly row: CacheUsage; readonly block?: CacheUsage };
+  indexMemory(): IndexMemory | undefined;
 }
 
 /** The cache of the engine behind the row cache. */
 export interface BlockCache {
   usage(): CacheUsage;
   resize(capacityBytes: number): void;
+  indexMemory(): IndexMemory;
+  /** Sizes the write buffers for the current indexes, and returns the memory left for both caches. */
+  fitBudget(): number;
 }
 
 /** The report of an engine that has no row cache in front of it. */
 export const noCaches: Caches = {
   readMisses: 0,
   usage: () => ({ row: { hits: 0, misses: 0, usedBytes: 0, capacityBytes: 0 } }),
+  indexMemory: () => undefined,
 };
 
 /** Measures and frees an engine's space. The members are closures, so a layer can copy and replace them. */

@@ -395,6 +395,32 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: kvorum_memory_index_bytes{job="kvorum", instance="a"}
+        values: 790x70 810x30
+      - series: kvorum_memory_index_limit_bytes{job="kvorum", instance="a"}
+        values: 1000x100
+      - series: kvorum_memory_index_bytes{job="kvorum", instance="b"}
+        values: 0+5x100
+      - series: kvorum_memory_index_limit_bytes{job="kvorum", instance="b"}
+        values: 1000x100
+      - series: kvorum_process_uptime_seconds{job="kvorum", instance="b"}
+        values: 0+60x100
+    alert_rule_test:
+      - { alertname: KvorumIndexesOutgrowMemory, eval_time: 70m }
+      - alertname: KvorumIndexesOutgrowMemory
+        eval_time: 90m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a }
+            exp_annotations:
+              summary: The indexes of a are about to exceed its memory budget.
+              runbook: docs/guides/monitoring.md#kvorumindexesoutgrowmemory
+          - exp_labels: { severity: warning, job: kvorum, instance: b }
+            exp_annotations:
+              summary: The indexes of b are about to exceed its memory budget.
+              runbook: docs/guides/monitoring.md#kvorumindexesoutgrowmemory
+
+  - interval: 1m
+    input_series:
       # 30 days and an hour after the test's start.
       - series: kvorum_certificate_expiry_timestamp_seconds{job="kvorum", instance="a", file="tls_cert"}
         values: 2595600x90

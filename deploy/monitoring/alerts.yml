@@ -202,6 +202,19 @@ groups:
         annotations:
           summary: "Most block reads of {{ $labels.instance }} miss its cache."
           runbook: docs/guides/monitoring.md#kvorumcachetoosmall
+      - alert: KvorumIndexesOutgrowMemory
+        expr: |
+          kvorum_memory_index_bytes{job=~".*kvorum.*"} > 0.8 * kvorum_memory_index_limit_bytes{job=~".*kvorum.*"}
+          or (
+            kvorum_memory_index_bytes{job=~".*kvorum.*"} > 0.4 * kvorum_memory_index_limit_bytes{job=~".*kvorum.*"}
+            and predict_linear(kvorum_memory_index_bytes{job=~".*kvorum.*"}[1h], 6 * 3600) > kvorum_memory_index_limit_bytes{job=~".*kvorum.*"}
+            and kvorum_process_uptime_seconds{job=~".*kvorum.*"} > 3600
+          )
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The indexes of {{ $labels.instance }} are about to exceed its memory budget."
+          runbook: docs/guides/monitoring.md#kvorumindexesoutgrowmemory
   - name: kvorum-certificates
     rules:
       - alert: KvorumCertificateExpiring

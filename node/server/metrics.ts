@@ -46,17 +46,11 @@ export function tokenValues({ services: { tokens } }: AssembledNode | AssembledR
   };
 }
 
-export function nodeValues(
-  { disk, host, engine, shards, placement, services }: AssembledNode,
-  memoryBytes: number,
-): MetricValues {
+export function nodeValues(node: AssembledNode, memoryBytes: number): MetricValues {
+  const { host, shards, placement, services } = node;
   const { lockStats, historyStats } = shards;
   const { tiers, keyspaces } = placement;
   const followed = services.standby.gauges.contact?.archive;
-  const caches = Object.entries(engine.caches.usage());
-  const { garbageBytes, compactions } = engine.maintenance.reclamation();
-  const byCache = (field: keyof CacheUsage): Record<string, number> =>
-    Object.fromEntries(caches.map(([cache, usage]) => [cache, usage[field]]));
   return {
     kvorum_raft_turns_total: host.stats.turns,
     kvorum_raft_synced_turns_total: host.stats.syncedTurns,
@@ -71,17 +65,7 @@ export function nodeValues(
     kvorum_raft_messages_refused_total: host.stats.messagesRefused,
     kvorum_raft_groups: host.size.groups,
     kvorum_raft_groups_awake: host.size.awake,
-    kvorum_storage_syncs_total: engine.syncs,
-    kvorum_storage_sync_p99_seconds: engine.syncP99Ms / 1000,
-    kvorum_storage_free_bytes: engine.diskSpace().freeBytes,
-    kvorum_memory_budget_bytes: memoryBytes,
-    kvorum_cache_hits_total: byCache("hits"),
-    kvorum_cache_misses_total: byCache("misses"),
-    kvorum_cache_used_bytes: byCache("usedBytes"),
-    kvorum_cache_capacity_bytes: byCache("capacityBytes"),
-    kvorum_storage_disk_bytes: disk.usage,
-    kvorum_storage_reclaimable_bytes: garbageBytes,
-    kvorum_storage_compactions_total: compactions,
+    ...storageValues(node, memoryBytes),
     kvorum_disk_ailment: Object.fromEntries(
       diskConditions.map((kind) => [kind, host.ailment === kind ? 1 : 0]),
     ),
@@ -120,6 +104,29 @@ export function nodeValues(
     kvorum_standby_archive_end_timestamp_seconds: (followed?.end ?? 0) / 1e6,
     kvorum_placement_leader: placement.leads ? 1 : 0,
     kvorum_placement_member: host.view(placementGroup) === undefined ? 0 : 1,
+  };
+}
+
+function storageValues({ disk, engine }: AssembledNode, memoryBytes: number): MetricValues {
+  const caches = Object.entries(engine.caches.usage());
+  const indexes = engine.caches.indexMemory();
+  const { garbageBytes, compactions } = engine.maintenance.reclamation();
+  const byCache = (field: keyof CacheUsage): Record<string, number> =>
+    Object.fromEntries(caches.map(([cache, usage]) => [cache, usage[field]]));
+  return {
+    kvorum_storage_syncs_total: engine.syncs,
+    kvorum_storage_sync_p99_seconds: engine.syncP99Ms / 1000,
+    kvorum_storage_free_bytes: engine.diskSpace().freeBytes,
+    kvorum_memory_budget_bytes: memoryBytes,
+    kvorum_memory_index_bytes: indexes?.usedBytes ?? 0,
+    kvorum_memory_index_limit_bytes: indexes?.limitBytes ?? 0,
+    kvorum_cache_hits_total: byCache("hits"),
+    kvorum_cache_misses_total: byCache("misses"),
+    kvorum_cache_used_bytes: byCache("usedBytes"),
+    kvorum_cache_capacity_bytes: byCache("capacityBytes"),
+    kvorum_storage_disk_bytes: disk.usage,
+    kvorum_storage_reclaimable_bytes: garbageBytes,
+    kvorum_storage_compactions_total: compactions,
   };
 }
 

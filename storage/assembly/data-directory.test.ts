@@ -13,6 +13,7 @@ import { join } from "node:path";
 import { crc32 } from "node:zlib";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
+import { CachedEngine, rowCacheSize } from "../cache/cached-engine.ts";
 import { measureDataDirectory } from "../disk/disk-usage.ts";
 import type { Engine } from "../engine.ts";
 import { StorageError } from "../errors.ts";
@@ -103,18 +104,18 @@ it("R11: records the new format before RocksDB opens, which already writes in th
   writeFileSync(join(dir, "format"), "2\n");
   writeFileSync(join(dir, "rocksdb"), "");
   await expect(openDataDirectory(dir, options)).rejects.toMatchObject({ code: "open_failed" });
-  expect(readFileSync(join(dir, "format"), "utf8")).toBe("3\n");
+  expect(readFileSync(join(dir, "format"), "utf8")).toBe("4\n");
 });
 
 it.each([
-  { format: "4\n", message: /has data format 4, and this build reads formats up to 3: start a newer build/ },
+  { format: "5\n", message: /has data format 5, and this build reads formats up to 4: start a newer build/ },
   { format: "2 compressed\n", message: /format names no known format/ },
   { format: "", message: /format names no known format/ },
 ])("R11: rejects the format $format and changes no file", async ({ format, message }) => {
   const engine = await openDataDirectory(dir, options);
   await write(engine, 5);
   await engine.close();
-  expect(readFileSync(join(dir, "format"), "utf8")).toBe("3\n");
+  expect(readFileSync(join(dir, "format"), "utf8")).toBe("4\n");
   writeFileSync(join(dir, "format"), format);
   const before = contents();
 
@@ -155,9 +156,28 @@ it("reports both caches, which are empty after closing", async () => {
   expect(reopened.caches.usage().block).toMatchObject({ usedBytes: 0, capacityBytes: block?.capacityBytes });
 });
 
+it("R102: the caches shrink as writes add indexes", async () => {
+  const engine = await openDataDirectory(dir, options);
+  const { row, block } = engine.caches.usage();
+  await engine.close();
+  const base = openRocks(dir, options);
+  const cached = new CachedEngine(base, rowCacheSize(row.capacityBytes), base.blockCache);
+  for (let round = 0; round < 2; round++) {
+    // Each of these keys fills a block, and the index must hold nearly all of it.
+    const batch = cached.batch();
+    for (let i = 0; i < 600; i++) batch.put("data", Buffer.from(`${round}/${i}`.padStart(8000)), Buffer.of());
+    cached.write(batch, { sync: false }, () => {});
+    await new Promise((done) => cached.maintenance.flush(done));
+  }
+  expect(cached.caches.indexMemory()?.usedBytes).toBeGreaterThan(8 * 2 ** 20);
+  expect(cached.caches.usage().row.capacityBytes).toBeLessThan(row.capacityBytes);
+  expect(cached.caches.usage().block?.capacityBytes).toBeLessThan(block?.capacityBytes ?? 0);
+  await cached.close();
+});
+
 it("measures a directory that has no database or journal yet", async () => {
   writeFileSync(join(dir, "ballast"), "12345");
-  writeFileSync(join(dir, "format"), "3\n");
+  writeFileSync(join(dir, "format"), "4\n");
   expect(await measureDataDirectory(dir)).toEqual({
     tables: 0,
     blobs: 0,

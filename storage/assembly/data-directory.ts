@@ -22,9 +22,9 @@ const markerName = "journaled";
 const formatName = "format";
 /**
  * The newest layout of a data directory that this build reads: 1 is RocksDB alone, 2 has the journal (ADR
- * 18), and 3 has the table and blob files of RocksDB 11.
+ * 18), 3 has the table and blob files of RocksDB 11, and 4 has thinned size samples (ADR 84).
  */
-const supportedFormat = 3;
+const supportedFormat = 4;
 
 /**
  * Opens a node's data directory, creating it if necessary, and returns the stack over RocksDB. After it

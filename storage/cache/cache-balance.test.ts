@@ -1,7 +1,13 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import type { CacheUsage } from "../engine.ts";
-import { memoryBytesMin, planMemory, writeBufferBytesFor, writeBuffersMax } from "../limits/memory-plan.ts";
+import {
+  type MemoryPlan,
+  memoryBytesMin,
+  planMemory,
+  writeBufferBytesFor,
+  writeBuffersMax,
+} from "../limits/memory-plan.ts";
 import { nextRowCapacity, shareMin } from "./cache-balance.ts";
 
 const full = (capacityBytes: number, hits: number, misses = 1_000): CacheUsage => ({
@@ -55,4 +61,15 @@ it("the write buffer grows with the store, up to its limit", () => {
   );
   expect(mebibytes).toEqual([32, 100, 512]);
   expect(writeBufferBytesFor(0, 2 ** 23)).toBe(2 ** 23);
+});
+
+it("R102: buffers and caches make room for indexes up to their limit, and keep some memory beyond it", () => {
+  const sumOf = (plan: MemoryPlan): number => plan.cacheBytes + writeBuffersMax * plan.writeBufferBytes;
+  for (let budget = memoryBytesMin; budget < 2 ** 41; budget *= 1.1) {
+    const empty = planMemory(budget);
+    const full = planMemory(budget, empty.indexBytesMax);
+    expect(sumOf(full) + empty.indexBytesMax).toBeLessThanOrEqual(sumOf(empty));
+    expect(Math.min(full.cacheBytes, full.writeBufferBytes)).toBeGreaterThanOrEqual(4 * 2 ** 20);
+    expect(planMemory(budget, budget)).toEqual(full);
+  }
 });

@@ -25,6 +25,8 @@ export interface CacheSize {
 
 /** The caches are balanced after this many reads. Unlike a timer, that costs an idle node nothing. */
 export const readsPerPeriod = 16_384;
+/** Writes add indexes, so the caches are also fitted to the budget after this many bytes. */
+const writtenBytesPerFit = 8 * 2 ** 20;
 
 /** The index takes at most a fifth of `bytes`, and at most 384 MiB because it is copied to grow. */
 export function rowCacheSize(bytes: number): CacheSize {
@@ -38,11 +40,18 @@ export function rowCacheSize(bytes: number): CacheSize {
 export class CachedEngine extends EngineWrapper {
   readonly #rows: RowCache;
   readonly #blocks: BlockCache | undefined;
-  readonly #caches = { readMisses: 0, usage: () => this.#usage() };
+  readonly #caches = {
+    readMisses: 0,
+    usage: () => this.#usage(),
+    indexMemory: () => this.#blocks?.indexMemory(),
+  };
   override readonly caches: Caches = this.#caches;
   #hits = 0;
   #misses = 0;
   #readsInPeriod = 0;
+  #writtenBytesSinceFit = 0;
+  /** The row cache's share of the memory of both caches. */
+  #rowShare = 0.5;
   /** The counters at the start of the period. */
   #before = { row: { hits: 0, misses: 0 }, block: { hits: 0, misses: 0 } };
 
@@ -51,6 +60,7 @@ export class CachedEngine extends EngineWrapper {
     super(engine);
     this.#rows = new RowCache(bytes, rows);
     this.#blocks = blocks;
+    this.#fit();
   }
 
   override get(family: Family, key: Uint8Array): Uint8Array | undefined {
@@ -82,6 +92,8 @@ export class CachedEngine extends EngineWrapper {
     const { families, keys, values } = changesOf(batch);
     for (let i = 0; i < keys.length; i++)
       if (families[i] === "data") this.#rows.update(keys[i] as Uint8Array, values[i]);
+    this.#writtenBytesSinceFit += batch.bytes;
+    if (this.#writtenBytesSinceFit >= writtenBytesPerFit) this.#fit();
     this.inner.write(batch, options, done);
   }
 
@@ -98,8 +110,17 @@ export class CachedEngine extends EngineWrapper {
     if (block === undefined) return;
     const rowBytes = nextRowCapacity(since(this.#before.row, row), since(this.#before.block, block));
     this.#before = { row, block };
+    this.#rowShare = rowBytes / (row.capacityBytes + block.capacityBytes);
+    this.#fit();
+  }
+
+  #fit(): void {
+    this.#writtenBytesSinceFit = 0;
+    if (this.#blocks === undefined) return;
+    const cacheBytes = this.#blocks.fitBudget();
+    const rowBytes = Math.round(this.#rowShare * cacheBytes);
     this.#rows.resize(rowBytes);
-    this.#blocks?.resize(row.capacityBytes + block.capacityBytes - rowBytes);
+    this.#blocks.resize(cacheBytes - rowBytes);
   }
 
   #usage(): ReturnType<Caches["usage"]> {

@@ -18,18 +18,29 @@ const storageBytesMin = 32 * mebibyte;
 export const busyMemoryBytesMin: number = runtime.bytes + storageBytesMin;
 /** A larger buffer would lengthen the restart after a crash, which replays it from the WAL. */
 const writeBufferBytesMax = 1024 * mebibyte;
+/** Indexes may take this share of storage's memory, if they leave `leftBytesMin` to buffers and caches. */
+const indexes = { shareMax: 0.75, leftBytesMin: 20 * mebibyte };
 
 export interface MemoryPlan {
   /** The limit for RocksDB's write buffer. */
   readonly writeBufferBytes: number;
   /** The row cache and the block cache together. */
   readonly cacheBytes: number;
+  /** With larger indexes, the process exceeds its budget. */
+  readonly indexBytesMax: number;
   readonly journal: JournalLimits;
 }
 
-/** @param budgetBytes - the resident memory that the whole process may use; at least `memoryBytesMin` */
-export function planMemory(budgetBytes: number = 512 * mebibyte): MemoryPlan {
-  const storageBytes = Math.max(storageBytesMin, (budgetBytes - runtime.bytes) * (1 - runtime.shareOfRest));
+/**
+ * @param budgetBytes - the resident memory that the whole process may use; at least `memoryBytesMin`
+ * @param indexBytes - the memory that grows with the data: see `IndexMemory`
+ */
+export function planMemory(budgetBytes: number = 512 * mebibyte, indexBytes = 0): MemoryPlan {
+  const totalBytes = Math.max(storageBytesMin, (budgetBytes - runtime.bytes) * (1 - runtime.shareOfRest));
+  const indexBytesMax = wholeMebibytes(
+    Math.min(indexes.shareMax * totalBytes, totalBytes - indexes.leftBytesMin),
+  );
+  const storageBytes = totalBytes - Math.min(wholeMebibytes(indexBytes), indexBytesMax);
   const writeBufferBytes = wholeMebibytes(Math.min(0.3 * storageBytes, writeBufferBytesMax));
   // The memtable holds the rows within the lag, and an index of the log entries in all files.
   const journal = {
@@ -40,7 +51,7 @@ export function planMemory(budgetBytes: number = 512 * mebibyte): MemoryPlan {
   const cacheBytes = wholeMebibytes(
     storageBytes - writeBuffersMax * writeBufferBytes - journal.stateLagBytes,
   );
-  return { writeBufferBytes, cacheBytes, journal };
+  return { writeBufferBytes, cacheBytes, indexBytesMax, journal };
 }
 
 /**

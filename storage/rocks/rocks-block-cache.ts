@@ -1,22 +1,25 @@
-import type { BlockCache, CacheUsage } from "../engine.ts";
+import type { BlockCache, CacheUsage, IndexMemory } from "../engine.ts";
+import { planMemory } from "../limits/memory-plan.ts";
 import { loadBinding } from "./rocks-binding.ts";
 import type { RocksDatabase } from "./rocks-database.ts";
-
-/** The least memory for blocks, however large the indexes grow. */
-const blockBytesMin = 4 * 2 ** 20;
+import type { SizeSamples } from "./size-samples.ts";
 
 /**
  * RocksDB's cache of uncompressed table blocks, which is one per process. RocksDB keeps the indexes and
- * filters of open tables outside it, and they grow with the data, so they are counted against its capacity
- * here.
+ * filters of open tables outside it. They grow with the data, so the caches and the write buffers share what
+ * they leave of the memory budget (ADR 34).
  */
 export class RocksBlockCache implements BlockCache {
   readonly #db: RocksDatabase;
+  readonly #samples: SizeSamples;
+  readonly #memoryBytes: number | undefined;
   #capacityBytes = 0;
 
-  constructor(db: RocksDatabase, capacityBytes: number) {
+  constructor(db: RocksDatabase, samples: SizeSamples, memoryBytes: number | undefined) {
     this.#db = db;
-    this.resize(capacityBytes);
+    this.#samples = samples;
+    this.#memoryBytes = memoryBytes;
+    this.resize(this.fitBudget() / 2);
   }
 
   usage(): CacheUsage {
@@ -27,21 +30,28 @@ export class RocksBlockCache implements BlockCache {
       hits: data.native.getStat("rocksdb.block.cache.data.hit"),
       // RocksDB's own count of misses includes compactions and cursors, which do not fill the cache.
       misses: data.native.getStat("rocksdb.block.cache.data.add"),
-      usedBytes: data.property("rocksdb.block-cache-usage") + this.#indexBytes(),
+      usedBytes: data.property("rocksdb.block-cache-usage"),
       capacityBytes,
     };
   }
 
   resize(capacityBytes: number): void {
     this.#capacityBytes = capacityBytes;
-    const blockBytes = Math.max(blockBytesMin, capacityBytes - this.#indexBytes());
-    loadBinding().config({ blockCacheSize: Math.floor(blockBytes) });
+    loadBinding().config({ blockCacheSize: Math.floor(capacityBytes) });
   }
 
-  #indexBytes(): number {
-    return Object.values(this.#db.columns).reduce(
+  indexMemory(): IndexMemory {
+    const columns = this.#db.isOpen ? Object.values(this.#db.columns) : [];
+    const usedBytes = columns.reduce(
       (sum, column) => sum + column.property("rocksdb.estimate-table-readers-mem"),
-      0,
+      this.#samples.heapBytes,
     );
+    return { usedBytes, limitBytes: planMemory(this.#memoryBytes).indexBytesMax };
+  }
+
+  fitBudget(): number {
+    const { writeBufferBytes, cacheBytes } = planMemory(this.#memoryBytes, this.indexMemory().usedBytes);
+    this.#db.limitWriteBuffer(writeBufferBytes);
+    return cacheBytes;
   }
 }

@@ -29,6 +29,7 @@ export class RocksDatabase {
   readonly #binding: Binding = loadBinding();
   readonly #path: string;
   readonly #writeBufferBytesMax: number;
+  #writeBufferBytesPlanned: number = Number.POSITIVE_INFINITY;
   readonly #handles: NativeColumn[] = [];
   /** Any handle serves for calls on the whole database. */
   readonly #any: NativeColumn;
@@ -146,11 +147,16 @@ export class RocksDatabase {
     for (const handle of this.#handles.splice(0)) handle.close();
   }
 
+  /** Lowers the limit of the write buffer below the one that the database was opened with. */
+  limitWriteBuffer(bytes: number): void {
+    this.#writeBufferBytesPlanned = bytes;
+    if (this.isOpen) this.#sizeWriteBuffer();
+  }
+
   /** The limit is for the sum over all families, which are flushed together, so it bounds the WAL too. */
   #sizeWriteBuffer(storedBytes = this.#storedBytes()): void {
-    this.#binding.config({
-      writeBufferManagerSize: writeBufferBytesFor(storedBytes, this.#writeBufferBytesMax),
-    });
+    const limitBytes = Math.min(this.#writeBufferBytesMax, this.#writeBufferBytesPlanned);
+    this.#binding.config({ writeBufferManagerSize: writeBufferBytesFor(storedBytes, limitBytes) });
   }
 
   #storedBytes(): number {

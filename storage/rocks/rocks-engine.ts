@@ -1,4 +1,4 @@
-import { type Clock, invariant, type Logger } from "#runtime";
+import type { Clock, Logger } from "#runtime";
 import {
   type Batch,
   type BlockCache,
@@ -7,7 +7,6 @@ import {
   type Done,
   type Engine,
   type Family,
-  families,
   type Maintenance,
   noCaches,
   type Range,
@@ -25,12 +24,11 @@ import { CountedRanges } from "./counted-ranges.ts";
 import { RocksCursor } from "./rocks-cursor.ts";
 import type { RocksDatabase } from "./rocks-database.ts";
 import type { SequenceFile } from "./sequence-file.ts";
-import { SizeSamples } from "./size-samples.ts";
+import type { SizeSamples } from "./size-samples.ts";
+import type { StoredSamples } from "./stored-samples.ts";
 
 /** A range with fewer samples is counted instead of estimated. */
 const samplesMin = 8;
-/** Earlier builds sampled more rows. The first write after opening deletes up to this many samples. */
-const surplusSamplesMax = 100_000;
 /** A write that takes longer suppresses the node's heartbeats (R8), so it is logged. */
 const slowMs = 1000;
 
@@ -38,6 +36,7 @@ const slowMs = 1000;
 interface Opened {
   readonly db: RocksDatabase;
   readonly blockCache: BlockCache;
+  readonly stored: StoredSamples;
   readonly sequence: SequenceFile;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -67,8 +66,7 @@ export class RocksEngine implements Engine {
   readonly blockCache: BlockCache;
   readonly #opened: Opened;
   readonly #columns: RocksDatabase["columns"];
-  readonly #samples: SizeSamples = new SizeSamples();
-  readonly #surplusSamples: Uint8Array[] = [];
+  readonly #samples: SizeSamples;
   /** Exact sizes of small ranges of user rows, which every placement report needs. */
   readonly #counted: CountedRanges = new CountedRanges(this, "data");
   readonly #cursors: Set<RocksCursor> = new Set();
@@ -84,7 +82,12 @@ export class RocksEngine implements Engine {
     this.#opened = opened;
     this.#columns = opened.db.columns;
     this.blockCache = opened.blockCache;
-    this.#loadSamples();
+    this.#samples = opened.stored.samples;
+    if (opened.stored.wasThinned)
+      this.#runJob(
+        () => opened.db.compact("samples", Uint8Array.of(), undefined),
+        () => {},
+      );
   }
 
   get syncs(): number {
@@ -180,13 +183,11 @@ export class RocksEngine implements Engine {
     if (this.#closing !== undefined) throw new StorageError("closed", "the engine is closed");
   }
 
-  async #compact({ family, start, end }: Range): Promise<void> {
+  async #compact(range: Range): Promise<void> {
+    const { family, start, end } = range;
     if (end !== undefined && Buffer.compare(start, end) >= 0) return;
-    const { db } = this.#opened;
-    await db.compact(family, start, end);
-    const samplesEnd =
-      end === undefined ? Uint8Array.of(families.indexOf(family) + 1) : sampleKeyOf(family, end);
-    await db.compact("samples", sampleKeyOf(family, start), samplesEnd);
+    await this.#opened.db.compact(family, start, end);
+    await this.#opened.stored.compact(range);
   }
 
   #runJob(run: () => Promise<void>, done: Done): void {
@@ -250,58 +251,16 @@ export class RocksEngine implements Engine {
 
   #fill({ families: of, keys, values }: OpBatch, transaction: number): void {
     const columns = this.#columns;
-    for (const key of this.#surplusSamples.splice(0)) columns.samples.native.removeSync(key, transaction);
     for (let at = 0; at < keys.length; at++) {
       const family = of[at] as Family;
       const key = keys[at] as Uint8Array;
       const value = values[at];
       if (value === undefined) columns[family].native.removeSync(key, transaction);
       else columns[family].native.putSync(key, value, transaction);
-      this.#sample(family, key, value, transaction);
+      const bytes = value === undefined ? undefined : key.length + value.length;
+      if (family === "data") this.#counted.change(key, bytes);
+      this.#samples.change(family, key, bytes);
     }
+    this.#opened.stored.save(transaction, keys.length);
   }
-
-  #sample(family: Family, key: Uint8Array, value: Uint8Array | undefined, transaction: number): void {
-    const bytes = value === undefined ? undefined : key.length + value.length;
-    if (family === "data") this.#counted.change(key, bytes);
-    const change = this.#samples.change(family, key, bytes);
-    if (change === "none") return;
-    const { native } = this.#columns.samples;
-    if (change === "delete" || bytes === undefined) {
-      native.removeSync(sampleKeyOf(family, key), transaction);
-      return;
-    }
-    const size = Buffer.allocUnsafe(4);
-    size.writeUInt32BE(bytes);
-    native.putSync(sampleKeyOf(family, key), size, transaction);
-  }
-
-  #loadSamples(): void {
-    const { samples } = this.#columns;
-    const iterator = samples.iterate({ start: Uint8Array.of() }, { reverse: false, fillCache: false });
-    invariant(iterator !== undefined, "an unbounded range is not empty");
-    try {
-      for (;;) {
-        const { rows, finished } = samples.read(iterator, 1024, Number.POSITIVE_INFINITY);
-        for (let at = 0; at < rows.length; at += 2) {
-          const key = rows[at] as Buffer;
-          const family = families[key.readUInt8()];
-          if (family === undefined) throw new Error("a size sample names an unknown column family");
-          const bytes = (rows[at + 1] as Buffer).readUInt32BE();
-          const change = this.#samples.change(family, key.subarray(1), bytes);
-          if (change === "none" && this.#surplusSamples.length < surplusSamplesMax)
-            this.#surplusSamples.push(key);
-        }
-        if (finished) return;
-      }
-    } catch (error) {
-      throw new StorageError("open_failed", "the size samples cannot be read", error);
-    } finally {
-      iterator.return();
-    }
-  }
-}
-
-function sampleKeyOf(family: Family, key: Uint8Array): Uint8Array {
-  return Buffer.concat([Buffer.of(families.indexOf(family)), key]);
 }

@@ -275,11 +275,10 @@ describe("stored size samples", () => {
     return count;
   }
 
-  it("that only an earlier release would have chosen are deleted by the first write", async () => {
+  it("that only an earlier release would have chosen are deleted by the opening", async () => {
     addSamples(Array.from({ length: 1500 }, (_, i) => Buffer.from(`\x01key ${i}`)));
     const engine = openRocks(root, options);
     const kept = engine.maintenance.sampledBytes({ family: "data", start: Buffer.of() }) / (10 * 32);
-    engine.write(engine.batch(), { sync: false }, () => {});
     await engine.close();
     expect(kept).toBeGreaterThan(0);
     expect(kept).toBeLessThan(150);

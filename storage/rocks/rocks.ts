@@ -9,6 +9,7 @@ import { completeCreation } from "./rocks-creation.ts";
 import { RocksDatabase } from "./rocks-database.ts";
 import { RocksEngine } from "./rocks-engine.ts";
 import { SequenceFile } from "./sequence-file.ts";
+import { StoredSamples } from "./stored-samples.ts";
 
 export interface RocksOptions {
   readonly logger: Logger;
@@ -28,15 +29,16 @@ export function openRocks(dir: string, { logger, clock, memoryBytes }: RocksOpti
   makeDirectory(path);
   if (memoryBytes !== undefined && memoryBytes < busyMemoryBytesMin)
     logger.warn({ memoryBytes }, "sustained writes can exceed a memory budget below 384 MiB; allow 512 MiB");
-  const { writeBufferBytes, cacheBytes } = planMemory(memoryBytes);
+  const { writeBufferBytes } = planMemory(memoryBytes);
   // On a small disk, the WAL and a flush must leave most of the free space unused.
   const diskLimit = Math.max(memtableBudgetBytes.small, Math.floor(spaceOf(path).freeBytes / 16));
   const db = openDatabase(path, Math.min(writeBufferBytes, diskLimit), logger);
   try {
     const sequence = new SequenceFile(dir, clock, logger);
     sequence.check(db.latestSequence());
-    const blockCache = new RocksBlockCache(db, cacheBytes / 2);
-    return new RocksEngine({ db, blockCache, sequence, clock, logger, space: () => spaceOf(path) });
+    const stored = new StoredSamples(db);
+    const blockCache = new RocksBlockCache(db, stored.samples, memoryBytes);
+    return new RocksEngine({ db, blockCache, stored, sequence, clock, logger, space: () => spaceOf(path) });
   } catch (error) {
     db.close();
     throw error;

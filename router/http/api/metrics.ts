@@ -319,6 +319,14 @@ export const nodeMetrics = {
     type: "gauge",
     help: "The memory budget of the node: --memory, or its default.",
   },
+  kvorum_memory_index_bytes: {
+    type: "gauge",
+    help: "Memory that grows with the data: the indexes and filters of open tables, and the size samples.",
+  },
+  kvorum_memory_index_limit_bytes: {
+    type: "gauge",
+    help: "The value of kvorum_memory_index_bytes beyond which the node exceeds its memory budget.",
+  },
   kvorum_cache_hits_total: {
     type: "counter",
     help: "Lookups that a cache served: of rows in the row cache, and of table blocks in the block cache.",
