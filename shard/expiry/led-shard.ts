@@ -5,7 +5,7 @@ import { isLocked } from "../apply/expiry.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { ttlIndexRange } from "../store/owned-rows.ts";
 import { indexedExpiryMs, scanTtlIndex } from "../store/ttl-index.ts";
-import { UpcomingExpiries } from "./upcoming.ts";
+import type { UpcomingExpiries } from "./upcoming.ts";
 
 /** Keys per `expire` command. Applying them takes a few ms, so no turn stalls (R13). */
 const keysMax = 256;
@@ -44,7 +44,7 @@ export class ShardExpiry {
   readonly #machine: ShardStateMachine;
   readonly #engine: Pick<Engine, "get" | "scan">;
   readonly #log: ExpiryLog;
-  readonly #upcoming = new UpcomingExpiries();
+  readonly #upcoming: UpcomingExpiries;
   /** The unread part of the TTL index, which may have expiries that `#upcoming` lacks. */
   #unread: Range | undefined;
   #unreadSinceMs: number | undefined;
@@ -60,7 +60,9 @@ export class ShardExpiry {
     engine: Pick<Engine, "get" | "scan">,
     log: ExpiryLog,
     hasInheritedEntries: boolean,
+    upcoming: UpcomingExpiries,
   ) {
+    this.#upcoming = upcoming;
     this.#machine = machine;
     this.#engine = engine;
     this.#log = log;

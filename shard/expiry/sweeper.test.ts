@@ -9,6 +9,7 @@ import { allRows } from "../store/ranges.ts";
 import { ReplicaFixture, testCommand, testDescriptor } from "../testing/replica-fixture.ts";
 import { ShardExpiry } from "./led-shard.ts";
 import { ExpirySweeper } from "./sweeper.ts";
+import { UpcomingExpiries } from "./upcoming.ts";
 
 const leader = { role: "leader" } as GroupView;
 const follower = { role: "follower" } as GroupView;
@@ -212,6 +213,7 @@ it("R26: reads that need the watermark together share one entry, and its outcome
     engine,
     { expire: () => {}, watermark: (_group, _command, done) => pending.push(done) },
     false,
+    new UpcomingExpiries(() => 2 ** 20),
   );
   const outcomes: string[] = [];
   const raise = (nowMs: number) => shard.raise(nowMs, (isApplied) => outcomes.push(`${nowMs} ${isApplied}`));

@@ -4,6 +4,7 @@ import { type Clock, EarliestTimer } from "#runtime";
 import type { Engine } from "#storage";
 import type { ShardObserver, ShardStateMachine } from "../apply/state-machine.ts";
 import { type ExpiryLog, ShardExpiry } from "./led-shard.ts";
+import { nodeBytesMin, shardShareBytes, UpcomingExpiries } from "./upcoming.ts";
 
 /** The polling period. It bounds how late a deletion starts, and how long a clock jump goes unnoticed. */
 const pollEveryMs = 250;
@@ -26,6 +27,7 @@ export class ExpirySweeper implements ShardObserver {
   readonly #led: Map<GroupId, ShardExpiry> = new Map();
   /** The shards that may have a TTL, in round-robin order. */
   readonly #active: Set<ShardExpiry> = new Set();
+  readonly #shareBytes: () => number;
   readonly #timer: EarliestTimer;
   /** The wall clock minus the monotonic clock at the last reading. */
   #aheadMs: number | undefined;
@@ -34,11 +36,18 @@ export class ExpirySweeper implements ShardObserver {
   #ignoredMs = 0;
   #expired = 0;
 
-  constructor(engine: Pick<Engine, "get" | "scan">, clock: Clock, log: ExpiryLog) {
+  /** @param memoryBytes - for the upcoming expiries of all shards (R102) */
+  constructor(
+    engine: Pick<Engine, "get" | "scan">,
+    clock: Clock,
+    log: ExpiryLog,
+    memoryBytes: number = nodeBytesMin,
+  ) {
     this.#engine = engine;
     this.#clock = clock;
     this.#timer = new EarliestTimer(clock, () => this.#poll());
     this.#log = log;
+    this.#shareBytes = () => shardShareBytes(memoryBytes, this.#active.size);
   }
 
   /** Keys that this node has deleted as leader since it started. */
@@ -53,8 +62,9 @@ export class ExpirySweeper implements ShardObserver {
   leadershipChanged(machine: ShardStateMachine, { role, applied, lastIndex }: GroupView): void {
     this.closed(machine);
     if (role !== "leader") return;
+    const upcoming = new UpcomingExpiries(this.#shareBytes);
     // The last entry is the new leader's own no-op.
-    const shard = new ShardExpiry(machine, this.#engine, this.#log, applied < lastIndex - 1);
+    const shard = new ShardExpiry(machine, this.#engine, this.#log, applied < lastIndex - 1, upcoming);
     this.#led.set(machine.group, shard);
     this.#activate(shard);
   }

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { UpcomingExpiries } from "./upcoming.ts";
+import { shardShareBytes, UpcomingExpiries } from "./upcoming.ts";
 
 const key = fc.constantFrom(..."abcdefghij");
 const time = fc.integer({ min: 1, max: 30 });
@@ -14,7 +14,7 @@ it("a due key is either returned or covered by a rescan of the index", () => {
   fc.assert(
     fc.property(fc.array(change, { maxLength: 60 }), (changes) => {
       // Space for four keys.
-      const upcoming = new UpcomingExpiries(4 * 65);
+      const upcoming = new UpcomingExpiries(() => 4 * 65);
       const rows = new Map<string, number>();
       for (const { kind, key, time } of changes) {
         if (kind === "set") rows.set(key, time);
@@ -37,7 +37,7 @@ it("a due key is either returned or covered by a rescan of the index", () => {
 });
 
 it("the next expiry is exact once the due keys are removed", () => {
-  const upcoming = new UpcomingExpiries();
+  const upcoming = new UpcomingExpiries(() => 1024);
   upcoming.set("a", 5);
   upcoming.set("b", 9);
   expect(upcoming.due(5, 10)).toEqual(["a"]);
@@ -47,4 +47,17 @@ it("the next expiry is exact once the due keys are removed", () => {
   upcoming.delete("b");
   upcoming.due(9, 10);
   expect(upcoming.nextMs).toBe(Number.POSITIVE_INFINITY);
+});
+
+it("R102: shards give up memory to those that get TTLs later, and keep their earliest keys", () => {
+  const nodeBytes = 512 * 1024;
+  const shards: UpcomingExpiries[] = [];
+  while (shards.length < 16) {
+    const upcoming = new UpcomingExpiries(() => shardShareBytes(nodeBytes, shards.length));
+    shards.push(upcoming);
+    for (let ms = 1; ms <= 500; ms++) upcoming.set(`${ms}`.padStart(1000), ms);
+  }
+  const cached = shards.map((upcoming) => upcoming.due(500, 1000));
+  expect(cached.flat().length * 1000).toBeLessThan(nodeBytes);
+  expect(cached.map(([first]) => Number(first))).toEqual(shards.map(() => 1));
 });

@@ -1,7 +1,24 @@
+import type { Caches } from "#storage";
+
 /** The memory limit per shard; about ten thousand short keys. */
-const bytesMax = 2 ** 20;
+const shardBytesMax = 2 ** 20;
+/** Half of this holds the longest key, so every read of the TTL index makes progress. */
+const shardBytesMin = 16 * 1024;
+/** The least memory for all shards that a node leads. */
+export const nodeBytesMin: number = 16 * 2 ** 20;
 /** Approximate size of an entry without its key. */
 const entryBytes = 64;
+
+/** The memory for a node's upcoming expiries. It grows with the node's budget, as its caches do (ADR 34). */
+export function upcomingBytes(caches: Caches): number {
+  const { row, block } = caches.usage();
+  return Math.max(nodeBytesMin, (row.capacityBytes + (block?.capacityBytes ?? 0)) / 8);
+}
+
+/** The share of `nodeBytes` for each of the shards that have TTLs. */
+export function shardShareBytes(nodeBytes: number, shards: number): number {
+  return Math.min(shardBytesMax, Math.max(shardBytesMin, nodeBytes / shards));
+}
 
 /**
  * A bounded cache of a shard's earliest expiries. For evicted keys it keeps only the earliest time, at which
@@ -10,13 +27,14 @@ const entryBytes = 64;
 export class UpcomingExpiries {
   /** Keys are latin1 strings, which retain no larger buffer. */
   readonly #cached: Map<string, number> = new Map();
-  readonly #bytesMax: number;
+  readonly #bytesMax: () => number;
   #bytes = 0;
   #earliestMs = Number.POSITIVE_INFINITY;
   #evictedFromMs = Number.POSITIVE_INFINITY;
 
-  constructor(max: number = bytesMax) {
-    this.#bytesMax = max;
+  /** @param bytesMax - the current limit. The next `set` or `due` enforces a lower one. */
+  constructor(bytesMax: () => number) {
+    this.#bytesMax = bytesMax;
   }
 
   /** Nothing expires before this. */
@@ -40,7 +58,7 @@ export class UpcomingExpiries {
     this.#cached.set(key, expiresMs);
     this.#bytes += key.length + entryBytes;
     this.#earliestMs = Math.min(this.#earliestMs, expiresMs);
-    if (this.#bytes > this.#bytesMax) this.#evict();
+    this.#trim();
   }
 
   delete(key: string): void {
@@ -49,6 +67,7 @@ export class UpcomingExpiries {
 
   /** Returns up to `limit` cached keys that expire by `nowMs`. */
   due(nowMs: number, limit: number): readonly string[] {
+    this.#trim();
     if (this.#earliestMs > nowMs) return [];
     const due: string[] = [];
     let earliestMs = Number.POSITIVE_INFINITY;
@@ -58,6 +77,10 @@ export class UpcomingExpiries {
     }
     this.#earliestMs = earliestMs;
     return due;
+  }
+
+  #trim(): void {
+    while (this.#bytes > this.#bytesMax()) this.#evict();
   }
 
   /** Evicts the later half. */

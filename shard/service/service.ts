@@ -25,8 +25,10 @@ import type { Rpc } from "#transport";
 import type { ClockResult, LogCommand } from "../apply/command.ts";
 import { watermarkSince } from "../apply/command-table.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
+import type { ExpiryLog } from "../expiry/led-shard.ts";
 import { OverdueReads } from "../expiry/overdue-reads.ts";
 import { ExpirySweeper } from "../expiry/sweeper.ts";
+import { upcomingBytes } from "../expiry/upcoming.ts";
 import type { ReportLease } from "../leases/ended-leases.ts";
 import { Locking } from "../locking/locking.ts";
 import type { LockStats } from "../locking/stats.ts";
@@ -113,10 +115,11 @@ export class ShardService implements StateMachineFactory {
     this.#options = options;
     this.#settings = options.settings;
     const { engine, clock, commands } = options;
-    this.#expiry = new ExpirySweeper(engine, clock, {
+    const expiryLog: ExpiryLog = {
       expire: (group, command, done) => this.#proposeExpiry(group, expireProposal(command), done),
       watermark: (group, command, done) => this.#proposeExpiry(group, watermarkProposal(command), done),
-    });
+    };
+    this.#expiry = new ExpirySweeper(engine, clock, expiryLog, upcomingBytes(engine.caches));
     const events: ShardEvents = {
       read: (missedMemory) => {
         this.readCounts[missedMemory ? (options.tier?.() ?? "warm") : "hot"] += 1;
