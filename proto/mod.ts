@@ -144,6 +144,7 @@ export {
   commandValueBytes,
   commandVersion,
   commandWindow,
+  decodedTxn,
   encodeCommand,
   hasAttribution,
   hasClientIdentity,

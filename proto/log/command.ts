@@ -11,7 +11,7 @@ import { type Condition, conditionRevisionsMax } from "./condition.ts";
 import { decodeDeleteSlice, deleteSliceKey } from "./delete-slice.ts";
 import { type Fingerprint, fingerprintOf, idempotencyKeyBytesMax, isCommandId } from "./idempotency.ts";
 import { type Attribution, isAttributionText, noAttribution } from "./provenance.ts";
-import { decodeTxn, type TxnOp } from "./txn.ts";
+import { decodeTxn, type Txn, type TxnOp } from "./txn.ts";
 
 /**
  * Identifies a write for deduplication (R23): the router's session, the write's sequence number, and
@@ -269,6 +269,18 @@ export const commandValueBytes = (bytes: Uint8Array): number => {
 export const commandGrows = (bytes: Uint8Array): boolean =>
   isPut(bytes) || txnOps(bytes).some((op) => "value" in op || op.kind === "increment");
 
+let latest: { readonly command: Uint8Array; readonly txn: Txn } | undefined;
+
+/**
+ * The transaction of a transaction command. The latest is cached, because each check of a command reads it. A
+ * `WeakMap` would keep every decoded operation alive through a collection of the young generation.
+ * @throws ProtocolError
+ */
+export function decodedTxn(command: Uint8Array): Txn {
+  if (latest?.command !== command) latest = { command, txn: decodeTxn(commandTxn(command)) };
+  return latest.txn;
+}
+
 const decodedSteps = new WeakMap<Uint8Array, CommitStep>();
 
 /** The step of a commit step command. It is cached, because validation, locking and apply all read it. */
@@ -284,7 +296,7 @@ function txnOps(bytes: Uint8Array): readonly TxnOp[] {
   if (isCompact(bytes) || bytes[0] === operationTags.slice) return [];
   const step = bytes[0] === operationTags.step ? commandStep(bytes) : undefined;
   if (step !== undefined && !("part" in step)) return [];
-  const txn = step?.part.txn ?? decodeTxn(commandTxn(bytes));
+  const txn = step?.part.txn ?? decodedTxn(bytes);
   return [...txn.then, ...txn.else];
 }
 
@@ -379,7 +391,7 @@ function checkTxn(bytes: Uint8Array): void {
     return;
   }
   if (bytes[0] === operationTags.slice) return checkDeleteSlice(bytes);
-  const txn = decodeTxn(commandTxn(bytes));
+  const txn = decodedTxn(bytes);
   const first = txn.if[0] ?? txn.then[0] ?? txn.else[0];
   if (first === undefined || !equalBytes(first.key, commandKey(bytes)))
     fail("the routing key is not the transaction's first key");

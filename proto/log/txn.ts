@@ -154,6 +154,7 @@ const tags = {
   members: 10,
   evict: 11,
 } as const;
+const opTags = Object.values(tags);
 const lifetimeTags = { endless: 1, kept: 2, for: 3, until: 4 } as const;
 const moves = ["later", "sooner"] as const;
 /** The trailing field of each mode. */
@@ -208,7 +209,7 @@ export function decodeTxn(bytes: Uint8Array): Txn {
     else: f.list(readOp),
     mode: readMode(f.any()),
   };
-  const { length } = txnKeys(txn);
+  const length = txn.if.length + txn.then.length + txn.else.length;
   if (length === 0 || length > txnOpsMax)
     throw new ProtocolError(`transaction: invalid number of operations: ${length}`);
   return txn;
@@ -283,10 +284,16 @@ function touchFields(op: TouchOp, key: Uint8Array): readonly unknown[] {
   return [tags.extendedTouch, key, lifetimeFields(lifetime), op.ifEnding ?? null, op.ifMoved ?? null];
 }
 
-function readAttachment(f: FieldReader): { lease?: LeaseId; outlivesLease?: true } {
+/** Most puts have neither a condition nor a lease, and need no second object. */
+function readPut(f: FieldReader, key: Uint8Array): PutOp {
+  const value = f.bytes();
+  const contentType = readType(f);
+  const plain: PutOp = { kind: "put", key, value, contentType, lifetime: lifetimeOf(f.optional(readTtl)) };
+  const { condition } = optionalCondition(f);
+  const put = condition === undefined ? plain : { ...plain, condition };
   const lease = f.optional(readLease);
-  if (lease === undefined) return {};
-  return f.boolean() ? { lease, outlivesLease: true } : { lease };
+  if (lease === undefined) return put;
+  return f.boolean() ? { ...put, lease, outlivesLease: true } : { ...put, lease };
 }
 
 function readLease(f: FieldReader): LeaseId {
@@ -314,19 +321,11 @@ function readCompare(value: unknown): TxnCompare {
 
 function readOp(value: unknown): TxnOp {
   const f = new FieldReader(value, "transaction operation");
-  const tag = f.choice(Object.values(tags));
+  const tag = f.choice(opTags);
   const key = readKey(f);
   switch (tag) {
     case tags.put:
-      return {
-        kind: "put",
-        key,
-        value: f.bytes(),
-        contentType: readType(f),
-        lifetime: lifetimeOf(f.optional(readTtl)),
-        ...optionalCondition(f),
-        ...readAttachment(f),
-      };
+      return readPut(f, key);
     case tags.members:
       return { kind: "members", key, add: readMembers(f), remove: readMembers(f) };
     case tags.evict:

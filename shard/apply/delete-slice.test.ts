@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import {
   checkCommand,
   type DeleteSlice,
@@ -115,6 +115,17 @@ describe("a slice of a range delete", () => {
     );
     expect(hashOf(named)).not.toBe(before);
     expect([hashOf(sliced), sliced.machine.clockMicros]).toEqual([hashOf(named), named.machine.clockMicros]);
+  });
+
+  it("R77: saves the versions from the rows of its scan, and reads none of them again", () => {
+    const shard = new Shard([..."bcd"]);
+    shard.apply(
+      2_000,
+      encodeHistoryLimits({ keepMs: 60_000, keepBytes: 2 ** 20, serial: 1, partition: "range" }),
+    );
+    const get = vi.spyOn(shard.engine, "get");
+    expect(shard.slice(sliceOf("a", "e")).deleted).toBe(3);
+    expect(get.mock.calls.filter(([family]) => family === "data")).toEqual([]);
   });
 
   it("R13: in a hash keyspace, passes the other keys of each slot, and a bounded number of slots", () => {

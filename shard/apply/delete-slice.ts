@@ -10,6 +10,7 @@ import {
 import { keyBytes, type OverlayBatch } from "#storage";
 import type { Effect } from "../dedup/sessions/effect.ts";
 import { sliceKeys } from "../store/slice-keys.ts";
+import type { StoredRow } from "../store/write-set.ts";
 import { covers, rangeFootprint } from "../transactions/footprint.ts";
 import { isLocked } from "./expiry.ts";
 import { txnEffect } from "./once.ts";
@@ -33,13 +34,13 @@ export function evaluateDeleteSlice(
   const cut = written[wanted.limit];
   const end = cut === undefined ? undefined : keyBytes(cut);
   const slice = end === undefined ? wanted : { ...wanted, span: { ...wanted.span, end } };
-  const { keys, rest = end } = sliceKeys(tx, shard.currentDescriptor, slice, shard.watermarkMs);
+  const { keys, rows, rest = end } = sliceKeys(tx, shard.currentDescriptor, slice, shard.watermarkMs);
   const before = rest && latin1Of(rest);
   const locked = new Set(written.filter((name) => before === undefined || name < before));
-  const free: Uint8Array[] = [];
-  for (const key of keys) {
+  const free: StoredRow[] = [];
+  for (const [i, key] of keys.entries()) {
     if (isLocked(shard, key)) locked.add(latin1Of(key));
-    else free.push(key);
+    else free.push({ key, row: rows[i] as Uint8Array });
   }
   const commitMicros = shard.clockMicros;
   const attribution = commandAttribution(command);

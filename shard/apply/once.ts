@@ -13,8 +13,7 @@ import {
   commandId,
   commandKey,
   commandKeyspace,
-  commandTxn,
-  decodeTxn,
+  decodedTxn,
   encodeTxnResponse,
   type IdempotencyRejection,
   idempotencyKeyOf,
@@ -83,7 +82,7 @@ function evaluate(shard: ShardState, command: Uint8Array, tx: OverlayBatch, wall
     commandAttribution(command),
   );
   if (isCompact(command)) return evaluator.runCompact(command, commandKey(command));
-  const txn = decodeTxn(commandTxn(command));
+  const txn = decodedTxn(command);
   return txnEffect(shard, encodeTxnResponse(evaluator.run(txn), txn.mode), false);
 }
 

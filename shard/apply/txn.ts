@@ -31,7 +31,7 @@ import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import type { Effect } from "../dedup/sessions/effect.ts";
 import { isLatestChange } from "../store/latest-change.ts";
-import { type Origin, WriteSet } from "../store/write-set.ts";
+import { type Origin, type StoredRow, WriteSet } from "../store/write-set.ts";
 import { changeMembers, evict, leaseFields } from "./leases.ts";
 import type { ShardState } from "./shard-state.ts";
 
@@ -163,10 +163,10 @@ export class TxnEvaluator {
 
   /**
    * Deletes keys that the caller has found stored, without reading them.
-   * @param keys - ascending
+   * @param stored - ascending
    */
-  deleteStored(keys: readonly Uint8Array[]): void {
-    this.#writes.deleteStored(keys);
+  deleteStored(stored: readonly StoredRow[]): void {
+    this.#writes.deleteStored(stored);
   }
 
   #deleteAsExpired(key: Uint8Array): void {

@@ -4,9 +4,8 @@ import {
   commandKey,
   commandKeyspace,
   commandTag,
-  commandTxn,
   commandVersion,
-  decodeTxn,
+  decodedTxn,
   hasClientIdentity,
   operationTags,
   txnKeys,
@@ -81,7 +80,7 @@ function evaluateWrite(
   const isTxn = tag === operationTags.txn;
   const keyspace = commandKeyspace(command);
   if (watermarkMs > 0 && status === "free") {
-    const keys = isTxn ? txnKeys(decodeTxn(commandTxn(command))) : [key];
+    const keys = isTxn ? txnKeys(decodedTxn(command)) : [key];
     new TxnEvaluator(shard, keyspace, tx, stampMicros).deleteHidden(keys);
   }
   return isTxn || hasClientIdentity(command)

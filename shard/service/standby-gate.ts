@@ -1,9 +1,8 @@
 import {
   commandKeyspace,
   commandStep,
-  commandTxn,
+  decodedTxn,
   decodeKey,
-  decodeTxn,
   equalBytes,
   isCompact,
   isWriteOp,
@@ -26,7 +25,7 @@ export interface StandbyGate {
 export function isForeignWrite(command: Uint8Array, { systemKeyspace }: StandbyGate): boolean {
   if (commandKeyspace(command) === systemKeyspace) return false;
   if (isCompact(command) || command[0] === operationTags.slice) return true;
-  if (command[0] !== operationTags.step) return hasWrite(decodeTxn(commandTxn(command)));
+  if (command[0] !== operationTags.step) return hasWrite(decodedTxn(command));
   const step = commandStep(command);
   const isReplayers =
     step.kind === "prepare" &&

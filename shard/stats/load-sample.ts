@@ -1,13 +1,4 @@
-import {
-  commandKey,
-  commandTag,
-  commandTxn,
-  decodeTxn,
-  isCompact,
-  latin1Of,
-  operationTags,
-  txnKeys,
-} from "#proto";
+import { commandKey, commandTag, decodedTxn, isCompact, latin1Of, operationTags, txnKeys } from "#proto";
 import { accessOf } from "../transactions/access.ts";
 
 /** The lowest and the highest key of a request, as strings from `latin1Of`, which sort like their bytes. */
@@ -71,7 +62,7 @@ export class LoadSample {
 /** @param rotation - chooses one operation of a batch, whose operations need not share a shard */
 function keysUsedTogether(command: Uint8Array, rotation: number): string[] {
   if (isCompact(command)) return [latin1Of(commandKey(command))];
-  const txn = commandTag(command) === operationTags.txn ? decodeTxn(commandTxn(command)) : undefined;
+  const txn = commandTag(command) === operationTags.txn ? decodedTxn(command) : undefined;
   if (txn !== undefined) {
     const keys = txnKeys(txn).map(latin1Of);
     const chosen = rotation % keys.length;

@@ -9,7 +9,7 @@ import { type Selection, walkSelection } from "./slot-spans.ts";
 const sliceBytes = 1_048_576;
 
 /**
- * Finds the stored keys of a slice, in the order of encoded keys (R13).
+ * Finds the stored keys of a slice and their rows, in the order of encoded keys (R13).
  * @param watermarkMs - rows whose TTL ends at or before it are left to expiry (R26)
  * @returns `rest`: the encoded key at which the span continues; undefined at its end
  */
@@ -18,11 +18,19 @@ export function sliceKeys(
   shard: KeyRange,
   slice: DeleteSlice,
   watermarkMs: number,
-): { readonly keys: readonly Uint8Array[]; readonly rest: Uint8Array | undefined } {
+): {
+  readonly keys: readonly Uint8Array[];
+  readonly rows: readonly Uint8Array[];
+  readonly rest: Uint8Array | undefined;
+} {
   const budget = new Budget(slice.limit, sliceBytes);
   const keys: Uint8Array[] = [];
-  const rest = walkLiveRows(batch, shard, slice, budget, watermarkMs, (key) => keys.push(key));
-  return { keys, rest };
+  const rows: Uint8Array[] = [];
+  const rest = walkLiveRows(batch, shard, slice, budget, watermarkMs, (key, row) => {
+    keys.push(key);
+    rows.push(row);
+  });
+  return { keys, rows, rest };
 }
 
 /**

@@ -72,11 +72,22 @@ export interface WriteTarget {
     | undefined;
 }
 
+/** An encoded key, and the value row that a scan has found for it. */
+export interface StoredRow {
+  readonly key: Uint8Array;
+  readonly row: Uint8Array;
+}
+
 type StagedChange = { readonly key: Uint8Array; readonly revision: number } & (
   | { readonly kind: "put"; readonly stored: StoredValue }
   | { readonly kind: "encodedPut"; readonly value: Uint8Array }
   /** `isStored`: the row is known to exist. Otherwise the key may have been created in this write set. */
-  | { readonly kind: "delete"; readonly isStored: boolean; readonly isUnmarked?: boolean }
+  | {
+      readonly kind: "delete";
+      readonly isStored: boolean;
+      readonly isUnmarked?: boolean;
+      readonly row?: Uint8Array;
+    }
   | { readonly kind: "expire" }
   /** Saves a version and changes nothing else. */
   | { readonly kind: "absentDelete" }
@@ -147,15 +158,15 @@ export class WriteSet {
   /**
    * Deletes keys that the caller has found stored, and commits each on its own. One seek in the TTL index
    * usually replaces a lookup of every key's mark.
-   * @param keys - ascending
+   * @param stored - ascending
    */
-  deleteStored(keys: readonly Uint8Array[]): void {
-    const first = keys[0];
-    const last = keys.at(-1);
+  deleteStored(stored: readonly StoredRow[]): void {
+    const first = stored[0]?.key;
+    const last = stored.at(-1)?.key;
     if (first === undefined || last === undefined) return;
     const isUnmarked = !hasEntryBetween(this.#batch, this.#keyspace, first, last);
-    for (const key of keys) {
-      this.#stage({ kind: "delete", key, revision: this.nextRevision(), isStored: true, isUnmarked });
+    for (const { key, row } of stored) {
+      this.#stage({ kind: "delete", key, revision: this.nextRevision(), isStored: true, isUnmarked, row });
       this.commit();
     }
   }
@@ -265,7 +276,8 @@ export class WriteSet {
         this.#hasEarlierVersion(key),
       );
     if (isAmended) return;
-    const version = { kind, extent, revision, by, action, previous: this.#batch.get("data", row) };
+    const scanned = change.kind === "delete" ? change.row : undefined;
+    const version = { kind, extent, revision, by, action, previous: scanned ?? this.#batch.get("data", row) };
     this.#shard.versions.save(this.#batch, this.#keyspace, key, micros, version);
   }
 

@@ -3,8 +3,7 @@ import {
   commandKeyspace,
   commandStep,
   commandTag,
-  commandTxn,
-  decodeTxn,
+  decodedTxn,
   isCompact,
   operationTags,
   type TxnCompare,
@@ -29,7 +28,7 @@ export function accessOf(command: Uint8Array): Access | undefined {
   if (isCompact(command))
     return { txnId: "", keyspace, footprint: keyFootprint(commandKey(command), "write"), decisive: [] };
   if (commandTag(command) === operationTags.txn) {
-    const txn = decodeTxn(commandTxn(command));
+    const txn = decodedTxn(command);
     const decisive = txn.else.length === 0 && txn.mode !== "independent" ? txn.if : [];
     return { txnId: "", keyspace, footprint: footprintOf(txn, []), decisive };
   }
