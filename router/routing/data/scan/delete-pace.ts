@@ -1,13 +1,19 @@
+import { txnOpsMax } from "#proto";
 import { type Permit, WorkQueue } from "#runtime";
 import type { Context } from "../../core/calls/call.ts";
 import type { Failure } from "../../core/outcome.ts";
 import { isFailure, type Procedure, sleep, wait } from "../../core/procedure.ts";
 
 /**
- * The keys of one slice. Replicas apply a command without yielding, and other requests wait behind all that
- * are committed together, so about this many keys are in flight (R90).
+ * The keys of the first slice. Replicas apply a command without yielding, and other requests wait behind all
+ * that are committed together, so about one slice is in flight (R90).
  */
 export const sliceKeysDefault = 192;
+/**
+ * Most of the cost of so small a slice is that of its log entry. Slices therefore grow up to the limit of a
+ * command, and shrink again if one takes this much longer than the fastest, as on a busy node.
+ */
+const addedMsMax = 40;
 /** The fixed cost of a command, in keys. */
 const commandCostKeys = 16;
 /** A command that takes longer spends the rest on disks and the network, so the window grows with it. */
@@ -34,7 +40,10 @@ export class DeletePace {
   readonly #keyspace: string;
   readonly #timeoutMs: number;
   #deadlineMs: number;
-  readonly #windowKeys: number;
+  #sliceKeys: number;
+  readonly #isSizeFixed: boolean;
+  /** How many full commands may be in flight. */
+  #overlap = 1;
   readonly #queue: WorkQueue;
   /** The duration of the fastest command. */
   #fastestMs = Number.POSITIVE_INFINITY;
@@ -43,14 +52,24 @@ export class DeletePace {
   constructor(
     context: Pick<Context, "clock" | "cache">,
     { keyspace, timeoutMs }: { readonly keyspace: string; readonly timeoutMs: number },
-    sliceKeys: number,
+    fixedSliceKeys: number | undefined,
   ) {
     this.#context = context;
     this.#keyspace = keyspace;
     this.#timeoutMs = timeoutMs;
     this.#deadlineMs = context.clock.nowMs() + timeoutMs;
-    this.#windowKeys = commandCostKeys + sliceKeys;
+    this.#sliceKeys = fixedSliceKeys ?? sliceKeysDefault;
+    this.#isSizeFixed = fixedSliceKeys !== undefined;
     this.#queue = new WorkQueue(context.clock, { capacity: this.#windowKeys, stuckJobs: "do not count" });
+  }
+
+  /** The limit of the next slice. */
+  get sliceKeys(): number {
+    return this.#sliceKeys;
+  }
+
+  get #windowKeys(): number {
+    return (commandCostKeys + this.#sliceKeys) * this.#overlap;
   }
 
   get leftMs(): number {
@@ -83,9 +102,17 @@ export class DeletePace {
     // Commands on different nodes do not delay the same requests.
     const replicas = cache.keyspace(this.#keyspace)?.descriptor.replicas;
     const nodeSets = replicas === undefined ? 1 : Math.floor(cache.nodes.length / replicas);
-    const overlap = Math.max(1, nodeSets) * Math.max(1, this.#fastestMs / commandMs);
-    this.#queue.capacity = this.#windowKeys * overlap;
+    this.#overlap = Math.max(1, nodeSets) * Math.max(1, this.#fastestMs / commandMs);
+    this.#queue.capacity = this.#windowKeys;
     return outcome;
+  }
+
+  /** Sets the size of the next slices from the duration of a full one. */
+  resize(): void {
+    if (this.#isSizeFixed) return;
+    const factor = Math.min(2, addedMsMax / (this.#latestMs - this.#fastestMs));
+    this.#sliceKeys = Math.max(sliceKeysDefault, Math.min(txnOpsMax, Math.floor(factor * this.#sliceKeys)));
+    this.#queue.capacity = this.#windowKeys;
   }
 
   /** Leaves the nodes to other requests after a command. The caller keeps its permit meanwhile. */

@@ -109,7 +109,7 @@ export class RangeDelete {
     this.#intent = intent;
     this.#times = intent.times;
     this.#sliceKeys = intent.sliceKeys ?? sliceKeysDefault;
-    this.#pace = new DeletePace(context, intent, this.#sliceKeys);
+    this.#pace = new DeletePace(context, intent, intent.sliceKeys);
   }
 
   *run(): Procedure<RangeDeleteOutcome> {
@@ -203,9 +203,8 @@ export class RangeDelete {
     const start = compareBytes(from, span.start) > 0 ? from : span.start;
     const owner = {
       pace: this.#pace,
-      sliceKeys: this.#sliceKeys,
       deleteSlice: (part: KeyRange, permit: Permit) =>
-        this.#deleteSlice(routes, { span: part, inSlots, limit: this.#sliceKeys }, permit),
+        this.#deleteSlice(routes, { span: part, inSlots, limit: this.#pace.sliceKeys }, permit),
     };
     const boundaries = routes.sorted.map(({ shard }) => shard.start);
     const position = yield* deleteSpan(owner, { ...span, start }, boundaries);
@@ -232,7 +231,10 @@ export class RangeDelete {
     }
     this.#deleted += outcome.deleted;
     if (outcome.deleted > 0) this.#times = timesWith(this.#times, outcome.commitMicros);
-    if (outcome.deleted > 0 && outcome.rest !== undefined) yield* this.#pace.pause();
+    if (outcome.deleted > 0 && outcome.rest !== undefined) {
+      this.#pace.resize();
+      yield* this.#pace.pause();
+    }
     if (outcome.locked.length === 0) return outcome;
     // The deletes by name wait in the same queue.
     permit.release();

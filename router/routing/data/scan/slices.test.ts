@@ -21,6 +21,8 @@ const down: Failure = {
 /** Shards of 16 slots. A slice clears one slot of 256 keys, or the rest of a shard that has no keys. */
 class Slots extends Fixture implements KeyspaceAccess {
   readonly starts: number[] = [];
+  readonly limits: number[] = [];
+  durationMs: (slot: number) => number = () => sliceMs;
   mostInFlight = 0;
   isEmpty = false;
   failure: (slot: number) => Failure | undefined = () => undefined;
@@ -39,10 +41,11 @@ class Slots extends Fixture implements KeyspaceAccess {
   readonly deleteSlice: KeyspaceAccess["deleteSlice"] = ({ slice }, _, done) => {
     const slot = slotAt(slice.span.start);
     this.starts.push(slot);
+    this.limits.push(slice.limit);
     this.mostInFlight = Math.max(this.mostInFlight, ++this.#inFlight);
     const rest = this.isEmpty || slot % 16 === 15 ? undefined : slotBoundary(slot + 1);
     const deleted = this.isEmpty ? 0 : slice.limit;
-    this.clock.after(sliceMs, () => {
+    this.clock.after(this.durationMs(slot), () => {
       this.#inFlight -= 1;
       done(this.failure(slot) ?? { kind: "sliced", deleted, commitMicros: 1, locked: [], rest, ...served });
     });
@@ -69,6 +72,14 @@ describe("R90: the slices of a range delete", () => {
     expect(outcome).toMatchObject({ kind: "range_deleted", deleted: 256 * 256 });
     expect([slots.mostInFlight, slots.starts]).toEqual([1, Array.from({ length: 256 }, (_, i) => i)]);
     expect(outcome.tookMs / (256 * sliceMs)).toBeCloseTo(1.5, 1);
+  });
+
+  it("grow to the limit of a command, and shrink while the nodes are busy", () => {
+    const slots = new Slots();
+    slots.durationMs = (slot) => sliceMs + (slot >= 4 && slot < 8 ? 80 : 0);
+    slots.page({ sliceKeys: undefined });
+    expect(slots.limits.slice(0, 10)).toEqual([192, 384, 768, 1_000, 1_000, 500, 250, 192, 192, 384]);
+    expect(slots.mostInFlight).toBe(1);
   });
 
   it("pass shards with few keys together", () => {

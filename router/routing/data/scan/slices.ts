@@ -6,8 +6,7 @@ import type { DeletePace } from "./delete-pace.ts";
 
 /** What the slices need from their range delete. */
 export interface SlicesOwner {
-  readonly pace: Pick<DeletePace, "admit">;
-  readonly sliceKeys: number;
+  readonly pace: Pick<DeletePace, "admit" | "sliceKeys">;
   /**
    * Deletes the first keys of a span. It may release the permit early.
    * @returns undefined after a failure
@@ -37,7 +36,8 @@ export function* deleteSpan(
   let busy = 0;
   let hasFailed = false;
   /** Falls by half with each smaller slice, so that shards with few keys are passed together. */
-  let expectedKeys = owner.sliceKeys;
+  let expectedKeys: number | undefined;
+  const nextKeys = (): number => expectedKeys ?? owner.pace.sliceKeys;
   let wake = (): void => {};
 
   function* advance(part: Part, permit: Permit): Procedure {
@@ -45,10 +45,10 @@ export function* deleteSpan(
     if (sliced === undefined) hasFailed = true;
     else if (sliced.rest === undefined) {
       parts.splice(parts.indexOf(part), 1);
-      expectedKeys = Math.max(sliced.deleted, expectedKeys / 2);
+      expectedKeys = Math.max(sliced.deleted, nextKeys() / 2);
     } else {
       part.span = { ...part.span, start: sliced.rest };
-      expectedKeys = owner.sliceKeys;
+      expectedKeys = undefined;
     }
     part.isBusy = false;
     busy -= 1;
@@ -62,7 +62,7 @@ export function* deleteSpan(
       });
       continue;
     }
-    const permit = yield* owner.pace.admit(() => expectedKeys);
+    const permit = yield* owner.pace.admit(nextKeys);
     if (hasFailed) {
       permit.release();
       continue;
