@@ -50,7 +50,7 @@ export interface KvorumOptions {
   readonly retry?: boolean | undefined;
   /** If false, concurrent calls do not share HTTP requests, nor watches connections. Default: true. */
   readonly batching?: boolean | undefined;
-  /** If false, a key is not sent to the address of its shard's leader. Default: true. */
+  /** If false, a key is not sent to its shard's leader, and `putMany` is slower. Default: true. */
   readonly leaderRouting?: boolean | undefined;
   /**
    * Replaces the built-in transport. In Node that is sockets and `node:http`; it is the global `fetch`

@@ -160,7 +160,7 @@ export class TypedKeys<T> implements Keys<T> {
     const puts = [...entries].map(
       ([key, value]) => [textOf(key), op.put(this.#prefix.wholeKey(key), value, options)] as const,
     );
-    await writeMany(this.#space, "putMany", new Map(puts), call);
+    await writeMany(this.#space, "putMany", new Map(puts), call, lease !== undefined);
   }
 
   async deleteMany(

@@ -122,12 +122,12 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   declare readonly tracer: Tracer;
   /** For each snapshot that this client renews: when a request last named it, in monotonic time. */
   readonly snapshotReadMs: Map<unknown, number> = new Map();
+  readonly leaders: Leaders | undefined;
   readonly #options: CallerOptions<R>;
   readonly #ids: WriteIds;
   readonly #session: ClientSession = new ClientSession(() => this.seams.hex(8));
   /** One for each address, if calls share requests. */
   readonly #multiplexers: readonly Multiplexer[];
-  readonly #leaders: Leaders | undefined;
   #first: number;
   /** When the idle connections to each address were last closed. */
   readonly #closedIdleMs: number[] = [];
@@ -154,8 +154,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         if (at === this.#first) this.#first = (at + 1) % urls.length;
         throw error;
       });
-    if (leaderRouting && urls.length > 1)
-      this.#leaders = new Leaders({ addresses: urls.length, nowMs: seams.nowMs, get });
+    if (leaderRouting) this.leaders = new Leaders({ addresses: urls.length, nowMs: seams.nowMs, get });
   }
 
   /**
@@ -164,7 +163,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
    */
   call(request: Request, options: CallOptions = {}): Promise<Reply> {
     const isShared = sharedPath.test(request.path);
-    const route = this.#leaders?.routeOf(request, this.seams.nowMs());
+    const route = this.leaders?.routeOf(request, this.seams.nowMs());
     const { signal } = options;
     const state = this.#begin(request, options, isShared);
     return this.#run(state, options, route?.at, async (at, outgoing, limit) => {
@@ -173,7 +172,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         this.#sendAlone(at, outgoing, limit, signal, replyOf));
       if (!isResult(request, options, reply))
         return doubting(outgoing, failureOfResponse(reply.status, reply.body));
-      if (route && request.once) this.#leaders?.onWritten(route, reply.headers.get("kvorum-served-by"));
+      if (route && request.once) this.leaders?.onWritten(route, reply.headers.get("kvorum-served-by"));
       if (state.id && reply.headers.get("kvorum-sessions")) this.#session.onOffer(this.seams.nowMs());
       return { result: reply };
     });
@@ -189,7 +188,8 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         return { result: await read(response, () => state.isInDoubt, replacesId) };
       return failureOfResponse(response.status, (await replyOf(response)).body);
     };
-    return this.#run(state, options, policy?.first, (at, outgoing, limit) =>
+    const route = request.routingKey ? this.leaders?.routeOf(request, this.seams.nowMs()) : undefined;
+    return this.#run(state, options, policy?.first ?? route?.at, (at, outgoing, limit) =>
       this.#sendAlone(at, outgoing, limit, options.signal, triedOf, policy),
     );
   }
@@ -278,7 +278,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         // The server is alive, but needs more time.
         else if (tried.problem && tookMs > stepMs / 2) stepMs *= 2;
         // A node that is cut off from the cluster still responds, but only with errors.
-        if (tried.status >= 500) this.#leaders?.onUnreachable(at);
+        if (tried.status >= 500) this.leaders?.onUnreachable(at);
         const isReplaced = this.#replacesId(state, options, tried.code);
         state.note(tried, url, tookMs);
         if (isReplaced) {

@@ -12,11 +12,13 @@ const freshCallsMin = 500;
 
 /** Splits the path of a key request into the keyspace's path and the escaped key. */
 const keyPath = /^(\/v1(?:\/ks\/[^/]+)?)\/kv\/(.*)/;
-/** The same for a range and its start, and for a transaction, whose path has no key. */
-const rangePath = /^(\/v1(?:\/ks\/[^/]+)?)\/(?:txn$|(?:scan|count)\?(?:prefix|start)=([^&]*))/;
+/** The same for a range and its start, and for a transaction or batch, whose path has no key. */
+const rangePath = /^(\/v1(?:\/ks\/[^/]+)?)\/(?:txn$|batch$|(?:scan|count)\?(?:prefix|start)=([^&]*))/;
 
 interface Keyspace {
   table?: RouteTable;
+  /** Resolves when the latest request for routes has ended. */
+  fetching?: Promise<void>;
   fetchedMs: number;
   /** The client's count of calls at that time. */
   fetchedCalls: number;
@@ -27,7 +29,7 @@ interface Keyspace {
 export interface Routed {
   /** The escaped path, starting with `/v1`. It may include a query. */
   readonly path: string;
-  /** An escaped key of a transaction. */
+  /** An escaped key of a transaction, or of a batch whose keys share a shard. */
   readonly routingKey?: string | undefined;
 }
 
@@ -50,8 +52,7 @@ export interface LeadersOptions {
 
 /**
  * Finds the address of the node that leads a key's shard (ADR 24). This is only a hint, because every node
- * forwards requests: no call waits for routes, and no result depends on them. Only the configured addresses
- * are ever used.
+ * forwards requests: no result depends on routes. Only the configured addresses are ever used.
  */
 export class Leaders {
   readonly #options: LeadersOptions;
@@ -69,9 +70,26 @@ export class Leaders {
    * @returns undefined if the request names no key, or its keyspace's routes are not known
    */
   routeOf({ path, routingKey = "" }: Routed, nowMs: number): Route | undefined {
+    if (this.#options.addresses === 1) return undefined;
     const forKey = keyPath.exec(path);
     const [, space, escaped = routingKey] = forKey ?? rangePath.exec(path) ?? [];
     if (space === undefined || ++this.#calls < callsMin) return undefined;
+    const keyspace = this.#keyspaceOf(space, nowMs);
+    const { table } = keyspace;
+    const isForOneKey = forKey !== null;
+    if (!isForOneKey && table?.isHashed) return undefined;
+    const shard = table?.shardOf(unescape(escaped));
+    return shard && { at: this.#addresses.get(shard.leader), shard, keyspace, isForOneKey };
+  }
+
+  /** The routes for a batch, each of whose keys counts as a call. `table` changes with each refresh. */
+  routesFor(space: string, keys: number): Readonly<Pick<Keyspace, "table" | "fetching">> {
+    this.#calls += keys;
+    return this.#calls < callsMin ? {} : this.#keyspaceOf(space, this.#options.nowMs());
+  }
+
+  /** Starts a refresh if one is due. */
+  #keyspaceOf(space: string, nowMs: number): Keyspace {
     let keyspace = this.#keyspaces.get(space);
     if (keyspace === undefined) {
       keyspace = { fetchedMs: -Infinity, fetchedCalls: -Infinity, isOutdated: false };
@@ -81,10 +99,7 @@ export class Leaders {
     const ages = (nowMs - fetchedMs) / (ageMsMin + (table?.size ?? 0));
     if (isOutdated ? ages > 1 : ages > freshFactor && this.#calls - fetchedCalls >= freshCallsMin)
       this.#refresh(space, keyspace);
-    const isForOneKey = forKey !== null;
-    if (!isForOneKey && table?.isHashed) return undefined;
-    const shard = table?.shardOf(unescape(escaped));
-    return shard && { at: this.#addresses.get(shard.leader), shard, keyspace, isForOneKey };
+    return keyspace;
   }
 
   /** Learns from a successful write, which only a leader serves. */
@@ -107,12 +122,13 @@ export class Leaders {
     keyspace.fetchedMs = nowMs();
     keyspace.fetchedCalls = this.#calls;
     keyspace.isOutdated = false;
-    get(`${space}/routes`)
+    keyspace.fetching = get(`${space}/routes`)
       .then((reply) => {
         // An older cluster has no routes to give. A node that is starting or stopping has none yet.
         keyspace.isOutdated ||= reply.status >= 500;
         if (reply.status !== 200) return;
         keyspace.table = new RouteTable(jsonOf(reply));
+        if (addresses === 1) return;
         for (let at = 0; at < addresses; at++) if (!known.includes(at)) this.#identify(at);
       })
       .catch(() => {

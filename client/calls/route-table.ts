@@ -2,11 +2,14 @@ import type { ApiType } from "#proto";
 
 /** The leaders of one keyspace's shards. Keys are binary strings here: one character for each byte. */
 export class RouteTable {
+  /** The most operations in a group of a batch; undefined if the server accepts no groups. */
+  readonly groupOpsMax: number | undefined;
   readonly #slots: number | undefined;
   /** In key order. */
   readonly #shards: { readonly start: string; leader: string | null }[];
 
-  constructor({ partition, slots, shards }: ApiType<"Routes">) {
+  constructor({ partition, slots, shards, max_group_ops }: ApiType<"Routes">) {
+    this.groupOpsMax = max_group_ops;
     this.#slots = partition === "hash" ? slots : undefined;
     this.#shards = shards.map(({ start, leader }) => ({ start: atob(start), leader }));
   }

@@ -2,7 +2,7 @@ import type { Result } from "../base/errors.ts";
 import { KvorumError } from "../base/errors.ts";
 import type { Entry, Key, Read, Write } from "../base/types.ts";
 import type { Request } from "../calls/caller.ts";
-import { errorOfProblem, Unfinished } from "../calls/failure.ts";
+import { errorOfProblem, type Problem, Unfinished } from "../calls/failure.ts";
 import { freshness, type Space } from "../calls/space.ts";
 import { jsonOf, replyOf } from "../transport/http.ts";
 import { textOf } from "../values/bytes.ts";
@@ -23,7 +23,8 @@ export async function runBatch<const Ops extends readonly Operation<unknown>[]>(
   operations: Ops,
   options: Omit<Write, "ttl"> & Read = {},
 ): Promise<BatchResults<Ops>> {
-  const items = await send(space, operations, options);
+  const body = JSON.stringify({ ops: await bodiesOf(operations, space.caller.seams.warn) });
+  const items = await sendBatch(space, { operations, body }, options);
   const results = items.map(async (item, i) => {
     if (item.error !== undefined && !isCondition(item.error.code)) return errorOfProblem(item.error);
     try {
@@ -56,29 +57,52 @@ export async function getMany<T>(
   return entries;
 }
 
+export interface EncodedBatch extends Pick<Request, "routingKey"> {
+  readonly operations: readonly Pick<Operation<unknown>, "key" | "writes">[];
+  readonly body: string;
+  /** The value of the parameter `groups` (ADR 88). */
+  readonly groups?: string | undefined;
+}
+
 /**
  * If an operation fails with a retryable error, the whole batch is resent with the same idempotency key, so
  * nothing is applied twice. A batch with several operations on one key is not resent, because that could
  * reorder them.
  */
-async function send(
-  { caller, path }: Space,
-  operations: readonly Operation<unknown>[],
+export async function sendBatch(
+  space: Space,
+  { operations, body, groups, routingKey }: EncodedBatch,
   options: Write & Read,
 ): Promise<readonly OperationResult[]> {
-  const keys = new Set(operations.map(({ key }) => textOf(key)));
+  const { caller, path } = space;
+  const hasDistinctKeys = (): boolean =>
+    new Set(operations.map(({ key }) => textOf(key))).size === operations.length;
   const request: Request = {
     method: "POST",
     path: `${path}/batch`,
-    query: freshness(options),
+    routingKey,
+    query: { ...freshness(options), groups },
     headers: { "content-type": "application/json" },
-    body: JSON.stringify({ ops: await bodiesOf(operations, caller.seams.warn) }),
+    body,
+    accepts: groups === undefined ? [] : ["bad_parameter"],
     once: operations.some(({ writes }) => writes),
   };
   let last: readonly OperationResult[] | undefined;
   try {
-    return await caller.open(request, options, async (response, isInDoubt, replacesId) => {
-      const received = jsonOf<{ results: readonly OperationResult[] }>(await replyOf(response)).results;
+    const all = await caller.open(request, options, async (response, isInDoubt, replacesId) => {
+      const reply = await replyOf(response);
+      if (reply.status === 400) {
+        // The server is older, or an operation is invalid. Without its groups the batch has other records, so
+        // it must keep them if any attempt may have been applied (R22).
+        if (last === undefined && !isInDoubt()) return undefined;
+        throw new Unfinished({
+          ...jsonOf<Problem>(reply),
+          code: "unavailable",
+          status: 503,
+          retryable: true,
+        });
+      }
+      const received = jsonOf<{ results: readonly OperationResult[] }>(reply).results;
       // Shards reject the idempotency key of a client with a wrong clock once for each operation. Another key
       // would apply a write twice, so all must have failed (R24).
       const errors = received.filter((_, i) => operations[i]?.writes).map(({ error }) => error);
@@ -88,9 +112,10 @@ async function send(
       const results = received.map((result, i) => merged(last?.[i], result));
       last = results;
       const failed = results.find(({ error }) => error?.retryable);
-      if (failed?.error && keys.size === operations.length) throw new Unfinished(failed.error);
+      if (failed?.error && hasDistinctKeys()) throw new Unfinished(failed.error);
       return isInDoubt() ? results.map(inDoubt) : results;
     });
+    return all ?? (await sendBatch(space, { operations, body }, options));
   } catch (error) {
     if (last === undefined || !KvorumError.is(error)) throw error;
     // A later attempt may have applied the operations that failed in the last response.

@@ -10,6 +10,8 @@ const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
  * PEP 383).
  */
 const escapeBase = 0xdc00;
+/** Every engine accepts this many arguments in a call. */
+const argumentsMax = 8_192;
 
 /** The JSON representation of bytes. */
 export type JsonBytes = string | { readonly base64: string };
@@ -72,9 +74,20 @@ export function escapeKey(key: Key): string {
 /** @throws KvorumError `bad_parameter` */
 export function toJson(data: Key): JsonBytes {
   if (typeof data === "string" && isWellFormed(data)) return data;
+  return { base64: btoa(binaryOf(data)) };
+}
+
+/**
+ * A string with one character for each byte.
+ * @throws KvorumError `bad_parameter`
+ */
+export function binaryOf(data: Key): string {
+  if (typeof data === "string" && /^[ -~]*$/.test(data)) return data;
+  const bytes = toBytes(data);
   let binary = "";
-  for (const byte of toBytes(data)) binary += String.fromCharCode(byte);
-  return { base64: btoa(binary) };
+  for (let at = 0; at < bytes.length; at += argumentsMax)
+    binary += Reflect.apply(String.fromCharCode, undefined, bytes.subarray(at, at + argumentsMax));
+  return binary;
 }
 
 export function fromJson(bytes: JsonBytes): Uint8Array {

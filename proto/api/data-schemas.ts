@@ -72,6 +72,10 @@ export const dataSchemas = {
     properties: {
       partition: { type: "string", enum: ["hash", "range"] },
       slots: { description: "For a hash keyspace: the number of slots", type: "integer" },
+      max_group_ops: {
+        description: "The largest size in the `groups` of a batch; absent if the node lacks that parameter",
+        type: "integer",
+      },
       shards: {
         description: "In key order",
         type: "array",

@@ -1,4 +1,4 @@
-import type { Txn, TxnOp, TxnOpFailure, TxnOpResult } from "#proto";
+import { batchIdempotencyKey, type Txn, type TxnOp, type TxnOpFailure, type TxnOpResult } from "#proto";
 import type { Clock } from "#runtime";
 import { rejectedAmong } from "./core/admission/size-gate.ts";
 import type { ReadSpec } from "./core/calls/replica-read-call.ts";
@@ -6,6 +6,7 @@ import type { Failure, Served, TxnOutcome } from "./core/outcome.ts";
 import { isFailure, type Procedure, run, wait } from "./core/procedure.ts";
 import type { RouteCache } from "./core/routes/route-cache.ts";
 import type { TxnIntent } from "./core/txn.ts";
+import { derivedIdempotencyKey } from "./core/write-identity.ts";
 import { writeByShard } from "./data/bulk-writes.ts";
 import type { Router } from "./router.ts";
 
@@ -100,6 +101,46 @@ export function executeInBulk(
   run(writeByShard(cache, keyspace, ops, command), (outcomes) => {
     for (const { ops: some, outcome } of isFailure(outcomes) ? [{ ops, outcome: outcomes }] : outcomes)
       for (const [i, op] of some.entries()) done(outcomeOfOp(outcome, i), op);
+  });
+}
+
+interface GroupRequest extends BulkRequest {
+  /** The idempotency key of the batch. */
+  readonly id: string | undefined;
+  /** The position of the group's first operation in the batch. */
+  readonly start: number;
+}
+
+/**
+ * Runs a group of a batch as one command with one idempotency record (ADR 88). If the shard of the first key
+ * lacks another key, it records `cross_shard`, and each operation runs alone. Only that record may decide,
+ * never the route cache: every retry then takes the same path, even after a split or a merge (R22).
+ * @param done - called once for each operation, with its position in the batch
+ */
+export function executeGroup(
+  { router, clock }: Omit<BulkAccess, "cache">,
+  { keyspace, ops, start, id: batchId, timeoutMs, attribution }: GroupRequest,
+  done: (outcome: OpOutcome, position: number) => void,
+): void {
+  const deadlineMs = clock.nowMs() + timeoutMs;
+  const intentOf = (some: readonly TxnOp[], id: string | undefined): TxnIntent => ({
+    keyspace,
+    txn: { if: none, then: some, else: none, mode: "independent" },
+    id,
+    attribution,
+    timeoutMs: Math.max(1, deadlineMs - clock.nowMs()),
+  });
+  const executeEach = (): void => {
+    for (const [i, op] of ops.entries()) {
+      const id = batchId && batchIdempotencyKey(batchId, start + i);
+      router.execute(intentOf([op], id), (outcome) => done(outcomeOfOp(outcome, 0), start + i));
+    }
+  };
+  if (ops.length === 1) return executeEach();
+  const groupId = batchId && derivedIdempotencyKey(batchId, Buffer.from(`group ${start}`));
+  router.execute(intentOf(ops, groupId), (outcome) => {
+    if (outcome.kind === "failed" && outcome.code === "cross_shard") executeEach();
+    else for (const i of ops.keys()) done(outcomeOfOp(outcome, i), start + i);
   });
 }
 

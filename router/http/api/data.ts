@@ -8,7 +8,7 @@ export const dataResources = {
     POST: {
       id: "batch",
       summary: "Run a batch of up to 1,000 independent operations, in order per key",
-      query: ["consistency", "max_staleness", "min_revision", "snapshot", "at"],
+      query: ["consistency", "max_staleness", "min_revision", "snapshot", "at", "groups"],
       headers: ["Idempotency-Key", "Kvorum-Action", "Kvorum-Bulk"],
       body: "Batch",
       responses: { 200: "BatchResults" },

@@ -58,6 +58,11 @@ export const queryKinds = {
     kind: "text",
     description: "Resumes after the event with this id. The Last-Event-ID header takes precedence",
   },
+  groups: {
+    kind: "text",
+    description:
+      "Divides a batch of valid puts and deletes of different keys, without leases, into consecutive groups of these sizes, such as `250.250.17`. A group has up to 250 operations and 1 MiB. If its keys are in one shard, it is one command with one idempotency record, and one locked key delays it all. A retry must have the same groups",
+  },
   increment: {
     kind: "integer",
     min: -9_007_199_254_740_991,

@@ -1,12 +1,7 @@
+import { type Attribution, batchIdempotencyKey, type TxnOpSuccess, txnsSince } from "#proto";
 import {
-  type Attribution,
-  batchIdempotencyKey,
-  latin1Of,
-  type TxnOp,
-  type TxnOpSuccess,
-  txnsSince,
-} from "#proto";
-import {
+  derivedKeysSince,
+  executeGroup,
   executeInBulk,
   executeOps,
   type Failure,
@@ -20,6 +15,7 @@ import {
 import type { Clock } from "#runtime";
 import { Problem, problemFields } from "../api/problem.ts";
 import { readAttribution } from "../request/attribution.ts";
+import { type BatchGroup, bulkOpsOf, hasLease, readGroups } from "../request/batch-groups.ts";
 import { overBudget } from "../request/body.ts";
 import { readFreshness } from "../request/data-request.ts";
 import type { Format } from "../request/formats.ts";
@@ -66,13 +62,17 @@ export class BatchHandler {
     const isBulk = readBulk(exchange) && this.#options.router.clusterVersion() >= txnsSince;
     const freshness = readFreshness(query);
     const operations = listOf(parse()).map((value, i) => readOperation(value, `ops[${i}]`, rules));
+    const sizes = query.take("groups");
+    if (sizes !== undefined && this.#options.router.clusterVersion() < derivedKeysSince)
+      throw badParameter("groups", `needs cluster version ${derivedKeysSince}`);
+    const groups = sizes === undefined ? undefined : readGroups(sizes, operations);
     exchange.countOperations(operations.length);
     const isRead = operations.every(({ name }) => name === "get");
     if (isRead) exchange.serveAgain = () => this.serve(exchange, body);
     else if (freshness.snapshot !== undefined || freshness.at !== undefined)
       throw badParameter(freshness.at === undefined ? "snapshot" : "at", "the batch may contain only gets");
     const request = { exchange, format, operations, keyspace, timeoutMs, id, attribution, freshness };
-    const batch = new Batch(this.#options, { ...request, isBulk });
+    const batch = new Batch(this.#options, { ...request, isBulk, groups });
     if (isRead) return batch.startReads();
     const isWrite = ({ op }: Operation): boolean => !(op instanceof Problem) && op.kind !== "get";
     if (exchange.audit && operations.some(isWrite) && exchange.audit.holds(() => batch.start())) return;
@@ -88,10 +88,6 @@ function listOf(value: unknown): readonly unknown[] {
   throw new Problem("bad_request", `a batch can have at most ${operationsMax} operations, not ${ops.length}`);
 }
 
-function hasLease(op: TxnOp | undefined): boolean {
-  return op?.kind === "put" && op.lease !== undefined;
-}
-
 /** @throws Problem */
 function readBulk({ headers }: Exchange): boolean {
   const bulk = headers["kvorum-bulk"];
@@ -104,19 +100,6 @@ function folderOf(key: Uint8Array): Uint8Array {
   return key.subarray(0, Math.max(key.lastIndexOf(0x2f), key.lastIndexOf(0x3a)) + 1);
 }
 
-/** @returns the position of each operation; undefined unless all can share commands */
-function bulkOf(operations: readonly Operation[]): ReadonlyMap<TxnOp, number> | undefined {
-  const positions = new Map<TxnOp, number>();
-  const keys = new Set<string>();
-  for (const [position, { op }] of operations.entries()) {
-    if (op instanceof Problem || (op.kind !== "put" && op.kind !== "delete") || hasLease(op))
-      return undefined;
-    positions.set(op, position);
-    keys.add(latin1Of(op.key));
-  }
-  return keys.size === operations.length && keys.size > 0 ? positions : undefined;
-}
-
 interface BatchRequest {
   readonly exchange: Exchange;
   readonly format: Format;
@@ -127,6 +110,7 @@ interface BatchRequest {
   readonly attribution: Attribution | undefined;
   readonly freshness: ReadSpec;
   readonly isBulk: boolean;
+  readonly groups: readonly BatchGroup[] | undefined;
 }
 
 /** One batch in flight. */
@@ -184,11 +168,18 @@ class Batch {
   }
 
   start(): void {
-    const { operations, keyspace, timeoutMs, id, attribution } = this.#request;
-    const bulk = this.#request.isBulk && id === undefined ? bulkOf(operations) : undefined;
+    const { operations, keyspace, timeoutMs, id, attribution, groups } = this.#request;
+    if (groups !== undefined) {
+      const take = (outcome: OpOutcome, position: number): void => this.#take(position, outcome);
+      for (const group of groups)
+        executeGroup(this.#options, { ...group, keyspace, timeoutMs, id, attribution }, take);
+      return;
+    }
+    const bulk = this.#request.isBulk && id === undefined ? bulkOpsOf(operations) : undefined;
     if (bulk !== undefined) {
-      const request = { keyspace, ops: [...bulk.keys()], timeoutMs, attribution };
-      executeInBulk(this.#options, request, (outcome, op) => this.#take(bulk.get(op) ?? 0, outcome));
+      const positions = new Map(bulk.map((op, position) => [op, position]));
+      const request = { keyspace, ops: bulk, timeoutMs, attribution };
+      executeInBulk(this.#options, request, (outcome, op) => this.#take(positions.get(op) ?? 0, outcome));
       return;
     }
     for (const [position, { op }] of operations.entries()) {

@@ -123,6 +123,7 @@ describe("GET /v1/routes", () => {
     const headers = { authorization: "Bearer secret-token-0123456789" };
     expect((await f.server.inject({ url: "/v1/ks/sorted/routes", headers })).json()).toEqual({
       partition: "range",
+      max_group_ops: 250,
       shards: [
         { start: btoa("m/"), leader: "n2" },
         { start: btoa("m/5"), leader: "n1" },

@@ -1,5 +1,5 @@
 import { type ApiType, compareBytes, noBytes, prefixEnd, rangesOverlap } from "#proto";
-import { type RouteCache, staleRoutesText } from "#router/routing";
+import { commandOpsMax, type RouteCache, staleRoutesText } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import { authoriseLevel, scopesFor } from "../auth/access.ts";
 import { requireType } from "../request/accept.ts";
@@ -34,6 +34,11 @@ export function serveRouteTable(
       leader: (leader === undefined ? undefined : cache.node(leader)?.name) ?? null,
     };
   });
-  const table: ApiType<"Routes"> = { partition, ...(partition === "hash" ? { slots } : {}), shards };
+  const table: ApiType<"Routes"> = {
+    partition,
+    ...(partition === "hash" ? { slots } : {}),
+    max_group_ops: commandOpsMax,
+    shards,
+  };
   exchange.json(200, "Cache-Control: no-store\r\n", table);
 }

@@ -11,7 +11,7 @@ import type { RouteCache } from "../core/routes/route-cache.ts";
 import { encodedIn } from "../core/routes/route-map.ts";
 
 /** Limits of one command, which a shard applies without yielding (R13). */
-const commandOpsMax = 250;
+export const commandOpsMax = 250;
 const commandBytesMax = 256 * 1024;
 /** No round starts after this share of the timeout, so that the round in flight can finish in time. */
 export const workingShare = 0.8;
