@@ -1,6 +1,7 @@
 import { ByteReader } from "../codec/byte-reader.ts";
 import type { ByteWriter } from "../codec/byte-writer.ts";
 import { encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
+import { readU16, readU32 } from "../codec/numbers.ts";
 import { decodeValueRow, type StoredValue } from "../keys/value-row.ts";
 import {
   consistencies,
@@ -184,6 +185,8 @@ function readKeys(fields: unknown): NonNullable<ScanRequest["keys"]> {
 
 const pageKind = 1;
 const sharedKind = 2;
+/** The two lengths before a row. */
+const rowHeadBytes = 6;
 /** Means that no staleness is reported. */
 const noStaleness = 0xffffffff;
 
@@ -256,12 +259,7 @@ export function readScanResponse(message: Uint8Array, start: number, end: number
   const rest = bounds.optional((f) => f.bytes());
   const upTo = bounds.optional((f) => f.bytes());
   const count = bounds.optional((f) => f.integer());
-  const rows: ScannedRow[] = [];
-  while (page.remaining > 0) {
-    const keyBytes = page.u16();
-    const rowBytes = page.u32();
-    rows.push({ key: page.bytes(keyBytes), stored: decodeValueRow(page.bytes(rowBytes)) });
-  }
+  const rows = readRows(page.bytes(page.remaining));
   return {
     clockMicros,
     result: {
@@ -273,4 +271,19 @@ export function readScanResponse(message: Uint8Array, start: number, end: number
       ...(stalenessMs === noStaleness ? {} : { stalenessMs }),
     },
   };
+}
+
+/** Reads by offsets, because creating a view is most of a row's cost. */
+function readRows(bytes: Uint8Array): ScannedRow[] {
+  const rows: ScannedRow[] = [];
+  for (let at = 0; at < bytes.length; ) {
+    const keyAt = at + rowHeadBytes;
+    if (keyAt > bytes.length) throw new ProtocolError("scan page: truncated");
+    const rowAt = keyAt + readU16(bytes, at);
+    const end = rowAt + readU32(bytes, at + 2);
+    if (end > bytes.length) throw new ProtocolError("scan page: truncated");
+    rows.push({ key: bytes.subarray(keyAt, rowAt), stored: decodeValueRow(bytes, rowAt, end) });
+    at = end;
+  }
+  return rows;
 }

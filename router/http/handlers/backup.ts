@@ -1,15 +1,14 @@
 import { createHash } from "node:crypto";
 import { decodeKey, noBytes } from "#proto";
-import type { DumpOutcome, DumpPage, RouteCache, Router } from "#router/routing";
+import type { DumpOutcome, DumpPage, RouteCache, Router, ScannedItem } from "#router/routing";
 import type { Clock } from "#runtime";
 import { Problem, problemFields } from "../api/problem.ts";
 import { authoriseRange } from "../auth/access.ts";
 import { requireType } from "../request/accept.ts";
-import { jsonOfBytes } from "../request/byte-values.ts";
 import { readFreshness, readRequest } from "../request/data-request.ts";
 import type { ServerExchange } from "../server/server-exchange.ts";
 import { type NodeName, problemOf, servedHead } from "./failures.ts";
-import { headFields } from "./results.ts";
+import { itemLines } from "./item-writer.ts";
 
 /** Sorts before every encoded key, since none is empty. */
 const firstKey = Uint8Array.of(0);
@@ -105,9 +104,9 @@ class BackupLines {
     );
   }
 
-  #write(text: string): void {
-    this.#hash.update(text);
-    this.#exchange.write(text, () => this.#next());
+  #write(lines: string | Uint8Array): void {
+    this.#hash.update(lines);
+    this.#exchange.write(lines, () => this.#next());
   }
 
   #next(): void {
@@ -126,19 +125,20 @@ class BackupLines {
     const { partition } = this.#opened.keyspace;
     // Leases are not restored, so a key that would end with its lease is omitted, and any other loses the
     // lease.
-    const rows = page.rows.filter(
-      ({ stored }) => stored.lease === undefined || stored.outlivesLease === true,
-    );
-    const lines = rows.map(({ key, stored: { lease: _, ...stored } }) => {
-      const item = { key: jsonOfBytes(decodeKey(key, partition)), value: jsonOfBytes(stored.value) };
-      return `${JSON.stringify({ ...item, ...headFields(stored) })}\n`;
-    });
-    const text = lines.join("");
-    this.#keys += lines.length;
-    if (!page.isLast) return this.#write(text);
+    const items: ScannedItem[] = [];
+    for (const { key, stored } of page.rows) {
+      if (stored.lease !== undefined && stored.outlivesLease !== true) continue;
+      const { revision, contentType, value } = stored;
+      const saved = stored.lease === undefined ? stored : { revision, contentType, value };
+      items.push({ key: decodeKey(key, partition), stored: saved });
+    }
+    const lines = itemLines(items, { keysOnly: false, isBase64: false });
+    this.#keys += items.length;
+    if (!page.isLast) return this.#write(lines);
     this.#opened.dump.close();
-    const sha256 = this.#hash.update(text).digest("hex");
-    this.#exchange.end(`${text}${JSON.stringify({ keys: this.#keys, sha256 })}\n`);
+    const sha256 = this.#hash.update(lines).digest("hex");
+    const trailer = `${JSON.stringify({ keys: this.#keys, sha256 })}\n`;
+    this.#exchange.end(Buffer.concat([lines, Buffer.from(trailer)]));
   }
 }
 

@@ -40,13 +40,6 @@ export function headFields({
   return { ...fields, lease, ...(outlivesLease === true ? { outlives_lease: true } : {}) };
 }
 
-/** `headFields` as the members of a JSON object. A scan formats many, and most have only two fields. */
-export function headText(stored: StoredValue): string {
-  const { revision, contentType, expiresMs, lease } = stored;
-  if (expiresMs !== undefined || lease !== undefined) return JSON.stringify(headFields(stored)).slice(1, -1);
-  return `"revision":${revision},"content_type":${JSON.stringify(contentType)}`;
-}
-
 function expiryField(expiresMs: number | undefined): { expires?: string } {
   return expiresMs === undefined ? {} : { expires: new Date(expiresMs).toISOString() };
 }

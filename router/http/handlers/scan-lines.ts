@@ -4,6 +4,7 @@ import { cursorOf } from "../request/key-range.ts";
 import type { Exchange } from "../server/exchange.ts";
 import type { ServerExchange } from "../server/server-exchange.ts";
 import { headOfMany, type NodeName, problemOf, servedHead } from "./failures.ts";
+import { type ItemFormat, itemLines } from "./item-writer.ts";
 
 /** The size of the chunks in which a stream is read and written. */
 const chunkLimits = { limit: 1_000, maxBytes: 1024 * 1024 };
@@ -17,8 +18,7 @@ export interface LinesOptions {
   readonly router: Pick<Router, "scan">;
   readonly nodeName: NodeName;
   readonly isClosing: () => boolean;
-  /** Formats an item as one line, without the newline. */
-  readonly write: (item: ScannedItem) => string;
+  readonly format: ItemFormat;
 }
 
 /**
@@ -54,21 +54,21 @@ export class ScanLines {
   }
 
   #take(outcome: ScanOutcome): void {
-    const { nodeName, write } = this.#options;
+    const { nodeName, format } = this.#options;
     if (outcome.kind === "failed") return this.#fail(problemOf(outcome, servedHead(outcome, nodeName)));
     const { items, rest } = outcome;
     if (!this.#isOpen && !this.#exchange.admitRead(bytesOfItems(items))) return;
-    const text = items.map((item) => `${write(item)}\n`).join("");
+    const lines = itemLines(items, format);
     if (!this.#isOpen && !this.#open(outcome)) return;
     const { method } = this.#exchange;
     this.#left -= items.length;
     if (rest === undefined || this.#left === 0 || method === "HEAD") {
-      this.#exchange.end(method === "HEAD" ? "" : text);
+      this.#exchange.end(method === "HEAD" ? "" : lines);
       return;
     }
     const { range, reverse } = this.#spec;
     this.#spec = { ...this.#spec, range: reverse ? { ...range, end: rest } : { ...range, start: rest } };
-    this.#exchange.write(text, () => this.next());
+    this.#exchange.write(lines, () => this.next());
   }
 
   #open(outcome: Scanned): boolean {

@@ -1,8 +1,9 @@
-import type { Router, ScanIntent, ScannedItem, ScanOutcome } from "#router/routing";
+import type { Router, ScanIntent, ScanOutcome } from "#router/routing";
 import type { Clock } from "#runtime";
 import { cursorOf } from "../request/key-range.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { type NodeName, problemOf, servedHead } from "./failures.ts";
+import { type ItemFormat, ItemWriter } from "./item-writer.ts";
 import { bytesOfItems, readChunk, type Scanned, scannedHead } from "./scan-lines.ts";
 
 /** What the router adds to an item's key and value when it fits items into a page. */
@@ -12,8 +13,6 @@ export interface PageOptions {
   readonly router: Pick<Router, "scan">;
   readonly clock: Clock;
   readonly nodeName: NodeName;
-  /** Formats an item as JSON. */
-  readonly write: (item: ScannedItem) => string;
 }
 
 /**
@@ -24,14 +23,16 @@ export class ScanPage {
   readonly #options: PageOptions;
   readonly #exchange: Exchange;
   readonly #deadlineMs: number;
-  readonly #texts: string[] = [];
+  readonly #body: ItemWriter;
+  #hasItems = false;
   /** The remainder of the page. */
   #intent: ScanIntent;
   /** The chunks so far, without their items. */
   #scanned: Scanned | undefined;
   #bytes = 0;
 
-  constructor(options: PageOptions, exchange: Exchange, intent: ScanIntent) {
+  constructor(options: PageOptions, exchange: Exchange, intent: ScanIntent, format: ItemFormat) {
+    this.#body = new ItemWriter(format);
     this.#options = options;
     this.#exchange = exchange;
     this.#intent = intent;
@@ -46,7 +47,7 @@ export class ScanPage {
   }
 
   #take(outcome: ScanOutcome, isReduced: boolean): void {
-    const { clock, nodeName, write } = this.#options;
+    const { clock, nodeName } = this.#options;
     const earlier = this.#scanned;
     if (outcome.kind === "failed") {
       // As in the router, a failure after the first rows makes the page short.
@@ -62,7 +63,13 @@ export class ScanPage {
     if (maxBytes < 0 && earlier !== undefined) return this.#respond(earlier);
     this.#bytes += bytes;
     if (!this.#exchange.admitRead(this.#bytes)) return;
-    if (items.length > 0) this.#texts.push(items.map(write).join(","));
+    this.#body.expect(items);
+    if (earlier === undefined) this.#body.ascii('{"items":[');
+    for (const item of items) {
+      if (this.#hasItems) this.#body.ascii(",");
+      this.#body.item(item);
+      this.#hasItems = true;
+    }
     const scanned = joined(earlier, outcome);
     const timeoutMs = isReduced ? Math.floor(this.#deadlineMs - clock.nowMs()) : 0;
     if (rest === undefined || Math.min(limit, maxBytes, timeoutMs) <= 0) return this.#respond(scanned);
@@ -74,9 +81,9 @@ export class ScanPage {
   }
 
   #respond(scanned: Scanned): void {
-    const page = `{"items":[${this.#texts.join(",")}],"cursor":${JSON.stringify(cursorOf(scanned.rest))}}`;
+    this.#body.ascii(`],"cursor":${JSON.stringify(cursorOf(scanned.rest))}}`);
     const head = scannedHead(scanned, this.#options.nodeName);
-    this.#exchange.respond(200, `${head}Content-Type: application/json\r\n`, page);
+    this.#exchange.respond(200, `${head}Content-Type: application/json\r\n`, this.#body.written);
   }
 }
 

@@ -1,11 +1,5 @@
 import { noBytes } from "#proto";
-import type {
-  RangeDeleteIntent,
-  RangeDeleteOutcome,
-  Router,
-  ScannedItem,
-  ScanOutcome,
-} from "#router/routing";
+import type { RangeDeleteIntent, RangeDeleteOutcome, Router, ScanOutcome } from "#router/routing";
 import { invariant } from "#runtime";
 import { authoriseRange } from "../auth/access.ts";
 import { negotiate, requireType } from "../request/accept.ts";
@@ -18,7 +12,6 @@ import {
   recordedFields,
   rejectBody,
 } from "../request/bulk-request.ts";
-import { base64Text, jsonText } from "../request/byte-values.ts";
 import { rejectConditions } from "../request/conditions.ts";
 import { readFreshness, readRequest } from "../request/data-request.ts";
 import { cursorOf, readBounds, readKeyRange, remainderOf } from "../request/key-range.ts";
@@ -27,7 +20,6 @@ import type { Exchange } from "../server/exchange.ts";
 import { ServerExchange } from "../server/server-exchange.ts";
 import { headOfMany, type NodeName, problemOf, servedHead } from "./failures.ts";
 import { type PurgeOptions, PurgeRequest, purgeCursorOf, readPurgeCursor, unfinishedPurge } from "./purge.ts";
-import { headText } from "./results.ts";
 import { ScanLines } from "./scan-lines.ts";
 import { ScanPage } from "./scan-page.ts";
 
@@ -73,19 +65,19 @@ export class ScanHandler {
     const range = readKeyRange(query, reverse);
     authoriseRange(grant, "read", range);
     const keysOnly = query.take("keys_only") === true;
-    const write = writerFor(query, keysOnly);
+    const format = { keysOnly, isBase64: query.take("encoding") === "base64" };
     const limit = query.take("limit");
     const isAbandoned = (): boolean => exchange.hasClientEnded();
     const spec = { keyspace, range, reverse, keysOnly, timeoutMs, isAbandoned, ...readFreshness(query) };
     if (asLines) {
       invariant(exchange instanceof ServerExchange, "the fast path takes no scan that streams");
-      const options = { ...this.#options, write, isClosing: () => this.#isClosing };
+      const options = { ...this.#options, format, isClosing: () => this.#isClosing };
       new ScanLines(options, exchange, spec, limit ?? Number.POSITIVE_INFINITY).next();
       return;
     }
     const maxBytes = Math.min(pageSize.maxBytes, exchange.account?.sliceBytes ?? Number.POSITIVE_INFINITY);
     const intent = { ...spec, limit: limit ?? pageSize.limit, maxBytes };
-    new ScanPage({ ...this.#options, write }, exchange, intent).next();
+    new ScanPage(this.#options, exchange, intent, format).next();
   }
 
   #delete(exchange: Exchange): void {
@@ -140,14 +132,6 @@ export class ScanHandler {
   #fail(exchange: Exchange, failure: Extract<ScanOutcome | RangeDeleteOutcome, { kind: "failed" }>): void {
     exchange.fail(problemOf(failure, servedHead(failure, this.#options.nodeName)));
   }
-}
-
-function writerFor(query: Query, keysOnly: boolean): (item: ScannedItem) => string {
-  const bytes = query.take("encoding") === "base64" ? base64Text : jsonText;
-  return ({ key, stored }) => {
-    const value = keysOnly ? "" : `"value":${bytes(stored.value)},`;
-    return `{"key":${bytes(key)},${value}${headText(stored)}}`;
-  };
 }
 
 /**

@@ -32,11 +32,6 @@ export function base64OfBytes(bytes: Uint8Array): { readonly base64: string } {
   return { base64: bufferOf(bytes).toString("base64") };
 }
 
-/** The JSON text of `jsonOfBytes`. */
-export function jsonText(bytes: Uint8Array): string {
-  return isUtf8(bytes) ? JSON.stringify(bufferOf(bytes).toString("utf8")) : base64Text(bytes);
-}
-
 export function base64Text(bytes: Uint8Array): string {
   return `{"base64":"${bufferOf(bytes).toString("base64")}"}`;
 }
