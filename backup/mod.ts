@@ -4,7 +4,7 @@
  */
 export { rangeText, type TimeRange } from "./archive/archive-index.ts";
 export { type Checked, checkArchive } from "./archive/check.ts";
-export { segmentName } from "./archive/objects.ts";
+export { gzipInThreadPool, segmentName } from "./archive/objects.ts";
 export { openArchive } from "./archive/reader.ts";
 export type { ArchiverOptions } from "./archiver/appender.ts";
 export { Archiver } from "./archiver/archiver.ts";

@@ -124,6 +124,8 @@ class LineDecoder {
     const width = encoding === "utf-8" ? 1 : 2;
     const end = bytes.length - (bytes.length % width);
     let start = 0;
+    // The whole lines after the first, which may have begun in an earlier chunk, are tried together.
+    let mayBePlain = encoding === "utf-8";
     while (start < end) {
       const at = nextBreak(bytes, start, end, encoding);
       const unit = at < end ? unitAt(bytes, at, encoding) : undefined;
@@ -132,6 +134,13 @@ class LineDecoder {
       this.#append(bytes.subarray(start, at));
       if (unit !== undefined && !endsCrLf) yield this.#takeLine();
       start = at + width;
+      if (!mayBePlain || unit !== lineFeed) continue;
+      mayBePlain = false;
+      const last = bytes.lastIndexOf(lineFeed);
+      const lines = last < start ? undefined : plainLines(bytes.subarray(start, last));
+      if (lines === undefined) continue;
+      for (const text of lines) yield { number: this.#number++, text };
+      start = last + 1;
     }
     this.#unscanned = bytes.subarray(end);
   }
@@ -186,6 +195,19 @@ class LineDecoder {
   #error(cause: string): TextError {
     return new TextError(this.#file, this.#number, cause);
   }
+}
+
+const plainDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
+
+/**
+ * Decodes lines of UTF-8 in one call, which is several times cheaper than a call for each.
+ * @returns undefined if one may be invalid or too long, or has a CR or a byte order mark
+ */
+function plainLines(bytes: Uint8Array): readonly string[] | undefined {
+  if (bytes.length > lineBytesMax) return undefined;
+  const text = plainDecoder.decode(bytes);
+  const isPlain = ["\r", "\0", "\ufeff", "\ufffd"].every((special) => !text.includes(special));
+  return isPlain ? text.split("\n") : undefined;
 }
 
 /** @returns the offset of the next CR or LF, or `end` */

@@ -6,12 +6,24 @@
 import { createHash } from "node:crypto";
 import { BackupError } from "../base/errors.ts";
 import type { Store } from "../base/store.ts";
+import type { CommitPart } from "../format/part-copy.ts";
 import { type PartHead, type PartLine, PartOrder, PartReader } from "../format/parts.ts";
 import type { Base } from "./archive-index.ts";
-import { DamageError, documentOf, isCount, readAhead, seal, unseal } from "./objects.ts";
+import {
+  type Compress,
+  DamageError,
+  documentOf,
+  isCount,
+  readAhead,
+  seal,
+  sealPieces,
+  unseal,
+} from "./objects.ts";
 
-/** A chunk ends with the lines that take it above this many characters. */
+/** A chunk ends with the lines that take it above this many bytes. */
 const chunkSize = 2 * 2 ** 20;
+/** Parts are written concurrently, so each attempt at one has its own range of this many chunk numbers. */
+const partChunksMax = 1_000_000;
 const chunksAhead = 4;
 
 export interface StoredPart {
@@ -41,20 +53,22 @@ export function chunkNames(base: Base, parts: readonly StoredPart[]): readonly s
   );
 }
 
-/** Stores the parts of one base, with one chunk in memory. */
+/** Stores the parts of one base, with one chunk of each unfinished part in memory. */
 export class BaseWriter {
   readonly #start: Pick<Base, "name" | "segment" | "afterMicros">;
   readonly #put: Put;
   readonly #parts: StoredPart[] = [];
   readonly #order = new PartOrder();
-  #lastChunk = 0;
-  /** The chunks of failed parts, until they are taken. */
-  #abandoned: string[] = [];
+  readonly #compress: Compress | undefined;
+  #attempts = 0;
+  /** The names of the chunks of each part that is not committed. */
+  readonly #uncommitted = new Set<readonly string[]>();
   #keys = 0;
   #bytes = 0;
 
   /** @param start - every shard must be resolved up to `afterMicros` before its part is read */
-  constructor(start: Pick<Base, "name" | "segment" | "afterMicros">, put: Put) {
+  constructor(start: Pick<Base, "name" | "segment" | "afterMicros">, put: Put, compress?: Compress) {
+    this.#compress = compress;
     this.#start = start;
     this.#put = put;
   }
@@ -65,53 +79,39 @@ export class BaseWriter {
     return end === "" ? undefined : (end ?? "");
   }
 
-  /** @throws BackupError if the part is invalid or incomplete; it can then be added again */
-  async addPart(input: AsyncIterable<readonly string[]> | Iterable<readonly string[]>): Promise<void> {
-    const reader = new PartReader("the cluster's response");
+  /** Writes the chunks of a part, for `copyParts`. */
+  async storePart(pieces: AsyncIterable<Uint8Array>): Promise<CommitPart> {
     const hash = createHash("sha256");
-    const chunk = this.#lastChunk + 1;
-    const found: { head?: PartHead; keys?: number } = {};
-    let pending: string[] = [];
-    let size = 0;
+    const chunk = this.#attempts++ * partChunksMax + 1;
+    const names: string[] = [];
+    this.#uncommitted.add(names);
     let bytes = 0;
-    let number = 0;
-    const flush = async (): Promise<void> => {
-      const sealed = seal(pending);
-      pending = [];
-      size = 0;
+    for await (const content of chunksOf(pieces)) {
+      if (names.length === partChunksMax)
+        throw new BackupError("failed", `a shard needs more than ${partChunksMax} objects: split it`);
+      const sealed = await sealPieces(content, this.#compress);
       hash.update(sealed.sha256);
       bytes += sealed.bytes.length;
-      await this.#put(chunkName(this.#start.name, ++this.#lastChunk), sealed.bytes);
-    };
-    try {
-      for await (const lines of input) {
-        for (const text of lines) {
-          const line = reader.take({ number: ++number, text });
-          if (line.kind === "head") found.head = line.head;
-          if (line.kind === "end") found.keys = line.keys;
-          pending.push(text);
-          size += text.length;
-        }
-        if (size >= chunkSize) await flush();
-      }
-      reader.end();
-      const { head, keys } = found;
-      if (head === undefined || keys === undefined || !isCount(head.revision))
+      const name = chunkName(this.#start.name, chunk + names.length);
+      names.push(name);
+      await this.#put(name, sealed.bytes);
+    }
+    return ({ head, keys }) => {
+      if (!isCount(head.revision))
         throw new BackupError("failed", "the cluster's response is not a part of a backup");
-      if (pending.length > 0) await flush();
       this.#order.add(head);
-      this.#parts.push({ head, chunk, chunks: this.#lastChunk - chunk + 1, sha256: hash.digest("hex") });
+      this.#uncommitted.delete(names);
+      this.#parts.push({ head, chunk, chunks: names.length, sha256: hash.digest("hex") });
       this.#keys += keys;
       this.#bytes += bytes;
-    } catch (error) {
-      for (let i = chunk; i <= this.#lastChunk; i++) this.#abandoned.push(chunkName(this.#start.name, i));
-      throw error;
-    }
+    };
   }
 
-  /** The names of the objects that failed parts have left since the last call. */
+  /** The names of the objects that failed parts have left since the last call. No part may be in flight. */
   takeAbandoned(): readonly string[] {
-    return this.#abandoned.splice(0);
+    const names = [...this.#uncommitted].flat();
+    this.#uncommitted.clear();
+    return names;
   }
 
   /** Writes the manifest. No change in a part has a commit time above the part's revision (R75). */
@@ -123,6 +123,20 @@ export class BaseWriter {
     const timeMicros = this.#parts.reduce((micros, { head }) => Math.max(micros, head.revision), afterMicros);
     return { ...this.#start, timeMicros, keys: this.#keys, bytes: this.#bytes + bytes.length, sha256 };
   }
+}
+
+async function* chunksOf(pieces: AsyncIterable<Uint8Array>): AsyncIterable<readonly Uint8Array[]> {
+  let chunk: Uint8Array[] = [];
+  let bytes = 0;
+  for await (const piece of pieces) {
+    chunk.push(piece);
+    bytes += piece.length;
+    if (bytes < chunkSize) continue;
+    yield chunk;
+    chunk = [];
+    bytes = 0;
+  }
+  if (chunk.length > 0) yield chunk;
 }
 
 /** @throws DamageError */

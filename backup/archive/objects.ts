@@ -3,7 +3,8 @@
  * @module
  */
 import { createHash } from "node:crypto";
-import { gunzipSync, gzipSync } from "node:zlib";
+import { promisify } from "node:util";
+import { gunzipSync, gzip, gzipSync } from "node:zlib";
 import { isName } from "#proto";
 import { asDocument, type Document } from "#proto/responses";
 import { decodeText, TextError } from "#runtime";
@@ -119,10 +120,36 @@ export interface Sealed {
 
 /** The envelope of every object but the marker: gzip of the lines and of a last line with their SHA-256. */
 export function seal(lines: readonly string[]): Sealed {
-  const content = Buffer.from(`${lines.join("\n")}\n`);
-  const sha256 = sha256Of(content);
-  const trailer = Buffer.from(`${JSON.stringify({ sha256 })}\n`);
-  return { bytes: gzipSync(Buffer.concat([content, trailer]), { level: 1 }), sha256 };
+  const { bytes, sha256 } = withChecksum([Buffer.from(`${lines.join("\n")}\n`)]);
+  return { bytes: gzipNow(bytes), sha256 };
+}
+
+/** Like `seal`, for pieces of whole lines. */
+export async function sealPieces(
+  pieces: readonly Uint8Array[],
+  compress: Compress = gzipNow,
+): Promise<Sealed> {
+  const { bytes, sha256 } = withChecksum(pieces);
+  return { bytes: await compress(bytes), sha256 };
+}
+
+function withChecksum(pieces: readonly Uint8Array[]): Sealed {
+  const hash = createHash("sha256");
+  for (const piece of pieces) hash.update(piece);
+  const sha256 = hash.digest("hex");
+  return { bytes: Buffer.concat([...pieces, Buffer.from(`${JSON.stringify({ sha256 })}\n`)]), sha256 };
+}
+
+/** Produces gzip. It is injected, because work on another thread does not follow a virtual clock (R37). */
+export type Compress = (bytes: Uint8Array) => Uint8Array | Promise<Uint8Array>;
+
+function gzipNow(bytes: Uint8Array): Uint8Array {
+  return gzipSync(bytes, { level: 1 });
+}
+
+/** Each chunk of output needs a turn of the event loop, so they are large. */
+export function gzipInThreadPool(bytes: Uint8Array): Promise<Uint8Array> {
+  return promisify(gzip)(bytes, { level: 1, chunkSize: 2 ** 19 });
 }
 
 /** What a store returns in place of a plain object that an encrypted archive cannot have (R96). */

@@ -13,13 +13,11 @@ import { type Loss, recordLoss } from "../archive/losses.ts";
 import { baseName } from "../archive/objects.ts";
 import type { SegmentWriter } from "../archive/writer.ts";
 import { sleep, type Timers } from "../base/environment.ts";
-import type { Store } from "../base/store.ts";
 import { Alignment, highestClock } from "./alignment.ts";
-import { BaseJob } from "./base-job.ts";
+import { type BaseEnvironment, BaseJob } from "./base-job.ts";
 import type { Expected } from "./checker.ts";
 import { FeedBuffer, type FeedOwner, mergedLines } from "./feed-buffer.ts";
-import { FatalError, type Retries } from "./retries.ts";
-import type { Source } from "./source.ts";
+import { FatalError } from "./retries.ts";
 import { type SweepScope, sweep } from "./sweep.ts";
 
 /** Feeds pause while together they buffer this many characters, except those that buffer little. */
@@ -42,11 +40,8 @@ export interface ArchiverOptions {
   readonly keyspace: string | undefined;
 }
 
-export interface AppenderParts extends ArchiverOptions {
-  readonly store: Store;
-  readonly source: Source;
+export interface AppenderParts extends ArchiverOptions, BaseEnvironment {
   readonly clock: Timers;
-  readonly retries: Retries;
   readonly log: (text: string) => void;
   readonly random: Random;
   /** Requests the next round without delay. */

@@ -418,7 +418,7 @@ describe("an archiver's health (R94)", () => {
     fixture.store.objects.delete(segmentName(tail?.head.index ?? 0));
   };
   const deletions: [string, (fixture: Fixture) => unknown][] = [
-    ["a chunk of the base", (fixture) => remove(fixture, /^bases.*000002.ndjson/)],
+    ["a chunk of the base", (fixture) => remove(fixture, /^bases.*1000001.ndjson/)],
     ["the base", (fixture) => remove(fixture, /^bases/)],
     ["a segment", (fixture) => remove(fixture, /000000000005.ndjson/)],
     ["the segment with the index", removeIndex],

@@ -27,7 +27,7 @@ const pauseMsMax = 60_000;
 const readyLagMsMax = 60_000;
 
 export type ArchiverParts = ArchiverOptions &
-  Pick<AppenderParts, "store" | "source" | "clock" | "log" | "random"> & {
+  Pick<AppenderParts, "store" | "source" | "clock" | "log" | "random" | "compress"> & {
     /** Where users of the cluster find the archive, if the store's location is relative. */
     readonly location?: string;
   };

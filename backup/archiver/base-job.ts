@@ -1,13 +1,26 @@
 import type { Base } from "../archive/archive-index.ts";
-import { BaseWriter } from "../archive/bases.ts";
+import { BaseWriter, type Put } from "../archive/bases.ts";
+import type { Compress } from "../archive/objects.ts";
 import { BackupError } from "../base/errors.ts";
 import type { Store } from "../base/store.ts";
+import { copyParts } from "../format/part-copy.ts";
 import type { Retries } from "./retries.ts";
 import type { Source } from "./source.ts";
 
 export type BaseStart = Pick<Base, "name" | "segment" | "afterMicros">;
 
-/** Dumps one keyspace, a shard at a time and without a snapshot, while its feed is being archived. */
+/** Three first bases may run together, and a node keeps 8 dumps open. */
+const partsAtOnce = 2;
+
+export interface BaseEnvironment {
+  readonly store: Store;
+  readonly source: Source;
+  readonly retries: Retries;
+  /** Default: on the thread of the feeds. */
+  readonly compress?: Compress;
+}
+
+/** Dumps the shards of one keyspace, without a snapshot, while its feed is being archived. */
 export class BaseJob {
   readonly start: BaseStart;
   /** Set when every object is durable. */
@@ -25,23 +38,36 @@ export class BaseJob {
   }
 
   /** Repeats a failed part until it succeeds or the job is cancelled. */
-  async run({ store, source, retries }: { store: Store; source: Source; retries: Retries }): Promise<void> {
+  async run({ store, source, retries, compress }: BaseEnvironment): Promise<void> {
     const what = `the base of keyspace ${this.#keyspace}`;
-    const writer = new BaseWriter(this.start, async (name, bytes) => {
+    const put: Put = async (name, bytes) => {
       // The name is this job's own, so an existing object is from an attempt whose response was lost.
       await retries.run(what, async () => this.#isCancelled || (await store.create(name, bytes)));
       if (this.#isCancelled) throw new BackupError("failed", "it was cancelled");
-    });
+    };
+    const writer = new BaseWriter(this.start, put, compress);
+    let isRetry = false;
     const step = async (): Promise<void> => {
       for (const name of writer.takeAbandoned()) await store.remove(name);
       if (this.#isCancelled) return;
-      const { nextPart } = writer;
-      if (nextPart === undefined) this.base = await writer.finish();
-      else await writer.addPart(await source.part(this.#keyspace, nextPart));
+      const start = writer.nextPart;
+      if (start === undefined) {
+        this.base = await writer.finish();
+        return;
+      }
+      await copyParts({
+        start,
+        partsAtOnce,
+        isFirstOnly: isRetry,
+        open: (from) => source.part(this.#keyspace, from),
+        store: (pieces) => writer.storePart(pieces),
+      });
+      isRetry = false;
     };
     while (!this.#isCancelled && this.base === undefined) {
       await retries.run(what, () =>
         step().catch((error: unknown) => {
+          isRetry = true;
           if (!this.#isCancelled) throw error;
         }),
       );

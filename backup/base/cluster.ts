@@ -33,6 +33,18 @@ export interface Cluster {
   withSnapshot<T>(keyspaces: readonly string[], use: (id: string) => Promise<T>): Promise<T>;
 }
 
+/** Requests that start at each of the first `addresses` in turn, so that several routers share the work. */
+export function openSpread(cluster: Cluster, addresses: number): Api {
+  const apis = Array.from({ length: addresses }, (_, rotation) => cluster.open(rotation));
+  let requests = 0;
+  const next = (): Api => apis[requests++ % addresses] as Api;
+  return {
+    call: (request) => next().call(request),
+    json: (request) => next().json(request),
+    lines: (request, endless) => next().lines(request, endless),
+  };
+}
+
 /** Fetches one document from the admin API. */
 export async function fetchOne<Name extends SchemaName>(
   cluster: Cluster,

@@ -57,9 +57,13 @@ export function checksumOf(configuration: unknown): string {
   return createHash("sha256").update(JSON.stringify(configuration)).digest("hex");
 }
 
+/** Rows are hashed in runs of this many characters, because a call costs more than the hash of a row. */
+const hashedLength = 2 ** 15;
+
 /** Parses and validates the lines of consecutive parts. */
 export class PartReader {
   #hash = createHash("sha256");
+  #unhashed = "";
   #head: PartHead | undefined;
   #keys = 0;
   #number: number | undefined;
@@ -94,16 +98,32 @@ export class PartReader {
     if (fields["key"] !== undefined) {
       const row = parseRow(fields);
       if (typeof row === "string") throw this.#damaged(row);
-      this.#hash.update(`${text}\n`);
+      this.#unhashed += `${text}\n`;
+      if (this.#unhashed.length >= hashedLength) this.#updateHash();
       this.#keys += 1;
       return { kind: "item", row, revision: Number(fields["revision"]) };
     }
     const { sha256, keys, error } = fields;
     if (error !== undefined) throw this.#damaged(plainText(asDocument(error)["detail"]));
+    this.#updateHash();
     if (keys !== this.#keys || sha256 !== this.#hash.digest("hex"))
       throw this.#damaged("its checksum does not match");
     this.#head = undefined;
     return { kind: "end", keys: this.#keys };
+  }
+
+  /**
+   * Counts and hashes rows without parsing them, for a caller that only stores what the cluster has sent.
+   * @param bytes - the same lines, each with its line feed
+   * @returns false, without any effect, unless all lines are rows
+   */
+  skipRows(lines: readonly string[], bytes: Uint8Array): boolean {
+    if (this.#head === undefined || !lines.every((line) => /^\{"key":/.test(line))) return false;
+    this.#updateHash();
+    this.#hash.update(bytes);
+    this.#keys += lines.length;
+    this.#number = (this.#number ?? 0) + lines.length;
+    return true;
   }
 
   /**
@@ -112,6 +132,11 @@ export class PartReader {
    */
   end(): void {
     if (this.#head !== undefined) throw this.#damaged("it is cut short");
+  }
+
+  #updateHash(): void {
+    this.#hash.update(this.#unhashed);
+    this.#unhashed = "";
   }
 
   #configurationIn({ configuration, configuration_sha256: sha256 }: Document): Configuration | undefined {

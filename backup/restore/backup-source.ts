@@ -17,6 +17,9 @@ import { type Selection, selectsKey, selectsKeyspace } from "./options.ts";
 import { SavedKeyspace } from "./saved-keyspace.ts";
 import { type SavedRow, type SavedRows, type Section, type Sections, savedRowOf } from "./section.ts";
 
+/** Progress is reported in steps of this many keys, because each report reads the clock. */
+const reportedKeysMax = 1_000;
+
 /** The lines of consecutive parts, in chunks. */
 type Content = AsyncIterable<readonly PartLine[]>;
 
@@ -113,9 +116,7 @@ async function directorySection(
   }
   survey.add(last);
   survey.end();
-  return survey.takeSection(async function* () {
-    for (const path of needed) yield* read(path);
-  });
+  return survey.takeSection(needed.map((path) => () => read(path)));
 }
 
 /**
@@ -139,7 +140,7 @@ async function* streamSections(
 ): AsyncIterable<Section> {
   const reader = new PartReader(name);
   const spool = new Spool(temporary);
-  const section = (): Section => survey.takeSection(() => parse(name, spool.lines()));
+  const section = (): Section => survey.takeSection([() => parse(name, spool.lines())]);
   try {
     for await (const lines of decodeLines(name, chunks)) {
       let spooled = 0;
@@ -200,6 +201,7 @@ class Survey {
   /** When the first and the last part were read. */
   #times: readonly string[] = [];
   #lastRevision = 0;
+  #unreportedKeys = 0;
   /** Set while the last line that was added ends the backup. */
   #complete: Extract<PartLine, { kind: "complete" }> | undefined;
 
@@ -218,8 +220,10 @@ class Survey {
         selectsKeyspace(this.#selection, last.name) && selectsKey(this.#selection, line.row.key);
       last.addRow(line.row, isSelected);
       if (isSelected) this.selectedKeys += 1;
-      this.#onKeys(1);
-    } else if (line.kind === "head") {
+      this.#unreportedKeys += 1;
+      if (this.#unreportedKeys === reportedKeysMax) this.#report();
+    } else if (line.kind === "end") this.#report();
+    else if (line.kind === "head") {
       const { head } = line;
       this.#order.add(head, file);
       // The revision of a part is its shard's clock.
@@ -232,9 +236,13 @@ class Survey {
     }
   }
 
-  /** The section of the parts that were added since the last call. */
-  takeSection(content: () => Content): Section {
+  /**
+   * The section of the parts that were added since the last call.
+   * @param contents - each reads some of those parts
+   */
+  takeSection(contents: readonly (() => Content)[]): Section {
     const selection = this.#selection;
+    const shards = contents.map((content) => () => rowsOf(content(), selection));
     return {
       asOf: this.#times.join(" to "),
       lastRevision: this.#lastRevision,
@@ -242,8 +250,16 @@ class Survey {
       configuration: this.#complete?.configuration,
       keyspaces: this.#keyspaces.splice(0).filter(({ name }) => selectsKeyspace(selection, name)),
       isSorted: false,
-      rows: () => rowsOf(content(), selection),
+      shards,
+      async *rows() {
+        for (const rows of shards) yield* rows();
+      },
     };
+  }
+
+  #report(): void {
+    this.#onKeys(this.#unreportedKeys);
+    this.#unreportedKeys = 0;
   }
 
   end(): void {

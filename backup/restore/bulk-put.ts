@@ -159,10 +159,12 @@ export async function putAll(
         else if (isConflict(problem)) conflicts.push([i, row, Number(problem.revision)]);
         else if (failureOf(problem, true) === "unknown") markUnknown(i);
       }
-      for (const [i, row, revision] of conflicts) {
-        const isOwn = outcomes[i] === unknown && (await holds(api, base, row));
-        outcomes[i] = isOwn ? written : { kind: "conflict", revision };
-      }
+      const doubted = conflicts.filter(([i]) => outcomes[i] === unknown).map(([, row]) => row);
+      for (const [i, , revision] of conflicts)
+        if (outcomes[i] !== unknown) outcomes[i] = { kind: "conflict", revision };
+      const own = await heldAmong(api, base, doubted);
+      for (const [i, row, revision] of conflicts)
+        outcomes[i] = own.has(row) ? written : { kind: "conflict", revision };
       const failed = problems.flatMap((problem, at) =>
         problem === undefined || isConflict(problem) ? [] : [{ problem, key: sent[at]?.[1].key }],
       );
@@ -226,7 +228,10 @@ async function send(
   const results = await runBatch(
     api,
     base,
-    () => rows.map((row) => operationOf(row, wallMs(clock))),
+    () => {
+      const nowMs = wallMs(clock);
+      return rows.map((row) => operationOf(row, nowMs));
+    },
     onUnknown,
   );
   return results.map(({ error }) => (error === undefined ? undefined : asDocument(error)));
@@ -280,6 +285,24 @@ function singlePut(base: string, row: Row, nowMs: number): Request {
   else if (ifRevision !== undefined) headers["if-match"] = `"${ifRevision}"`;
   const query = { key: bytesOf(key), ttl: ttlOf(row, nowMs) };
   return { method: "PUT", path: `${base}/kv`, query, headers, body: bytesOf(value) };
+}
+
+/** The writes whose keys are as they would leave them. A key that one batch cannot read is read alone. */
+async function heldAmong(api: Api, base: string, writes: readonly Write[]): Promise<ReadonlySet<Write>> {
+  const gets = writes.map(({ key }) => ({ get: { key } }));
+  const results = writes.length > 1 ? await runBatch(api, base, () => gets) : [];
+  const held = new Set<Write>();
+  for (const [i, write] of writes.entries()) {
+    const found = results[i]?.["value"] as JsonBytes | null | undefined;
+    if (found === undefined ? await holds(api, base, write) : leaves(write, found)) held.add(write);
+  }
+  return held;
+}
+
+/** @param found - null for an absent key */
+function leaves({ value }: Write, found: JsonBytes | null): boolean {
+  if (value === undefined || found === null) return value === undefined && found === null;
+  return Buffer.compare(bytesOf(value), bytesOf(found)) === 0;
 }
 
 /** Whether the key is as the write would leave it. */

@@ -214,7 +214,7 @@ export class Restorer {
   }
 
   async *#missingJobs(section: Section): AsyncIterable<Job> {
-    for await (const { keyspace, rows } of batchesIn(section)) {
+    for await (const { keyspace, rows } of batchesIn(section, batchesInFlightMax)) {
       const target = this.#targets.get(keyspace)?.target;
       const run = async (): Promise<void> => {
         const writes = (await target?.planMissing(rows, !this.#floor.isNeeded)) ?? [];

@@ -46,15 +46,40 @@ export interface Section {
   readonly isSorted: boolean;
   /** Each key once, including the expired ones. A batch of writes ends at each `undefined`. */
   rows(): AsyncIterable<SavedRows | undefined>;
+  /** The same rows by shard, if the source can read those independently. */
+  readonly shards?: readonly Section["rows"][];
 }
 
-/** Regroups a section's rows into batches that the cluster accepts. */
-export async function* batchesIn(section: Section): AsyncIterable<SavedRows> {
+/**
+ * Regroups a section's rows into batches that the cluster accepts. Consecutive batches come from different
+ * shards where possible, so that those in flight have different leaders.
+ */
+export async function* batchesIn(
+  section: Pick<Section, "rows" | "shards">,
+  shardsAtOnce: number,
+): AsyncIterable<SavedRows> {
+  const waiting = [...(section.shards ?? [() => section.rows()])];
+  const open = new Set<AsyncGenerator<SavedRows, void>>();
+  try {
+    while (waiting.length > 0 || open.size > 0) {
+      for (const rows of waiting.splice(0, shardsAtOnce - open.size)) open.add(batched(rows()));
+      for (const batches of open) {
+        const next = await batches.next();
+        if (next.done === true) open.delete(batches);
+        else yield next.value;
+      }
+    }
+  } finally {
+    for (const batches of open) await batches.return();
+  }
+}
+
+async function* batched(source: AsyncIterable<SavedRows | undefined>): AsyncGenerator<SavedRows, void> {
   const batcher = new Batcher<SavedRow>();
   let keyspace = "";
   const filled = (rows: readonly SavedRow[] | undefined): readonly SavedRows[] =>
     rows === undefined ? [] : [{ keyspace, rows }];
-  for await (const some of section.rows()) {
+  for await (const some of source) {
     if (some?.keyspace !== keyspace) yield* filled(batcher.take());
     keyspace = some?.keyspace ?? keyspace;
     for (const row of some?.rows ?? []) {

@@ -1,35 +1,23 @@
 import { join } from "node:path";
-import { type Backoff, backoffMs } from "#client/backoff";
 import { basePath } from "#proto/responses";
 import { plural } from "#runtime";
-import { type Api, getCluster, listKeyspaces, type Query } from "../base/cluster.ts";
+import { type Api, getCluster, listKeyspaces, openSpread, type Query } from "../base/cluster.ts";
 import { type Environment, wallMs } from "../base/environment.ts";
-import { BackupError, hasCode, KeyError } from "../base/errors.ts";
+import { BackupError, KeyError } from "../base/errors.ts";
 import type { Files } from "../base/files.ts";
 import { ConfigurationReader } from "../configuration/reader.ts";
 import { encryptedFiles, writeEncrypted } from "../encryption/encrypted-files.ts";
 import type { Keyring } from "../encryption/keyring.ts";
 import { type Configuration, limitedTo } from "../format/configuration.ts";
-import { checksumOf, type PartHead, PartOrder } from "../format/parts.ts";
-import { checkPart, completeName, partPath, partsIn, writePart } from "./part-files.ts";
-
-/** Back-off before each retry of a part. A retry reads the whole part again. */
-const partBackoff: Backoff = { minMs: 200, maxMs: 5_000, growth: 5 };
-const partRetriesMax = 3;
-
-export interface BackedUp {
-  readonly keyspace: string;
-  readonly parts: number;
-  readonly keys: number;
-  /** The times of the oldest and the newest snapshot among its parts. */
-  readonly from: string;
-  readonly to: string;
-  /** All parts of all keyspaces show the same point in time. */
-  readonly consistent?: true;
-}
-
-/** Receives the file of a complete part. */
-type PartSink = (path: string) => Promise<void>;
+import { checksumOf } from "../format/parts.ts";
+import {
+  type BackedUp,
+  type BackupEnvironment,
+  KeyspaceBackup,
+  type PartSink,
+  partsAtOnce,
+} from "./keyspace-backup.ts";
+import { completeName, partsIn } from "./part-files.ts";
 
 export interface BackupOptions {
   /** Undefined: all keyspaces. */
@@ -40,10 +28,6 @@ export interface BackupOptions {
   readonly isConsistent: boolean;
   /** Encrypts the backup. */
   readonly keyring?: Keyring | undefined;
-}
-
-export interface BackupEnvironment extends Environment {
-  readonly files: Files;
 }
 
 /**
@@ -118,6 +102,7 @@ async function backUp(
 ): Promise<readonly BackedUp[]> {
   const { cluster, clock } = context;
   const api = cluster.open();
+  const spread = openSpread(cluster, partsAtOnce);
   const wanted = options.keyspace;
   const all = await listKeyspaces(api);
   const names = all.flatMap(({ name }) => (name === undefined ? [] : [name]));
@@ -127,8 +112,10 @@ async function backUp(
   for (const name of names) await checkKey(context.files, join(folder, name));
   const backUpAll = async (state: Query): Promise<readonly BackedUp[]> => {
     const done: BackedUp[] = [];
-    for (const name of chosen)
-      done.push(await backUpKeyspace(context, api, { name, folder: join(folder, name), take, state }));
+    for (const name of chosen) {
+      const job = { api: spread, name, folder: join(folder, name), take, state };
+      done.push(await new KeyspaceBackup(context, job).run());
+    }
     return done;
   };
   const backUpInstant = async (state: Query, ms: number): Promise<readonly BackedUp[]> => {
@@ -179,84 +166,4 @@ async function discardParts({ files, log }: BackupEnvironment, folder: string): 
     log(`${folder}: replacing the ${plural(parts.length, "part")} of an unfinished backup`);
   // The last part goes first, so that an interruption leaves no gap.
   for (const path of [...parts].reverse()) await files.remove(path);
-}
-
-interface KeyspaceJob {
-  readonly name: string;
-  readonly folder: string;
-  readonly take: PartSink;
-  /** Selects a snapshot or a past time; empty for the present. */
-  readonly state: Query;
-}
-
-/** Resumes after the parts that an earlier run completed. */
-async function backUpKeyspace(
-  context: BackupEnvironment,
-  api: Api,
-  { name, folder, take, state }: KeyspaceJob,
-): Promise<BackedUp> {
-  const { files } = context;
-  // Owner only: the backup holds data that the API serves only with a token.
-  await files.createFolder(folder);
-  const existing = await partsIn(files, folder);
-  const order = new PartOrder();
-  const sum = { keyspace: name, parts: 0, keys: 0, from: "", to: "" };
-  let previous: PartHead | undefined;
-  for (let part = ""; sum.parts === 0 || part !== ""; ) {
-    const path = existing[sum.parts] ?? partPath(folder, sum.parts + 1);
-    if (sum.parts >= existing.length) await fetchPart(context, api, { name, state, part, path });
-    const checked = await checkPart(files, path);
-    if (previous !== undefined) checkSameHistory(previous, checked);
-    previous = checked;
-    order.add(checked);
-    await take(path);
-    const { end, keys, at } = checked;
-    part = end;
-    sum.parts += 1;
-    sum.keys += keys;
-    sum.from = sum.from === "" || at < sum.from ? at : sum.from;
-    sum.to = at > sum.to ? at : sum.to;
-  }
-  return sum;
-}
-
-/**
- * Parts of different histories describe no state that ever existed, and their boundaries may not even refer
- * to the same keys.
- * @throws BackupError
- */
-function checkSameHistory(previous: PartHead, next: PartHead): void {
-  const { origin = next.origin, partition } = previous;
-  if (partition === next.partition && origin === (next.origin ?? origin)) return;
-  throw new BackupError(
-    "failed",
-    `keyspace ${next.keyspace} was recovered or re-created after this backup started, or this is another cluster: start a new backup, in an empty directory`,
-  );
-}
-
-async function fetchPart(
-  { files, log, sleep }: BackupEnvironment,
-  api: Api,
-  {
-    name,
-    state,
-    part,
-    path,
-  }: Pick<KeyspaceJob, "name" | "state"> & Readonly<Record<"part" | "path", string>>,
-): Promise<void> {
-  const query = { part: part === "" ? undefined : part, ...state };
-  for (let retries = 0; ; retries++) {
-    try {
-      return await writePart(
-        files,
-        path,
-        await api.lines({ method: "GET", path: `${basePath(name)}/backup`, query }),
-      );
-    } catch (error) {
-      const isGone = hasCode(error, "snapshot_gone") || hasCode(error, "compacted");
-      if (retries === partRetriesMax || isGone || !(error instanceof BackupError)) throw error;
-      log(`${name}: ${error.message}; retrying`);
-      await sleep(backoffMs(partBackoff, retries));
-    }
-  }
 }

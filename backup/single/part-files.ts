@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { decodeLines, TextError } from "#runtime";
 import { BackupError } from "../base/errors.ts";
 import type { Files } from "../base/files.ts";
+import type { CheckedPart } from "../format/part-copy.ts";
 import { type PartHead, PartReader } from "../format/parts.ts";
 
 /** The file that marks a backup as complete. */
@@ -13,10 +14,9 @@ export const completeName = "backup.json";
 
 /**
  * Validates the file of one part.
- * @returns its header and key count
  * @throws BackupError
  */
-export async function checkPart(files: Files, path: string): Promise<PartHead & { readonly keys: number }> {
+export async function checkPart(files: Files, path: string): Promise<CheckedPart> {
   const reader = new PartReader(path);
   let head: PartHead | undefined;
   let keys: number | undefined;
@@ -32,23 +32,18 @@ export async function checkPart(files: Files, path: string): Promise<PartHead & 
     throw error instanceof TextError ? new BackupError("failed", error.message) : error;
   }
   reader.end();
-  if (head !== undefined && keys !== undefined) return { ...head, keys };
+  if (head !== undefined && keys !== undefined) return { head, keys };
   throw new BackupError("failed", `${path}: not a part of a backup`);
 }
 
-/** Streams a part to a temporary file, and renames that to `path` after it is synced and validated. */
-export async function writePart(
-  files: Files,
-  path: string,
-  lines: AsyncIterable<readonly string[]>,
-): Promise<void> {
-  const unfinished = `${path}.unfinished`;
-  async function* texts(): AsyncIterable<string> {
-    for await (const some of lines) yield some.map((line) => `${line}\n`).join("");
-  }
-  await files.write(unfinished, texts());
-  await checkPart(files, unfinished);
-  await files.rename(unfinished, path);
+/** A part has this name until it is synced and validated, and all earlier ones are complete. */
+export function unfinishedPath(path: string): string {
+  return `${path}.unfinished`;
+}
+
+export async function removeUnfinishedParts(files: Files, folder: string): Promise<void> {
+  for (const { name } of await files.list(folder))
+    if (/^\d+\.ndjson\.unfinished$/.test(name)) await files.remove(join(folder, name));
 }
 
 /** File names sort in the order of the parts. */

@@ -8,6 +8,7 @@ import { openArchive } from "../archive/reader.ts";
 import { transactionLine } from "../archive/segments.ts";
 import { ensureArchive, SegmentWriter } from "../archive/writer.ts";
 import type { Store } from "../base/store.ts";
+import { copyParts } from "../format/part-copy.ts";
 import type { PartHead } from "../format/parts.ts";
 
 /** Common to all fixtures, so that their archives have different ids. */
@@ -139,7 +140,13 @@ export class ArchiveFixture {
     );
     for (const { head, rows } of parts) {
       const lines = partLines({ keyspace: name, partition: keyspace.partition, ...head }, rows);
-      await writer.addPart(lines.map((line) => [line]));
+      await copyParts({
+        start: head.start ?? "",
+        partsAtOnce: 1,
+        isFirstOnly: true,
+        open: async () => lines.map((line) => [line]),
+        store: (pieces) => writer.storePart(pieces),
+      });
     }
     this.#index = addBase(this.#index, id, await writer.finish());
   }

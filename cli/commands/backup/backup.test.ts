@@ -89,6 +89,17 @@ describe("kvorum backup", () => {
     expect(again).toMatchObject({ code: 1, err: expect.stringContaining("use another directory") });
   });
 
+  it("discards the parts after a failed one, whose shard may have other bounds at the retry (R80)", async () => {
+    const merged = partOf("default", ["", ""], item("a", 5), item("b", 7));
+    const responses = [first.replace("of aa", "damaged"), merged];
+    fixture.respond = (request) =>
+      request.url === "/v1/backup" ? { body: responses.shift() ?? "" } : serving(request);
+    expect((await fixture.kvorum(["backup", folder])).out).toContain("default: 2 keys in 1 part");
+    expect(urls()).toContain("/v1/backup?part=62");
+    expect(readdirSync(join(folder, "default"))).toEqual(["000001.ndjson"]);
+    expect(readFileSync(join(folder, "default", "000001.ndjson"), "utf8")).toBe(merged);
+  });
+
   it("--consistent reads every part from one snapshot, replaces earlier parts, and deletes the snapshot", async () => {
     let isGone = true;
     fixture.respond = (request) => {
@@ -346,10 +357,22 @@ describe("kvorum restore", () => {
   const created = (): readonly unknown[] =>
     posts().flatMap(({ url, body }) => (url === "/v1/admin/keyspaces" ? [JSON.parse(body)] : []));
 
+  it("restores the shards of a directory together, each in batches of its own (R81)", async () => {
+    const items = (prefix: string): object[] => Array.from({ length: 1_001 }, (_, i) => item(prefix + i, 5));
+    mkdirSync(join(folder, "default"));
+    writeFileSync(join(folder, "default", "000001.ndjson"), partOf("default", ["", "62"], ...items("a")));
+    writeFileSync(join(folder, "default", "000002.ndjson"), partOf("default", ["62", ""], ...items("b")));
+    writeFileSync(join(folder, "backup.json"), ndjson({ complete: true, parts: 2 }));
+    fixture.respond = holding({});
+    expect((await fixture.kvorum(["restore", folder])).out).toBe("restored 2002 keys\n");
+    expect(posts()).toHaveLength(4);
+  });
+
   it("counts its own writes as restored after a lost response", async () => {
     fixture.respond = (request) => {
-      if (request.url.startsWith("/v1/kv?"))
-        return { body: request.url.endsWith("=%61") ? "of a" : "a user's" };
+      if (request.url.startsWith("/v1/kv?")) return { body: "of a" };
+      const results = [{ error: { code: "request_too_large" } }, { value: "a user's" }];
+      if (request.body.includes('"get"')) return { body: JSON.stringify({ results }) };
       return request.method === "POST" && posts().length === 1
         ? "hang up"
         : holding({ a: 99, aa: 99 })(request);

@@ -1,5 +1,5 @@
 import type { AddressInfo } from "node:net";
-import { Archiver, type ArchiverOptions, clusterSource, serveMetrics } from "#backup";
+import { Archiver, type ArchiverOptions, clusterSource, gzipInThreadPool, serveMetrics } from "#backup";
 import { addressText } from "#node/config";
 import { errorCode } from "#proto/responses";
 import { keyspace } from "../../args/flags.ts";
@@ -39,6 +39,7 @@ export const followCluster: Run = async (context) => {
     clock,
     log,
     random,
+    compress: gzipInThreadPool,
   });
   const address = values.get(metrics);
   const server =

@@ -93,6 +93,7 @@ describe("the counts of a restore are true (R81)", () => {
     loseResponse(1);
     expect((await restore(backupOf({ default: rows }))).out).toBe("restored 186 keys, left 288 unchanged\n");
     expect(store.written).toHaveLength(186);
+    expect(fixture.requests.filter(({ url }) => url.includes("/kv?"))).toEqual([]);
   });
 
   it("after a lost response to an overwrite", async () => {

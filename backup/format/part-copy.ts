@@ -1,0 +1,113 @@
+/**
+ * Copies the parts of a keyspace from a cluster, several at a time (ADR 87). The header of a part says where
+ * the next one starts, so that one is requested as soon as the header has arrived.
+ * @module
+ */
+import { BackupError } from "../base/errors.ts";
+import { type PartHead, type PartLine, PartReader } from "./parts.ts";
+
+type Lines = AsyncIterable<readonly string[]> | Iterable<readonly string[]>;
+
+/** A part that is complete, and whose checksum matches. */
+export interface CheckedPart {
+  readonly head: PartHead;
+  readonly keys: number;
+}
+
+/** Makes a stored part count. Parts are committed in order, and none after one that has failed. */
+export type CommitPart = (part: CheckedPart) => Promise<void> | void;
+
+export interface PartCopy {
+  /** The start of the first part to copy, in hex. */
+  readonly start: string;
+  readonly partsAtOnce: number;
+  /** Copies only the first part. A retry does, because the others may have caused the failure. */
+  readonly isFirstOnly: boolean;
+  open(start: string): Promise<Lines>;
+  /**
+   * Stores a part provisionally. Each piece has whole lines.
+   * @param index - counts the parts of this copy from 0
+   */
+  store(pieces: AsyncIterable<Uint8Array>, index: number): Promise<CommitPart>;
+}
+
+/**
+ * After a failure, the parts that follow the failed one are useless: its shard may have other bounds at the
+ * next attempt. Nothing is in flight when the call ends, so the caller can remove what was not committed.
+ * @throws the error of the first part that failed
+ */
+export async function copyParts(copy: PartCopy): Promise<void> {
+  if (copy.isFirstOnly) return new Transfer(copy, copy.start, 0).commit();
+  const transfers: Transfer[] = [];
+  let start: string | undefined = copy.start;
+  let index = 0;
+  try {
+    while (start !== undefined || transfers.length > 0) {
+      if (start !== undefined && transfers.length < copy.partsAtOnce) {
+        const transfer: Transfer = new Transfer(copy, start, index++);
+        transfers.push(transfer);
+        start = await transfer.nextStart;
+      } else await transfers.shift()?.commit();
+    }
+  } finally {
+    await Promise.allSettled(transfers.map((transfer) => transfer.cancel()));
+  }
+}
+
+/** One attempt at one part. */
+class Transfer {
+  /** Undefined if the part is the last, or has failed before its header. */
+  readonly nextStart: Promise<string | undefined>;
+  readonly #stored: Promise<CommitPart>;
+  #resolveNextStart: (start: string | undefined) => void = () => {};
+  #head: PartHead | undefined;
+  #keys: number | undefined;
+  #isCancelled = false;
+
+  constructor(copy: PartCopy, start: string, index: number) {
+    this.nextStart = new Promise((resolve) => {
+      this.#resolveNextStart = resolve;
+    });
+    this.#stored = copy.store(
+      this.#checked(() => copy.open(start)),
+      index,
+    );
+    const ended = (): void => this.#resolveNextStart(undefined);
+    this.#stored.then(ended, ended);
+  }
+
+  /** Waits for the end of the part. */
+  async commit(): Promise<void> {
+    const commit = await this.#stored;
+    if (this.#head === undefined || this.#keys === undefined)
+      throw new BackupError("failed", "the cluster's response is not a part of a backup");
+    await commit({ head: this.#head, keys: this.#keys });
+  }
+
+  /** Settles when the transfer has ended, which is at its next lines. */
+  async cancel(): Promise<void> {
+    this.#isCancelled = true;
+    await this.#stored;
+  }
+
+  /** The request waits for the first read, so that a store that cannot start leaves no response open. */
+  async *#checked(open: () => Promise<Lines>): AsyncIterable<Uint8Array> {
+    const reader = new PartReader("the cluster's response");
+    let number = 0;
+    for await (const lines of await open()) {
+      if (this.#isCancelled) throw new BackupError("failed", "an earlier part has failed");
+      const piece = Buffer.from(`${lines.join("\n")}\n`);
+      if (reader.skipRows(lines, piece)) number += lines.length;
+      else for (const text of lines) this.#note(reader.take({ number: ++number, text }));
+      yield piece;
+    }
+    reader.end();
+  }
+
+  #note(line: PartLine): void {
+    if (line.kind === "end") this.#keys = line.keys;
+    if (line.kind !== "head") return;
+    this.#head = line.head;
+    this.#resolveNextStart(line.head.end === "" ? undefined : line.head.end);
+  }
+}

@@ -1,0 +1,143 @@
+import { type Backoff, backoffMs } from "#client/backoff";
+import { basePath } from "#proto/responses";
+import type { Api, Query } from "../base/cluster.ts";
+import type { Environment } from "../base/environment.ts";
+import { BackupError, hasCode } from "../base/errors.ts";
+import type { Files } from "../base/files.ts";
+import { type CheckedPart, copyParts } from "../format/part-copy.ts";
+import { type PartHead, PartOrder } from "../format/parts.ts";
+import { checkPart, partPath, partsIn, removeUnfinishedParts, unfinishedPath } from "./part-files.ts";
+
+/** A node keeps 8 dumps open, which is enough for two backups and the base of an archive. */
+export const partsAtOnce = 3;
+/** Back-off before each retry of a part. A retry reads the whole part again. */
+const partBackoff: Backoff = { minMs: 200, maxMs: 5_000, growth: 5 };
+const partRetriesMax = 3;
+
+export interface BackedUp {
+  readonly keyspace: string;
+  readonly parts: number;
+  readonly keys: number;
+  /** The times of the oldest and the newest snapshot among its parts. */
+  readonly from: string;
+  readonly to: string;
+  /** All parts of all keyspaces show the same point in time. */
+  readonly consistent?: true;
+}
+
+/** Receives the file of a complete part. */
+export type PartSink = (path: string) => Promise<void>;
+
+export interface BackupEnvironment extends Environment {
+  readonly files: Files;
+}
+
+interface KeyspaceJob {
+  readonly api: Api;
+  readonly name: string;
+  readonly folder: string;
+  readonly take: PartSink;
+  /** Selects a snapshot or a past time; empty for the present. */
+  readonly state: Query;
+}
+
+/** Writes the parts of one keyspace. Its complete parts never have a gap, so a later run can resume. */
+export class KeyspaceBackup {
+  readonly #context: BackupEnvironment;
+  readonly #job: KeyspaceJob;
+  readonly #order = new PartOrder();
+  readonly #sum = { parts: 0, keys: 0, from: "", to: "" };
+  #last: PartHead | undefined;
+  /** Stays set if a complete part is rejected or cannot be passed on, which no retry would change. */
+  #isAdding = false;
+
+  constructor(context: BackupEnvironment, job: KeyspaceJob) {
+    this.#context = context;
+    this.#job = job;
+  }
+
+  async run(): Promise<BackedUp> {
+    const { files } = this.#context;
+    const { name, folder } = this.#job;
+    // Owner only: the backup holds data that the API serves only with a token.
+    await files.createFolder(folder);
+    for (const path of await partsIn(files, folder))
+      if (!this.#isComplete) await this.#add(await checkPart(files, path), path);
+    try {
+      while (!this.#isComplete) await this.#advance();
+    } finally {
+      await removeUnfinishedParts(files, folder);
+    }
+    return { keyspace: name, ...this.#sum };
+  }
+
+  get #isComplete(): boolean {
+    return this.#last?.end === "";
+  }
+
+  /** Adds at least one part. */
+  async #advance(): Promise<void> {
+    const { log, sleep } = this.#context;
+    for (let retries = 0; ; retries++) {
+      try {
+        return await this.#copy(retries > 0);
+      } catch (error) {
+        const isFinal = this.#isAdding || hasCode(error, "snapshot_gone") || hasCode(error, "compacted");
+        if (retries === partRetriesMax || isFinal || !(error instanceof BackupError)) throw error;
+        log(`${this.#job.name}: ${error.message}; retrying`);
+        await sleep(backoffMs(partBackoff, retries));
+      }
+    }
+  }
+
+  #copy(isRetry: boolean): Promise<void> {
+    const { files } = this.#context;
+    const { api, name, folder, state } = this.#job;
+    const firstNumber = this.#sum.parts + 1;
+    return copyParts({
+      start: this.#last?.end ?? "",
+      partsAtOnce,
+      isFirstOnly: isRetry,
+      open: (start) => {
+        const query = { part: start === "" ? undefined : start, ...state };
+        return api.lines({ method: "GET", path: `${basePath(name)}/backup`, query });
+      },
+      store: async (pieces, index) => {
+        const path = partPath(folder, firstNumber + index);
+        await files.write(unfinishedPath(path), pieces);
+        return async (part) => {
+          await files.rename(unfinishedPath(path), path);
+          await this.#add(part, path);
+        };
+      },
+    });
+  }
+
+  async #add({ head, keys }: CheckedPart, path: string): Promise<void> {
+    this.#isAdding = true;
+    if (this.#last !== undefined) checkSameHistory(this.#last, head);
+    this.#order.add(head);
+    await this.#job.take(path);
+    this.#isAdding = false;
+    this.#last = head;
+    const sum = this.#sum;
+    sum.parts += 1;
+    sum.keys += keys;
+    if (sum.from === "" || head.at < sum.from) sum.from = head.at;
+    if (head.at > sum.to) sum.to = head.at;
+  }
+}
+
+/**
+ * Parts of different histories describe no state that ever existed, and their boundaries may not even refer
+ * to the same keys.
+ * @throws BackupError
+ */
+function checkSameHistory(previous: PartHead, next: PartHead): void {
+  const { origin = next.origin, partition } = previous;
+  if (partition === next.partition && origin === (next.origin ?? origin)) return;
+  throw new BackupError(
+    "failed",
+    `keyspace ${next.keyspace} was recovered or re-created after this backup started, or this is another cluster: start a new backup, in an empty directory`,
+  );
+}
