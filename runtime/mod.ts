@@ -11,6 +11,7 @@ export { fnv1a, fnv1aText } from "./fnv.ts";
 export { IdleSampler } from "./idle-sampler.ts";
 export { InvariantError, invariant, unreachable } from "./invariant.ts";
 export { type Logger, silentLogger } from "./logger.ts";
+export { Pace } from "./pace.ts";
 export { plural } from "./plural.ts";
 export { pushed } from "./pushed.ts";
 export { cryptoRandom, type Random, seededRandom } from "./random.ts";

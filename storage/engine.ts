@@ -122,6 +122,21 @@ export const noCaches: Caches = {
   indexMemory: () => undefined,
 };
 
+/** How far flushes and compactions lag behind the writes, and what writers must do about it (R102). */
+export interface WritePressure {
+  /** 0 while writes are unlimited, and 1 when the store is *stalled*: a write to RocksDB might block. */
+  readonly debtShare: number;
+  /** The files in level 0, and the bytes that compactions have yet to rewrite, of the worst family. */
+  readonly level0Files: number;
+  readonly pendingBytes: number;
+  /** The rate that each source of writes should keep to: infinite without debt, and 0 in a stall. */
+  readonly bytesPerS: number;
+  /** The journal bytes that a stall has kept in memory. */
+  readonly backlogBytes: number;
+  /** The backlog has reached its limit. Writes still succeed, but only those of elections should be made. */
+  readonly isFull: boolean;
+}
+
 /** Measures and frees an engine's space. The members are closures, so a layer can copy and replace them. */
 export interface Maintenance {
   /**
@@ -141,6 +156,8 @@ export interface Maintenance {
    * compacted since the engine was opened.
    */
   readonly reclamation: () => { readonly garbageBytes: number; readonly compactions: number };
+  /** Needs no I/O. Absent in an engine that never stalls, so use `pressureOf`. */
+  readonly pressure?: () => WritePressure;
   /**
    * Moves all earlier writes into the tables, and deletes the logs that held them. Reads and writes continue
    * meanwhile. An error is a `StorageError`, after which no write succeeds (R8). `done` may not run if the

@@ -10,6 +10,7 @@ export { CachedEngine } from "./cache/cached-engine.ts";
 export { Ballast, createBallast, releaseBallast } from "./disk/ballast.ts";
 export { measureDataDirectory } from "./disk/disk-usage.ts";
 export { openFilesLimit, storeFilesMax } from "./disk/open-files.ts";
+export type { WritePressure } from "./engine.ts";
 export {
   type Batch,
   type Caches,
@@ -42,6 +43,7 @@ export {
 export { type FreeSpaceLevel, freeSpaceLevelOf, lowSpaceThresholdBytes } from "./limits/free-space.ts";
 export type { JournalLimits } from "./limits/journal.ts";
 export { memoryBytesMin } from "./limits/memory-plan.ts";
+export { noPressure, pressureOf } from "./limits/write-pressure.ts";
 export { compactAll } from "./reclaim/full-compaction.ts";
 export { liveBytes } from "./reclaim/plan.ts";
 export { openRocks } from "./rocks/rocks.ts";

@@ -374,8 +374,22 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: kvorum, instance: a, kind: slow_disk }
             exp_annotations:
-              summary: The disk of a syncs much more slowly than the others.
+              summary: The disk of a writes much more slowly than the others.
               runbook: docs/guides/monitoring.md#kvorumslowdisk
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_storage_debt_ratio{job="kvorum", instance="a"}
+        values: 0.1x20 0.6x20
+    alert_rule_test:
+      - { alertname: KvorumWritesThrottled, eval_time: 25m }
+      - alertname: KvorumWritesThrottled
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a }
+            exp_annotations:
+              summary: Compactions on a cannot keep up, so writes are slowed.
+              runbook: docs/guides/monitoring.md#kvorumwritesthrottled
 
   - interval: 1m
     input_series:

@@ -191,8 +191,15 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "The disk of {{ $labels.instance }} syncs much more slowly than the others."
+          summary: "The disk of {{ $labels.instance }} writes much more slowly than the others."
           runbook: docs/guides/monitoring.md#kvorumslowdisk
+      - alert: KvorumWritesThrottled
+        expr: avg_over_time(kvorum_storage_debt_ratio{job=~".*kvorum.*"}[5m]) > 0.25
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Compactions on {{ $labels.instance }} cannot keep up, so writes are slowed."
+          runbook: docs/guides/monitoring.md#kvorumwritesthrottled
       - alert: KvorumCacheTooSmall
         expr: |
           rate(kvorum_cache_misses_total{job=~".*kvorum.*", cache="block"}[15m]) > 1000

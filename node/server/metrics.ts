@@ -4,7 +4,7 @@
  */
 import { type ApiType, diskConditions, placementGroup } from "#proto";
 import type { MetricValues } from "#router/http";
-import type { CacheUsage } from "#storage";
+import { type CacheUsage, pressureOf } from "#storage";
 import type { AssembledNode, AssembledRouter } from "../mod.ts";
 
 export function transportValues({ mesh, rpc }: AssembledNode | AssembledRouter): MetricValues {
@@ -109,6 +109,7 @@ export function nodeValues(node: AssembledNode, memoryBytes: number): MetricValu
 
 function storageValues({ disk, engine }: AssembledNode, memoryBytes: number): MetricValues {
   const caches = Object.entries(engine.caches.usage());
+  const pressure = pressureOf(engine);
   const indexes = engine.caches.indexMemory();
   const { garbageBytes, compactions } = engine.maintenance.reclamation();
   const byCache = (field: keyof CacheUsage): Record<string, number> =>
@@ -127,6 +128,10 @@ function storageValues({ disk, engine }: AssembledNode, memoryBytes: number): Me
     kvorum_storage_disk_bytes: disk.usage,
     kvorum_storage_reclaimable_bytes: garbageBytes,
     kvorum_storage_compactions_total: compactions,
+    kvorum_storage_debt_ratio: pressure.debtShare,
+    kvorum_storage_pending_compaction_bytes: pressure.pendingBytes,
+    kvorum_storage_level0_files: pressure.level0Files,
+    kvorum_storage_backlog_bytes: pressure.backlogBytes,
   };
 }
 

@@ -51,6 +51,8 @@ export interface HostLimits {
   /** Maximum number of unacknowledged chunks per snapshot stream. */
   readonly snapshotWindowChunks: number;
   readonly snapshotBytesPerS: number;
+  /** A store that accepts less than this slows a group's writes only if the quorum needs it (R102). */
+  readonly pacedBytesPerSMin: number;
   /** Rows deleted or installed in one slice (R13). */
   readonly sliceRows: number;
   /** Maximum number of campaigns started per tick after a node becomes suspected (R20). */
@@ -78,6 +80,7 @@ export const defaultLimits: HostLimits = {
   snapshotChunkBytes: 64 * 1024,
   snapshotWindowChunks: 8,
   snapshotBytesPerS: 32 * mebibyte,
+  pacedBytesPerSMin: mebibyte / 4,
   sliceRows: 1000,
   campaignsPerTick: 128,
   wakeWindow: 256,

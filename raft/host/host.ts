@@ -6,7 +6,7 @@ import type { ReadDone } from "./group/reads.ts";
 import type { ProposeDone } from "./group/waiters.ts";
 import type { HostOptions, HostStats } from "./options.ts";
 import { type HostParts, makeParts } from "./parts.ts";
-import type { GroupHost, GroupSpaceStatus, GroupView, ReplicaInit } from "./types.ts";
+import type { GroupHost, GroupSpaceStatus, GroupView, ReplicaInit, WriteLimit } from "./types.ts";
 
 /** Runs all Raft groups of a node. Requests are queued on their group and processed by the next turn. */
 export class Host implements GroupHost {
@@ -99,6 +99,11 @@ export class Host implements GroupHost {
   propose(id: GroupId, command: Uint8Array, done: ProposeDone): void {
     const group = this.#take(id, done);
     if (group === undefined) return;
+    // Commands that pass no admission, such as expiries, must not fill a stalled node's memory (R102).
+    if (this.#parts.writer.pressure.isFull && group.role === "leader") {
+      group.proposals.reject([done], "uncommitted_limit");
+      return this.#parts.scheduler.schedule();
+    }
     this.#parts.stats.commandsProposed += 1;
     // A quiesced group has had no tick since a follower's disk filled.
     if (group.quiesced) this.#parts.diskSpace.pauseFullFollowers(group);
@@ -120,8 +125,9 @@ export class Host implements GroupHost {
   read(id: GroupId, options: { readonly lease: boolean; readonly timeoutMs: number }, done: ReadDone): void {
     const group = this.#take(id, done);
     if (group === undefined) return;
-    // A follower with a full disk may no longer receive entries, so the read would only time out (ADR 12).
-    if (this.ailment === "no_space" && group.role !== "leader") {
+    // A paused follower receives no entries, so the read would only time out (ADR 12).
+    const mayBePaused = this.ailment === "no_space" || this.#parts.health.writeBytesPerS === 0;
+    if (mayBePaused && group.role !== "leader") {
       const { leaderNode } = group;
       return done({
         kind: "refused",
@@ -173,6 +179,12 @@ export class Host implements GroupHost {
   spaceStatus(id: GroupId): GroupSpaceStatus {
     const group = this.#parts.registry.get(id);
     return group === undefined ? "enough" : this.#parts.diskSpace.statusOf(group);
+  }
+
+  writeLimit(id: GroupId): WriteLimit | undefined {
+    const { registry, diskSpace } = this.#parts;
+    const group = diskSpace.anyLimitsWrites ? registry.get(id) : undefined;
+    return group?.role === "leader" ? diskSpace.writeLimitOf(group) : undefined;
   }
 
   campaign(id: GroupId): void {

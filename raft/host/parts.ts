@@ -41,6 +41,7 @@ export interface HostParts {
   readonly failStop: FailStop;
   readonly scheduler: Scheduler;
   readonly callbacks: CallbackQueue;
+  readonly writer: Writer;
   readonly inbox: Inbox;
   readonly ticks: Ticks;
   readonly registry: Registry;

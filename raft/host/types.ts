@@ -170,6 +170,8 @@ export interface GroupHost {
   transferLeader(group: GroupId, to: ReplicaId): void;
   /** Valid for a group that this node leads. */
   spaceStatus(group: GroupId): GroupSpaceStatus;
+  /** The rate to which a group that this node leads should hold its writes; undefined if there is none. */
+  writeLimit(group: GroupId): WriteLimit | undefined;
   campaign(group: GroupId): void;
   view(group: GroupId): GroupView | undefined;
   groups(): readonly GroupId[];
@@ -186,4 +188,10 @@ export interface GroupHost {
   compact(group: GroupId, done: (compacted: boolean) => void): void;
   /** Whether this host's failure detector suspects `node` (R21). */
   suspected(node: NodeId): boolean;
+}
+
+/** The node whose compaction debt limits a group's writes, and the rate that it accepts (R102). */
+export interface WriteLimit {
+  readonly node: NodeId;
+  readonly bytesPerS: number;
 }

@@ -16,6 +16,7 @@ import { probedCore } from "../probes/core-probe.ts";
 import { EngineProbe } from "../probes/engine-probe.ts";
 import { LedgerProbe } from "../probes/ledger-probe.ts";
 import { hashOfRows, MachineProbe } from "../probes/machine-probe.ts";
+import { StallProbe } from "../probes/stall-probe.ts";
 import { tracedWire } from "../probes/traced-wire.ts";
 import type { NodeHooks, NodeParts, NodeProcess } from "./assembly.ts";
 import type { Endpoint, RouterRequest } from "./endpoint.ts";
@@ -227,10 +228,13 @@ export class SimNode implements Endpoint {
     const { world, onExit } = this.#options;
     const { mutant } = world;
     try {
-      return openSimStorage(this.#disk, clock, random, ({ base, files }) => ({
-        base: mutant?.base?.(base, site) ?? base,
-        files: mutant?.journalFiles?.(files, site) ?? files,
-      }));
+      return openSimStorage(this.#disk, clock, random, ({ base, files }) => {
+        const probed = new StallProbe(base, this.name, world.monitor, () => this.#boot !== undefined);
+        return {
+          base: mutant?.base?.(probed, site) ?? probed,
+          files: mutant?.journalFiles?.(files, site) ?? files,
+        };
+      });
     } catch (error) {
       const isTruncated = StorageError.is(error, "truncated_recovery");
       if (!isTruncated && !StorageError.is(error, "open_failed")) throw error;
@@ -385,6 +389,7 @@ export class SimNode implements Endpoint {
     this.#disk.faults.failSyncs = false;
     this.#disk.faults.failWrites = false;
     this.#disk.faults.occupiedBytes = 0;
+    this.#disk.faults.slowTables = undefined;
   }
 
   // ---- queries

@@ -191,14 +191,15 @@ export class FaultInjector {
 
   #injectDiskFault(
     node: SimNode,
-    fault: Extract<Fault, { kind: "slowDisk" | "failingDisk" | "fullDisk" }>,
+    fault: Extract<Fault, { kind: "slowDisk" | "slowTables" | "failingDisk" | "fullDisk" }>,
   ): () => void {
     const { faults } = node.disk;
     this.#note(`${fault.kind} on ${node.name}`);
     if (fault.kind === "slowDisk") {
       const random = this.#random.fork(`slow ${node.name} ${fault.atMs}`);
       faults.syncDelayMs = () => random.below(fault.syncMsMax * 1000) / 1000;
-    } else if (fault.kind === "failingDisk") {
+    } else if (fault.kind === "slowTables") faults.slowTables = fault.tables;
+    else if (fault.kind === "failingDisk") {
       if (fault.fails === "writes") faults.failWrites = true;
       else faults.failSyncs = true;
     } else faults.occupiedBytes = node.disk.freeBytes - fault.freeBytes;

@@ -1,4 +1,5 @@
 import type { Random } from "#runtime";
+import type { SlowTables } from "#storage/testing";
 import type { RouterFault, Upgrade } from "./store-faults.ts";
 
 /** The kinds of fault. Some last for a whole run (`wholeRunKinds`); the others are scheduled events. */
@@ -65,6 +66,8 @@ export type Fault = { readonly atMs: number; readonly forMs: number } & (
       readonly keep: "random" | "none";
     }
   | { readonly kind: "slowDisk"; readonly target: Target; readonly syncMsMax: number }
+  /** Syncs are fast, but flushes and compactions are slow or stuck. Half of the slow disks are planned so. */
+  | { readonly kind: "slowTables"; readonly target: Target; readonly tables: SlowTables }
   | { readonly kind: "failingDisk"; readonly target: Target; readonly fails: "writes" | "syncs" }
   | { readonly kind: "fullDisk"; readonly target: Target; readonly freeBytes: number }
   /**
@@ -185,6 +188,7 @@ function planFault(random: Random, kind: FaultKind, setting: FaultSetting): Faul
     case "powerLoss":
       return { ...base, kind, target, all: random.chance(0.2), keep: random.chance(0.5) ? "none" : "random" };
     case "slowDisk":
+      if (random.chance(0.5)) return { ...base, kind: "slowTables", target, tables: planSlowTables(random) };
       return { ...base, kind, target, syncMsMax: span(5, 2 * timing.electionMaxMs) };
     case "failingDisk":
       return { ...base, kind, target, fails: random.chance(0.5) ? "writes" : "syncs" };
@@ -225,6 +229,10 @@ function planFault(random: Random, kind: FaultKind, setting: FaultSetting): Faul
     default:
       return undefined;
   }
+}
+
+function planSlowTables(random: Random): SlowTables {
+  return { bytesPerS: random.chance(0.5) ? 0 : random.below(20_000), debtBytesMax: 64 << random.below(10) };
 }
 
 function planTarget(random: Random, { nodes, shards }: FaultSetting): Target {

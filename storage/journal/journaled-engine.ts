@@ -50,6 +50,7 @@ export interface JournaledOptions {
 export class JournaledEngine extends EngineWrapper {
   override readonly maintenance: Maintenance = {
     ...this.inner.maintenance,
+    pressure: () => this.#writeBehind.pressure,
     flush: (done) => this.#flush(done),
     compact: (range, done) => this.#compact(range, done),
   };

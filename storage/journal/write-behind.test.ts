@@ -2,6 +2,7 @@ import { expect, it } from "vitest";
 import { groupRow, metaTags, noBytes } from "#proto";
 import { seededRandom, VirtualClock } from "#runtime";
 import type { Engine, Family } from "../engine.ts";
+import { noPressure, pressureOf } from "../limits/write-pressure.ts";
 import { MemoryDisk } from "../testing/memory-disk.ts";
 import { openMemory } from "../testing/memory-engine.ts";
 import { MemoryFiles } from "../testing/memory-files.ts";
@@ -66,4 +67,22 @@ it("estimates a range whose waiting deletes leave too many rows to count", () =>
   engine.write(batch, { sync: false }, () => {});
   const { keys } = engine.approximateSize({ family: "data", start: noBytes });
   expect(Math.abs(keys - 300)).toBeLessThan(100);
+});
+
+it("R102: while the base is stalled, writes are synced and read, and a flush waits", () => {
+  const disk = new MemoryDisk();
+  const clock = new VirtualClock();
+  const base = openMemory(disk, { clock });
+  const engine = new JournaledEngine(base, { files: new MemoryFiles(disk), clock, random: seededRandom(1) });
+  disk.faults.slowTables = { bytesPerS: 0, debtBytesMax: 1 };
+  writeRound(engine, 1_000, 20_000);
+  const flushes: unknown[] = [];
+  engine.maintenance.flush((error) => flushes.push(error));
+  clock.advance(5000);
+  expect(engine.syncs).toBeGreaterThanOrEqual(10);
+  expect(rows(base, "data")).toBeLessThan(10);
+  expect([rows(engine, "data"), pressureOf(engine).isFull, flushes]).toEqual([1_000, true, []]);
+  disk.faults.slowTables = undefined;
+  clock.advance(5000);
+  expect([rows(base, "data"), pressureOf(engine), flushes]).toEqual([1_000, noPressure, [undefined]]);
 });

@@ -1,6 +1,7 @@
 import { type Cancel, type Clock, invariant } from "#runtime";
-import type { Batch, Engine } from "../engine.ts";
+import type { Batch, Engine, WritePressure } from "../engine.ts";
 import type { JournalLimits } from "../limits/journal.ts";
+import { pressureOf } from "../limits/write-pressure.ts";
 import type { Journal } from "./journal.ts";
 import { type LogRow, writeLogKey } from "./log-rows.ts";
 import type { Memtable } from "./memtable.ts";
@@ -15,6 +16,11 @@ const statesMax = 8192;
 /** While a goal waits, a step moves at least this many log entries, unless they exceed `goalBytesMax`. */
 const goalEntries = 1024;
 const goalBytesMax = 2 ** 20;
+
+/** A stalled base is checked at this interval. */
+const stallPollMs = 20;
+/** The limit for the backlog of a stall, as a multiple of `stateLagBytes`: at most 16 MiB. */
+const backlogInLags = 4;
 
 /** A request to write rows to the base without the usual lag. */
 interface Goal {
@@ -33,7 +39,7 @@ interface WriteBehindOptions {
 
 /**
  * Writes rows from the journal to the base, a little after each sync, and retires files that are no longer
- * needed.
+ * needed. It pauses while the base is stalled, and the journal continues to sync (R102).
  *
  * Two invariants make this crash-safe:
  * - Only rows that are durable in the journal are written, so the base never has a row that a crash removes
@@ -63,6 +69,8 @@ export class WriteBehind {
   #moving: Iterator<LogRow> | undefined;
   /** True while a sync of the base is in flight. */
   #syncing = false;
+  /** True from a stall of the base until the rows that it held up are written. */
+  #isBehind = false;
 
   constructor(journal: Journal, memtable: Memtable, base: Engine, options: WriteBehindOptions) {
     this.#journal = journal;
@@ -79,6 +87,15 @@ export class WriteBehind {
   /** The journal bytes that may hold rows, other than state rows, that have not reached the base. */
   get backlogBytes(): number {
     return this.#journal.head - this.#rows.position;
+  }
+
+  /** The pressure of the base, with the backlog that its stall has caused. */
+  get pressure(): WritePressure {
+    const pressure = pressureOf(this.#base);
+    if (!this.#isBehind) return pressure;
+    const { backlogBytes } = this;
+    const isFull = backlogBytes >= backlogInLags * this.#limits.stateLagBytes;
+    return { ...pressure, backlogBytes, isFull, bytesPerS: isFull ? 0 : pressure.bytesPerS };
   }
 
   /** Works towards `goal` for the rows before `position`, even without writes. `stop` abandons it. */
@@ -108,25 +125,41 @@ export class WriteBehind {
     this.#advance(this.#states, head - stateLagBytes, statesTo, newBytes);
     if (this.#stopped) return;
     this.#journal.tail.release(this.#inBaseTo);
-    if (this.#moving !== undefined) this.#moveEntries(entriesMin + newBytes / bytesPerEntry);
-    else if (!this.#syncing) this.#settleOrRetire();
+    if (this.#mayWrite()) {
+      if (durable - this.#rows.position <= 2 * lagBytes) this.#isBehind = false;
+      if (this.#moving !== undefined) this.#moveEntries(entriesMin + newBytes / bytesPerEntry);
+      else if (!this.#syncing) this.#settleOrRetire();
+    }
     this.#continue();
+  }
+
+  /** Must precede each write to the base, even an empty one. */
+  #mayWrite(): boolean {
+    const isStalled = pressureOf(this.#base).bytesPerS === 0;
+    this.#isBehind ||= isStalled;
+    return !isStalled;
+  }
+
+  #stepAfter(delayMs: number): void {
+    if (this.#stopped) return;
+    this.#cancelStep ??= this.#clock.after(delayMs, () => {
+      this.#cancelStep = undefined;
+      this.step();
+    });
   }
 
   /** Completes the goals that are reached, and arranges the next step for the others. */
   #continue(): void {
     const journal = this.#journal;
+    // A goal starts a flush or compaction, which would wait out the stall on a thread that syncs need.
+    if (!this.#mayWrite()) return this.#stepAfter(stallPollMs);
+    if (this.#isBehind) this.#stepAfter(0);
     while (!this.#stopped && this.#isFirstGoalReached()) this.#goals.shift()?.done();
     const [goal] = this.#goals;
     if (goal === undefined || this.#stopped) return;
     if (journal.durable < goal.position || journal.awaitsRecord) {
       if (journal.isIdle) journal.flush();
-    } else if (!this.#syncing) {
-      this.#cancelStep ??= this.#clock.after(0, () => {
-        this.#cancelStep = undefined;
-        this.step();
-      });
-    }
+    } else if (!this.#syncing) this.#stepAfter(0);
   }
 
   #isFirstGoalReached(): boolean {
@@ -153,7 +186,7 @@ export class WriteBehind {
     const upTo = Math.min(this.#durable, Math.max(target, expediteTo));
     const bytesMin = expediteTo > walk.position ? 1 : sliceBytes;
     const limit = walk.position + 2 * newBytes + sliceBytes;
-    while (!this.#stopped && walk.position < limit && upTo - walk.position >= bytesMin) {
+    while (!this.#stopped && walk.position < limit && upTo - walk.position >= bytesMin && this.#mayWrite()) {
       const slice = walk.take(Math.min(upTo, walk.position + sliceBytes));
       invariant(walk.position <= this.#journal.durable, "only synced rows reach the base (R14)");
       const rejection = this.#write(fillBatch(this.#base.batch(), slice));
@@ -226,7 +259,8 @@ export class WriteBehind {
       for (const row of moved) logs.put(row, row.position);
       return this.#fail(rejection);
     }
-    if (this.#moving === undefined) this.#whenSynced(() => this.#journal.retireOldest());
+    // After a stall the file is examined again, and then has no entries left.
+    if (this.#moving === undefined && this.#mayWrite()) this.#whenSynced(() => this.#journal.retireOldest());
   }
 
   /** Syncs the base, then calls `run`. */

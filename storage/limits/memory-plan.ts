@@ -8,7 +8,7 @@ const mebibyte = 2 ** 20;
 
 /** The least budget of a node. */
 export const memoryBytesMin: number = 256 * mebibyte;
-/** During a write buffer's flush, later ones are flushed at half its size, so all take at most twice it. */
+/** Writes stop when the unflushed buffers take this multiple of the write buffer's size (R102). */
 export const writeBuffersMax = 2;
 
 /** What a busy node needs outside storage: code, V8's heap, requests, and the allocator's free lists. */

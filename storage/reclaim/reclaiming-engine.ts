@@ -16,6 +16,7 @@ import {
 } from "../engine.ts";
 import { EngineWrapper } from "../engine-wrapper.ts";
 import type { ReclaimLimits } from "../limits/reclaim.ts";
+import { pressureOf } from "../limits/write-pressure.ts";
 import { changesOf } from "../rows/op-batch.ts";
 import { rangeOf, spanOf } from "../rows/spans.ts";
 import { stopped } from "../write-callbacks.ts";
@@ -185,6 +186,11 @@ export class ReclaimingEngine extends EngineWrapper {
   }
 
   #save(state: FamilyState): void {
+    if (pressureOf(this.inner).bytesPerS === 0) {
+      // A stalled base gets the row with its next write (R102).
+      state.unsavedBytes = this.#limits.garbageBytesMin;
+      return;
+    }
     const batch = this.inner.batch();
     this.#addRow(batch, state);
     if (batch.size > 0) this.#writeToBase(batch, { sync: false }, (error) => error && this.#stop());

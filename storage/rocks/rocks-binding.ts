@@ -42,7 +42,7 @@ export interface NativeColumn {
   putSync(key: Uint8Array, value: Uint8Array, transaction: number): void;
   removeSync(key: Uint8Array, transaction: number): void;
   syncWal(resolve: Resolve, reject: Reject): void;
-  /** Flushes only this family. */
+  /** Flushes all families. It first waits out a write stall, without a timeout, on a thread of the pool. */
   flush(resolve: Resolve, reject: Reject): void;
   compact(
     resolve: Resolve,
@@ -56,6 +56,7 @@ export interface NativeColumn {
   /** Reports each such error, in a later iteration of the event loop. */
   addListener(event: "error", listener: (error: BackgroundError) => void): void;
   getDBIntProperty(name: string): number | undefined;
+  getDBProperty(name: string): string | undefined;
   getStat(name: string): number;
 }
 

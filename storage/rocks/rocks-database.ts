@@ -3,6 +3,7 @@ import { setImmediate as nextIteration } from "node:timers/promises";
 import { byFamily, type Family } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { writeBufferBytesFor } from "../limits/memory-plan.ts";
+import { writeBufferNumberMax } from "../limits/write-pressure.ts";
 import { type Binding, loadBinding, type NativeColumn, type NativeOptions } from "./rocks-binding.ts";
 import { RocksColumn } from "./rocks-column.ts";
 
@@ -30,6 +31,7 @@ export class RocksDatabase {
   readonly #path: string;
   readonly #writeBufferBytesMax: number;
   #writeBufferBytesPlanned: number = Number.POSITIVE_INFINITY;
+  #writeBufferBytes = 0;
   readonly #handles: NativeColumn[] = [];
   /** Any handle serves for calls on the whole database. */
   readonly #any: NativeColumn;
@@ -76,9 +78,20 @@ export class RocksDatabase {
     return this.#handles.length > 0;
   }
 
+  /** Whether a flush or compaction has failed, after which RocksDB rejects writes. */
+  get hasFailed(): boolean {
+    return this.#failure !== undefined;
+  }
+
+  /** The current size of the write buffer, for all families together. */
+  get writeBufferBytes(): number {
+    return this.#writeBufferBytes;
+  }
+
   /**
    * Writes atomically, into the page cache: RocksDB appends to its WAL before the call returns. The library
-   * has no batches, so this is a transaction.
+   * has no batches, so this is a transaction. It blocks while RocksDB has too many unflushed buffers, files
+   * in level 0 or bytes to compact, so a running node consults `RocksPressure` first.
    * @param fill - stages the changes under the transaction's ID
    */
   write(fill: (transaction: number) => void): void {
@@ -125,8 +138,7 @@ export class RocksDatabase {
   /** Writes the write buffers of all families to table files, after which RocksDB deletes the WAL files. */
   async flush(): Promise<void> {
     this.#sizeWriteBuffer();
-    for (const { native } of Object.values(this.columns))
-      await new Promise<void>((resolve, reject) => native.flush(resolve, reject));
+    await new Promise<void>((resolve, reject) => this.#any.flush(resolve, reject));
   }
 
   /** Rewrites the table and blob files of a range, down to the last level. */
@@ -156,7 +168,8 @@ export class RocksDatabase {
   /** The limit is for the sum over all families, which are flushed together, so it bounds the WAL too. */
   #sizeWriteBuffer(storedBytes = this.#storedBytes()): void {
     const limitBytes = Math.min(this.#writeBufferBytesMax, this.#writeBufferBytesPlanned);
-    this.#binding.config({ writeBufferManagerSize: writeBufferBytesFor(storedBytes, limitBytes) });
+    this.#writeBufferBytes = writeBufferBytesFor(storedBytes, limitBytes);
+    this.#binding.config({ writeBufferManagerSize: this.#writeBufferBytes });
   }
 
   #storedBytes(): number {
@@ -173,8 +186,8 @@ export class RocksDatabase {
       writeBufferSize: this.#writeBufferBytesMax,
       // Each family takes memory in these steps, which must be small beside the smallest write buffer.
       arenaBlockSize: 256 * 1024,
-      // One is filled while the others wait for their flush. With all of them full, a write blocks.
-      maxWriteBufferNumber: 3,
+      // At this number a write would block. Backpressure bounds their memory long before (R102).
+      maxWriteBufferNumber: writeBufferNumberMax,
       // Flushed buffers are kept for conflict checks. This is the minimum; 0 would select the maximum.
       maxWriteBufferSizeToMaintain: 1,
       // One flush and two compactions, so that a manual compaction does not hold up the automatic ones.

@@ -23,6 +23,7 @@ import { stopped, WriteCallbacks } from "../write-callbacks.ts";
 import { CountedRanges } from "./counted-ranges.ts";
 import { RocksCursor } from "./rocks-cursor.ts";
 import type { RocksDatabase } from "./rocks-database.ts";
+import { RocksPressure } from "./rocks-pressure.ts";
 import type { SequenceFile } from "./sequence-file.ts";
 import type { SizeSamples } from "./size-samples.ts";
 import type { StoredSamples } from "./stored-samples.ts";
@@ -60,12 +61,14 @@ export class RocksEngine implements Engine {
       return { total, garbage: column.property("rocksdb.live-blob-file-garbage-size") };
     },
     reclamation: () => ({ garbageBytes: 0, compactions: 0 }),
+    pressure: () => this.#pressure.current,
     flush: (done) => this.#runJob(() => this.#opened.db.flush(), done),
     compact: (range, done) => this.#runJob(() => this.#compact(range), done),
   };
   readonly blockCache: BlockCache;
   readonly #opened: Opened;
   readonly #columns: RocksDatabase["columns"];
+  readonly #pressure: RocksPressure;
   readonly #samples: SizeSamples;
   /** Exact sizes of small ranges of user rows, which every placement report needs. */
   readonly #counted: CountedRanges = new CountedRanges(this, "data");
@@ -82,6 +85,7 @@ export class RocksEngine implements Engine {
     this.#opened = opened;
     this.#columns = opened.db.columns;
     this.blockCache = opened.blockCache;
+    this.#pressure = new RocksPressure(opened.db, opened.clock);
     this.#samples = opened.stored.samples;
     if (opened.stored.wasThinned)
       this.#runJob(
@@ -143,6 +147,7 @@ export class RocksEngine implements Engine {
       return;
     }
     this.#written += 1;
+    this.#pressure.noteWrite(changes.bytes);
     this.#callbacks.add(this.#written, options.sync, done);
     if (options.sync) this.#syncing ??= this.#sync();
   }

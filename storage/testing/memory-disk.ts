@@ -9,6 +9,12 @@ export interface Row {
   readonly value: Uint8Array;
 }
 
+/** Slow flushes and compactions. The engine stalls when they lag by `debtBytesMax`. */
+export interface SlowTables {
+  readonly bytesPerS: number;
+  readonly debtBytesMax: number;
+}
+
 /** The current faults of the disk. The simulator changes the fields during a run. */
 export interface DiskFaults {
   /** Called for each sync; returns its duration on the engine's clock. Infinity makes the sync hang. */
@@ -19,6 +25,7 @@ export interface DiskFaults {
   failSyncs: boolean;
   /** Bytes that other files occupy on the disk. */
   occupiedBytes: number;
+  slowTables: SlowTables | undefined;
 }
 
 export interface CrashOptions {
@@ -48,6 +55,7 @@ export class MemoryDisk {
     failWrites: false,
     failSyncs: false,
     occupiedBytes: 0,
+    slowTables: undefined,
   };
   readonly totalBytes: number;
   /** The rows as reads see them, unsynced changes included. */

@@ -15,13 +15,15 @@ import {
   type Rows,
   type ScanOptions,
   type WriteOptions,
+  type WritePressure,
 } from "../engine.ts";
 import { StorageError } from "../errors.ts";
+import { noPressure, writeRateOf } from "../limits/write-pressure.ts";
 import { keyText } from "../rows/key-text.ts";
 import { changesOf, OpBatch } from "../rows/op-batch.ts";
 import { SortedMap } from "../rows/sorted-map.ts";
 import { stopped } from "../write-callbacks.ts";
-import type { MemoryDisk, Row, Undo } from "./memory-disk.ts";
+import type { MemoryDisk, Row, SlowTables, Undo } from "./memory-disk.ts";
 
 export interface MemoryOptions {
   /** Required if the disk's `syncDelayMs` can be above 0. */
@@ -54,6 +56,7 @@ class MemoryEngine implements Engine {
     sampledBytes: (range) => this.approximateSize(range).bytes,
     blobBytes: () => ({ total: 0, garbage: 0 }),
     reclamation: () => ({ garbageBytes: 0, compactions: 0 }),
+    pressure: () => this.#pressure(),
     // There are no logs, so only the effect on durability remains.
     flush: (done) => this.write(this.batch(), { sync: true }, done),
     // A deleted row frees its space at once. Like a real compaction, this takes time, can fail, and syncs.
@@ -71,6 +74,8 @@ class MemoryEngine implements Engine {
   #accepted = 0;
   #durable = 0;
   #syncs = 0;
+  /** The bytes that slow tables had yet to absorb at the last write. */
+  #debt = { bytes: 0, atMs: 0 };
 
   constructor(disk: MemoryDisk, clock: Clock | undefined) {
     this.#disk = disk;
@@ -125,6 +130,9 @@ class MemoryEngine implements Engine {
       return;
     }
     this.#apply(changes);
+    const debtBytes =
+      faults.slowTables === undefined ? 0 : this.#debtBytes(faults.slowTables) + changes.bytes;
+    this.#debt = { bytes: debtBytes, atMs: debtBytes > 0 ? (this.#clock?.nowMs() ?? 0) : 0 };
     this.#accepted += 1;
     const delayMs = options.sync ? faults.syncDelayMs() : 0;
     const pending = {
@@ -161,6 +169,21 @@ class MemoryEngine implements Engine {
     this.#state = "closed";
     this.#disk.detach();
     return Promise.resolve();
+  }
+
+  #debtBytes({ bytesPerS }: SlowTables): number {
+    const elapsedMs = (this.#clock?.nowMs() ?? 0) - this.#debt.atMs;
+    return Math.max(0, this.#debt.bytes - (bytesPerS * elapsedMs) / 1000);
+  }
+
+  /** Writes slow down from half of the debt's limit. */
+  #pressure(): WritePressure {
+    const { slowTables } = this.#disk.faults;
+    if (slowTables === undefined) return noPressure;
+    const pendingBytes = this.#debtBytes(slowTables);
+    const debtShare = Math.min(1, Math.max(0, (2 * pendingBytes) / slowTables.debtBytesMax - 1));
+    const bytesPerS = writeRateOf(debtShare, 4 * slowTables.debtBytesMax);
+    return { ...noPressure, debtShare, pendingBytes, bytesPerS };
   }
 
   #rows(family: Family): SortedMap<Row> {

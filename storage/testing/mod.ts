@@ -3,6 +3,8 @@
  * them.
  * @module
  */
+
+export type { SlowTables } from "./memory-disk.ts";
 export { type CrashOptions, MemoryDisk } from "./memory-disk.ts";
 export { openMemory } from "./memory-engine.ts";
 export { MemoryFiles } from "./memory-files.ts";

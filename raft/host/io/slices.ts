@@ -6,19 +6,26 @@ import type { FailStop } from "./fail-stop.ts";
 /** Pause after a slice, as a multiple of its duration. Background work uses at most 25 % of the thread. */
 const pauseFactor = 3;
 const pauseMsMin = 1;
+/** The pause of work that the store has no room for (R102). */
+const heldMs = 50;
 /** Maximum bytes read by one deletion slice. */
 const sliceBytes = 1024 * 1024;
 
 /**
  * Runs background work in slices: the first immediately, and each later one after a pause in proportion to
  * the duration of the previous slice (R13).
- * @param slice - runs one slice and returns whether work remains
+ * @param slice - runs one slice and returns whether work remains, or `held` if it could not run
  */
-export function inSlices(clock: Clock, failStop: Pick<FailStop, "guarded">, slice: () => boolean): void {
+export function inSlices(
+  clock: Clock,
+  failStop: Pick<FailStop, "guarded">,
+  slice: () => boolean | "held",
+): void {
   const startMs = clock.nowMs();
-  if (!slice()) return;
+  const outcome = slice();
+  if (outcome === false) return;
   const tookMs = clock.nowMs() - startMs;
-  const pauseMs = Math.max(pauseMsMin, tookMs * pauseFactor);
+  const pauseMs = outcome === "held" ? heldMs : Math.max(pauseMsMin, tookMs * pauseFactor);
   clock.after(pauseMs, () => failStop.guarded(() => inSlices(clock, failStop, slice)));
 }
 

@@ -1,5 +1,5 @@
-import type { Clock } from "#runtime";
-import type { Batch, Engine } from "#storage";
+import { type Clock, Pace } from "#runtime";
+import { type Batch, type Engine, pressureOf, type WritePressure } from "#storage";
 import type { HostTiming } from "../config.ts";
 import type { HostStats } from "../options.ts";
 import type { FailStop } from "./fail-stop.ts";
@@ -18,6 +18,8 @@ export class Writer {
   #syncsMs = 0;
   #syncs = 0;
   #writtenBytes = 0;
+  #pressure: WritePressure;
+  readonly #background: Pace;
 
   constructor(parts: {
     readonly engine: Engine;
@@ -31,6 +33,8 @@ export class Writer {
     this.#timing = parts.timing;
     this.#failStop = parts.failStop;
     this.#stats = parts.stats;
+    this.#pressure = pressureOf(parts.engine);
+    this.#background = new Pace(parts.clock);
     this.#lastSyncMs = parts.clock.nowMs();
   }
 
@@ -39,8 +43,19 @@ export class Writer {
     return this.#writtenBytes;
   }
 
+  /** The store's pressure at the last turn. Every tick has a turn. */
+  get pressure(): WritePressure {
+    return this.#pressure;
+  }
+
+  /** Whether snapshots and deletions of replicas must wait, to keep to the store's rate (R102). */
+  get holdsBackground(): boolean {
+    return !this.#background.isOpen(this.#pressure.bytesPerS);
+  }
+
   /** Writes a batch that a crash may lose. It becomes durable with the next synced write. */
   writeUnsynced(batch: Batch): void {
+    if (Number.isFinite(this.#pressure.bytesPerS)) this.#background.spend(batch.bytes);
     this.#engine.write(batch, { sync: false }, (error) => {
       if (error !== undefined) this.#failStop.fail(error);
     });
@@ -51,6 +66,7 @@ export class Writer {
    * requested. It runs immediately if the batch is empty and no write is in flight.
    */
   writeTurn(batch: Batch, sync: boolean, then: () => void): void {
+    this.#pressure = pressureOf(this.#engine);
     if (batch.size === 0 && this.#inFlight.length === 0) return then();
     this.#writtenBytes += batch.bytes;
     this.#inFlight.push(this.#clock.nowMs());

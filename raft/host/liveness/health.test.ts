@@ -129,3 +129,40 @@ describe("a node whose disk fills (R36, R39)", () => {
     expect(h.put(1, "a delete")).toBe("applied");
   });
 });
+
+describe("a follower with compaction debt (R102)", () => {
+  it("gets no entries while it is stalled, and catches up afterwards", () => {
+    const h = started();
+    const stalled = three.find((node) => node !== leaderOf(h)) ?? 0;
+    h.disk(stalled).faults.slowTables = { bytesPerS: 0, debtBytesMax: 1 };
+    h.put(1, "second");
+    h.run(500);
+    expect(h.put(1, "third")).toBe("applied");
+    h.run(500);
+    expect(h.machine(stalled, 1).commands()).toEqual(["first", "second"]);
+    h.disk(stalled).faults.slowTables = undefined;
+    h.until("it has all", () => h.machine(stalled, 1).commands().length === 3);
+  });
+
+  it("receives and installs a snapshot at its own rate", () => {
+    const h = withLeaders({
+      limits: { compactLogBytes: 4096, snapshotChunkBytes: 1000, snapshotBytesPerS: 50_000 },
+    });
+    const slow = three.find((node) => node !== leaderOf(h)) ?? 0;
+    h.crash(slow);
+    h.run(2000);
+    for (let i = 0; i < 100; i++) h.put(1, `${i}`.padEnd(1000));
+    h.disk(slow).faults.slowTables = { bytesPerS: 5000, debtBytesMax: 20_000 };
+    h.boot(slow);
+    const { stats } = h.host(slow);
+    h.until("the stream starts", () => stats.snapshotBytesReceived > 0);
+    h.run(5000);
+    expect(stats.snapshotBytesReceived).toBeLessThan(60_000);
+    h.until(
+      "it has all",
+      () => stats.snapshotsInstalled > 0 && h.machine(slow, 1).commands().length === 100,
+      90_000,
+    );
+    expect(stats.snapshotBytesReceived).toBeLessThan(120_000);
+  });
+});

@@ -1,7 +1,7 @@
 import type { DiskCondition } from "#proto";
 import type { Clock, Logger } from "#runtime";
 import { type Engine, type FreeSpaceLevel, freeSpaceLevelOf } from "#storage";
-import type { HostTiming } from "../config.ts";
+import type { HostLimits, HostTiming } from "../config.ts";
 import type { Writer } from "../io/writer.ts";
 import type { Liveness } from "./liveness.ts";
 import { SlowSyncs } from "./slow-syncs.ts";
@@ -15,8 +15,13 @@ const heartbeatsPerSyncs = 10;
  * `slowSyncMs`.
  */
 const coldFactor = 5;
+/** A store that accepts almost no writes is slow after this many heartbeat intervals, and for this many. */
+const slowTablesHeartbeats = { after: 20, lasts: 100 };
 
-/** Monitors this node's disk for low space and slow syncs. An unhealthy node gives up leadership (R39). */
+/**
+ * Monitors this node's disk for low space, slow syncs and compaction debt. An unhealthy node gives up
+ * leadership (R39).
+ */
 export class Health {
   readonly #engine: Engine;
   readonly #clock: Clock;
@@ -37,6 +42,12 @@ export class Health {
   #checkedAtMs: number | undefined;
   /** The most by which a check has been late, beyond one tick, since the last sample of the syncs. */
   #stallMs = 0;
+  readonly #heartbeatMs: number;
+  readonly #limits: HostLimits;
+  /** Since when the store has accepted almost no writes, unlike those of most peers. */
+  #laggingSinceMs: number | undefined;
+  /** Defined while the disk is slow for that reason. */
+  #slowTablesUntilMs: number | undefined;
 
   constructor(parts: {
     readonly engine: Engine;
@@ -45,6 +56,7 @@ export class Health {
     readonly liveness: Liveness;
     readonly logger: Logger;
     readonly timing: HostTiming;
+    readonly limits: HostLimits;
     readonly isCold?: () => boolean;
   }) {
     this.#engine = parts.engine;
@@ -55,6 +67,8 @@ export class Health {
     const { tickMs, heartbeatMs, slowSyncMs } = parts.timing;
     this.#isCold = parts.isCold;
     this.#tickMs = tickMs;
+    this.#heartbeatMs = heartbeatMs;
+    this.#limits = parts.limits;
     this.#slowSyncMs = slowSyncMs;
     this.#syncs = new SlowSyncs(slowSyncMs);
     this.#spaceEveryMs = ticksPerSpace * tickMs;
@@ -65,7 +79,12 @@ export class Health {
   get ailment(): DiskCondition | undefined {
     if (this.#space === "none") return "no_space";
     if (this.#space === "low") return "low_space";
-    return this.#syncs.slow ? "slow_disk" : undefined;
+    return this.#syncs.slow || this.#slowTablesUntilMs !== undefined ? "slow_disk" : undefined;
+  }
+
+  /** The rate of writes that this node's store accepts (R102). */
+  get writeBytesPerS(): number {
+    return this.#writer.pressure.bytesPerS;
   }
 
   /** Recent sync latency in ms; undefined before the first sync. */
@@ -88,6 +107,7 @@ export class Health {
     this.#stallMs = Math.max(this.#stallMs, nowMs - (this.#checkedAtMs ?? nowMs) - 2 * this.#tickMs);
     this.#checkedAtMs = nowMs;
     this.#followTier();
+    this.#checkDebt(nowMs);
     if (nowMs - this.#spaceAtMs >= this.#spaceEveryMs) {
       this.#spaceAtMs = nowMs;
       this.#space = freeSpaceLevelOf(this.#engine.diskSpace(), this.#space);
@@ -99,7 +119,7 @@ export class Health {
     const { ailment } = this;
     if (ailment === before) return false;
     const { freeBytes } = this.#engine.diskSpace();
-    const found = { ailment, syncMs: this.#syncMs, freeBytes };
+    const found = { ailment, syncMs: this.#syncMs, freeBytes, debtShare: this.#writer.pressure.debtShare };
     if (ailment === undefined) this.#logger.info(found, "disk has recovered");
     else this.#logger.warn(found, "disk is unhealthy; transferring leaderships");
     return true;
@@ -111,6 +131,16 @@ export class Health {
     if (cold === this.#cold) return;
     this.#cold = cold;
     this.#syncs = new SlowSyncs(this.#slowSyncMs * (cold ? coldFactor : 1));
+  }
+
+  /** Debt that most peers have too is overload, which moving the leaders would not relieve. */
+  #checkDebt(nowMs: number): void {
+    const { pacedBytesPerSMin } = this.#limits;
+    const isLagging = this.writeBytesPerS < pacedBytesPerSMin && this.#liveness.mostAccept(pacedBytesPerSMin);
+    this.#laggingSinceMs = isLagging ? (this.#laggingSinceMs ?? nowMs) : undefined;
+    if (nowMs - (this.#laggingSinceMs ?? nowMs) >= slowTablesHeartbeats.after * this.#heartbeatMs)
+      this.#slowTablesUntilMs = nowMs + slowTablesHeartbeats.lasts * this.#heartbeatMs;
+    else if (nowMs >= (this.#slowTablesUntilMs ?? nowMs)) this.#slowTablesUntilMs = undefined;
   }
 
   #checkSyncs(): void {

@@ -52,7 +52,7 @@ export class Heartbeats {
     if (this.#parts.failStop.stopped || this.#parts.writer.isSlow) return undefined;
     const { sinceSyncMs } = this.#parts.writer;
     const { draining } = this.#parts.failover;
-    const { ailment, syncMs, cold } = this.#parts.health;
+    const { ailment, syncMs, cold, writeBytesPerS } = this.#parts.health;
     return encodeHeartbeat({
       wallMicros: this.#parts.clock.wallMicros(),
       sinceSyncMs,
@@ -60,6 +60,7 @@ export class Heartbeats {
       ailment,
       syncMs,
       cold,
+      writeBytesPerS: Number.isFinite(writeBytesPerS) ? writeBytesPerS : undefined,
     });
   }
 }

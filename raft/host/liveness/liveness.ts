@@ -24,6 +24,8 @@ export interface Heartbeat {
   readonly syncMs?: number | undefined;
   /** The node is in the cold tier. */
   readonly cold?: boolean | undefined;
+  /** The rate of writes that its store accepts, if that is limited (R102). Release 0.7.0 ignores it. */
+  readonly writeBytesPerS?: number | undefined;
 }
 
 /** The penalty of a draining node (R35), which is higher than that of any disk condition. */
@@ -40,14 +42,10 @@ export function leaderPenaltyOf({ draining, ailment }: Pick<Heartbeat, "draining
 
 export function encodeHeartbeat(heartbeat: Heartbeat): Uint8Array {
   const { wallMicros, sinceSyncMs, draining, ailment = null, syncMs = null } = heartbeat;
-  return encode([
-    wallMicros,
-    sinceSyncMs,
-    draining,
-    ailment,
-    syncMs,
-    ...(heartbeat.cold === true ? [true] : []),
-  ]);
+  const { cold = false, writeBytesPerS } = heartbeat;
+  const fields = [wallMicros, sinceSyncMs, draining, ailment, syncMs];
+  if (writeBytesPerS !== undefined) return encode([...fields, cold, writeBytesPerS]);
+  return encode(cold ? [...fields, true] : fields);
 }
 
 /** @throws ProtocolError */
@@ -60,6 +58,7 @@ export function decodeHeartbeat(body: Uint8Array): Heartbeat {
     ailment: f.optional((r) => r.choice(diskConditions)),
     syncMs: f.optional((r) => r.number()),
     cold: f.optional((r) => r.boolean()),
+    writeBytesPerS: f.optional((r) => r.integer()),
   };
 }
 
@@ -86,6 +85,8 @@ export class Liveness {
   readonly #heartbeats: Map<NodeId, Heartbeat & { readonly atMs: number }> = new Map();
 
   readonly #withoutSpace: Set<NodeId> = new Set();
+  /** The rates of the peers that limit writes, in bytes per second. */
+  readonly #writeRates: Map<NodeId, number> = new Map();
 
   constructor(clock: Clock, transport: Transport, timing: HostTiming) {
     this.#clock = clock;
@@ -106,6 +107,7 @@ export class Liveness {
       this.#suspected.delete(node);
       this.#heartbeats.delete(node);
       this.#withoutSpace.delete(node);
+      this.#writeRates.delete(node);
     }
     this.#transport.heartbeat([...peers].map(addressOf), body);
   }
@@ -116,6 +118,8 @@ export class Liveness {
     this.#heartbeats.set(node, { ...heartbeat, atMs: this.#clock.nowMs() });
     if (heartbeat.ailment === "no_space") this.#withoutSpace.add(node);
     else this.#withoutSpace.delete(node);
+    if (heartbeat.writeBytesPerS === undefined) this.#writeRates.delete(node);
+    else this.#writeRates.set(node, heartbeat.writeBytesPerS);
   }
 
   /** The penalty from the node's latest heartbeat, or 0 if none has arrived. */
@@ -132,6 +136,21 @@ export class Liveness {
   /** Whether the disk of any peer is full. */
   get anyWithoutSpace(): boolean {
     return this.#withoutSpace.size > 0;
+  }
+
+  /** The rate of writes that the peer's latest heartbeat accepts. */
+  writeBytesPerS(node: NodeId): number {
+    return this.#writeRates.get(node) ?? Number.POSITIVE_INFINITY;
+  }
+
+  get anyLimitsWrites(): boolean {
+    return this.#writeRates.size > 0;
+  }
+
+  /** Whether more than half of the live peers accept writes at this rate. */
+  mostAccept(bytesPerS: number): boolean {
+    const live = [...this.#peers].filter((node) => this.isLive(node));
+    return 2 * live.filter((node) => this.writeBytesPerS(node) >= bytesPerS).length > live.length;
   }
 
   /** The sync latencies that the live peers of one tier have reported, in ms. */

@@ -1,14 +1,19 @@
 import type { ReplicaId } from "#proto";
 import { isQuorum } from "#raft/core";
+import type { HostLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { Health } from "../liveness/health.ts";
 import type { Liveness } from "../liveness/liveness.ts";
-import type { GroupSpaceStatus } from "../types.ts";
+import type { GroupSpaceStatus, WriteLimit } from "../types.ts";
 import type { LeaderTransfer } from "./leader-transfer.ts";
 
-/** Tracks whether the disks of a group's replicas have space for more writes (R36, R39; ADR 12). */
+/**
+ * Tracks whether the disks of a group's replicas have space for more writes (R36, R39; ADR 12), and at which
+ * rate they accept them (R102; ADR 85).
+ */
 export class GroupDiskSpace {
   readonly #liveness: Liveness;
+  readonly #limits: HostLimits;
   readonly #health: Health;
   readonly #transfers: LeaderTransfer;
   /** Groups in which replication to some follower is paused. */
@@ -16,10 +21,12 @@ export class GroupDiskSpace {
 
   constructor(parts: {
     readonly liveness: Liveness;
+    readonly limits: HostLimits;
     readonly health: Health;
     readonly transfers: LeaderTransfer;
   }) {
     this.#liveness = parts.liveness;
+    this.#limits = parts.limits;
     this.#health = parts.health;
     this.#transfers = parts.transfers;
   }
@@ -32,19 +39,42 @@ export class GroupDiskSpace {
     return this.#liveness.anyWithoutSpace && !this.#hasQuorumWithSpace(group) ? "none" : "enough";
   }
 
+  get anyLimitsWrites(): boolean {
+    return this.#liveness.anyLimitsWrites || Number.isFinite(this.#health.writeBytesPerS);
+  }
+
   /**
-   * Pauses replication to followers whose disks are full, provided that the other voters form a quorum. Runs
-   * on every tick, on followers too: a newly elected leader would otherwise send the full follower its
-   * backlog at once.
+   * The lowest rate among the live replicas of a group that this node leads. A follower that accepts almost
+   * nothing is left behind if faster ones form a quorum, so that one stuck disk does not stop the group.
+   */
+  writeLimitOf(group: Group): WriteLimit | undefined {
+    let limit: WriteLimit | undefined;
+    for (const id of group.members.all()) {
+      const node = group.members.nodeOf(id);
+      if (node === undefined || !this.#liveness.isLive(node) || !this.#hasSpace(group, id)) continue;
+      const bytesPerS = this.#rateOf(group, id);
+      if (bytesPerS >= (limit?.bytesPerS ?? Number.POSITIVE_INFINITY)) continue;
+      const isTooSlow = id !== group.replica && bytesPerS < this.#limits.pacedBytesPerSMin;
+      if (!(isTooSlow && this.#hasQuorumWithSpace(group, bytesPerS + 1))) limit = { node, bytesPerS };
+    }
+    return limit;
+  }
+
+  /**
+   * Pauses replication to followers whose disks are full or whose stores are stalled, provided that the other
+   * voters form a quorum. Runs on every tick, on followers too: a newly elected leader would otherwise send
+   * such a follower its backlog at once.
    */
   pauseFullFollowers(group: Group): void {
     const wasPausing = this.#pausing.has(group);
-    if (!wasPausing && !this.#liveness.anyWithoutSpace) return;
+    if (!wasPausing && !this.#liveness.anyWithoutSpace && !this.#liveness.anyLimitsWrites) return;
     const mayPause = this.#hasQuorumWithSpace(group);
+    const mayPauseStalled = this.#hasQuorumWithSpace(group, 1);
     let isPausing = false;
     for (const id of group.members.all()) {
       if (id === group.replica) continue;
-      const held = mayPause && !this.#hasSpace(group, id);
+      const held =
+        (mayPause && !this.#hasSpace(group, id)) || (mayPauseStalled && this.#rateOf(group, id) === 0);
       isPausing ||= held;
       group.core.step({ kind: "hold", id, held });
     }
@@ -52,13 +82,20 @@ export class GroupDiskSpace {
     else this.#pausing.delete(group);
   }
 
-  /** Whether this replica and the live replicas with free space form a quorum. */
-  #hasQuorumWithSpace(group: Group): boolean {
+  /** Whether this replica and the live replicas with free space, and at least this rate, form a quorum. */
+  #hasQuorumWithSpace(group: Group, bytesPerSMin = 0): boolean {
     const { voters, outgoing } = group.conf;
     return isQuorum(voters, outgoing, (id) => {
       if (id === group.replica) return true;
+      if (this.#rateOf(group, id) < bytesPerSMin) return false;
       return this.#liveness.isLive(group.members.nodeOf(id)) && this.#hasSpace(group, id);
     });
+  }
+
+  #rateOf(group: Group, id: ReplicaId): number {
+    if (id === group.replica) return this.#health.writeBytesPerS;
+    const node = group.members.nodeOf(id);
+    return node === undefined ? Number.POSITIVE_INFINITY : this.#liveness.writeBytesPerS(node);
   }
 
   #hasSpace(group: Group, id: ReplicaId): boolean {

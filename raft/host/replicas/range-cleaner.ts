@@ -32,6 +32,7 @@ export class RangeCleaner {
    */
   run(ranges: Range[], finish: (batch: Batch) => void): void {
     inSlices(this.#parts.clock, this.#parts.failStop, () => {
+      if (this.#parts.writer.holdsBackground) return "held";
       const batch = this.#parts.engine.batch();
       const more = ranges.length > 0;
       if (more) this.#clearSlice(ranges, batch);

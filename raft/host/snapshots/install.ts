@@ -32,6 +32,7 @@ export class Installs {
     const next = this.#begin(group.group);
     inSlices(this.#parts.clock, this.#parts.failStop, () => {
       if (group.closed) return false;
+      if (this.#parts.writer.holdsBackground) return "held";
       const more = next();
       if (!more) {
         group.endInstall();

@@ -33,6 +33,8 @@ interface Staging {
   readonly ranges: readonly Range[];
   /** The number of staged chunks, which is also the next expected sequence number. */
   next: number;
+  /** The last chunk that was acknowledged. */
+  acked: number;
   checksum: number;
   /** Set once the stream is complete and the snapshot is offered to the core. */
   end?: SnapshotEnd;
@@ -55,7 +57,7 @@ export class SnapshotReceiver {
   readonly #engine: Engine;
   readonly #transport: Transport;
   readonly #logger: Logger;
-  readonly #writer: Pick<Writer, "writeUnsynced">;
+  readonly #writer: Pick<Writer, "writeUnsynced" | "holdsBackground">;
   readonly #isTaken: IsTaken;
   readonly #staging: Map<GroupId, Staging> = new Map();
   readonly #stats: Pick<HostStats, "snapshotBytesReceived">;
@@ -65,7 +67,7 @@ export class SnapshotReceiver {
     readonly transport: Transport;
     readonly logger: Logger;
     readonly stats: Pick<HostStats, "snapshotBytesReceived">;
-    readonly writer: Pick<Writer, "writeUnsynced">;
+    readonly writer: Pick<Writer, "writeUnsynced" | "holdsBackground">;
     readonly isTaken: IsTaken;
   }) {
     this.#engine = parts.engine;
@@ -91,7 +93,7 @@ export class SnapshotReceiver {
         this.#reject(node, chunk.id, overlapsOther);
         return undefined;
       }
-      staging = { id: chunk.id, node, ranges, next: 0, checksum: 0, aliveMs: nowMs };
+      staging = { id: chunk.id, node, ranges, next: 0, acked: 0, checksum: 0, aliveMs: nowMs };
       this.#staging.set(id, staging);
     }
     if (staging === undefined || staging.id !== chunk.id || chunk.sequence > staging.next) {
@@ -101,7 +103,7 @@ export class SnapshotReceiver {
     staging.aliveMs = nowMs;
     if (chunk.sequence < staging.next || staging.end !== undefined) {
       // A duplicate chunk.
-      if (chunk.body !== undefined) this.#ack(node, chunk);
+      if (chunk.body !== undefined) this.#ack(staging);
       return undefined;
     }
     return chunk.body === undefined
@@ -129,7 +131,7 @@ export class SnapshotReceiver {
     const batch = this.#engine.batch();
     batch.put("meta", stagingRow(group, chunk.sequence), body);
     this.#writer.writeUnsynced(batch);
-    this.#ack(staging.node, chunk);
+    this.#ack(staging);
   }
 
   #complete(group: Group, staging: Staging, chunk: Chunk): Message | undefined {
@@ -222,8 +224,18 @@ export class SnapshotReceiver {
     if (staging !== undefined) this.#respond(staging.node, { kind: "done", id: staging.id });
   }
 
-  #ack(node: NodeId, chunk: Chunk): void {
-    this.#respond(node, { kind: "ack", id: chunk.id, sequence: chunk.sequence });
+  /** Runs on every tick, and acknowledges the chunks that the store had no room for. */
+  resume(): void {
+    for (const staging of this.#staging.values()) if (staging.acked < staging.next - 1) this.#ack(staging);
+  }
+
+  /**
+   * While the store has no room, this repeats the last acknowledgement. The sender's window then stays
+   * closed, and its stream stays alive (R102).
+   */
+  #ack(staging: Staging): void {
+    if (!this.#writer.holdsBackground) staging.acked = Math.max(0, staging.next - 1);
+    this.#respond(staging.node, { kind: "ack", id: staging.id, sequence: staging.acked });
   }
 
   #reject(node: NodeId, id: string, reason: string): void {

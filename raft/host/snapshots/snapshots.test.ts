@@ -169,7 +169,10 @@ describe("the receiver of a stream", () => {
         transport: { send } as unknown as Transport,
         logger: silentLogger,
         stats: { snapshotBytesReceived: 0 },
-        writer: { writeUnsynced: (batch) => engine.write(batch, { sync: false }, () => {}) },
+        writer: {
+          holdsBackground: false,
+          writeUnsynced: (batch) => engine.write(batch, { sync: false }, () => {}),
+        },
         isTaken: () => made.taken,
       }),
     };

@@ -6,6 +6,7 @@ import type { Group } from "../group/group.ts";
 import type { Scheduler } from "../group/scheduler.ts";
 import type { FailStop } from "../io/fail-stop.ts";
 import { isWriteMessage, type QuiesceFlag, readMessages } from "../io/wire.ts";
+import type { Writer } from "../io/writer.ts";
 import type { Failover } from "../liveness/failover.ts";
 import { decodeHeartbeat, type Liveness } from "../liveness/liveness.ts";
 import type { Quiescing } from "../liveness/quiescing.ts";
@@ -33,6 +34,7 @@ interface InboxParts {
   readonly logger: Logger;
   readonly stats: Pick<HostStats, "messagesRefused">;
   readonly failStop: FailStop;
+  readonly writer: Pick<Writer, "pressure">;
   readonly scheduler: Scheduler;
   readonly replicas: Replicas;
   readonly liveness: Liveness;
@@ -121,6 +123,8 @@ export class Inbox {
       if (group === undefined) this.#earlyVotes.keep(incoming, clock.nowMs());
       return;
     }
+    // A leader of an earlier release does not pause, nor does one whose quorum needs this node (R102).
+    if (this.#parts.writer.pressure.isFull && bringsCommands(message)) return;
     const why = validateMessage(group, message);
     if (why !== undefined) return this.#reject(incoming, why);
     removed.onMessage(group, message);
@@ -154,6 +158,7 @@ export class Inbox {
   #onBulk(sender: Sender, node: NodeId, bulk: BulkMessage): void {
     const { replicas, receiver, clock, scheduler } = this.#parts;
     if (bulk.kind !== "chunk") return this.#parts.sender.onMessage(bulk);
+    if (bulk.sequence === 0 && this.#parts.writer.pressure.isFull) return;
     const group = replicas.forMessage(bulk.group, bulk.from, bulk.to, node, "snapshot");
     if (group === undefined) return;
     const message = receiver.onChunk(group, node, bulk, clock.nowMs());
@@ -183,4 +188,12 @@ export class Inbox {
     }
     this.#parts.quiescing.wakeRecentlyQuiesced(this.#parts.clock.nowMs());
   }
+}
+
+/**
+ * True for every append but that of a new leader's empty entry, which reads wait for. An append without
+ * entries counts, because its rejection would make the leader resend them.
+ */
+function bringsCommands({ kind, entries = [] }: Message): boolean {
+  return kind === "append" && (entries.length === 0 || entries.some(({ data }) => data.length > 0));
 }

@@ -356,6 +356,22 @@ export const nodeMetrics = {
     type: "counter",
     help: "Key ranges compacted after deletes or on request. RocksDB's own compactions are not counted.",
   },
+  kvorum_storage_debt_ratio: {
+    type: "gauge",
+    help: "How far flushes and compactions lag. Writes are slowed above 0, and the store accepts none at 1.",
+  },
+  kvorum_storage_pending_compaction_bytes: {
+    type: "gauge",
+    help: "Bytes that RocksDB's compactions have yet to rewrite, in the column family with the most.",
+  },
+  kvorum_storage_level0_files: {
+    type: "gauge",
+    help: "Tables in RocksDB's level 0, in the column family with the most.",
+  },
+  kvorum_storage_backlog_bytes: {
+    type: "gauge",
+    help: "Journal bytes that wait in memory because RocksDB accepted no writes.",
+  },
   kvorum_disk_ailment: {
     type: "gauge",
     help: "1 while the disk has this condition (slow_disk, low_space or no_space), otherwise 0.",
