@@ -31,6 +31,8 @@ export interface ShardStats {
   /** The part of `bytes` that is key history. */
   readonly versionBytes?: number;
   readonly isOneKey?: true;
+  /** A measurement is in flight, so the next report should request the size again. */
+  readonly isProvisional?: true;
 }
 
 /** Provides the state of this node's shards from memory, without waking a quiesced group (R33). */
@@ -49,7 +51,7 @@ export interface ShardReporter {
   /** The serial of the history setting that the local replica has applied. */
   historySerialOf?(group: GroupId): number | undefined;
   /** Finds split keys in the local replica. It reads the shard's data, so call it only for an order. */
-  suggestSplit(group: GroupId, request: SplitKeyRequest): SplitKeyResult;
+  suggestSplit(group: GroupId, request: SplitKeyRequest, done: (result: SplitKeyResult) => void): void;
 }
 
 export interface SplitKeyRequest {

@@ -1,5 +1,6 @@
 import type { KeyspaceTier, Partition } from "#proto";
 import { type Random, seededRandom } from "#runtime";
+import type { ColdReads } from "#storage/testing";
 import { type Fault, type FaultKind, faultKinds, planFaults } from "./faults/schedule.ts";
 import type { StorePlan } from "./workload/store/plan.ts";
 
@@ -101,6 +102,8 @@ export interface MachinesPlan {
   readonly maxPayloadBytes: number;
   /** The maximum duration of a sync on a healthy disk. */
   readonly syncMsMax: number;
+  /** Rows must be fetched from the disk (R101). Default: all are in memory. */
+  readonly coldReads?: ColdReads;
   readonly driftPpmMax: number;
   readonly wallOffsetMsMax: number;
   readonly pollMicrosMax: number;
@@ -227,6 +230,16 @@ export function planRun(seed: number, faultMs = 7000): Plan {
       timing,
       windowBytes: limits.windowBytes,
     }),
+  };
+}
+
+/** Gives half of the seeds a disk whose reads miss. The longest delays span elections and splits. */
+export function withColdReads(plan: Plan): Plan {
+  const random = seededRandom(`cold reads/${plan.seed}`);
+  if (random.chance(0.5)) return plan;
+  return {
+    ...plan,
+    coldReads: { missShare: pick(random, [0.1, 0.5, 1]), delayMsMax: pick(random, [1, 5, 20, 80]) },
   };
 }
 

@@ -13,16 +13,19 @@ import type {
   ScanOptions,
   WriteOptions,
 } from "./engine.ts";
+import type { Fetches } from "./fetch.ts";
 
 /** Base class of engine decorators. Delegates every call to `inner`. */
 export class EngineWrapper implements Engine {
   readonly maintenance: Maintenance;
   readonly caches: Caches;
+  readonly fetches: Fetches;
   protected readonly inner: Engine;
 
   constructor(inner: Engine) {
     this.inner = inner;
     this.maintenance = inner.maintenance;
+    this.fetches = inner.fetches;
     this.caches = inner.caches;
   }
 
@@ -38,8 +41,8 @@ export class EngineWrapper implements Engine {
     return this.inner.scan(range, options);
   }
 
-  cursor(ranges: readonly Range[]): RangeCursor {
-    return this.inner.cursor(ranges);
+  cursor(ranges: readonly Range[], opened?: () => void): RangeCursor {
+    return this.inner.cursor(ranges, opened);
   }
 
   batch(): Batch {

@@ -1,3 +1,5 @@
+import type { Fetches } from "./fetch.ts";
+
 /** The column families, fixed and shared by all groups of a node (docs/internals/formats.md). */
 export const families = ["raft", "data", "history", "meta"] as const;
 export type Family = (typeof families)[number];
@@ -56,15 +58,19 @@ export interface CursorPage {
   readonly rows: readonly Uint8Array[];
 }
 
-/** One snapshot of several ranges, taken when the cursor is opened (R4), and read in the order given. */
+/** Receives a page, `end` after the last range, or the error `read_failed`. */
+export type CursorDone = (page: CursorPage | "end" | Error) => void;
+
+/** One snapshot of several ranges (R4), read in the order given and without waiting for the disk (R101). */
 export interface RangeCursor {
   /**
-   * Returns up to `limit` rows, ending with the row that reaches `maxBytes`. A page is never empty and never
-   * spans two ranges. Returns undefined after the last range.
+   * Reads up to `limit` rows, and none after the row that reaches `maxBytes`. A page is never empty and never
+   * spans two ranges. One call may be in flight.
+   * @param done - may run before `next` returns, and does not run after `close`
    * @throws StorageError `closed` after the cursor or the engine was closed, so that an interrupted read
    *   cannot be mistaken for a complete one
    */
-  next(limit: number, maxBytes: number): CursorPage | undefined;
+  next(limit: number, maxBytes: number, done: CursorDone): void;
   close(): void;
 }
 
@@ -98,7 +104,7 @@ export interface IndexMemory {
 export interface Caches {
   /**
    * The reads of user rows that neither the journal's memtable nor the row cache could serve: each such
-   * `get`, and each `getMany` and `scan`. A request missed memory if this rose while it ran.
+   * `get`, and each `scan`. A request missed memory if this rose while it ran.
    */
   readonly readMisses: number;
   /** Only RocksDB has a block cache. */
@@ -177,14 +183,21 @@ export interface SampledRow {
 }
 
 /**
- * The ordered, durable store of one node. Reads are synchronous and see every earlier `write`. Neither side
- * may modify a byte array after passing it to the other.
+ * The ordered, durable store of one node. Reads are synchronous and see every earlier `write`. They can wait
+ * for the disk, so a running node makes them through `fetches` (R101). Neither side may modify a byte array
+ * after passing it to the other.
  */
 export interface Engine {
   get(family: Family, key: Uint8Array): Uint8Array | undefined;
+  /** In an attempt, all keys that miss are fetched together. */
   getMany(family: Family, keys: readonly Uint8Array[]): readonly (Uint8Array | undefined)[];
   scan(range: Range, options: ScanOptions): Rows;
-  cursor(ranges: readonly Range[]): RangeCursor;
+  readonly fetches: Fetches;
+  /**
+   * Takes a snapshot. The storage stack does so at once.
+   * @param opened - below the journal, the snapshot may include any write until this runs
+   */
+  cursor(ranges: readonly Range[], opened?: () => void): RangeCursor;
   batch(): Batch;
   /**
    * Writes `batch` atomically. Reads see it as soon as `write` returns.
@@ -196,8 +209,12 @@ export interface Engine {
    * `write_failed` for the first affected write and `stopped` for all others.
    */
   write(batch: Batch, options: WriteOptions, done: Done): void;
-  /** A cheap estimate. */
-  approximateSize(range: Range): RangeSize;
+  /**
+   * A cheap estimate. It counts the rows of a small range, so in an attempt it can miss. Outside a fetch,
+   * such a range has the bytes of its samples and no keys instead.
+   * @param rows - where a base reads its own rows for that
+   */
+  approximateSize(range: Range, rows?: Pick<Engine, "scan">): RangeSize;
   readonly maintenance: Maintenance;
   readonly caches: Caches;
   /** Syncs completed since the engine was opened. */

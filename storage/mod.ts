@@ -15,6 +15,8 @@ export {
   type Batch,
   type Caches,
   type CacheUsage,
+  type CursorDone,
+  type CursorPage,
   type DiskSpace,
   type Engine,
   type Family,
@@ -28,6 +30,17 @@ export {
 } from "./engine.ts";
 export { EngineWrapper } from "./engine-wrapper.ts";
 export { StorageError } from "./errors.ts";
+export { FetchingEngine } from "./fetch/fetching-engine.ts";
+export {
+  type Fetch,
+  type Fetches,
+  missed,
+  noFetches,
+  readEach,
+  readOrMiss,
+  whenFetched,
+  withReadAhead,
+} from "./fetch.ts";
 export type { JournalFile, JournalFiles } from "./journal/files.ts";
 export { JournaledEngine } from "./journal/journaled-engine.ts";
 export {
@@ -49,5 +62,6 @@ export { liveBytes } from "./reclaim/plan.ts";
 export { openRocks } from "./rocks/rocks.ts";
 export { loadBinding } from "./rocks/rocks-binding.ts";
 export { keyBytes, keyText } from "./rows/key-text.ts";
+export { scannedRows } from "./rows/merged-rows.ts";
 export { changesOf, OpBatch } from "./rows/op-batch.ts";
 export { OverlayBatch } from "./rows/overlay.ts";

@@ -96,7 +96,7 @@ const real: readonly RegExp[] = [
   /^router\/http\//,
   /^router\/compat\/redis\/(server|connection)\.ts$/,
   /^transport\/nats\//,
-  /^storage\/rocks\/(rocks[^/]*|sequence-file)\.ts$/,
+  /^storage\/rocks\/(rocks[^/]*|reader-[^/]*|sequence-file)\.ts$/,
   /^storage\/(disk\/|assembly\/data-directory\.ts$)/,
   /^storage\/journal\/node-files\.ts$/,
   /^adapters\/(unstorage|express-session|opentelemetry)\.ts$/,

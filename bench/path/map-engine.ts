@@ -4,9 +4,11 @@ import {
   type Caches,
   type Engine,
   type Family,
+  type Fetches,
   families,
   type Maintenance,
   noCaches,
+  noFetches,
   type Range,
   type RangeCursor,
   type Rows,
@@ -62,6 +64,7 @@ export class MapEngine implements Engine {
   syncs = 0;
   /** Scans, and ranges of cursors. RocksDB positions an iterator for each. */
   seeks = 0;
+  readonly fetches: Fetches = noFetches;
   readonly #loop: EventLoop;
   readonly #syncMs: number;
   readonly #rows: Readonly<Record<Family, Map<string, Row>>>;
@@ -96,13 +99,14 @@ export class MapEngine implements Engine {
     return { rows, finished: rows.length < 2 * limit && bytes < maxBytes };
   }
 
-  cursor(ranges: readonly Range[]): RangeCursor {
+  cursor(ranges: readonly Range[], opened?: () => void): RangeCursor {
     const parts = ranges.map((range) => ({ family: range.family, found: this.#find(range) }));
+    opened?.();
     return {
-      next: (limit, maxBytes) => {
+      next: (limit, maxBytes, done) => {
         while (parts[0]?.found.length === 0) parts.shift();
         const [part] = parts;
-        if (part === undefined) return undefined;
+        if (part === undefined) return done("end");
         const rows: Uint8Array[] = [];
         for (let bytes = 0; rows.length < 2 * limit && bytes < maxBytes; ) {
           const row = part.found.shift();
@@ -110,7 +114,7 @@ export class MapEngine implements Engine {
           rows.push(row.key, row.value);
           bytes += row.key.length + row.value.length;
         }
-        return { family: part.family, rows };
+        done({ family: part.family, rows });
       },
       close: () => {
         parts.length = 0;

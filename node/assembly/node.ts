@@ -285,7 +285,7 @@ export class AssembledNode {
         frozenOf: (group) => this.shards.machineOf(group)?.frozen,
         cutsOf: (group) => this.shards.machineOf(group)?.cuts.all,
         historySerialOf: (group) => this.shards.machineOf(group)?.versions.limits?.serial,
-        suggestSplit: (group, spec) => this.shards.suggestSplit(group, spec),
+        suggestSplit: (group, spec, done) => this.shards.suggestSplit(group, spec, done),
       },
       orders: {
         initialRows: (shard) => initialRows(shard),

@@ -116,6 +116,8 @@ function storageValues({ disk, engine }: AssembledNode, memoryBytes: number): Me
     Object.fromEntries(caches.map(([cache, usage]) => [cache, usage[field]]));
   return {
     kvorum_storage_syncs_total: engine.syncs,
+    kvorum_storage_background_reads_total: engine.fetches.reads.background,
+    kvorum_storage_blocking_reads_total: engine.fetches.reads.blocking,
     kvorum_storage_sync_p99_seconds: engine.syncP99Ms / 1000,
     kvorum_storage_free_bytes: engine.diskSpace().freeBytes,
     kvorum_memory_budget_bytes: memoryBytes,

@@ -10,7 +10,7 @@ import {
   type SplitHint,
 } from "#proto";
 import type { GroupView } from "#raft/host";
-import type { PlacementDependencies, ShardStats, SplitKeyRequest } from "../dependencies.ts";
+import type { PlacementDependencies, ShardStats, SplitKeyRequest, SplitKeyResult } from "../dependencies.ts";
 import { differs, liveBytes, stateDiffers, temperatureDiffers } from "../model/report-changes.ts";
 import { Stalls } from "./stalls.ts";
 
@@ -31,6 +31,8 @@ const usedGroupsMax = 256;
 export class ReplicaReporter {
   /** Whether placement decides tiers by rates that are otherwise too small to be worth a report. */
   reportsTemperatures = false;
+  /** The shards whose split keys are being read. */
+  readonly #suggesting: Set<GroupId> = new Set();
   readonly #parts: Pick<PlacementDependencies, "host" | "clock" | "shards">;
   readonly #descriptorOf: (group: GroupId) => ShardDescriptor | undefined;
   /** The last report of each replica that placement acknowledged. */
@@ -73,15 +75,23 @@ export class ReplicaReporter {
 
   /** Computes a split hint for the next reports. */
   suggest(group: GroupId, question: SplitKeyRequest): void {
+    // Placement repeats its order until it has the hint.
+    if (this.#suggesting.has(group)) return;
+    this.#suggesting.add(group);
+    this.#parts.shards.suggestSplit(group, question, (result) => {
+      this.#suggesting.delete(group);
+      this.#addHint(group, question, result);
+    });
+  }
+
+  #addHint(group: GroupId, { by, ways }: SplitKeyRequest, result: SplitKeyResult): void {
     const version = this.#descriptorOf(group)?.epoch.version;
     if (version === undefined) return;
-    const respond = this.#parts.shards.suggestSplit(group, question);
-    const { by, ways } = question;
     const head = { by, ways, version };
     const hint =
-      respond.kind === "at"
-        ? { ...head, boundaries: respond.boundaries, blocked: "" }
-        : { ...head, boundaries: [], blocked: respond.reason };
+      result.kind === "at"
+        ? { ...head, boundaries: result.boundaries, blocked: "" }
+        : { ...head, boundaries: [], blocked: result.reason };
     this.#hints.set(group, { atMs: this.#parts.clock.nowMs(), hint });
     this.touch(group);
   }
@@ -303,7 +313,9 @@ export class ReplicaReporter {
     if (cached?.stats?.descriptor.epoch.version === epoch.version && nowMs - cached.atMs < statsIntervalMs)
       return cached.stats;
     const stats = this.#parts.shards.statsOf(group, isLimited);
-    this.#stats.set(group, { atMs: nowMs, stats });
+    const isProvisional = stats?.isProvisional === true;
+    if (isProvisional) this.#used.add(group);
+    this.#stats.set(group, { atMs: isProvisional ? Number.NEGATIVE_INFINITY : nowMs, stats });
     return stats;
   }
 }

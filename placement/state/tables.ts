@@ -11,7 +11,7 @@ import {
   shortArchiveId,
   writeSorted,
 } from "#proto";
-import type { Engine, Family, Range } from "#storage";
+import { type Engine, type Family, type Range, scannedRows } from "#storage";
 import {
   type ArchiveRow,
   type AuditRow,
@@ -271,17 +271,7 @@ export class Tables {
  */
 export function loadState(engine: Engine): PlacementState {
   const state = emptyState();
-  const cursor = engine.cursor([placementRange]);
-  try {
-    for (let page = cursor.next(1_000, 4 << 20); page !== undefined; page = cursor.next(1_000, 4 << 20)) {
-      for (let at = 0; at < page.rows.length; at += 2) {
-        const [key, value] = page.rows.slice(at, at + 2);
-        if (key !== undefined && value !== undefined) readRow(state, key, value);
-      }
-    }
-  } finally {
-    cursor.close();
-  }
+  for (const { key, value } of scannedRows(engine, placementRange, 1_000, false)) readRow(state, key, value);
   return state;
 }
 

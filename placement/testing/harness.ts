@@ -176,7 +176,7 @@ function ownPartsOf(name: string, shards: ReadonlyMap<GroupId, BareShard>, route
           : { version, writesPerSecond: 1, readsPerSecond: 2, sustainedPerSecond: 3 };
       },
       frozenOf: () => undefined,
-      suggestSplit: () => ({ kind: "blocked", reason: "the shard is empty" }),
+      suggestSplit: (_group, _request, done) => done({ kind: "blocked", reason: "the shard is empty" }),
     },
     orders: {
       initialRows: (shard) => (tx) =>

@@ -424,6 +424,32 @@ export class Core {
     return { index: last.index, entryBytes: bytes, dataBytes: dataBytes(committed) };
   }
 
+  /**
+   * Reports that the committed entries of the only outstanding Ready are applied, except for `rest` at their
+   * end. Readys have no committed entries until `resumeApply`, and then continue with `rest`. Only for
+   * asynchronous storage.
+   */
+  postponeApply(rest: readonly Entry[]): void {
+    const applying = this.#applying.pop();
+    const isLast = applying !== undefined && applying.index === rest.at(-1)?.index;
+    invariant(isLast && this.#applying.length === 0, "only the last outstanding entries are postponed");
+    const { log } = this.#raft;
+    const index = applying.index - rest.length;
+    log.rewindApplying(index);
+    log.isApplyPostponed = true;
+    this.#finishApplying({ ...applying, index, dataBytes: applying.dataBytes - dataBytes(rest) });
+  }
+
+  resumeApply(): void {
+    this.#raft.log.isApplyPostponed = false;
+  }
+
+  /** A committed entry that is not applied yet, if it is in memory. */
+  unappliedEntry(index: number): Entry | undefined {
+    const { log } = this.#raft;
+    return index > log.applied && index <= log.committed ? log.inMemory(index) : undefined;
+  }
+
   /** Reports that the work of `ready` is complete. Only for synchronous storage. */
   advance(ready: Ready): void {
     const outstanding = this.#outstanding;

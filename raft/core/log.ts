@@ -31,6 +31,8 @@ export class RaftLog {
   #applied: number;
   #applyingBytes = 0;
   #applyingPaused = false;
+  /** The host cannot apply the next entry yet. */
+  isApplyPostponed = false;
 
   constructor(storage: LogReader, maxApplyingBytes: number) {
     this.#storage = storage;
@@ -287,7 +289,7 @@ export class RaftLog {
   }
 
   hasCommitted(withUnstable: boolean): boolean {
-    if (this.#applyingPaused || this.#snapshot !== undefined) return false;
+    if (this.#applyingPaused || this.isApplyPostponed || this.#snapshot !== undefined) return false;
     return this.#applying < this.#maxAppliable(withUnstable);
   }
 
@@ -307,6 +309,16 @@ export class RaftLog {
     // If the limit cut the run short, the next entry would exceed it, so wait for the outstanding entries.
     this.#applyingPaused =
       this.#applyingBytes >= this.#maxApplyingBytes || index < this.#maxAppliable(withUnstable);
+  }
+
+  /** Takes back the entries after `index`, to return them for applying again. */
+  rewindApplying(index: number): void {
+    invariant(index >= this.#applied && index < this.#applying, "only outstanding entries are taken back");
+    this.#applying = index;
+  }
+
+  inMemory(index: number): Entry | undefined {
+    return this.#tail[index - this.#base];
   }
 
   /** Marks the entries up to `index` as applied. `bytes` is their size since the previous call. */

@@ -6,7 +6,14 @@ import type { ReadDone } from "./group/reads.ts";
 import type { ProposeDone } from "./group/waiters.ts";
 import type { HostOptions, HostStats } from "./options.ts";
 import { type HostParts, makeParts } from "./parts.ts";
-import type { GroupHost, GroupSpaceStatus, GroupView, ReplicaInit, WriteLimit } from "./types.ts";
+import type {
+  GroupHost,
+  GroupSpaceStatus,
+  GroupView,
+  ReadOptions,
+  ReplicaInit,
+  WriteLimit,
+} from "./types.ts";
 
 /** Runs all Raft groups of a node. Requests are queued on their group and processed by the next turn. */
 export class Host implements GroupHost {
@@ -122,7 +129,7 @@ export class Host implements GroupHost {
     this.#parts.scheduler.enqueueWork(group);
   }
 
-  read(id: GroupId, options: { readonly lease: boolean; readonly timeoutMs: number }, done: ReadDone): void {
+  read(id: GroupId, options: ReadOptions, done: ReadDone): void {
     const group = this.#take(id, done);
     if (group === undefined) return;
     // A paused follower receives no entries, so the read would only time out (ADR 12).
@@ -136,7 +143,7 @@ export class Host implements GroupHost {
       });
     }
     const deadlineMs = this.#options.clock.nowMs() + options.timeoutMs;
-    group.reads.add({ done, lease: options.lease, deadlineMs });
+    group.reads.add({ done, lease: options.lease, key: options.key, deadlineMs });
     // Heartbeats keep the lease, so only a `leader` read keeps its group active (R17).
     const { requests } = this.#parts.failover;
     if (options.lease && requests.admitsLease(group)) requests.request(group, this.#enqueueWork);

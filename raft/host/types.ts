@@ -28,6 +28,13 @@ export interface StateMachine {
    * @returns one result per command of the entry, in order
    */
   apply(entry: Entry, tx: OverlayBatch, takeOver: TakeOver): readonly unknown[];
+  /**
+   * Reads, without any effect, the rows that `apply` would read now. The host runs it in an attempt, and
+   * postpones the entry until they are in memory (R101). A row that it omits makes `apply` wait for the disk.
+   */
+  prefetch?(entry: Entry, tx: OverlayBatch): void;
+  /** The keys whose reads a non-empty normal entry can affect; undefined if it can affect any read. */
+  writtenKeys?(entry: Entry): readonly Uint8Array[] | undefined;
   /** Whether `apply` can decode `data`. Checked before an entry from another node is appended (R40). */
   canDecode?(data: Uint8Array): boolean;
   /**
@@ -58,6 +65,13 @@ export interface StateMachine {
   leadershipChanged(view: GroupView): void;
   /** Called when the replica closes. Must cancel timers and fail pending requests. */
   closed(): void;
+}
+
+export interface ReadOptions {
+  readonly lease: boolean;
+  readonly timeoutMs: number;
+  /** The only key that is read. The read then does not wait for postponed entries of other keys (R101). */
+  readonly key?: Uint8Array | undefined;
 }
 
 /** The role of the sender of a message that can create a replica. */
@@ -160,11 +174,7 @@ export interface GroupHost {
    * Waits until a local read is linearizable, on the leader or a follower (ReadIndex, batched per turn). With
    * `lease`, a leader that holds its lease skips the quorum round (R17). Calls `done` once.
    */
-  read(
-    group: GroupId,
-    options: { readonly lease: boolean; readonly timeoutMs: number },
-    done: (outcome: ReadOutcome) => void,
-  ): void;
+  read(group: GroupId, options: ReadOptions, done: (outcome: ReadOutcome) => void): void;
   /** An upper bound on the replica's staleness in ms (R19). If it is undefined, use `read` instead. */
   stalenessMs(group: GroupId): number | undefined;
   transferLeader(group: GroupId, to: ReplicaId): void;

@@ -1,6 +1,7 @@
 import {
   checkedCommand,
   clientSessionsSince,
+  commandKey,
   commandStep,
   commitStepsSince,
   commitTimesSince,
@@ -19,6 +20,7 @@ import {
   decodeTrimVersions,
   decodeWatermark,
   deleteSlicesSince,
+  type ExpireCommand,
   expireTag,
   type HistoryLimits,
   hasAttribution,
@@ -39,6 +41,7 @@ import {
   splitTag,
   stepMinClusterVersion,
   trimVersionsTag,
+  txnKeys,
   txnMinClusterVersion,
   txnsSince,
   watermarkTag,
@@ -48,6 +51,16 @@ import { applySettle } from "./commit-step.ts";
 import { applyCut } from "./cut.ts";
 import { applyExpire, applyWatermark } from "./expiry.ts";
 import { applyMergeStep } from "./merge.ts";
+import {
+  prefetchCompact,
+  prefetchCut,
+  prefetchDeleteSlice,
+  prefetchExpire,
+  prefetchPurge,
+  prefetchSettle,
+  prefetchStep,
+  prefetchTxn,
+} from "./prefetch.ts";
 import { applyPurge } from "./purge.ts";
 import type { ShardState } from "./shard-state.ts";
 import { applySplit } from "./split.ts";
@@ -69,6 +82,8 @@ const compactWrite = {
   since: 1,
   sinceOf: identitySince,
   read: checkedCommand,
+  prefetch: prefetchCompact,
+  writtenKeys: (command) => [commandKey(command)],
   apply: applyWrite,
 } satisfies Partial<LogCommand<Uint8Array>>;
 
@@ -94,6 +109,8 @@ export const logCommands: readonly LogCommand[] = [
     since: txnsSince,
     sinceOf: (bytes) => Math.max(identitySince(bytes), txnMinClusterVersion(decodedTxn(bytes))),
     read: checkedCommand,
+    prefetch: prefetchTxn,
+    writtenKeys: (command: Uint8Array) => txnKeys(decodedTxn(command)),
     apply: applyWrite,
   },
   {
@@ -102,6 +119,7 @@ export const logCommands: readonly LogCommand[] = [
     since: commitStepsSince,
     sinceOf: (bytes) => Math.max(identitySince(bytes), stepMinClusterVersion(commandStep(bytes))),
     read: checkedCommand,
+    prefetch: prefetchStep,
     apply: applyWrite,
   },
   {
@@ -109,6 +127,7 @@ export const logCommands: readonly LogCommand[] = [
     name: "delete slice",
     since: deleteSlicesSince,
     read: checkedCommand,
+    prefetch: prefetchDeleteSlice,
     apply: applyWrite,
   },
   {
@@ -117,9 +136,18 @@ export const logCommands: readonly LogCommand[] = [
     since: commitStepsSince,
     sinceOf: settleSince,
     read: decodeSettle,
+    prefetch: prefetchSettle,
     apply: applySettle,
   },
-  { tag: expireTag, name: "expire", since: txnsSince, read: decodeExpire, apply: applyExpire },
+  {
+    tag: expireTag,
+    name: "expire",
+    since: txnsSince,
+    read: decodeExpire,
+    prefetch: prefetchExpire,
+    writtenKeys: ({ keys }: ExpireCommand) => keys.map(({ key }) => key),
+    apply: applyExpire,
+  },
   {
     tag: watermarkTag,
     name: "expiry watermark",
@@ -162,12 +190,22 @@ export const logCommands: readonly LogCommand[] = [
     name: "trim versions",
     since: commitTimesSince,
     read: decodeTrimVersions,
+    prefetch: (shard, slices: number, rows) =>
+      shard.versions.prefetchTrim(rows, shard.currentDescriptor, slices),
+    writtenKeys: () => [],
     apply: (shard, slices: number, { tx, stampMicros }) => {
       if (shard.frozen === undefined) shard.versions.trim(tx, shard.currentDescriptor, slices, stampMicros);
       return { clockMicros: shard.clockMicros };
     },
   },
-  { tag: purgeTag, name: "purge", since: commitTimesSince, read: decodePurge, apply: applyPurge },
+  {
+    tag: purgeTag,
+    name: "purge",
+    since: commitTimesSince,
+    read: decodePurge,
+    prefetch: prefetchPurge,
+    apply: applyPurge,
+  },
   {
     tag: keepHistoryTag,
     name: "keep history",
@@ -179,7 +217,14 @@ export const logCommands: readonly LogCommand[] = [
       return { clockMicros: shard.clockMicros };
     },
   },
-  { tag: cutTag, name: "snapshot", since: snapshotsSince, read: decodeCutCommand, apply: applyCut },
+  {
+    tag: cutTag,
+    name: "snapshot",
+    since: snapshotsSince,
+    read: decodeCutCommand,
+    prefetch: prefetchCut,
+    apply: applyCut,
+  },
   { tag: splitTag, name: "split", since: 1, read: decodeSplit, apply: applySplit },
   { tag: mergeTags.freeze, name: "freeze", since: 1, ...mergeStep },
   { tag: mergeTags.merge, name: "merge", since: 1, ...mergeStep },

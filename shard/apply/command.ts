@@ -2,6 +2,7 @@ import type { GroupId, ReplicaId, ShardDescriptor, WriteResponse } from "#proto"
 import type { Entry } from "#raft/core";
 import type { ChildInit, TakeOver } from "#raft/host";
 import type { OverlayBatch } from "#storage";
+import type { NeededRows } from "../store/needed-rows.ts";
 import type { ShardState } from "./shard-state.ts";
 
 /** How one kind of log command is decoded and applied. */
@@ -21,6 +22,10 @@ export interface LogCommand<Content = unknown> {
   sinceOf?(bytes: Uint8Array): number;
   /** @throws ProtocolError */
   read(bytes: Uint8Array): Content;
+  /** Reads the rows that `apply` would read, and changes nothing (R101). */
+  prefetch?(shard: ShardState, content: Content, rows: NeededRows): void;
+  /** Only for a command that cannot change the result of a read of any other key (R101). */
+  writtenKeys?(content: Content): readonly Uint8Array[];
   /** Must not throw for any user input (R12), and must depend only on the shard, content and entry (R38). */
   apply(shard: ShardState, content: Content, at: ApplyContext): CommandResult;
 }

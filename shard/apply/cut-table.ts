@@ -10,7 +10,9 @@ import {
   readCutLabel,
 } from "#proto";
 import type { Engine, OverlayBatch } from "#storage";
+import type { NeededRows } from "../store/needed-rows.ts";
 import type { KeyRange } from "../store/owned-rows.ts";
+import { savedRow } from "../store/past-rows.ts";
 import {
   loadPart,
   type RowsCopy,
@@ -19,7 +21,7 @@ import {
   stateParts,
   stateRow,
 } from "../store/state-rows.ts";
-import { saveUndoRow, sweepUndoRows } from "../store/undo.ts";
+import { saveUndoRow, sweepUndoRows, undoRows } from "../store/undo.ts";
 
 /** One shard's share of an open snapshot. */
 export interface Cut {
@@ -163,6 +165,15 @@ export class CutTable {
     }
     this.#isDirty = true;
     if (isOverLimit) this.close((cut) => cut.savedBytes > cut.keepBytes);
+  }
+
+  prefetchChange(rows: NeededRows, keyspace: number, key: Uint8Array): void {
+    if (this.#open.length > 0) rows.get("meta", savedRow(undoRows.tag, keyspace, key, this.#newestMicros));
+  }
+
+  /** The command that sweeps may first close a cut, which starts a sweep. */
+  prefetchSweep(rows: NeededRows, shard: KeyRange): void {
+    if (!this.isClean) sweepUndoRows(rows, shard, this.#sweepFrom ?? noBytes, []);
   }
 
   /** Deletes one slice of the undo rows that are no longer needed (R13). */

@@ -101,6 +101,15 @@ export function hasRecord(
   return shard.clients.find(write, keyHash) !== undefined || hasRow(overflowOf(command, write).row);
 }
 
+/** The idempotency row that `evaluateOnce` may read. */
+export function recordRowOf(shard: ShardState, command: Uint8Array): Uint8Array | undefined {
+  const write = commandClientWrite(command);
+  if (write !== undefined)
+    return shard.clients.mayHaveRow(write) ? overflowOf(command, write).row : undefined;
+  const id = commandId(command);
+  return id.length === 0 ? undefined : idempotencyRowOf(command, id);
+}
+
 function requestOf(command: Uint8Array, id: Uint8Array): IdempotentRequest {
   return { row: idempotencyRowOf(command, id), id, fingerprint: commandFingerprint(command) };
 }

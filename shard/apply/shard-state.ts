@@ -326,9 +326,14 @@ export class ShardState {
     this.nextTimestamp(floorMicros);
   }
 
+  /** Whether old records are pruned when the clock advances to this time. */
+  protected agesAt(micros: number): boolean {
+    return Math.floor(micros / pruneEveryMicros) > Math.floor(this.#clockMicros / pruneEveryMicros);
+  }
+
   #advanceClock(micros: number): void {
     this.#noteUnrecorded();
-    if (Math.floor(micros / pruneEveryMicros) > Math.floor(this.#clockMicros / pruneEveryMicros)) {
+    if (this.agesAt(micros)) {
       this.routerSessions.prune(micros);
       this.clients.prune(micros / 1_000);
       this.idempotency.age(micros);

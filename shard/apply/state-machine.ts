@@ -11,10 +11,11 @@ import {
 import type { ConfChange, ConfState, Entry } from "#raft/core";
 import type { ChildInit, GroupView, StateMachine, TakeOver } from "#raft/host";
 import { type Clock, InvariantError, pushed } from "#runtime";
-import type { Engine, OverlayBatch, Range } from "#storage";
+import { type Engine, type OverlayBatch, type Range, readEach, withReadAhead } from "#storage";
+import { NeededRows } from "../store/needed-rows.ts";
 import { ownedRanges } from "../store/owned-rows.ts";
 import { hashRows } from "../store/ranges.ts";
-import { estimateSize, type StoredSize } from "../store/stored-sizes.ts";
+import { estimateSize, estimateTotals, type StoredSize } from "../store/stored-sizes.ts";
 import type { ApplyContext, CommandResult, LogCommand } from "./command.ts";
 import { logCommands } from "./command-table.ts";
 import { decodeEntry, encodeEntry } from "./entry.ts";
@@ -86,7 +87,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   #leadership: Leadership = { isLeader: false, term: 0 };
   #childInits: ChildInit[] = [];
   #appliedBytes = 0;
-  /** Entries that were decoded on receipt, in order, so that `apply` need not decode them again. */
+  /** Entries that were decoded on receipt or for a prefetch, so that `apply` need not decode them again. */
   #unapplied: DecodedEntry[] = [];
   /** The nodes of removed replicas, which must still be notified of their removal (R10). */
   readonly #formerNodes: Map<ReplicaId, NodeId> = new Map();
@@ -141,13 +142,45 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     }
   }
 
+  prefetch(entry: Entry, tx: OverlayBatch): void {
+    const decoded = this.#unappliedOf(entry);
+    const { descriptor } = this;
+    if (decoded === undefined || descriptor === undefined) return;
+    const rows = new NeededRows(tx);
+    withReadAhead(
+      () => {
+        readEach(decoded.commands, ({ command, content }) => command.prefetch?.(this, content, rows));
+        this.idempotency.prefetchSweep(rows, descriptor, rows.records, this.agesAt(decoded.stampMicros));
+      },
+      () => rows.preload(),
+    );
+    rows.preload();
+  }
+
+  writtenKeys(entry: Entry): readonly Uint8Array[] | undefined {
+    const keys = this.#unappliedOf(entry)?.commands.map(({ command, content }) =>
+      command.writtenKeys?.(content),
+    );
+    return keys?.every((each) => each !== undefined) ? keys.flat() : undefined;
+  }
+
   canDecode(data: Uint8Array): boolean {
+    return this.#addUnapplied(data) !== undefined;
+  }
+
+  #unappliedOf({ data }: Entry): DecodedEntry | undefined {
+    return this.#unapplied.find((decoded) => decoded.data === data) ?? this.#addUnapplied(data);
+  }
+
+  /** @returns undefined if the entry does not decode */
+  #addUnapplied(data: Uint8Array): DecodedEntry | undefined {
     try {
+      const decoded = this.#decodeEntry(data);
       if (this.#unapplied.length >= unappliedMax) this.#unapplied = [];
-      this.#unapplied = pushed(this.#unapplied, this.#decodeEntry(data));
-      return true;
+      this.#unapplied = pushed(this.#unapplied, decoded);
+      return decoded;
     } catch (error) {
-      if (error instanceof ProtocolError) return false;
+      if (error instanceof ProtocolError) return undefined;
       throw error;
     }
   }
@@ -259,6 +292,11 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   /** Estimates the bytes, with those of key history, and the number of user keys. */
   approximateSize(): StoredSize {
     return estimateSize(this.#engine, this.currentDescriptor, this.versions.hasVersions);
+  }
+
+  /** Like `approximateSize`, but never waits for the disk. */
+  provisionalSize(): StoredSize {
+    return estimateTotals(this.#engine, this.currentDescriptor, this.versions.hasVersions);
   }
 
   #rememberNodes(before: ShardDescriptor, after: ShardDescriptor): void {

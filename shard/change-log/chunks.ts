@@ -1,6 +1,6 @@
 import type { GroupId } from "#proto";
 import { invariant } from "#runtime";
-import type { Engine, OverlayBatch } from "#storage";
+import { type Engine, type OverlayBatch, type Rows, whenFetched, withReadAhead } from "#storage";
 import {
   bytesBeforeChunk,
   changesOfChunk,
@@ -26,6 +26,7 @@ const recentMax = 1_024;
 /** Limits of a scan for old chunks (R13). The byte limit grows by twice the bytes written since the last. */
 const sliceRows = 256;
 const sliceBytes = 2 ** 20;
+const sliceBytesMax = 12 * 2 ** 20;
 
 /** A chunk's starting revision, and the bytes of all earlier chunks. */
 interface ChunkStart {
@@ -48,6 +49,7 @@ export class Chunks {
   /** The oldest chunks scanned so far, and the value of `#bytes` at the last scan. */
   #oldest: ChunkStart[] = [];
   #bytesAtLastScan = 0;
+  #isScanning = false;
   /** The starting revisions of the newest chunk, the last scanned one and the last deleted one. */
   #newest = 0;
   #scanned = 0;
@@ -144,12 +146,24 @@ export class Chunks {
     if (deleted > 0) this.#oldest.splice(0, deleted);
   }
 
-  /** Chunks written in this turn are not visible yet, and are not needed. */
+  /**
+   * Chunks written in this turn are not visible yet, and are not needed. The trimming is not replicated, so
+   * chunks that must be fetched are deleted by a later checkpoint (R101).
+   */
   #scanOldest(): void {
-    const rest = { ...historyRange(this.#group), start: chunkRow(this.#group, this.#scanned + 1) };
-    const maxBytes = sliceBytes + 2 * (this.#bytes - this.#bytesAtLastScan);
+    if (this.#isScanning) return;
+    this.#isScanning = true;
+    const maxBytes = Math.min(sliceBytes + 2 * (this.#bytes - this.#bytesAtLastScan), sliceBytesMax);
     this.#bytesAtLastScan = this.#bytes;
-    const { rows } = this.#engine.scan(rest, { limit: sliceRows, maxBytes });
+    const read = (): Rows => {
+      const rest = { ...historyRange(this.#group), start: chunkRow(this.#group, this.#scanned + 1) };
+      return this.#engine.scan(rest, { limit: sliceRows, maxBytes });
+    };
+    whenFetched(this.#engine.fetches, `trim ${this.#group}`, read, (page) => this.#addOldest(page));
+  }
+
+  #addOldest({ rows }: Rows): void {
+    this.#isScanning = false;
     for (let i = 0; i < rows.length; i += 2) {
       const row = rows[i] as Uint8Array;
       const chunk = rows[i + 1] as Uint8Array;
@@ -171,7 +185,15 @@ export class Chunks {
       return;
     }
     for (const from of this.#recent.slice(first)) {
-      const chunk = this.#engine.get("history", chunkRow(this.#group, from));
+      const start = chunkRow(this.#group, from);
+      const chunk = withReadAhead(
+        () => this.#engine.get("history", start),
+        () =>
+          this.#engine.scan(
+            { ...historyRange(this.#group), start },
+            { limit: sliceRows, maxBytes: sliceBytes },
+          ),
+      );
       if (chunk !== undefined) yield { from, chunk };
     }
   }

@@ -1,10 +1,10 @@
 import { type ExpireCommand, type Expired, type GroupId, latin1Of, type WatermarkCommand } from "#proto";
 import { invariant } from "#runtime";
-import type { Engine, Range } from "#storage";
+import { type Engine, type Fetch, missed, type Range, readOrMiss } from "#storage";
 import { isLocked } from "../apply/expiry.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { ttlIndexRange } from "../store/owned-rows.ts";
-import { indexedExpiryMs, scanTtlIndex } from "../store/ttl-index.ts";
+import { indexedExpiries, scanTtlIndex } from "../store/ttl-index.ts";
 import type { UpcomingExpiries } from "./upcoming.ts";
 
 /** Keys per `expire` command. Applying them takes a few ms, so no turn stalls (R13). */
@@ -42,7 +42,7 @@ interface Raise {
  */
 export class ShardExpiry {
   readonly #machine: ShardStateMachine;
-  readonly #engine: Pick<Engine, "get" | "scan">;
+  readonly #engine: Pick<Engine, "getMany" | "scan">;
   readonly #log: ExpiryLog;
   readonly #upcoming: UpcomingExpiries;
   /** The unread part of the TTL index, which may have expiries that `#upcoming` lacks. */
@@ -57,7 +57,7 @@ export class ShardExpiry {
 
   constructor(
     machine: ShardStateMachine,
-    engine: Pick<Engine, "get" | "scan">,
+    engine: Pick<Engine, "getMany" | "scan">,
     log: ExpiryLog,
     hasInheritedEntries: boolean,
     upcoming: UpcomingExpiries,
@@ -123,8 +123,13 @@ export class ShardExpiry {
   /**
    * Does one unit of work: proposes the deletion of due keys, or reads a slice of the TTL index.
    * @param done - receives the number of deleted keys, or undefined if the command may not have been applied
+   * @returns `missed` if `rowFetch` must wait for the rows of this unit (R101)
    */
-  work(nowMs: number, done: (expired: number | undefined) => void): WorkLeft {
+  work(
+    nowMs: number,
+    rowFetch: Fetch,
+    done: (expired: number | undefined) => void,
+  ): WorkLeft | typeof missed {
     const { group, frozen, currentDescriptor, watermarkMs } = this.#machine;
     // A frozen shard applies nothing until it thaws or is merged.
     if (this.#isInFlight || frozen !== undefined) return "later";
@@ -132,7 +137,12 @@ export class ShardExpiry {
     const dueMs = Math.max(nowMs, watermarkMs);
     const names = this.#upcoming.due(dueMs, keysMax);
     if (names.length > 0) {
-      const keys = this.#stillDue(names, currentDescriptor.keyspace, dueMs);
+      const candidates = names.map((name) => Buffer.from(name, "latin1"));
+      const times = readOrMiss(rowFetch, () =>
+        indexedExpiries(this.#engine, currentDescriptor.keyspace, candidates),
+      );
+      if (times === missed) return missed;
+      const keys = this.#stillDue(names, times, currentDescriptor.keyspace, dueMs);
       if (keys.length === 0) return "more";
       this.#isInFlight = true;
       this.#log.expire(group, { keyspace: currentDescriptor.keyspace, keys }, (expired) => {
@@ -142,10 +152,7 @@ export class ShardExpiry {
       return "later";
     }
     if (this.#unread === undefined && this.#upcoming.evictedFromMs <= dueMs) this.rescan();
-    if (this.#unread !== undefined) {
-      this.#readSlice(this.#unread);
-      return "more";
-    }
+    if (this.#unread !== undefined) return this.#readSlice(this.#unread, rowFetch);
     const { nextMs } = this.#upcoming;
     invariant(nextMs > dueMs, "the watermark is cleared only after every due key is handled (R26)");
     if (watermarkMs === 0) return nextMs === Number.POSITIVE_INFINITY ? "nothing" : "later";
@@ -165,13 +172,19 @@ export class ShardExpiry {
   /**
    * Checks candidates against the TTL index. A key leaves memory only when its entry is deleted or has
    * another time, so the outcome of a proposal need not be known.
+   * @param times - the time in the entry of each name
    */
-  #stillDue(names: readonly string[], keyspace: number, nowMs: number): readonly Expired[] {
+  #stillDue(
+    names: readonly string[],
+    times: readonly (number | undefined)[],
+    keyspace: number,
+    nowMs: number,
+  ): readonly Expired[] {
     const due: Expired[] = [];
-    for (const name of names) {
+    for (const [at, name] of names.entries()) {
       const key = Buffer.from(name, "latin1");
       const isHeld = this.#machine.holds(keyspace, key);
-      const expiresMs = isHeld ? indexedExpiryMs(this.#engine, keyspace, key) : undefined;
+      const expiresMs = isHeld ? times[at] : undefined;
       if (expiresMs === undefined) this.#upcoming.delete(name);
       else if (expiresMs > nowMs) this.#upcoming.set(name, expiresMs);
       else if (isLocked(this.#machine, key)) this.#postpone(name, nowMs);
@@ -196,9 +209,13 @@ export class ShardExpiry {
     return [...transactions.locks.holders].some(({ wallMicros }) => wallMicros / 1000 <= watermarkMs);
   }
 
-  #readSlice(range: Range): void {
-    const { entries, rest } = scanTtlIndex(this.#engine, range, { limit: sliceRows, maxBytes: sliceBytes });
-    for (const { key, expiresMs } of entries) this.ttlSet(key, expiresMs);
-    this.#unread = rest;
+  #readSlice(range: Range, rowFetch: Fetch): "more" | typeof missed {
+    const slice = readOrMiss(rowFetch, () =>
+      scanTtlIndex(this.#engine, range, { limit: sliceRows, maxBytes: sliceBytes }),
+    );
+    if (slice === missed) return missed;
+    for (const { key, expiresMs } of slice.entries) this.ttlSet(key, expiresMs);
+    this.#unread = slice.rest;
+    return "more";
   }
 }

@@ -37,8 +37,9 @@ class Scene extends ReplicaFixture {
   constructor() {
     super();
     const { time } = this;
-    const engine: Pick<Engine, "get" | "scan"> = {
-      get: (family, key) => this.engine.get(family, key),
+    const engine: Pick<Engine, "getMany" | "scan" | "fetches"> = {
+      fetches: this.engine.fetches,
+      getMany: (family, keys) => this.engine.getMany(family, keys),
       scan: (range, options) => {
         const found = this.engine.scan(range, options);
         this.scans += 1;

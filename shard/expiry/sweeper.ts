@@ -1,9 +1,9 @@
 import type { GroupId } from "#proto";
 import type { GroupView } from "#raft/host";
 import { type Clock, EarliestTimer } from "#runtime";
-import type { Engine } from "#storage";
+import { type Engine, type Fetch, missed } from "#storage";
 import type { ShardObserver, ShardStateMachine } from "../apply/state-machine.ts";
-import { type ExpiryLog, ShardExpiry } from "./led-shard.ts";
+import { type ExpiryLog, ShardExpiry, type WorkLeft } from "./led-shard.ts";
 import { nodeBytesMin, shardShareBytes, UpcomingExpiries } from "./upcoming.ts";
 
 /** The polling period. It bounds how late a deletion starts, and how long a clock jump goes unnoticed. */
@@ -11,6 +11,8 @@ const pollEveryMs = 250;
 /** One work slice (R13). Three times as much idle time follows, so expiry uses a quarter of the thread. */
 const sliceMs = 2;
 const idleRatio = 3;
+/** Limits the shards that hold fetched rows until their next slice. */
+const fetchesMax = 16;
 /** The wall clock has jumped if it gains this much on the monotonic clock between two readings. */
 const jumpMs = 500;
 /** The time that placement needs to decide whether a clock that jumped is correct (R25). */
@@ -21,13 +23,17 @@ const jumpIgnoredMs = 3_000;
  * none while no such shard has a TTL. Shards stay quiesced until a key is due.
  */
 export class ExpirySweeper implements ShardObserver {
-  readonly #engine: Pick<Engine, "get" | "scan">;
+  readonly #engine: Pick<Engine, "getMany" | "scan" | "fetches">;
   readonly #clock: Clock;
   readonly #log: ExpiryLog;
   readonly #led: Map<GroupId, ShardExpiry> = new Map();
   /** The shards that may have a TTL, in round-robin order. */
   readonly #active: Set<ShardExpiry> = new Set();
   readonly #shareBytes: () => number;
+  /** The shards whose next unit of work waits for its rows, or has just received them. */
+  readonly #fetches: Map<ShardExpiry, Fetch> = new Map();
+  /** The end of the idle time after the last slice, in monotonic ms. */
+  #restUntilMs = 0;
   readonly #timer: EarliestTimer;
   /** The wall clock minus the monotonic clock at the last reading. */
   #aheadMs: number | undefined;
@@ -38,7 +44,7 @@ export class ExpirySweeper implements ShardObserver {
 
   /** @param memoryBytes - for the upcoming expiries of all shards (R102) */
   constructor(
-    engine: Pick<Engine, "get" | "scan">,
+    engine: Pick<Engine, "getMany" | "scan" | "fetches">,
     clock: Clock,
     log: ExpiryLog,
     memoryBytes: number = nodeBytesMin,
@@ -74,6 +80,7 @@ export class ExpirySweeper implements ShardObserver {
     if (shard === undefined) return;
     this.#led.delete(group);
     this.#active.delete(shard);
+    this.#releaseFetch(shard);
   }
 
   ttlSet(group: GroupId, key: Uint8Array, expiresMs: number): void {
@@ -121,6 +128,7 @@ export class ExpirySweeper implements ShardObserver {
     const startMs = this.#clock.nowMs();
     const isMoreLeft = this.#work(startMs, this.#trustedWallMs());
     const tookMs = this.#clock.nowMs() - startMs;
+    this.#restUntilMs = this.#clock.nowMs() + tookMs * idleRatio;
     if (this.#active.size > 0)
       this.#timer.schedule(isMoreLeft ? Math.max(1, tookMs * idleRatio) : pollEveryMs);
   }
@@ -133,14 +141,33 @@ export class ExpirySweeper implements ShardObserver {
     // For every shard in every slice: this must not queue behind the deletions of other shards.
     for (const shard of this.#active) shard.coverLag(wallMs);
     let isMoreLeft = false;
-    for (const shard of [...this.#active]) {
-      const left = shard.work(wallMs, (expired) => this.#onExpired(expired));
+    for (const shard of new Set([...this.#fetches.keys(), ...this.#active])) {
+      if (this.#fetches.size === fetchesMax && !this.#fetches.has(shard)) break;
+      const left = this.#workOn(shard, wallMs);
       this.#active.delete(shard);
       if (left !== "nothing") this.#active.add(shard);
       isMoreLeft ||= left === "more";
       if (this.#clock.nowMs() - startMs > sliceMs) return true;
     }
     return isMoreLeft;
+  }
+
+  #workOn(shard: ShardExpiry, wallMs: number): WorkLeft {
+    const rowFetch = this.#fetches.get(shard) ?? this.#engine.fetches.begin();
+    if (rowFetch.isWaiting) return "later";
+    const left = shard.work(wallMs, rowFetch, (expired) => this.#onExpired(expired));
+    if (left !== missed) {
+      this.#releaseFetch(shard);
+      return left;
+    }
+    this.#fetches.set(shard, rowFetch);
+    rowFetch.wait("expiry", () => this.#timer.schedule(Math.max(0, this.#restUntilMs - this.#clock.nowMs())));
+    return "later";
+  }
+
+  #releaseFetch(shard: ShardExpiry): void {
+    this.#fetches.get(shard)?.release();
+    this.#fetches.delete(shard);
   }
 
   #onExpired(expired: number | undefined): void {

@@ -9,7 +9,7 @@ import {
   type ShardDescriptor,
 } from "#proto";
 import { type Cancel, type Clock, invariant } from "#runtime";
-import type { Engine } from "#storage";
+import { type Engine, readEach, whenFetched } from "#storage";
 import type { KeyRange } from "../store/owned-rows.ts";
 import { isStored, storedKeys } from "../store/user-rows.ts";
 
@@ -33,7 +33,7 @@ export interface LedShards {
  * may have failed before the keys were deleted. A lease may be reported more than once.
  */
 export class EndedLeases {
-  readonly #engine: Pick<Engine, "get" | "scan">;
+  readonly #engine: Engine;
   readonly #clock: Clock;
   readonly #led: LedShards;
   #keyspace: number | undefined;
@@ -42,7 +42,7 @@ export class EndedLeases {
   readonly #unread = new Map<GroupId, KeyRange>();
   #cancelTimer: Cancel | undefined;
 
-  constructor(engine: Pick<Engine, "get" | "scan">, clock: Clock, led: LedShards) {
+  constructor(engine: Engine, clock: Clock, led: LedShards) {
     this.#engine = engine;
     this.#clock = clock;
     this.#led = led;
@@ -86,30 +86,40 @@ export class EndedLeases {
 
   #schedule(): void {
     this.#cancelTimer ??= this.#clock.after(pauseMs, () => {
-      this.#cancelTimer = undefined;
-      const [next] = this.#unread;
-      invariant(next !== undefined, "the timer runs only while a shard remains to be searched");
-      this.#readSlice(...next);
-      if (this.#unread.size > 0) this.#schedule();
+      const [group] = this.#unread.keys();
+      invariant(group !== undefined, "the timer runs only while a shard remains to be searched");
+      whenFetched(
+        this.#engine.fetches,
+        "leases",
+        () => this.#readSlice(group),
+        ({ ended, rest }) => {
+          this.#cancelTimer = undefined;
+          this.#unread.delete(group);
+          if (rest !== undefined) this.#unread.set(group, rest);
+          for (const lease of ended) this.#report?.(lease, "suspected");
+          if (this.#unread.size > 0 && this.#keyspace !== undefined) this.#schedule();
+        },
+      );
     });
   }
 
-  #readSlice(group: GroupId, range: KeyRange): void {
-    this.#unread.delete(group);
+  #readSlice(group: GroupId): { readonly ended: readonly LeaseId[]; readonly rest?: KeyRange } {
+    const ended: LeaseId[] = [];
+    const range = this.#unread.get(group);
     const shard = this.#ledSystemShard(group);
-    if (shard === undefined) return;
+    if (range === undefined || shard === undefined) return { ended };
     const { keys, finished } = storedKeys(this.#engine, range, slice);
-    for (const encoded of keys) {
+    readEach(keys, (encoded) => {
       const key = decodeKey(encoded, "hash");
       const lease = leaseOfRowKey("members", key);
-      if (lease === undefined) continue;
+      if (lease === undefined) return;
       const slot = encoded.subarray(0, encoded.length - key.length);
       if (!isStored(this.#engine, shard.keyspace, concatBytes(slot, leaseRowKey("lease", lease))))
-        this.#report?.(lease, "suspected");
-    }
-    if (finished) return;
+        ended.push(lease);
+    });
+    if (finished) return { ended };
     const last = keys.at(-1);
     invariant(last !== undefined, "the search for ended leases advances with every slice (R62)");
-    this.#unread.set(group, { ...range, start: keyAfter(last) });
+    return { ended, rest: { ...range, start: keyAfter(last) } };
   }
 }

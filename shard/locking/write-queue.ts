@@ -35,9 +35,9 @@ export class WriteQueue<Waiter extends Contender> {
   readonly reserved: LockTable<Holder> = new LockTable();
   /** Splits, freezes and snapshots that need a shard without parts (R53, R54). Each blocks prepares. */
   readonly drains: Set<() => void> = new Set();
-  readonly #rows: Pick<Engine, "get">;
+  readonly #rows: Pick<Engine, "get" | "fetches">;
 
-  constructor(machine: ShardStateMachine, rows: Pick<Engine, "get">) {
+  constructor(machine: ShardStateMachine, rows: Pick<Engine, "get" | "fetches">) {
     this.machine = machine;
     this.#rows = rows;
   }
@@ -63,7 +63,9 @@ export class WriteQueue<Waiter extends Contender> {
     const isOlder = (holder: Holder): boolean => isOther(holder) && compareAge(holder, contender) < 0;
     const isLocked = this.#isLocked(contender, isOther);
     if (!isLocked && !isPrepare) return "run";
-    if (isOutdated(contender, this.#rows, this.machine)) return "fail";
+    // Failing early only saves a wait, so it is not worth a fetch.
+    if (this.#rows.fetches.begin().attempt(() => isOutdated(contender, this.#rows, this.machine)) === true)
+      return "fail";
     if (isLocked) return holdsLocks && this.#isLocked(contender, isOlder) ? "die" : "wait";
     const isNext =
       this.drains.size === 0 &&

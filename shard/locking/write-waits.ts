@@ -50,7 +50,7 @@ interface Waiter extends Contender {
 /** Holds back the writes that would meet a lock, before the log, for all shards that this node leads. */
 export class WriteWaits {
   readonly #clock: Clock;
-  readonly #rows: Pick<Engine, "get">;
+  readonly #rows: Pick<Engine, "get" | "fetches">;
   readonly #stats: LockStats;
   readonly #queues = new Map<ShardStateMachine, WriteQueue<Waiter>>();
   readonly #changed = new Set<WriteQueue<Waiter>>();
@@ -59,7 +59,7 @@ export class WriteWaits {
 
   constructor(
     clock: Clock,
-    rows: Pick<Engine, "get">,
+    rows: Pick<Engine, "get" | "fetches">,
     stats: LockStats,
     isLed: (machine: ShardStateMachine) => boolean,
   ) {

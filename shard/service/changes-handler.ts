@@ -11,6 +11,7 @@ import {
 } from "#proto";
 import type { GroupHost, ReadOutcome } from "#raft/host";
 import type { Clock } from "#runtime";
+import { type Fetches, whenFetched } from "#storage";
 import type { Responder } from "#transport";
 import { isExtensionDue, waitMsMax } from "../change-log/retention.ts";
 import { LongPolls, type Waiter } from "../changes/long-polls.ts";
@@ -29,6 +30,7 @@ const extensionWaitersMax = 16_384;
 /** The node state that the handler depends on. */
 export interface ChangesGate {
   readonly clock: Clock;
+  readonly fetches: Fetches;
   /** The configured retention. */
   retention(): KeepHistory;
   /** A node with a skewed clock cannot judge the age of a change (R25). */
@@ -107,18 +109,22 @@ export class ChangesHandler {
   }
 
   #serveAdopted(poll: Poll, source: GroupId): void {
+    this.#whenFetched(poll, () => this.#adoptedResult(poll, source));
+  }
+
+  #adoptedResult(poll: Poll, source: GroupId): ChangesResult {
     const { request, group } = poll;
     const shard = this.#shards.get(group);
-    if (shard === undefined) return respond(poll, this.#redirect(poll));
-    if (this.#isInstalling(group)) return respond(poll, installing);
-    if (this.#gate.clockBad()) return respond(poll, skewed);
+    if (shard === undefined) return this.#redirect(poll);
+    if (this.#isInstalling(group)) return installing;
+    if (this.#gate.clockBad()) return skewed;
     const { machine, descriptor } = shard;
     const log = machine.changeLog.adopted.find(source);
     const { version } = descriptor.epoch;
-    if (log !== undefined) respond(poll, readAdopted(machine, log, request, this.#gate.clock.wallMicros()));
-    else if (version < request.version) respond(poll, lagging);
-    else if (version > request.version) respond(poll, { kind: "epoch_mismatch", current: [descriptor] });
-    else respond(poll, { kind: "no_log", version });
+    if (log !== undefined) return readAdopted(machine, log, request, this.#gate.clock.wallMicros());
+    if (version < request.version) return lagging;
+    if (version > request.version) return { kind: "epoch_mismatch", current: [descriptor] };
+    return { kind: "no_log", version };
   }
 
   /** A snapshot install has already deleted some rows (R4). */
@@ -188,26 +194,37 @@ export class ChangesHandler {
 
   /** Responds to the poll or leaves it waiting. */
   #check(poll: Poll): void {
+    this.#whenFetched(poll, () => this.#resultOf(poll));
+  }
+
+  /** @param check - runs again after a fetch (R101); returns undefined if the poll must wait */
+  #whenFetched(poll: Poll, check: () => ChangesResult | undefined): void {
+    whenFetched(this.#gate.fetches, `changes ${poll.group}`, check, (result) => {
+      if (result !== undefined) respond(poll, result);
+      else if (!this.#closed) this.#wait(poll);
+    });
+  }
+
+  #resultOf(poll: Poll): ChangesResult | undefined {
     const { request, deadlineMs } = poll;
     const local = this.#shards.get(poll.group);
-    if (local === undefined) return respond(poll, this.#redirect(poll));
-    if (this.#isInstalling(poll.group)) return respond(poll, installing);
+    if (local === undefined) return this.#redirect(poll);
+    if (this.#isInstalling(poll.group)) return installing;
     const { machine: shard, descriptor } = local;
     const { retention, chunks } = shard.changeLog;
     const { clockMicros } = shard;
-    if (retention === undefined || retention.untilMicros < clockMicros)
-      return respond(poll, redirectToLeader(local));
+    if (retention === undefined || retention.untilMicros < clockMicros) return redirectToLeader(local);
     const isOrdered = request.resolvedMicros !== undefined;
     if (isOrdered && poll.after === undefined && retention.timedFrom === undefined)
-      return respond(poll, redirectToLeader(local));
+      return redirectToLeader(local);
     const after = poll.after ?? { revision: clockMicros };
     // Checked each time: the poll may have waited for a split that another replica had already passed.
     const place = resolvePosition({ shard, descriptor, retention }, request, after);
-    if (typeof place !== "number") return respond(poll, place);
+    if (typeof place !== "number") return place;
     const { clock } = this.#gate;
     const log = { retention, chunks, clockMicros, resolvedMicros: isOrdered ? shard.resolvedMicros : 0 };
     const batch = readChanges(log, request, place, clock.wallMicros());
-    if (batch.kind !== "changes") return respond(poll, batch);
+    if (batch.kind !== "changes") return batch;
     const { changes, upTo, more, isLast } = batch;
     poll.after = { revision: upTo };
     // A merge target continues from the end of the source's history, so a frozen shard reports that position.
@@ -215,11 +232,11 @@ export class ChangesHandler {
     const hasResolved = (batch.resolvedMicros ?? 0) > (request.resolvedMicros ?? 0);
     const isAtOnce = request.after === undefined || request.floor || hasResolved;
     const result = descriptor.epoch.version === request.version ? batch : { ...batch, shard: descriptor };
-    if (changes.length > 0 || more || isEnd || isAtOnce) return respond(poll, result);
-    if (clock.nowMs() < deadlineMs) return this.#wait(poll);
+    if (changes.length > 0 || more || isEnd || isAtOnce) return result;
+    if (clock.nowMs() < deadlineMs) return undefined;
     const { isLeader, leaderNode } = shard.leadership;
-    if (isLeader || leaderNode !== undefined) respond(poll, result);
-    else respond(poll, notNow("this replica has no leader and may be stale"));
+    if (isLeader || leaderNode !== undefined) return result;
+    return notNow("this replica has no leader and may be stale");
   }
 
   #wait(poll: Poll): void {

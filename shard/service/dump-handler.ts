@@ -10,48 +10,35 @@ import {
   readReadRequest,
   type ShardDescriptor,
 } from "#proto";
-import type { GroupHost } from "#raft/host";
-import type { Cancel, Clock } from "#runtime";
-import type { Engine } from "#storage";
+import type { Cancel } from "#runtime";
 import type { Responder } from "#transport";
 import { DumpCursor } from "../store/user-rows.ts";
 import { rangeFootprint } from "../transactions/footprint.ts";
-import type { LocalShards } from "./local-shards.ts";
-import { type PendingRead, type ReadDelays, ReadHandler } from "./read-handler.ts";
-import type { ReadThrottle } from "./read-throttle.ts";
+import { type PendingRead, ReadHandler } from "./read-handler.ts";
 
 /** An open dump pins files that compaction has replaced. */
 const dumpsMax = 8;
-/** Limits of a page, which is read without yielding (R13). */
+/** Limits of a page, which is encoded without yielding (R13). */
 const pageRows = 1_000;
 const pageBytes = 256 * 1024;
+
+type Send = (page: RawPage) => void;
 
 interface OpenDump {
   readonly cursor: DumpCursor;
   readonly clockMicros: number;
-  /** The number of the page in `last`; -1 before the first. */
+  /** The number of the page that was last requested; -1 before the first. */
   page: number;
-  last: RawPage | undefined;
+  /** That page, or the requests that wait while it is read. */
+  last: RawPage | Send[];
   cancel: Cancel;
 }
 
 /** Serves point-in-time dumps of a shard's keys, page by page, for backups. */
 export class DumpHandler extends ReadHandler<ReadRequest> {
-  readonly #clock: Clock;
+  protected override readonly kind = "dump";
   readonly #dumps = new Map<number, OpenDump>();
   #opened = 0;
-
-  constructor(
-    host: GroupHost,
-    engine: Engine,
-    shards: LocalShards,
-    throttle: ReadThrottle,
-    delays: ReadDelays,
-    clock: Clock,
-  ) {
-    super(host, engine, shards, throttle, delays);
-    this.#clock = clock;
-  }
 
   /**
    * Serves a page of an open dump.
@@ -60,15 +47,21 @@ export class DumpHandler extends ReadHandler<ReadRequest> {
   next(responder: Responder, number: number, message: Uint8Array, start: number, end: number): void {
     const { view: id, page } = decodeDumpPageRequest(message.subarray(start, end));
     const dump = this.#dumps.get(id);
-    const found = dump === undefined || page === undefined ? undefined : pageOf(dump, page);
-    if (dump === undefined || found === undefined) {
+    const isRetry = page === dump?.page;
+    const isNext = dump !== undefined && page === dump.page + 1 && (page === 0 || !Array.isArray(dump.last));
+    if (dump === undefined || !(isRetry || isNext)) {
       this.#release(id);
       responder.respond(number, { clockMicros: 0, result: { kind: "no_replica" } }, appendReadRejection);
       return;
     }
     this.#resetIdleTimer(id, dump);
-    const bytes = found.rows.reduce((sum, { length }) => sum + length, 0);
-    responder.respond(number, found, appendScanPage, bytes);
+    const send: Send = (found) => {
+      const bytes = found.rows.reduce((sum, { length }) => sum + length, 0);
+      responder.respond(number, found, appendScanPage, bytes);
+    };
+    if (isNext) readNextPage(dump, [send]);
+    else if (Array.isArray(dump.last)) dump.last.push(send);
+    else send(dump.last);
   }
 
   close(): void {
@@ -104,7 +97,7 @@ export class DumpHandler extends ReadHandler<ReadRequest> {
     const cursor = new DumpCursor(this.engine, { keyspace, start, end }, watermarkMs);
     this.#opened += 1;
     const id = this.#opened;
-    const dump: OpenDump = { cursor, clockMicros, page: -1, last: undefined, cancel: () => {} };
+    const dump: OpenDump = { cursor, clockMicros, page: -1, last: [], cancel: () => {} };
     this.#dumps.set(id, dump);
     this.#resetIdleTimer(id, dump);
     responder.respond(number, { clockMicros, view: id, end }, appendOpenedDump);
@@ -112,7 +105,7 @@ export class DumpHandler extends ReadHandler<ReadRequest> {
 
   #resetIdleTimer(id: number, dump: OpenDump): void {
     dump.cancel();
-    dump.cancel = this.#clock.after(dumpIdleMs, () => this.#release(id));
+    dump.cancel = this.clock.after(dumpIdleMs, () => this.#release(id));
   }
 
   #release(id: number): void {
@@ -124,14 +117,19 @@ export class DumpHandler extends ReadHandler<ReadRequest> {
   }
 }
 
-/** Returns the next page, or the last one again for a retry; undefined for any other. */
-function pageOf(dump: OpenDump, page: number): RawPage | undefined {
-  if (page === dump.page) return dump.last;
-  if (page !== dump.page + 1) return undefined;
-  const found = dump.cursor.next(pageRows, pageBytes);
-  const rows = found ?? [];
-  const rest = found === undefined ? undefined : noBytes;
-  dump.page = page;
-  dump.last = { clockMicros: dump.clockMicros, stalenessMs: undefined, rows, rest, upTo: undefined };
-  return dump.last;
+function readNextPage(dump: OpenDump, waiting: Send[]): void {
+  dump.page += 1;
+  dump.last = waiting;
+  dump.cursor.next(pageRows, pageBytes, (found) => {
+    const rest = found === undefined ? undefined : noBytes;
+    const page = {
+      clockMicros: dump.clockMicros,
+      stalenessMs: undefined,
+      rows: found ?? [],
+      rest,
+      upTo: undefined,
+    };
+    dump.last = page;
+    for (const send of waiting) send(page);
+  });
 }

@@ -1,4 +1,5 @@
 import { appendFoundRow, type ReadRequest, readReadRequest, type ShardDescriptor } from "#proto";
+import { missed } from "#storage";
 import { readKey } from "../store/user-rows.ts";
 import { keyFootprint } from "../transactions/footprint.ts";
 import { type PendingRead, ReadHandler } from "./read-handler.ts";
@@ -8,6 +9,8 @@ const largeBytesMin = 64 * 1024;
 
 /** Serves reads of one key. */
 export class GetHandler extends ReadHandler<ReadRequest> {
+  protected override readonly kind = "get";
+
   protected override parse(message: Uint8Array, start: number, end: number): ReadRequest {
     return readReadRequest(message, start, end);
   }
@@ -27,7 +30,9 @@ export class GetHandler extends ReadHandler<ReadRequest> {
     if (hasLocks && this.waitsForLocks(read, keyFootprint(key, "read"), stalenessMs)) return;
     const { rows, watermarkMs, clockMicros } = this.stateOf(read);
     const missesBefore = this.engine.caches.readMisses;
-    const { row, expiresMs, bytesRead } = readKey(rows, keyspace, key, watermarkMs);
+    const stored = this.readOrFetch(read, stalenessMs, () => readKey(rows, keyspace, key, watermarkMs));
+    if (stored === missed) return;
+    const { row, expiresMs, bytesRead } = stored;
     if (bytesRead > largeBytesMin) this.throttle.spend(bytesRead);
     if (this.divertsForExpiry(read, expiresMs, stalenessMs)) return;
     shard.load.addRead(this.engine.caches.readMisses !== missesBefore);

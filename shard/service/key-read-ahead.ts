@@ -1,6 +1,6 @@
 import type { Cancel, Clock } from "#runtime";
+import { type Engine, whenFetched } from "#storage";
 import type { KeyOrder } from "../store/key-order.ts";
-import type { RowSource } from "../store/ranges.ts";
 import { readKeyOrder } from "../store/scan.ts";
 
 /** A step reads one page without yielding (R13). Requests are served between the steps. */
@@ -9,13 +9,13 @@ const pauseMs = 2;
 /** Runs the read-ahead of the cache of key order in the background, so that no request waits for it. */
 export class KeyReadAhead {
   readonly order: KeyOrder;
-  readonly #engine: RowSource;
+  readonly #engine: Engine;
   readonly #clock: Clock;
   #cancel: Cancel | undefined;
   #isClosed = false;
 
   /** @param order - mirrors `engine` */
-  constructor(order: KeyOrder, engine: RowSource, clock: Clock) {
+  constructor(order: KeyOrder, engine: Engine, clock: Clock) {
     this.order = order;
     this.#engine = engine;
     this.#clock = clock;
@@ -34,8 +34,10 @@ export class KeyReadAhead {
   }
 
   #step(): void {
-    this.#cancel = undefined;
-    this.order.readAhead((slots, from) => readKeyOrder(this.#engine, slots, from));
-    this.resume();
+    const read = (): void => this.order.readAhead((slots, from) => readKeyOrder(this.#engine, slots, from));
+    whenFetched(this.#engine.fetches, "key order", read, () => {
+      this.#cancel = undefined;
+      this.resume();
+    });
   }
 }

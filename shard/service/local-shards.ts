@@ -41,6 +41,8 @@ export interface ShardReport {
   readonly versionBytes?: number;
   /** One key has all the shard's rows, so its versions cannot be divided. */
   readonly isOneKey?: true;
+  /** A measurement is in flight, so the next report should request the size again. */
+  readonly isProvisional?: true;
 }
 
 /** The key history of a node's shards. */
@@ -138,7 +140,7 @@ export class LocalShards implements StateMachineFactory {
     const shard = {
       machine,
       load: new ShardLoad(this.#clock, machine, (missedMemory) => this.#events.read(missedMemory)),
-      size: new ShardSize(machine),
+      size: new ShardSize(machine, this.#engine.fetches),
     };
     this.#shards.set(group, shard);
     return machine;

@@ -6,8 +6,8 @@ import {
   type ShardReadParams,
 } from "#proto";
 import type { GroupHost, ReadOutcome } from "#raft/host";
-import type { Cancel } from "#runtime";
-import type { Engine } from "#storage";
+import type { Cancel, Clock } from "#runtime";
+import { type Engine, type Fetch, missed, readOrMiss } from "#storage";
 import type { Responder } from "#transport";
 import { type ReadState, stateAtCut, stateAtTime } from "../apply/read-state.ts";
 import type { OverdueReads } from "../expiry/overdue-reads.ts";
@@ -28,10 +28,15 @@ export interface PendingRead<Request> {
   readonly hasExpired?: true;
   /** Set once the read has waited for a lock. */
   readonly lockWait?: LockWait;
+  /** Ends the reservation that the read holds after such a wait (R68). */
+  readonly release?: Cancel;
+  /** Set while the read waits for rows, and while it is served again after that. */
+  rowFetch?: Fetch | undefined;
 }
 
 /** What can delay a read after its consistency level is satisfied. */
 export interface ReadDelays {
+  readonly clock: Clock;
   readonly overdue: OverdueReads;
   readonly locks: ReadWaits;
   readonly past: PastReads;
@@ -47,7 +52,10 @@ export interface ReadDelays {
  */
 export abstract class ReadHandler<Request extends ShardReadParams> {
   protected readonly engine: Engine;
+  protected readonly clock: Clock;
   protected readonly throttle: ReadThrottle;
+  /** Cold reads of different kinds wait in different queues, so a get does not wait behind scans. */
+  protected abstract readonly kind: "get" | "scan" | "versions" | "dump";
   /** Whether a time before the shard's window is rejected. */
   protected readonly needsWindow: boolean = true;
   readonly #host: GroupHost;
@@ -61,10 +69,11 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     engine: Engine,
     shards: LocalShards,
     throttle: ReadThrottle,
-    { overdue, locks, past }: ReadDelays,
+    { clock, overdue, locks, past }: ReadDelays,
   ) {
     this.#host = host;
     this.engine = engine;
+    this.clock = clock;
     this.throttle = throttle;
     this.#shards = shards;
     this.#overdue = overdue;
@@ -96,7 +105,7 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
       responder.respond(number, { clockMicros: 0, result }, appendReadRejection);
       return;
     }
-    const read = { request, shard, responder, number };
+    const read = { request, shard, responder, number, rowFetch: undefined };
     if (request.past !== undefined && this.past.hasReached(shard.machine, request.past))
       return this.#read(read, undefined);
     const stale = request.consistency === "stale" ? this.#host.stalenessMs(request.shard) : undefined;
@@ -127,7 +136,7 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     if (!this.#overdue.isOverdue(expiresMs)) return false;
     const { machine } = read.shard;
     this.#overdue.expire(machine.group, (mayRead) => {
-      if (mayRead) this.#readAfterWait({ ...read, hasExpired: true }, undefined);
+      if (mayRead) this.#readAfterWait({ ...read, hasExpired: true, rowFetch: undefined }, undefined);
       else reject(read, notLeader(machine.leadership.leaderNode));
     });
     return true;
@@ -168,7 +177,7 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
         timeoutMs: read.request.timeoutMs,
         earlier: read.lockWait,
         checkedMicros,
-        resume: (lockWait, release) => this.#resume({ ...read, lockWait }, release),
+        resume: (lockWait, release) => this.#resume({ ...read, lockWait, rowFetch: undefined }, release),
         reject: (result) => reject(read, result),
       };
       this.#locks.wait(blocked, part);
@@ -180,8 +189,42 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
   #resume(read: PendingRead<Request>, release: Cancel): void {
     if (this.throttle.isSpent)
       return this.throttle.enqueue(read.request.timeoutMs, () => this.#resume(read, release));
-    this.#readAfterWait(read, undefined);
-    release();
+    const resumed = { ...read, release };
+    this.#readAfterWait(resumed, undefined);
+    if (resumed.rowFetch === undefined) release();
+  }
+
+  /**
+   * Reads rows if they are in memory. Otherwise it fetches them, and serves the request again with all its
+   * checks, because the shard may have split, or its rows been locked or deleted (R101).
+   * @param readRows - has no effect if it misses
+   * @returns `missed` if the request was taken over, and the caller must not respond
+   */
+  protected readOrFetch<T>(
+    read: PendingRead<Request>,
+    stalenessMs: number | undefined,
+    readRows: () => T,
+  ): T | typeof missed {
+    const rowFetch = read.rowFetch ?? this.engine.fetches.begin();
+    const result = readOrMiss(rowFetch, readRows);
+    if (result === missed) this.#waitForRows(read, rowFetch, stalenessMs);
+    return result;
+  }
+
+  #waitForRows(read: PendingRead<Request>, rowFetch: Fetch, stalenessMs: number | undefined): void {
+    const { shard, timeoutMs } = read.request;
+    const sinceMs = this.clock.nowMs();
+    const serveAgain = (): void => {
+      const waitedMs = this.clock.nowMs() - sinceMs;
+      if (waitedMs >= timeoutMs) reject(read, { kind: "timeout" });
+      else this.#readAfterWait(read, stalenessMs === undefined ? undefined : stalenessMs + waitedMs);
+      if (rowFetch.isWaiting) return;
+      read.rowFetch = undefined;
+      rowFetch.release();
+      read.release?.();
+    };
+    read.rowFetch = rowFetch;
+    rowFetch.wait(`${this.kind} ${shard}`, serveAgain, timeoutMs);
   }
 
   /** The host does not know of this wait, so it may have started to delete the replica's rows meanwhile. */
@@ -212,7 +255,11 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
       this.#read(read, undefined);
       return;
     }
-    this.#host.read(group, { lease: consistency === "leader", timeoutMs }, (outcome) => {
+    const { cut, past } = read.request;
+    const readsOnePresentKey =
+      this.kind === "get" && consistency !== "stale" && cut === undefined && past === undefined;
+    const key = readsOnePresentKey ? this.keyOf(read.request) : undefined;
+    this.#host.read(group, { lease: consistency === "leader", timeoutMs, key }, (outcome) => {
       if (outcome.kind === "refused") reject(read, resultOf(outcome));
       else this.#read(read, consistency === "stale" ? 0 : undefined);
     });
@@ -224,7 +271,8 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     if (stalenessMs !== undefined && isTooStale(request, stalenessMs, shard)) {
       return reject(read, { kind: "too_stale" });
     }
-    if (this.throttle.isSpent) {
+    // A read that has fetched its rows has passed the throttle already.
+    if (this.throttle.isSpent && read.rowFetch === undefined) {
       if (this.throttle.isBackedUp)
         return reject(read, {
           kind: "too_busy",

@@ -5,7 +5,7 @@ import {
   type ScanRequest,
   type ShardDescriptor,
 } from "#proto";
-import type { Family, Range, Rows, ScanOptions } from "#storage";
+import { type Family, missed, type Range, type Rows, type ScanOptions } from "#storage";
 import type { Responder } from "#transport";
 import { readCountPage } from "../store/count-page.ts";
 import type { RowSource } from "../store/ranges.ts";
@@ -24,6 +24,7 @@ const othersBytesMax = 1024 * 1024;
 
 /** Serves scans and counts, one page per shard and request. */
 export class ScanHandler extends ReadHandler<ScanRequest> {
+  protected override readonly kind = "scan";
   /** Present if the engine has a cache of key order. */
   readAhead: KeyReadAhead | undefined;
 
@@ -56,9 +57,11 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     const missesBefore = this.engine.caches.readMisses;
     const metered = new MeteredRows(rows);
     const order = rows === this.engine ? this.readAhead?.order : undefined;
-    const page = request.countOnly
-      ? readCountPage(metered, request, descriptor, watermarkMs, order)
-      : readPage(metered, request, descriptor, watermarkMs, order);
+    const readRows = request.countOnly ? readCountPage : readPage;
+    const page = this.readOrFetch(read, stalenessMs, () =>
+      readRows(metered, request, descriptor, watermarkMs, order),
+    );
+    if (page === missed) return;
     this.readAhead?.resume();
     this.throttle.spend(pageCostBytes + metered.costBytes);
     if (shard.machine.transactions.locks.size > 0) {

@@ -727,9 +727,11 @@ describe("for placement", () => {
     service.make(8, 21);
     expect(service.ratesOf(8)).toBeUndefined();
     expect(service.idempotencyWindowMs).toBe(initialIdempotencyLimits.keepMs);
-    expect(service.suggestSplit(8, { by: "size", ways: 2, partition: "range", slots: 0 }).kind).toBe(
-      "blocked",
+    const kinds: string[] = [];
+    service.suggestSplit(8, { by: "size", ways: 2, partition: "range", slots: 0 }, ({ kind }) =>
+      kinds.push(kind),
     );
+    expect(kinds).toEqual(["blocked"]);
   });
 
   it("distinguishes a step that is in no log from one that may still be applied", () => {

@@ -20,7 +20,7 @@ import {
 } from "#proto";
 import type { GroupHost, StateMachine, StateMachineFactory } from "#raft/host";
 import type { Clock } from "#runtime";
-import type { Engine } from "#storage";
+import { type Engine, whenFetched } from "#storage";
 import type { Rpc } from "#transport";
 import type { ClockResult, LogCommand } from "../apply/command.ts";
 import { watermarkSince } from "../apply/command-table.ts";
@@ -179,17 +179,18 @@ export class ShardService implements StateMachineFactory {
     this.pastReads = new PastReads(host, this.#shards, clock, (group, floorMicros, done) =>
       this.#proposeMaintenance(group, floorProposal(floorMicros), done),
     );
-    const delays = { overdue, locks: this.locking.reads, past: this.pastReads };
+    const delays = { clock, overdue, locks: this.locking.reads, past: this.pastReads };
     const versions = new VersionsHandler(host, engine, this.#shards, versionThrottle, delays);
     const reads = new GetHandler(host, engine, this.#shards, readThrottle, delays);
     const scans = new ScanHandler(host, engine, this.#shards, scanThrottle, delays);
     const { keyOrder } = this.#options;
     this.#readAhead = keyOrder && new KeyReadAhead(keyOrder, engine, clock);
     scans.readAhead = this.#readAhead;
-    const dumps = new DumpHandler(host, engine, this.#shards, readThrottle, delays, clock);
+    const dumps = new DumpHandler(host, engine, this.#shards, readThrottle, delays);
     this.#dumps = dumps;
     const changes = new ChangesHandler(host, this.#shards, proposer, {
       clock,
+      fetches: engine.fetches,
       retention: () => this.#settings.watch,
       clockBad: () => this.#clockBad,
     });
@@ -382,13 +383,21 @@ export class ShardService implements StateMachineFactory {
   }
 
   /** Suggests boundaries that divide a local shard evenly, by bytes or by recent requests. */
-  suggestSplit(group: GroupId, spec: SplitSpec & { readonly by: "size" | "load" }): SplitSuggestion {
-    const shard = this.#shards.get(group);
-    if (shard === undefined) return { kind: "blocked", reason: "this node has no replica of the shard" };
-    const { descriptor, load } = shard;
-    return spec.by === "size"
-      ? splitBySize(this.#options.engine, descriptor, spec)
-      : splitByLoad(load.sample.keys, descriptor, spec);
+  suggestSplit(
+    group: GroupId,
+    spec: SplitSpec & { readonly by: "size" | "load" },
+    done: (suggestion: SplitSuggestion) => void,
+  ): void {
+    const { engine } = this.#options;
+    const suggest = (): SplitSuggestion => {
+      const shard = this.#shards.get(group);
+      if (shard === undefined) return { kind: "blocked", reason: "this node has no replica of the shard" };
+      const { descriptor, load } = shard;
+      return spec.by === "size"
+        ? splitBySize(engine, descriptor, spec)
+        : splitByLoad(load.sample.keys, descriptor, spec);
+    };
+    whenFetched(engine.fetches, "split keys", suggest, done);
   }
 
   #closedReason(shard: ShardDescriptor): string | undefined {

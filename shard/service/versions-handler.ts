@@ -4,12 +4,14 @@ import {
   type ShardDescriptor,
   type VersionsRequest,
 } from "#proto";
+import { missed } from "#storage";
 import { rangeFootprint } from "../transactions/footprint.ts";
 import { VersionListing } from "../versions/listing.ts";
 import { type PendingRead, ReadHandler } from "./read-handler.ts";
 
 /** Lists the versions of a range of keys, one slice per request. */
 export class VersionsHandler extends ReadHandler<VersionsRequest> {
+  protected override readonly kind = "versions";
   /** A listing reports the start of the window, and its caller decides what that means. */
   protected override readonly needsWindow = false;
 
@@ -30,7 +32,8 @@ export class VersionsHandler extends ReadHandler<VersionsRequest> {
     if (this.waitsForLocks(read, unread, undefined)) return;
     const listing = new VersionListing(this.engine, request, descriptor, this.past.windowOf(machine));
     const missesBefore = this.engine.caches.readMisses;
-    const result = listing.read();
+    const result = this.readOrFetch(read, undefined, () => listing.read());
+    if (result === missed) return;
     this.throttle.spend(listing.work);
     shard.load.addRead(this.engine.caches.readMisses !== missesBefore);
     let bytes = 0;

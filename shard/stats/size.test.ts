@@ -1,4 +1,5 @@
 import { expect, it } from "vitest";
+import { noFetches } from "#storage";
 import { testDescriptor } from "../testing/replica-fixture.ts";
 import { ShardSize } from "./size.ts";
 
@@ -32,9 +33,10 @@ it.each([
   const machine = {
     descriptor: testDescriptor,
     appliedBytes: 0,
+    provisionalSize: () => ({ bytes: 0, keys: 0 }),
     approximateSize: () => ({ bytes: 0, keys: ++keys }),
   };
-  const size = new ShardSize(machine);
+  const size = new ShardSize(machine, noFetches);
   size.get(0, shards);
   Object.assign(machine, change);
   expect(size.get(atMs, shards).keys).toBe(again ? 2 : 1);

@@ -1,4 +1,5 @@
 import type { ShardDescriptor } from "#proto";
+import { type Fetches, whenFetched } from "#storage";
 import type { StoredSize as Size } from "../store/stored-sizes.ts";
 
 /** The parts of a state machine that give its size and show whether that may have changed. */
@@ -6,6 +7,13 @@ interface Measurable {
   readonly descriptor: ShardDescriptor | undefined;
   readonly appliedBytes: number;
   approximateSize(): Size;
+  provisionalSize(): Size;
+}
+
+interface Measured extends Pick<Measurable, "descriptor" | "appliedBytes"> {
+  readonly size: Size;
+  /** Monotonic ms; undefined until it is first reported. */
+  atMs: number | undefined;
 }
 
 /** After this many applied bytes the size is measured again; applying them cost far more than measuring. */
@@ -22,27 +30,59 @@ const intervalMs = 50;
  */
 export class ShardSize {
   readonly #machine: Measurable;
-  #last: (Omit<Measurable, "approximateSize"> & { readonly size: Size; readonly atMs: number }) | undefined;
+  readonly #fetches: Fetches;
+  #last: Measured | undefined;
+  #isMeasuring = false;
 
-  constructor(machine: Measurable) {
+  constructor(machine: Measurable, fetches: Fetches) {
     this.#machine = machine;
+    this.#fetches = fetches;
   }
 
   /**
    * @param shards - the number of shards that this node reports on
    * @param isLimited - measures after any write: a few bytes of deletes can make room under a size limit
+   * @returns `isProvisional` while the rows of a newer measurement are fetched (R101)
    */
-  get(nowMs: number, shards: number, isLimited = false): Size {
-    const { descriptor, appliedBytes } = this.#machine;
-    const last = this.#last;
-    // A split, a merge or a snapshot replaces the descriptor.
-    if (last !== undefined && last.descriptor === descriptor) {
-      const newBytes = appliedBytes - last.appliedBytes;
-      const mayWait = newBytes < (isLimited ? 1 : remeasureBytes) && nowMs - last.atMs < shards * intervalMs;
-      if (mayWait) return last.size;
-    }
-    const size = this.#machine.approximateSize();
-    this.#last = { descriptor, appliedBytes, size, atMs: nowMs };
-    return size;
+  get(nowMs: number, shards: number, isLimited = false): Size & { readonly isProvisional?: true } {
+    if (!this.#isMeasuring && this.#isDue(nowMs, shards, isLimited)) this.#measure();
+    const last = this.#valid;
+    if (last !== undefined) last.atMs ??= nowMs;
+    const size = last?.size ?? this.#machine.provisionalSize();
+    return this.#isMeasuring ? { ...size, isProvisional: true } : size;
+  }
+
+  /** A split, a merge or a snapshot replaces the descriptor. */
+  get #valid(): Measured | undefined {
+    return this.#last?.descriptor === this.#machine.descriptor ? this.#last : undefined;
+  }
+
+  #isDue(nowMs: number, shards: number, isLimited: boolean): boolean {
+    const last = this.#valid;
+    if (last === undefined) return true;
+    const newBytes = this.#machine.appliedBytes - last.appliedBytes;
+    if (isLimited && newBytes > 0) return true;
+    return (
+      last.atMs !== undefined && (newBytes >= remeasureBytes || nowMs - last.atMs >= shards * intervalMs)
+    );
+  }
+
+  #measure(): void {
+    const machine = this.#machine;
+    this.#isMeasuring = true;
+    whenFetched(
+      this.#fetches,
+      "sizes",
+      () => machine.approximateSize(),
+      (size) => {
+        this.#isMeasuring = false;
+        this.#last = {
+          descriptor: machine.descriptor,
+          appliedBytes: machine.appliedBytes,
+          size,
+          atMs: undefined,
+        };
+      },
+    );
   }
 }

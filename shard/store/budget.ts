@@ -4,6 +4,7 @@ import type { RowSource } from "./ranges.ts";
 
 /** Counts the rows that a command visits, so that its end does not depend on the engine's pages (R38). */
 export class Budget {
+  visitedRows = 0;
   #rows: number;
   #bytes: number;
   readonly #endsWithPage: boolean;
@@ -47,6 +48,7 @@ export class Budget {
         const row = rows[i] as Uint8Array;
         const value = rows[i + 1] as Uint8Array;
         visit(row, value);
+        this.visitedRows += 1;
         this.#rows -= 1;
         this.#bytes -= row.length + value.length;
         if (this.isSpent) return row;

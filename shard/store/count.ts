@@ -13,8 +13,9 @@ import {
   slotBytes,
   txnSlotsMax,
 } from "#proto";
-import type { Engine } from "#storage";
+import { type Engine, type Rows, type ScanOptions, withReadAhead } from "#storage";
 import { dataRange, type KeyRange } from "./owned-rows.ts";
+import { readSlotsAhead } from "./slot-spans.ts";
 
 const pageRows = 256;
 /** The second row shows whether a longer page would save seeks. */
@@ -84,12 +85,20 @@ export class KeyCounter {
     let slot = slotAt(range.start);
     let from = slotStart;
     let unread = range.start;
+    const scan = (part: KeyRange, options: ScanOptions): Rows => this.#rows.scan(dataRange(part), options);
     let chargedSlot = -1;
     let count = 0;
     for (let limit = pageRowsMin; slot <= slotMax && !this.isOverLimit; ) {
       const next = concatBytes(slotBoundary(slot), from);
       const start = compareBytes(next, unread) > 0 ? next : unread;
-      const { rows, finished } = this.#scan({ ...range, start }, limit);
+      const { rows, finished } = withReadAhead(
+        () => this.#scan({ ...range, start }, limit),
+        () =>
+          readSlotsAhead(scan, { ...range, start }, keys.start, {
+            slots: slot - slotAt(range.start),
+            rows: count,
+          }),
+      );
       let needed = 0;
       for (let i = 0; i < rows.length; i += 2) {
         const key = encodedKeyOf(rows[i] as Uint8Array);

@@ -119,10 +119,11 @@ export class KeyOrder {
     const [next] = this.#readAheads;
     if (next === undefined) return;
     const [entry, { from, stepsLeft }] = next;
-    this.#readAheads.delete(entry);
     const gap = entry.known.gapFrom(from) ?? entry.known.gapFrom("");
-    if (gap === undefined) return;
-    const interval = read(entry, gap);
+    // The read can miss, and the step is then repeated.
+    const interval = gap === undefined ? undefined : read(entry, gap);
+    this.#readAheads.delete(entry);
+    if (gap === undefined || interval === undefined) return;
     entry.hasLargeValues = interval.to !== unbounded && interval.keys.length < stepKeysMin;
     if (stepsLeft > 1 && !entry.hasLargeValues)
       this.#readAheads.set(entry, { from: gap, stepsLeft: stepsLeft - 1 });

@@ -1,14 +1,9 @@
 import { equalBytes, keyAfter } from "#proto";
-import type { OverlayBatch } from "#storage";
+import type { RowSource } from "./ranges.ts";
 import { decodeVersion, versionRow } from "./versions.ts";
 
 /** Whether a key has a version at a commit time, and after it none but an expiry (R78). */
-export function isLatestChange(
-  batch: OverlayBatch,
-  keyspace: number,
-  key: Uint8Array,
-  micros: number,
-): boolean {
+export function isLatestChange(batch: RowSource, keyspace: number, key: Uint8Array, micros: number): boolean {
   const first = versionRow(keyspace, key, micros);
   const end = versionRow(keyspace, key, Number.POSITIVE_INFINITY);
   let isFound = false;
@@ -26,7 +21,7 @@ export function isLatestChange(
 
 /** Whether a key has a version with a commit time between two times, both excluded. */
 export function hasVersionBetween(
-  batch: OverlayBatch,
+  batch: RowSource,
   keyspace: number,
   key: Uint8Array,
   afterMicros: number,

@@ -1,11 +1,31 @@
 import { keyAfter } from "#proto";
-import type { Engine, Range } from "#storage";
+import type { Batch, Engine, Range } from "#storage";
 
 /** Where user rows are read: the engine, or the rows at a cut. */
 export type RowSource = Pick<Engine, "get" | "scan">;
 
+/** Where a command reads and writes: the turn's batch, or the `NeededRows` of a dry run. */
+export type RowBatch = RowSource & Pick<Batch, "put" | "delete">;
+
 const pageRows = 1024;
 const pageBytes = 1 << 20;
+
+/** The rows that are fetched together before their size is known. */
+const itemsAheadMin = 8;
+
+/**
+ * The items after `missedAt` whose rows will probably fit into a response, for a read-ahead (R101).
+ * @param bytes - the size of the rows before `missedAt`
+ */
+export function itemsAhead<T>(
+  items: readonly T[],
+  missedAt: number,
+  bytes: number,
+  maxBytes: number,
+): readonly T[] {
+  const fitting = missedAt === 0 ? itemsAheadMin : Math.ceil((missedAt * maxBytes) / bytes);
+  return items.slice(missedAt + 1, fitting + 1);
+}
 
 /** Yields every row of `range` in order. It reads page by page, so it is not a snapshot. */
 export function* allRows(

@@ -15,11 +15,11 @@ import {
   slotsOf,
 } from "#proto";
 import { invariant } from "#runtime";
-import { keyBytes, keyText, type Range, type Rows } from "#storage";
+import { keyBytes, keyText, type Range, type Rows, readEach, withReadAhead } from "#storage";
 import type { KeyOrder, Slots } from "./key-order.ts";
 import { type Interval, unbounded } from "./known-keys.ts";
 import { dataRange, type KeyRange } from "./owned-rows.ts";
-import type { RowSource } from "./ranges.ts";
+import { itemsAhead, type RowSource } from "./ranges.ts";
 import { SlotRun, userKeyAt } from "./slot-run.ts";
 import { probeBytesMax } from "./slot-spans.ts";
 
@@ -38,6 +38,9 @@ const seeksMax = 256;
 const extensionsMax = 128;
 /** Up to this many rows per slot, a point read of each row costs less than a seek in each slot. */
 const pointReadsPerSlot = 4;
+
+/** The slots that are fetched together before the size of their rows is known. */
+const slotsAheadMin = 16;
 
 /** The offset of the encoded key in a row key. */
 const encodedAt = 4;
@@ -180,10 +183,16 @@ function readKnown(engine: RowSource, request: ByKeys, slots: Slots, order: KeyO
   const maxBytes = request.keysOnly ? readBytesMax : Math.min(request.maxBytes, bytesMax);
   const rows: Uint8Array[] = [];
   let bytes = 0;
+  const rowKeyOf = (text: string): Uint8Array =>
+    dataKey(keyspace, encodeKey(keyBytes(text), "hash", keys.slots));
+  const readAhead = (): void =>
+    readEach(itemsAhead(first.keys, rows.length / 2, bytes, maxBytes), (text) =>
+      engine.get("data", rowKeyOf(text)),
+    );
   for (const text of first.keys) {
     if (bytes >= maxBytes) return sortedRun({ rows, finished: false }, userKeyAt, reverse);
-    const key = dataKey(keyspace, encodeKey(keyBytes(text), "hash", keys.slots));
-    const row = engine.get("data", key);
+    const key = rowKeyOf(text);
+    const row = withReadAhead(() => engine.get("data", key), readAhead);
     invariant(row !== undefined, "the cache of key order lists a key that is not stored");
     rows.push(key, row);
     bytes += key.length + row.length;
@@ -241,10 +250,22 @@ function readSlots(
   let probedBytes = 0;
   const hasManySlots = end - first > seeksMax;
   let mayProbe = true;
-  for (let slot = first; slot < end; ) {
+  let slot = first;
+  // Twice a slot's share usually covers the extension of its run too.
+  const readAhead = (): void => {
+    const slotsMax = seeks === 0 ? slotsAheadMin : (seeks * readBytesMax) / Math.max(1, bytes);
+    const slots = Array.from({ length: Math.min(end - slot, seeksMax, slotsMax) }, (_, i) => slot + i);
+    readEach(slots, (next) =>
+      engine.scan(slotRange(next, request), { limit: 2 * limit + 1, maxBytes: 2 * maxBytes, reverse }),
+    );
+  };
+  while (slot < end) {
     if ((hasManySlots && seeks >= seeksMax) || bytes >= readBytesMax)
       return { runs, upTo: slotBoundary(slot) };
-    const run = engine.scan(slotRange(slot, request), { limit, maxBytes, reverse });
+    const run = withReadAhead(
+      () => engine.scan(slotRange(slot, request), { limit, maxBytes, reverse }),
+      readAhead,
+    );
     seeks += 1;
     for (const { length } of run.rows) bytes += length;
     slot += 1;

@@ -1,5 +1,4 @@
 import { type DeleteSlice, encodedKeyOf, expiryOfRow, keyAfter } from "#proto";
-import type { OverlayBatch } from "#storage";
 import { Budget } from "./budget.ts";
 import { dataRange, type KeyRange } from "./owned-rows.ts";
 import type { RowSource } from "./ranges.ts";
@@ -14,7 +13,7 @@ const sliceBytes = 1_048_576;
  * @returns `rest`: the encoded key at which the span continues; undefined at its end
  */
 export function sliceKeys(
-  batch: OverlayBatch,
+  batch: RowSource,
   shard: KeyRange,
   slice: DeleteSlice,
   watermarkMs: number,
@@ -52,9 +51,7 @@ export function walkLiveRows(
       });
       return last && keyAfter(encodedKeyOf(last));
     },
-    first: (range) => {
-      const [row, value] = batch.scan(dataRange(range), { limit: 1 }).rows;
-      return row && value && { key: encodedKeyOf(row), bytes: value.length };
-    },
+    scan: (range, options) => batch.scan(dataRange(range), options),
+    keyOf: encodedKeyOf,
   });
 }

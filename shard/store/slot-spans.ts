@@ -3,6 +3,7 @@
  * @module
  */
 import { compareBytes, concatBytes, type KeyBounds, noBytes, slotAt, slotBoundary } from "#proto";
+import { type Rows, readEach, type ScanOptions, withReadAhead } from "#storage";
 import type { Budget } from "./budget.ts";
 import type { KeyRange } from "./owned-rows.ts";
 
@@ -12,6 +13,9 @@ const lastSlot = 0xffff;
  * walk visits every slot instead (R13). Part of the log's meaning (R11).
  */
 export const probeBytesMax = 1_048_576;
+
+/** Limits of one read-ahead. */
+const ahead = { growth: 8, slotsMax: 256, rowsPerSlotMin: 6, rowsMax: 4096, bytesMax: 2 * 2 ** 20 };
 
 /** @param end - empty if unbounded */
 export function isBefore(key: Uint8Array, end: Uint8Array): boolean {
@@ -32,6 +36,39 @@ export function spanInSlot(from: Uint8Array, keys: KeyBounds): KeyBounds {
   return { start, end: nextSlotStart(slot) ?? noBytes };
 }
 
+/** What a walk over slots has passed when it misses. */
+export interface SlotsPassed {
+  readonly slots: number;
+  readonly rows: number;
+}
+
+/**
+ * Reads the start of the slots that a walk will probably visit next, in parallel (R101). The further it has
+ * come, the more of them, so a walk over 256 slots waits for the disk about five times.
+ * @param unread - starts in the slot that has missed
+ * @param from - the first selected user key of each slot
+ */
+export function readSlotsAhead(
+  scan: (keys: KeyRange, options: ScanOptions) => unknown,
+  unread: KeyRange,
+  from: Uint8Array,
+  passed: SlotsPassed,
+): void {
+  const limit = Math.ceil((2 * passed.rows) / Math.max(1, passed.slots)) + ahead.rowsPerSlotMin;
+  const slots = Math.min(ahead.growth * passed.slots, ahead.slotsMax, Math.floor(ahead.rowsMax / limit));
+  const first = slotAt(unread.start);
+  const scans: { readonly start: Uint8Array; readonly limit: number }[] = [];
+  for (let slot = first; slot < first + slots && slot <= lastSlot; slot++) {
+    const start = slotBoundary(slot);
+    if (!isBefore(start, unread.end)) break;
+    // The first row of a slot tells a walk that the slot is occupied.
+    if (from.length > 0) scans.push({ start, limit: 1 });
+    scans.push({ start: concatBytes(start, from), limit });
+  }
+  const maxBytes = Math.ceil(ahead.bytesMax / slots);
+  readEach(scans, ({ start, limit }) => scan({ ...unread, start }, { limit, maxBytes }));
+}
+
 /** Encoded keys and, in a hash keyspace, the user keys to select in each slot. */
 export interface Selection {
   readonly span: KeyBounds;
@@ -45,8 +82,9 @@ export interface WalkedRows {
    * @returns the key at which to continue, if it ends first
    */
   visit(keys: KeyRange): Uint8Array | undefined;
-  /** The first of these keys that has a row, and the size of that row's value. */
-  first(keys: KeyRange): { readonly key: Uint8Array; readonly bytes: number } | undefined;
+  scan(keys: KeyRange, options: ScanOptions): Rows;
+  /** The encoded key of a row. */
+  keyOf(row: Uint8Array): Uint8Array;
 }
 
 /**
@@ -64,6 +102,14 @@ export function walkSelection(
   const end = isCut ? shard.end : span.end;
   let at: Uint8Array | undefined = compareBytes(span.start, shard.start) < 0 ? shard.start : span.start;
   let probedBytes = 0;
+  let slots = 0;
+  const readAhead = (): void => {
+    if (inSlots !== undefined && at !== undefined)
+      readSlotsAhead(rows.scan, { keyspace, start: at, end }, inSlots.start, {
+        slots,
+        rows: budget.visitedRows,
+      });
+  };
   while (at !== undefined && isBefore(at, end)) {
     if (budget.isSpent) return at;
     const part = inSlots === undefined ? { start: at, end } : spanInSlot(at, inSlots);
@@ -73,15 +119,19 @@ export function walkSelection(
       start: part.start,
       end: part.end.length > 0 && isBefore(part.end, end) ? part.end : end,
     };
-    const rest = isBefore(keys.start, keys.end) ? rows.visit(keys) : undefined;
+    const rest = isBefore(keys.start, keys.end)
+      ? withReadAhead(() => rows.visit(keys), readAhead)
+      : undefined;
     if (rest !== undefined) return rest;
     budget.spendSeek();
+    slots += 1;
     at = inSlots && nextSlotStart(slotAt(at));
     if (at === undefined || !isBefore(at, end) || probedBytes >= probeBytesMax) continue;
     // There may be far more slots than keys.
-    const next = rows.first({ keyspace, start: at, end });
-    probedBytes += next?.bytes ?? 0;
-    at = next && slotBoundary(slotAt(next.key));
+    const later: KeyRange = { keyspace, start: at, end };
+    const [row, value] = withReadAhead(() => rows.scan(later, { limit: 1 }), readAhead).rows;
+    probedBytes += value?.length ?? 0;
+    at = row && slotBoundary(slotAt(rows.keyOf(row)));
   }
   return isCut ? shard.end : undefined;
 }

@@ -24,12 +24,17 @@ export interface StoredSize {
 }
 
 /** @param hasVersions - false saves a second estimate */
-export function estimateSize(engine: Engine, keys: KeyRange, hasVersions: boolean): StoredSize {
+export function estimateTotals(engine: Engine, keys: KeyRange, hasVersions: boolean): StoredSize {
   const live = engine.approximateSize(dataRange(keys));
   if (!hasVersions) return live;
   const versionBytes = engine.approximateSize(versionsRange(keys)).bytes;
-  const size = { keys: live.keys, bytes: live.bytes + versionBytes, versionBytes };
-  const first = live.keys <= 1 ? edgeKey(engine, keys, "first") : undefined;
+  return { keys: live.keys, bytes: live.bytes + versionBytes, versionBytes };
+}
+
+/** Like `estimateTotals`, and reads whether one key has all the rows. */
+export function estimateSize(engine: Engine, keys: KeyRange, hasVersions: boolean): StoredSize {
+  const size = estimateTotals(engine, keys, hasVersions);
+  const first = hasVersions && size.keys <= 1 ? edgeKey(engine, keys, "first") : undefined;
   if (first === undefined) return size;
   const start = keyAfter(first);
   const isOneKey = equalBytes(start, keys.end) || edgeKey(engine, { ...keys, start }, "first") === undefined;

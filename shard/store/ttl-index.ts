@@ -54,6 +54,18 @@ export function indexedExpiryMs(
   return value === undefined ? undefined : readExpiryRow(row, value).expiresMs;
 }
 
+/** Like `indexedExpiryMs` for each key. */
+export function indexedExpiries(
+  engine: Pick<Engine, "getMany">,
+  keyspace: number,
+  keys: readonly Uint8Array[],
+): readonly (number | undefined)[] {
+  const rows = keys.map((key) => expiryRow(keyspace, key));
+  return engine
+    .getMany("meta", rows)
+    .map((value, at) => value && readExpiryRow(rows[at] as Uint8Array, value).expiresMs);
+}
+
 /** The mark in a key's entry, if any. */
 export function markOf(rows: Pick<Engine, "get">, keyspace: number, key: Uint8Array): number | undefined {
   const value = rows.get("meta", expiryRow(keyspace, key));

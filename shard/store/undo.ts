@@ -1,7 +1,7 @@
 import { dataKey, keyAfter, metaTags, revisionOfRow } from "#proto";
-import type { OverlayBatch } from "#storage";
 import { type KeyRange, undoRange } from "./owned-rows.ts";
 import { absentRow, isSameKey, type SavedRows, savedRow, timeOfSaved } from "./past-rows.ts";
+import type { RowBatch } from "./ranges.ts";
 
 /**
  * Undo rows: `tag | keyspace | escaped key | f64 cut` → the user row that the key's first change after that
@@ -27,7 +27,7 @@ export interface SavedRow {
  * @param cuts.newest - the newest cut, open or not, under which the row is saved
  */
 export function saveUndoRow(
-  batch: OverlayBatch,
+  batch: RowBatch,
   keyspace: number,
   key: Uint8Array,
   cuts: { readonly newestOpen: number; readonly newest: number },
@@ -48,7 +48,7 @@ export function saveUndoRow(
  * @returns where the next slice starts; undefined after the last
  */
 export function sweepUndoRows(
-  batch: OverlayBatch,
+  batch: RowBatch,
   shard: KeyRange,
   from: Uint8Array,
   openCuts: readonly number[],

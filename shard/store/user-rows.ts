@@ -73,10 +73,18 @@ export class DumpCursor {
     this.#watermarkMs = watermarkMs;
   }
 
-  /** @returns alternating keys and rows, possibly none; undefined at the end */
-  next(rowsMax: number, bytesMax: number): Uint8Array[] | undefined {
-    const stored = this.#cursor.next(rowsMax, bytesMax)?.rows;
-    if (stored === undefined) return undefined;
+  /**
+   * An error of the disk is thrown from the event loop, and stops the node (R8).
+   * @param done - receives alternating keys and rows, possibly none; undefined at the end
+   */
+  next(rowsMax: number, bytesMax: number, done: (rows: Uint8Array[] | undefined) => void): void {
+    this.#cursor.next(rowsMax, bytesMax, (page) => {
+      if (page instanceof Error) throw page;
+      done(page === "end" ? undefined : this.#liveRows(page.rows));
+    });
+  }
+
+  #liveRows(stored: readonly Uint8Array[]): Uint8Array[] {
     const rows: Uint8Array[] = [];
     for (let i = 0; i < stored.length; i += 2) {
       const key = stored[i] as Uint8Array;

@@ -6,10 +6,10 @@
  * @module
  */
 import { expiryOfRow, keyAfter, type Purge } from "#proto";
-import type { OverlayBatch } from "#storage";
 import type { Budget } from "./budget.ts";
 import { type KeyRange, versionsRange } from "./owned-rows.ts";
 import { isSameKey, keyOfSaved } from "./past-rows.ts";
+import type { RowBatch } from "./ranges.ts";
 import { walkLiveRows } from "./slice-keys.ts";
 import { walkSelection } from "./slot-spans.ts";
 import { isStored } from "./user-rows.ts";
@@ -25,14 +25,12 @@ type Row = readonly [row: Uint8Array, value: Uint8Array];
  * @param shard - holds the start of the span
  * @returns the encoded key at which the span continues; undefined at its end
  */
-export function purgeVersions(batch: OverlayBatch, shard: KeyRange, purge: Purge): Uint8Array | undefined {
+export function purgeVersions(batch: RowBatch, shard: KeyRange, purge: Purge): Uint8Array | undefined {
   const budget = budgetOf(slices);
   return walkSelection(shard, purge, budget, {
     visit: (keys) => purgeKeys(batch, keys, budget),
-    first: (keys) => {
-      const [row, value] = batch.scan(versionsRange(keys), { limit: 1 }).rows;
-      return row && value && { key: keyOfSaved(row), bytes: value.length };
-    },
+    scan: (keys, options) => batch.scan(versionsRange(keys), options),
+    keyOf: keyOfSaved,
   });
 }
 
@@ -41,7 +39,7 @@ export function purgeVersions(batch: OverlayBatch, shard: KeyRange, purge: Purge
  * @returns `rest`: the encoded key from which no row was read; undefined at the end of the span
  */
 export function hiddenKeys(
-  batch: OverlayBatch,
+  batch: RowBatch,
   shard: KeyRange,
   purge: Purge,
   watermarkMs: number,
@@ -54,7 +52,7 @@ export function hiddenKeys(
 }
 
 /** @returns the key at which to continue, if the budget ends first */
-function purgeKeys(batch: OverlayBatch, keys: KeyRange, budget: Budget): Uint8Array | undefined {
+function purgeKeys(batch: RowBatch, keys: KeyRange, budget: Budget): Uint8Array | undefined {
   let chain: Row[] = [];
   let hasPurged = false;
   const last = budget.walk(batch, versionsRange(keys), (row, value) => {
@@ -75,7 +73,7 @@ function purgeKeys(batch: OverlayBatch, keys: KeyRange, budget: Budget): Uint8Ar
  * Purges a key whose versions may not fit into one command.
  * @returns the key at which to continue
  */
-function purgeLongChain(batch: OverlayBatch, keys: KeyRange, key: Uint8Array): Uint8Array {
+function purgeLongChain(batch: RowBatch, keys: KeyRange, key: Uint8Array): Uint8Array {
   const rows: Row[] = [];
   const range = versionsRange({ ...keys, start: key, end: keyAfter(key) });
   const last = budgetOf(slices).walk(batch, range, (row, value) => rows.push([row, value]), true);
@@ -84,7 +82,7 @@ function purgeLongChain(batch: OverlayBatch, keys: KeyRange, key: Uint8Array): U
 }
 
 /** @param rows - the newest versions of one key, newest first */
-function purgeNewest(batch: OverlayBatch, keyspace: number, rows: readonly Row[]): void {
+function purgeNewest(batch: RowBatch, keyspace: number, rows: readonly Row[]): void {
   for (const [i, [row, value]] of rows.entries()) {
     if (i === 0 && isStored(batch, keyspace, keyOfSaved(row))) batch.put("meta", row, withoutPrevious(value));
     else batch.delete("meta", row);

@@ -3,10 +3,10 @@
  * @module
  */
 import { keyAfter } from "#proto";
-import type { OverlayBatch } from "#storage";
 import { Budget } from "./budget.ts";
 import { type KeyRange, versionsRange } from "./owned-rows.ts";
 import { timeOfSaved } from "./past-rows.ts";
+import type { RowBatch } from "./ranges.ts";
 
 /** The limits of one slice. */
 export const versionSlice = { rows: 256, bytes: 1_048_576 } as const;
@@ -21,7 +21,7 @@ export function budgetOf(slices: number): Budget {
  * @returns where the next call starts; undefined after the last
  */
 export function sweepVersions(
-  batch: OverlayBatch,
+  batch: RowBatch,
   shard: KeyRange,
   at: { readonly from: Uint8Array; readonly slices: number },
   keeps: (commitMicros: number, bytes: number) => boolean,

@@ -17,11 +17,11 @@ import {
   type VersionsRequest,
   type VersionsSlice,
 } from "#proto";
-import type { Range, Rows } from "#storage";
+import { type Range, type Rows, readEach, type ScanOptions, withReadAhead } from "#storage";
 import { versionsRange } from "../store/owned-rows.ts";
 import { isSameKey, keyOfSaved, timeOfSaved } from "../store/past-rows.ts";
-import type { RowSource } from "../store/ranges.ts";
-import { isBefore, nextSlotStart, spanInSlot } from "../store/slot-spans.ts";
+import { itemsAhead, type RowSource } from "../store/ranges.ts";
+import { isBefore, nextSlotStart, readSlotsAhead, spanInSlot } from "../store/slot-spans.ts";
 import { readKey } from "../store/user-rows.ts";
 import { decodeVersion, type Version, versionRow } from "../store/versions.ts";
 
@@ -54,6 +54,7 @@ interface Selected {
 export class VersionListing {
   /** In bytes read. */
   work = 0;
+  #scannedRows = 0;
   readonly #engine: RowSource;
   readonly #request: VersionsRequest;
   readonly #window: Window;
@@ -84,8 +85,11 @@ export class VersionListing {
     const rest = this.#walk() ?? this.#nextShard;
     const versions: ListedVersion<Uint8Array>[] = [];
     let bytes = 0;
-    for (const selected of this.#selected.slice(0, this.#request.limit)) {
-      const version = this.#withRows(selected);
+    const listed = this.#selected.slice(0, this.#request.limit);
+    const readAhead = (): void =>
+      readEach(itemsAhead(listed, versions.length, bytes, responseBytesMax), (next) => this.#withRows(next));
+    for (const selected of listed) {
+      const version = withReadAhead(() => this.#withRows(selected), readAhead);
       bytes += version.key.length + (version.previous?.length ?? 0) + (version.after?.length ?? 0);
       if (bytes > responseBytesMax && versions.length > 0) break;
       versions.push(version);
@@ -105,10 +109,23 @@ export class VersionListing {
     let at: SliceStart | undefined = this.#request.from;
     while (at !== undefined && isBefore(at.key, this.#end)) {
       if (this.work >= cost.max || this.#selected.length > enough) return at;
-      at = at.micros === undefined ? this.#passKeys(at.key) : this.#passChain(at.key, at.micros);
+      const { key, micros }: SliceStart = at;
+      at = withReadAhead(
+        () => (micros === undefined ? this.#passKeys(key) : this.#passChain(key, micros)),
+        () => this.#readSlotsAhead(key),
+      );
       if (this.#isNewestFirst) this.#keepNewest();
     }
     return undefined;
+  }
+
+  #readSlotsAhead(start: Uint8Array): void {
+    const { keyspace, keys, from } = this.#request;
+    if (keys === undefined) return;
+    const passed = { slots: slotAt(start) - slotAt(from.key), rows: this.#scannedRows };
+    const scan = (part: KeyBounds, options: ScanOptions): Rows =>
+      this.#engine.scan(this.#rangeOf(part), options);
+    readSlotsAhead(scan, { keyspace, start, end: this.#end }, keys.start, passed);
   }
 
   /** Passes one chunk of versions, except those of its last key if it may have more. */
@@ -213,6 +230,7 @@ export class VersionListing {
 
   #scan(range: Range, options: { readonly limit?: number; readonly reverse?: boolean } = {}): Rows {
     const found = this.#engine.scan(range, { ...chunk, ...options });
+    this.#scannedRows += found.rows.length / 2;
     this.work += cost.seek + (cost.row * found.rows.length) / 2;
     for (const { length } of found.rows) this.work += length;
     return found;

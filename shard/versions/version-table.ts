@@ -10,6 +10,7 @@ import {
   slotBytes,
 } from "#proto";
 import type { Engine, OverlayBatch } from "#storage";
+import type { NeededRows } from "../store/needed-rows.ts";
 import type { KeyRange } from "../store/owned-rows.ts";
 import {
   loadPart,
@@ -177,6 +178,10 @@ export class VersionTable {
     if (next !== undefined) return;
     this.#sizes.include(counted);
     this.#isOverestimated = false;
+  }
+
+  prefetchTrim(rows: NeededRows, shard: KeyRange, slices: number): void {
+    sweepVersions(rows, shard, { from: this.#sweep?.from ?? noBytes, slices }, () => true);
   }
 
   /** The start rises in the entry that begins the sweep, and so before any version is deleted (R77). */

@@ -228,7 +228,7 @@ export class SimNode implements Endpoint {
     const { world, onExit } = this.#options;
     const { mutant } = world;
     try {
-      return openSimStorage(this.#disk, clock, random, ({ base, files }) => {
+      return openSimStorage(this.#disk, clock, random, world.plan.coldReads, ({ base, files }) => {
         const probed = new StallProbe(base, this.name, world.monitor, () => this.#boot !== undefined);
         return {
           base: mutant?.base?.(probed, site) ?? probed,

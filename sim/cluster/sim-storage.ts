@@ -1,6 +1,6 @@
 import { type Clock, type Random, silentLogger } from "#runtime";
 import { type Engine, type JournalFiles, openStack, type StackParts } from "#storage";
-import { type MemoryDisk, MemoryFiles, openMemory } from "#storage/testing";
+import { ColdEngine, type ColdReads, type MemoryDisk, MemoryFiles, openMemory } from "#storage/testing";
 
 /** Small enough that journal files are recycled, cached rows are evicted, and most runs compact in slices. */
 const limits: StackParts["limits"] = {
@@ -21,6 +21,13 @@ const limits: StackParts["limits"] = {
   },
 };
 
+/** A run has few keys, which would otherwise never leave the memtable and the row cache. */
+const coldLimits: StackParts["limits"] = {
+  ...limits,
+  journal: { ...limits.journal, lagBytes: 512 },
+  cache: { bytes: 4 * 1024, rows: 2 },
+};
+
 /** The storage components that a mutant may replace. */
 export interface StorageParts {
   readonly base: Engine;
@@ -35,8 +42,19 @@ export function openSimStorage(
   disk: MemoryDisk,
   clock: Clock,
   random: Random,
+  coldReads?: ColdReads,
   mutate: (parts: StorageParts) => StorageParts = (parts) => parts,
 ): Engine {
   const parts = mutate({ base: openMemory(disk, { clock }), files: new MemoryFiles(disk, clock) });
-  return openStack({ ...parts, limits, clock, random, logger: silentLogger });
+  if (coldReads === undefined) return openStack({ ...parts, limits, clock, random, logger: silentLogger });
+  const cold = new ColdEngine(parts.base, coldReads, clock, random.fork("cold reads"));
+  return openStack({
+    ...parts,
+    base: cold,
+    reader: cold,
+    limits: coldLimits,
+    clock,
+    random,
+    logger: silentLogger,
+  });
 }

@@ -9,6 +9,7 @@ import { coordinatorMutants } from "./coordinator-mutants.ts";
 import { coreMutants } from "./core-mutants.ts";
 import { crossShardSessionMutants } from "./cross-shard-session-mutants.ts";
 import { diskHealthMutants } from "./disk-health-mutants.ts";
+import { fetchMutants } from "./fetch-mutants.ts";
 import { historyMutants } from "./history-mutants.ts";
 import { type Experiment, experimentOf } from "./hunt.ts";
 import { journalMutants } from "./journal-mutants.ts";
@@ -32,6 +33,7 @@ export type { Mutant, MutantSite } from "./mutant.ts";
 export const mutants: readonly Mutant[] = [
   ...storageMutants,
   ...journalMutants,
+  ...fetchMutants,
   ...coreMutants,
   ...stateMutants,
   ...reshapeMutants,

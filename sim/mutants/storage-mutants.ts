@@ -126,12 +126,12 @@ class DropsKey extends EngineWrapper {
     const inner = super.cursor(ranges);
     let dropped = false;
     return {
-      next(limit, maxBytes) {
-        const page = inner.next(limit, maxBytes);
-        if (dropped || page?.family !== "data") return page;
-        dropped = true;
-        return { family: page.family, rows: page.rows.slice(2) };
-      },
+      next: (limit, maxBytes, done) =>
+        inner.next(limit, maxBytes, (page) => {
+          if (dropped || page === "end" || page instanceof Error || page.family !== "data") return done(page);
+          dropped = true;
+          done({ family: page.family, rows: page.rows.slice(2) });
+        }),
       close: () => inner.close(),
     };
   }

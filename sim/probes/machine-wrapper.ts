@@ -18,6 +18,14 @@ export class MachineWrapper implements StateMachine {
     return this.inner.apply(entry, tx, takeOver);
   }
 
+  prefetch(entry: Entry, tx: OverlayBatch): void {
+    this.inner.prefetch?.(entry, tx);
+  }
+
+  writtenKeys(entry: Entry): readonly Uint8Array[] | undefined {
+    return this.inner.writtenKeys?.(entry);
+  }
+
   checkpoint(tx: OverlayBatch): void {
     this.inner.checkpoint?.(tx);
   }

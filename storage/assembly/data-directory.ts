@@ -51,6 +51,7 @@ export async function openDataDirectory(dir: string, options: RocksOptions): Pro
     engine = openStack({
       ...options,
       base,
+      reader: base.reader,
       blockCache: base.blockCache,
       files,
       limits,

@@ -1,8 +1,11 @@
 import type { Clock, Logger, Random } from "#runtime";
 import { CachedEngine, type CacheSize } from "../cache/cached-engine.ts";
+import type { DiskReader } from "../disk-reader.ts";
 import type { BlockCache, Engine } from "../engine.ts";
+import { FetchingEngine } from "../fetch/fetching-engine.ts";
 import type { JournalFiles } from "../journal/files.ts";
 import { JournaledEngine } from "../journal/journaled-engine.ts";
+import { fetchLimits } from "../limits/fetch.ts";
 import type { JournalLimits } from "../limits/journal.ts";
 import type { ReclaimLimits } from "../limits/reclaim.ts";
 import { ReclaimingEngine } from "../reclaim/reclaiming-engine.ts";
@@ -10,6 +13,8 @@ import { ReclaimingEngine } from "../reclaim/reclaiming-engine.ts";
 export interface StackParts {
   /** RocksDB, or a simulated disk. */
   readonly base: Engine;
+  /** Reads `base` in the background. Without it, no read misses. */
+  readonly reader?: DiskReader | undefined;
   readonly blockCache?: BlockCache;
   readonly files: JournalFiles;
   readonly limits: {
@@ -26,9 +31,12 @@ export interface StackParts {
  * Assembles the storage stack over `base`, for production and the simulator alike, and replays the journal.
  * @throws StorageError `truncated_recovery` or `open_failed`, after it has started to close `base`
  */
-export function openStack({ base, blockCache, files, limits, clock, random, logger }: StackParts): Engine {
+export function openStack(parts: StackParts): Engine {
+  const { base, reader, blockCache, files, limits, clock, random, logger } = parts;
   let engine = base;
   try {
+    if (reader !== undefined)
+      engine = new FetchingEngine(engine, { reader, clock, logger, limits: fetchLimits });
     engine = new ReclaimingEngine(engine, { clock, logger, limits: limits.reclaim });
     engine = new CachedEngine(engine, limits.cache, blockCache);
     return new JournaledEngine(engine, { files, clock, random, limits: limits.journal });

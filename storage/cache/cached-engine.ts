@@ -71,16 +71,23 @@ export class CachedEngine extends EngineWrapper {
       this.#hits += 1;
       return cached;
     }
+    // An attempt that misses ends here, and its repetition is counted.
+    const row = this.inner.get(family, key);
     this.#misses += 1;
     this.#caches.readMisses += 1;
-    const row = this.inner.get(family, key);
     if (row !== undefined) this.#rows.put(key, row);
     return row;
   }
 
   override getMany(family: Family, keys: readonly Uint8Array[]): readonly (Uint8Array | undefined)[] {
-    if (family === "data") this.#countBypass();
-    return this.inner.getMany(family, keys);
+    if (family !== "data") return this.inner.getMany(family, keys);
+    const cached = keys.map((key) => this.#rows.get(key));
+    const uncached = keys.filter((_, at) => cached[at] === undefined);
+    const stored = this.inner.getMany(family, uncached);
+    for (const [at, row] of stored.entries())
+      if (row !== undefined) this.#rows.put(uncached[at] as Uint8Array, row);
+    let next = 0;
+    return cached.map((row) => row ?? stored[next++]);
   }
 
   override scan(range: Range, options: ScanOptions): Rows {

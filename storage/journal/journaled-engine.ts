@@ -127,17 +127,18 @@ export class JournaledEngine extends EngineWrapper {
     }
   }
 
-  override cursor(ranges: readonly Range[]): RangeCursor {
+  override cursor(ranges: readonly Range[], opened?: () => void): RangeCursor {
     this.#mustNotBeClosed();
     const merged = ranges.map((range) => ({
       family: range.family,
-      base: this.inner.cursor([range]),
+      base: this.inner.cursor([range], this.#writeBehind.holdLaterRows()),
       changes: [...(this.#memtable.changes(range, false) ?? [])].map(({ text, key, value }) => ({
         text,
         key,
         value,
       })),
     }));
+    opened?.();
     return new MergedCursor(merged, () => this.#mustNotBeClosed());
   }
 

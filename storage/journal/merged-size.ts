@@ -1,4 +1,5 @@
 import type { Engine, Range, RangeSize } from "../engine.ts";
+import { missed } from "../fetch.ts";
 import { countedRowsMax, countedSize } from "../rows/counted-size.ts";
 import { deletionsMax, type Memtable } from "./memtable.ts";
 import { rowEnd, rowHeaderBytes } from "./rows.ts";
@@ -32,15 +33,14 @@ export function mergedSize(
     return { bytes: estimate.bytes + entries.bytes, keys: estimate.keys + entries.keys };
   const compared = sample(changes, comparedMax);
   const scale = changes.length / compared.length;
-  const replaced = base.getMany(
-    range.family,
-    compared.map(({ key }) => key),
-  );
+  const rowFetch = base.fetches.begin();
+  const meanBytes = estimate.bytes / Math.max(1, estimate.keys);
   let bytes = estimate.bytes + entries.bytes;
   let keys = estimate.keys + entries.keys;
-  for (const [i, { text, value }] of compared.entries()) {
-    const old = replaced[i];
-    bytes += scale * (sizeOf(text, value) - sizeOf(text, old));
+  for (const { text, key, value } of compared) {
+    // A row that is not in memory has passed a Bloom filter, so it probably exists. It is not worth a fetch.
+    const old = rowFetch.attempt(() => base.getMany(range.family, [key])[0]);
+    bytes += scale * (sizeOf(text, value) - (old === missed ? meanBytes : sizeOf(text, old)));
     keys += scale * ((value === undefined ? 0 : 1) - (old === undefined ? 0 : 1));
   }
   // Count a range that seems small, or much smaller than its changes. A count walks over the base's

@@ -21,6 +21,8 @@ const goalBytesMax = 2 ** 20;
 const stallPollMs = 20;
 /** The limit for the backlog of a stall, as a multiple of `stateLagBytes`: at most 16 MiB. */
 const backlogInLags = 4;
+/** The pause between the steps towards a goal while rows are held back, when a step may achieve nothing. */
+const heldStepMs = 1;
 
 /** A request to write rows to the base without the usual lag. */
 interface Goal {
@@ -59,6 +61,8 @@ export class WriteBehind {
   readonly #clock: Clock;
   /** Oldest first. Each covers the rows before its position. */
   readonly #goals: (Goal & { readonly position: number })[] = [];
+  /** The positions at which the cursors that the base is still opening were requested, oldest first. */
+  readonly #holds: number[] = [];
   #cancelStep: Cancel | undefined;
   /** The limit of the journal's size, and the newest file when it was chosen. */
   #cap = { bytes: 0, file: -1 };
@@ -102,6 +106,16 @@ export class WriteBehind {
   catchUp(goal: Goal, position: number = this.#journal.head): void {
     this.#goals.push({ ...goal, position });
     this.#continue();
+  }
+
+  /**
+   * Keeps the rows that are written from now on out of the base, until the returned function is called. A
+   * snapshot of the base from that time, with the memtable's present changes, is then the present state (R4).
+   */
+  holdLaterRows(): () => void {
+    const position = this.#journal.head;
+    this.#holds.push(position);
+    return () => void this.#holds.splice(this.#holds.indexOf(position), 1);
   }
 
   stop(): void {
@@ -159,7 +173,7 @@ export class WriteBehind {
     if (goal === undefined || this.#stopped) return;
     if (journal.durable < goal.position || journal.awaitsRecord) {
       if (journal.isIdle) journal.flush();
-    } else if (!this.#syncing) this.#stepAfter(0);
+    } else if (!this.#syncing) this.#stepAfter(this.#holds.length > 0 ? heldStepMs : 0);
   }
 
   #isFirstGoalReached(): boolean {
@@ -183,7 +197,7 @@ export class WriteBehind {
    */
   #advance(walk: RowWalk, target: number, expediteTo: number, newBytes: number): void {
     const sliceBytes = Math.ceil(this.#limits.lagBytes / 4);
-    const upTo = Math.min(this.#durable, Math.max(target, expediteTo));
+    const upTo = Math.min(this.#durable, Math.max(target, expediteTo), this.#holds[0] ?? this.#durable);
     const bytesMin = expediteTo > walk.position ? 1 : sliceBytes;
     const limit = walk.position + 2 * newBytes + sliceBytes;
     while (!this.#stopped && walk.position < limit && upTo - walk.position >= bytesMin && this.#mayWrite()) {

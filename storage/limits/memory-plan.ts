@@ -21,7 +21,12 @@ const writeBufferBytesMax = 1024 * mebibyte;
 /** Indexes may take this share of storage's memory, if they leave `leftBytesMin` to buffers and caches. */
 const indexes = { shareMax: 0.75, leftBytesMin: 20 * mebibyte };
 
+/** A reader thread takes about 10 MiB of the runtime's share, and reads one block at a time. */
+const readers = { budgetBytesEach: 96 * mebibyte, min: 2, max: 16 };
+
 export interface MemoryPlan {
+  /** The limit for the threads that read in the background. */
+  readonly readerThreads: number;
   /** The limit for RocksDB's write buffer. */
   readonly writeBufferBytes: number;
   /** The row cache and the block cache together. */
@@ -51,7 +56,11 @@ export function planMemory(budgetBytes: number = 512 * mebibyte, indexBytes = 0)
   const cacheBytes = wholeMebibytes(
     storageBytes - writeBuffersMax * writeBufferBytes - journal.stateLagBytes,
   );
-  return { writeBufferBytes, cacheBytes, indexBytesMax, journal };
+  const readerThreads = Math.min(
+    Math.max(readers.min, Math.floor(budgetBytes / readers.budgetBytesEach)),
+    readers.max,
+  );
+  return { readerThreads, writeBufferBytes, cacheBytes, indexBytesMax, journal };
 }
 
 /**

@@ -114,12 +114,12 @@ export class ReclaimingEngine extends EngineWrapper {
     this.#writeToBase(batch, options, done);
   }
 
-  override cursor(ranges: readonly Range[]): RangeCursor {
-    const cursor = this.inner.cursor(ranges);
+  override cursor(ranges: readonly Range[], opened?: () => void): RangeCursor {
+    const cursor = this.inner.cursor(ranges, opened);
     const number = this.#cursorsOpened++;
     this.#cursors.add(number);
     return {
-      next: (limit, maxBytes) => cursor.next(limit, maxBytes),
+      next: (limit, maxBytes, done) => cursor.next(limit, maxBytes, done),
       close: () => {
         cursor.close();
         if (!this.#cursors.delete(number)) return;

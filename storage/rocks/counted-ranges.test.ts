@@ -35,7 +35,7 @@ it("counts what a scan finds, whatever is written and counted in between", () =>
   });
   const property = fc.property(fc.array(step, { minLength: 10, maxLength: 20 }), (steps) => {
     const engine = openMemory(new MemoryDisk());
-    const counted = new CountedRanges(engine, "data");
+    const counted = new CountedRanges("data");
     for (const [n, { kind, from, length }] of steps.entries()) {
       if (kind === "put" || kind === "delete") {
         write(engine, from, from + length, kind === "put" ? Buffer.alloc(n) : undefined);
@@ -44,7 +44,7 @@ it("counts what a scan finds, whatever is written and counted in between", () =>
         continue;
       }
       const range = rangeOf(from, kind === "count" ? from + length : undefined);
-      const { bytes, keys, finished } = counted.count(range);
+      const { bytes, keys, finished } = counted.count(engine, range);
       const { rows } = engine.scan(range, { limit: finished ? 10_000 : keys });
       expect([keys, bytes]).toEqual([rows.length / 2, rows.reduce((sum, row) => sum + row.length, 0)]);
       if (!finished) expect(keys).toBeGreaterThanOrEqual(countedRowsMax);
@@ -83,15 +83,15 @@ it("forgets its spans beyond 16,384, and remembers none beyond 65,536 rows", () 
   };
   const scansFor = (counted: CountedRanges, range: Range): number => {
     scans = 0;
-    counted.count(range);
+    counted.count({ scan }, range);
     return scans;
   };
-  const empty = new CountedRanges({ scan }, "data");
-  for (let i = 0; i < 16_384; i++) empty.count(rangeOf(i, i + 1));
+  const empty = new CountedRanges("data");
+  for (let i = 0; i < 16_384; i++) empty.count({ scan }, rangeOf(i, i + 1));
   expect([0, 16_384, 0].map((i) => scansFor(empty, rangeOf(i, i + 1)))).toEqual([0, 1, 1]);
 
   write(engine, 0, 65_750, Buffer.of());
-  const full = new CountedRanges({ scan }, "data");
-  for (let i = 0; i < 65_750; i += 250) full.count(rangeOf(i, i + 250));
+  const full = new CountedRanges("data");
+  for (let i = 0; i < 65_750; i += 250) full.count({ scan }, rangeOf(i, i + 250));
   expect([65_250, 65_500].map((i) => scansFor(full, rangeOf(i, i + 250)))).toEqual([0, 1]);
 });

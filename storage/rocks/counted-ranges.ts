@@ -20,25 +20,23 @@ interface CountedSpan extends Span {
  * remembered span follows every write, so it stays exact and is not scanned again.
  */
 export class CountedRanges {
-  readonly #engine: Pick<Engine, "scan">;
   readonly #family: Family;
   /** Disjoint, in key order. */
   #spans: CountedSpan[] = [];
   #rows = 0;
 
-  constructor(engine: Pick<Engine, "scan">, family: Family) {
-    this.#engine = engine;
+  constructor(family: Family) {
     this.#family = family;
   }
 
   /** Like `countedSize`, but it may count beyond the limits if that needs no scan. */
-  count(range: Range): CountedSize {
+  count(engine: Pick<Engine, "scan">, range: Range): CountedSize {
     const { start, end } = spanOf(range);
     let bytes = 0;
     let keys = 0;
     for (let from = start; from < end; ) {
       if (keys >= countedRowsMax || bytes >= countedBytesMax) return { bytes, keys, finished: false };
-      const span = this.#spanAt(from, end);
+      const span = this.#spanAt(engine, from, end);
       for (const [key, size] of span.rows) {
         if (key < start || key >= end) continue;
         bytes += size;
@@ -68,11 +66,11 @@ export class CountedRanges {
   }
 
   /** The span that contains `from`. A missing one is read, up to `end` or the next span. */
-  #spanAt(from: string, end: string): CountedSpan {
+  #spanAt(engine: Pick<Engine, "scan">, from: string, end: string): CountedSpan {
     const at = firstEndingAfter(this.#spans, from);
     const next = this.#spans[at];
     if (next !== undefined && next.start <= from) return next;
-    const span = this.#read(from, next !== undefined && next.start < end ? next.start : end);
+    const span = this.#read(engine, from, next !== undefined && next.start < end ? next.start : end);
     if (this.#spans.length >= spansMax) {
       this.#spans = [];
       this.#rows = 0;
@@ -83,9 +81,9 @@ export class CountedRanges {
     return span;
   }
 
-  #read(start: string, end: string): CountedSpan {
+  #read(engine: Pick<Engine, "scan">, start: string, end: string): CountedSpan {
     const range = rangeOf(this.#family, { start, end });
-    const found = this.#engine.scan(range, { limit: countedRowsMax, maxBytes: countedBytesMax });
+    const found = engine.scan(range, { limit: countedRowsMax, maxBytes: countedBytesMax });
     const rows = new Map<string, number>();
     let last = start;
     for (let i = 0; i < found.rows.length; i += 2) {

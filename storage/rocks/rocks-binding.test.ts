@@ -20,6 +20,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
 import { type Engine, families } from "../engine.ts";
 import { hashOfKey } from "../rows/key-hash.ts";
+import { nextPage } from "../testing/next-page.ts";
 import { openRocks } from "./rocks.ts";
 import { loadBinding, loadLibrary } from "./rocks-binding.ts";
 import { guardFamily } from "./rocks-database.ts";
@@ -112,6 +113,8 @@ describe("RocksDB behind the native library", () => {
     async ({ ending, valueBytes }) => {
       const keys = Array.from({ length: 200 }, () => randomBytes(8));
       await put(keys.map((key) => [key, randomBytes(valueBytes)]));
+      // Otherwise a compaction could meet the damage first.
+      await promisify(engine.maintenance.compact)(everything);
       await engine.close();
       const [path = ""] = files(ending).sort((a, b) => statSync(b).size - statSync(a).size);
       const file = openSync(path, "r+");
@@ -122,8 +125,11 @@ describe("RocksDB behind the native library", () => {
       expect(() => engine.getMany("data", keys)).toThrow(failure);
       expect(() => engine.scan(everything, { limit: 1_000 })).toThrow(failure);
       const cursor = engine.cursor([everything]);
-      expect(() => cursor.next(1_000, 2 ** 30)).toThrow(failure);
-      expect(() => cursor.next(1_000, 2 ** 30)).toThrow();
+      const readAll = async () => {
+        while ((await nextPage(cursor, 1_000, 2 ** 30)) !== undefined);
+      };
+      await expect(readAll()).rejects.toEqual(failure);
+      await expect(nextPage(cursor, 1_000, 2 ** 30)).rejects.toEqual(failure);
     },
   );
 

@@ -37,8 +37,8 @@ export interface NativeColumn {
   setDefaultValueBuffer(buffer: Uint8Array): void;
   /** Receives the key length and the value length of an iterator's row, as two 32-bit numbers. */
   setIteratorState(buffer: Uint8Array): void;
-  /** @returns the value, or its length if it fits the value buffer */
-  getSync(key: Uint8Array, flags: 0, transaction?: number): Buffer | number | undefined;
+  /** @returns the value, its length if it fits the value buffer, or `NOT_IN_MEMORY_CACHE_FLAG` */
+  getSync(key: Uint8Array, flags: number, transaction?: number): Buffer | number | undefined;
   putSync(key: Uint8Array, value: Uint8Array, transaction: number): void;
   removeSync(key: Uint8Array, transaction: number): void;
   syncWal(resolve: Resolve, reject: Reject): void;
@@ -89,6 +89,8 @@ export interface Binding {
     options: { readonly fillCache: boolean; readonly asyncIO: boolean },
   ) => NativeIterator;
   readonly constants: {
+    readonly ONLY_IF_IN_MEMORY_CACHE_FLAG: number;
+    readonly NOT_IN_MEMORY_CACHE_FLAG: number;
     readonly ITERATOR_REVERSE_FLAG: number;
     readonly ITERATOR_INCLUDE_VALUES_FLAG: number;
     readonly ITERATOR_RESULT_FAST: number;

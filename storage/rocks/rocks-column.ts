@@ -1,6 +1,7 @@
 import { invariant } from "#runtime";
 import type { Range } from "../engine.ts";
 import { StorageError } from "../errors.ts";
+import { missed } from "../fetch.ts";
 import type { Binding, NativeColumn, NativeIterator } from "./rocks-binding.ts";
 
 /** The library copies keys and values of up to this size into shared buffers, and allocates larger ones. */
@@ -30,12 +31,33 @@ export class RocksColumn {
 
   /** @throws StorageError `read_failed` */
   get(key: Uint8Array): Uint8Array | undefined {
+    const found = this.#get(key, 0);
+    return typeof found === "number" ? copyOf(this.#values, found) : found;
+  }
+
+  /**
+   * Reads a row from the write buffers and the block cache. A value in a blob file always misses.
+   * @throws StorageError `read_failed`
+   */
+  peek(key: Uint8Array): Uint8Array | undefined | typeof missed {
+    const { constants } = this.#binding;
+    const found = this.#get(key, constants.ONLY_IF_IN_MEMORY_CACHE_FLAG);
+    // Some versions of RocksDB report a row that may exist in an unopened file as an empty value.
+    if (found === constants.NOT_IN_MEMORY_CACHE_FLAG || found === 0) return missed;
+    return typeof found === "number" ? copyOf(this.#values, found) : found;
+  }
+
+  #get(key: Uint8Array, flags: number): Buffer | number | undefined {
     try {
-      const found = this.native.getSync(key, 0);
-      return typeof found === "number" ? copyOf(this.#values, found) : found;
+      return this.native.getSync(key, flags);
     } catch (error) {
       throw new StorageError("read_failed", "a row could not be read", error);
     }
+  }
+
+  /** The size of this family's table and blob files. */
+  get fileBytes(): number {
+    return this.property("rocksdb.live-sst-files-size") + this.property("rocksdb.live-blob-file-size");
   }
 
   /** A numeric property of RocksDB for this family. */

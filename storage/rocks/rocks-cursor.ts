@@ -1,66 +1,76 @@
 import { invariant } from "#runtime";
-import type { CursorPage, Family, Range, RangeCursor, Rows } from "../engine.ts";
+import type { CursorDone, Family, Range, RangeCursor, Rows } from "../engine.ts";
 import { StorageError } from "../errors.ts";
-import type { NativeIterator } from "./rocks-binding.ts";
-import type { RocksColumn } from "./rocks-column.ts";
+import { spanOf } from "../rows/spans.ts";
+import type { ReaderThread } from "./reader-thread.ts";
+import type { RocksReader } from "./rocks-reader.ts";
 
 interface OpenRange {
   readonly family: Family;
-  readonly iterator: NativeIterator;
+  readonly thread: ReaderThread;
+  readonly cursor: number;
 }
 
 /**
- * Holds one native iterator per range. The constructor opens them all, and writes run on the same thread, so
- * together they form one snapshot (R4). An open iterator pins old files and write buffers, so close the
- * cursor promptly.
+ * Holds one native iterator per range, in a reader thread. An open iterator pins old files and write buffers,
+ * so close the cursor promptly.
  */
 export class RocksCursor implements RangeCursor {
-  readonly #columns: Readonly<Record<Family, RocksColumn>>;
   readonly #ranges: OpenRange[] = [];
   readonly #onClose: (cursor: RocksCursor) => void;
+  /** Every later read fails too, because it would skip the rows of the lost page. */
+  #failure: StorageError | undefined;
   #closed = false;
 
+  /** @param opened - runs after all iterators have their snapshots */
   constructor(
-    columns: Readonly<Record<Family, RocksColumn>>,
+    reader: RocksReader,
     ranges: readonly Range[],
+    opened: (() => void) | undefined,
     onClose: (cursor: RocksCursor) => void,
   ) {
-    this.#columns = columns;
     this.#onClose = onClose;
+    let opening = 0;
     for (const range of ranges) {
-      const iterator = columns[range.family].iterate(range, { reverse: false, fillCache: false });
-      if (iterator !== undefined) this.#ranges.push({ family: range.family, iterator });
+      const { family } = range;
+      const { start, end } = spanOf(range);
+      if (start >= end) continue;
+      const { thread, cursor } = reader.placeCursor();
+      this.#ranges.push({ family, thread, cursor });
+      opening += 1;
+      thread.send({ kind: "open", cursor, range: { family, start, end } }, (results) => {
+        if (results instanceof Error) this.#failure ??= results;
+        opening -= 1;
+        if (opening === 0) opened?.();
+      });
     }
+    if (opening === 0) opened?.();
   }
 
-  next(limit: number, maxBytes: number): CursorPage | undefined {
+  next(limit: number, maxBytes: number, done: CursorDone): void {
     invariant(limit > 0, "the row limit of a cursor must be positive");
     if (this.#closed) throw new StorageError("closed", "the cursor or its engine is closed");
-    for (let range = this.#ranges[0]; range !== undefined; range = this.#ranges[0]) {
-      const { family, iterator } = range;
-      const { rows, finished } = this.#read(range, limit, maxBytes);
-      if (finished) {
-        iterator.return();
-        this.#ranges.shift();
-      }
-      if (rows.length > 0) return { family, rows };
-    }
-    return undefined;
+    const [range] = this.#ranges;
+    if (range === undefined) return done("end");
+    const { family, thread, cursor } = range;
+    thread.send({ kind: "next", cursor, limits: { limit, maxBytes, aheadBytes: 0 } }, (results) => {
+      if (this.#closed) return;
+      if (results instanceof Error) this.#failure ??= results;
+      if (this.#failure !== undefined) return done(this.#failure);
+      const [{ rows, finished }] = results as readonly [Rows];
+      if (finished) closeRange(this.#ranges.shift() as OpenRange);
+      if (rows.length > 0) done({ family, rows });
+      else this.next(limit, maxBytes, done);
+    });
   }
 
   close(): void {
     this.#closed = true;
-    for (const { iterator } of this.#ranges.splice(0)) iterator.return();
+    for (const range of this.#ranges.splice(0)) closeRange(range);
     this.#onClose(this);
   }
+}
 
-  /** A failed read closes the cursor, because a later one would skip the rows of the lost page. */
-  #read({ family, iterator }: OpenRange, limit: number, maxBytes: number): Rows {
-    try {
-      return this.#columns[family].read(iterator, limit, maxBytes);
-    } catch (error) {
-      this.close();
-      throw error;
-    }
-  }
+function closeRange({ thread, cursor }: OpenRange): void {
+  thread.send({ kind: "close", cursor }, () => {});
 }

@@ -6,6 +6,7 @@ import { writeBufferBytesFor } from "../limits/memory-plan.ts";
 import { writeBufferNumberMax } from "../limits/write-pressure.ts";
 import { type Binding, loadBinding, type NativeColumn, type NativeOptions } from "./rocks-binding.ts";
 import { RocksColumn } from "./rocks-column.ts";
+import { currentPlatform, findLibrary } from "./rocks-platform.ts";
 
 /**
  * The name of an empty column family. RocksDB opens a database only if the caller lists all its families, so
@@ -72,6 +73,11 @@ export class RocksDatabase {
     });
     openPaths.add(this.#path);
     this.#sizeWriteBuffer();
+  }
+
+  /** What another thread needs to open this database too. */
+  get sharing(): { readonly library: string; readonly path: string; readonly options: NativeOptions } {
+    return { library: findLibrary(currentPlatform()) as string, path: this.#path, options: this.#options() };
   }
 
   get isOpen(): boolean {
@@ -166,15 +172,10 @@ export class RocksDatabase {
   }
 
   /** The limit is for the sum over all families, which are flushed together, so it bounds the WAL too. */
-  #sizeWriteBuffer(storedBytes = this.#storedBytes()): void {
+  #sizeWriteBuffer(storedBytes = this.columns.data.fileBytes): void {
     const limitBytes = Math.min(this.#writeBufferBytesMax, this.#writeBufferBytesPlanned);
     this.#writeBufferBytes = writeBufferBytesFor(storedBytes, limitBytes);
     this.#binding.config({ writeBufferManagerSize: this.#writeBufferBytes });
-  }
-
-  #storedBytes(): number {
-    const { data } = this.columns;
-    return data.property("rocksdb.live-sst-files-size") + data.property("rocksdb.live-blob-file-size");
   }
 
   #options(): NativeOptions {

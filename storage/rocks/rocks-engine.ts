@@ -17,6 +17,7 @@ import {
   type WriteOptions,
 } from "../engine.ts";
 import { StorageError } from "../errors.ts";
+import { type Fetches, noFetches } from "../fetch.ts";
 import { countedBytesMax, countedSize } from "../rows/counted-size.ts";
 import { changesOf, OpBatch } from "../rows/op-batch.ts";
 import { stopped, WriteCallbacks } from "../write-callbacks.ts";
@@ -24,6 +25,7 @@ import { CountedRanges } from "./counted-ranges.ts";
 import { RocksCursor } from "./rocks-cursor.ts";
 import type { RocksDatabase } from "./rocks-database.ts";
 import { RocksPressure } from "./rocks-pressure.ts";
+import type { RocksReader } from "./rocks-reader.ts";
 import type { SequenceFile } from "./sequence-file.ts";
 import type { SizeSamples } from "./size-samples.ts";
 import type { StoredSamples } from "./stored-samples.ts";
@@ -38,6 +40,7 @@ interface Opened {
   readonly db: RocksDatabase;
   readonly blockCache: BlockCache;
   readonly stored: StoredSamples;
+  readonly reader: RocksReader;
   readonly sequence: SequenceFile;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -66,12 +69,15 @@ export class RocksEngine implements Engine {
     compact: (range, done) => this.#runJob(() => this.#compact(range), done),
   };
   readonly blockCache: BlockCache;
+  readonly reader: RocksReader;
+  /** The `FetchingEngine` in front of this one makes reads miss. */
+  readonly fetches: Fetches = noFetches;
   readonly #opened: Opened;
   readonly #columns: RocksDatabase["columns"];
   readonly #pressure: RocksPressure;
   readonly #samples: SizeSamples;
   /** Exact sizes of small ranges of user rows, which every placement report needs. */
-  readonly #counted: CountedRanges = new CountedRanges(this, "data");
+  readonly #counted: CountedRanges = new CountedRanges("data");
   readonly #cursors: Set<RocksCursor> = new Set();
   readonly #callbacks: WriteCallbacks = new WriteCallbacks();
   /** Batches written since the engine was opened. */
@@ -83,6 +89,7 @@ export class RocksEngine implements Engine {
 
   constructor(opened: Opened) {
     this.#opened = opened;
+    this.reader = opened.reader;
     this.#columns = opened.db.columns;
     this.blockCache = opened.blockCache;
     this.#pressure = new RocksPressure(opened.db, opened.clock);
@@ -122,9 +129,9 @@ export class RocksEngine implements Engine {
     }
   }
 
-  cursor(ranges: readonly Range[]): RangeCursor {
+  cursor(ranges: readonly Range[], opened?: () => void): RangeCursor {
     this.#mustNotBeClosed();
-    const cursor = new RocksCursor(this.#columns, ranges, (closed) => this.#cursors.delete(closed));
+    const cursor = new RocksCursor(this.reader, ranges, opened, (closed) => this.#cursors.delete(closed));
     this.#cursors.add(cursor);
     return cursor;
   }
@@ -152,12 +159,12 @@ export class RocksEngine implements Engine {
     if (options.sync) this.#syncing ??= this.#sync();
   }
 
-  approximateSize(range: Range): RangeSize {
+  approximateSize(range: Range, rows: Pick<Engine, "scan"> = this): RangeSize {
     this.#mustNotBeClosed();
     const { samples, largeBytes, ...estimate } = this.#samples.estimate(range.family, range.start, range.end);
     if (samples >= samplesMin || largeBytes >= countedBytesMax) return estimate;
     const { finished, ...counted } =
-      range.family === "data" ? this.#counted.count(range) : countedSize(this, range);
+      range.family === "data" ? this.#counted.count(rows, range) : countedSize(rows, range);
     if (finished) return counted;
     return { bytes: Math.max(counted.bytes, estimate.bytes), keys: Math.max(counted.keys, estimate.keys) };
   }
@@ -174,6 +181,7 @@ export class RocksEngine implements Engine {
   async #close(): Promise<void> {
     for (const cursor of this.#cursors) cursor.close();
     const { db, sequence } = this.#opened;
+    await this.reader.close();
     await this.#syncing;
     await sequence.close();
     try {

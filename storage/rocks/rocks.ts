@@ -8,6 +8,7 @@ import { RocksBlockCache } from "./rocks-block-cache.ts";
 import { completeCreation } from "./rocks-creation.ts";
 import { RocksDatabase } from "./rocks-database.ts";
 import { RocksEngine } from "./rocks-engine.ts";
+import { RocksReader } from "./rocks-reader.ts";
 import { SequenceFile } from "./sequence-file.ts";
 import { StoredSamples } from "./stored-samples.ts";
 
@@ -29,7 +30,7 @@ export function openRocks(dir: string, { logger, clock, memoryBytes }: RocksOpti
   makeDirectory(path);
   if (memoryBytes !== undefined && memoryBytes < busyMemoryBytesMin)
     logger.warn({ memoryBytes }, "sustained writes can exceed a memory budget below 384 MiB; allow 512 MiB");
-  const { writeBufferBytes } = planMemory(memoryBytes);
+  const { readerThreads, writeBufferBytes } = planMemory(memoryBytes);
   // On a small disk, the WAL and a flush must leave most of the free space unused.
   const diskLimit = Math.max(memtableBudgetBytes.small, Math.floor(spaceOf(path).freeBytes / 16));
   const db = openDatabase(path, Math.min(writeBufferBytes, diskLimit), logger);
@@ -38,7 +39,17 @@ export function openRocks(dir: string, { logger, clock, memoryBytes }: RocksOpti
     sequence.check(db.latestSequence());
     const stored = new StoredSamples(db);
     const blockCache = new RocksBlockCache(db, stored.samples, memoryBytes);
-    return new RocksEngine({ db, blockCache, stored, sequence, clock, logger, space: () => spaceOf(path) });
+    const reader = new RocksReader(db, clock, readerThreads);
+    return new RocksEngine({
+      db,
+      reader,
+      blockCache,
+      stored,
+      sequence,
+      clock,
+      logger,
+      space: () => spaceOf(path),
+    });
   } catch (error) {
     db.close();
     throw error;

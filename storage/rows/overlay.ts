@@ -11,6 +11,8 @@ type Changes = Map<string, Change>;
 /** The last change of each key of a family, among the first `count` changes of the batch. */
 interface Index {
   readonly changes: Changes;
+  /** Rows of the engine that `preload` has read. */
+  readonly preloaded: Changes;
   count: number;
   scans: number;
   /** The same changes, once the family is scanned often. */
@@ -62,7 +64,13 @@ export class OverlayBatch implements Batch {
   }
 
   #indexOf(family: Family): Index {
-    this.#indexes[family] ??= { changes: new Map(), count: 0, scans: 0, sorted: undefined };
+    this.#indexes[family] ??= {
+      changes: new Map(),
+      preloaded: new Map(),
+      count: 0,
+      scans: 0,
+      sorted: undefined,
+    };
     const index = this.#indexes[family];
     for (; index.count < this.#keys.length; index.count++) {
       if (this.#families[index.count] !== family) continue;
@@ -76,9 +84,26 @@ export class OverlayBatch implements Batch {
   }
 
   get(family: Family, key: Uint8Array): Uint8Array | undefined {
-    const { changes } = this.#indexOf(family);
-    const change = changes.size > 0 ? changes.get(keyText(key)) : undefined;
+    const { changes, preloaded } = this.#indexOf(family);
+    if (changes.size === 0 && preloaded.size === 0) return this.#engine.get(family, key);
+    const text = keyText(key);
+    const change = changes.get(text) ?? preloaded.get(text);
     return change === undefined ? this.#engine.get(family, key) : change.value;
+  }
+
+  /** Reads rows for later calls of `get`, which then do not depend on what the caches evict (R101). */
+  preload(family: Family, keys: readonly Uint8Array[]): void {
+    const values = this.#engine.getMany(family, keys);
+    const { preloaded } = this.#indexOf(family);
+    for (const [at, key] of keys.entries()) {
+      const text = keyText(key);
+      preloaded.set(text, { text, key, value: values[at] });
+    }
+  }
+
+  /** Must follow any other write to the engine. */
+  dropPreloaded(): void {
+    for (const index of Object.values(this.#indexes)) index.preloaded.clear();
   }
 
   /** Like `Engine.scan`, with the batch's changes. */

@@ -1,9 +1,17 @@
 import fc from "fast-check";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { invariant } from "#runtime";
-import { type Engine, type Family, families, type Range, type ScanOptions } from "../engine.ts";
+import {
+  type Engine,
+  type Family,
+  families,
+  type Range,
+  type RangeCursor,
+  type ScanOptions,
+} from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { OverlayBatch } from "../rows/overlay.ts";
+import { nextPage } from "./next-page.ts";
 
 /** A store that is empty at first. */
 export interface Store {
@@ -182,14 +190,14 @@ function rowTests(subject: Subject): void {
 }
 
 function cursorTests(subject: Subject): void {
-  it("sees a snapshot of all families that later writes do not affect (R4)", () => {
+  it("sees a snapshot of all families that later writes do not affect (R4)", async () => {
     const { engine } = subject;
     write(engine, (batch) => {
       for (let i = 0; i < 700; i++) batch.put("data", key(`k${String(i).padStart(4, "0")}`), key("old"));
       batch.put("meta", key("applied"), key("old"));
       batch.put("history", key("h"), key("old"));
     });
-    const cursor = engine.cursor([all("data"), all("raft"), all("meta"), all("history")]);
+    const cursor = await openCursor(engine, [all("data"), all("raft"), all("meta"), all("history")]);
     write(engine, (batch) => {
       for (let i = 0; i < 700; i += 2) batch.delete("data", key(`k${String(i).padStart(4, "0")}`));
       for (let i = 1; i < 700; i += 2) batch.put("data", key(`k${String(i).padStart(4, "0")}`), key("new"));
@@ -198,7 +206,7 @@ function cursorTests(subject: Subject): void {
       batch.delete("history", key("h"));
       batch.put("raft", key("r"), key("new"));
     });
-    const seen = drain(cursor, 64, 1 << 20);
+    const seen = await drain(cursor, 64, 1 << 20);
     expect(seen.length).toBe(702);
     expect(seen.every((row) => row.endsWith("=old"))).toBe(true);
     expect(seen.slice(-2)).toEqual(["meta/applied=old", "history/h=old"]);
@@ -206,7 +214,7 @@ function cursorTests(subject: Subject): void {
     cursor.close();
   });
 
-  it("returns pages within its limits that are never empty and never span two ranges", () => {
+  it("returns pages within its limits that are never empty and never span two ranges", async () => {
     const { engine } = subject;
     write(engine, (batch) => {
       for (const k of "abcde") batch.put("data", key(k), key("123456789"));
@@ -218,44 +226,43 @@ function cursorTests(subject: Subject): void {
       all("raft"),
       all("meta"),
     ];
-    const cursor = engine.cursor(ranges);
-    const page = (limit: number, maxBytes: number) =>
-      cursor
-        .next(limit, maxBytes)
-        ?.rows.filter((_, at) => at % 2 === 0)
+    const cursor = await openCursor(engine, ranges);
+    const page = async (limit: number, maxBytes: number) =>
+      (await nextPage(cursor, limit, maxBytes))?.rows
+        .filter((_, at) => at % 2 === 0)
         .map(text)
         .join("");
-    expect(page(2, 1000)).toBe("ab");
-    expect(page(9, 1)).toBe("c");
-    expect(page(9, 1000)).toBe("de");
-    expect(page(9, 1000)).toBe("m");
-    expect(page(9, 1000)).toBeUndefined();
-    expect(page(9, 1000)).toBeUndefined();
+    expect(await page(2, 1000)).toBe("ab");
+    expect(await page(9, 1)).toBe("c");
+    expect(await page(9, 1000)).toBe("de");
+    expect(await page(9, 1000)).toBe("m");
+    expect(await page(9, 1000)).toBeUndefined();
+    expect(await page(9, 1000)).toBeUndefined();
     cursor.close();
   });
 
-  it("is unaffected by opening and closing other cursors", () => {
+  it("is unaffected by opening and closing other cursors", async () => {
     const { engine } = subject;
     put(engine, "data", key("a"), key("1"));
-    const first = engine.cursor([all("data")]);
+    const first = await openCursor(engine, [all("data")]);
     put(engine, "data", key("a"), key("2"));
-    const second = engine.cursor([all("data")]);
+    const second = await openCursor(engine, [all("data")]);
     put(engine, "data", key("a"), key("3"));
-    expect(drain(second, 9, 99)).toEqual(["data/a=2"]);
+    expect(await drain(second, 9, 99)).toEqual(["data/a=2"]);
     second.close();
-    expect(drain(first, 9, 99)).toEqual(["data/a=1"]);
+    expect(await drain(first, 9, 99)).toEqual(["data/a=1"]);
     first.close();
   });
 
   it("throws once closed, so that an interrupted read is not mistaken for a complete one", async () => {
     const { engine } = subject;
     put(engine, "data", key("a"), key("1"));
-    const closed = engine.cursor([all("data")]);
+    const closed = await openCursor(engine, [all("data")]);
     closed.close();
-    expect(codeOf(() => closed.next(1, 1))).toBe("closed");
-    const left = engine.cursor([all("data")]);
+    expect(codeOf(() => closed.next(1, 1, () => {}))).toBe("closed");
+    const left = await openCursor(engine, [all("data")]);
     await subject.reopen();
-    expect(codeOf(() => left.next(1, 1))).toBe("closed");
+    expect(codeOf(() => left.next(1, 1, () => {}))).toBe("closed");
   });
 }
 
@@ -266,7 +273,7 @@ function maintenanceTests(subject: Subject): void {
       for (let i = 0; i < 300; i++) batch.put("data", number(i), Buffer.alloc(i * 16, i));
     });
     await completion((done) => engine.maintenance.flush(done));
-    const cursor = engine.cursor([all("data")]);
+    const cursor = await openCursor(engine, [all("data")]);
     write(engine, (batch) => {
       for (let i = 0; i < 299; i++) batch.delete("data", number(i));
     });
@@ -278,7 +285,7 @@ function maintenanceTests(subject: Subject): void {
     );
     const inverted = { family: "data", start: key("b"), end: key("a") } as const;
     await completion((done) => engine.maintenance.compact(inverted, done));
-    expect(cursor.next(1000, 2 ** 24)?.rows).toHaveLength(600);
+    expect(await drain(cursor, 1000, 2 ** 24)).toHaveLength(300);
     cursor.close();
     cursor.close();
     engine = await subject.reopen();
@@ -437,13 +444,13 @@ function sizeTests(subject: Subject): void {
 }
 
 function modelTest(subject: Subject): void {
-  it("equals a sorted list under any changes, scans and cursors, as does the overlay before it is written", () => {
+  it("equals a sorted list under any changes, scans and cursors, as does the overlay before it is written", async () => {
     const { engine } = subject;
-    fc.assert(
-      fc.property(
+    await fc.assert(
+      fc.asyncProperty(
         fc.array(fc.array(change, { maxLength: 8 }), { maxLength: 12 }),
         query,
-        (batches, query) => {
+        async (batches, query) => {
           const model = new Map<string, string>();
           write(
             engine,
@@ -455,7 +462,7 @@ function modelTest(subject: Subject): void {
           );
           for (const [turn, changes] of batches.entries()) {
             const overlay = new OverlayBatch(engine);
-            const before = engine.cursor([all("data")]);
+            const before = await openCursor(engine, [all("data")]);
             const old = expected(model, {});
             for (const { k, v } of changes) {
               if (v === undefined) overlay.delete("data", key(k));
@@ -467,7 +474,7 @@ function modelTest(subject: Subject): void {
             expect(dumpWith(overlay, query)).toEqual(expected(model, query));
             engine.write(overlay.batch, { sync: turn % 4 === 0 }, () => {});
             expect(dumpWith(engine, query)).toEqual(expected(model, query));
-            expect(drain(before, 2, 1 << 20)).toEqual(old.map((row) => `data/${row}`));
+            expect(await drain(before, 2, 1 << 20)).toEqual(old.map((row) => `data/${row}`));
             before.close();
           }
         },
@@ -513,9 +520,18 @@ function dump(engine: Engine, range: Range): string[] {
   return pairs(engine.scan(range, { limit: 1_000_000 }).rows);
 }
 
-function drain(cursor: ReturnType<Engine["cursor"]>, limit: number, maxBytes: number): string[] {
+async function openCursor(engine: Engine, ranges: readonly Range[]): Promise<RangeCursor> {
+  let cursor: RangeCursor | undefined;
+  await new Promise<void>((resolve) => {
+    cursor = engine.cursor(ranges, resolve);
+  });
+  return cursor as RangeCursor;
+}
+
+async function drain(cursor: RangeCursor, limit: number, maxBytes: number): Promise<string[]> {
   const seen: string[] = [];
-  for (let page = cursor.next(limit, maxBytes); page !== undefined; page = cursor.next(limit, maxBytes)) {
+  const next = () => nextPage(cursor, limit, maxBytes);
+  for (let page = await next(); page !== undefined; page = await next()) {
     for (const row of pairs(page.rows)) seen.push(`${page.family}/${row}`);
   }
   return seen;

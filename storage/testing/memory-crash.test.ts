@@ -101,7 +101,7 @@ describe("a crashed MemoryDisk", () => {
     clock.advance(1000);
     expect(called).toBe(false);
     expect(() => engine.get("data", Buffer.from("a"))).toThrow(StorageError);
-    expect(() => cursor.next(1, 1)).toThrow(StorageError);
+    expect(() => cursor.next(1, 1, () => {})).toThrow(StorageError);
     expect(dump(openMemory(disk, { clock }))).toEqual([]);
   });
 });

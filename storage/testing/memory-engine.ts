@@ -2,7 +2,7 @@ import { type Cancel, type Clock, invariant } from "#runtime";
 import {
   type Batch,
   type Caches,
-  type CursorPage,
+  type CursorDone,
   type DiskSpace,
   type Done,
   type Engine,
@@ -18,6 +18,7 @@ import {
   type WritePressure,
 } from "../engine.ts";
 import { StorageError } from "../errors.ts";
+import { type Fetches, noFetches } from "../fetch.ts";
 import { noPressure, writeRateOf } from "../limits/write-pressure.ts";
 import { keyText } from "../rows/key-text.ts";
 import { changesOf, OpBatch } from "../rows/op-batch.ts";
@@ -47,6 +48,7 @@ interface Pending {
 
 /** The in-memory engine. Like a real one, it may lose unsynced writes in a crash (see `MemoryDisk`). */
 class MemoryEngine implements Engine {
+  readonly fetches: Fetches = noFetches;
   readonly caches: Caches = noCaches;
   readonly maintenance: Maintenance = {
     sampledRow: (family, key) => {
@@ -101,13 +103,14 @@ class MemoryEngine implements Engine {
     return { rows: page.rows, finished: page.finished };
   }
 
-  cursor(ranges: readonly Range[]): RangeCursor {
+  cursor(ranges: readonly Range[], opened?: () => void): RangeCursor {
     const views = ranges.map((range) => {
       const { start, end } = textRange(range);
       const view = new SortedMap<Row>(() => 0);
       this.#rows(range.family).walk(start, end, false, (text, row) => view.set(text, row) === undefined);
       return { family: range.family, view, start, end };
     });
+    opened?.();
     return new MemoryCursor(views, () => this.#mustNotBeClosed());
   }
 
@@ -337,7 +340,7 @@ class MemoryCursor implements RangeCursor {
     this.#mustBeOpen = mustBeOpen;
   }
 
-  next(limit: number, maxBytes: number): CursorPage | undefined {
+  next(limit: number, maxBytes: number, done: CursorDone): void {
     invariant(limit > 0, "the row limit of a cursor must be positive");
     this.#mustBeOpen();
     if (this.#closed) throw new StorageError("closed", "the cursor is closed");
@@ -349,9 +352,9 @@ class MemoryCursor implements RangeCursor {
         this.#views.shift();
         this.#from = undefined;
       }
-      if (page.rows.length > 0) return { family: view.family, rows: page.rows };
+      if (page.rows.length > 0) return done({ family: view.family, rows: page.rows });
     }
-    return undefined;
+    done("end");
   }
 
   close(): void {

@@ -4,6 +4,7 @@
  * @module
  */
 
+export { ColdEngine, type ColdReads, openCold } from "./cold-engine.ts";
 export type { SlowTables } from "./memory-disk.ts";
 export { type CrashOptions, MemoryDisk } from "./memory-disk.ts";
 export { openMemory } from "./memory-engine.ts";

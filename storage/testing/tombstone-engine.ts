@@ -49,8 +49,8 @@ export class TombstoneEngine extends EngineWrapper {
     return page;
   }
 
-  override cursor(ranges: readonly Range[]): RangeCursor {
-    const cursor = this.inner.cursor(ranges);
+  override cursor(ranges: readonly Range[], opened?: () => void): RangeCursor {
+    const cursor = this.inner.cursor(ranges, opened);
     this.#cursors += 1;
     return { next: (...limits) => cursor.next(...limits), close: () => void this.#cursors-- };
   }

@@ -4,6 +4,7 @@ import type { CallbackQueue } from "../io/callbacks.ts";
 import { LogAge } from "../log/log-age.ts";
 import type { LogStore } from "../log/log-store.ts";
 import type { GroupView, StateMachine } from "../types.ts";
+import { ApplyBacklog } from "./apply-backlog.ts";
 import { Leadership } from "./leadership.ts";
 import { Members } from "./members.ts";
 import { OutgoingSnapshots } from "./outgoing-snapshots.ts";
@@ -26,6 +27,7 @@ export class Group implements GroupView {
   readonly machine: StateMachine;
   readonly members: Members;
   readonly proposals: Proposals;
+  readonly backlog: ApplyBacklog;
   readonly reads: Reads;
   readonly removalBarrier: RemovalBarrier;
   readonly quiescence: Quiescence;
@@ -58,7 +60,8 @@ export class Group implements GroupView {
     this.members = members;
     const { entryBytesMax, readIds: ids, readRetryMs: retryMs } = parts;
     this.proposals = new Proposals({ core, machine, members, callbacks, entryBytesMax });
-    this.reads = new Reads({ core, log, members, callbacks, ids, retryMs });
+    this.backlog = new ApplyBacklog(core, machine);
+    this.reads = new Reads({ core, log, backlog: this.backlog, members, callbacks, ids, retryMs });
     this.removalBarrier = new RemovalBarrier(core, callbacks);
     this.quiescence = new Quiescence(nowMs);
     this.leadership = new Leadership(nowMs);

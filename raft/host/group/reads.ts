@@ -3,6 +3,7 @@ import { pushed } from "#runtime";
 import type { CallbackQueue } from "../io/callbacks.ts";
 import type { LogStore } from "../log/log-store.ts";
 import type { ReadOutcome } from "../types.ts";
+import type { ApplyBacklog } from "./apply-backlog.ts";
 import type { Members } from "./members.ts";
 
 export type ReadDone = (outcome: ReadOutcome) => void;
@@ -10,6 +11,7 @@ export type ReadDone = (outcome: ReadOutcome) => void;
 interface ReadWaiter {
   readonly done: ReadDone;
   readonly lease: boolean;
+  readonly key?: Uint8Array | undefined;
   /** Monotonic ms. */
   readonly deadlineMs: number;
 }
@@ -51,6 +53,7 @@ export class ReadIds {
 export class Reads {
   readonly #core: Core;
   readonly #log: LogStore;
+  readonly #backlog: ApplyBacklog;
   readonly #members: Members;
   readonly #callbacks: CallbackQueue;
   readonly #ids: ReadIds;
@@ -64,6 +67,7 @@ export class Reads {
   constructor(parts: {
     readonly core: Core;
     readonly log: LogStore;
+    readonly backlog: ApplyBacklog;
     readonly members: Members;
     readonly callbacks: CallbackQueue;
     readonly ids: ReadIds;
@@ -71,6 +75,7 @@ export class Reads {
   }) {
     this.#core = parts.core;
     this.#log = parts.log;
+    this.#backlog = parts.backlog;
     this.#members = parts.members;
     this.#callbacks = parts.callbacks;
     this.#ids = parts.ids;
@@ -156,12 +161,27 @@ export class Reads {
   serve(): void {
     if (this.#confirmed.length === 0) return;
     const applied = this.#log.applied.index;
+    if (this.#backlog.isPostponed) this.#serveUnaffected(applied);
     const due = this.#confirmed.filter((read) => read.index <= applied);
     if (due.length === 0) return;
     this.#confirmed = this.#confirmed.filter((read) => read.index > applied);
     for (const read of due) {
       this.#confirmedMs = Math.max(this.#confirmedMs ?? 0, read.sentAtMs);
       for (const { done } of read.waiters) this.#callbacks.add(() => done({ kind: "ready" }));
+    }
+  }
+
+  /** Serves the reads of keys that the postponed entries do not write. They renew no bound on staleness. */
+  #serveUnaffected(applied: number): void {
+    for (const read of this.#confirmed) {
+      if (read.index <= applied) continue;
+      const affected: ReadWaiter[] = [];
+      for (const waiter of read.waiters) {
+        if (waiter.key !== undefined && this.#backlog.leavesUnchanged(waiter.key, read.index))
+          this.#callbacks.add(() => waiter.done({ kind: "ready" }));
+        else affected.push(waiter);
+      }
+      read.waiters = affected;
     }
   }
 

@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
 import { VirtualClock } from "#runtime";
-import type { Engine } from "#storage";
+import { type Engine, noFetches } from "#storage";
 import { installMarkerRow } from "../snapshots/rows.ts";
 import { type HostHarness, withLeaders } from "../testing/harness.ts";
 import { inSlices } from "./slices.ts";
@@ -14,11 +14,19 @@ it.each([
     const clock = new VirtualClock();
     const startMs = clock.nowMs();
     const begunMs: number[] = [];
-    inSlices(clock, { guarded: (run) => run() }, () => {
-      begunMs.push(clock.nowMs() - startMs);
-      clock.advance(workMs);
-      return begunMs.length < 3;
-    });
+    inSlices(
+      {
+        clock,
+        writer: { holdsBackground: false },
+        engine: { fetches: noFetches },
+        failStop: { guarded: (run) => run() },
+      },
+      () => () => {
+        begunMs.push(clock.nowMs() - startMs);
+        clock.advance(workMs);
+        return begunMs.length < 3;
+      },
+    );
     clock.advance(1_000);
     const roundMs = workMs + restMs;
     expect(begunMs).toEqual([0, roundMs, 2 * roundMs]);
@@ -65,4 +73,14 @@ describe("a deletion slice never rescans the rows of earlier slices (R13)", () =
       h.until("installed", () => engine.get("meta", installMarkerRow(1)) === undefined);
     });
   });
+});
+
+it("R13: a hundred removed replicas share one sequence of slices, and all are deleted", () => {
+  const h = withLeaders({ nodes: 1, groups: 100, limits: { sliceRows: 2 } }, [1]);
+  const write = vi.spyOn(h.engines.get(1) as Engine, "write");
+  const done = vi.fn();
+  for (let group = 1; group <= 100; group++) h.host(1).destroy(group, done);
+  h.run(10);
+  expect(write.mock.calls.length).toBeLessThan(20);
+  h.until("all are deleted", () => done.mock.calls.length === 100);
 });

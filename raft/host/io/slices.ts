@@ -1,7 +1,8 @@
 import { keyAfter } from "#proto";
 import type { Clock } from "#runtime";
-import type { Batch, Engine, Range } from "#storage";
+import { type Batch, type Engine, type Range, whenFetched } from "#storage";
 import type { FailStop } from "./fail-stop.ts";
+import type { Writer } from "./writer.ts";
 
 /** Pause after a slice, as a multiple of its duration. Background work uses at most 25 % of the thread. */
 const pauseFactor = 3;
@@ -11,22 +12,35 @@ const heldMs = 50;
 /** Maximum bytes read by one deletion slice. */
 const sliceBytes = 1024 * 1024;
 
+/** Reads what one slice needs, without effect. Its result does the work, and returns whether more remains. */
+export type Slice = () => () => boolean;
+
+interface SliceParts {
+  readonly engine: Pick<Engine, "fetches">;
+  readonly writer: Pick<Writer, "holdsBackground">;
+  readonly clock: Clock;
+  readonly failStop: Pick<FailStop, "guarded">;
+}
+
 /**
- * Runs background work in slices: the first immediately, and each later one after a pause in proportion to
- * the duration of the previous slice (R13).
- * @param slice - runs one slice and returns whether work remains, or `held` if it could not run
+ * Runs background work in slices: the first as soon as its rows are in memory (R101), and each later one
+ * after a pause in proportion to the duration of the previous slice (R13).
  */
-export function inSlices(
-  clock: Clock,
-  failStop: Pick<FailStop, "guarded">,
-  slice: () => boolean | "held",
-): void {
-  const startMs = clock.nowMs();
-  const outcome = slice();
-  if (outcome === false) return;
-  const tookMs = clock.nowMs() - startMs;
-  const pauseMs = outcome === "held" ? heldMs : Math.max(pauseMsMin, tookMs * pauseFactor);
-  clock.after(pauseMs, () => failStop.guarded(() => inSlices(clock, failStop, slice)));
+export function inSlices(parts: SliceParts, slice: Slice): void {
+  const { engine, clock, failStop } = parts;
+  const continueAfter = (ms: number): void =>
+    void clock.after(ms, () => failStop.guarded(() => inSlices(parts, slice)));
+  if (parts.writer.holdsBackground) return continueAfter(heldMs);
+  let startMs = 0;
+  const read = (): ReturnType<Slice> => {
+    startMs = clock.nowMs();
+    return slice();
+  };
+  whenFetched(engine.fetches, "slices", read, (work) =>
+    failStop.guarded(() => {
+      if (work()) continueAfter(Math.max(pauseMsMin, (clock.nowMs() - startMs) * pauseFactor));
+    }),
+  );
 }
 
 /**
@@ -38,7 +52,7 @@ export function deleteSlice(
   engine: Engine,
   range: Range,
   sliceRows: number,
-  batch: Batch,
+  batch: Pick<Batch, "delete">,
 ): Range | undefined {
   const { rows, finished } = engine.scan(range, { limit: sliceRows, maxBytes: sliceBytes });
   for (let i = 0; i < rows.length; i += 2) batch.delete(range.family, rows[i] ?? new Uint8Array(0));

@@ -37,7 +37,10 @@ export class MergeTakeover {
     return (id, at, leftover) => {
       const group = this.#parts.registry.get(id);
       invariant(group !== undefined, `group ${id} is being merged but has no local replica`);
-      if (group.installing) this.#parts.installs.finish(group);
+      if (group.installing) {
+        this.#parts.installs.finish(group);
+        tx.dropPreloaded();
+      }
       this.#catchUp(group, at, tx);
       this.#parts.opener.close(group);
       this.#parts.removals.beginIn(tx, group, leftover);

@@ -42,7 +42,7 @@ export class OrphanedRanges {
 
   #begin(group: GroupId, ranges: Range[]): void {
     this.#pending.set(group, ranges);
-    this.#cleaner.runSoon(ranges, (batch) => {
+    this.#cleaner.run(ranges, (batch) => {
       batch.delete("meta", leftoverRow(group));
       this.#pending.delete(group);
     });

@@ -3,10 +3,12 @@ import type { Batch, Engine, Family, Range } from "#storage";
 import type { HostLimits } from "../config.ts";
 import type { Registry } from "../group/registry.ts";
 import type { FailStop } from "../io/fail-stop.ts";
-import { subtract } from "../io/ranges.ts";
-import { deleteSlice, inSlices } from "../io/slices.ts";
+import { containsRow, overlap, subtract } from "../io/ranges.ts";
+import { deleteSlice, inSlices, type Slice } from "../io/slices.ts";
 import type { Writer } from "../io/writer.ts";
 import { installedRanges } from "../snapshots/rows.ts";
+
+const rangesPerSliceMax = 32;
 
 interface RangeCleanerParts {
   readonly engine: Engine;
@@ -17,56 +19,82 @@ interface RangeCleanerParts {
   readonly failStop: FailStop;
 }
 
-/** Deletes unowned rows in slices (R13), skipping any range that a live local replica owns (R34). */
+interface Job {
+  readonly ranges: Range[];
+  readonly finish: (batch: Batch) => void;
+}
+
+/** The first rows of a job's ranges, and the ranges that follow them. */
+interface Found {
+  readonly rows: readonly { readonly family: Family; readonly key: Uint8Array }[];
+  readonly rest: readonly Range[];
+}
+
+/**
+ * Deletes unowned rows in slices (R13), skipping any range that a live local replica owns (R34). The jobs
+ * take turns in one sequence of slices, so hundreds of them take no more of the thread than one.
+ */
 export class RangeCleaner {
   readonly #parts: RangeCleanerParts;
+  /** The first one has the next slice. */
+  readonly #jobs: Job[] = [];
 
   constructor(parts: RangeCleanerParts) {
     this.#parts = parts;
   }
 
   /**
-   * Starts deleting immediately.
+   * Starts deleting after the current turn, whose batch may record the ranges.
    * @param ranges - the ranges to delete; the array shrinks as rows are deleted
    * @param finish - records the completion in the last batch
    */
   run(ranges: Range[], finish: (batch: Batch) => void): void {
-    inSlices(this.#parts.clock, this.#parts.failStop, () => {
-      if (this.#parts.writer.holdsBackground) return "held";
-      const batch = this.#parts.engine.batch();
-      const more = ranges.length > 0;
-      if (more) this.#clearSlice(ranges, batch);
-      else finish(batch);
-      if (batch.size > 0) this.#parts.writer.writeUnsynced(batch);
-      return more;
-    });
+    const { clock, failStop } = this.#parts;
+    if (this.#jobs.push({ ranges, finish }) > 1) return;
+    clock.soon(() => failStop.guarded(() => inSlices(this.#parts, this.#slice)));
   }
 
-  /** Like `run`, but starts after the current batch, which records the ranges, has been written. */
-  runSoon(ranges: Range[], finish: (batch: Batch) => void): void {
-    this.#parts.clock.soon(() => this.#parts.failStop.guarded(() => this.run(ranges, finish)));
+  readonly #slice: Slice = () => {
+    const job = this.#jobs[0] as Job;
+    const found = this.#find(job.ranges);
+    return () => {
+      this.#delete(job, found);
+      this.#jobs.shift();
+      if (job.ranges.length > 0) this.#jobs.push(job);
+      return this.#jobs.length > 0;
+    };
+  };
+
+  /** Most ranges of a replica have few rows or none, so a slice continues until it is full. */
+  #find(ranges: readonly Range[]): Found {
+    const { engine, limits } = this.#parts;
+    const rows: Found["rows"][number][] = [];
+    const collector = { delete: (family: Family, key: Uint8Array) => rows.push({ family, key }) };
+    for (const [at, range] of ranges.entries()) {
+      if (at === rangesPerSliceMax) return { rows, rest: ranges.slice(at) };
+      const left = deleteSlice(engine, range, limits.sliceRows - rows.length, collector);
+      if (left !== undefined) return { rows, rest: [left, ...ranges.slice(at + 1)] };
+    }
+    return { rows, rest: [] };
   }
 
-  /** Deletes one slice of the first range, and removes the range from the list once it is empty. */
-  #clearSlice(ranges: Range[], batch: Batch): void {
-    const range = ranges.shift();
-    if (range === undefined) return;
-    const [first, ...rest] = subtract(range, this.#liveRanges(range.family));
-    if (first === undefined) return;
-    const left = deleteSlice(this.#parts.engine, first, this.#parts.limits.sliceRows, batch);
-    ranges.unshift(...(left === undefined ? rest : [{ ...range, start: left.start }]));
+  /** Ownership is checked here, because it can change while the rows are fetched. */
+  #delete({ ranges, finish }: Job, { rows, rest }: Found): void {
+    const batch = this.#parts.engine.batch();
+    const owned = this.#liveRanges().filter((live) => ranges.some((range) => overlap(live, range)));
+    for (const { family, key } of rows) if (!containsRow(owned, family, key)) batch.delete(family, key);
+    ranges.splice(0, ranges.length, ...rest.flatMap((range) => subtract(range, owned)));
+    if (ranges.length === 0) finish(batch);
+    if (batch.size > 0) this.#parts.writer.writeUnsynced(batch);
   }
 
-  /** The ranges of one family that local replicas own. */
-  #liveRanges(family: Family): Range[] {
-    // The `raft` family is partitioned by group, not by key.
-    if (family === "raft") return [];
+  /** The ranges that the state machines of local replicas own. */
+  #liveRanges(): Range[] {
     const ranges: Range[] = [];
     for (const group of this.#parts.registry.all()) {
+      ranges.push(...group.machine.snapshotRanges());
       // The state machine does not know the ranges of a snapshot that is still being installed.
-      const coming = group.installing ? installedRanges(this.#parts.engine, group.group) : [];
-      for (const range of [...group.machine.snapshotRanges(), ...coming])
-        if (range.family === family) ranges.push(range);
+      if (group.installing) ranges.push(...installedRanges(this.#parts.engine, group.group));
     }
     return ranges;
   }

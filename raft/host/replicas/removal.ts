@@ -121,7 +121,7 @@ export class Removals {
     if (ranges === undefined) return;
     const removal: Removal = { group, replica, ranges: [...ranges], spared: [], waiting: [] };
     this.#pending.set(group, removal);
-    this.#parts.cleaner.runSoon(removal.ranges, (batch) => this.#cleared(removal, batch));
+    this.#parts.cleaner.run(removal.ranges, (batch) => this.#cleared(removal, batch));
   }
 
   /** The ranges of removed replicas that are not yet deleted. */

@@ -5,7 +5,7 @@ import type { HostLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { FailStop } from "../io/fail-stop.ts";
 import { disjoint, tagRange } from "../io/ranges.ts";
-import { deleteSlice, inSlices } from "../io/slices.ts";
+import { deleteSlice, inSlices, type Slice } from "../io/slices.ts";
 import type { Writer } from "../io/writer.ts";
 import { appliedRow, appliedValue, splitsRow, splitsValue } from "../log/rows.ts";
 import { installMarkerRow, stagingRow } from "./rows.ts";
@@ -30,23 +30,22 @@ export class Installs {
   /** Installs in slices, so other groups keep running (R13), then calls `then`. The marker must be synced. */
   run(group: Group, then: () => void): void {
     const next = this.#begin(group.group);
-    inSlices(this.#parts.clock, this.#parts.failStop, () => {
-      if (group.closed) return false;
-      if (this.#parts.writer.holdsBackground) return "held";
-      const more = next();
-      if (!more) {
+    inSlices(this.#parts, () => {
+      if (group.closed) return () => false;
+      const work = next();
+      return () => {
+        if (work()) return true;
         group.endInstall();
         then();
-      }
-      return more;
+        return false;
+      };
     });
   }
 
   /** Completes an install synchronously. The remaining work needs only the marker and the staged chunks. */
   finish(group: Group): void {
-    const next = this.#begin(group.group);
-    while (next()) if (this.#parts.failStop.stopped) return;
-    group.endInstall();
+    this.#runAtOnce(group.group);
+    if (!this.#parts.failStop.stopped) group.endInstall();
   }
 
   /**
@@ -58,8 +57,7 @@ export class Installs {
     for (;;) {
       const [row] = this.#parts.engine.scan(tagRange(metaTags.hostInstalling), { limit: 1 }).rows;
       if (row === undefined) break;
-      const next = this.#begin(groupOfRow(row));
-      while (next()) if (this.#parts.failStop.stopped) return;
+      this.#runAtOnce(groupOfRow(row));
       if (this.#parts.failStop.stopped) return;
     }
     let staged: Range | undefined = tagRange(metaTags.hostStaging);
@@ -70,7 +68,12 @@ export class Installs {
     }
   }
 
-  #begin(group: GroupId): () => boolean {
+  #runAtOnce(group: GroupId): void {
+    const next = this.#begin(group);
+    for (let work = next(); work() && !this.#parts.failStop.stopped; ) work = next();
+  }
+
+  #begin(group: GroupId): Slice {
     return installer(this.#parts.engine, group, this.#parts.limits.sliceRows, (batch) =>
       this.#parts.writer.writeUnsynced(batch),
     );
@@ -78,16 +81,11 @@ export class Installs {
 }
 
 /**
- * Returns a function that runs one slice of an install and returns whether work remains (R13). The install
- * deletes the old rows, writes the staged rows, and finally writes the applied state and deletes the marker.
+ * Returns the slices of an install (R13). It deletes the old rows, writes the staged rows, and finally writes
+ * the applied state and deletes the marker.
  * The marker and the staged chunks are kept until the end, so that the install can restart after a crash.
  */
-function installer(
-  engine: Engine,
-  group: GroupId,
-  sliceRows: number,
-  write: (batch: Batch) => void,
-): () => boolean {
+function installer(engine: Engine, group: GroupId, sliceRows: number, write: (batch: Batch) => void): Slice {
   const marker = engine.get("meta", installMarkerRow(group));
   invariant(marker !== undefined, `group ${group}: install marker is missing`);
   const end = decodeEnd(marker);
@@ -96,13 +94,16 @@ function installer(
   const toClear = disjoint(end.ranges);
   let chunk = 0;
   return () => {
-    const range = toClear.shift();
+    const range = toClear[0];
     const batch = engine.batch();
     if (range !== undefined) {
       const left = deleteSlice(engine, range, sliceRows, batch);
-      if (left !== undefined) toClear.unshift(left);
-      if (batch.size > 0) write(batch);
-      return true;
+      return () => {
+        if (left === undefined) toClear.shift();
+        else toClear[0] = left;
+        if (batch.size > 0) write(batch);
+        return true;
+      };
     }
     if (chunk < end.chunks) {
       const body = engine.get("meta", stagingRow(group, chunk));
@@ -111,15 +112,19 @@ function installer(
       for (let i = 0; i + 1 < block.rows.length; i += 2) {
         batch.put(block.family, block.rows[i] ?? new Uint8Array(0), block.rows[i + 1] ?? new Uint8Array(0));
       }
-      chunk += 1;
-      if (batch.size > 0) write(batch);
-      return true;
+      return () => {
+        chunk += 1;
+        if (batch.size > 0) write(batch);
+        return true;
+      };
     }
     batch.put("meta", appliedRow(group), appliedValue(end.meta));
     if (end.splits !== undefined) batch.put("meta", splitsRow(group), splitsValue(end.splits));
     batch.delete("meta", installMarkerRow(group));
     for (let i = 0; i < end.chunks; i++) batch.delete("meta", stagingRow(group, i));
-    write(batch);
-    return false;
+    return () => {
+      write(batch);
+      return false;
+    };
   };
 }

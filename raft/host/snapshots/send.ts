@@ -1,10 +1,11 @@
 import { addressOf, type GroupId, type NodeId, type ReplicaId } from "#proto";
 import type { Message, SnapshotMeta } from "#raft/core";
 import type { Clock, Logger } from "#runtime";
-import type { Engine, Range, RangeCursor } from "#storage";
+import type { CursorPage, Engine, Range, RangeCursor } from "#storage";
 import type { Transport } from "#transport";
 import type { HostLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";
+import type { FailStop } from "../io/fail-stop.ts";
 import type { Outbox } from "../io/outbox.ts";
 import type { EntryId } from "../log/rows.ts";
 import type { HostStats } from "../options.ts";
@@ -33,7 +34,7 @@ interface Sending {
   acked: number;
   checksum: number;
   ended: boolean;
-  unsent: Unsent | undefined;
+  unsent: Unsent | "reading" | undefined;
   /** Send time of each message, by sequence number, in monotonic ms. */
   readonly sentAtMs: number[];
   /** The shortest round-trip time so far. */
@@ -56,6 +57,7 @@ export class SnapshotSender {
   readonly #transport: Transport;
   readonly #outbox: Pick<Outbox, "add">;
   readonly #clock: Clock;
+  readonly #failStop: Pick<FailStop, "guarded">;
   readonly #logger: Logger;
   readonly #limits: HostLimits;
   readonly #boot: string;
@@ -70,6 +72,7 @@ export class SnapshotSender {
     readonly transport: Transport;
     readonly outbox: Pick<Outbox, "add">;
     readonly clock: Clock;
+    readonly failStop: Pick<FailStop, "guarded">;
     readonly logger: Logger;
     readonly limits: HostLimits;
     readonly boot: string;
@@ -81,6 +84,7 @@ export class SnapshotSender {
     this.#engine = parts.engine;
     this.#transport = parts.transport;
     this.#outbox = parts.outbox;
+    this.#failStop = parts.failStop;
     this.#clock = parts.clock;
     this.#logger = parts.logger;
     this.#limits = parts.limits;
@@ -216,7 +220,8 @@ export class SnapshotSender {
     const window = sending.acked < 0 ? 1 : this.#limits.snapshotWindowChunks;
     for (let chunks = 0; chunks < chunksAtOnce; chunks++) {
       if (sending.ended || sending.sequence - sending.acked > window || !this.#limiter.maySend()) return;
-      sending.unsent ??= this.#next(sending);
+      if (sending.unsent === undefined) this.#readNext(sending);
+      if (typeof sending.unsent !== "object") return;
       const { bytes, isEnd } = sending.unsent;
       const result = this.#transport.send(addressOf(sending.node), "bulk", bytes);
       // The transport window is shared, and starts small for a new peer. Keep the chunk until there is space
@@ -236,9 +241,21 @@ export class SnapshotSender {
     }
   }
 
-  /** Reads and encodes the next message. */
-  #next(sending: Sending): Unsent {
-    const block = sending.cursor.next(this.#limits.sliceRows, this.#limits.snapshotChunkBytes);
+  /** Reads the next message. If that ends later, it resumes the stream. */
+  #readNext(sending: Sending): void {
+    let isLater = false;
+    sending.unsent = "reading";
+    sending.cursor.next(this.#limits.sliceRows, this.#limits.snapshotChunkBytes, (page) =>
+      this.#failStop.guarded(() => {
+        if (page instanceof Error) throw page;
+        sending.unsent = this.#encode(sending, page === "end" ? undefined : page);
+        if (isLater) this.#pump(sending);
+      }),
+    );
+    isLater = true;
+  }
+
+  #encode(sending: Sending, block: CursorPage | undefined): Unsent {
     const body = block === undefined ? undefined : encodeBlock(block);
     const bytes = encodeBulk(this.#message(sending, body));
     if (body !== undefined) sending.checksum = addChecksum(sending.checksum, body);

@@ -327,6 +327,7 @@ describe("the sender of a stream", () => {
       return "queued";
     };
     const sender = new SnapshotSender({
+      failStop: { guarded: (run) => run() },
       outbox: { add() {} },
       engine,
       transport: { send } as unknown as Transport,
@@ -380,6 +381,7 @@ describe("the sender of a stream", () => {
       return "queued";
     };
     const sender = new SnapshotSender({
+      failStop: { guarded: (run) => run() },
       outbox: { add() {} },
       engine,
       transport: { send } as unknown as Transport,

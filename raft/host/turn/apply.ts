@@ -1,20 +1,21 @@
 import type { Entry, Ready } from "#raft/core";
-import { invariant } from "#runtime";
+import { type Clock, invariant } from "#runtime";
 import { type Batch, type Engine, OverlayBatch } from "#storage";
 import type { Group } from "../group/group.ts";
+import type { Scheduler } from "../group/scheduler.ts";
 import type { CallbackQueue } from "../io/callbacks.ts";
-import type { FailStop } from "../io/fail-stop.ts";
-import type { Writer } from "../io/writer.ts";
 import type { ConfChanges } from "../membership/conf-changes.ts";
 import type { HostStats } from "../options.ts";
 import type { MergeTakeover } from "../replicas/merge-takeover.ts";
 import type { SplitChildren } from "../replicas/split-children.ts";
+import type { TakeOver } from "../types.ts";
+import { Prefetcher } from "./prefetcher.ts";
 
 /** Applies committed entries to the state machines and passes the results to the proposers. */
 export class Applier {
   readonly #engine: Engine;
-  readonly #writer: Writer;
-  readonly #failStop: FailStop;
+  readonly #clock: Clock;
+  readonly #prefetcher: Prefetcher;
   readonly #callbacks: CallbackQueue;
   readonly #stats: Pick<HostStats, "entriesApplied">;
   readonly #confChanges: ConfChanges;
@@ -23,8 +24,8 @@ export class Applier {
 
   constructor(parts: {
     readonly engine: Engine;
-    readonly writer: Writer;
-    readonly failStop: FailStop;
+    readonly clock: Clock;
+    readonly scheduler: Scheduler;
     readonly callbacks: CallbackQueue;
     readonly stats: Pick<HostStats, "entriesApplied">;
     readonly confChanges: ConfChanges;
@@ -32,8 +33,8 @@ export class Applier {
     readonly takeover: MergeTakeover;
   }) {
     this.#engine = parts.engine;
-    this.#writer = parts.writer;
-    this.#failStop = parts.failStop;
+    this.#clock = parts.clock;
+    this.#prefetcher = new Prefetcher(parts);
     this.#callbacks = parts.callbacks;
     this.#stats = parts.stats;
     this.#confChanges = parts.confChanges;
@@ -50,36 +51,51 @@ export class Applier {
     for (const { group, ready } of duties) {
       if (group.closed || group.installing) continue;
       const { committed, readStates } = ready;
-      const last = committed[committed.length - 1];
-      if (last !== undefined) {
+      if (committed.length > 0) {
         tx ??= new OverlayBatch(this.#engine, batch);
-        this.applyEntries(group, committed, tx);
-        group.core.step({ kind: "applied", index: last.index });
+        this.#applyInMemory(group, committed, tx);
       }
       for (const read of readStates) group.reads.confirm(read.context, read.index);
     }
+    this.#prefetcher.endTurn();
   }
 
-  /** Applies `entries` to `tx`, along with the group's new applied index. */
+  /** Applies all `entries` to `tx`, even if that waits for the disk. */
   applyEntries(group: Group, entries: readonly Entry[], tx: OverlayBatch): void {
     const takeOver = this.#takeover.forBatch(tx);
+    for (const entry of entries) this.#applyEntry(group, entry, tx, takeOver);
+    this.#checkpoint(group, tx);
+  }
+
+  #applyInMemory(group: Group, entries: readonly Entry[], tx: OverlayBatch): void {
+    const takeOver = this.#takeover.forBatch(tx);
+    const apply = (entry: Entry): void => this.#applyEntry(group, entry, tx, takeOver);
+    const rest = this.#prefetcher.applyInMemory(group, entries, tx, apply);
+    if (rest.length < entries.length) this.#checkpoint(group, tx);
+    if (rest.length > 0) group.backlog.postpone(rest, this.#clock.nowMs());
+    else group.core.step({ kind: "applied", index: group.applied });
+  }
+
+  #applyEntry(group: Group, entry: Entry, tx: OverlayBatch, takeOver: TakeOver): void {
+    invariant(entry.index === group.log.applied.index + 1, `group ${group.group}: applied out of order`);
     let { conf } = group.log.applied;
-    for (const entry of entries) {
-      invariant(entry.index === group.log.applied.index + 1, `group ${group.group}: applied out of order`);
-      let results: readonly unknown[] = [];
-      if (entry.kind === "conf") {
-        results = [this.#confChanges.apply(group, entry, tx)];
-        conf = group.core.conf;
-      } else if (entry.data.length > 0) {
-        results = group.machine.apply(entry, tx, takeOver);
-        this.#children.write(group, entry, tx);
-      }
-      group.log.setApplied({ index: entry.index, term: entry.term, conf });
-      // The proposer of a removal is notified only once the removed member is no longer needed (R10).
-      const settles = entry.kind === "conf" && group.removalBarrier.pending;
-      group.proposals.applied(entry, results, settles ? group.removalBarrier : this.#callbacks);
+    let results: readonly unknown[] = [];
+    if (entry.kind === "conf") {
+      results = [this.#confChanges.apply(group, entry, tx)];
+      conf = group.core.conf;
+    } else if (entry.data.length > 0) {
+      results = group.machine.apply(entry, tx, takeOver);
+      this.#children.write(group, entry, tx);
     }
-    this.#stats.entriesApplied += entries.length;
+    group.log.setApplied({ index: entry.index, term: entry.term, conf });
+    // The proposer of a removal is notified only once the removed member is no longer needed (R10).
+    const settles = entry.kind === "conf" && group.removalBarrier.pending;
+    group.proposals.applied(entry, results, settles ? group.removalBarrier : this.#callbacks);
+    this.#stats.entriesApplied += 1;
+  }
+
+  /** Adds the group's state and its new applied index to the batch of its entries. */
+  #checkpoint(group: Group, tx: OverlayBatch): void {
     group.machine.checkpoint?.(tx);
     group.log.putApplied(tx);
     group.log.release(Math.min(group.log.applied.index, group.core.acknowledgedByAll));

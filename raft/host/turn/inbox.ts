@@ -125,10 +125,12 @@ export class Inbox {
     }
     // A leader of an earlier release does not pause, nor does one whose quorum needs this node (R102).
     if (this.#parts.writer.pressure.isFull && bringsCommands(message)) return;
+    const nowMs = clock.nowMs();
+    // The leader sends the entries again. If a quorum lags, its writers wait (R101).
+    if (group.backlog.isLagging(nowMs) && bringsCommands(message)) return;
     const why = validateMessage(group, message);
     if (why !== undefined) return this.#reject(incoming, why);
     removed.onMessage(group, message);
-    const nowMs = clock.nowMs();
     quiescing.wakeForMessage(group, message, quiesce, nowMs);
     this.#parts.deferral.beforeStep(group, node, message, nowMs);
     group.core.step({ kind: "message", message, nowMs });

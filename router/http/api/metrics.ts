@@ -310,6 +310,14 @@ export const nodeMetrics = {
   kvorum_raft_groups_awake: { type: "gauge", help: "Raft groups on this node that are not quiesced." },
 
   kvorum_storage_syncs_total: { type: "counter", help: "Disk syncs completed." },
+  kvorum_storage_background_reads_total: {
+    type: "counter",
+    help: "Keys and ranges that were not in memory, and were passed to reader threads.",
+  },
+  kvorum_storage_blocking_reads_total: {
+    type: "counter",
+    help: "Keys and ranges that the event loop read although they may not have been in memory.",
+  },
   kvorum_storage_sync_p99_seconds: {
     type: "gauge",
     help: "99th percentile of the duration of recent disk syncs.",

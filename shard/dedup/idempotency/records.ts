@@ -11,8 +11,9 @@ import {
   type ShardDescriptor,
   timeOfId,
 } from "#proto";
-import type { Engine, OverlayBatch } from "#storage";
+import type { Engine, OverlayBatch, Rows } from "#storage";
 import { idempotencyRange } from "../../store/owned-rows.ts";
+import type { RowSource } from "../../store/ranges.ts";
 import { type RowsCopy, type RowWriter, stateParts, stateRow } from "../../store/state-rows.ts";
 import { countedBytes, LargeResults } from "./large-results.ts";
 import { decodeRecord, encodeRecord, idOfRow } from "./record-row.ts";
@@ -156,14 +157,30 @@ export class IdempotencyRecords {
     this.#sweepSlice(tx, shard, limit);
   }
 
+  /**
+   * Reads what `sweep` will read after an entry (R101).
+   * @param records - the records that the entry may add
+   * @param mayAge - whether the entry may call `age`
+   */
+  prefetchSweep(rows: RowSource, shard: ShardDescriptor, records: number, mayAge: boolean): void {
+    const dueRows = this.#dueRows + records * rowsPerRecord + (mayAge ? rowsPerMinute : 0);
+    if (dueRows < sliceRowsMin) return;
+    if (this.#hasExpiredRows || (mayAge && this.#window.buckets.length > 0))
+      this.#readSlice(rows, shard, Math.min(dueRows, sliceRowsMax));
+  }
+
+  #readSlice(rows: RowSource, shard: ShardDescriptor, limit: number): Rows {
+    const range = idempotencyRange(shard);
+    const start = this.#sweepRow.length === 0 ? range.start : this.#sweepRow;
+    return rows.scan({ ...range, start }, { limit, maxBytes: sliceBytes });
+  }
+
   get #hasExpiredRows(): boolean {
     return this.#window.cutoffMicros > this.#sweptMicros || this.#large.needsPass;
   }
 
   #sweepSlice(tx: OverlayBatch, shard: ShardDescriptor, limit: number): void {
-    const range = idempotencyRange(shard);
-    const start = this.#sweepRow.length === 0 ? range.start : this.#sweepRow;
-    const { rows, finished } = tx.scan({ ...range, start }, { limit, maxBytes: sliceBytes });
+    const { rows, finished } = this.#readSlice(tx, shard, limit);
     for (let i = 0; i < rows.length; i += 2)
       this.#deleteIfExpired(tx, rows[i] as Uint8Array, rows[i + 1] as Uint8Array);
     const last = rows.at(-2);

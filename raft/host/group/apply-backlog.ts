@@ -1,0 +1,81 @@
+import type { Core, Entry } from "#raft/core";
+import { keyText } from "#storage";
+import type { StateMachine } from "../types.ts";
+
+/** A follower that needs longer than this for the entries that it has takes no further ones. */
+const lagMsMax = 1_000;
+
+/** The keys that the entries from the applied index up to `index` write. */
+interface Written {
+  readonly keys: Set<string>;
+  index: number;
+  /** The next entry can affect any read. */
+  isFinal: boolean;
+}
+
+/** The committed entries of a group that wait for their rows (R101). */
+export class ApplyBacklog {
+  readonly #core: Core;
+  readonly #machine: StateMachine;
+  /** Empty unless apply is postponed. */
+  #entries: readonly Entry[] = [];
+  #written: Written | undefined;
+  /** The commit index at a postponement that is not applied yet, and the time of that postponement. */
+  #lag = { index: 0, sinceMs: 0 };
+
+  constructor(core: Core, machine: StateMachine) {
+    this.#core = core;
+    this.#machine = machine;
+  }
+
+  get isPostponed(): boolean {
+    return this.#entries.length > 0;
+  }
+
+  /** @param entries - the end of the committed entries of this turn's Ready */
+  postpone(entries: readonly Entry[], nowMs: number): void {
+    this.#core.postponeApply(entries);
+    this.#entries = entries;
+    if (this.#core.applied >= this.#lag.index) this.#lag = { index: this.#core.commit, sinceMs: nowMs };
+  }
+
+  resume(): void {
+    this.#core.resumeApply();
+    this.#entries = [];
+    this.#written = undefined;
+  }
+
+  /**
+   * Whether this replica applies more slowly than entries commit. Its log cannot be compacted beyond the
+   * applied index, so it would grow without limit.
+   */
+  isLagging(nowMs: number): boolean {
+    return this.#core.applied < this.#lag.index && nowMs - this.#lag.sinceMs > lagMsMax;
+  }
+
+  /** Whether a read of `key` has the same result now as after the entries up to `index`. */
+  leavesUnchanged(key: Uint8Array, index: number): boolean {
+    const [first] = this.#entries;
+    if (first === undefined) return false;
+    this.#written ??= { keys: new Set(), index: first.index - 1, isFinal: false };
+    const written = this.#written;
+    while (written.index < index && !written.isFinal) {
+      const next = written.index + 1;
+      const entry = this.#entries[next - first.index] ?? this.#core.unappliedEntry(next);
+      if (entry === undefined) return false;
+      this.#add(entry, written);
+    }
+    return written.index >= index && !written.keys.has(keyText(key));
+  }
+
+  #add(entry: Entry, written: Written): void {
+    const keys =
+      entry.kind === "normal" && entry.data.length > 0 ? this.#machine.writtenKeys?.(entry) : undefined;
+    if (keys === undefined) {
+      written.isFinal = true;
+      return;
+    }
+    for (const key of keys) written.keys.add(keyText(key));
+    written.index = entry.index;
+  }
+}

@@ -1,0 +1,166 @@
+/**
+ * Dry runs of the commands that read rows (R101). They change nothing. Conditions are not evaluated, so they
+ * cover both branches of a transaction.
+ * @module
+ */
+import {
+  type CutCommand,
+  commandCondition,
+  commandKey,
+  commandStep,
+  commandTag,
+  commandTxn,
+  decodeDeleteSlice,
+  decodedTxn,
+  type ExpireCommand,
+  type Finish,
+  hasBasicEncoding,
+  operationTags,
+  type Purge,
+  type SettleCommand,
+  type Txn,
+  type TxnOp,
+  type TxnPart,
+  txnKeys,
+  txnReadBytesMax,
+} from "#proto";
+import { readEach, withReadAhead } from "#storage";
+import { KeyCounter } from "../store/count.ts";
+import { hasVersionBetween, isLatestChange } from "../store/latest-change.ts";
+import type { NeededRows } from "../store/needed-rows.ts";
+import { ttlIndexRange } from "../store/owned-rows.ts";
+import { sliceKeys } from "../store/slice-keys.ts";
+import { hasEntryBetween, markOf } from "../store/ttl-index.ts";
+import { isStored } from "../store/user-rows.ts";
+import { hiddenKeys, purgeVersions } from "../store/version-purge.ts";
+import { receiptRequest } from "../transactions/receipts.ts";
+import { recordRowOf } from "./once.ts";
+import type { ShardState } from "./shard-state.ts";
+
+export function prefetchCompact(shard: ShardState, command: Uint8Array, rows: NeededRows): void {
+  needRecord(shard, command, rows);
+  const condition = commandCondition(command);
+  const isPut = commandTag(command) === operationTags.put;
+  if (isPut && condition === undefined && !readsEveryKey(shard)) return;
+  const key = commandKey(command);
+  if (isPut) needChange(shard, key, rows);
+  else needOp(shard, { kind: "delete", key, condition: condition ?? {} }, rows);
+}
+
+export function prefetchTxn(shard: ShardState, command: Uint8Array, rows: NeededRows): void {
+  needRecord(shard, command, rows);
+  needTxn(shard, decodedTxn(command), rows);
+}
+
+export function prefetchStep(shard: ShardState, command: Uint8Array, rows: NeededRows): void {
+  const step = commandStep(command);
+  if (step.kind === "decide") needRecord(shard, command, rows);
+  // A prepare reads the TTL of every key.
+  if (step.kind === "prepare") for (const key of txnKeys(step.part.txn)) needValue(shard, key, rows);
+  if (step.kind === "finish") needFinish(shard, step, commandKey(command), rows);
+  else if ("part" in step) needPart(shard, step.part, rows);
+}
+
+export function prefetchSettle(shard: ShardState, command: SettleCommand, rows: NeededRows): void {
+  if (command.kind === "finish") needFinish(shard, command, command.key, rows);
+}
+
+export function prefetchDeleteSlice(shard: ShardState, command: Uint8Array, rows: NeededRows): void {
+  const range = shard.currentDescriptor;
+  const slice = decodeDeleteSlice(commandTxn(command));
+  const { keys } = withReadAhead(
+    () => sliceKeys(rows, range, slice, shard.watermarkMs),
+    () => rows.scan(ttlIndexRange({ ...range, start: slice.span.start }), { limit: 1 }),
+  );
+  const first = keys[0];
+  const last = keys.at(-1);
+  if (first === undefined || last === undefined) return;
+  if (shard.cuts.isActive) for (const key of keys) needChange(shard, key, rows);
+  if (hasEntryBetween(rows, range.keyspace, first, last))
+    for (const key of keys) needTtlEntry(shard, key, rows);
+}
+
+export function prefetchExpire(shard: ShardState, { keys }: ExpireCommand, rows: NeededRows): void {
+  for (const { key } of keys) {
+    needTtlEntry(shard, key, rows);
+    needChange(shard, key, rows);
+  }
+}
+
+export function prefetchPurge(shard: ShardState, purge: Purge, rows: NeededRows): void {
+  const { currentDescriptor: range, watermarkMs } = shard;
+  if (!shard.holds(range.keyspace, purge.span.start)) return;
+  if (watermarkMs > 0)
+    for (const key of hiddenKeys(rows, range, purge, watermarkMs).keys) needChange(shard, key, rows);
+  purgeVersions(rows, range, purge);
+}
+
+export function prefetchCut(shard: ShardState, command: CutCommand, rows: NeededRows): void {
+  if ("names" in command) shard.cuts.prefetchSweep(rows, shard.currentDescriptor);
+}
+
+/** Otherwise an unconditional put is blind. */
+function readsEveryKey({ versions, cuts, watermarkMs }: ShardState): boolean {
+  return versions.isActive || cuts.isActive || watermarkMs > 0;
+}
+
+function needRecord(shard: ShardState, command: Uint8Array, rows: NeededRows): void {
+  const row = recordRowOf(shard, command);
+  if (row === undefined) return;
+  rows.get("meta", row);
+  rows.records += 1;
+}
+
+function needPart(shard: ShardState, { txn, ranges }: TxnPart, rows: NeededRows): void {
+  needTxn(shard, txn, rows);
+  if (ranges.length === 0) return;
+  const counter = new KeyCounter(rows, shard.currentDescriptor.keyspace, shard.watermarkMs, txnReadBytesMax);
+  readEach(ranges, (range) => counter.count(range));
+}
+
+function needFinish(shard: ShardState, { txnId, verdict }: Finish, key: Uint8Array, rows: NeededRows): void {
+  if (verdict === "abort") return;
+  rows.records += 1;
+  const part = shard.transactions.part(txnId, key);
+  if (part === undefined) rows.get("meta", receiptRequest(shard.currentDescriptor.keyspace, key, txnId).row);
+  else readEach(part.prepare.part.txn[verdict], (op) => needOp(shard, op, rows));
+}
+
+function needTxn(shard: ShardState, txn: Txn, rows: NeededRows): void {
+  for (const { kind, key } of txn.if) {
+    needValue(shard, key, rows);
+    if (kind === "unmodified") needTtlEntry(shard, key, rows);
+  }
+  readEach([...txn.then, ...txn.else], (op) => needOp(shard, op, rows));
+}
+
+function needOp(shard: ShardState, op: TxnOp, rows: NeededRows): void {
+  const { kind, key } = op;
+  const condition = "condition" in op ? op.condition : undefined;
+  if (kind === "put" && condition === undefined && hasBasicEncoding(op) && !readsEveryKey(shard)) return;
+  needChange(shard, key, rows);
+  // A lifetime that has already ended deletes the key.
+  const mayDelete = kind === "delete" || ("lifetime" in op && op.lifetime?.kind === "until");
+  if (mayDelete || kind === "evict" || kind === "touch" || kind === "mark") needTtlEntry(shard, key, rows);
+  const { isActive, sinceMicros } = shard.versions;
+  if (!isActive) return;
+  const { keyspace } = shard.currentDescriptor;
+  if (condition?.latestChangeMicros !== undefined)
+    isLatestChange(rows, keyspace, key, condition.latestChangeMicros);
+  // Only the delete of an absent key looks for its versions.
+  if (mayDelete && !isStored(rows.batch, keyspace, key))
+    hasVersionBetween(rows, keyspace, key, sinceMicros, Number.POSITIVE_INFINITY);
+}
+
+function needChange(shard: ShardState, key: Uint8Array, rows: NeededRows): void {
+  needValue(shard, key, rows);
+  shard.cuts.prefetchChange(rows, shard.currentDescriptor.keyspace, key);
+}
+
+function needValue(shard: ShardState, key: Uint8Array, rows: NeededRows): void {
+  isStored(rows, shard.currentDescriptor.keyspace, key);
+}
+
+function needTtlEntry(shard: ShardState, key: Uint8Array, rows: NeededRows): void {
+  markOf(rows, shard.currentDescriptor.keyspace, key);
+}

@@ -1,0 +1,93 @@
+import { type Clock, invariant } from "#runtime";
+import type { DiskRead } from "../disk-reader.ts";
+import { type Fetch, missed } from "../fetch.ts";
+import type { FetchLimits } from "../limits/fetch.ts";
+import type { FetchScheduler, Wait } from "./scheduler.ts";
+
+/** What the fetches of an engine share. */
+export interface FetchContext {
+  readonly scheduler: FetchScheduler;
+  readonly clock: Clock;
+  readonly limits: FetchLimits;
+  readonly reads: { background: number; blocking: number };
+  /** The fetch whose `attempt` or `run` is on the stack. */
+  current: Fetch | undefined;
+  /** Collects the reads that miss. Undefined outside an attempt, where such a read blocks. */
+  misses: DiskRead[] | undefined;
+}
+
+export class RowFetch implements Fetch {
+  isWaiting = false;
+  isExhausted = false;
+  readonly #context: FetchContext;
+  /** The reads that the last attempt missed. */
+  #misses: DiskRead[] | undefined;
+  #waits = 0;
+
+  constructor(context: FetchContext) {
+    this.#context = context;
+  }
+
+  attempt<T>(read: () => T): T | typeof missed {
+    const context = this.#context;
+    const { current, misses } = context;
+    this.#misses = [];
+    context.current = this;
+    context.misses = this.#misses;
+    try {
+      return read();
+    } catch (error) {
+      if (error === missed) return missed;
+      this.release();
+      throw error;
+    } finally {
+      context.current = current;
+      context.misses = misses;
+    }
+  }
+
+  run<T>(work: () => T): T {
+    const context = this.#context;
+    const { current, misses } = context;
+    context.current = this;
+    context.misses = undefined;
+    try {
+      return work();
+    } finally {
+      context.current = current;
+      context.misses = misses;
+    }
+  }
+
+  wait(queue: string, ready: () => void, timeoutMs: number = Number.POSITIVE_INFINITY): void {
+    const { scheduler, clock, limits } = this.#context;
+    const reads = this.#withReadAhead(this.#misses ?? []).reverse();
+    invariant(reads.length > 0 && !this.isWaiting, "a fetch waits once after a miss");
+    this.#misses = undefined;
+    this.#context.reads.background += reads.length;
+    this.#waits += 1;
+    this.isWaiting = true;
+    const done = (): void => {
+      this.isWaiting = false;
+      this.isExhausted = wait.isExhausted || this.#waits >= limits.waitsMax;
+      ready();
+    };
+    const deadlineMs = clock.nowMs() + timeoutMs;
+    const wait: Wait = { rowFetch: this, queue, reads, deadlineMs, done, inFlight: 0, isExhausted: false };
+    scheduler.add(wait);
+  }
+
+  release(): void {
+    if (this.#waits > 0) this.#context.scheduler.release(this);
+    this.isWaiting = false;
+  }
+
+  /** A caller that misses again is usually reading page by page. */
+  #withReadAhead(reads: DiskRead[]): DiskRead[] {
+    if (this.#waits === 0) return reads;
+    const { aheadBytesMin, aheadBytesMax } = this.#context.limits;
+    const totalBytes = Math.min(aheadBytesMin * 2 ** (this.#waits - 1), aheadBytesMax);
+    const aheadBytes = Math.floor(totalBytes / reads.length);
+    return reads.map((read) => ("key" in read ? read : { ...read, aheadBytes }));
+  }
+}

@@ -1,0 +1,170 @@
+import type { Clock, Logger } from "#runtime";
+import type { DiskRead, DiskReader } from "../disk-reader.ts";
+import type { Rows } from "../engine.ts";
+import type { Fetch } from "../fetch.ts";
+import type { FetchLimits } from "../limits/fetch.ts";
+import type { HeldRows } from "./held-rows.ts";
+
+/** The reads that one attempt has missed. */
+export interface Wait {
+  readonly rowFetch: Fetch;
+  readonly queue: string;
+  /** The reads that have not started; the next one is last. */
+  readonly reads: DiskRead[];
+  /** Monotonic ms. */
+  readonly deadlineMs: number;
+  readonly done: () => void;
+  inFlight: number;
+  /** A read has failed, or the fetch holds too many bytes. */
+  isExhausted: boolean;
+}
+
+export interface SchedulerParts {
+  readonly reader: DiskReader;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly limits: FetchLimits;
+}
+
+/**
+ * Combines the reads of all fetches into jobs. The queues get one read each in turn, so the cold rows of one
+ * shard do not delay those of another.
+ */
+export class FetchScheduler {
+  readonly #parts: SchedulerParts;
+  readonly #held: HeldRows<Fetch>;
+  readonly #waits: Map<Fetch, Wait> = new Map();
+  /** The queue whose turn is next comes first. A wait whose reads have all started may remain listed. */
+  readonly #queues: Map<string, Wait[]> = new Map();
+  #queuedReads = 0;
+  #isScheduled = false;
+
+  constructor(parts: SchedulerParts, held: HeldRows<Fetch>) {
+    this.#parts = parts;
+    this.#held = held;
+  }
+
+  add(wait: Wait): void {
+    this.#waits.set(wait.rowFetch, wait);
+    this.#queuedReads += wait.reads.length;
+    this.#enqueue(wait);
+    this.#schedule();
+  }
+
+  /** Ends the fetch's wait without its callback, and frees its rows. */
+  release(rowFetch: Fetch): void {
+    const wait = this.#waits.get(rowFetch);
+    if (wait !== undefined) this.#dropReads(wait);
+    this.#waits.delete(rowFetch);
+    this.#held.release(rowFetch);
+    this.#schedule();
+  }
+
+  close(): void {
+    for (const rowFetch of this.#waits.keys()) this.release(rowFetch);
+  }
+
+  /** A fetch that has started goes first, because it frees its rows when it ends. */
+  #enqueue(wait: Wait): void {
+    const queue = this.#queues.get(wait.queue);
+    if (queue === undefined) this.#queues.set(wait.queue, [wait]);
+    else if (this.#held.has(wait.rowFetch)) queue.unshift(wait);
+    else queue.push(wait);
+  }
+
+  /** The reads of one iteration of the event loop share their jobs. */
+  #schedule(): void {
+    if (this.#isScheduled || this.#queuedReads === 0) return;
+    this.#isScheduled = true;
+    this.#parts.clock.soon(() => {
+      this.#isScheduled = false;
+      this.#startJobs();
+    });
+  }
+
+  readonly #startJobs = (): void => {
+    while (this.#queuedReads > 0) {
+      const size = this.#parts.reader.jobSize(this.#queuedReads, this.#startJobs);
+      if (!this.#startJob(size)) return;
+    }
+  };
+
+  /** @returns false if no read may start */
+  #startJob(size: number): boolean {
+    const nowMs = this.#parts.clock.nowMs();
+    const waits: Wait[] = [];
+    const reads: DiskRead[] = [];
+    const late: Wait[] = [];
+    while (reads.length < size) {
+      const wait = this.#next();
+      if (wait === undefined) break;
+      if (wait.deadlineMs <= nowMs) {
+        this.#dropReads(wait);
+        late.push(wait);
+        continue;
+      }
+      const read = wait.reads.pop() as DiskRead;
+      this.#queuedReads -= 1;
+      wait.inFlight += 1;
+      this.#held.hold(wait.rowFetch, read);
+      waits.push(wait);
+      reads.push(read);
+    }
+    if (reads.length > 0)
+      this.#parts.reader.start(reads, (results) => this.#finishJob(waits, reads, results));
+    for (const wait of late) this.#endIfComplete(wait);
+    return reads.length > 0;
+  }
+
+  /** The wait that starts the next read. */
+  #next(): Wait | undefined {
+    if (this.#held.bytes > this.#parts.limits.heldBytesMax) {
+      const oldest = this.#waits.get(this.#held.oldestHolder as Fetch);
+      return oldest !== undefined && oldest.reads.length > 0 ? oldest : undefined;
+    }
+    for (const [name, queue] of this.#queues) {
+      while (queue[0]?.reads.length === 0) queue.shift();
+      this.#queues.delete(name);
+      const [wait] = queue;
+      if (wait === undefined) continue;
+      if (queue.length > 1 || wait.reads.length > 1) this.#queues.set(name, queue);
+      return wait;
+    }
+    return undefined;
+  }
+
+  #finishJob(waits: readonly Wait[], reads: readonly DiskRead[], results: readonly Rows[] | Error): void {
+    // The callers repeat a failed read themselves, so a lasting error takes the path of any other read error.
+    if (results instanceof Error) this.#parts.logger.error({ err: results }, "a background read failed");
+    for (const [at, wait] of waits.entries()) {
+      if (this.#waits.get(wait.rowFetch) !== wait) continue;
+      wait.inFlight -= 1;
+      if (results instanceof Error) wait.isExhausted = true;
+      else this.#finishRead(wait, reads[at] as DiskRead, results[at]);
+      if (wait.isExhausted) this.#dropReads(wait);
+    }
+    // The thread gets its next job before the callers run.
+    this.#startJobs();
+    for (const wait of waits) this.#endIfComplete(wait);
+  }
+
+  /** @param result - undefined if the job ended before this read */
+  #finishRead(wait: Wait, read: DiskRead, result: Rows | undefined): void {
+    const rest = result === undefined ? read : this.#held.fetched(wait.rowFetch, read, result);
+    wait.isExhausted ||= this.#held.bytesOf(wait.rowFetch) > this.#parts.limits.heldBytesMax;
+    if (rest === undefined) return;
+    this.#queuedReads += 1;
+    if (wait.reads.push(rest) === 1) this.#enqueue(wait);
+  }
+
+  #dropReads(wait: Wait): void {
+    this.#queuedReads -= wait.reads.length;
+    wait.reads.length = 0;
+  }
+
+  #endIfComplete(wait: Wait): void {
+    if (wait.inFlight > 0 || wait.reads.length > 0 || this.#waits.get(wait.rowFetch) !== wait) return;
+    this.#waits.delete(wait.rowFetch);
+    wait.done();
+  }
+}

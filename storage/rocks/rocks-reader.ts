@@ -1,0 +1,110 @@
+import { type Clock, invariant } from "#runtime";
+import type { DiskRead, DiskReader, JobDone } from "../disk-reader.ts";
+import { type Family, families } from "../engine.ts";
+import type { missed } from "../fetch.ts";
+import { openEnd } from "../rows/spans.ts";
+import { ReaderThread } from "./reader-thread.ts";
+import type { RocksDatabase } from "./rocks-database.ts";
+
+/**
+ * The library cannot restrict an iterator to memory. Files of up to this size in all stay in the caches, so
+ * the scans of such a store need no thread.
+ */
+const cachedFileBytesMax = 8 * 2 ** 20;
+const measureFilesEveryMs = 100;
+const requestLimits = { requestMsMax: 10, requestBytesMax: 512 * 1024 };
+/** A job costs about 30 µs of CPU, so reads share one unless that delays them by more than this. */
+const jobMs = 1;
+/** A thread is idle until the main thread has seen its response, so a backlog gets longer jobs. */
+const backlogJobMs = 4;
+const jobReadsMax = 256;
+/** The weight of the latest job in the mean duration of a read. */
+const latestJobWeight = 0.1;
+
+/**
+ * Reads RocksDB in worker threads, which start on demand. The library's own asynchronous reads would share
+ * libuv's four threads with the journal's syncs, and cannot scan (ADR 83).
+ */
+export class RocksReader implements DiskReader {
+  readonly #db: RocksDatabase;
+  readonly #clock: Clock;
+  readonly #threadsMax: number;
+  readonly #threads: ReaderThread[] = [];
+  #isStarting = false;
+  /** The callback of the last `jobSize` that found no idle thread. */
+  #retry: (() => void) | undefined;
+  #meanReadMs = jobMs;
+  #files = { bytes: 0, atMs: Number.NEGATIVE_INFINITY };
+  #cursors = 0;
+
+  constructor(db: RocksDatabase, clock: Clock, threadsMax: number) {
+    this.#db = db;
+    this.#clock = clock;
+    this.#threadsMax = threadsMax;
+  }
+
+  peek(family: Family, key: Uint8Array): Uint8Array | undefined | typeof missed {
+    return this.#db.columns[family].peek(key);
+  }
+
+  scanMayWait(): boolean {
+    const nowMs = this.#clock.nowMs();
+    if (nowMs - this.#files.atMs >= measureFilesEveryMs) {
+      const bytes = families.reduce((sum, family) => sum + this.#db.columns[family].fileBytes, 0);
+      this.#files = { bytes, atMs: nowMs };
+    }
+    return this.#files.bytes > cachedFileBytesMax;
+  }
+
+  jobSize(queued: number, retry: () => void): number {
+    const readsPerMs = 1 / this.#meanReadMs;
+    if (this.#threads.some(({ isIdle }) => isIdle)) {
+      const share = Math.min(queued / this.#threadsMax, backlogJobMs * readsPerMs);
+      return Math.ceil(Math.min(Math.max(share, jobMs * readsPerMs), jobReadsMax));
+    }
+    this.#retry = retry;
+    const isNeeded = this.#threads.length === 0 || queued >= jobMs * readsPerMs;
+    if (isNeeded && !this.#isStarting && this.#threads.length < this.#threadsMax) this.#addThread();
+    return 0;
+  }
+
+  start(reads: readonly DiskRead[], done: JobDone): void {
+    const thread = this.#threads.find(({ isIdle }) => isIdle);
+    invariant(thread !== undefined, "a job starts only if a thread is idle");
+    thread.send({ kind: "read", reads }, (results, tookMs) => {
+      if (!(results instanceof Error))
+        this.#meanReadMs += latestJobWeight * (tookMs / results.length - this.#meanReadMs);
+      done(results);
+    });
+  }
+
+  /** Chooses the thread of a new cursor, and a number for it. An iterator cannot change threads. */
+  placeCursor(): { readonly thread: ReaderThread; readonly cursor: number } {
+    if (this.#threads.length === 0) this.#addThread();
+    this.#cursors += 1;
+    return {
+      thread: this.#threads[this.#cursors % this.#threads.length] as ReaderThread,
+      cursor: this.#cursors,
+    };
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#threads.map((thread) => thread.stop()));
+  }
+
+  /** The thread counts as busy until it has responded to an empty job, so no read waits for its start. */
+  #addThread(): void {
+    const thread = new ReaderThread({ ...this.#db.sharing, ...requestLimits, openEnd }, () => this.#onIdle());
+    this.#threads.push(thread);
+    this.#isStarting = true;
+    thread.send({ kind: "read", reads: [] }, () => {
+      this.#isStarting = false;
+    });
+  }
+
+  #onIdle(): void {
+    const retry = this.#retry;
+    this.#retry = undefined;
+    retry?.();
+  }
+}
