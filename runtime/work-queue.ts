@@ -21,9 +21,9 @@ export interface Job {
   /** The job must release the permit when it ends. */
   start(permit: Permit): void;
   /** How long the job may wait. Called once, if it cannot start at once. Default: without a limit. */
-  waitMsMax?(): number;
+  readonly waitMsMax?: (() => number) | undefined;
   /** The job has waited for `waitMsMax`, or the queue's owner has rejected all that wait. */
-  reject?(): void;
+  readonly reject?: (() => void) | undefined;
 }
 
 export interface WorkQueueOptions {

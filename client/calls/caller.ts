@@ -48,6 +48,9 @@ const continuationStepMsMin = 3_000;
 const routesMs = 2_000;
 /** The requests that the server accepts inside a multiplexed one, and in a client session. */
 const sharedPath = /^\/v1(\/ks\/[^/]+)?\/(kv[/?]|txn$)/;
+const scanPath = /^\/v1(\/ks\/[^/]+)?\/scan\?/;
+/** A scan with a higher limit travels alone, because its page could delay the responses behind it. */
+const sharedScanLimitMax = 100;
 const exclusivePost = /^\/v1(\/snapshots$|(\/ks\/[^/]+)?\/undo\?)/;
 
 export type Query = Readonly<Record<string, string | number | boolean | undefined>>;
@@ -163,15 +166,19 @@ export class Caller<R extends HttpResponse = HttpResponse> {
    */
   call(request: Request, options: CallOptions = {}): Promise<Reply> {
     const isShared = sharedPath.test(request.path);
+    const isShortScan = Number(request.query?.["limit"]) <= sharedScanLimitMax && scanPath.test(request.path);
     const route = this.leaders?.routeOf(request, this.seams.nowMs());
     const { signal } = options;
     const state = this.#begin(request, options, isShared);
     return this.#run(state, options, route?.at, async (at, outgoing, limit) => {
-      const multiplexer = isShared ? this.#multiplexers[at] : undefined;
-      const reply = await (multiplexer?.send(outgoing, limit, signal) ??
-        this.#sendAlone(at, outgoing, limit, signal, replyOf));
+      const multiplexer = this.#multiplexers[at];
+      const mayShare = isShared || (isShortScan && multiplexer?.acceptsScans);
+      const reply = await (multiplexer && mayShare
+        ? multiplexer.send(outgoing, limit, signal)
+        : this.#sendAlone(at, outgoing, limit, signal, replyOf));
       if (!isResult(request, options, reply))
         return doubting(outgoing, failureOfResponse(reply.status, reply.body));
+      if (isShortScan && multiplexer) multiplexer.acceptsScans = !!reply.headers.get("kvorum-multiplex");
       if (route && request.once) this.leaders?.onWritten(route, reply.headers.get("kvorum-served-by"));
       if (state.id && reply.headers.get("kvorum-sessions")) this.#session.onOffer(this.seams.nowMs());
       return { result: reply };

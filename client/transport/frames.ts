@@ -8,7 +8,8 @@ export const multiplexType = "application/vnd.kvorum.multiplex";
 /** The most requests in one multiplexed request. */
 export const framesMax = 256;
 
-const prefixBytes = 8;
+/** The two lengths that start a frame. */
+export const prefixBytes = 8;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 

@@ -59,6 +59,24 @@ describe("concurrent calls", () => {
     expect(Math.max(...sentMs.slice(1).map((ms, i) => ms - (sentMs[i] ?? 0)))).toBe(25);
   });
 
+  it.each([
+    { isOffered: true, limit: 100, requests: 2 },
+    { isOffered: true, limit: 101, requests: 3 },
+    { isOffered: false, limit: 100, requests: 3 },
+  ])(
+    "include short scans, once the node has offered that (R90): %o",
+    async ({ isOffered, limit, requests }) => {
+      const f = new ClientFixture();
+      const body = '{"items":[],"cursor":null}';
+      const pages = stream([encodeFrames([0, 1].map((i) => ({ head: `${i} 200\r\n`, body })))]);
+      const page = { headers: isOffered ? { "kvorum-multiplex": "true" } : {}, body };
+      f.answer = ({ what }) => (isShared(what) ? pages : page);
+      await f.settle(f.kv.scan({ start: "a" }, { limit: 1 }).toArray());
+      await f.settle(Promise.all(["a", "b"].map((start) => f.kv.scan({ start }, { limit }).toArray())));
+      expect(f.received).toHaveLength(requests);
+    },
+  );
+
   it("never share a request with another token", async () => {
     const tokens = ["x", "y"];
     const f = new ClientFixture({ token: () => Promise.resolve(tokens.shift() ?? "") });

@@ -86,6 +86,8 @@ interface Flight {
  * 24). Responses arrive in the order in which they complete, so a stalled attempt delays no other.
  */
 export class Multiplexer {
+  /** The last page from this address has offered it. An older server would reject the whole request. */
+  acceptsScans = false;
   readonly #url: string;
   readonly #options: MultiplexerOptions;
   /** The attempts that have not been sent, by `Authorization` header. */

@@ -30,26 +30,26 @@ export class ByteWriter {
   }
 
   u8(value: number): void {
-    this.#reserve(1);
+    this.reserve(1);
     this.#view.setUint8(this.#at, value);
     this.#at += 1;
   }
 
   u16(value: number): void {
-    this.#reserve(2);
+    this.reserve(2);
     this.#view.setUint16(this.#at, value, true);
     this.#at += 2;
   }
 
   u32(value: number): void {
-    this.#reserve(4);
+    this.reserve(4);
     this.#view.setUint32(this.#at, value, true);
     this.#at += 4;
   }
 
   /** An integer from 0 to 2^48 - 1, in six bytes. */
   u48(value: number): void {
-    this.#reserve(6);
+    this.reserve(6);
     this.#view.setUint32(this.#at, value, true);
     this.#view.setUint16(this.#at + 4, value / 2 ** 32, true);
     this.#at += 6;
@@ -57,7 +57,7 @@ export class ByteWriter {
 
   /** A non-negative safe integer, in eight bytes. */
   u64(value: number): void {
-    this.#reserve(8);
+    this.reserve(8);
     this.#view.setUint32(this.#at, value, true);
     this.#view.setUint32(this.#at + 4, value / 2 ** 32, true);
     this.#at += 8;
@@ -65,7 +65,7 @@ export class ByteWriter {
 
   /** Writes `value` as UTF-8 and returns its length in bytes. */
   text(value: string): number {
-    this.#reserve(3 * value.length);
+    this.reserve(3 * value.length);
     const slab = this.#slab;
     const start = this.#at;
     for (let i = 0; i < value.length; i++) {
@@ -81,7 +81,7 @@ export class ByteWriter {
   }
 
   bytes(value: Uint8Array): void {
-    this.#reserve(value.length);
+    this.reserve(value.length);
     this.#slab.set(value, this.#at);
     this.#at += value.length;
   }
@@ -95,7 +95,8 @@ export class ByteWriter {
     this.#view.setUint32(this.#start + at, value, true);
   }
 
-  #reserve(bytes: number): void {
+  /** Makes room for this many bytes. A caller that knows a large size thus avoids copies as it writes. */
+  reserve(bytes: number): void {
     if (this.#at + bytes > this.#slab.length) this.#grow(bytes);
   }
 

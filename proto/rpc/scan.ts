@@ -211,6 +211,7 @@ export function appendScanPage(
   const bounds = encode([rest ?? null, upTo ?? null, ...(count === undefined ? [] : [count])]);
   to.u32(bounds.length);
   to.bytes(bounds);
+  to.reserve(rows.reduce((sum, { length }) => sum + length, (rows.length / 2) * rowHeadBytes));
   for (let at = 0; at < rows.length; at += 2) {
     const key = rows[at] as Uint8Array;
     const row = rows[at + 1] as Uint8Array;

@@ -8,7 +8,7 @@ import type { ResponseHeader } from "./parameters.ts";
 const headersOf: Readonly<Partial<Record<SchemaName, readonly ResponseHeader[]>>> = {
   Value: ["ETag", "Kvorum-Expires", "Kvorum-Lease", "Kvorum-Staleness-Ms"],
   KeyCount: ["Kvorum-Staleness-Ms", "Kvorum-Shard-Count"],
-  ScannedItem: ["Kvorum-Staleness-Ms", "Kvorum-Shard-Count"],
+  ScannedItem: ["Kvorum-Staleness-Ms", "Kvorum-Shard-Count", "Kvorum-Multiplex"],
   Written: ["ETag", "Idempotent-Replay", "Kvorum-Sessions"],
   Deleted: ["Idempotent-Replay", "Kvorum-Sessions"],
   Counted: ["ETag", "Idempotent-Replay", "Kvorum-Sessions"],

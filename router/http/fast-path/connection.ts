@@ -317,31 +317,31 @@ export class FastConnection implements Receiver {
   #sendReady(): void {
     const socket = this.#socket;
     let text = "";
-    for (;;) {
+    let isCorked = false;
+    let isLast = false;
+    while (!isLast) {
       const next = this.#pending[0];
-      if (next?.text === undefined || !socket.writable) break;
+      if (next === undefined || next.bytes === 0 || !socket.writable) break;
       this.#readyBytes -= next.bytes;
-      text += next.text;
-      const { body } = next;
-      if (body !== undefined) {
-        socket.cork();
+      for (const piece of next.unsent) {
+        if (typeof piece === "string") {
+          text += piece;
+          continue;
+        }
+        if (!isCorked) socket.cork();
+        isCorked = true;
         socket.write(text, "latin1");
-        socket.write(body);
-        socket.uncork();
+        socket.write(piece);
         text = "";
       }
-      if (!next.isComplete) {
-        next.text = undefined;
-        break;
-      }
+      next.markSent();
+      if (!next.isComplete) break;
       this.#pending.shift();
-      if (next.isLast) {
-        if (text !== "") socket.write(text, "latin1");
-        socket.destroySoon();
-        return;
-      }
+      isLast = next.isLast;
     }
     if (text !== "") socket.write(text, "latin1");
+    if (isCorked) socket.uncork();
+    if (isLast) socket.destroySoon();
   }
 
   readonly #onEnd = (): void => {

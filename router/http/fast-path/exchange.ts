@@ -8,6 +8,7 @@ import type { ParsedFields } from "./head-parser.ts";
 export const keepAliveMs: number = 75_000;
 /** A body up to this size is copied into one write with its head. Above it, a second write is cheaper. */
 const smallBytesMax = 8 * 1024;
+const nothing: readonly never[] = [];
 
 /** The connection of an exchange. */
 export interface ExchangeOwner {
@@ -21,11 +22,11 @@ export interface ExchangeOwner {
 
 /** An exchange on the fast path. It serialises its own response, to the same bytes as node:http would. */
 export class FastExchange extends Exchange implements ChunkedResponse, OpenStream {
-  /** What is ready of the serialised response and has not been sent, as Latin-1. */
-  text: string | undefined = undefined;
-  /** A large body, which is sent separately from `text`. */
-  body: Uint8Array | undefined = undefined;
-  /** Nothing follows `text` and `body`. */
+  /** What is ready of the serialised response and has not been sent: Latin-1 text, and large bodies. */
+  unsent: readonly (string | Uint8Array)[] = nothing;
+  /** The size of `unsent`. */
+  bytes = 0;
+  /** Nothing follows `unsent`. */
   isComplete = false;
   isLast = false;
   /** The request failed from overload or a timeout, so its response's size does not predict later ones. */
@@ -46,9 +47,9 @@ export class FastExchange extends Exchange implements ChunkedResponse, OpenStrea
     this.#shared = options;
   }
 
-  /** The size of `text` and `body`. */
-  get bytes(): number {
-    return (this.text?.length ?? 0) + (this.body?.length ?? 0);
+  markSent(): void {
+    this.unsent = nothing;
+    this.bytes = 0;
   }
 
   protected override get isDisconnected(): boolean {
@@ -61,28 +62,30 @@ export class FastExchange extends Exchange implements ChunkedResponse, OpenStrea
 
   protected override send(status: number, head: string, body: Uint8Array | string, last: boolean): void {
     const completeHead = this.#wholeHead(status, head, last);
-    if (body.length > smallBytesMax) {
-      this.text = completeHead;
-      this.body = typeof body === "string" ? Buffer.from(body) : body;
-    } else this.text = completeHead + textOf(body);
+    const content = sendable(body);
+    this.unsent = [completeHead, content];
+    this.bytes = completeHead.length + content.length;
     this.isComplete = true;
     this.isOverload = status === 429 || status >= 500;
     this.#owner.onResponse(this, this.bytes);
   }
 
-  sendChunk(head: string, chunk: Uint8Array, isFinal: boolean): void {
-    let text = `${chunk.length.toString(16)}\r\n${textOf(chunk)}\r\n`;
+  sendChunk(head: string, pieces: readonly Uint8Array[], isFinal: boolean): void {
+    const chunkBytes = pieces.reduce((sum, { length }) => sum + length, 0);
+    let start = `${chunkBytes.toString(16)}\r\n`;
     if (!this.ended) {
       const fields = this.completeResponseHead(200, `${head}Transfer-Encoding: chunked\r\n`);
-      text = this.#wholeHead(200, fields, this.last) + text;
+      start = this.#wholeHead(200, fields, this.last) + start;
     }
-    if (isFinal) text += "0\r\n\r\n";
-    this.text = (this.text ?? "") + text;
+    const end = isFinal ? "\r\n0\r\n\r\n" : "\r\n";
+    const bytes = start.length + chunkBytes + end.length;
+    this.unsent = [...this.unsent, start, ...pieces.map(sendable), end];
+    this.bytes += bytes;
     this.isComplete = isFinal;
     if (isFinal) this.#shared.streams.delete(this);
     else this.#shared.streams.add(this);
     this.checkToken();
-    this.#owner.onResponse(this, text.length);
+    this.#owner.onResponse(this, bytes);
   }
 
   /** A response in parts is a stream, which ends with its token (R83). */
@@ -116,6 +119,11 @@ function headEnds(clock: Clock): typeof ends {
     ends = { second, keptAlive: endWith(keepAliveFields), closing: endWith("Connection: close") };
   }
   return ends;
+}
+
+function sendable(body: Uint8Array | string): Uint8Array | string {
+  if (body.length <= smallBytesMax) return textOf(body);
+  return typeof body === "string" ? Buffer.from(body) : body;
 }
 
 /** The bytes as Latin-1: one character per byte. */

@@ -61,6 +61,35 @@ describe("POST /v1/multiplex", () => {
     expect(statuses).toEqual(["0 200", "1 404"]);
   });
 
+  it("streams large and small pages of scans, and checks the token for each (R83)", async () => {
+    const f = fixture({ tokens: parseTokenFile("secret-token-0123456789 read mine/") as TokenRule[] });
+    f.onScan = ({ range, limit }) => {
+      const stored = { value: Buffer.alloc(limit * 1_000, "v"), revision: 1, contentType: "" };
+      return {
+        kind: "scanned",
+        items: [{ key: range.start, stored }],
+        clockMicros: 1,
+        shards: [],
+        nodes: [],
+      };
+    };
+    const frames = ["mine/&limit=1", "mine/&limit=20", "other/", "mine/&limit=30", "mine/&limit=40"].map(
+      (query) => ({ head: `GET /v1/scan?prefix=${query}`, body: "" }),
+    );
+    const { port } = await f.server.listen("127.0.0.1", 0);
+    const headers = { "content-type": multiplexType, authorization: "Bearer secret-token-0123456789" };
+    const init = { method: "POST", headers, body: Buffer.from(encodeFrames(frames)) };
+    const fast = await (await fetch(`http://127.0.0.1:${port}/v1/multiplex`, init)).arrayBuffer();
+    for (const bytes of [new Uint8Array(fast), (await post(f, frames, headers)).response.rawPayload]) {
+      const found: unknown[] = [];
+      new FrameReader().push(bytes, (head, body) => {
+        const { items, code } = JSON.parse(Buffer.from(body).toString());
+        found[Number.parseInt(head, 10)] = head.includes("Kvorum-Multiplex") ? items[0].value.length : code;
+      });
+      expect(found).toEqual([1_000, 20_000, "forbidden", 30_000, 40_000]);
+    }
+  });
+
   it("checks the token for each key", async () => {
     const f = fixture({
       tokens: parseTokenFile("secret-token-0123456789 write mine/") as TokenRule[],
@@ -78,6 +107,9 @@ describe("POST /v1/multiplex", () => {
     [encodeFrames([put("a"), put("b")]).slice(0, -1), "frame 1: it is incomplete"],
     [[put("a"), { head: "nonsense", body: "" }], "frame 1: its head must start with a method"],
     [[put("a"), { head: "DELETE /v1/admin/nodes/n1", body: "" }], "frame 1: only requests for a key"],
+    [[put("a"), { head: "DELETE /v1/scan?prefix=a", body: "" }], "frame 1: only requests for a key"],
+    [[{ head: "GET /v1/scan\r\naccept: application/x-ndjson", body: "" }], "frame 0: a scan takes no body"],
+    [[{ head: "GET /v1/scan", body: "x" }], "frame 0: a scan takes no body"],
     [[put("a"), { head: "GET /v1/txn", body: "" }], "frame 1: only requests for a key"],
     [[put("a"), put("b", "\r\ncontent-type: a\nb")], "frame 1: a header is malformed"],
     [[put("a"), put("b", "\r\nauthorization: Bearer x")], "frame 1: it cannot have its own Authorization"],

@@ -1,4 +1,4 @@
-import { encodeFrames, type Frame, FrameReader, framesMax, multiplexType } from "#client/frames";
+import { encodeFrames, type Frame, FrameReader, framesMax, multiplexType, prefixBytes } from "#client/frames";
 import { Problem } from "../api/problem.ts";
 import { resources } from "../api/resources.ts";
 import { partBytesMax } from "../auth/gate.ts";
@@ -14,6 +14,7 @@ import {
   type RequestFields,
 } from "../server/exchange.ts";
 import { countedBytesMin } from "../server/unread.ts";
+import { acceptsPage } from "./scan.ts";
 
 export interface MultiplexOptions {
   readonly shared: ExchangeOptions;
@@ -24,7 +25,7 @@ export interface MultiplexOptions {
 }
 
 /**
- * Serves a request for a key or a transaction.
+ * Serves a request for a key, a transaction or a page of a scan.
  * @throws Problem
  */
 export type InnerHandler = (exchange: Exchange, body: Uint8Array) => void;
@@ -96,8 +97,8 @@ function readRequest(head: string, body: Uint8Array, index: number): InnerReques
   const [line, method = "", url = ""] = requestLine.exec(head) ?? [];
   if (line === undefined) throw badFrame(index, "its head must start with a method and a path");
   const target = directTarget(url);
-  if ((target?.name !== "key" && target?.name !== "txn") || !resources[target.name].methods.includes(method))
-    throw badFrame(index, "only requests for a key and transactions can be multiplexed");
+  if (target === undefined || !canShare(method, target))
+    throw badFrame(index, "only requests for a key, transactions and scans can be multiplexed");
   const fields = readFields(head.slice(line.length));
   if (fields === undefined) throw badFrame(index, "a header is malformed, repeated or not supported");
   // The outer request's token applies. Ignoring another one could grant more than its sender intended.
@@ -105,7 +106,14 @@ function readRequest(head: string, body: Uint8Array, index: number): InnerReques
     throw badFrame(index, "it cannot have its own Authorization");
   if (body.length > 0 && target.name === "key" && method !== "PUT")
     throw badFrame(index, `a ${method} for a key takes no body`);
+  if (target.name === "scan" && (body.length > 0 || !acceptsPage(fields.headers.accept)))
+    throw badFrame(index, "a scan takes no body, and must accept a page of JSON");
   return { method, target, headers: fields.headers, contentType: fields.contentType, body };
+}
+
+function canShare(method: string, { name }: Target): boolean {
+  if (name === "scan") return method === "GET";
+  return (name === "key" || name === "txn") && resources[name].methods.includes(method);
 }
 
 function badFrame(index: number, why: string): Problem {
@@ -126,6 +134,10 @@ class InnerExchange extends Exchange {
     super(request.method, request, request.target, requestId, options);
     this.#index = index;
     this.#responses = responses;
+  }
+
+  override hasClientEnded(): boolean {
+    return this.#responses.hasClientEnded();
   }
 
   protected override send(status: number, head: string, body: Uint8Array | string): void {
@@ -151,6 +163,10 @@ class ResponseStream {
     this.#shared = shared;
   }
 
+  hasClientEnded(): boolean {
+    return this.#outer.hasClientEnded();
+  }
+
   add(frame: Frame): void {
     this.#frames.push(frame);
     this.#bodyBytes += frame.body.length;
@@ -166,10 +182,20 @@ class ResponseStream {
     if (frames.length === 0) return;
     this.#frames = [];
     this.#bodyBytes = 0;
-    const chunk = encodeFrames(frames);
     const isFinal = this.#remaining === 0;
-    if (isFinal && !this.#isOpen) this.#outer.respond(200, streamHead, chunk);
-    else this.#outer.sendChunk(streamHead, chunk, isFinal);
+    if (isFinal && !this.#isOpen) this.#outer.respond(200, streamHead, encodeFrames(frames));
+    else this.#outer.sendChunk(streamHead, piecesOf(frames), isFinal);
     this.#isOpen = true;
   };
+}
+
+/** Encodes the frames without a copy of a large body. Such a body causes a flush, so it is the last. */
+function piecesOf(frames: readonly Frame[]): readonly Uint8Array[] {
+  const { head = "", body = "" } = frames.at(-1) ?? {};
+  if (typeof body === "string" || body.length < countedBytesMin) return [encodeFrames(frames)];
+  const start = Buffer.allocUnsafe(prefixBytes + Buffer.byteLength(head));
+  start.writeUInt32BE(start.length - prefixBytes, 0);
+  start.writeUInt32BE(body.length, 4);
+  start.write(head, prefixBytes);
+  return frames.length === 1 ? [start, body] : [encodeFrames(frames.slice(0, -1)), start, body];
 }

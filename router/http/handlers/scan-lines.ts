@@ -104,7 +104,7 @@ export function readChunk(
     timeoutMs: intent.timeoutMs,
     isUrgent,
     read: ({ limit, maxBytes, shardsAtOnce, isPaced }, done) =>
-      router.scan({ ...intent, limit, maxBytes, shardsAtOnce, isPaced }, (outcome) => {
+      router.scan({ shardsAtOnce, isPaced, ...intent, limit, maxBytes }, (outcome) => {
         // Formatting the items is part of the chunk's work.
         take(outcome, limit < intent.limit || maxBytes < intent.maxBytes);
         done(outcome.kind === "failed" ? undefined : bytesOfItems(outcome.items));

@@ -83,7 +83,11 @@ export class ScanPage {
   #respond(scanned: Scanned): void {
     this.#body.ascii(`],"cursor":${JSON.stringify(cursorOf(scanned.rest))}}`);
     const head = scannedHead(scanned, this.#options.nodeName);
-    this.#exchange.respond(200, `${head}Content-Type: application/json\r\n`, this.#body.written);
+    this.#exchange.respond(
+      200,
+      `${head}Kvorum-Multiplex: true\r\nContent-Type: application/json\r\n`,
+      this.#body.written,
+    );
   }
 }
 

@@ -76,7 +76,7 @@ export class ScanHandler {
       return;
     }
     const maxBytes = Math.min(pageSize.maxBytes, exchange.account?.sliceBytes ?? Number.POSITIVE_INFINITY);
-    const intent = { ...spec, limit: limit ?? pageSize.limit, maxBytes };
+    const intent = { limit: limit ?? pageSize.limit, maxBytes, ...spec };
     new ScanPage(this.#options, exchange, intent, format).next();
   }
 

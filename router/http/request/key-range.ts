@@ -1,4 +1,4 @@
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { compareBytes, noBytes, prefixEnd } from "#proto";
 import type { KeyRange } from "#router/routing";
 import { Problem } from "../api/problem.ts";
@@ -69,5 +69,5 @@ export function positionOf(cursor: string): Uint8Array {
 const checksumBytes = 4;
 
 function checksumOf(position: Uint8Array): Buffer {
-  return createHash("sha256").update(position).digest().subarray(0, checksumBytes);
+  return hash("sha256", position, "buffer").subarray(0, checksumBytes);
 }

@@ -56,9 +56,9 @@ export interface ChunkedResponse {
   /**
    * Sends the next part of a 200 response.
    * @param head - is sent with the first part
-   * @param chunk - must not be empty
+   * @param pieces - the content, which must not be empty
    */
-  sendChunk(head: string, chunk: Uint8Array, isFinal: boolean): void;
+  sendChunk(head: string, pieces: readonly Uint8Array[], isFinal: boolean): void;
 }
 
 /** The headers of a request. */

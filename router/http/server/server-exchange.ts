@@ -163,13 +163,13 @@ export class ServerExchange extends Exchange implements ChunkedResponse, OpenStr
     if (!response.writableFinished) this.#count(responseOverheadBytes + head.length + chunk.length);
   }
 
-  sendChunk(head: string, chunk: Uint8Array, isFinal: boolean): void {
+  sendChunk(head: string, pieces: readonly Uint8Array[], isFinal: boolean): void {
     const { response } = this;
     // The head shares a packet with the first chunk. The last chunk is not corked, because Node 22 and 24
     // would send the end of the response ahead of it.
     if (!isFinal) response.cork();
     this.open(200, head);
-    this.#write(chunk);
+    for (const piece of pieces) this.#write(piece);
     if (isFinal) response.end();
     else response.uncork();
   }

@@ -3,6 +3,7 @@ import { appendScanPage, ByteWriter, encodeKey, encodeValueRow, kvMethods, noByt
 import type { ScanIntent } from "../../router.ts";
 import { Fixture, type SentCall, scanOf, shard } from "../../testing/fixture.ts";
 import type { ScanOutcome } from "../outcome.ts";
+import type { ReadPermit } from "./read-admission.ts";
 
 const shards = 16;
 /** A shard's share of a page of 1,000 values of 1 KiB takes its node this long. */
@@ -80,6 +81,24 @@ class Scanned extends Fixture {
 }
 
 describe("R90: large reads", () => {
+  it.each([
+    { subject: "same", gapMs: 10, started: 32 },
+    { subject: "same", gapMs: 1_000, started: 3 },
+    { subject: "other", gapMs: 10, started: 3 },
+  ])("start slowly, unless their subject has just been small: %o", ({ subject, gapMs, started }) => {
+    const { router, clock } = new Scanned();
+    const permits: ReadPermit[] = [];
+    const read = { timeoutMs: 3_000, start: (permit: ReadPermit) => permits.push(permit), reject: () => {} };
+    for (let i = 0; i < 8; i++) {
+      router.largeReads.admit({ ...read, subject: "same" });
+      permits[0]?.countPage(1, 10);
+      permits.pop()?.release();
+    }
+    clock.advance(gapMs);
+    for (let i = 0; i < 100; i++) router.largeReads.admit({ ...read, subject });
+    expect(permits).toHaveLength(started);
+  });
+
   it("serve 200 clients as many pages as 8, read no page in vain, and reject the rest as retryable", () => {
     const [few, many] = [8, 200].map((clients) => {
       const fixture = new Scanned();

@@ -9,6 +9,12 @@ const pageCostBytes = 4 * 1024;
 const rowCostBytes = 256;
 /** What a queue expects after it was idle: about a page of 1,000 values of 1 KiB. */
 const firstEstimateBytes = Math.floor(windowBytes / 3);
+/**
+ * The least that it expects if a client's next burst follows within `burstGapMs`, for the same subject. Reads
+ * that start together share their ReadIndex round, which costs more than a short page.
+ */
+const repeatedEstimateBytesMin = windowBytes / 32;
+const burstGapMs = 250;
 /** A read of more than this makes its subject large. */
 const largeBytesMin = 512 * 1024;
 const subjectsMax = 4_096;
@@ -145,6 +151,7 @@ export class ReadAdmission {
       } else read.start(permit, timeoutMs - waitedMs());
     };
     queue.submit({
+      subject,
       start,
       measured: (bytes) => this.#learn(subject, bytes),
       waitMsMax: () => timeoutMs / 2 - waitedMs(),
@@ -181,6 +188,7 @@ function nextEstimate(estimateBytes: number, bytes: number): number {
 
 /** A read in one queue. */
 interface ReadJob extends Pick<Job, "waitMsMax" | "reject"> {
+  readonly subject?: string;
   start(permit: ReadPermit): void;
   /** Receives the size of the read, if a shard has responded. */
   measured(bytes: number): void;
@@ -190,24 +198,30 @@ interface ReadJob extends Pick<Job, "waitMsMax" | "reject"> {
 class ReadQueue {
   readonly #queue: WorkQueue;
   readonly #isLarge: boolean;
+  readonly #clock: Clock;
   #estimateBytes = 0;
+  /** The latest read that was measured. */
+  #last: { readonly subject: string; readonly atMs: number } | undefined;
 
   constructor(clock: Clock, isLarge: boolean) {
+    this.#clock = clock;
     this.#isLarge = isLarge;
     this.#queue = new WorkQueue(clock, { capacity: windowBytes, stuckJobs: "do not count" });
   }
 
   /** @returns a function that withdraws the read while it waits */
   submit(read: ReadJob): Cancel {
-    // As in TCP's slow start, a burst must first show that its reads are small.
-    if (this.#queue.isIdle) this.#estimateBytes = firstEstimateBytes;
+    const { subject } = read;
+    if (this.#queue.isIdle) this.#estimateBytes = this.#estimateAfterIdle(subject);
     const learn = (bytes: number): void => {
       this.#estimateBytes = nextEstimate(this.#estimateBytes, bytes);
+      if (subject !== undefined) this.#last = { subject, atMs: this.#clock.nowMs() };
       read.measured(bytes);
     };
     let hasWaited = false;
     const job: Job = {
-      ...read,
+      waitMsMax: read.waitMsMax,
+      reject: read.reject,
       // Two reads always fit, so that one uses the thread while the other waits for the network.
       size: () => Math.min(this.#estimateBytes, windowBytes / 2),
       start: (permit) => read.start(new Meter(permit, { hasWaited, isLarge: this.#isLarge }, learn)),
@@ -219,6 +233,14 @@ class ReadQueue {
 
   rejectWaiting(): void {
     this.#queue.rejectWaiting();
+  }
+
+  /** As in TCP's slow start, a burst must first show that its reads are small. */
+  #estimateAfterIdle(subject: string | undefined): number {
+    const last = this.#last;
+    if (last === undefined || last.subject !== subject || this.#clock.nowMs() - last.atMs > burstGapMs)
+      return firstEstimateBytes;
+    return Math.max(this.#estimateBytes, repeatedEstimateBytesMin);
   }
 }
 

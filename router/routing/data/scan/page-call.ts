@@ -56,7 +56,8 @@ export class PageCall extends ReplicaReadCall<PageOutcome> {
 
   protected appendRequest(attempt: Attempt, to: ByteWriter, others: readonly OtherShard[] | undefined): void {
     const { reverse, keysOnly, countOnly } = this.#scan;
-    const request = { ...this.requestOf(attempt), ...this.#params, reverse, keysOnly, countOnly, others };
+    const options = { reverse, keysOnly, countOnly, others };
+    const request = Object.assign(this.requestOf(attempt), this.#params, options);
     to.bytes(encodeScanRequest(request));
   }
 
@@ -69,6 +70,6 @@ export class PageCall extends ReplicaReadCall<PageOutcome> {
     if (result.kind !== "page") return this.onRejection(attempt, result);
     this.context.hedges.recordResponse();
     this.end();
-    this.done({ ...result, clockMicros, ...this.served(attempt) });
+    this.done({ clockMicros, ...result, ...this.served(attempt) });
   }
 }

@@ -89,7 +89,7 @@ export class ScanMerge {
       selected.map((part, i) => {
         const limit = Math.ceil(share + spare) * growth(part);
         // For all but the first part, learning the next key may be enough.
-        return [part, { ...this.#boundsOf(part), limit, maxBytes, strict: i > 0 }];
+        return [part, { limit, maxBytes, strict: i > 0, ...this.#boundsOf(part) }];
       }),
     );
   }
@@ -97,6 +97,7 @@ export class ScanMerge {
   /** Merges the pages of one round. */
   take(pages: ReadonlyMap<Part, Pick<ScanPage, "rows" | "rest" | "upTo">>): void {
     const { partition } = this.#keyspace;
+    const wasEmpty = this.#found.length === 0;
     const parts = this.#parts.filter((part) => !pages.has(part));
     for (const [part, { rows, rest, upTo }] of pages) {
       for (const { key, stored } of rows) this.#found.push({ key: decodeKey(key, partition), stored });
@@ -107,15 +108,19 @@ export class ScanMerge {
       parts.push({ ...before, keys, pages: part.pages + 1, isLarge: rows.length === 0 });
     }
     this.#parts = parts.sort((a, b) => this.#compareParts(a, b));
+    // The rows of one page are in order already.
+    if (wasEmpty && pages.size === 1) return;
     this.#found.sort((a, b) => (this.#reverse ? compareBytes(b.key, a.key) : compareBytes(a.key, b.key)));
   }
 
   page(size: PageSize): MergedPage {
     const [first] = this.#parts;
     const fitting = this.#fitting(size);
-    const uncertain = this.#found.findIndex(({ key }) => first !== undefined && !this.#isBefore(key, first));
-    if (uncertain >= 0 && uncertain < fitting)
-      return { items: this.#found.slice(0, uncertain), rest: first && this.#boundOf(first), isFull: false };
+    // The rows are sorted, so the search from the end usually stops at once.
+    const certain =
+      this.#found.findLastIndex(({ key }) => first === undefined || this.#isBefore(key, first)) + 1;
+    if (certain < fitting)
+      return { items: this.#found.slice(0, certain), rest: first && this.#boundOf(first), isFull: false };
     const items = this.#found.slice(0, fitting);
     const last = items.at(-1);
     if (fitting < this.#found.length && last !== undefined)
@@ -126,11 +131,13 @@ export class ScanMerge {
   /** How many of the rows found fit in a page. The first row always fits. */
   #fitting({ limit, maxBytes }: PageSize): number {
     let bytes = 0;
-    for (const [i, { key, stored }] of this.#found.entries()) {
+    let count = 0;
+    for (const { key, stored } of this.#found) {
       bytes += key.length + stored.value.length + itemOverheadBytes;
-      if (i === limit || (i > 0 && bytes > maxBytes)) return i;
+      if (count === limit || (count > 0 && bytes > maxBytes)) break;
+      count += 1;
     }
-    return this.#found.length;
+    return count;
   }
 
   /** The part has no unread key before this bound, in scan order. */

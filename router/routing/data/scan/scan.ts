@@ -55,7 +55,9 @@ export class Scan {
     this.#permit = permit;
     this.#readPermit = readPermit;
     this.#done = done;
-    const boundaries = keyspace.sorted.map(({ shard }) => shard.start);
+    // A forward scan of consecutive shards needs no boundaries, of which there may be thousands.
+    const needsBoundaries = params.reverse || keyspace.descriptor.partition === "hash";
+    const boundaries = needsBoundaries ? keyspace.sorted.map(({ shard }) => shard.start) : [];
     this.#merge = new ScanMerge(keyspace.descriptor, params.range, params.reverse, boundaries);
   }
 
