@@ -172,6 +172,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     const state = this.#begin(request, options, isShared);
     return this.#run(state, options, route?.at, async (at, outgoing, limit) => {
       const multiplexer = this.#multiplexers[at];
+      if (isShortScan) outgoing.isScan = true;
       const mayShare = isShared || (isShortScan && multiplexer?.acceptsScans);
       const reply = await (multiplexer && mayShare
         ? multiplexer.send(outgoing, limit, signal)

@@ -77,6 +77,22 @@ describe("concurrent calls", () => {
     },
   );
 
+  it.each([
+    [4, 3],
+    [3, 8],
+  ])("wait for the last of four scans, within that limit (R90): %i respond", async (responding, waitedMs) => {
+    const f = new ClientFixture({ retry: false });
+    const body = '{"items":[],"cursor":null}';
+    const frames = Array.from({ length: responding }, (_, i) => ({ head: `${i} 200\r\n`, body }));
+    const pages = { ...(stream([encodeFrames(frames)], true) as object), afterMs: 3 };
+    f.answer = ({ what }) => (isShared(what) ? pages : { headers: { "kvorum-multiplex": "true" }, body });
+    const scan = (): Promise<unknown> => f.kv.scan({ start: "a" }, { limit: 1 }).toArray();
+    await f.settle(scan());
+    const later = new Promise<void>((go) => f.after(1, go)).then(scan);
+    await f.settle(Promise.allSettled([scan(), scan(), scan(), scan(), later]));
+    expect(f.received.map(({ atMs }) => atMs)).toEqual([0, 0, waitedMs]);
+  });
+
   it("never share a request with another token", async () => {
     const tokens = ["x", "y"];
     const f = new ClientFixture({ token: () => Promise.resolve(tokens.shift() ?? "") });

@@ -24,7 +24,7 @@ const plainMs = 30_000;
 /**
  * After a request with this many attempts, later ones wait for its first response, for a time that grows with
  * its size. Without that, the calls of a busy client drift apart into ever smaller requests, each with its
- * own fixed cost on every replica.
+ * own fixed cost on every replica. A node reads pages a few at a time, so the wait lasts until the last scan.
  */
 const holdingMin = 4;
 const holdMsPerAttempt = 2;
@@ -46,6 +46,7 @@ export interface Outgoing extends Omit<HttpInit, "signal"> {
    * anything (R24).
    */
   isInDoubt?: boolean;
+  isScan?: boolean;
 }
 
 export interface MultiplexerOptions {
@@ -77,6 +78,8 @@ class Pending {
 interface Flight {
   readonly control: AbortController;
   waiting: number;
+  /** The scans among those attempts. */
+  scans: number;
   /** Lets later attempts be sent, if this request holds them back. */
   release?: (() => void) | undefined;
 }
@@ -119,8 +122,12 @@ export class Multiplexer {
       const settle: Pending["settle"] = (result) => {
         if (pending.isSettled) return;
         pending.isSettled = true;
-        if (pending.flight) pending.flight.waiting -= 1;
-        pending.flight?.release?.();
+        const { flight } = pending;
+        if (flight) {
+          flight.waiting -= 1;
+          if (request.isScan) flight.scans -= 1;
+          if (flight.scans === 0) flight.release?.();
+        }
         cancel();
         forget();
         if ("error" in result) reject(result.error);
@@ -198,7 +205,8 @@ export class Multiplexer {
 
   /** Sends the attempts in one HTTP request, and settles all of them. */
   async #fly(attempts: readonly Pending[], token: string | undefined): Promise<void> {
-    const flight: Flight = { control: new AbortController(), waiting: attempts.length };
+    const scans = attempts.filter(({ request }) => request.isScan).length;
+    const flight: Flight = { control: new AbortController(), waiting: attempts.length, scans };
     for (const pending of attempts) pending.flight = flight;
     const lone = attempts.length === 1 ? attempts[0] : undefined;
     this.#flights += 1;
