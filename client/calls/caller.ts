@@ -48,7 +48,6 @@ const continuationStepMsMin = 3_000;
 const routesMs = 2_000;
 /** The requests that the server accepts inside a multiplexed one, and in a client session. */
 const sharedPath = /^\/v1(\/ks\/[^/]+)?\/(kv[/?]|txn$)/;
-const scanPath = /^\/v1(\/ks\/[^/]+)?\/scan\?/;
 /** A scan with a higher limit travels alone, because its page could delay the responses behind it. */
 const sharedScanLimitMax = 100;
 const exclusivePost = /^\/v1(\/snapshots$|(\/ks\/[^/]+)?\/undo\?)/;
@@ -166,13 +165,14 @@ export class Caller<R extends HttpResponse = HttpResponse> {
    */
   call(request: Request, options: CallOptions = {}): Promise<Reply> {
     const isShared = sharedPath.test(request.path);
-    const isShortScan = Number(request.query?.["limit"]) <= sharedScanLimitMax && scanPath.test(request.path);
+    const isShortScan =
+      Number(request.query?.["limit"]) <= sharedScanLimitMax && request.path.includes("/scan?");
     const route = this.leaders?.routeOf(request, this.seams.nowMs());
     const { signal } = options;
     const state = this.#begin(request, options, isShared);
     return this.#run(state, options, route?.at, async (at, outgoing, limit) => {
       const multiplexer = this.#multiplexers[at];
-      if (isShortScan) outgoing.isScan = true;
+      outgoing.isScan = isShortScan;
       const mayShare = isShared || (isShortScan && multiplexer?.acceptsScans);
       const reply = await (multiplexer && mayShare
         ? multiplexer.send(outgoing, limit, signal)

@@ -78,8 +78,7 @@ class Pending {
 interface Flight {
   readonly control: AbortController;
   waiting: number;
-  /** The scans among those attempts. */
-  scans: number;
+  readonly scans: readonly Pending[];
   /** Lets later attempts be sent, if this request holds them back. */
   release?: (() => void) | undefined;
 }
@@ -122,12 +121,8 @@ export class Multiplexer {
       const settle: Pending["settle"] = (result) => {
         if (pending.isSettled) return;
         pending.isSettled = true;
-        const { flight } = pending;
-        if (flight) {
-          flight.waiting -= 1;
-          if (request.isScan) flight.scans -= 1;
-          if (flight.scans === 0) flight.release?.();
-        }
+        if (pending.flight) pending.flight.waiting -= 1;
+        if (!pending.flight?.scans.some(({ isSettled }) => !isSettled)) pending.flight?.release?.();
         cancel();
         forget();
         if ("error" in result) reject(result.error);
@@ -205,7 +200,7 @@ export class Multiplexer {
 
   /** Sends the attempts in one HTTP request, and settles all of them. */
   async #fly(attempts: readonly Pending[], token: string | undefined): Promise<void> {
-    const scans = attempts.filter(({ request }) => request.isScan).length;
+    const scans = attempts.filter(({ request }) => request.isScan);
     const flight: Flight = { control: new AbortController(), waiting: attempts.length, scans };
     for (const pending of attempts) pending.flight = flight;
     const lone = attempts.length === 1 ? attempts[0] : undefined;
