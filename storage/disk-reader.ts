@@ -38,7 +38,7 @@ export interface DiskReader {
   scanMayWait(): boolean;
   /**
    * The number of reads for the next job, of `queued` that wait.
-   * @returns 0 while all threads are busy. `retry` then runs if one becomes idle without ending a job.
+   * @returns 0 while all threads are busy. `retry` then runs if a new one starts.
    */
   jobSize(queued: number, retry: () => void): number;
   /** Starts a job. Each read sees all earlier writes, and any of the later ones. `done` runs later. */

@@ -34,6 +34,8 @@ export interface Fetch {
 
 export interface Fetches {
   begin(): Fetch;
+  /** Ends all waits without their callbacks. Closing the engine does this first. */
+  cancelAll(): void;
   /** The keys and ranges that were not in memory since the engine opened, by how they were then read. */
   readonly reads: { readonly background: number; readonly blocking: number };
 }
@@ -48,7 +50,11 @@ const noFetch: Fetch = {
 };
 
 /** For an engine whose reads never miss. */
-export const noFetches: Fetches = { begin: () => noFetch, reads: { background: 0, blocking: 0 } };
+export const noFetches: Fetches = {
+  begin: () => noFetch,
+  cancelAll: () => {},
+  reads: { background: 0, blocking: 0 },
+};
 
 /** Attempts `read`, or runs it if the fetch may wait no more. */
 export function readOrMiss<T>(rowFetch: Fetch, read: () => T): T | typeof missed {

@@ -146,11 +146,16 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     const decoded = this.#unappliedOf(entry);
     const { descriptor } = this;
     if (decoded === undefined || descriptor === undefined) return;
+    const micros = Math.max(decoded.stampMicros, this.clockMicros);
     const rows = new NeededRows(tx);
     withReadAhead(
       () => {
         readEach(decoded.commands, ({ command, content }) => command.prefetch?.(this, content, rows));
-        this.idempotency.prefetchSweep(rows, descriptor, rows.records, this.agesAt(decoded.stampMicros));
+        this.idempotency.prefetchSweep(rows, descriptor, {
+          records: rows.records,
+          micros,
+          ages: this.agesAt(micros),
+        });
       },
       () => rows.preload(),
     );

@@ -32,6 +32,8 @@ export interface PendingRead<Request> {
   readonly release?: Cancel;
   /** Set while the read waits for rows, and while it is served again after that. */
   rowFetch?: Fetch | undefined;
+  /** The total duration of its fetches, which counts against its timeout. */
+  fetchedMs: number;
 }
 
 /** What can delay a read after its consistency level is satisfied. */
@@ -105,7 +107,7 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
       responder.respond(number, { clockMicros: 0, result }, appendReadRejection);
       return;
     }
-    const read = { request, shard, responder, number, rowFetch: undefined };
+    const read = { request, shard, responder, number, rowFetch: undefined, fetchedMs: 0 };
     if (request.past !== undefined && this.past.hasReached(shard.machine, request.past))
       return this.#read(read, undefined);
     const stale = request.consistency === "stale" ? this.#host.stalenessMs(request.shard) : undefined;
@@ -216,7 +218,8 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     const sinceMs = this.clock.nowMs();
     const serveAgain = (): void => {
       const waitedMs = this.clock.nowMs() - sinceMs;
-      if (waitedMs >= timeoutMs) reject(read, { kind: "timeout" });
+      read.fetchedMs += waitedMs;
+      if (read.fetchedMs >= timeoutMs) reject(read, { kind: "timeout" });
       else this.#readAfterWait(read, stalenessMs === undefined ? undefined : stalenessMs + waitedMs);
       if (rowFetch.isWaiting) return;
       read.rowFetch = undefined;
@@ -224,7 +227,7 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
       read.release?.();
     };
     read.rowFetch = rowFetch;
-    rowFetch.wait(`${this.kind} ${shard}`, serveAgain, timeoutMs);
+    rowFetch.wait(`${this.kind} ${shard}`, serveAgain, timeoutMs - read.fetchedMs);
   }
 
   /** The host does not know of this wait, so it may have started to delete the replica's rows meanwhile. */

@@ -61,7 +61,7 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     const page = this.readOrFetch(read, stalenessMs, () =>
       readRows(metered, request, descriptor, watermarkMs, order),
     );
-    if (page === missed) return;
+    if (page === missed) return this.throttle.spend(seekCostBytes + metered.costBytes);
     this.readAhead?.resume();
     this.throttle.spend(pageCostBytes + metered.costBytes);
     if (shard.machine.transactions.locks.size > 0) {

@@ -33,8 +33,8 @@ export class VersionsHandler extends ReadHandler<VersionsRequest> {
     const listing = new VersionListing(this.engine, request, descriptor, this.past.windowOf(machine));
     const missesBefore = this.engine.caches.readMisses;
     const result = this.readOrFetch(read, undefined, () => listing.read());
-    if (result === missed) return;
     this.throttle.spend(listing.work);
+    if (result === missed) return;
     shard.load.addRead(this.engine.caches.readMisses !== missesBefore);
     let bytes = 0;
     for (const { key, previous, after } of result.versions)

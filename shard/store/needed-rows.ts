@@ -31,8 +31,10 @@ export class NeededRows implements RowBatch {
 
   delete(): void {}
 
-  /** Reads the noted keys into the batch. */
+  /** Reads the noted keys into the batch, in place of those of the previous entry. */
   preload(): void {
+    if (this.#keys.size === 0) return;
+    this.batch.dropPreloaded();
     readEach(this.#keys, ([family, keys]) => this.batch.preload(family, keys));
   }
 }

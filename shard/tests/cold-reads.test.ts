@@ -135,3 +135,13 @@ it.each([
   resume();
   expect(done).toHaveBeenCalledWith(kind);
 });
+
+it("R101: the target of a transfer takes over after its postponed entries", () => {
+  const f = fixture();
+  const { resume } = f.stalled(f.follower, () => f.remove("a"));
+  f.cluster.host(f.leader).transferLeader(1, f.cluster.host(f.follower).view(1)?.replica ?? 0);
+  f.cluster.run(100);
+  expect(f.cluster.leaderOf(1)).toBe(f.leader);
+  resume();
+  expect(f.cluster.leaderOf(1)).toBe(f.follower);
+});

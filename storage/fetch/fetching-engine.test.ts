@@ -3,9 +3,11 @@ import { describe, expect, it, vi } from "vitest";
 import { seededRandom, silentLogger, VirtualClock } from "#runtime";
 import type { Engine } from "../engine.ts";
 import { missed, readEach, whenFetched } from "../fetch.ts";
+import { JournaledEngine } from "../journal/journaled-engine.ts";
 import { type FetchLimits, fetchLimits } from "../limits/fetch.ts";
 import { scannedRows } from "../rows/merged-rows.ts";
-import { ColdEngine, MemoryDisk, openMemory } from "../testing/mod.ts";
+import { OverlayBatch } from "../rows/overlay.ts";
+import { ColdEngine, MemoryDisk, MemoryFiles, openMemory } from "../testing/mod.ts";
 import { FetchingEngine } from "./fetching-engine.ts";
 
 const keyOf = (i: number) => Buffer.from(String(i).padStart(5, "0"));
@@ -162,4 +164,34 @@ describe("R101: a fetch", () => {
     clock.advance(10_000);
     expect(done).not.toHaveBeenCalled();
   });
+});
+
+it("R101: a preload reads a repeated key once, and no more than its limit of bytes", () => {
+  const { base, write } = fixture(0);
+  const large = Buffer.alloc(2 ** 20);
+  for (const key of keysOf(0, 1_000)) write(key, large);
+  const get = vi.spyOn(base, "get");
+  new OverlayBatch(base).preload("data", Array(1_000).fill(keyOf(0)));
+  expect(get).toHaveBeenCalledOnce();
+  new OverlayBatch(base).preload("data", keysOf(0, 1_000));
+  expect(get.mock.calls.length).toBeLessThan(64);
+});
+
+it("no fetch ends while the journal closes, when reads already throw", () => {
+  const { clock, engine } = fixture(1);
+  const disk = new MemoryDisk();
+  disk.faults.syncDelayMs = () => 1_000;
+  const journaled = new JournaledEngine(engine, {
+    files: new MemoryFiles(disk, clock),
+    clock,
+    random: seededRandom(1),
+  });
+  const batch = journaled.batch();
+  batch.delete("data", keyOf(9));
+  journaled.write(batch, { sync: true }, () => {});
+  const read = vi.fn(() => journaled.get("data", keyOf(0)));
+  whenFetched(journaled.fetches, "a", read, () => {});
+  void journaled.close();
+  clock.advance(10_000);
+  expect(read).toHaveBeenCalledOnce();
 });

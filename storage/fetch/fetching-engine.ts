@@ -38,7 +38,11 @@ export class FetchingEngine extends EngineWrapper {
     const reads = { background: 0, blocking: 0 };
     this.#reader = reader;
     this.#context = { scheduler, clock, limits, reads, current: undefined, misses: undefined };
-    this.fetches = { begin: () => new RowFetch(this.#context), reads };
+    this.fetches = {
+      begin: () => new RowFetch(this.#context),
+      cancelAll: () => scheduler.releaseAll(),
+      reads,
+    };
   }
 
   override get(family: Family, key: Uint8Array): Uint8Array | undefined {
@@ -109,7 +113,7 @@ export class FetchingEngine extends EngineWrapper {
   }
 
   override close(): Promise<void> {
-    this.#context.scheduler.close();
+    this.fetches.cancelAll();
     return this.inner.close();
   }
 }

@@ -61,7 +61,7 @@ export class RowFetch implements Fetch {
 
   wait(queue: string, ready: () => void, timeoutMs: number = Number.POSITIVE_INFINITY): void {
     const { scheduler, clock, limits } = this.#context;
-    const reads = this.#withReadAhead(this.#misses ?? []).reverse();
+    const reads = this.#withReadAhead(withoutRepeatedKeys(this.#misses ?? [])).reverse();
     invariant(reads.length > 0 && !this.isWaiting, "a fetch waits once after a miss");
     this.#misses = undefined;
     this.#context.reads.background += reads.length;
@@ -90,4 +90,10 @@ export class RowFetch implements Fetch {
     const aheadBytes = Math.floor(totalBytes / reads.length);
     return reads.map((read) => ("key" in read ? read : { ...read, aheadBytes }));
   }
+}
+
+function withoutRepeatedKeys(reads: DiskRead[]): DiskRead[] {
+  if (reads.length < 2) return reads;
+  const byName = new Map(reads.map((read) => ["key" in read ? `${read.family} ${read.key}` : read, read]));
+  return [...byName.values()];
 }

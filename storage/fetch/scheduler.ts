@@ -60,7 +60,7 @@ export class FetchScheduler {
     this.#schedule();
   }
 
-  close(): void {
+  releaseAll(): void {
     for (const rowFetch of this.#waits.keys()) this.release(rowFetch);
   }
 

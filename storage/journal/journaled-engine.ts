@@ -208,6 +208,7 @@ export class JournaledEngine extends EngineWrapper {
   /** Makes all writes durable. Rows that have not reached the base are replayed at the next open. */
   override close(): Promise<void> {
     this.#closing ??= new Promise((resolve, reject) => {
+      this.fetches.cancelAll();
       this.#stopWriteBehind();
       this.#onIdle = () => this.#journal.close(() => this.inner.close().then(resolve, reject));
       if (!this.#failed && this.#journal.unflushedBytes > 0) this.#journal.flush();

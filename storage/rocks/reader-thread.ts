@@ -20,7 +20,7 @@ export class ReaderThread {
   /** The callbacks of the requests in flight, oldest first. */
   readonly #pending: Done[] = [];
 
-  constructor(setup: ReaderSetup, onIdle: () => void) {
+  constructor(setup: ReaderSetup) {
     this.#worker = new Worker(program, {
       eval: true,
       workerData: setup,
@@ -30,9 +30,7 @@ export class ReaderThread {
     });
     this.#worker.on("message", (response: ReaderResponse) => {
       this.#onResponse(response);
-      if (!this.isIdle) return;
-      this.#worker.unref();
-      onIdle();
+      if (this.isIdle) this.#worker.unref();
     });
     // Its reads would never end, so this stops the node (R8).
     this.#worker.on("error", (cause) => {

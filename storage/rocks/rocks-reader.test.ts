@@ -8,6 +8,7 @@ import { realClock, silentLogger } from "#runtime";
 import { FetchingEngine } from "../fetch/fetching-engine.ts";
 import { missed, whenFetched } from "../fetch.ts";
 import { fetchLimits } from "../limits/fetch.ts";
+import { nextPage } from "../testing/next-page.ts";
 import { openRocks } from "./rocks.ts";
 import type { RocksEngine } from "./rocks-engine.ts";
 
@@ -68,6 +69,21 @@ it.each([
   const expected = base.scan(range, scan);
   expect([base64(found.rows), found.finished]).toEqual([base64(expected.rows), expected.finished]);
   expect(engine.fetches.reads.blocking).toBe(0);
+});
+
+it("R101: a fetch ends while cursors keep every thread busy", async () => {
+  let isFetched = false;
+  const readUntilFetched = async () => {
+    while (!isFetched) {
+      const cursor = engine.cursor([{ family: "data", start: keyOf(8) }]);
+      while (!isFetched && (await nextPage(cursor, 4, 2 ** 20)) !== undefined);
+      cursor.close();
+    }
+  };
+  const cursors = Array.from({ length: 32 }, readUntilFetched);
+  expect(await fetched(() => engine.get("data", keyOf(3)))).toHaveLength(valueBytes(3));
+  isFetched = true;
+  await Promise.all(cursors);
 });
 
 it("releases the database although reads are in flight and a cursor is open", async () => {

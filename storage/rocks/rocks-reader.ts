@@ -30,8 +30,10 @@ export class RocksReader implements DiskReader {
   readonly #clock: Clock;
   readonly #threadsMax: number;
   readonly #threads: ReaderThread[] = [];
+  /** The threads without a job. A job may queue behind the pages of cursors, or they could starve it. */
+  readonly #free: ReaderThread[] = [];
   #isStarting = false;
-  /** The callback of the last `jobSize` that found no idle thread. */
+  /** The callback of the last `jobSize` that found no free thread. */
   #retry: (() => void) | undefined;
   #meanReadMs = jobMs;
   #files = { bytes: 0, atMs: Number.NEGATIVE_INFINITY };
@@ -58,20 +60,23 @@ export class RocksReader implements DiskReader {
 
   jobSize(queued: number, retry: () => void): number {
     const readsPerMs = 1 / this.#meanReadMs;
-    if (this.#threads.some(({ isIdle }) => isIdle)) {
-      const share = Math.min(queued / this.#threadsMax, backlogJobMs * readsPerMs);
-      return Math.ceil(Math.min(Math.max(share, jobMs * readsPerMs), jobReadsMax));
+    const isNeeded = this.#free.length === this.#threads.length || queued >= jobMs * readsPerMs;
+    const mayGrow = !this.#isStarting && this.#threads.length < this.#threadsMax;
+    if (isNeeded && mayGrow && !this.#free.some(({ isIdle }) => isIdle)) this.#addThread();
+    if (this.#free.length === 0) {
+      this.#retry = retry;
+      return 0;
     }
-    this.#retry = retry;
-    const isNeeded = this.#threads.length === 0 || queued >= jobMs * readsPerMs;
-    if (isNeeded && !this.#isStarting && this.#threads.length < this.#threadsMax) this.#addThread();
-    return 0;
+    const share = Math.min(queued / this.#threadsMax, backlogJobMs * readsPerMs);
+    return Math.ceil(Math.min(Math.max(share, jobMs * readsPerMs), jobReadsMax));
   }
 
   start(reads: readonly DiskRead[], done: JobDone): void {
-    const thread = this.#threads.find(({ isIdle }) => isIdle);
-    invariant(thread !== undefined, "a job starts only if a thread is idle");
+    const idleAt = this.#free.findLastIndex(({ isIdle }) => isIdle);
+    const [thread] = this.#free.splice(Math.max(0, idleAt), 1);
+    invariant(thread !== undefined, "a job starts only if a thread is free");
     thread.send({ kind: "read", reads }, (results, tookMs) => {
+      this.#free.push(thread);
       if (!(results instanceof Error))
         this.#meanReadMs += latestJobWeight * (tookMs / results.length - this.#meanReadMs);
       done(results);
@@ -94,17 +99,13 @@ export class RocksReader implements DiskReader {
 
   /** The thread counts as busy until it has responded to an empty job, so no read waits for its start. */
   #addThread(): void {
-    const thread = new ReaderThread({ ...this.#db.sharing, ...requestLimits, openEnd }, () => this.#onIdle());
+    const thread = new ReaderThread({ ...this.#db.sharing, ...requestLimits, openEnd });
     this.#threads.push(thread);
     this.#isStarting = true;
     thread.send({ kind: "read", reads: [] }, () => {
       this.#isStarting = false;
+      this.#free.push(thread);
+      this.#retry?.();
     });
-  }
-
-  #onIdle(): void {
-    const retry = this.#retry;
-    this.#retry = undefined;
-    retry?.();
   }
 }

@@ -1,10 +1,15 @@
 import type { Batch, Engine, Family, Range, Rows, ScanOptions } from "../engine.ts";
+import { readEach } from "../fetch.ts";
 import { keyText } from "./key-text.ts";
 import { type Change, inOrder, overlaid, pageOf, scannedRows } from "./merged-rows.ts";
 import { SortedMap } from "./sorted-map.ts";
 
 /** Sorting a family's changes costs about as much as this many scans that visit them all. */
 const unsortedScansMax = 16;
+
+const preloadedBytesMax = 32 * 2 ** 20;
+/** The keys that are preloaded between two checks of that limit. */
+const keysPerStep = 16;
 
 type Changes = Map<string, Change>;
 
@@ -31,6 +36,7 @@ export class OverlayBatch implements Batch {
   readonly #families: Family[] = [];
   readonly #keys: Uint8Array[] = [];
   readonly #values: (Uint8Array | undefined)[] = [];
+  #preloadedBytes = 0;
   readonly #indexes: { [F in Family]?: Index } = {};
 
   /** @param batch - by default a new one; the overlay does not see changes that it already holds */
@@ -91,19 +97,33 @@ export class OverlayBatch implements Batch {
     return change === undefined ? this.#engine.get(family, key) : change.value;
   }
 
-  /** Reads rows for later calls of `get`, which then do not depend on what the caches evict (R101). */
+  /**
+   * Reads rows for later calls of `get`, which then do not depend on what the caches evict (R101). Rows
+   * beyond `preloadedBytesMax` are left out.
+   */
   preload(family: Family, keys: readonly Uint8Array[]): void {
-    const values = this.#engine.getMany(family, keys);
-    const { preloaded } = this.#indexOf(family);
-    for (const [at, key] of keys.entries()) {
-      const text = keyText(key);
-      preloaded.set(text, { text, key, value: values[at] });
-    }
+    const { changes, preloaded } = this.#indexOf(family);
+    const distinct = new Map(keys.map((key) => [keyText(key), key]));
+    const unknown = [...distinct].filter(([text]) => !changes.has(text) && !preloaded.has(text));
+    const steps: (typeof unknown)[] = [];
+    for (let at = 0; at < unknown.length; at += keysPerStep) steps.push(unknown.slice(at, at + keysPerStep));
+    readEach(steps, (step) => {
+      if (this.#preloadedBytes > preloadedBytesMax) return;
+      const values = this.#engine.getMany(
+        family,
+        step.map(([, key]) => key),
+      );
+      for (const [at, [text, key]] of step.entries()) {
+        preloaded.set(text, { text, key, value: values[at] });
+        this.#preloadedBytes += values[at]?.length ?? 0;
+      }
+    });
   }
 
-  /** Must follow any other write to the engine. */
+  /** Frees the preloaded rows. Must follow any other write to the engine. */
   dropPreloaded(): void {
-    for (const index of Object.values(this.#indexes)) index.preloaded.clear();
+    for (const index of Object.values(this.#indexes)) if (index.preloaded.size > 0) index.preloaded.clear();
+    this.#preloadedBytes = 0;
   }
 
   /** Like `Engine.scan`, with the batch's changes. */

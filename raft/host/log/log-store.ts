@@ -311,7 +311,8 @@ export class LogStore implements LogReader {
   }
 }
 
-function withinBytes(entries: readonly Entry[], maxBytes: number): readonly Entry[] {
+/** The first entries that fit `maxBytes`, and at least one. */
+export function withinBytes(entries: readonly Entry[], maxBytes: number): readonly Entry[] {
   let bytes = 0;
   for (const [i, entry] of entries.entries()) {
     bytes += entryBytes(entry);

@@ -91,6 +91,7 @@ export class Applier {
     // The proposer of a removal is notified only once the removed member is no longer needed (R10).
     const settles = entry.kind === "conf" && group.removalBarrier.pending;
     group.proposals.applied(entry, results, settles ? group.removalBarrier : this.#callbacks);
+    group.backlog.noteApplied(entry);
     this.#stats.entriesApplied += 1;
   }
 

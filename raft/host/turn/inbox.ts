@@ -2,6 +2,7 @@ import { type GroupId, type NodeId, nodeOf } from "#proto";
 import type { Message } from "#raft/core";
 import type { Clock, Logger } from "#runtime";
 import type { Sender, Transport, TransportEvent } from "#transport";
+import type { HostTiming } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { Scheduler } from "../group/scheduler.ts";
 import type { FailStop } from "../io/fail-stop.ts";
@@ -31,6 +32,7 @@ interface Incoming {
 interface InboxParts {
   readonly transport: Transport;
   readonly clock: Clock;
+  readonly timing: HostTiming;
   readonly logger: Logger;
   readonly stats: Pick<HostStats, "messagesRefused">;
   readonly failStop: FailStop;
@@ -126,8 +128,7 @@ export class Inbox {
     // A leader of an earlier release does not pause, nor does one whose quorum needs this node (R102).
     if (this.#parts.writer.pressure.isFull && bringsCommands(message)) return;
     const nowMs = clock.nowMs();
-    // The leader sends the entries again. If a quorum lags, its writers wait (R101).
-    if (group.backlog.isLagging(nowMs) && bringsCommands(message)) return;
+    if (this.#waitsForApply(group, incoming, nowMs)) return;
     const why = validateMessage(group, message);
     if (why !== undefined) return this.#reject(incoming, why);
     removed.onMessage(group, message);
@@ -141,6 +142,19 @@ export class Inbox {
     if (message.kind === "preVote") this.#parts.failover.queue.onPreVote(group, message);
     if (quiesce === "ask") quiescing.quiesceIfAgreed(group, message);
     scheduler.enqueue(group);
+  }
+
+  /** Whether a message is dropped or delayed because the group's entries wait for their rows (R101). */
+  #waitsForApply({ backlog }: Group, incoming: Incoming, nowMs: number): boolean {
+    const { message } = incoming;
+    // The leader sends the entries again. If a quorum lags, its writers wait.
+    if (message.kind === "append") return !backlog.admits(message, nowMs);
+    if (message.kind !== "timeoutNow") return false;
+    // The target of a transfer could not serve yet, nor campaign before a change of membership is applied.
+    const { clock, timing } = this.#parts;
+    return backlog.awaitDrain(() => {
+      if (clock.nowMs() - nowMs < timing.electionMinMs) this.#waiting.push(incoming);
+    });
   }
 
   #reject({ sender, group, message }: Incoming, why: string): void {

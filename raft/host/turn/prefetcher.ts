@@ -2,6 +2,10 @@ import type { Entry } from "#raft/core";
 import { type Engine, type Fetch, missed, type OverlayBatch, readEach } from "#storage";
 import type { Group } from "../group/group.ts";
 import type { Scheduler } from "../group/scheduler.ts";
+import { withinBytes } from "../log/log-store.ts";
+
+/** The entries that share a fetch. All of them wait for its end. */
+const entryBytesMax = 512 * 1024;
 
 export interface PrefetcherParts {
   readonly engine: Engine;
@@ -46,7 +50,7 @@ export class Prefetcher {
       if (!mayBlock && rowFetch.attempt(() => prefetch(group, entry, tx)) === missed) {
         const rest = entries.slice(at);
         const continues = completed !== undefined && entry.index <= completed.last && !rowFetch.isExhausted;
-        const next = continues ? completed : this.#begin(group, rest, tx);
+        const next = continues ? completed : this.#begin(group, withinBytes(rest, entryBytesMax), tx);
         if (next !== undefined) {
           this.#wait(group, next);
           return rest;

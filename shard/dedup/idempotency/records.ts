@@ -69,6 +69,8 @@ export class IdempotencyRecords {
   #passCutoffMicros = 0;
   /** The number of rows that the sweep still owes. */
   #dueRows = 0;
+  /** The most that a recent record has added to it. It only guides the prefetch, and is not replicated. */
+  #recentRowsPerRecord = rowsPerRecord;
   #isDirty = false;
 
   constructor(group: GroupId) {
@@ -124,7 +126,9 @@ export class IdempotencyRecords {
     const apart = this.#limits.separatesResults === true ? units : 0;
     this.#window.add(clockMicros, 1 + units - apart);
     if (apart > 0) this.#large.window.add(clockMicros, apart);
-    this.#dueRows += rowsPerRecord * (1 + apart);
+    const dueRows = rowsPerRecord * (1 + apart);
+    this.#dueRows += dueRows;
+    this.#recentRowsPerRecord = Math.max(dueRows, this.#recentRowsPerRecord - 1);
     this.#shrink(clockMicros);
   }
 
@@ -159,13 +163,20 @@ export class IdempotencyRecords {
 
   /**
    * Reads what `sweep` will read after an entry (R101).
-   * @param records - the records that the entry may add
-   * @param mayAge - whether the entry may call `age`
+   * @param entry - the records that it may add, its time, and whether it calls `age`
    */
-  prefetchSweep(rows: RowSource, shard: ShardDescriptor, records: number, mayAge: boolean): void {
-    const dueRows = this.#dueRows + records * rowsPerRecord + (mayAge ? rowsPerMinute : 0);
+  prefetchSweep(
+    rows: RowSource,
+    shard: ShardDescriptor,
+    entry: { readonly records: number; readonly micros: number; readonly ages: boolean },
+  ): void {
+    const dueRows = this.#dueRows + entry.records * this.#recentRowsPerRecord + (entry.ages ? rowsPerMinute : 0);
     if (dueRows < sliceRowsMin) return;
-    if (this.#hasExpiredRows || (mayAge && this.#window.buckets.length > 0))
+    const { keepMs, keepPerShard } = this.#limits;
+    if (
+      this.#hasExpiredRows ||
+      this.#window.mayShrink(entry.micros - keepMs * 1_000, keepPerShard - entry.records)
+    )
       this.#readSlice(rows, shard, Math.min(dueRows, sliceRowsMax));
   }
 

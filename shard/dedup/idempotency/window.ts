@@ -45,6 +45,12 @@ export class RecordWindow {
     if (at > 0) buckets.splice(0, at);
   }
 
+  /** Whether `shrink` may expire a bucket. */
+  mayShrink(endMicros: number, countMax: number): boolean {
+    const [oldestMicros] = this.#buckets;
+    return oldestMicros !== undefined && (oldestMicros <= endMicros || this.#count > countMax);
+  }
+
   /** Merges another shard's histogram, with the later of the two cutoffs. */
   absorb(other: RecordWindow): void {
     this.load([...this.#buckets, ...other.#buckets], Math.max(this.#cutoffMicros, other.#cutoffMicros));
