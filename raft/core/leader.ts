@@ -151,6 +151,7 @@ export function hold(raft: Raft, id: number, held: boolean): StepResult {
   const peer = raft.peer(id);
   if (id === raft.id || peer === undefined || peer.held === held) return "ignored";
   peer.held = held;
+  if (!held) peer.heldThrough = raft.log.last;
   if (!held && raft.role === "leader" && peer.match < raft.log.last) raft.sendAppend(peer);
   return "ok";
 }

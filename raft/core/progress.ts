@@ -21,6 +21,8 @@ export class Progress {
   flowPaused = false;
   /** The host has paused entries and snapshots to this replica, while the others form a quorum. */
   held = false;
+  /** The leader's last index when that pause ended. */
+  heldThrough = 0;
   /** Whether the replica has responded since the last check-quorum round. */
   recentActive = false;
   isLearner: boolean;
@@ -45,6 +47,7 @@ export class Progress {
   /** Resets all state for a new term, except `isLearner` and `held`. */
   restart(next: number, match: number): void {
     this.match = match;
+    this.heldThrough = 0;
     this.next = next;
     this.#enter("Probe");
     this.recentActive = false;
@@ -87,7 +90,7 @@ export class Progress {
         this.next += entries;
         this.inflights.add(this.next - 1, bytes);
       }
-      this.flowPaused = this.inflights.full;
+      this.flowPaused = this.isWindowFull;
     } else if (entries > 0) {
       this.flowPaused = true;
     }
@@ -122,6 +125,18 @@ export class Progress {
     }
     this.sentCommit = Math.min(this.sentCommit, this.next - 1);
     return true;
+  }
+
+  /**
+   * Whether the next entry was held back. All groups resume at once, and their full windows would delay the
+   * node's heartbeats and stall its store again, so such entries are sent in two small messages at a time.
+   */
+  get isResuming(): boolean {
+    return this.next <= this.heldThrough;
+  }
+
+  get isWindowFull(): boolean {
+    return this.inflights.full || (this.isResuming && this.inflights.count >= 2);
   }
 
   get paused(): boolean {

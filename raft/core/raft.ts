@@ -174,8 +174,9 @@ export class Raft {
     const { maxEntriesBytesPerMessage, maxEntriesPerMessage } = this.config;
     let entries: readonly Entry[] | undefined = [];
     // With a full window, send only empty appends. They reveal whether the appends in flight were lost.
-    if (peer.state !== "Replicate" || !peer.inflights.full) {
-      entries = this.log.entriesFrom(peer.next, maxEntriesBytesPerMessage, maxEntriesPerMessage);
+    if (peer.state !== "Replicate" || !peer.isWindowFull) {
+      const bytesMax = peer.isResuming ? maxEntriesBytesPerMessage / 8 : maxEntriesBytesPerMessage;
+      entries = this.log.entriesFrom(peer.next, bytesMax, maxEntriesPerMessage);
       if (entries === undefined) return this.#sendSnapshot(peer);
     }
     if (entries.length === 0 && !ifEmpty) return false;

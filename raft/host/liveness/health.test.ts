@@ -144,6 +144,23 @@ describe("a follower with compaction debt (R102)", () => {
     h.until("it has all", () => h.machine(stalled, 1).commands().length === 3);
   });
 
+  it("gets the entries that were held back a few at a time", () => {
+    const h = withLeaders({ limits: { maxEntriesBytesPerMessage: 8000 } });
+    const stalled = three.find((node) => node !== leaderOf(h)) ?? 0;
+    h.disk(stalled).faults.slowTables = { bytesPerS: 0, debtBytesMax: 1 };
+    h.put(1, "first");
+    h.run(500);
+    for (let i = 0; i < 20; i++) h.put(1, `${i}`.padEnd(900));
+    const { stats } = h.host(stalled);
+    const before = stats.entriesAppended;
+    setSyncMs(h, stalled, 50);
+    h.disk(stalled).faults.slowTables = undefined;
+    h.until("it resumes", () => stats.entriesAppended > before);
+    h.run(70);
+    expect(stats.entriesAppended - before).toBeLessThanOrEqual(4);
+    h.until("it has all", () => h.machine(stalled, 1).commands().length === 21);
+  });
+
   it("receives and installs a snapshot at its own rate", () => {
     const h = withLeaders({
       limits: { compactLogBytes: 4096, snapshotChunkBytes: 1000, snapshotBytesPerS: 50_000 },
