@@ -290,7 +290,12 @@ function singlePut(base: string, row: Row, nowMs: number): Request {
 /** The writes whose keys are as they would leave them. A key that one batch cannot read is read alone. */
 async function heldAmong(api: Api, base: string, writes: readonly Write[]): Promise<ReadonlySet<Write>> {
   const gets = writes.map(({ key }) => ({ get: { key } }));
-  const results = writes.length > 1 ? await runBatch(api, base, () => gets) : [];
+  // A response is most often lost because the cluster is slow, and these reads cost more than the writes did.
+  const patient: Api = {
+    ...api,
+    call: (request) => api.call({ ...request, defaultTimeoutMs: longRequestMsMax }),
+  };
+  const results = writes.length > 1 ? await runBatch(patient, base, () => gets) : [];
   const held = new Set<Write>();
   for (const [i, write] of writes.entries()) {
     const found = results[i]?.["value"] as JsonBytes | null | undefined;
