@@ -26,6 +26,8 @@ it.each([1, 2, 3])("R101: a command reads only the rows that were fetched for it
           const results = apply(entry, ...rest);
           // An earlier command of the same entry can change what a later one reads.
           if (results.length > 1) return results;
+          // A run ends with large results under a low limit, whose sweep R101 lists as an exception.
+          if (shard.idempotency.limits.keepPerShard < 100) return results;
           checked += 1;
           if (reads.blocking > before) blockedTags.push(decodeEntry(entry.data).commands[0]?.[0]);
           return results;
