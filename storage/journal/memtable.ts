@@ -12,6 +12,8 @@ import { isStateKey, mayHaveStates } from "./state-keys.ts";
 
 /** This many deletes expedite write-behind: until then, scans of the base walk over the deleted rows. */
 export const deletionsMax = 256;
+/** The runs of deletes in the largest slice of a range delete. */
+const waitingRunsMax = 4;
 
 /**
  * Indexes everything that is newer than the base: ordinary rows that still have to be written there, and log
@@ -26,8 +28,8 @@ export class Memtable {
   readonly reader: RowReader;
   readonly #sortedRows: SortedRows;
   readonly #sortedStates: SortedRows;
-  /** Rows before this position should be written to the base without the usual lag. */
-  expediteTo = 0;
+  /** The end of each run of `deletionsMax` deletes that has not reached the base, ascending. */
+  readonly #runEnds: number[] = [];
   #deletions = 0;
 
   constructor(journal: Journal, logs: LogRows, hashBasis: number) {
@@ -64,7 +66,18 @@ export class Memtable {
     this.#deletions += 1;
     if (this.#deletions < deletionsMax) return;
     this.#deletions = 0;
-    this.expediteTo = position;
+    this.#runEnds.push(position);
+  }
+
+  /**
+   * The position up to which rows should go to the base now, without the usual lag. It covers one run of
+   * deletes unless many wait, so that requests are served between the runs of a range delete's slice (R90).
+   * @param inBaseTo - the rows before this position have reached the base
+   */
+  expediteTo(inBaseTo: number): number | undefined {
+    const ends = this.#runEnds;
+    ends.splice(0, ends.findLastIndex((end) => end <= inBaseTo) + 1);
+    return ends.at(-waitingRunsMax) ?? ends[0];
   }
 
   /** The value, null if the key is known to be absent, or undefined if the caller must read the base. */

@@ -8,10 +8,10 @@ import { openMemory } from "../testing/memory-engine.ts";
 import { MemoryFiles } from "../testing/memory-files.ts";
 import { JournaledEngine } from "./journaled-engine.ts";
 
-function open(): { readonly engine: Engine; readonly base: Engine } {
+function open(clock = new VirtualClock()): { readonly engine: Engine; readonly base: Engine } {
   const disk = new MemoryDisk();
   const base = openMemory(disk);
-  const options = { files: new MemoryFiles(disk), clock: new VirtualClock(), random: seededRandom(1) };
+  const options = { files: new MemoryFiles(disk), clock, random: seededRandom(1) };
   return { base, engine: new JournaledEngine(base, options) };
 }
 
@@ -55,6 +55,21 @@ it("the size of a large range includes the waiting state rows", () => {
     engine.write(batch, { sync: true }, () => {});
   }
   expect(engine.approximateSize({ family: "meta", start: noBytes }).bytes / mebibyte).toBeCloseTo(16, 0);
+});
+
+it("R90: many deletes reach the base in several steps, without another write", () => {
+  const clock = new VirtualClock();
+  const { engine, base } = open(clock);
+  const [puts, deletes] = [base.batch(), engine.batch()];
+  for (let i = 0; i < 1_000; i++) {
+    puts.put("data", groupRow(0, i), Buffer.of());
+    deletes.delete("data", groupRow(0, i));
+  }
+  base.write(puts, { sync: true }, () => {});
+  engine.write(deletes, { sync: true }, () => {});
+  expect([rows(engine, "data"), rows(base, "data")]).toEqual([0, 745]);
+  clock.advance(10);
+  expect(rows(base, "data")).toBe(233);
 });
 
 it("estimates a range whose waiting deletes leave too many rows to count", () => {

@@ -129,7 +129,8 @@ export class WriteBehind {
     const [goal] = this.#goals;
     const { durable, head } = this.#journal;
     const { lagBytes } = this.#limits;
-    const { expediteTo, states } = this.#memtable;
+    const { states } = this.#memtable;
+    const expediteTo = this.#memtable.expediteTo(this.#rows.position) ?? 0;
     const newBytes = durable - this.#durable;
     this.#durable = durable;
     const stateLagBytes = states.size > statesMax ? lagBytes : this.#limits.stateLagBytes;
@@ -167,7 +168,8 @@ export class WriteBehind {
     const journal = this.#journal;
     // A goal starts a flush or compaction, which would wait out the stall on a thread that syncs need.
     if (!this.#mayWrite()) return this.#stepAfter(stallPollMs);
-    if (this.#isBehind) this.#stepAfter(0);
+    const expediteTo = this.#memtable.expediteTo(this.#rows.position);
+    if (this.#isBehind || (expediteTo !== undefined && expediteTo <= journal.durable)) this.#stepAfter(0);
     while (!this.#stopped && this.#isFirstGoalReached()) this.#goals.shift()?.done();
     const [goal] = this.#goals;
     if (goal === undefined || this.#stopped) return;
