@@ -12,6 +12,7 @@ export const overloadMechanisms = [
   "large_reads",
   "send_queue",
   "write_window",
+  "compaction_debt",
   "proposed_writes",
   "lock_waits",
   "read_throttle",

@@ -16,7 +16,7 @@ function fill(queue: WriteQueue, clock: VirtualClock, tookMs: number): number {
 
 /** A queue whose limit has fallen to 4 MiB. */
 function narrowed(clock: VirtualClock): WriteQueue {
-  const queue = new WriteAdmission(clock).queueOf(mebibyte);
+  const queue = new WriteAdmission(clock, { writeLimit: () => undefined }).queueOf(mebibyte);
   for (let i = 0; i < 8; i++) fill(queue, clock, 3_000);
   return queue;
 }
@@ -50,7 +50,7 @@ function enqueue(
 
 it("R42: lowers the limit when writes are slow, and raises it when they are fast again", () => {
   const clock = new VirtualClock();
-  const queue = new WriteAdmission(clock).queueOf(mebibyte);
+  const queue = new WriteAdmission(clock, { writeLimit: () => undefined }).queueOf(mebibyte);
   expect(fill(queue, clock, 3_000)).toBe(48);
   expect(fill(queue, clock, 3_000)).toBe(23);
   for (let i = 0; i < 5; i++) fill(queue, clock, 3_000);
@@ -97,7 +97,7 @@ it("a queued write times out before its caller does, and the queue is bounded (R
 });
 
 it("small and large writes do not delay each other, and a single write is always admitted", () => {
-  const admission = new WriteAdmission(new VirtualClock());
+  const admission = new WriteAdmission(new VirtualClock(), { writeLimit: () => undefined });
   const [small, large] = [admission.queueOf(100), admission.queueOf(8 * mebibyte)];
   const permit = large.occupy(8 * mebibyte);
   expect([large.isOpen(mebibyte), small.isOpen(mebibyte)]).toEqual([false, true]);

@@ -1,4 +1,6 @@
+import type { GroupHost } from "#raft/host";
 import { type Clock, type Permit, WorkQueue } from "#runtime";
+import { PacedWrites, type QueuedWrite } from "./paced-writes.ts";
 
 const mebibyte = 2 ** 20;
 /** The limit never falls below this: with fewer bytes in flight, slow writes have another cause. */
@@ -11,23 +13,22 @@ const largeBytesMin = 64 * 1024;
 /** The share of the configured limit for large writes; the rest is for small ones. */
 const largeShare = 3 / 4;
 
-/** A queued write. Exactly one of its methods is called, once. */
-export interface QueuedWrite {
-  readonly bytes: number;
-  /** The write is admitted. It may still be rejected. */
-  start(): void;
-  /** The write was not admitted in time. */
-  timeOut(): void;
-}
-
 /** Admission control for a node's writes. Large and small ones have a queue each, so as not to interfere. */
 export class WriteAdmission {
   readonly #small: WriteQueue;
   readonly #large: WriteQueue;
+  readonly #pacedSmall: PacedWrites;
+  readonly #pacedLarge: PacedWrites;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, host: Pick<GroupHost, "writeLimit">) {
+    this.#pacedSmall = new PacedWrites(clock, host);
+    this.#pacedLarge = new PacedWrites(clock, host);
     this.#small = new WriteQueue(clock, 1 - largeShare);
     this.#large = new WriteQueue(clock, largeShare);
+  }
+
+  pacedOf(bytes: number): PacedWrites {
+    return bytes < largeBytesMin ? this.#pacedSmall : this.#pacedLarge;
   }
 
   queueOf(bytes: number): WriteQueue {

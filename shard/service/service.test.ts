@@ -96,6 +96,10 @@ class FakeHost {
     return { installing: this.installing };
   }
 
+  writeLimit(): undefined {
+    return undefined;
+  }
+
   spaceStatus(): GroupSpaceStatus {
     return this.space;
   }

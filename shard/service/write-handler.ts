@@ -102,7 +102,7 @@ export class WriteHandler {
   constructor(host: GroupHost, shards: LocalShards, gate: WriteGate, clock: Clock, locking: Locking) {
     this.#locking = locking;
     this.#clock = clock;
-    this.#admission = new WriteAdmission(clock);
+    this.#admission = new WriteAdmission(clock, host);
     this.#timing = new WriteTiming(clock, () => gate.clusterVersion());
     this.#host = host;
     this.#shards = shards;
@@ -121,7 +121,28 @@ export class WriteHandler {
     const result = this.#validate(write);
     if (result !== undefined) this.#reject(write, result);
     else if (releasesLocks(command)) this.#propose(write);
-    else this.#admit(write);
+    else this.#pace(write);
+  }
+
+  /** Admits the write at the rate that the stores of the shard's replicas accept (R102). */
+  #pace(write: PendingWrite): void {
+    const { group } = write.shard.machine;
+    const bytes = write.command.length;
+    const paced = this.#admission.pacedOf(bytes);
+    if (paced.tryPass(group, bytes)) return this.#admit(write);
+    const endWait = this.#beginWait(write, "queueMs");
+    const timeOut = (): void =>
+      this.#reject(write, {
+        kind: "too_busy",
+        rejectedBy: "compaction_debt",
+        detail: "the disk of a replica cannot keep up with the writes",
+      });
+    const start = (): void => {
+      if (endWait()) this.#admit(write);
+    };
+    const { maxInflightBytes } = this.#gate.settings();
+    if (!paced.wait(group, { bytes, start, timeOut }, maxInflightBytes, this.#queueTimeoutMs(write)))
+      timeOut();
   }
 
   #admit(write: PendingWrite): void {

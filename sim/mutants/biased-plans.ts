@@ -319,6 +319,12 @@ export const withOneFullDisk: Bias = withOnly(
   { callTimeoutMs: 5000, servesAfterMs: 0, keys: 24, valueBytesMax: 4000 },
 );
 
+/** The leader's flushes are stuck. It must hand over, and then not hold up its successor. */
+export const withOneStalledStore: Bias = withOnly(
+  { kind: "slowTables", atMs: 10, forMs: 3000, target: leader, tables: { bytesPerS: 0, debtBytesMax: 1000 } },
+  { servesAfterMs: 1500, keys: 24, valueBytesMax: 4000 },
+);
+
 /** Groups never quiesce, because a node that wakes a group in this topology may take over its leadership. */
 export const withRelayOnlyPath: Bias = all(
   withOnly(

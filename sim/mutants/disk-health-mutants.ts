@@ -1,6 +1,6 @@
-import type { DiskSpace } from "#storage";
-import { EngineWrapper } from "#storage";
-import { withOneFullDisk, withOneSlowDisk, withRelayOnlyPath } from "./biased-plans.ts";
+import type { DiskSpace, Maintenance } from "#storage";
+import { EngineWrapper, noPressure } from "#storage";
+import { withOneFullDisk, withOneSlowDisk, withOneStalledStore, withRelayOnlyPath } from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
 
 class ReportsEmptyDisk extends EngineWrapper {
@@ -8,6 +8,10 @@ class ReportsEmptyDisk extends EngineWrapper {
     const { totalBytes } = super.diskSpace();
     return { freeBytes: totalBytes, totalBytes };
   }
+}
+
+class ReportsNoDebt extends EngineWrapper {
+  override readonly maintenance: Maintenance = { ...this.inner.maintenance, pressure: () => noPressure };
 }
 
 /** Bugs that let one unhealthy node, or one broken link, degrade the whole cluster. */
@@ -23,6 +27,12 @@ export const diskHealthMutants: readonly Mutant[] = [
     about: "R36: a node keeps writing until its disk is completely full, and then exits",
     plan: withOneFullDisk,
     engine: (engine) => new ReportsEmptyDisk(engine),
+  },
+  {
+    name: "compaction-debt-ignored",
+    about: "R102: a node keeps writing to a stalled store, which blocks its event loop",
+    plan: withOneStalledStore,
+    base: (base) => new ReportsNoDebt(base),
   },
   {
     name: "nobody-passes-on",

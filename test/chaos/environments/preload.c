@@ -1,12 +1,14 @@
 /*
- * Preloaded into a node, this delays or skips its syncs and shifts its wall clock, according to the current content of
- * the file that KVORUM_FAULTS names.
+ * Preloaded into a node, this delays or skips its syncs, throttles its writes of tables and shifts its wall
+ * clock, according to the current content of the file that KVORUM_FAULTS names.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/time.h>
 #include <time.h>
@@ -17,6 +19,8 @@ struct faults {
   int64_t sync_delay_us;
   int64_t syncs_lie;
   int64_t wall_offset_us;
+  /* For each thread; 0 is unlimited. */
+  int64_t table_bytes_per_s;
 };
 
 static const volatile struct faults well;
@@ -40,6 +44,25 @@ static int hindered(const char *name, int file) {
 int fsync(int file) { return hindered("fsync", file); }
 
 int fdatasync(int file) { return hindered("fdatasync", file); }
+
+static int is_table(int file) {
+  char link[32], path[4096];
+  snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+  ssize_t length = readlink(link, path, sizeof path);
+  return length > 5 && (memcmp(path + length - 4, ".sst", 4) == 0 || memcmp(path + length - 5, ".blob", 5) == 0);
+}
+
+ssize_t write(int file, const void *bytes, size_t count) {
+  static ssize_t (*real)(int, const void *, size_t);
+  static __thread int64_t owed_bytes;
+  if (real == NULL) real = (ssize_t (*)(int, const void *, size_t))dlsym(RTLD_NEXT, "write");
+  if (faults->table_bytes_per_s > 0 && is_table(file)) {
+    /* Short sleeps, so that a new rate takes effect during a write. */
+    for (owed_bytes += count; owed_bytes > 0 && faults->table_bytes_per_s > 0; usleep(10000))
+      owed_bytes -= faults->table_bytes_per_s / 100;
+  }
+  return real(file, bytes, count);
+}
 
 int clock_gettime(clockid_t clock, struct timespec *now) {
   static int (*real)(clockid_t, struct timespec *);

@@ -6,7 +6,7 @@ import type { EnvironmentOptions } from "./environment.ts";
 import { run } from "./run.ts";
 
 /** Offsets in the control file. They must match preload.c. */
-const offsets = { syncDelayMicros: 0, syncsLie: 8, wallOffsetMicros: 16 } as const;
+const offsets = { syncDelayMicros: 0, syncsLie: 8, wallOffsetMicros: 16, tableBytesPerS: 24 } as const;
 
 /** Controls a library that is preloaded into one node and injects faults into its libc calls. */
 export class Preload {
@@ -35,7 +35,7 @@ export async function makePreloads({
   folder,
   names,
   defer,
-}: EnvironmentOptions): Promise<ReadonlyMap<string, Preload>> {
+}: Pick<EnvironmentOptions, "folder" | "names" | "defer">): Promise<ReadonlyMap<string, Preload>> {
   const library = join(folder, "preload.so");
   const source = join(root, "test/chaos/environments/preload.c");
   await run("cc", "-shared", "-fPIC", "-O2", "-Wall", "-o", library, source, "-ldl");
