@@ -79,6 +79,7 @@ export interface ShardOrders {
 export interface Capacity {
   readonly diskFreeBytes: number;
   readonly diskTotalBytes: number;
+  readonly diskMarginBytes?: number;
   /** The size of this node's data. */
   readonly bytes: number;
   readonly fsyncP99Ms: number;

@@ -83,6 +83,8 @@ export interface RangeSize {
 export interface DiskSpace {
   readonly freeBytes: number;
   readonly totalBytes: number;
+  /** The free space to keep for flushes and compactions (R36). Only RocksDB needs any. */
+  readonly marginBytes?: number;
 }
 
 /** The counters and the size of one cache. The counters start at zero when the engine opens. */

@@ -9,6 +9,7 @@ export { openStack, type StackParts } from "./assembly/stack.ts";
 export { CachedEngine } from "./cache/cached-engine.ts";
 export { Ballast, createBallast, releaseBallast } from "./disk/ballast.ts";
 export { measureDataDirectory } from "./disk/disk-usage.ts";
+export { raiseMarginLimit } from "./disk/margin-limit.ts";
 export { openFilesLimit, storeFilesMax } from "./disk/open-files.ts";
 export type { WritePressure } from "./engine.ts";
 export {

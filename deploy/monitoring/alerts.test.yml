@@ -349,6 +349,23 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: kvorum_storage_free_bytes{job="kvorum", instance="a"}
+        values: 100000-10x200
+      - series: kvorum_storage_low_space_bytes{job="kvorum", instance="a"}
+        values: 90000x200
+      - series: kvorum_process_uptime_seconds{job="kvorum", instance="a"}
+        values: 0+60x200
+    alert_rule_test:
+      - alertname: KvorumDiskFilling
+        eval_time: 3h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a }
+            exp_annotations:
+              summary: The disk of a will be full within a day.
+              runbook: docs/guides/monitoring.md#kvorumdiskfilling
+
+  - interval: 1m
+    input_series:
       - series: kvorum_storage_reclaimable_bytes{job="kvorum", instance="a"}
         values: 10x10 900x80
       - series: kvorum_storage_free_bytes{job="kvorum", instance="a"}

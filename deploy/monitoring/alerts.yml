@@ -172,7 +172,8 @@ groups:
           runbook: docs/guides/monitoring.md#kvorumdisklow
       - alert: KvorumDiskFilling
         expr: |
-          predict_linear(kvorum_storage_free_bytes{job=~".*kvorum.*"}[6h], 86400) < 0
+          predict_linear(kvorum_storage_free_bytes{job=~".*kvorum.*"}[6h], 86400)
+          < (kvorum_storage_low_space_bytes{job=~".*kvorum.*"} or 0 * kvorum_storage_free_bytes{job=~".*kvorum.*"})
           and kvorum_process_uptime_seconds{job=~".*kvorum.*"} > 3600
         for: 1h
         labels: { severity: warning }

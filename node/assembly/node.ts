@@ -322,11 +322,12 @@ export class AssembledNode {
   }
 
   #capacity(): ReturnType<PlacementDependencies["capacity"]> {
-    const { freeBytes, totalBytes } = this.engine.diskSpace();
+    const { freeBytes, totalBytes, marginBytes } = this.engine.diskSpace();
     const { row, block } = this.engine.caches.usage();
     return {
       diskFreeBytes: freeBytes,
       diskTotalBytes: totalBytes,
+      ...(marginBytes === undefined ? {} : { diskMarginBytes: marginBytes }),
       bytes: this.#storedBytes(),
       fsyncP99Ms: this.engine.syncP99Ms,
       ailment: this.host.ailment,

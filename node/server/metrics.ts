@@ -4,7 +4,7 @@
  */
 import { type ApiType, diskConditions, placementGroup } from "#proto";
 import type { MetricValues } from "#router/http";
-import { type CacheUsage, pressureOf } from "#storage";
+import { type CacheUsage, pressureOf, lowSpaceThresholdBytes } from "#storage";
 import type { AssembledNode, AssembledRouter } from "../mod.ts";
 
 export function transportValues({ mesh, rpc }: AssembledNode | AssembledRouter): MetricValues {
@@ -114,12 +114,14 @@ function storageValues({ disk, engine }: AssembledNode, memoryBytes: number): Me
   const { garbageBytes, compactions } = engine.maintenance.reclamation();
   const byCache = (field: keyof CacheUsage): Record<string, number> =>
     Object.fromEntries(caches.map(([cache, usage]) => [cache, usage[field]]));
+  const { freeBytes, totalBytes, marginBytes } = engine.diskSpace();
   return {
     kvorum_storage_syncs_total: engine.syncs,
     kvorum_storage_background_reads_total: engine.fetches.reads.background,
     kvorum_storage_blocking_reads_total: engine.fetches.reads.blocking,
     kvorum_storage_sync_p99_seconds: engine.syncP99Ms / 1000,
-    kvorum_storage_free_bytes: engine.diskSpace().freeBytes,
+    kvorum_storage_free_bytes: freeBytes,
+    kvorum_storage_low_space_bytes: lowSpaceThresholdBytes(totalBytes, marginBytes),
     kvorum_memory_budget_bytes: memoryBytes,
     kvorum_memory_index_bytes: indexes?.usedBytes ?? 0,
     kvorum_memory_index_limit_bytes: indexes?.limitBytes ?? 0,

@@ -14,6 +14,7 @@ import {
   measureDataDirectory,
   openDataDirectory,
   openFilesLimit,
+  raiseMarginLimit,
   releaseBallast,
   StorageError,
 } from "#storage";
@@ -54,7 +55,9 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
   await mkdir(dataDir, { recursive: true });
   await checkFormat(dataDir).catch(throwStorageError);
   await releaseBallast(dataDir, { logger });
-  const engine = await openDataDirectory(dataDir, { logger, clock, memoryBytes }).catch(throwStorageError);
+  const marginBytesMax = await raiseMarginLimit(dataDir, logger);
+  const storeOptions = { logger, clock, memoryBytes, marginBytesMax };
+  const engine = await openDataDirectory(dataDir, storeOptions).catch(throwStorageError);
   const ballast = new Ballast(dataDir, logger, memoryBytes);
   const closeStorage = async (): Promise<void> => {
     await Promise.all([engine.close(), ballast.close()]);

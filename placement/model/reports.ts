@@ -25,6 +25,7 @@ export interface ReportedNode {
   readonly clockOffsets: readonly number[];
   readonly diskFreeBytes: number;
   readonly diskTotalBytes: number;
+  readonly diskMarginBytes?: number | undefined;
   readonly bytes: number;
   readonly fsyncP99Ms: number;
   readonly ailment?: DiskCondition | undefined;
@@ -96,6 +97,7 @@ export class ReportStore {
       clockOffsets: [...(same?.clockOffsets ?? []), offset].slice(-clockSamples),
       diskFreeBytes: report.diskFreeBytes,
       diskTotalBytes: report.diskTotalBytes,
+      diskMarginBytes: report.diskMarginBytes,
       bytes: report.bytes,
       fsyncP99Ms: report.fsyncP99Ms,
       ailment: report.ailment,

@@ -17,11 +17,6 @@ import { Layout, type LayoutNode, type LayoutShard } from "./layout.ts";
 
 /** Background work leaves a shard alone for this long after a failed move. */
 const failureCooldownMs = 60_000;
-/**
- * Background work keeps this multiple of the low-space threshold free (R36), so that a replica that left a
- * full disk does not return at once.
- */
-const spareFactor = 2;
 
 /**
  * Builds the layout on which moves are planned.
@@ -44,7 +39,7 @@ export function buildLayout(
       ailment === undefined || (ailment === "slow_disk" && options.allowSlowDisks === true);
     const acceptsReplicas = node.usable && hasUsableDisk && !targets.has(node.row.id);
     const tier = tierOfNode(model.state, node.row.id);
-    return { ...layoutNode(node, options.background ? spareFactor : 1), acceptsReplicas, tier };
+    return { ...layoutNode(node, options.background), acceptsReplicas, tier };
   });
   const shards = [...model.shards.values()].map((shard): LayoutShard => {
     const free = options.background
@@ -63,12 +58,20 @@ export function buildLayout(
   return new Layout(nodes, shards);
 }
 
-function layoutNode({ row, reported }: NodeModel, spare: number): Omit<LayoutNode, "acceptsReplicas"> {
+function layoutNode(
+  { row, reported }: NodeModel,
+  isBackground: boolean,
+): Omit<LayoutNode, "acceptsReplicas"> {
+  const { diskFreeBytes = 0, diskTotalBytes = 0, diskMarginBytes = 0 } = reported ?? {};
+  const lowBytes = lowSpaceThresholdBytes(diskTotalBytes, diskMarginBytes);
+  // Background work stays this far above the threshold, so that a compaction does not make the disk low,
+  // and a replica that left a full disk does not return at once (R36).
+  const spareBytes = isBackground ? Math.max(lowSpaceThresholdBytes(diskTotalBytes), diskMarginBytes) : 0;
   return {
     id: row.id,
     weight: row.weight,
     labels: row.labels,
-    freeBytes: (reported?.diskFreeBytes ?? 0) - spare * lowSpaceThresholdBytes(reported?.diskTotalBytes ?? 0),
+    freeBytes: diskFreeBytes - lowBytes - spareBytes,
   };
 }
 

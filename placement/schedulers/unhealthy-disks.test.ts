@@ -114,6 +114,15 @@ describe("a nearly full disk (R36, R39)", () => {
     expect(evacuateFullDisks(clusterOf({ shards, ailments, operations }))).toHaveLength(want);
   });
 
+  it.each([
+    { name: "receives no replica close to its margin", diskMarginBytes: 10e9, want: [] },
+    { name: "receives one if its release reports no margin", diskMarginBytes: undefined, want: [3] },
+  ])("$name", ({ diskMarginBytes, want }) => {
+    const model = clusterOf({ shards: [{ id: 1, on: [1, 2, 9] }], nodes: 3 });
+    Object.assign(model.nodes.get(3)?.reported ?? {}, { diskFreeBytes: 25e9, diskMarginBytes });
+    expect(nodesTo(checkRepair(model))).toEqual(want);
+  });
+
   it("keeps its replicas if no other node can take them", () => {
     expect(evacuateFullDisks(clusterOf({ shards, ailments: { 1: "low_space" }, nodes: 3 }))).toEqual([]);
   });

@@ -136,6 +136,8 @@ const records = {
     cachedBytes: "uint?",
     /** The process is transferring its leaders, and then exits (R35). */
     isStopping: "flag",
+    /** The free space that the node keeps for flushes and compactions (R36). */
+    diskMarginBytes: "uint?",
   },
 
   MemberChange: { kind: "MemberChangeKind", id: "positive" },

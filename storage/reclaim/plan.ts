@@ -89,8 +89,8 @@ export function isDraining(
   const bytes = liveBytes(engine, [family]);
   const lostBytesMin = Math.max(drainingShare * liveBytesBefore, drainingGarbages * limits.garbageBytesMax);
   if (bytes <= limits.garbageBytesMax || liveBytesBefore - bytes < lostBytesMin) return false;
-  const { freeBytes, totalBytes } = engine.diskSpace();
-  return freeBytes > 2 * lowSpaceThresholdBytes(totalBytes);
+  const { freeBytes, totalBytes, marginBytes } = engine.diskSpace();
+  return freeBytes > 2 * lowSpaceThresholdBytes(totalBytes, marginBytes);
 }
 
 export interface Slice {
@@ -105,7 +105,7 @@ export interface Slice {
 /** Returns the first part of `range` that one call of `Maintenance.compact` should cover. */
 export function firstSlice(engine: Sizes, range: Range, limits: ReclaimLimits): Slice {
   const { family } = range;
-  const { freeBytes, totalBytes } = engine.diskSpace();
+  const { freeBytes, totalBytes, marginBytes = 0 } = engine.diskSpace();
   const lowBytes = lowSpaceThresholdBytes(totalBytes);
   const blobBytes = liveBlobBytes(engine, family);
   // A slice that is smaller than the blobs would move the same blobs again.
@@ -122,11 +122,14 @@ export function firstSlice(engine: Sizes, range: Range, limits: ReclaimLimits): 
   // Old files are deleted only after the new ones are complete. Half a slice covers the write buffers and the
   // range's ends.
   const writtenBytes = Math.min(liveBytes(engine), bytes + blobBytes + limits.sliceBytes / 2);
+  // The margin exists for compactions, so only a slice that exceeds it must leave it free.
+  const thresholdBytes =
+    writtenBytes > marginBytes ? lowSpaceThresholdBytes(totalBytes, marginBytes) : lowBytes;
   // A disk that is already low must get space back. An emptied range may therefore use all but the reserve,
   // and a store that is almost empty may use that too (R36).
   const isEmptied = sampledBytes(range) <= limits.garbageBytesMin;
-  const keptBytes = isEmptied ? reservedBytes(totalBytes) : lowBytes;
-  const marginBytes = Math.max(
+  const keptBytes = isEmptied ? reservedBytes(totalBytes) : thresholdBytes;
+  const spareBytes = Math.max(
     4 * limits.garbageBytesMin,
     writtenBytes <= limits.garbageBytesMax ? 0 : keptBytes,
   );
@@ -134,7 +137,7 @@ export function firstSlice(engine: Sizes, range: Range, limits: ReclaimLimits): 
     range: slice,
     rest: end === whole.end ? undefined : rangeOf(family, { ...whole, start: end }),
     liveBytes: bytes,
-    missingBytes: Math.max(0, Math.ceil(writtenBytes * estimateMargin + marginBytes - freeBytes)),
+    missingBytes: Math.max(0, Math.ceil(writtenBytes * estimateMargin + spareBytes - freeBytes)),
   };
 }
 

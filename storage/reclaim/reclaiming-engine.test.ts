@@ -276,3 +276,13 @@ it("joins a span of garbage with those that it covers", () => {
   map.add({ start: "a", end: "z", bytes: 2, cursors: 0 });
   expect(map.spans).toEqual([{ start: "a", end: "z", bytes: 3, cursors: 0 }]);
 });
+
+it("R36: a slice may use the margin of a low disk, unless it writes more than the margin", () => {
+  const { maintenance } = open(2000).engine;
+  const missingBytes = (marginBytes: number): number => {
+    const diskSpace = () => ({ totalBytes: 1_000_000, freeBytes: 300_000, marginBytes });
+    return firstSlice({ maintenance, diskSpace }, { family: "data", start: noBytes }, limits).missingBytes;
+  };
+  expect(missingBytes(200_000)).toBe(0);
+  expect(missingBytes(100_000)).toBeGreaterThan(0);
+});

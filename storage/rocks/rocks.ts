@@ -9,6 +9,7 @@ import { completeCreation } from "./rocks-creation.ts";
 import { RocksDatabase } from "./rocks-database.ts";
 import { RocksEngine } from "./rocks-engine.ts";
 import { RocksReader } from "./rocks-reader.ts";
+import { spaceReporter } from "./rocks-space.ts";
 import { SequenceFile } from "./sequence-file.ts";
 import { StoredSamples } from "./stored-samples.ts";
 
@@ -17,6 +18,8 @@ export interface RocksOptions {
   readonly clock: Clock;
   /** The memory budget of the process. The default suits tools that open a directory briefly. */
   readonly memoryBytes?: number;
+  /** The limit of `DiskSpace.marginBytes`. */
+  readonly marginBytesMax?: number;
 }
 
 /**
@@ -25,7 +28,10 @@ export interface RocksOptions {
  * @throws StorageError `locked` if another engine has it open, `truncated_recovery` if the node must be
  *   replaced, and `open_failed` otherwise
  */
-export function openRocks(dir: string, { logger, clock, memoryBytes }: RocksOptions): RocksEngine {
+export function openRocks(
+  dir: string,
+  { logger, clock, memoryBytes, marginBytesMax }: RocksOptions,
+): RocksEngine {
   const path = join(dir, "rocksdb");
   makeDirectory(path);
   if (memoryBytes !== undefined && memoryBytes < busyMemoryBytesMin)
@@ -40,16 +46,8 @@ export function openRocks(dir: string, { logger, clock, memoryBytes }: RocksOpti
     const stored = new StoredSamples(db);
     const blockCache = new RocksBlockCache(db, stored.samples, memoryBytes);
     const reader = new RocksReader(db, clock, readerThreads);
-    return new RocksEngine({
-      db,
-      reader,
-      blockCache,
-      stored,
-      sequence,
-      clock,
-      logger,
-      space: () => spaceOf(path),
-    });
+    const space = spaceReporter(db, { path, writeBufferBytes, marginBytesMax, logger });
+    return new RocksEngine({ db, reader, blockCache, stored, sequence, clock, logger, space });
   } catch (error) {
     db.close();
     throw error;

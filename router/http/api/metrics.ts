@@ -323,6 +323,10 @@ export const nodeMetrics = {
     help: "99th percentile of the duration of recent disk syncs.",
   },
   kvorum_storage_free_bytes: { type: "gauge", help: "Free space on the disk of the data directory." },
+  kvorum_storage_low_space_bytes: {
+    type: "gauge",
+    help: "The free space below which the disk has the condition low_space.",
+  },
   kvorum_memory_budget_bytes: {
     type: "gauge",
     help: "The memory budget of the node: --memory, or its default.",

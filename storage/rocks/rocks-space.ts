@@ -1,0 +1,39 @@
+import type { Logger } from "#runtime";
+import { spaceOf } from "../disk/file-system.ts";
+import type { DiskSpace } from "../engine.ts";
+import { neededMarginBytes } from "../limits/free-space.ts";
+import type { RocksDatabase } from "./rocks-database.ts";
+
+interface SpaceOptions {
+  readonly path: string;
+  readonly writeBufferBytes: number;
+  readonly marginBytesMax: number | undefined;
+  readonly logger: Logger;
+}
+
+/**
+ * Returns the function that reports a database's disk space, with the margin that its files need (R36). That
+ * function warns once if the margin is limited to less.
+ */
+export function spaceReporter(db: RocksDatabase, options: SpaceOptions): () => DiskSpace {
+  const { path, writeBufferBytes, marginBytesMax = Number.POSITIVE_INFINITY, logger } = options;
+  const sumOf = (property: string): number =>
+    Object.values(db.columns).reduce((sum, column) => sum + column.property(property), 0);
+  let hasWarned = false;
+  return () => {
+    const space = spaceOf(path);
+    if (!db.isOpen) return space;
+    const tableBytes = sumOf("rocksdb.live-sst-files-size");
+    const blobBytes = sumOf("rocksdb.live-blob-file-size");
+    const neededBytes = neededMarginBytes({ tableBytes, blobBytes, writeBufferBytes }, space.totalBytes);
+    const marginBytes = Math.min(neededBytes, marginBytesMax);
+    if (marginBytes < neededBytes && !hasWarned) {
+      hasWarned = true;
+      logger.warn(
+        { neededBytes, marginBytes, freeBytes: space.freeBytes },
+        "the free-space margin is smaller than compactions may need; enlarge the disk, and restart the node",
+      );
+    }
+    return { ...space, marginBytes };
+  };
+}
