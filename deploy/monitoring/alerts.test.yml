@@ -452,6 +452,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: kvorum_connections_rejected_total{job="kvorum", instance="a"}
+        values: 5x20 6x5
+    alert_rule_test:
+      - { alertname: KvorumConnectionsRejected, eval_time: 15m }
+      - alertname: KvorumConnectionsRejected
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a }
+            exp_annotations:
+              summary: a has too many connections, and rejects new ones.
+              runbook: docs/guides/monitoring.md#kvorumconnectionsrejected
+
+  - interval: 1m
+    input_series:
       # 30 days and an hour after the test's start.
       - series: kvorum_certificate_expiry_timestamp_seconds{job="kvorum", instance="a", file="tls_cert"}
         values: 2595600x90

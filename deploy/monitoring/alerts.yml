@@ -225,6 +225,12 @@ groups:
           runbook: docs/guides/monitoring.md#kvorumindexesoutgrowmemory
   - name: kvorum-certificates
     rules:
+      - alert: KvorumConnectionsRejected
+        expr: increase(kvorum_connections_rejected_total{job=~".*kvorum.*"}[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has too many connections, and rejects new ones."
+          runbook: docs/guides/monitoring.md#kvorumconnectionsrejected
       - alert: KvorumCertificateExpiring
         expr: kvorum_certificate_expiry_timestamp_seconds{job=~".*kvorum.*"} - time() < 30 * 86400
         for: 10m

@@ -22,7 +22,7 @@ import type { AssembledNode, AssembledRouter } from "../mod.ts";
 import { expiryValues } from "./certificate-expiry.ts";
 import { watchCredentials } from "./credential-watch.ts";
 import { type Credentials, reloadCredentials } from "./credentials.ts";
-import { nodeValues, tokenValues, transportValues } from "./metrics.ts";
+import { connectionValues, nodeValues, tokenValues, transportValues } from "./metrics.ts";
 import { monitorWithSlowLog } from "./monitor.ts";
 import { auditTokenReload } from "./token-changes.ts";
 
@@ -80,6 +80,7 @@ export async function startListeners(
     localView: ownView,
     collect: () => [
       transportValues(assembled),
+      connectionValues(connections),
       tokenValues(assembled),
       expiryValues(current.tls, options.natsAccess, clock.wallMicros() / 1000),
       ...ownValues(backend),

@@ -3,9 +3,17 @@
  * @module
  */
 import { type ApiType, diskConditions, placementGroup } from "#proto";
-import type { MetricValues } from "#router/http";
-import { type CacheUsage, pressureOf, lowSpaceThresholdBytes } from "#storage";
+import type { ConnectionLimit, MetricValues } from "#router/http";
+import { type CacheUsage, lowSpaceThresholdBytes, pressureOf } from "#storage";
 import type { AssembledNode, AssembledRouter } from "../mod.ts";
+
+export function connectionValues({ served, servedMax, rejected }: ConnectionLimit): MetricValues {
+  return {
+    kvorum_connections: served,
+    kvorum_connections_limit: servedMax,
+    kvorum_connections_rejected_total: rejected,
+  };
+}
 
 export function transportValues({ mesh, rpc }: AssembledNode | AssembledRouter): MetricValues {
   return {

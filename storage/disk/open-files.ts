@@ -12,7 +12,7 @@ const openFilesMax = 2 ** 21;
 /** The descriptors of a store beside those in RocksDB's cache of table and blob files. */
 const uncachedFiles = {
   journal: 32,
-  /** Each worker thread's event loop has four or five. */
+  /** Up to twelve reader threads, whose event loops have about four each. */
   workers: 48,
   /** WAL, manifest, directories, the outputs of compactions, and the files that iterators keep open. */
   rocksdb: 112,

@@ -22,7 +22,7 @@ const writeBufferBytesMax = 1024 * mebibyte;
 const indexes = { shareMax: 0.75, leftBytesMin: 20 * mebibyte };
 
 /** A reader thread takes about 10 MiB of the runtime's share, and reads one block at a time. */
-const readers = { budgetBytesEach: 96 * mebibyte, min: 2, max: 16 };
+const readers = { budgetBytesEach: 96 * mebibyte, min: 2, max: 12 };
 
 export interface MemoryPlan {
   /** The limit for the threads that read in the background. */

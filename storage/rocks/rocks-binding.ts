@@ -23,6 +23,8 @@ export interface NativeOptions {
   readonly maxWriteBufferNumber: number;
   readonly maxWriteBufferSizeToMaintain: number;
   readonly parallelismThreads: number;
+  /** For table and blob files together. */
+  readonly maxOpenFiles: number;
   readonly maxLogFileSize: number;
   readonly enableStats: boolean;
   readonly statsLevel: number;

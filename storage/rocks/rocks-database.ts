@@ -1,5 +1,6 @@
 import { realpathSync } from "node:fs";
 import { setImmediate as nextIteration } from "node:timers/promises";
+import { openFilesLimit, tableFilesMax } from "../disk/open-files.ts";
 import { byFamily, type Family } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { writeBufferBytesFor } from "../limits/memory-plan.ts";
@@ -193,6 +194,7 @@ export class RocksDatabase {
       maxWriteBufferSizeToMaintain: 1,
       // One flush and two compactions, so that a manual compaction does not hold up the automatic ones.
       parallelismThreads: 3,
+      maxOpenFiles: tableFilesMax(openFilesLimit()),
       maxLogFileSize: 2 ** 20,
       enableStats: true,
       statsLevel: this.#binding.stats.StatsLevel.ExceptHistogramOrTimers,

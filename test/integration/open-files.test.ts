@@ -1,11 +1,14 @@
 // @module-tag slow
+import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { expect, it } from "vitest";
+import { storeFilesMax } from "#storage";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";
 import { freePorts } from "../support/launcher/ports.ts";
+import { root } from "../support/launcher/root.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
 
@@ -84,6 +87,8 @@ it.each([
   const pages = await Promise.all(browsers.map((socket) => request(socket, get("/"))));
   expect(new Set(pages.map((page) => page.split("\r\n")[0]))).toEqual(new Set(["HTTP/1.1 200 OK"]));
   for (const round of [1, 2]) await writeAndCompact(server, round);
+  expect(await server.metric("kvorum_connections_limit")).toBe(limit);
+  expect(await server.metric("kvorum_connections_rejected_total")).toBeGreaterThan(connections - limit);
 
   for (const socket of sockets) socket.destroy();
   await until("Redis is served again", async () => (await requestOnce(redis, "PING\r\n")) === "+PONG\r\n");
@@ -92,4 +97,30 @@ it.each([
   expect(log).toContain(`this ${kind} accepts only ${limit} connections`);
   expect(log).toContain("too many connections");
   expect(await server.terminate()).toMatchObject({ code: 0 });
+});
+
+/** Each flush of a new last key leaves a table and a blob file, which no compaction merges. */
+const manyFilesProgram = `
+  import { readdirSync } from "node:fs";
+  import { promisify } from "node:util";
+  import { realClock, silentLogger } from "#runtime";
+  import { openRocks } from "#storage";
+  const dir = process.argv[1];
+  const engine = openRocks(dir, { logger: silentLogger, clock: realClock() });
+  for (let i = 1_000; i < 1_300; i++) {
+    const batch = engine.batch();
+    batch.put("data", Buffer.from(String(i)), Buffer.alloc(4096));
+    await promisify(engine.write.bind(engine))(batch, { sync: false });
+    await promisify(engine.maintenance.flush)();
+  }
+  engine.scan({ family: "data", start: Buffer.of() }, { limit: 300 });
+  console.log(JSON.stringify([dir + "/rocksdb", "/dev/fd"].map((path) => readdirSync(path).length)));
+  await engine.close();`;
+
+it("R41: a store with many table and blob files stays within its share of 1,024 open files", () => {
+  const command = [process.execPath, "--input-type=module", "-e", manyFilesProgram, scope.folder()];
+  const output = execFileSync("sh", [...prefix.slice(1), ...command], { cwd: root, encoding: "utf8" });
+  const [stored, open] = JSON.parse(output);
+  expect(stored).toBeGreaterThan(600);
+  expect(open).toBeLessThan(storeFilesMax(1024));
 });

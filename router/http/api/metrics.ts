@@ -30,6 +30,15 @@ export const commonMetrics = {
     type: "gauge",
     help: "Memory held for slow clients: large responses not yet read, and queued pipelined requests.",
   },
+  kvorum_connections: { type: "gauge", help: "Client connections on the HTTP, Consul and Redis ports." },
+  kvorum_connections_limit: {
+    type: "gauge",
+    help: "The connections that the limit on open files allows. One port accepts at most 10,000.",
+  },
+  kvorum_connections_rejected_total: {
+    type: "counter",
+    help: "Connections that were rejected because the process or a port had too many.",
+  },
   kvorum_certificate_expiry_timestamp_seconds: {
     type: "gauge",
     help: "Unix time at which a certificate or authority in use expires, by the setting that names its file.",
