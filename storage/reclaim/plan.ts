@@ -4,7 +4,7 @@
  */
 import { noBytes } from "#proto";
 import { type Engine, type Family, families, type Range } from "../engine.ts";
-import { lowSpaceThresholdBytes, reservedBytes } from "../limits/free-space.ts";
+import { freeSpaceLevelOf, lowSpaceThresholdBytes, reservedBytes } from "../limits/free-space.ts";
 import type { ReclaimLimits } from "../limits/reclaim.ts";
 import { rangeOf, type Span, spanOf } from "../rows/spans.ts";
 import { boundBytesMax, type Garbage, sumOf } from "./garbage-map.ts";
@@ -122,9 +122,11 @@ export function firstSlice(engine: Sizes, range: Range, limits: ReclaimLimits): 
   // Old files are deleted only after the new ones are complete. Half a slice covers the write buffers and the
   // range's ends.
   const writtenBytes = Math.min(liveBytes(engine), bytes + blobBytes + limits.sliceBytes / 2);
-  // The margin exists for compactions, so only a slice that exceeds it must leave it free.
-  const thresholdBytes =
-    writtenBytes > marginBytes ? lowSpaceThresholdBytes(totalBytes, marginBytes) : lowBytes;
+  // The margin exists for compactions. A larger slice must not make the disk low, but may run if it is low
+  // already, because nothing else would make it writable again.
+  const lowWithMarginBytes = lowSpaceThresholdBytes(totalBytes, marginBytes);
+  const isLow = freeSpaceLevelOf({ freeBytes, totalBytes, marginBytes }, "low") !== "enough";
+  const thresholdBytes = writtenBytes > marginBytes && !isLow ? lowWithMarginBytes : lowBytes;
   // A disk that is already low must get space back. An emptied range may therefore use all but the reserve,
   // and a store that is almost empty may use that too (R36).
   const isEmptied = sampledBytes(range) <= limits.garbageBytesMin;

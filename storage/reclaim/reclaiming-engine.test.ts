@@ -277,12 +277,13 @@ it("joins a span of garbage with those that it covers", () => {
   expect(map.spans).toEqual([{ start: "a", end: "z", bytes: 3, cursors: 0 }]);
 });
 
-it("R36: a slice may use the margin of a low disk, unless it writes more than the margin", () => {
+it("R36: a slice that exceeds the margin makes no disk low, but runs on one that is", () => {
   const { maintenance } = open(2000).engine;
   const missingBytes = (marginBytes: number): number => {
     const diskSpace = () => ({ totalBytes: 1_000_000, freeBytes: 300_000, marginBytes });
     return firstSlice({ maintenance, diskSpace }, { family: "data", start: noBytes }, limits).missingBytes;
   };
   expect(missingBytes(200_000)).toBe(0);
+  expect(missingBytes(140_000)).toBe(0);
   expect(missingBytes(100_000)).toBeGreaterThan(0);
 });

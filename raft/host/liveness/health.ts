@@ -136,7 +136,8 @@ export class Health {
   /** Debt that most peers have too is overload, which moving the leaders would not relieve. */
   #checkDebt(nowMs: number): void {
     const { pacedBytesPerSMin } = this.#limits;
-    const isLagging = this.writeBytesPerS < pacedBytesPerSMin && this.#liveness.mostAccept(pacedBytesPerSMin);
+    const isLagging =
+      this.writeBytesPerS < pacedBytesPerSMin && this.#liveness.mostAccept(pacedBytesPerSMin, this.#cold);
     this.#laggingSinceMs = isLagging ? (this.#laggingSinceMs ?? nowMs) : undefined;
     if (nowMs - (this.#laggingSinceMs ?? nowMs) >= slowTablesHeartbeats.after * this.#heartbeatMs)
       this.#slowTablesUntilMs = nowMs + slowTablesHeartbeats.lasts * this.#heartbeatMs;

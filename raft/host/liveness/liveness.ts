@@ -147,10 +147,15 @@ export class Liveness {
     return this.#writeRates.size > 0;
   }
 
-  /** Whether more than half of the live peers accept writes at this rate. */
-  mostAccept(bytesPerS: number): boolean {
-    const live = [...this.#peers].filter((node) => this.isLive(node));
-    return 2 * live.filter((node) => this.writeBytesPerS(node) >= bytesPerS).length > live.length;
+  /**
+   * Whether most live peers of one tier accept writes at this rate, and at most one does not. Two of them may
+   * share an overloaded shard with this node.
+   */
+  mostAccept(bytesPerS: number, ofCold: boolean): boolean {
+    const isOfTier = (node: NodeId): boolean => (this.#heartbeats.get(node)?.cold ?? false) === ofCold;
+    const live = [...this.#peers].filter((node) => this.isLive(node) && isOfTier(node));
+    const slow = live.filter((node) => this.writeBytesPerS(node) < bytesPerS).length;
+    return slow <= 1 && 2 * slow < live.length;
   }
 
   /** The sync latencies that the live peers of one tier have reported, in ms. */

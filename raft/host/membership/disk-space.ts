@@ -44,12 +44,13 @@ export class GroupDiskSpace {
   }
 
   /**
-   * The lowest rate among the live replicas of a group that this node leads. A follower that accepts almost
+   * The lowest rate among the live voters of a group that this node leads. A follower that accepts almost
    * nothing is left behind if faster ones form a quorum, so that one stuck disk does not stop the group.
    */
   writeLimitOf(group: Group): WriteLimit | undefined {
     let limit: WriteLimit | undefined;
-    for (const id of group.members.all()) {
+    // A learner takes a snapshot at its own rate, and no write waits for it.
+    for (const id of [...group.conf.voters, ...group.conf.outgoing]) {
       const node = group.members.nodeOf(id);
       if (node === undefined || !this.#liveness.isLive(node) || !this.#hasSpace(group, id)) continue;
       const bytesPerS = this.#rateOf(group, id);

@@ -225,8 +225,13 @@ export class SnapshotReceiver {
   }
 
   /** Runs on every tick, and acknowledges the chunks that the store had no room for. */
-  resume(): void {
-    for (const staging of this.#staging.values()) if (staging.acked < staging.next - 1) this.#ack(staging);
+  resume(nowMs: number): void {
+    for (const staging of this.#staging.values()) {
+      if (staging.acked >= staging.next - 1) continue;
+      // The sender is silent because its window is closed.
+      staging.aliveMs = nowMs;
+      this.#ack(staging);
+    }
   }
 
   /**
