@@ -75,6 +75,10 @@ export class ShardExpiry {
     return this.#mayLackTtls || this.#upcoming.nextMs < Number.POSITIVE_INFINITY;
   }
 
+  get needsShare(): boolean {
+    return this.#upcoming.needsShare;
+  }
+
   get #mayLackTtls(): boolean {
     return this.#hasInheritedEntries || this.#unread !== undefined;
   }
@@ -152,7 +156,7 @@ export class ShardExpiry {
       return "later";
     }
     if (this.#unread === undefined && this.#upcoming.evictedFromMs <= dueMs) this.rescan();
-    if (this.#unread !== undefined) return this.#readSlice(this.#unread, rowFetch);
+    if (this.#unread !== undefined) return this.#readSlice(this.#unread, rowFetch, dueMs);
     const { nextMs } = this.#upcoming;
     invariant(nextMs > dueMs, "the watermark is cleared only after every due key is handled (R26)");
     if (watermarkMs === 0) return nextMs === Number.POSITIVE_INFINITY ? "nothing" : "later";
@@ -209,13 +213,16 @@ export class ShardExpiry {
     return [...transactions.locks.holders].some(({ wallMicros }) => wallMicros / 1000 <= watermarkMs);
   }
 
-  #readSlice(range: Range, rowFetch: Fetch): "more" | typeof missed {
+  #readSlice(range: Range, rowFetch: Fetch, nowMs: number): "more" | typeof missed {
     const slice = readOrMiss(rowFetch, () =>
       scanTtlIndex(this.#engine, range, { limit: sliceRows, maxBytes: sliceBytes }),
     );
     if (slice === missed) return missed;
-    for (const { key, expiresMs } of slice.entries) this.ttlSet(key, expiresMs);
-    this.#unread = slice.rest;
+    const taken = this.#upcoming.fitting(slice.entries, nowMs);
+    for (const { key, expiresMs } of slice.entries.slice(0, taken)) this.ttlSet(key, expiresMs);
+    const next = slice.entries[taken]?.key;
+    this.#unread =
+      next === undefined ? slice.rest : ttlIndexRange({ ...this.#machine.currentDescriptor, start: next });
     return "more";
   }
 }

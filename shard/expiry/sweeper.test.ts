@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { type ExpireCommand, emptyTxn, encodeExpire, encodeTxn, encodeWatermark, type TxnOp } from "#proto";
 import type { GroupView } from "#raft/host";
 import { VirtualClock } from "#runtime";
@@ -34,7 +34,7 @@ class Scene extends ReplicaFixture {
   readonly sweeper: ExpirySweeper;
   #sequence = 0;
 
-  constructor() {
+  constructor(memoryBytes?: number) {
     super();
     const { time } = this;
     const engine: Pick<Engine, "getMany" | "scan" | "fetches"> = {
@@ -47,20 +47,25 @@ class Scene extends ReplicaFixture {
         return found;
       },
     };
-    this.sweeper = new ExpirySweeper(engine, time, {
-      expire: (_group, command, done) => {
-        if (this.closed) return done(undefined);
-        this.commands.push(command);
-        time.after(5, () => {
-          const [applied] = this.apply(this.time.wallMicros(), encodeExpire(command));
-          done((applied as ExpireApplied).expired);
-        });
+    this.sweeper = new ExpirySweeper(
+      engine,
+      time,
+      {
+        expire: (_group, command, done) => {
+          if (this.closed) return done(undefined);
+          this.commands.push(command);
+          time.after(5, () => {
+            const [applied] = this.apply(this.time.wallMicros(), encodeExpire(command));
+            done((applied as ExpireApplied).expired);
+          });
+        },
+        watermark: (_group, command, done) => {
+          if (this.closed) return done(undefined);
+          time.after(5, () => done(this.apply(time.wallMicros(), encodeWatermark(command))[0]?.clockMicros));
+        },
       },
-      watermark: (_group, command, done) => {
-        if (this.closed) return done(undefined);
-        time.after(5, () => done(this.apply(time.wallMicros(), encodeWatermark(command))[0]?.clockMicros));
-      },
-    });
+      memoryBytes,
+    );
     this.observer = this.sweeper;
     this.reload();
     this.sweeper.leadershipChanged(this.machine, leader);
@@ -224,4 +229,14 @@ it("R26: reads that need the watermark together share one entry, and its outcome
   raise(2_001);
   pending[1]?.(1);
   expect([pending.length, ...outcomes]).toEqual([2, "1000 false", "1001 false", "2000 true", "2001 true"]);
+});
+
+it("R102: with the least memory, one pass over the TTL index deletes all due keys", () => {
+  const s = new Scene(1);
+  const scan = vi.spyOn(s.engine, "scan");
+  for (let i = 0; i < 2_000; i++) s.put(`k${i}`, 1_000);
+  s.time.advance(30_000);
+  const { start } = ttlIndexRange(testDescriptor);
+  const passes = scan.mock.calls.filter(([range]) => Buffer.compare(range.start, start) === 0).length;
+  expect([s.left, passes]).toEqual([[0, 0], 2]);
 });

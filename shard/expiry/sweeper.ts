@@ -41,6 +41,8 @@ export class ExpirySweeper implements ShardObserver {
   /** The size of the forward jump that is being ignored. */
   #ignoredMs = 0;
   #expired = 0;
+  /** The shards among which the memory is divided. Those with few TTLs take nothing from the others. */
+  #sharingShards = 1;
 
   /** @param memoryBytes - for the upcoming expiries of all shards (R102) */
   constructor(
@@ -53,7 +55,7 @@ export class ExpirySweeper implements ShardObserver {
     this.#clock = clock;
     this.#timer = new EarliestTimer(clock, () => this.#poll());
     this.#log = log;
-    this.#shareBytes = () => shardShareBytes(memoryBytes, this.#active.size);
+    this.#shareBytes = () => shardShareBytes(memoryBytes, this.#sharingShards);
   }
 
   /** Keys that this node has deleted as leader since it started. */
@@ -140,6 +142,7 @@ export class ExpirySweeper implements ShardObserver {
   #work(startMs: number, wallMs: number): boolean {
     // For every shard in every slice: this must not queue behind the deletions of other shards.
     for (const shard of this.#active) shard.coverLag(wallMs);
+    this.#sharingShards = Math.max(1, [...this.#active].filter(({ needsShare }) => needsShare).length);
     let isMoreLeft = false;
     for (const shard of new Set([...this.#fetches.keys(), ...this.#active])) {
       if (this.#fetches.size === fetchesMax && !this.#fetches.has(shard)) break;

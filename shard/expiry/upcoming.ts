@@ -15,7 +15,7 @@ export function upcomingBytes(caches: Caches): number {
   return Math.max(nodeBytesMin, (row.capacityBytes + (block?.capacityBytes ?? 0)) / 8);
 }
 
-/** The share of `nodeBytes` for each of the shards that have TTLs. */
+/** The share of `nodeBytes` for each of the shards that need more than the least share. */
 export function shardShareBytes(nodeBytes: number, shards: number): number {
   return Math.min(shardBytesMax, Math.max(shardBytesMin, nodeBytes / shards));
 }
@@ -37,6 +37,11 @@ export class UpcomingExpiries {
     this.#bytesMax = bytesMax;
   }
 
+  /** Whether it holds more than the least share, or lacks keys. */
+  get needsShare(): boolean {
+    return this.#bytes > shardBytesMin || this.#evictedFromMs < Number.POSITIVE_INFINITY;
+  }
+
   /** Nothing expires before this. */
   get nextMs(): number {
     return Math.min(this.#earliestMs, this.#evictedFromMs);
@@ -45,6 +50,22 @@ export class UpcomingExpiries {
   /** From this time on, keys that are not cached may expire. */
   get evictedFromMs(): number {
     return this.#evictedFromMs;
+  }
+
+  /**
+   * How many of these index entries can be set without evicting a key that is due; at least one. The rest of
+   * a scan would otherwise be discarded, and the index be read again for every few keys.
+   */
+  fitting(
+    entries: readonly { readonly key: Uint8Array; readonly expiresMs: number }[],
+    nowMs: number,
+  ): number {
+    let freeBytes = this.#bytesMax() / 4;
+    for (const [at, { key, expiresMs }] of entries.entries()) {
+      if (expiresMs <= nowMs) freeBytes -= key.length + entryBytes;
+      if (freeBytes <= 0) return at + 1;
+    }
+    return entries.length;
   }
 
   /** Call before reading the whole TTL index into `set`. */
