@@ -118,7 +118,7 @@ interface GroupRequest extends BulkRequest {
  * @param done - called once for each operation, with its position in the batch
  */
 export function executeGroup(
-  { router, clock }: Omit<BulkAccess, "cache">,
+  { router, clock }: { readonly router: Pick<Router, "execute" | "stats">; readonly clock: Clock },
   { keyspace, ops, start, id: batchId, timeoutMs, attribution }: GroupRequest,
   done: (outcome: OpOutcome, position: number) => void,
 ): void {
@@ -139,8 +139,10 @@ export function executeGroup(
   if (ops.length === 1) return executeEach();
   const groupId = batchId && derivedIdempotencyKey(batchId, Buffer.from(`group ${start}`));
   router.execute(intentOf(ops, groupId), (outcome) => {
-    if (outcome.kind === "failed" && outcome.code === "cross_shard") executeEach();
-    else for (const i of ops.keys()) done(outcomeOfOp(outcome, i), start + i);
+    if (outcome.kind === "failed" && outcome.code === "cross_shard") return executeEach();
+    // Each operation counts as a write, as it does without groups.
+    router.stats.writes += ops.length - 1;
+    for (const i of ops.keys()) done(outcomeOfOp(outcome, i), start + i);
   });
 }
 

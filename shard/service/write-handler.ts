@@ -7,9 +7,11 @@ import {
   commandKey,
   commandKeyspace,
   commandStep,
+  commandTag,
   commandValueBytes,
   commandVersion,
   commandWindow,
+  decodedTxn,
   encodeIdempotencyLimits,
   type GroupId,
   hasClientIdentity,
@@ -86,6 +88,8 @@ interface PendingWrite {
   readonly number: number;
   /** Undefined until it has waited. */
   waits: Waits | undefined;
+  /** What it adds to the shard's load. */
+  count: number;
 }
 
 /** Validates, admits and proposes routers' writes on the leader (R12). `apply/write.ts` applies them. */
@@ -117,10 +121,11 @@ export class WriteHandler {
     const shard = this.#shards.find(requestedShard(message, start));
     if (shard?.machine.descriptor === undefined)
       return this.#reject({ responder, number }, this.#redirect(command));
-    const write = { command, shard, responder, number, waits: undefined };
+    const write = { command, shard, responder, number, waits: undefined, count: 1 };
     const result = this.#validate(write);
-    if (result !== undefined) this.#reject(write, result);
-    else if (releasesLocks(command)) this.#propose(write);
+    if (result !== undefined) return this.#reject(write, result);
+    write.count = countOf(command);
+    if (releasesLocks(command)) this.#propose(write);
     else this.#pace(write);
   }
 
@@ -265,7 +270,7 @@ export class WriteHandler {
     const { machine, load } = write.shard;
     const { result } = applied;
     let response = applied;
-    load.addWrite();
+    load.addWrite(write.count);
     load.sample.addWrite(write.command);
     if (result.kind === "locked") {
       this.#locking.stats.conflicts += 1;
@@ -371,4 +376,11 @@ function resultOf(outcome: Exclude<ProposeOutcome, { kind: "applied" }>): WriteR
     default:
       return notLeader(outcome.leaderNode);
   }
+}
+
+/** Each operation of a batch's group counts as a write, so that grouping hides no load from placement. */
+function countOf(command: Uint8Array): number {
+  if (commandTag(command) !== operationTags.txn || commandId(command).length === 0) return 1;
+  const { mode, then: ops } = decodedTxn(command);
+  return mode === "independent" ? ops.length : 1;
 }

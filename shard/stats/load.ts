@@ -48,8 +48,8 @@ export class ShardLoad {
     return this.#sample;
   }
 
-  addWrite(): void {
-    this.#currentSecond().writes += 1;
+  addWrite(count = 1): void {
+    this.#currentSecond().writes += count;
   }
 
   addRead(missedMemory: boolean): void {

@@ -25,12 +25,18 @@ async function mergeAll(kv: Kvorum): Promise<void> {
 it("putMany and deleteMany take one command per shard, and an invalid value fails alone", async () => {
   await using cluster = await startTestCluster({ nodes: 1, shards: 4 });
   const kv = cluster.client();
-  const commands = async (): Promise<number> =>
+  await kv.admin.changeKeyspace("default", { history_ms: 3_600_000 });
+  await cluster.advance("3s");
+  const writes = async (): Promise<number> =>
     Number(/^kvorum_router_writes_total (\d+)/m.exec(await get(cluster, "/metrics"))?.[1]);
-  const before = await commands();
+  const before = await writes();
   await kv.putMany([...entries(100, "v"), ["é", "v"], [Uint8Array.of(0xff), "v"]]);
   expect(await kv.deleteMany(new Map(entries(120, "")).keys())).toEqual({ deleted: 100 });
-  expect((await commands()) - before).toBe(8);
+  expect((await writes()) - before).toBe(222);
+  // The keys of a command share its commit time.
+  const { items } = JSON.parse(await get(cluster, "/v1/history?prefix=k&limit=1000"));
+  expect(items).toHaveLength(200);
+  expect(new Set(items.map(({ time }: { time: string }) => time)).size).toBeLessThanOrEqual(8);
 
   await kv.admin.changeSettings({ max_value_bytes: 1_024 });
   await cluster.advance("2s");

@@ -33,7 +33,7 @@ const operationsMax = 1_000;
 const readBytesMax = 16 * 1024 * 1024;
 
 export interface BatchOptions {
-  readonly router: Pick<Router, "read" | "execute" | "clusterVersion" | "largeReads">;
+  readonly router: Pick<Router, "read" | "execute" | "clusterVersion" | "largeReads" | "stats">;
   readonly cache: Pick<RouteCache, "keyspace" | "lookup">;
   readonly nodeName: NodeName;
   readonly clock: Clock;

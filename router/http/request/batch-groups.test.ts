@@ -25,6 +25,7 @@ it.each<[string, string, Operation]>([
   ["1.1", "different key", put("a")],
   ["2", "without a lease", put("b", { lease: "0" })],
   ["2", "or deletes", { name: "get", op: { kind: "get", key: Buffer.of(1) } }],
+  ["2", "only puts or only deletes", { name: "delete", op: { kind: "delete", key: Buffer.of(1) } }],
   ["2", "ops[1] is invalid: no access", { name: "put", op: new Problem("forbidden", "no access") }],
   ["2", "1048576 bytes", put("b", { value: Buffer.alloc(2 ** 20) })],
 ])("R12: rejects groups=%s: %s", (sizes, reason, second) => {

@@ -51,6 +51,9 @@ export function readGroups(text: string, operations: readonly Operation[]): read
   let start = 0;
   for (const size of sizes) {
     const ops = all.slice(start, start + size);
+    // A full keyspace rejects a whole command that has a put, and must still accept deletes.
+    if (ops.some(({ kind }) => kind !== ops[0]?.kind))
+      throw badParameter("groups", "a group has only puts or only deletes");
     const bytes = ops.reduce((sum, op) => sum + op.key.length + (op.kind === "put" ? op.value.length : 0), 0);
     if (size > 1 && bytes > groupBytesMax)
       throw badParameter("groups", `a group can have at most ${groupBytesMax} bytes of keys and values`);
