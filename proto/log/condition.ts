@@ -32,6 +32,9 @@ export function conditionField(condition: Condition | undefined): unknown {
 export function optionalCondition(f: FieldReader): { condition?: Condition } {
   const fields = f.optional((r) => r.list((raw) => raw));
   if (fields === undefined) return {};
+  // `if_revision` has this form, and so has every key that a restore loads.
+  const only = fields.length === 2 && fields[1] === null ? readSide(fields[0]) : undefined;
+  if (only !== undefined) return { condition: { match: only } };
   const latest = fields[2];
   const isTime = typeof latest === "number" && Number.isSafeInteger(latest) && latest >= 0;
   const [match, noneMatch] = (isTime ? fields.slice(0, 2) : fields).map(readSide);

@@ -284,13 +284,16 @@ function touchFields(op: TouchOp, key: Uint8Array): readonly unknown[] {
   return [tags.extendedTouch, key, lifetimeFields(lifetime), op.ifEnding ?? null, op.ifMoved ?? null];
 }
 
-/** Most puts have neither a condition nor a lease, and need no second object. */
+/** A spread that adds a field would give each put a hidden class of its own, which slows all its readers. */
 function readPut(f: FieldReader, key: Uint8Array): PutOp {
   const value = f.bytes();
   const contentType = readType(f);
-  const plain: PutOp = { kind: "put", key, value, contentType, lifetime: lifetimeOf(f.optional(readTtl)) };
+  const lifetime = lifetimeOf(f.optional(readTtl));
   const { condition } = optionalCondition(f);
-  const put = condition === undefined ? plain : { ...plain, condition };
+  const put: PutOp =
+    condition === undefined
+      ? { kind: "put", key, value, contentType, lifetime }
+      : { kind: "put", key, value, contentType, lifetime, condition };
   const lease = f.optional(readLease);
   if (lease === undefined) return put;
   return f.boolean() ? { ...put, lease, outlivesLease: true } : { ...put, lease };
@@ -382,7 +385,8 @@ function readKey(f: FieldReader): Uint8Array {
 
 function readType(f: FieldReader): string {
   const type = f.text();
-  if (Buffer.byteLength(type) <= contentTypeBytesMax) return type;
+  // UTF-8 takes at most three bytes for a code unit.
+  if (3 * type.length <= contentTypeBytesMax || Buffer.byteLength(type) <= contentTypeBytesMax) return type;
   throw new ProtocolError("transaction: the content type is too long");
 }
 
