@@ -56,7 +56,11 @@ function setUp(shard = { descriptor, bytes: 1, keys: 1 }): {
   const shards = {
     descriptorOf: () => shard.descriptor,
     frozenOf: () => undefined,
-    suggestSplit: () => ({ kind: "blocked" as const, reason: "" }),
+    suggestSplit: (
+      _group: number,
+      _request: unknown,
+      done: (result: { kind: "blocked"; reason: string }) => void,
+    ) => done({ kind: "blocked", reason: "" }),
     statsOf: () => ({ ...shard }),
     ratesOf: () => undefined,
   };

@@ -170,7 +170,8 @@ export class IdempotencyRecords {
     shard: ShardDescriptor,
     entry: { readonly records: number; readonly micros: number; readonly ages: boolean },
   ): void {
-    const dueRows = this.#dueRows + entry.records * this.#recentRowsPerRecord + (entry.ages ? rowsPerMinute : 0);
+    const dueRows =
+      this.#dueRows + entry.records * this.#recentRowsPerRecord + (entry.ages ? rowsPerMinute : 0);
     if (dueRows < sliceRowsMin) return;
     const { keepMs, keepPerShard } = this.#limits;
     if (
