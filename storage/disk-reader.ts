@@ -2,7 +2,7 @@
  * What a base engine offers for reads in the background. Keys are texts, as `keyText` returns them.
  * @module
  */
-import type { Family, Rows } from "./engine.ts";
+import type { Family, Range, Rows, ScanOptions } from "./engine.ts";
 import type { missed } from "./fetch.ts";
 
 export interface KeyRead {
@@ -32,10 +32,10 @@ export type DiskRead = KeyRead | RangeRead;
 export type JobDone = (results: readonly Rows[] | Error) => void;
 
 export interface DiskReader {
-  /** Reads a row if that needs no I/O. */
+  /** Reads a row, unless that is likely to wait for the disk. */
   peek(family: Family, key: Uint8Array): Uint8Array | undefined | typeof missed;
-  /** False if a scan may run on the caller's thread. */
-  scanMayWait(): boolean;
+  /** The same for a scan. */
+  peekRange(range: Range, options: ScanOptions): Rows | typeof missed;
   /**
    * The number of reads for the next job, of `queued` that wait.
    * @returns 0 while all threads are busy. `retry` then runs if a new one starts.

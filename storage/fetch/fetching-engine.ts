@@ -75,7 +75,8 @@ export class FetchingEngine extends EngineWrapper {
     const { current, misses, reads } = this.#context;
     const { family } = range;
     const ranges = this.#held.rangesOf(current, family);
-    if (ranges === undefined && !this.#reader.scanMayWait()) return this.inner.scan(range, options);
+    const inMemory = ranges === undefined ? this.#reader.peekRange(range, options) : missed;
+    if (inMemory !== missed) return inMemory;
     const { start, end } = spanOf(range);
     const { limit, maxBytes = Number.POSITIVE_INFINITY, reverse = false } = options;
     if (!(limit > 0) || start >= end) return { rows: [], finished: limit > 0 };

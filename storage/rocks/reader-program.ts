@@ -15,6 +15,7 @@ export interface ReaderSetup {
   readonly path: string;
   readonly options: NativeOptions;
   readonly openEnd: string;
+  readonly waitMsMin: number;
   /** A request ends with the row that reaches this time or size, so that others get their turn. */
   readonly requestMsMax: number;
   readonly requestBytesMax: number;
@@ -31,8 +32,8 @@ export type ReaderRequest =
   | { readonly kind: "stop" };
 
 /**
- * The message of an error, or `f32 duration in ms | results`. A result is its fields, each `i32 length |
- * bytes`, and then `i32 -1` if it is finished or `i32 -2` if not. Numbers are little-endian.
+ * The message of an error, or `f32 duration in ms | i32 waits | results`. A result is its fields, each `i32
+ * length | bytes`, and then `i32 -1` if it is finished or `i32 -2` if not. Numbers are little-endian.
  */
 export type ReaderResponse = string | ArrayBuffer;
 
@@ -51,6 +52,9 @@ export function serveReads(port: MessagePort, binding: Binding, setup: ReaderSet
   let response = Buffer.allocUnsafeSlow(2 * setup.requestBytesMax);
   let responseBytes = 0;
   let startMs = 0;
+  /** The end of the latest call into the library. */
+  let lastMs = 0;
+  let waits = 0;
 
   function columnOf(family: Family): NativeColumn {
     const open = columns.get(family);
@@ -64,8 +68,14 @@ export function serveReads(port: MessagePort, binding: Binding, setup: ReaderSet
     return column;
   }
 
+  function noteCall(): void {
+    const nowMs = performance.now();
+    if (nowMs - lastMs >= setup.waitMsMin) waits += 1;
+    lastMs = nowMs;
+  }
+
   function isSpent(): boolean {
-    return responseBytes >= setup.requestBytesMax || performance.now() - startMs >= setup.requestMsMax;
+    return responseBytes >= setup.requestBytesMax || lastMs - startMs >= setup.requestMsMax;
   }
 
   /** Leaves space for the end of the result. */
@@ -83,6 +93,7 @@ export function serveReads(port: MessagePort, binding: Binding, setup: ReaderSet
 
   function readKey({ family, key }: KeyRead): void {
     const found = columnOf(family).getSync(Buffer.from(key, "latin1"), 0);
+    noteCall();
     if (typeof found === "number") addField(values, found);
     else if (found !== undefined) addField(found, found.length);
     endResult(true);
@@ -99,6 +110,7 @@ export function serveReads(port: MessagePort, binding: Binding, setup: ReaderSet
   /** @returns the size of the row; undefined at the end */
   function readRow(iterator: NativeIterator): number | undefined {
     const row = iterator.next();
+    noteCall();
     if (typeof row !== "number")
       return addField(row.key, row.key.length) + addField(row.value, row.value.length);
     if (row !== constants.ITERATOR_RESULT_FAST) return undefined;
@@ -156,13 +168,16 @@ export function serveReads(port: MessagePort, binding: Binding, setup: ReaderSet
 
   port.on("message", (request: ReaderRequest) => {
     startMs = performance.now();
-    responseBytes = 4;
+    lastMs = startMs;
+    waits = 0;
+    responseBytes = 8;
     try {
       serve(request);
     } catch (error) {
       return port.postMessage((error as Error).message);
     }
     response.writeFloatLE(performance.now() - startMs, 0);
+    response.writeInt32LE(waits, 4);
     const sent = Buffer.allocUnsafeSlow(responseBytes);
     response.copy(sent, 0, 0, responseBytes);
     port.postMessage(sent.buffer, [sent.buffer as ArrayBuffer]);

@@ -11,8 +11,15 @@ const program = `
   const { parentPort, workerData } = require("node:worker_threads");
   (${serveReads})(parentPort, require(workerData.library), workerData);`;
 
+export interface RequestCost {
+  readonly tookMs: number;
+  /** The calls into the library that have probably waited for the disk. */
+  readonly waits: number;
+  readonly bytes: number;
+}
+
 /** The fields are views of one response, so a caller that keeps one for long must copy it. */
-type Done = (results: readonly Rows[] | StorageError, tookMs: number) => void;
+type Done = (results: readonly Rows[] | StorageError, cost: RequestCost) => void;
 
 /** A worker thread that reads the database of the main thread. It keeps the process alive only while busy. */
 export class ReaderThread {
@@ -57,16 +64,24 @@ export class ReaderThread {
   #onResponse(response: ReaderResponse): void {
     const done = this.#pending.shift() as Done;
     if (typeof response === "string")
-      return done(new StorageError("read_failed", `rows could not be read: ${response}`), 0);
+      return done(new StorageError("read_failed", `rows could not be read: ${response}`), {
+        tookMs: 0,
+        waits: 0,
+        bytes: 0,
+      });
     const bytes = Buffer.from(response);
-    done(resultsOf(bytes), bytes.readFloatLE(0));
+    done(resultsOf(bytes), {
+      tookMs: bytes.readFloatLE(0),
+      waits: bytes.readInt32LE(4),
+      bytes: bytes.length,
+    });
   }
 }
 
 function resultsOf(response: Buffer): Rows[] {
   const results: Rows[] = [];
   let rows: Uint8Array[] = [];
-  for (let at = 4; at < response.length; ) {
+  for (let at = 8; at < response.length; ) {
     const length = response.readInt32LE(at);
     at += 4;
     if (length >= 0) {

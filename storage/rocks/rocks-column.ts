@@ -1,5 +1,5 @@
 import { invariant } from "#runtime";
-import type { Range } from "../engine.ts";
+import type { Range, Rows, ScanOptions } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { missed } from "../fetch.ts";
 import type { Binding, NativeColumn, NativeIterator } from "./rocks-binding.ts";
@@ -96,10 +96,32 @@ export class RocksColumn {
   }
 
   /**
+   * Like `Engine.scan`.
+   * @param mayContinue - called between two rows; false ends the scan early
+   * @throws StorageError `read_failed`
+   */
+  scan(range: Omit<Range, "family">, options: ScanOptions, mayContinue?: () => boolean): Rows {
+    const { limit, maxBytes = Number.POSITIVE_INFINITY, reverse = false } = options;
+    if (!(limit > 0)) return { rows: [], finished: false };
+    const iterator = this.iterate(range, { reverse, fillCache: true });
+    if (iterator === undefined) return { rows: [], finished: true };
+    try {
+      return this.read(iterator, limit, maxBytes, mayContinue);
+    } finally {
+      iterator.return();
+    }
+  }
+
+  /**
    * Reads up to `limit` rows, ending with the row that reaches `maxBytes`.
    * @throws StorageError `read_failed`
    */
-  read(iterator: NativeIterator, limit: number, maxBytes: number): { rows: Uint8Array[]; finished: boolean } {
+  read(
+    iterator: NativeIterator,
+    limit: number,
+    maxBytes: number,
+    mayContinue?: () => boolean,
+  ): { rows: Uint8Array[]; finished: boolean } {
     const isShared = this.#binding.constants.ITERATOR_RESULT_FAST;
     const rows: Uint8Array[] = [];
     let bytes = 0;
@@ -112,7 +134,7 @@ export class RocksColumn {
           typeof next === "number" ? copyOf(this.#values, this.#lengths[1] as number) : next.value;
         rows.push(key, value);
         bytes += key.length + value.length;
-      } while (rows.length < 2 * limit && bytes < maxBytes);
+      } while (rows.length < 2 * limit && bytes < maxBytes && mayContinue?.() !== false);
     } catch (error) {
       throw new StorageError("read_failed", "a range could not be read", error);
     }

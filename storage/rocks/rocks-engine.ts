@@ -117,16 +117,7 @@ export class RocksEngine implements Engine {
 
   scan(range: Range, options: ScanOptions): Rows {
     this.#mustNotBeClosed();
-    const { limit, maxBytes = Number.POSITIVE_INFINITY, reverse = false } = options;
-    if (!(limit > 0)) return { rows: [], finished: false };
-    const column = this.#columns[range.family];
-    const iterator = column.iterate(range, { reverse, fillCache: true });
-    if (iterator === undefined) return { rows: [], finished: true };
-    try {
-      return column.read(iterator, limit, maxBytes);
-    } finally {
-      iterator.return();
-    }
+    return this.#columns[range.family].scan(range, options);
   }
 
   cursor(ranges: readonly Range[], opened?: () => void): RangeCursor {

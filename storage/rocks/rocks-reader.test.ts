@@ -26,6 +26,8 @@ let engine: FetchingEngine;
 
 function open() {
   base = openRocks(dir, options);
+  // The files are in the page cache, so the main thread would read them itself.
+  Object.defineProperty(base.reader.speed, "isFast", { value: false });
   engine = new FetchingEngine(base, { ...options, reader: base.reader, limits: fetchLimits });
 }
 

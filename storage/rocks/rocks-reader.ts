@@ -1,9 +1,10 @@
 import { type Clock, invariant } from "#runtime";
 import type { DiskRead, DiskReader, JobDone } from "../disk-reader.ts";
-import { type Family, families } from "../engine.ts";
-import type { missed } from "../fetch.ts";
+import { type Family, families, type Range, type Rows, type ScanOptions } from "../engine.ts";
+import { missed } from "../fetch.ts";
 import { openEnd } from "../rows/spans.ts";
-import { ReaderThread } from "./reader-thread.ts";
+import { ReadSpeed, waitMsMin } from "./read-speed.ts";
+import { ReaderThread, type RequestCost } from "./reader-thread.ts";
 import type { RocksDatabase } from "./rocks-database.ts";
 
 /**
@@ -13,10 +14,10 @@ import type { RocksDatabase } from "./rocks-database.ts";
 const cachedFileBytesMax = 8 * 2 ** 20;
 const measureFilesEveryMs = 100;
 const requestLimits = { requestMsMax: 10, requestBytesMax: 512 * 1024 };
-/** A job costs about 30 µs of CPU, so reads share one unless that delays them by more than this. */
-const jobMs = 1;
+/** A job wakes two threads, which costs more CPU than several reads, so it takes reads for this long. */
+const jobMs = 4;
 /** A thread is idle until the main thread has seen its response, so a backlog gets longer jobs. */
-const backlogJobMs = 4;
+const backlogJobMs = 8;
 const jobReadsMax = 256;
 /** The weight of the latest job in the mean duration of a read. */
 const latestJobWeight = 0.1;
@@ -26,6 +27,7 @@ const latestJobWeight = 0.1;
  * libuv's four threads with the journal's syncs, and cannot scan (ADR 83).
  */
 export class RocksReader implements DiskReader {
+  readonly speed: ReadSpeed = new ReadSpeed();
   readonly #db: RocksDatabase;
   readonly #clock: Clock;
   readonly #threadsMax: number;
@@ -35,7 +37,7 @@ export class RocksReader implements DiskReader {
   #isStarting = false;
   /** The callback of the last `jobSize` that found no free thread. */
   #retry: (() => void) | undefined;
-  #meanReadMs = jobMs;
+  #meanReadMs = 1;
   #files = { bytes: 0, atMs: Number.NEGATIVE_INFINITY };
   #cursors = 0;
 
@@ -46,21 +48,48 @@ export class RocksReader implements DiskReader {
   }
 
   peek(family: Family, key: Uint8Array): Uint8Array | undefined | typeof missed {
-    return this.#db.columns[family].peek(key);
+    const column = this.#db.columns[family];
+    const cached = column.peek(key);
+    if (cached !== missed || !this.speed.isFast) return cached;
+    const startMs = this.#clock.nowMs();
+    const value = column.get(key);
+    this.speed.noteCall(this.#clock.nowMs() - startMs);
+    this.speed.noteReads(1, value?.length ?? 0);
+    return value;
   }
 
-  scanMayWait(): boolean {
+  peekRange(range: Range, options: ScanOptions): Rows | typeof missed {
+    const column = this.#db.columns[range.family];
+    if (this.#isSmall()) return column.scan(range, options);
+    if (!this.speed.isFast) return missed;
+    let lastMs = this.#clock.nowMs();
+    const isStillFast = (): boolean => {
+      const nowMs = this.#clock.nowMs();
+      this.speed.noteCall(nowMs - lastMs);
+      lastMs = nowMs;
+      return this.speed.isFast;
+    };
+    const page = column.scan(range, options, isStillFast);
+    if (!isStillFast()) return missed;
+    this.speed.noteReads(
+      1,
+      page.rows.reduce((bytes, { length }) => bytes + length, 0),
+    );
+    return page;
+  }
+
+  #isSmall(): boolean {
     const nowMs = this.#clock.nowMs();
     if (nowMs - this.#files.atMs >= measureFilesEveryMs) {
       const bytes = families.reduce((sum, family) => sum + this.#db.columns[family].fileBytes, 0);
       this.#files = { bytes, atMs: nowMs };
     }
-    return this.#files.bytes > cachedFileBytesMax;
+    return this.#files.bytes <= cachedFileBytesMax;
   }
 
   jobSize(queued: number, retry: () => void): number {
     const readsPerMs = 1 / this.#meanReadMs;
-    const isNeeded = this.#free.length === this.#threads.length || queued >= jobMs * readsPerMs;
+    const isNeeded = this.#free.length === this.#threads.length || queued >= readsPerMs;
     const mayGrow = !this.#isStarting && this.#threads.length < this.#threadsMax;
     if (isNeeded && mayGrow && !this.#free.some(({ isIdle }) => isIdle)) this.#addThread();
     if (this.#free.length === 0) {
@@ -75,12 +104,17 @@ export class RocksReader implements DiskReader {
     const idleAt = this.#free.findLastIndex(({ isIdle }) => isIdle);
     const [thread] = this.#free.splice(Math.max(0, idleAt), 1);
     invariant(thread !== undefined, "a job starts only if a thread is free");
-    thread.send({ kind: "read", reads }, (results, tookMs) => {
+    thread.send({ kind: "read", reads }, (results, cost) => {
       this.#free.push(thread);
-      if (!(results instanceof Error))
-        this.#meanReadMs += latestJobWeight * (tookMs / results.length - this.#meanReadMs);
+      if (!(results instanceof Error)) this.#noteJob(results.length, cost);
       done(results);
     });
+  }
+
+  #noteJob(reads: number, { tookMs, waits, bytes }: RequestCost): void {
+    this.#meanReadMs += latestJobWeight * (tookMs / reads - this.#meanReadMs);
+    this.speed.noteWaits(waits);
+    this.speed.noteReads(reads, bytes);
   }
 
   /** Chooses the thread of a new cursor, and a number for it. An iterator cannot change threads. */
@@ -99,7 +133,7 @@ export class RocksReader implements DiskReader {
 
   /** The thread counts as busy until it has responded to an empty job, so no read waits for its start. */
   #addThread(): void {
-    const thread = new ReaderThread({ ...this.#db.sharing, ...requestLimits, openEnd });
+    const thread = new ReaderThread({ ...this.#db.sharing, ...requestLimits, openEnd, waitMsMin });
     this.#threads.push(thread);
     this.#isStarting = true;
     thread.send({ kind: "read", reads: [] }, () => {

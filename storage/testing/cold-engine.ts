@@ -1,6 +1,6 @@
 import { type Clock, type Random, silentLogger } from "#runtime";
 import type { DiskRead, DiskReader, JobDone } from "../disk-reader.ts";
-import type { Engine, Family, Range, RangeCursor, Rows } from "../engine.ts";
+import type { Engine, Family, Range, RangeCursor, Rows, ScanOptions } from "../engine.ts";
 import { EngineWrapper } from "../engine-wrapper.ts";
 import { FetchingEngine } from "../fetch/fetching-engine.ts";
 import { missed } from "../fetch.ts";
@@ -47,8 +47,8 @@ export class ColdEngine extends EngineWrapper implements DiskReader {
     return this.#isCold(hashOfKey(key, 0, key.length)) ? missed : this.get(family, key);
   }
 
-  scanMayWait(): boolean {
-    return this.#isCold(0);
+  peekRange(range: Range, options: ScanOptions): Rows | typeof missed {
+    return this.#isCold(0) ? missed : this.scan(range, options);
   }
 
   #isCold(hash: number): boolean {

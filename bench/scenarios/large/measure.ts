@@ -78,9 +78,11 @@ async function measureDataSet(
     }
     // The first workload also has to warm the code that all calls share.
     const warmUpMs = 1000 * (rows.length === 1 ? run.largeWarmUpSeconds : run.warmUpSeconds);
-    await Promise.all(subjects.map((subject) => meter(subject, () => call(subject, name, warmUpMs))));
     const forMs = 1000 * run.largeSeconds * (name === "bystander" ? bystanderFactor : 1);
     for (const disk of run.largeDisks) {
+      // A node runs other code on a slow disk, and starts its reader threads.
+      for (const subject of subjects) subject.disk.setDelays(diskDelays[disk]);
+      await Promise.all(subjects.map((subject) => meter(subject, () => call(subject, name, warmUpMs))));
       const cell = { name, disk, turns: run.largeTurns };
       rows.push(await compare(run, subjects, cell, (subject) => call(subject, name, forMs)));
     }

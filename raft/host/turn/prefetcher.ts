@@ -85,7 +85,7 @@ export class Prefetcher {
       this.#completed.set(group, prefetch);
       group.backlog.resume();
       scheduler.enqueue(group);
-      scheduler.schedule();
+      scheduler.scheduleWrites();
     });
   }
 }
