@@ -21,7 +21,7 @@ const goalBytesMax = 2 ** 20;
 const stallPollMs = 20;
 /** The limit for the backlog of a stall, as a multiple of `stateLagBytes`: at most 16 MiB. */
 const backlogInLags = 4;
-/** The pause between the steps towards a goal while rows are held back, when a step may achieve nothing. */
+/** The least pause between steps while rows are held back, when a step may achieve nothing. */
 const heldStepMs = 1;
 
 /** A request to write rows to the base without the usual lag. */
@@ -157,7 +157,8 @@ export class WriteBehind {
 
   #stepAfter(delayMs: number): void {
     if (this.#stopped) return;
-    this.#cancelStep ??= this.#clock.after(delayMs, () => {
+    const pauseMs = Math.max(delayMs, this.#holds.length > 0 ? heldStepMs : 0);
+    this.#cancelStep ??= this.#clock.after(pauseMs, () => {
       this.#cancelStep = undefined;
       this.step();
     });
@@ -175,7 +176,7 @@ export class WriteBehind {
     if (goal === undefined || this.#stopped) return;
     if (journal.durable < goal.position || journal.awaitsRecord) {
       if (journal.isIdle) journal.flush();
-    } else if (!this.#syncing) this.#stepAfter(this.#holds.length > 0 ? heldStepMs : 0);
+    } else if (!this.#syncing) this.#stepAfter(0);
   }
 
   #isFirstGoalReached(): boolean {
