@@ -1,7 +1,7 @@
 // Prepares a fresh machine: installs the npm packages and nats-server, and builds. It imports only Node's own
 // modules, because no package is installed yet, and returns quickly when everything is in place.
 //   node scripts/setup.mjs           all steps
-//   node scripts/setup.mjs test      the same, and Chromium for the browser tests
+//   node scripts/setup.mjs test      the same, and a C compiler and Chromium for the tests
 //   node scripts/setup.mjs packages  only the npm packages
 //   node scripts/setup.mjs build     the packages and the build (the simulator needs no nats-server)
 //   node scripts/setup.mjs prepare   the same, as npm's hook: makes the checkout installable
@@ -13,6 +13,7 @@ import { build } from "./setup/build.mjs";
 import {
   checkNode,
   installBrowser,
+  installCompiler,
   installFromConda,
   installFromDebian,
   installPackages,
@@ -35,7 +36,10 @@ try {
     if (mode !== "packages" && !build(root))
       throw new SetupError("the build failed: see the compiler's errors above");
     // After the build, so that the other tests can run if this fails.
-    if (mode === "test") await installBrowser();
+    if (mode === "test") {
+      await installCompiler();
+      await installBrowser();
+    }
     // npm skips RocksDB's package when it installs a tarball on Node 20, so the tarball carries this
     // platform's library.
     if (mode === "prepare")

@@ -4,6 +4,7 @@ import { join, resolve } from "node:path";
 import { createInterface } from "node:readline/promises";
 import {
   chromium,
+  compiler,
   debianPackages,
   isYes,
   natsServer,
@@ -85,6 +86,11 @@ export function installServer() {
 export function installBrowser() {
   const names = ["chromium", "chromium-browser", "google-chrome"];
   return install(chromium, () => process.env["KVORUM_TEST_CHROMIUM"] ?? names.map(findProgram).find(Boolean));
+}
+
+/** On Linux, tests slow a disk through a library that they compile. */
+export async function installCompiler() {
+  if (process.platform === "linux") await install(compiler, () => findProgram("cc"));
 }
 
 /** @param {string[]} packages - by their names in Debian */

@@ -82,6 +82,9 @@ export const chromium = {
   notFrom: ["brew"],
 };
 
+/** @type {Program} */
+export const compiler = { name: "gcc", byHand: "install a C compiler as cc", notFrom: ["brew"] };
+
 /**
  * The package managers, with the arguments that install a package.
  * @type {ReadonlyArray<{ program: string, needsRoot: boolean, update?: string[], install: string[] }>}

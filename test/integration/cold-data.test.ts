@@ -73,7 +73,7 @@ beforeAll(async () => {
   disk.setDelays({ readMs: 1, syncMs: 0 });
 });
 
-it.each(Object.entries(operations))(
+it.runIf(process.platform === "linux").each(Object.entries(operations))(
   "R101: the main thread reads almost no table for: %s",
   async (prefix, run) => {
     const before = disk.tableReads();
