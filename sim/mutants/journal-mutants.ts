@@ -1,3 +1,4 @@
+import { metaTags } from "#proto";
 import type { Batch, Engine, Family, Range, Rows, ScanOptions } from "#storage";
 import { EngineWrapper } from "#storage";
 import { noCalls } from "../plan.ts";
@@ -35,7 +36,7 @@ class GetsFromBase extends EngineWrapper {
   }
 }
 
-/** Like `GetsFromBase`, for all scans outside the Raft log. */
+/** Like `GetsFromBase`, for all scans but those of the Raft log and of placement's state. */
 class ScansBase extends EngineWrapper {
   readonly #base: Engine;
 
@@ -45,7 +46,10 @@ class ScansBase extends EngineWrapper {
   }
 
   override scan(range: Range, options: ScanOptions): Rows {
-    return range.family === "raft" ? super.scan(range, options) : this.#base.scan(range, options);
+    const isPlacement = range.family === "meta" && range.start[0] === metaTags.placement;
+    return range.family === "raft" || isPlacement
+      ? super.scan(range, options)
+      : this.#base.scan(range, options);
   }
 }
 
