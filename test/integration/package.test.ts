@@ -115,7 +115,7 @@ describe("the package as it is packed", () => {
     const support =
       /fixture|harness|\brig\b|fuzz(?!y)|mutants|conformance|\.test\.|^dist\/test\/|\/testing\//;
     // `kvorum/testing` runs on the simulated disk and network.
-    const simulated = /^dist\/(storage|transport)\/testing\/(mod|memory-\w+|sim-network)\.js$/;
+    const simulated = /^dist\/(storage|transport)\/testing\/(mod|memory-\w+|cold-engine|sim-network)\.js$/;
     expect(filesOf("kvorum").filter((path) => support.test(path) && !simulated.test(path))).toEqual([]);
     expect(filesOf("kvorum")).toContain("dist/sim/kit/mod.js");
   });
