@@ -204,10 +204,9 @@ async function writeQueue(kv: Kvorum): Promise<void> {
   await mails.add("active", { id: "active" });
   const stop = new AbortController();
   const options = { signal: stop.signal, ttl: "1h", concurrency: 2, onError: () => {} } as const;
-  void mails.work(
-    ({ id }) => (id === "failed" ? Promise.reject(new Error("no route")) : new Promise(() => {})),
-    options,
-  );
+  // The queue stores the stack, and a real one names the directories of the recording machine.
+  const error = Object.assign(new Error("no route"), { stack: "Error: no route\n    at send (mail.js:1:1)" });
+  void mails.work(({ id }) => (id === "failed" ? Promise.reject(error) : new Promise(() => {})), options);
   await until("the worker has taken both jobs", async () => {
     const { active, failed } = await mails.counts();
     return active === 1 && failed === 1;
