@@ -11,7 +11,6 @@ export { Ballast, createBallast, releaseBallast } from "./disk/ballast.ts";
 export { measureDataDirectory } from "./disk/disk-usage.ts";
 export { raiseMarginLimit } from "./disk/margin-limit.ts";
 export { openFilesLimit, storeFilesMax } from "./disk/open-files.ts";
-export type { WritePressure } from "./engine.ts";
 export {
   type Batch,
   type Caches,
@@ -28,6 +27,7 @@ export {
   type RangeCursor,
   type Rows,
   type ScanOptions,
+  type WritePressure,
 } from "./engine.ts";
 export { EngineWrapper } from "./engine-wrapper.ts";
 export { StorageError } from "./errors.ts";

@@ -41,11 +41,8 @@ export class RocksBlockCache implements BlockCache {
   }
 
   indexMemory(): IndexMemory {
-    const columns = this.#db.isOpen ? Object.values(this.#db.columns) : [];
-    const usedBytes = columns.reduce(
-      (sum, column) => sum + column.property("rocksdb.estimate-table-readers-mem"),
-      this.#samples.heapBytes,
-    );
+    const tableBytes = this.#db.isOpen ? this.#db.sumOf("rocksdb.estimate-table-readers-mem") : 0;
+    const usedBytes = tableBytes + this.#samples.heapBytes;
     return { usedBytes, limitBytes: planMemory(this.#memoryBytes).indexBytesMax };
   }
 

@@ -90,6 +90,11 @@ export class RocksDatabase {
     return this.#failure !== undefined;
   }
 
+  /** The sum of a numeric property of RocksDB over all families. The database must be open. */
+  sumOf(property: string): number {
+    return Object.values(this.columns).reduce((sum, column) => sum + column.property(property), 0);
+  }
+
   /** The current size of the write buffer, for all families together. */
   get writeBufferBytes(): number {
     return this.#writeBufferBytes;

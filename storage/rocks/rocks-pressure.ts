@@ -43,12 +43,12 @@ export class RocksPressure {
       ...all.map(({ native }) => Number(native.getDBProperty("rocksdb.num-files-at-level0"))),
     );
     // Only a write starts a flush, so a large buffer must not stop writes before one has started.
-    const buffersBytes = sealedBuffers === 0 ? [] : each("rocksdb.cur-size-all-mem-tables");
+    const buffersBytes = sealedBuffers === 0 ? 0 : this.#db.sumOf("rocksdb.cur-size-all-mem-tables");
     const debtShare = debtShareOf({
       // Each sealed buffer becomes a file, even without further writes.
       level0Files: level0Files + sealedBuffers,
       pendingBytes,
-      unflushed: buffersBytes.reduce((sum, bytes) => sum + bytes, 0) / writeBufferBytes,
+      unflushed: buffersBytes / writeBufferBytes,
       sealedBuffers,
     });
     const bytesPerS = writeRateOf(debtShare, writeBufferBytes);

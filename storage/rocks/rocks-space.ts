@@ -17,14 +17,12 @@ interface SpaceOptions {
  */
 export function spaceReporter(db: RocksDatabase, options: SpaceOptions): () => DiskSpace {
   const { path, writeBufferBytes, marginBytesMax = Number.POSITIVE_INFINITY, logger } = options;
-  const sumOf = (property: string): number =>
-    Object.values(db.columns).reduce((sum, column) => sum + column.property(property), 0);
   let hasWarned = false;
   return () => {
     const space = spaceOf(path);
     if (!db.isOpen) return space;
-    const tableBytes = sumOf("rocksdb.live-sst-files-size");
-    const blobBytes = sumOf("rocksdb.live-blob-file-size");
+    const tableBytes = db.sumOf("rocksdb.live-sst-files-size");
+    const blobBytes = db.sumOf("rocksdb.live-blob-file-size");
     const neededBytes = neededMarginBytes({ tableBytes, blobBytes, writeBufferBytes }, space.totalBytes);
     const marginBytes = Math.min(neededBytes, marginBytesMax);
     if (marginBytes < neededBytes && !hasWarned) {

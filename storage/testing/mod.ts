@@ -5,7 +5,6 @@
  */
 
 export { ColdEngine, type ColdReads, openCold } from "./cold-engine.ts";
-export type { SlowTables } from "./memory-disk.ts";
-export { type CrashOptions, MemoryDisk } from "./memory-disk.ts";
+export { type CrashOptions, MemoryDisk, type SlowTables } from "./memory-disk.ts";
 export { openMemory } from "./memory-engine.ts";
 export { MemoryFiles } from "./memory-files.ts";

@@ -66,7 +66,7 @@ export class Ticks {
       this.#parts;
     const nowMs = clock.nowMs();
     sender.tick();
-    this.#parts.receiver.resume(this.#parts.clock.nowMs());
+    this.#parts.receiver.resume(nowMs);
     if (health.check()) {
       // Notify peers at once; otherwise they could transfer leaderships back.
       heartbeats.refresh();
