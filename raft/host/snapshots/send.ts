@@ -35,8 +35,9 @@ interface Sending {
   checksum: number;
   ended: boolean;
   unsent: Unsent | "reading" | undefined;
-  /** Send time of each message, by sequence number, in monotonic ms. */
-  readonly sentAtMs: number[];
+  /** The send time in monotonic ms, and the size, of each message after `acked`. */
+  readonly inFlight: { readonly sentAtMs: number; readonly bytes: number }[];
+  ackedBytes: number;
   /** The shortest round-trip time so far. */
   fastestMs: number;
   /** Monotonic ms of the last sign of progress. */
@@ -99,6 +100,14 @@ export class SnapshotSender {
     return this.#sending.size;
   }
 
+  /** What the receivers of a group's running streams have stored: its rows, and a few bytes for each. */
+  bytesAcknowledged(group: GroupId): number {
+    let bytes = 0;
+    for (const sending of this.#sending.values())
+      if (sending.group.group === group) bytes += sending.ackedBytes;
+    return bytes;
+  }
+
   /** Starts a stream for the core's snapshot message, replacing any stream to the same replica. */
   begin(group: Group, node: NodeId, message: Message): void {
     const { core } = group;
@@ -127,7 +136,8 @@ export class SnapshotSender {
       checksum: 0,
       ended: false,
       unsent: undefined,
-      sentAtMs: [],
+      inFlight: [],
+      ackedBytes: 0,
       fastestMs: Number.POSITIVE_INFINITY,
       aliveMs: this.#clock.nowMs(),
     };
@@ -152,8 +162,7 @@ export class SnapshotSender {
     if (sending === undefined) return;
     sending.aliveMs = this.#clock.nowMs();
     if (message.kind === "ack") {
-      this.#noteDelay(sending, message.sequence);
-      sending.acked = Math.max(sending.acked, message.sequence);
+      this.#acknowledge(sending, message.sequence);
       this.#pump(sending);
       return;
     }
@@ -167,10 +176,13 @@ export class SnapshotSender {
     this.#finished(sending.group, sending.to, message.kind === "done");
   }
 
-  #noteDelay(sending: Sending, sequence: number): void {
-    const sentAtMs = sending.sentAtMs[sequence];
-    if (sentAtMs === undefined || sequence <= sending.acked) return;
-    const tookMs = this.#clock.nowMs() - sentAtMs;
+  #acknowledge(sending: Sending, sequence: number): void {
+    const acknowledged = sending.inFlight.splice(0, sequence - sending.acked);
+    const last = acknowledged.at(-1);
+    if (last === undefined) return;
+    sending.acked += acknowledged.length;
+    for (const { bytes } of acknowledged) sending.ackedBytes += bytes;
+    const tookMs = this.#clock.nowMs() - last.sentAtMs;
     sending.fastestMs = Math.min(sending.fastestMs, tookMs);
     this.#limiter.acknowledged(tookMs - sending.fastestMs);
   }
@@ -233,7 +245,7 @@ export class SnapshotSender {
         return;
       }
       sending.unsent = undefined;
-      sending.sentAtMs[sending.sequence] = this.#clock.nowMs();
+      sending.inFlight.push({ sentAtMs: this.#clock.nowMs(), bytes: bytes.length });
       sending.sequence += 1;
       sending.ended = isEnd;
       this.#limiter.spend(bytes.length);
