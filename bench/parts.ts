@@ -12,6 +12,7 @@ import { measureOperations } from "./scenarios/operations/measure.ts";
 import { operationsReport } from "./scenarios/operations/report.ts";
 import { measureQueues, queueReport } from "./scenarios/queue/measure.ts";
 import { measureRedis, type RedisTarget, redisReport } from "./scenarios/redis.ts";
+import { measureReplace } from "./scenarios/replace/measure.ts";
 import { measureReshape } from "./scenarios/reshape/measure.ts";
 import { reshapeReport } from "./scenarios/reshape/report.ts";
 import { measureFullNode } from "./scenarios/rows/full-node.ts";
@@ -150,6 +151,8 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<string>>> = 
   opening: measureOpenings,
 
   "full-node": measureFullNode,
+
+  replace: measureReplace,
 };
 
 function timed(run: Run): Run & ThroughputOptions {

@@ -1,7 +1,7 @@
 /** The run of one part, and the clusters that it starts. @module */
 import { rmSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { Scope } from "#test/support";
+import { root, Scope } from "#test/support";
 import type { Contender, Entrant } from "./scenarios/client/application.ts";
 import { etcdVersion, startEtcd } from "./servers/etcd.ts";
 import { type Kvorum, type KvorumOptions, startKvorum } from "./servers/kvorum.ts";
@@ -37,6 +37,12 @@ export function entrantsOf({ systems, layouts, baseline }: Run): readonly Entran
   if (baseline === undefined) return entrants;
   const client = resolve(baseline, "dist/client/mod.js");
   return [...entrants, ...layouts.map((layout): Entrant => ({ name: "baseline", layout, client }))];
+}
+
+/** The built checkouts by name: this one, and that of `--baseline`. */
+export function checkoutsOf({ baseline }: Run): ReadonlyMap<string, string> {
+  const checkouts = new Map([["kvorum", root]]);
+  return baseline === undefined ? checkouts : checkouts.set("baseline", resolve(baseline));
 }
 
 export async function startContenders(run: Run): Promise<readonly Contender[]> {

@@ -15,6 +15,7 @@ import {
 } from "./scenarios/large/cases.ts";
 import { recordsMax } from "./scenarios/large/records.ts";
 import { type RowName, rowNames } from "./scenarios/operations/rows.ts";
+import { type ReplaceCase, replaceCases } from "./scenarios/replace/cases.ts";
 import { type StartRow, startRows } from "./scenarios/start/rows.ts";
 import { type Layout, layouts } from "./servers/kvorum.ts";
 
@@ -39,7 +40,7 @@ export const partNames = [
   "reshape",
 ] as const;
 /** These run only if `--only` names them, and only print their results. */
-const largePartNames = ["large", "opening", "full-node"] as const;
+const largePartNames = ["large", "opening", "full-node", "replace"] as const;
 export type PartName = (typeof partNames)[number] | (typeof largePartNames)[number];
 const allPartNames: readonly PartName[] = [...partNames, ...largePartNames];
 
@@ -113,6 +114,12 @@ export interface Settings {
   readonly openingRows: readonly number[];
   readonly fullNodeRows: number;
   readonly fullNodeSeconds: number;
+  readonly replaceCases: readonly ReplaceCase[];
+  readonly replaceKeys: number;
+  readonly replaceValueBytes: number;
+  readonly replaceRate: number;
+  readonly replaceWarmUpSeconds: number;
+  readonly replaceQuietSeconds: number;
   readonly rowsMemoryMib: number;
   /** The directory for filled stores that outlast the run. */
   readonly keepStores?: string;
@@ -164,7 +171,7 @@ function withPeerOptions(command: Command): Command {
   return command
     .option("--systems <NAMES>", `${compared}: any of ${systems.join(", ")}`, someOf(systems), systems)
     .option("--layouts <NAMES>", `${compared}: any of ${layouts.join(", ")}`, someOf(layouts), layouts)
-    .option("--baseline <DIR>", `${compared}, large, opening: a built checkout to compare with`)
+    .option("--baseline <DIR>", `${compared}, large, opening, replace: a built checkout to compare with`)
     .option("--sync-delay-ms <N>", `${compared}: delay added to every disk sync`, positive, 0)
     .option("--service-rates <N,…>", "service: mean calls per second", counts, [100, 1_000])
     .option("--service-warm-up-seconds <N>", "service: warm-up of each system at each rate", positive, 20)
@@ -192,7 +199,8 @@ function withPeerOptions(command: Command): Command {
 
 function withLargeOptions(command: Command): Command {
   const anyOf = (names: readonly string[]): string => `large: any of ${names.join(", ")}`;
-  const filled = "opening, full-node";
+  const filled = "opening, full-node, replace";
+  const cases = `replace: any of ${replaceCases.join(", ")}`;
   return command
     .option("--large-stores <NAMES>", anyOf(storeNames), someOf(storeNames), storeNames)
     .option("--large-disks <NAMES>", anyOf(diskNames), someOf(diskNames), diskNames)
@@ -207,6 +215,12 @@ function withLargeOptions(command: Command): Command {
     .option("--opening-rows <N,…>", "opening: one store for each count", counts, [3_000_000, 30_000_000])
     .option("--full-node-rows <N>", "full-node: number of rows", atMost(recordsMax), 100_000_000)
     .option("--full-node-seconds <N>", "full-node: length of YCSB B", positive, 60)
+    .option("--replace-cases <NAMES>", cases, someOf(replaceCases), replaceCases)
+    .option("--replace-keys <N>", "replace: number of keys", atMost(recordsMax), 2_000_000)
+    .option("--replace-value-bytes <N>", "replace: value size", count, 128)
+    .option("--replace-rate <N>", "replace: the service's calls per second", count, 500)
+    .option("--replace-warm-up-seconds <N>", "replace: warm-up of the service", positive, 20)
+    .option("--replace-quiet-seconds <N>", "replace: the service alone, after the warm-up", positive, 10)
     .option("--rows-memory-mib <N>", `${filled}: the memory budget`, count, 1_024)
     .option("--keep-stores <DIR>", `${filled}: keep the filled stores here, and reuse them`)
     .option("--fill-only", `${filled}: fill the stores, and measure nothing`, false);

@@ -1,7 +1,14 @@
 /** Gives the default keyspace the shards that it would have after growing. @module */
 import type { Kvorum } from "#client";
 import { until } from "#test/support";
-import { recordKey } from "./records.ts";
+import { recordBytes, recordKey } from "./records.ts";
+
+/** Shards that split at the default of 256 MiB hold between half of that and all of it. */
+const shardBytes = 176 * 2 ** 20;
+
+export function grownShardCount(records: number, valueBytes: number): number {
+  return Math.ceil((records * recordBytes(valueBytes)) / shardBytes);
+}
 
 /** Splits a range keyspace of one shard, so that each shard will hold as many records. */
 export async function splitEvenly({ admin }: Kvorum, records: number, shards: number): Promise<void> {

@@ -10,15 +10,13 @@ import { peakBytes } from "../../servers/proc.ts";
 import { urlOf } from "../../servers/served.ts";
 import { diskDelays } from "../large/cases.ts";
 import { meter, type Turn } from "../large/meter.ts";
-import { recordBytes, recordKey } from "../large/records.ts";
+import { recordKey } from "../large/records.ts";
 import { describeTurns } from "../large/report.ts";
-import { splitEvenly } from "../large/shards.ts";
+import { grownShardCount, splitEvenly } from "../large/shards.ts";
 import { type LargeApplication, startApplication } from "../large/subject.ts";
-import { filledOnce, rowValueBytes, runStoreJob } from "./store.ts";
+import { defaultKeyspaceId, filledOnce, rowValueBytes, runStoreJob } from "./store.ts";
 
 const mebibyte = 2 ** 20;
-/** Shards that split at the default of 256 MiB hold between half of that and all of it. */
-const shardBytes = 176 * mebibyte;
 const turnCount = 6;
 const restartMsMax = 300_000;
 
@@ -83,17 +81,11 @@ async function startNode(
 async function fill(run: Run, directory: string): Promise<void> {
   const { fullNodeRows: rows, rowsMemoryMib: memoryMib } = run;
   const { kv } = await startNode(run, directory);
-  await splitEvenly(kv, rows, shardsFor(rows));
-  // The default keyspace is the first, so its serial is also its id.
-  const keyspace = (await kv.admin.listKeyspaces()).find(({ name }) => name === "default")?.serial;
-  if (keyspace === undefined) throw new Error("the node has no default keyspace");
+  await splitEvenly(kv, rows, grownShardCount(rows, rowValueBytes));
+  const fill = { keyspace: await defaultKeyspaceId(kv), rows, valueBytes: rowValueBytes };
   await run.scope.end();
   const store = join(directory, "data/n1");
-  await runStoreJob(run, { checkout: root, directory: store, memoryMib, fill: { keyspace, rows } });
-}
-
-function shardsFor(rows: number): number {
-  return Math.ceil((rows * recordBytes(rowValueBytes)) / shardBytes);
+  await runStoreJob(run, { checkout: root, directory: store, memoryMib, fill });
 }
 
 /** Waits until placement lists the process that runs now, which must descend from this run's supervisor. */
@@ -122,7 +114,7 @@ async function crashUnderWrites(
   const peak = peakBytes(pid);
   process.kill(pid, "SIGKILL");
   const killedMs = performance.now();
-  const shards = shardsFor(run.fullNodeRows);
+  const shards = grownShardCount(run.fullNodeRows, rowValueBytes);
   const probes = Array.from({ length: shards }, (_, at) =>
     recordKey(Math.floor((at * run.fullNodeRows) / shards)),
   );

@@ -10,11 +10,11 @@ import { promisify } from "node:util";
 import { realClock, seededRandom, silentLogger } from "#runtime";
 import type * as Storage from "#storage";
 import { recordKey, valueSource } from "../large/records.ts";
-import { type Footprint, rowValueBytes, type StoreJob } from "./store.ts";
+import type { Fill, Footprint, StoreJob } from "./store.ts";
 
-const batchRows = 1_000;
+const batchValueBytes = 100_000;
 /** A sync lets the event loop run, which the engine's background work needs. */
-const syncEveryRows = 100_000;
+const syncEveryBatches = 100;
 const progressEveryRows = 5_000_000;
 /** The rows share this many values, too many for two in a block to be equal. */
 const valueCount = 10_007;
@@ -28,11 +28,12 @@ function open(): Storage.Engine {
 }
 
 /** Writes in key order, so that compactions move tables instead of rewriting them. */
-async function fill(keyspace: number, rows: number): Promise<void> {
+async function fill({ keyspace, rows, valueBytes }: Fill): Promise<void> {
   // A static import would add this build's module to the heap of another build.
   const { dataKey, encodeValueRow } = await import("#proto");
   const random = seededRandom("rows");
-  const drawValue = valueSource(rowValueBytes);
+  const drawValue = valueSource(valueBytes);
+  const batchRows = Math.ceil(batchValueBytes / valueBytes);
   const values = Array.from({ length: valueCount }, () =>
     encodeValueRow({ revision: 1, contentType: "", value: Buffer.from(drawValue(random)) }),
   );
@@ -46,7 +47,7 @@ async function fill(keyspace: number, rows: number): Promise<void> {
         dataKey(keyspace, Buffer.from(recordKey(row))),
         values[row % valueCount] as Uint8Array,
       );
-    await write(batch, { sync: row % syncEveryRows === 0 });
+    await write(batch, { sync: row % (syncEveryBatches * batchRows) === 0 });
     if (row % progressEveryRows === 0) process.stderr.write(`${job.directory}: ${row} of ${rows} rows\n`);
   }
   await promisify(engine.maintenance.flush)();
@@ -75,4 +76,4 @@ async function measureOpening(): Promise<Footprint> {
 }
 
 if (job.fill === undefined) process.stdout.write(JSON.stringify(await measureOpening()));
-else await fill(job.fill.keyspace, job.fill.rows);
+else await fill(job.fill);

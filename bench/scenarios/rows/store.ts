@@ -4,9 +4,16 @@ import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import type { Kvorum } from "#client";
 import type { Run } from "../../run.ts";
 
 export const rowValueBytes = 100;
+
+export interface Fill {
+  readonly keyspace: number;
+  readonly rows: number;
+  readonly valueBytes: number;
+}
 
 export interface StoreJob {
   /** The built checkout whose storage module does the job. */
@@ -14,7 +21,7 @@ export interface StoreJob {
   readonly directory: string;
   readonly memoryMib: number;
   /** Without this, the job opens the store and prints its `Footprint`. */
-  readonly fill?: { readonly keyspace: number; readonly rows: number };
+  readonly fill?: Fill;
 }
 
 /** What a process needs to open a store. */
@@ -24,6 +31,13 @@ export interface Footprint {
   readonly residentBytes: number;
   readonly cpuUs: number;
   readonly estimatedRows: number;
+}
+
+/** The default keyspace is the first, so its serial is also its id. */
+export async function defaultKeyspaceId({ admin }: Kvorum): Promise<number> {
+  const id = (await admin.listKeyspaces()).find(({ name }) => name === "default")?.serial;
+  if (id === undefined) throw new Error("the cluster has no default keyspace");
+  return id;
 }
 
 /** @returns the job's output */

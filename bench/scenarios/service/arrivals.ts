@@ -19,15 +19,17 @@ export interface Traffic {
 const putShare = 0.2;
 
 /** A Poisson process: exponential gaps, with each call's kind, client and key drawn independently. */
-export function drawArrivals(traffic: Traffic, random: Random): readonly Arrival[] {
+export function* streamArrivals(traffic: Traffic, random: Random): Generator<Arrival> {
   const { perSecond, durationMs, clients, keys } = traffic;
   const gapMs = (): number => (-Math.log((1 + random.below(2 ** 30)) / 2 ** 30) * 1000) / perSecond;
-  const arrivals: Arrival[] = [];
   for (let dueMs = gapMs(); dueMs < durationMs; dueMs += gapMs()) {
     const call = random.chance(putShare) ? "put" : "get";
-    arrivals.push({ dueMs, call, client: random.below(clients), key: random.below(keys) });
+    yield { dueMs, call, client: random.below(clients), key: random.below(keys) };
   }
-  return arrivals;
+}
+
+export function drawArrivals(traffic: Traffic, random: Random): readonly Arrival[] {
+  return [...streamArrivals(traffic, random)];
 }
 
 export interface Failures {
@@ -37,7 +39,7 @@ export interface Failures {
 
 /** Starts each call when it is due, whether or not earlier ones have ended, and then waits for all. */
 export async function sendWhenDue<Due extends Pick<Arrival, "dueMs">>(
-  arrivals: readonly Due[],
+  arrivals: Iterable<Due>,
   send: (arrival: Due, at: number) => Promise<void>,
   isEnded: () => boolean = () => false,
 ): Promise<Failures> {

@@ -4,7 +4,8 @@ import { keyName } from "../../load/requests.ts";
 import { Histogram } from "../../report/histogram.ts";
 import type { ApplicationSpec } from "../client/process.ts";
 import { connect, type Store } from "../client/stores.ts";
-import { type Arrival, drawArrivals, sendWhenDue } from "./arrivals.ts";
+import { recordKey } from "../large/records.ts";
+import { type Arrival, sendWhenDue, streamArrivals } from "./arrivals.ts";
 
 export interface ServiceRound {
   readonly perSecond: number;
@@ -36,6 +37,8 @@ export interface ServiceResult extends Latencies {
 
 export interface ServiceSpec extends ApplicationSpec {
   readonly clients: number;
+  /** The number of records of a large data set. The keys are spread among them, and so over all shards. */
+  readonly amongRecords?: number;
 }
 
 /** etcd accepts 128 operations in a transaction. */
@@ -43,7 +46,11 @@ const preloadBatch = 100;
 const timeoutUs = 10_000_000;
 
 const spec = JSON.parse(process.argv[2] ?? "") as ServiceSpec;
-const keys = Array.from({ length: spec.keys }, (_, at) => keyName(at));
+const keys = Array.from({ length: spec.keys }, (_, at) =>
+  spec.amongRecords === undefined
+    ? keyName(at)
+    : `${recordKey(Math.floor((at * spec.amongRecords) / spec.keys))}/${at}`,
+);
 const valueSource = seededRandom("values");
 const values = Array.from({ length: 1024 }, () => Buffer.from(valueSource.hex(spec.valueBytes), "hex"));
 const valueAt = (at: number): Buffer => values[at % values.length] as Buffer;
@@ -65,7 +72,7 @@ async function connectAndPreload(): Promise<readonly Store[]> {
 }
 
 async function run(stores: readonly Store[], round: ServiceRound): Promise<ServiceResult> {
-  const arrivals = drawArrivals({ ...spec, ...round }, seededRandom(round.seed));
+  const arrivals = streamArrivals({ ...spec, ...round }, seededRandom(round.seed));
   const latencies = { get: new Histogram(), put: new Histogram(), late: new Histogram() };
   const rightLengths = round.newCluster === undefined ? [spec.valueBytes] : [spec.valueBytes, 0];
   const before = process.cpuUsage();
