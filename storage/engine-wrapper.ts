@@ -53,6 +53,23 @@ export class EngineWrapper implements Engine {
     this.inner.write(batch, options, done);
   }
 
+  prepareIngest(done: (isPrepared: boolean) => void): void {
+    this.inner.prepareIngest(done);
+  }
+
+  ingest(batch: Batch, options: WriteOptions, done: Done): void {
+    this.inner.ingest(batch, options, (error) => {
+      if (error === undefined) this.ingested?.(batch);
+      done(error);
+    });
+  }
+
+  /**
+   * A layer that remembers rows, or their absence, follows ingests here. That is after the write, because a
+   * read can find the rows absent until then.
+   */
+  protected ingested?(batch: Batch): void;
+
   approximateSize(range: Range): RangeSize {
     return this.inner.approximateSize(range);
   }

@@ -212,6 +212,18 @@ export interface Engine {
    */
   write(batch: Batch, options: WriteOptions, done: Done): void;
   /**
+   * Makes all earlier writes durable, and ensures that no recovery repeats them over ingested rows.
+   * @param done - receives false if that is impossible, as on a full disk. It may not run after an error.
+   */
+  prepareIngest(done: (isPrepared: boolean) => void): void;
+  /**
+   * Writes the puts of one family in the background, outside the journal and the order of `write` (ADR 89).
+   * Their keys must be absent, and no `write` may change them from the start of a `prepareIngest` until
+   * `done`. Reads see the rows from `done` on, at the latest. A crash may lose any of them, until this ingest
+   * or a later one has completed with `sync`. Callbacks run in order, and errors are as for `write`.
+   */
+  ingest(batch: Batch, options: WriteOptions, done: Done): void;
+  /**
    * A cheap estimate. It counts the rows of a small range, so in an attempt it can miss. Outside a fetch,
    * such a range has the bytes of its samples and no keys instead.
    * @param rows - where a base reads its own rows for that

@@ -163,6 +163,14 @@ export class MapEngine implements Engine {
   }
 
   /** Always empty, so that size triggers no split, move or compaction. */
+  prepareIngest(done: (isPrepared: boolean) => void): void {
+    this.write(this.batch(), { sync: true }, (error) => done(error === undefined));
+  }
+
+  ingest(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
+    this.write(batch, options, done);
+  }
+
   approximateSize(): { readonly bytes: number; readonly keys: number } {
     return { bytes: 0, keys: 0 };
   }

@@ -48,10 +48,8 @@ export class NodeEngine extends EngineWrapper {
   }
 
   override write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
-    const { history, ballast, clock } = this.#parts;
-    this.#writtenBytes += batch.bytes;
-    ballast?.grow(this.#writtenBytes - this.#flushedBytes);
-    this.keyOrder.noteWrite(batch);
+    const { history, clock } = this.#parts;
+    this.#noteWrite(batch);
     if (!options.sync) return this.inner.write(batch, options, done);
     const startMs = clock.nowMs();
     history.writeSynced(batch, (error) => {
@@ -59,6 +57,16 @@ export class NodeEngine extends EngineWrapper {
       this.#at = (this.#at + 1) % window;
       done(error);
     });
+  }
+
+  protected override ingested(batch: Batch): void {
+    this.#noteWrite(batch);
+  }
+
+  #noteWrite(batch: Batch): void {
+    this.#writtenBytes += batch.bytes;
+    this.#parts.ballast?.grow(this.#writtenBytes - this.#flushedBytes);
+    this.keyOrder.noteWrite(batch);
   }
 
   #flush(done: (error?: Error) => void): void {

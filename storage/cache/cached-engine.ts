@@ -99,9 +99,18 @@ export class CachedEngine extends EngineWrapper {
     const { families, keys, values } = changesOf(batch);
     for (let i = 0; i < keys.length; i++)
       if (families[i] === "data") this.#rows.update(keys[i] as Uint8Array, values[i]);
-    this.#writtenBytesSinceFit += batch.bytes;
-    if (this.#writtenBytesSinceFit >= writtenBytesPerFit) this.#fit();
+    this.#countWrite(batch);
     this.inner.write(batch, options, done);
+  }
+
+  /** The rows were absent, so the cache has no older values. */
+  protected override ingested(batch: Batch): void {
+    this.#countWrite(batch);
+  }
+
+  #countWrite({ bytes }: Batch): void {
+    this.#writtenBytesSinceFit += bytes;
+    if (this.#writtenBytesSinceFit >= writtenBytesPerFit) this.#fit();
   }
 
   #countBypass(): void {

@@ -113,6 +113,10 @@ export class FetchingEngine extends EngineWrapper {
     this.inner.write(batch, options, done);
   }
 
+  protected override ingested(batch: Batch): void {
+    this.#held.written(changesOf(batch));
+  }
+
   override close(): Promise<void> {
     this.fetches.cancelAll();
     return this.inner.close();

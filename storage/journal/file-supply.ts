@@ -40,7 +40,7 @@ export class FileSupply {
   readonly #user: SupplyUser;
   #next: ReadyFile | undefined;
   #preparing = false;
-  /** Calls of `prepareSmall` that wait for the preparation in flight. */
+  /** The calls that wait for the preparation in flight. */
   readonly #waiting: (() => void)[] = [];
   /** Preparing the next file failed, typically on a full disk. It is retried only when the file is needed. */
   #prepareFailed = false;
@@ -94,6 +94,13 @@ export class FileSupply {
       files.rename(reused.name, fileName(id), (error) =>
         ready(error === undefined ? reused.file : undefined, error),
       );
+  }
+
+  /** Prepares the next file, and reports whether `take` would now return it. */
+  whenPrepared(done: (isReady: boolean) => void): void {
+    this.prepare();
+    if (this.#preparing) this.#waiting.push(() => this.whenPrepared(done));
+    else done(this.#next !== undefined);
   }
 
   /**

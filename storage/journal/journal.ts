@@ -196,6 +196,17 @@ export class Journal {
   }
 
   /**
+   * Makes the next record start a file.
+   * @param done - receives the number of that file, or undefined if none can be created
+   */
+  startFile(done: (number: number | undefined) => void): void {
+    this.#supply.whenPrepared((isReady) => {
+      this.#endsEarly ||= isReady;
+      done(isReady ? this.newestNumber + 1 : undefined);
+    });
+  }
+
+  /**
    * Makes the next record start a file of the smallest size. If none can be created, the current file
    * continues.
    * @param done - receives the number of the file that the next record goes to

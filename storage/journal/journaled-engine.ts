@@ -159,6 +159,35 @@ export class JournaledEngine extends EngineWrapper {
     if (options.sync || journal.unflushedBytes >= unflushedBytesMax) journal.flush();
   }
 
+  /**
+   * Settles the files that hold the earlier writes, because a replay of their deletes would remove ingested
+   * rows. Every later record carries that, so a write that relies on those rows never survives without it.
+   */
+  override prepareIngest(done: (isPrepared: boolean) => void): void {
+    // The open record would otherwise go to the new file.
+    this.write(this.batch(), { sync: true }, (error) => {
+      if (error !== undefined || this.#closing !== undefined) return;
+      this.#journal.startFile((settleBefore) => {
+        if (settleBefore === undefined) return done(false);
+        this.#writeBehind.catchUp({
+          withStates: true,
+          retireBefore: 0,
+          settleBefore,
+          done: () => done(true),
+        });
+      });
+    });
+  }
+
+  override ingest(batch: Batch, options: WriteOptions, done: Done): void {
+    this.#mustNotBeClosed();
+    if (this.#failed) return done(stopped());
+    this.inner.ingest(batch, options, (error) => {
+      if (error !== undefined) this.#fail(error);
+      done(error);
+    });
+  }
+
   override approximateSize(range: Range): RangeSize {
     this.#mustNotBeClosed();
     return mergedSize(this, this.inner, this.#memtable, range, this.#writeBehind.backlogBytes);

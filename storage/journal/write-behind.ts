@@ -30,6 +30,8 @@ interface Goal {
   readonly withStates: boolean;
   /** Files numbered below this are retired. Needs `withStates`. */
   readonly retireBefore: number;
+  /** Files numbered below this are settled. Needs `withStates`. */
+  readonly settleBefore?: number;
   readonly done: () => void;
 }
 
@@ -183,7 +185,9 @@ export class WriteBehind {
     const [goal] = this.#goals;
     if (goal === undefined) return false;
     if ((goal.withStates ? this.#inBaseTo : this.#rows.position) < goal.position) return false;
-    const { live, awaitsRecord } = this.#journal;
+    const { live, awaitsRecord, settled } = this.#journal;
+    const { settleBefore = 0 } = goal;
+    if (live.some(({ id }) => id.number >= settled && id.number < settleBefore)) return false;
     return (
       goal.retireBefore === 0 || (!awaitsRecord && live.every(({ id }) => id.number >= goal.retireBefore))
     );

@@ -134,15 +134,23 @@ export class ReclaimingEngine extends EngineWrapper {
     return this.inner.close();
   }
 
-  /** All writes take this way, so a known gap never hides a row. */
+  protected override ingested(batch: Batch): void {
+    this.#updateGaps(batch);
+  }
+
   #writeToBase(batch: Batch, options: WriteOptions, done: Done): void {
+    this.#updateGaps(batch);
+    this.inner.write(batch, options, done);
+  }
+
+  /** Every batch passes here, so a known gap never hides a row. */
+  #updateGaps(batch: Batch): void {
     const { families: of, keys, values, size } = changesOf(batch);
     for (let i = 0; i < size; i++) {
       const { gaps } = this.#states[of[i] as Family];
       if (values[i] === undefined) gaps.deleted(keys[i] as Uint8Array);
       else gaps.written(keys[i] as Uint8Array);
     }
-    this.inner.write(batch, options, done);
   }
 
   #load(family: Family): FamilyState {

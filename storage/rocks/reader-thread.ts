@@ -1,15 +1,7 @@
-import { once } from "node:events";
-import { Worker } from "node:worker_threads";
 import type { Rows } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { type ReaderRequest, type ReaderResponse, type ReaderSetup, serveReads } from "./reader-program.ts";
-
-/** The thread keeps no object between requests, so a larger heap would only hold garbage. */
-const resourceLimits = { maxYoungGenerationSizeMb: 2 };
-
-const program = `
-  const { parentPort, workerData } = require("node:worker_threads");
-  (${serveReads})(parentPort, require(workerData.library), workerData);`;
+import { RocksThread } from "./rocks-thread.ts";
 
 export interface RequestCost {
   readonly tookMs: number;
@@ -21,48 +13,32 @@ export interface RequestCost {
 /** The fields are views of one response, so a caller that keeps one for long must copy it. */
 type Done = (results: readonly Rows[] | StorageError, cost: RequestCost) => void;
 
-/** A worker thread that reads the database of the main thread. It keeps the process alive only while busy. */
+/** A worker thread that reads the database of the main thread. */
 export class ReaderThread {
-  readonly #worker: Worker;
-  /** The callbacks of the requests in flight, oldest first. */
-  readonly #pending: Done[] = [];
+  readonly #thread: RocksThread<ReaderSetup, ReaderRequest, ReaderResponse>;
 
   constructor(setup: ReaderSetup) {
-    this.#worker = new Worker(program, {
-      eval: true,
-      workerData: setup,
-      execArgv: [],
-      env: {},
-      resourceLimits,
-    });
-    this.#worker.on("message", (response: ReaderResponse) => {
-      this.#onResponse(response);
-      if (this.isIdle) this.#worker.unref();
-    });
-    // Its reads would never end, so this stops the node (R8).
-    this.#worker.on("error", (cause) => {
-      throw new StorageError("read_failed", `a reader thread failed: ${cause.message}`, cause);
-    });
+    this.#thread = new RocksThread(
+      serveReads,
+      setup,
+      (cause) => new StorageError("read_failed", `a reader thread failed: ${cause.message}`, cause),
+    );
   }
 
   get isIdle(): boolean {
-    return this.#pending.length === 0;
+    return this.#thread.isIdle;
   }
 
   send(request: ReaderRequest, done: Done): void {
-    if (this.#pending.push(done) === 1) this.#worker.ref();
-    this.#worker.postMessage(request);
+    this.#thread.send(request, (response) => this.#onResponse(response, done));
   }
 
   /** Resolves after the thread has released the database. No callback runs any more. */
-  async stop(): Promise<void> {
-    this.#worker.removeAllListeners("message");
-    this.send({ kind: "stop" }, () => {});
-    await once(this.#worker, "exit");
+  stop(): Promise<void> {
+    return this.#thread.stop({ kind: "stop" });
   }
 
-  #onResponse(response: ReaderResponse): void {
-    const done = this.#pending.shift() as Done;
+  #onResponse(response: ReaderResponse, done: Done): void {
     if (typeof response === "string")
       return done(new StorageError("read_failed", `rows could not be read: ${response}`), {
         tookMs: 0,

@@ -23,6 +23,8 @@ export const guardFamily = "data format 3 or later (start a newer build)";
  */
 export type ColumnName = Family | "samples";
 
+export const commitAttemptsMax = 8;
+
 /** The library shares a database within a process, so its lock excludes only other processes. */
 const openPaths: Set<string> = new Set();
 
@@ -51,7 +53,7 @@ export class RocksDatabase {
     const locked = (cause?: unknown): StorageError =>
       new StorageError("locked", `${path} is already open in this or another process`, cause);
     if (openPaths.has(this.#path)) throw locked();
-    // With one writer no transaction conflicts, and this validation needs no locks.
+    // No two transactions in flight share a key, and this validation needs no locks.
     this.#binding.config({ occValidation: "serial" });
     this.#sizeWriteBuffer(0);
     const options = this.#options();
@@ -104,16 +106,21 @@ export class RocksDatabase {
    * Writes atomically, into the page cache: RocksDB appends to its WAL before the call returns. The library
    * has no batches, so this is a transaction. It blocks while RocksDB has too many unflushed buffers, files
    * in level 0 or bytes to compact, so a running node consults `RocksPressure` first.
-   * @param fill - stages the changes under the transaction's ID
+   *
+   * RocksDB cannot check a transaction for conflicts if another thread's later rows have been flushed before
+   * its commit. It then writes nothing, and the transaction is attempted again.
+   * @param fill - stages the changes under the transaction's ID, in each attempt
    */
-  write(fill: (transaction: number) => void): void {
+  write(fill: (transaction: number) => void, attempt = 1): void {
     const transaction = new this.#binding.Transaction(this.#any, { disableSnapshot: true });
     try {
       fill(transaction.id);
       transaction.commitSync();
     } catch (error) {
       transaction.abort();
-      throw error;
+      if ((error as { code?: unknown }).code !== "ERR_TRY_AGAIN" || attempt === commitAttemptsMax)
+        throw error;
+      this.write(fill, attempt + 1);
     }
   }
 

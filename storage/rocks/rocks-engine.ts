@@ -24,6 +24,7 @@ import { stopped, WriteCallbacks } from "../write-callbacks.ts";
 import { CountedRanges } from "./counted-ranges.ts";
 import { RocksCursor } from "./rocks-cursor.ts";
 import type { RocksDatabase } from "./rocks-database.ts";
+import { RocksIngester } from "./rocks-ingester.ts";
 import { RocksPressure } from "./rocks-pressure.ts";
 import type { RocksReader } from "./rocks-reader.ts";
 import type { SequenceFile } from "./sequence-file.ts";
@@ -75,6 +76,7 @@ export class RocksEngine implements Engine {
   readonly #opened: Opened;
   readonly #columns: RocksDatabase["columns"];
   readonly #pressure: RocksPressure;
+  readonly #ingester: RocksIngester;
   readonly #samples: SizeSamples;
   /** Exact sizes of small ranges of user rows, which every placement report needs. */
   readonly #counted: CountedRanges = new CountedRanges("data");
@@ -93,6 +95,7 @@ export class RocksEngine implements Engine {
     this.#columns = opened.db.columns;
     this.blockCache = opened.blockCache;
     this.#pressure = new RocksPressure(opened.db, opened.clock);
+    this.#ingester = new RocksIngester(opened.db);
     this.#samples = opened.stored.samples;
     if (opened.stored.wasThinned)
       this.#runJob(
@@ -150,6 +153,23 @@ export class RocksEngine implements Engine {
     if (options.sync) this.#syncing ??= this.#sync();
   }
 
+  prepareIngest(done: (isPrepared: boolean) => void): void {
+    this.write(this.batch(), { sync: true }, (error) => done(error === undefined));
+  }
+
+  ingest(batch: Batch, options: WriteOptions, done: Done): void {
+    this.#mustNotBeClosed();
+    const changes = changesOf(batch).markWritten();
+    if (this.#failed) return done(stopped());
+    this.#pressure.noteWrite(changes.bytes);
+    this.#ingester.write(changes, (cause) => {
+      if (cause !== undefined) return this.#failJob(cause, done);
+      this.#noteSizes(changes);
+      // This write stores the samples of the rows, and its sync covers the thread's writes.
+      this.write(this.batch(), options, done);
+    });
+  }
+
   approximateSize(range: Range, rows: Pick<Engine, "scan"> = this): RangeSize {
     this.#mustNotBeClosed();
     const { samples, largeBytes, ...estimate } = this.#samples.estimate(range.family, range.start, range.end);
@@ -172,7 +192,7 @@ export class RocksEngine implements Engine {
   async #close(): Promise<void> {
     for (const cursor of this.#cursors) cursor.close();
     const { db, sequence } = this.#opened;
-    await this.reader.close();
+    await Promise.all([this.reader.close(), this.#ingester.close()]);
     await this.#syncing;
     await sequence.close();
     try {
@@ -205,18 +225,23 @@ export class RocksEngine implements Engine {
       (cause: unknown) => {
         // Closing cancels the job.
         if (this.#closing !== undefined) return done(new StorageError("closed", "the engine is closed"));
-        const error = this.#fail(cause);
-        this.#callbacks.fail(stopped());
-        done(error);
+        this.#failJob(cause, done);
       },
     );
   }
 
+  #failJob(cause: unknown, done: Done): void {
+    const error = this.#fail(cause);
+    this.#callbacks.fail(stopped());
+    done(error);
+  }
+
   #writeNow(changes: OpBatch): StorageError | undefined {
-    const { db, clock, logger } = this.#opened;
+    const { stored, clock, logger } = this.#opened;
     const startMs = clock.nowMs();
     try {
-      db.write((transaction) => this.#fill(changes, transaction));
+      this.#noteSizes(changes);
+      stored.writeWith((transaction) => this.#fill(changes, transaction));
     } catch (error) {
       return this.#fail(error);
     }
@@ -261,10 +286,18 @@ export class RocksEngine implements Engine {
       const value = values[at];
       if (value === undefined) columns[family].native.removeSync(key, transaction);
       else columns[family].native.putSync(key, value, transaction);
+    }
+  }
+
+  #noteSizes({ families: of, keys, values }: OpBatch): void {
+    for (let at = 0; at < keys.length; at++) {
+      const family = of[at] as Family;
+      const key = keys[at] as Uint8Array;
+      const value = values[at];
       const bytes = value === undefined ? undefined : key.length + value.length;
       if (family === "data") this.#counted.change(key, bytes);
       this.#samples.change(family, key, bytes);
     }
-    this.#opened.stored.save(transaction, keys.length);
+    this.#opened.stored.thinAfter(keys.length);
   }
 }

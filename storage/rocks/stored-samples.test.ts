@@ -61,7 +61,8 @@ it("R102: writes thin the stored samples too", () => {
   const stored = new StoredSamples(db, limits);
   for (let from = rows; from < 4 * rows; from += 100) {
     for (let i = from; i < from + 100; i++) stored.samples.change("data", Buffer.from(`key/${i}`), 2 ** 16);
-    db.write((transaction) => stored.save(transaction, 100));
+    stored.thinAfter(100);
+    stored.writeWith(() => {});
   }
   expectThinned(stored, 4 * rows);
 });

@@ -42,7 +42,7 @@ export class StoredSamples {
     let hasWritten = false;
     const write = (): void => {
       if (this.#unsaved.length === 0) return;
-      this.#db.write((transaction) => this.#stage(transaction));
+      this.writeWith(() => {});
       hasWritten = true;
     };
     try {
@@ -62,10 +62,18 @@ export class StoredSamples {
     }
   }
 
-  /** Adds the changed samples to the transaction of their rows. Thinning visits more samples than `rows`. */
-  save(transaction: number, rows: number): void {
+  /** Continues thinning after a write, and visits more samples than it has rows. */
+  thinAfter(rows: number): void {
     this.samples.thin(Math.ceil(rows / samplesPerStep));
-    this.#stage(transaction);
+  }
+
+  /** Writes the changed samples in one transaction with the rows that `fill` stages. */
+  writeWith(fill: (transaction: number) => void): void {
+    this.#db.write((transaction) => {
+      fill(transaction);
+      this.#stage(transaction);
+    });
+    this.#unsaved.length = 0;
   }
 
   /** Compacts the samples of a range. */
@@ -82,7 +90,7 @@ export class StoredSamples {
 
   #stage(transaction: number): void {
     const { native } = this.#db.columns.samples;
-    for (const { key, value } of this.#unsaved.splice(0)) {
+    for (const { key, value } of this.#unsaved) {
       if (value === undefined) native.removeSync(key, transaction);
       else native.putSync(key, value, transaction);
     }

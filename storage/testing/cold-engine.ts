@@ -1,6 +1,16 @@
 import { type Clock, type Random, silentLogger } from "#runtime";
 import type { DiskRead, DiskReader, JobDone } from "../disk-reader.ts";
-import type { Engine, Family, Range, RangeCursor, Rows, ScanOptions } from "../engine.ts";
+import type {
+  Batch,
+  Done,
+  Engine,
+  Family,
+  Range,
+  RangeCursor,
+  Rows,
+  ScanOptions,
+  WriteOptions,
+} from "../engine.ts";
 import { EngineWrapper } from "../engine-wrapper.ts";
 import { FetchingEngine } from "../fetch/fetching-engine.ts";
 import { missed } from "../fetch.ts";
@@ -32,6 +42,8 @@ export class ColdEngine extends EngineWrapper implements DiskReader {
   readonly #reads: ColdReads;
   readonly #clock: Clock;
   readonly #random: Random;
+  /** The ingests that have not reached the base, oldest first. */
+  readonly #ingests: (() => void)[] = [];
   #jobs = 0;
   #isClosed = false;
 
@@ -91,6 +103,11 @@ export class ColdEngine extends EngineWrapper implements DiskReader {
         cursor?.close();
       },
     };
+  }
+
+  override ingest(batch: Batch, options: WriteOptions, done: Done): void {
+    this.#ingests.push(() => this.inner.ingest(batch, options, done));
+    this.#later(() => this.#ingests.shift()?.());
   }
 
   override close(): Promise<void> {

@@ -152,6 +152,14 @@ class MemoryEngine implements Engine {
     this.#arm();
   }
 
+  prepareIngest(done: (isPrepared: boolean) => void): void {
+    this.write(this.batch(), { sync: true }, (error) => done(error === undefined));
+  }
+
+  ingest(batch: Batch, options: WriteOptions, done: Done): void {
+    this.write(batch, options, done);
+  }
+
   approximateSize(range: Range): RangeSize {
     const { start, end } = textRange(range);
     const { count, weight } = this.#rows(range.family).measure(start, end);

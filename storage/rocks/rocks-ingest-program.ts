@@ -1,0 +1,67 @@
+/**
+ * The program of the thread that ingests rows, and its messages. Like a reader thread, it starts from the
+ * source text of one function, which must therefore use nothing of this module but types.
+ * @module
+ */
+import type { MessagePort } from "node:worker_threads";
+import type { Family } from "../engine.ts";
+import type { Binding, NativeColumn, NativeOptions } from "./rocks-binding.ts";
+
+export interface IngestSetup {
+  readonly library: string;
+  /** The path and the options of the open database, which the thread shares. */
+  readonly path: string;
+  readonly options: NativeOptions;
+  readonly commitAttemptsMax: number;
+}
+
+export interface PackedRows {
+  readonly family: Family;
+  /** Alternating keys and values. */
+  readonly bytes: Uint8Array<ArrayBuffer>;
+  /** The start of each field in `bytes`, and then the end of the last. */
+  readonly offsets: Uint32Array<ArrayBuffer>;
+}
+
+/** The message of an error, or null. */
+export type IngestResponse = string | null;
+
+/** Writes the rows of each request atomically, and responds in order. */
+export function serveIngests(port: MessagePort, binding: Binding, setup: IngestSetup): void {
+  const columns = new Map<Family, NativeColumn>();
+
+  function columnOf(family: Family): NativeColumn {
+    const open = columns.get(family);
+    if (open !== undefined) return open;
+    const column = new binding.Database();
+    column.open(setup.path, { ...setup.options, name: family });
+    columns.set(family, column);
+    return column;
+  }
+
+  /** `RocksDatabase.write` explains the attempts. */
+  function write(rows: PackedRows, attempt: number): IngestResponse {
+    const { family, bytes, offsets } = rows;
+    const field = (at: number): Uint8Array => bytes.subarray(offsets[at], offsets[at + 1]);
+    const column = columnOf(family);
+    const transaction = new binding.Transaction(column, { disableSnapshot: true });
+    const { id } = transaction;
+    try {
+      for (let at = 0; at + 2 < offsets.length; at += 2) column.putSync(field(at), field(at + 1), id);
+      transaction.commitSync();
+      return null;
+    } catch (error) {
+      transaction.abort();
+      const { code, message } = error as NodeJS.ErrnoException;
+      return code === "ERR_TRY_AGAIN" && attempt < setup.commitAttemptsMax
+        ? write(rows, attempt + 1)
+        : message;
+    }
+  }
+
+  port.on("message", (request: PackedRows | "stop") => {
+    if (request !== "stop") return port.postMessage(write(request, 1));
+    for (const column of columns.values()) column.close();
+    port.close();
+  });
+}
