@@ -45,8 +45,12 @@ export interface HostLimits {
   readonly maxEntryBytes: number;
   /** A group's log is compacted when it exceeds this size. */
   readonly compactLogBytes: number;
-  /** A live but slow follower delays compaction until the log reaches this size (R9). */
+  /** A live follower can always delay compaction until the log reaches this size (R9). */
   readonly compactCapBytes: number;
+  /** The log that is kept for a follower that is catching up, if the disk has room (R9). */
+  readonly retainedLogBytes: number;
+  /** Writes slow down after the followers on one healthy node lag by this much (R103). */
+  readonly pacedLagBytes: number;
   readonly snapshotChunkBytes: number;
   /** Maximum number of unacknowledged chunks per snapshot stream. */
   readonly snapshotWindowChunks: number;
@@ -77,6 +81,8 @@ export const defaultLimits: HostLimits = {
   maxEntryBytes: 2 * mebibyte,
   compactLogBytes: 8 * mebibyte,
   compactCapBytes: 64 * mebibyte,
+  retainedLogBytes: 1024 * mebibyte,
+  pacedLagBytes: 16 * mebibyte,
   snapshotChunkBytes: 64 * 1024,
   snapshotWindowChunks: 8,
   snapshotBytesPerS: 32 * mebibyte,

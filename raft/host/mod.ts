@@ -3,6 +3,8 @@
  * groups and batches their messages by destination.
  * @module
  */
+export { LogRetention } from "./catch-up/log-retention.ts";
+export { SnapshotDelays } from "./catch-up/snapshot-delays.ts";
 export { defaultLimits, defaultTiming, type HostLimits, type HostTiming } from "./config.ts";
 export type { MakeCore } from "./core-config.ts";
 export { Host } from "./host.ts";

@@ -1,4 +1,8 @@
 import type { ReplicaId } from "#proto";
+import { LagLimits } from "./catch-up/lag-limits.ts";
+import { LaggingFollowers } from "./catch-up/lagging-followers.ts";
+import { LogRetention } from "./catch-up/log-retention.ts";
+import { SnapshotDelays } from "./catch-up/snapshot-delays.ts";
 import { ManualCompactions } from "./compaction/manual-compactions.ts";
 import type { Group } from "./group/group.ts";
 import { Registry } from "./group/registry.ts";
@@ -28,7 +32,6 @@ import { SplitChildren } from "./replicas/split-children.ts";
 import { Installs } from "./snapshots/install.ts";
 import { SnapshotReceiver } from "./snapshots/receive.ts";
 import { SnapshotSender } from "./snapshots/send.ts";
-import { SplitGrace } from "./snapshots/split-grace.ts";
 import { Applier } from "./turn/apply.ts";
 import { Deferral } from "./turn/deferral.ts";
 import { Inbox } from "./turn/inbox.ts";
@@ -75,26 +78,38 @@ export function makeParts(options: HostOptions): HostParts {
   const base = { ...options, failStop, scheduler, ...makeSharedParts(options, failStop) };
 
   const failover = new Failover(base);
-  const heartbeats = new Heartbeats({ ...base, failover });
+  const heartbeats = new Heartbeats({ ...base, failover, retainedLogs: () => retention.announcement });
   const quiescing = new Quiescing({ ...base, failover });
 
   const transfers = new LeaderTransfer({ ...base, failover });
-  const diskSpace = new GroupDiskSpace({ ...base, transfers });
   const removed = new RemovedMembers(base.outbox, clock);
   const confChanges = new ConfChanges({ ...base, transfers, removed });
   const compactions = new ManualCompactions(base);
 
-  const finished = (group: Group, to: ReplicaId, ok: boolean): void => {
+  const report = (group: Group, to: ReplicaId, ok: boolean): void => {
     if (group.closed || failStop.stopped) return;
     group.core.step({ kind: "reportSnapshot", id: to, ok });
     scheduler.enqueueWork(group);
+  };
+  const snapshotDelays = new SnapshotDelays({ ...base, ended: (group, to) => report(group, to, false) });
+  const finished = (group: Group, to: ReplicaId, ok: boolean): void => {
+    if (!ok) snapshotDelays.noteFailure(group, to);
+    report(group, to, ok);
   };
   const resumed = (): void => failStop.guarded(() => sender.resume());
   const sender = new SnapshotSender({ ...base, finished, resumed });
   const isTaken: Replicas["isTaken"] = (...args) => replicas.isTaken(...args);
   const receiver = new SnapshotReceiver({ ...base, isTaken });
   const installs = new Installs(base);
-  const splitGrace = new SplitGrace({ ...base, finished: (group, to) => finished(group, to, false) });
+
+  const failSnapshot = (group: Group, to: ReplicaId): void => {
+    sender.abort(group, to);
+    finished(group, to, false);
+  };
+  const lagging = new LaggingFollowers(base);
+  const retention: LogRetention = new LogRetention({ ...base, compactions, lagging, failSnapshot });
+  const lagLimits = new LagLimits({ ...base, lagging, retention });
+  const diskSpace = new GroupDiskSpace({ ...base, transfers, lagLimits });
 
   const release = (group: Group): void => {
     sender.abort(group);
@@ -109,7 +124,7 @@ export function makeParts(options: HostOptions): HostParts {
   const creations = new Creations({ ...base, opener, removals });
   const replicas = new Replicas({ ...base, opener, creations, removals, orphans, release });
   const opened = (group: Group): void => {
-    splitGrace.expect(group);
+    snapshotDelays.expect(group);
     inbox.onSplitChild(group);
   };
   const children = new SplitChildren({ ...base, opener, orphans, failover, opened });
@@ -120,9 +135,9 @@ export function makeParts(options: HostOptions): HostParts {
   const membership = { transfers, diskSpace, removed, confChanges };
   const deferral = new Deferral({ ...base, quiescing });
   const parts = { ...base, ...membership, failover, heartbeats, quiescing, deferral, compactions };
-  const streams = { sender, receiver, installs, splitGrace };
+  const streams = { sender, receiver, installs, snapshotDelays };
   const inbox = new Inbox({ ...parts, ...streams, replicas });
-  const ticks = new Ticks({ ...parts, ...streams });
+  const ticks = new Ticks({ ...parts, ...streams, lagging, retention, lagLimits });
   const lifecycle = { inbox, ticks, creations, removals, children, takeover, applier };
   const turns = new TurnLoop({ ...parts, ...streams, ...lifecycle });
   return { ...parts, ...streams, ...lifecycle, opener, replicas };

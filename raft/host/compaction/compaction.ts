@@ -9,10 +9,8 @@ import type { Liveness } from "../liveness/liveness.ts";
 const ageInLogs = 8;
 
 /**
- * Returns the index to compact to once the log exceeds `compactLogBytes` (R9). The target never passes an
- * outgoing snapshot, and the slowest live follower holds it back until the log reaches `compactCapBytes`.
- * Every replica keeps half of its applied entries, so that it can catch up other replicas if it becomes
- * leader.
+ * Returns the index to compact to once the log exceeds `compactLogBytes` (R9). Every replica keeps half of
+ * its applied entries, so that it can catch up other replicas if it becomes leader.
  */
 export function compactionTarget(
   group: Group,
@@ -45,7 +43,10 @@ export function agedTarget(
   return clampTarget(group, Math.min(old, group.applied), limits, liveness);
 }
 
-/** Lowers `target` to keep the entries that live followers and outgoing snapshots still need (R9). */
+/**
+ * Lowers `target` to keep the entries that followers and outgoing snapshots still need (R9). Beyond
+ * `compactCapBytes`, and on other replicas than the leader, `LogRetention` decides what a follower may keep.
+ */
 export function clampTarget(
   group: Group,
   target: number,
@@ -59,5 +60,5 @@ export function clampTarget(
       if (isLive) index = Math.min(index, progress.match);
     }
   }
-  return Math.min(index, group.outgoing.lowestIndex);
+  return Math.min(index, group.outgoing.lowestIndex, group.log.retainedIndex);
 }

@@ -15,6 +15,10 @@ export class OutgoingSnapshots {
     return lowest;
   }
 
+  has(to: ReplicaId): boolean {
+    return this.#indexes.has(to);
+  }
+
   begin(to: ReplicaId, index: number): void {
     this.#indexes.set(to, index);
   }

@@ -1,6 +1,6 @@
 import type { DiskCondition } from "#proto";
 import type { Clock, Logger } from "#runtime";
-import { type Engine, type FreeSpaceLevel, freeSpaceLevelOf } from "#storage";
+import { type Engine, type FreeSpaceLevel, freeSpaceLevelOf, lowSpaceThresholdBytes } from "#storage";
 import type { HostLimits, HostTiming } from "../config.ts";
 import type { Writer } from "../io/writer.ts";
 import type { Liveness } from "./liveness.ts";
@@ -35,6 +35,7 @@ export class Health {
   readonly #spaceEveryMs: number;
   readonly #syncsEveryMs: number;
   #space: FreeSpaceLevel = "enough";
+  #spareBytes = 0;
   #syncMs: number | undefined;
   #spaceAtMs = Number.NEGATIVE_INFINITY;
   #syncsAtMs: number;
@@ -82,6 +83,11 @@ export class Health {
     return this.#syncs.slow || this.#slowTablesUntilMs !== undefined ? "slow_disk" : undefined;
   }
 
+  /** The free space above the low-space threshold; negative below it. */
+  get spareBytes(): number {
+    return this.#spareBytes;
+  }
+
   /** The rate of writes that this node's store accepts (R102). */
   get writeBytesPerS(): number {
     return this.#writer.pressure.bytesPerS;
@@ -110,7 +116,9 @@ export class Health {
     this.#checkDebt(nowMs);
     if (nowMs - this.#spaceAtMs >= this.#spaceEveryMs) {
       this.#spaceAtMs = nowMs;
-      this.#space = freeSpaceLevelOf(this.#engine.diskSpace(), this.#space);
+      const space = this.#engine.diskSpace();
+      this.#space = freeSpaceLevelOf(space, this.#space);
+      this.#spareBytes = space.freeBytes - lowSpaceThresholdBytes(space.totalBytes, space.marginBytes);
     }
     if (nowMs - this.#syncsAtMs >= this.#syncsEveryMs) {
       this.#syncsAtMs = nowMs;

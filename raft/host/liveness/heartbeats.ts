@@ -5,7 +5,7 @@ import type { FailStop } from "../io/fail-stop.ts";
 import type { Writer } from "../io/writer.ts";
 import type { Failover } from "./failover.ts";
 import type { Health } from "./health.ts";
-import { encodeHeartbeat, type Liveness } from "./liveness.ts";
+import { encodeHeartbeat, type Liveness, type RetainedLog } from "./liveness.ts";
 
 interface HeartbeatsParts {
   readonly nodeId: NodeId;
@@ -16,6 +16,7 @@ interface HeartbeatsParts {
   readonly health: Health;
   readonly writer: Writer;
   readonly failStop: FailStop;
+  readonly retainedLogs: () => readonly RetainedLog[];
 }
 
 /** Sends this node's heartbeats to every node that shares a group with it. */
@@ -61,6 +62,7 @@ export class Heartbeats {
       syncMs,
       cold,
       writeBytesPerS: Number.isFinite(writeBytesPerS) ? writeBytesPerS : undefined,
+      retainedLogs: this.#parts.retainedLogs(),
     });
   }
 }

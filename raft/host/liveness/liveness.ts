@@ -4,12 +4,19 @@ import {
   diskConditions,
   encode,
   FieldReader,
+  type GroupId,
   type NodeId,
   nodeOf,
 } from "#proto";
 import type { Clock } from "#runtime";
 import type { Transport } from "#transport";
 import type { HostTiming } from "../config.ts";
+
+/** A lagging follower of `group` needs the entries after `index` (R9). */
+export interface RetainedLog {
+  readonly group: GroupId;
+  readonly index: number;
+}
 
 /** The payload of a node heartbeat. */
 export interface Heartbeat {
@@ -26,6 +33,8 @@ export interface Heartbeat {
   readonly cold?: boolean | undefined;
   /** The rate of writes that its store accepts, if that is limited (R102). Release 0.7.0 ignores it. */
   readonly writeBytesPerS?: number | undefined;
+  /** The logs that it retains as a leader. Absent only from releases up to 0.7.0, which report no rate. */
+  readonly retainedLogs?: readonly RetainedLog[] | undefined;
 }
 
 /** The penalty of a draining node (R35), which is higher than that of any disk condition. */
@@ -42,10 +51,9 @@ export function leaderPenaltyOf({ draining, ailment }: Pick<Heartbeat, "draining
 
 export function encodeHeartbeat(heartbeat: Heartbeat): Uint8Array {
   const { wallMicros, sinceSyncMs, draining, ailment = null, syncMs = null } = heartbeat;
-  const { cold = false, writeBytesPerS } = heartbeat;
-  const fields = [wallMicros, sinceSyncMs, draining, ailment, syncMs];
-  if (writeBytesPerS !== undefined) return encode([...fields, cold, writeBytesPerS]);
-  return encode(cold ? [...fields, true] : fields);
+  const { cold = null, writeBytesPerS = null } = heartbeat;
+  const retained = heartbeat.retainedLogs?.map(({ group, index }) => [group, index]) ?? null;
+  return encode([wallMicros, sinceSyncMs, draining, ailment, syncMs, cold, writeBytesPerS, retained]);
 }
 
 /** @throws ProtocolError */
@@ -59,7 +67,13 @@ export function decodeHeartbeat(body: Uint8Array): Heartbeat {
     syncMs: f.optional((r) => r.number()),
     cold: f.optional((r) => r.boolean()),
     writeBytesPerS: f.optional((r) => r.integer()),
+    retainedLogs: f.optional((r) => r.list(readRetainedLog)),
   };
+}
+
+function readRetainedLog(value: unknown): RetainedLog {
+  const f = new FieldReader(value, "retained log");
+  return { group: f.integer(), index: f.integer() };
 }
 
 /**
@@ -87,6 +101,8 @@ export class Liveness {
   readonly #withoutSpace: Set<NodeId> = new Set();
   /** The rates of the peers that limit writes, in bytes per second. */
   readonly #writeRates: Map<NodeId, number> = new Map();
+  /** The logs that each peer has announced since the last call of `takeRetainedLogs`. */
+  readonly #retainedLogs: Map<NodeId, readonly RetainedLog[]> = new Map();
 
   constructor(clock: Clock, transport: Transport, timing: HostTiming) {
     this.#clock = clock;
@@ -120,6 +136,20 @@ export class Liveness {
     else this.#withoutSpace.delete(node);
     if (heartbeat.writeBytesPerS === undefined) this.#writeRates.delete(node);
     else this.#writeRates.set(node, heartbeat.writeBytesPerS);
+    const { retainedLogs = [] } = heartbeat;
+    if (retainedLogs.length > 0) this.#retainedLogs.set(node, retainedLogs);
+  }
+
+  takeRetainedLogs(): readonly RetainedLog[] {
+    const logs = [...this.#retainedLogs.values()].flat();
+    if (logs.length > 0) this.#retainedLogs.clear();
+    return logs;
+  }
+
+  /** Whether the peer is live, reports no disk condition, and accepts at least this rate of writes. */
+  isHealthy(node: NodeId, bytesPerSMin: number): boolean {
+    const hasCondition = this.#heartbeats.get(node)?.ailment !== undefined;
+    return this.isLive(node) && !hasCondition && this.writeBytesPerS(node) >= bytesPerSMin;
   }
 
   /** The penalty from the node's latest heartbeat, or 0 if none has arrived. */
@@ -149,12 +179,13 @@ export class Liveness {
 
   /**
    * Whether most live peers of one tier accept writes at this rate, and at most one does not. Two of them may
-   * share an overloaded shard with this node.
+   * share an overloaded shard with this node. A peer whose release reports no rate may have the same debt.
    */
   mostAccept(bytesPerS: number, ofCold: boolean): boolean {
     const isOfTier = (node: NodeId): boolean => (this.#heartbeats.get(node)?.cold ?? false) === ofCold;
     const live = [...this.#peers].filter((node) => this.isLive(node) && isOfTier(node));
-    const slow = live.filter((node) => this.writeBytesPerS(node) < bytesPerS).length;
+    const reportsRate = (node: NodeId): boolean => this.#heartbeats.get(node)?.retainedLogs !== undefined;
+    const slow = live.filter((node) => !reportsRate(node) || this.writeBytesPerS(node) < bytesPerS).length;
     return slow <= 1 && 2 * slow < live.length;
   }
 
@@ -173,6 +204,12 @@ export class Liveness {
 
   isSuspected(node: NodeId): boolean {
     return this.#suspected.has(node);
+  }
+
+  /** For how long the node has been suspected; 0 if it is live. */
+  suspectedMs(node: NodeId): number {
+    const sinceMs = this.#suspected.get(node);
+    return sinceMs === undefined ? 0 : this.#clock.nowMs() - sinceMs;
   }
 
   /** Whether the node is known and not suspected. The local node is always live. */

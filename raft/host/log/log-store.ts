@@ -9,6 +9,7 @@ import {
 } from "#raft/core";
 import { invariant, pushed } from "#runtime";
 import type { Batch, Engine, Range } from "#storage";
+import { LogOffsets } from "./log-offsets.ts";
 import {
   type Applied,
   appliedRow,
@@ -52,8 +53,9 @@ export class LogStore implements LogReader {
   /** Consecutive entries that end at #last; may be empty. */
   #cache: Entry[] = [];
   #cacheBytes = 0;
-  /** Approximate size of the log rows: estimated on first use, then updated incrementally. */
-  #bytes: number | undefined;
+  /** The sizes of the log rows: estimated on first use, then updated incrementally. */
+  #offsets: LogOffsets | undefined;
+  #retainedIndex = Number.POSITIVE_INFINITY;
   /** The inclusive range of rows at or below #truncated that a snapshot made obsolete but may remain. */
   #obsolete: { from: number; readonly to: number } | undefined;
 
@@ -123,14 +125,34 @@ export class LogStore implements LogReader {
 
   /** Approximate size of the log rows, in bytes. */
   get bytes(): number {
-    // Estimated lazily, because a node opens thousands of groups and most stay quiesced.
-    this.#bytes ??= this.#engine.approximateSize(this.#rows(0, Number.MAX_SAFE_INTEGER)).bytes;
-    return this.#bytes;
+    return this.#measured().bytes;
+  }
+
+  /** The approximate byte offset at which an entry ends. Only the difference of two offsets has a meaning. */
+  offsetOf(index: number): number {
+    return this.#measured().offsetOf(index);
+  }
+
+  /** Estimates the size lazily, because a node opens thousands of groups and most stay quiesced. */
+  #measured(): LogOffsets {
+    if (this.#offsets !== undefined) return this.#offsets;
+    const { bytes } = this.#engine.approximateSize(this.#rows(0, Number.MAX_SAFE_INTEGER));
+    this.#offsets = new LogOffsets(this.#truncated.index, this.#last, bytes);
+    return this.#offsets;
+  }
+
+  /** A lagging replica needs the entries after this index (R9). Infinity if there is none. */
+  get retainedIndex(): number {
+    return this.#retainedIndex;
+  }
+
+  retainAfter(index: number): void {
+    this.#retainedIndex = index;
   }
 
   /** Like `bytes`, but 0 for a log that has not been measured yet. */
   get knownBytes(): number {
-    return this.#bytes ?? 0;
+    return this.#offsets?.bytes ?? 0;
   }
 
   firstIndex(): number {
@@ -212,7 +234,7 @@ export class LogStore implements LogReader {
         this.#lastConf = entry.index;
       }
       const value = entryValue(entry);
-      if (this.#bytes !== undefined) this.#bytes += value.length + 17;
+      this.#offsets?.append(entry.index, value.length + 17);
       batch.put("raft", entryRow(this.#group, entry.index), value);
     }
     this.#extendCache(first.index, entries);
@@ -270,7 +292,7 @@ export class LogStore implements LogReader {
     invariant(term !== undefined, `group ${this.#group}: cannot compact past the end of the log`);
     const from = this.#truncated.index;
     for (let at = from + 1; at <= to; at++) batch.delete("raft", entryRow(this.#group, at));
-    this.#bytes = this.bytes - (this.bytes * (to - from)) / (this.#last - from);
+    this.#measured().compact(to);
     this.#truncated = { index: to, term };
     batch.put("raft", truncatedRow(this.#group), truncatedValue(this.#truncated));
     this.#keepCacheFrom(to + 1);
@@ -306,7 +328,7 @@ export class LogStore implements LogReader {
     this.#last = meta.index;
     this.#lastTerm = meta.term;
     this.#applied = { index: meta.index, term: meta.term, conf: meta.conf };
-    this.#bytes = 0;
+    this.#offsets = new LogOffsets(meta.index, meta.index, 0);
     this.dropCache();
   }
 }

@@ -1,5 +1,6 @@
 import type { ReplicaId } from "#proto";
 import { isQuorum } from "#raft/core";
+import type { LagLimits } from "../catch-up/lag-limits.ts";
 import type { HostLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { Health } from "../liveness/health.ts";
@@ -16,6 +17,7 @@ export class GroupDiskSpace {
   readonly #limits: HostLimits;
   readonly #health: Health;
   readonly #transfers: LeaderTransfer;
+  readonly #lagLimits: LagLimits;
   /** Groups in which replication to some follower is paused. */
   readonly #pausing: WeakSet<Group> = new WeakSet();
 
@@ -24,7 +26,9 @@ export class GroupDiskSpace {
     readonly limits: HostLimits;
     readonly health: Health;
     readonly transfers: LeaderTransfer;
+    readonly lagLimits: LagLimits;
   }) {
+    this.#lagLimits = parts.lagLimits;
     this.#liveness = parts.liveness;
     this.#limits = parts.limits;
     this.#health = parts.health;
@@ -40,7 +44,9 @@ export class GroupDiskSpace {
   }
 
   get anyLimitsWrites(): boolean {
-    return this.#liveness.anyLimitsWrites || Number.isFinite(this.#health.writeBytesPerS);
+    return (
+      this.#liveness.anyLimitsWrites || this.#lagLimits.any || Number.isFinite(this.#health.writeBytesPerS)
+    );
   }
 
   /**
@@ -48,8 +54,8 @@ export class GroupDiskSpace {
    * nothing is left behind if faster ones form a quorum, so that one stuck disk does not stop the group.
    */
   writeLimitOf(group: Group): WriteLimit | undefined {
-    let limit: WriteLimit | undefined;
-    // A learner takes a snapshot at its own rate, and no write waits for it.
+    let limit = this.#lagLimits.limitOf(group);
+    // A learner takes a snapshot at its own rate, so writes wait only for its lag (R103), not for its debt.
     for (const id of [...group.conf.voters, ...group.conf.outgoing]) {
       const node = group.members.nodeOf(id);
       if (node === undefined || !this.#liveness.isLive(node) || !this.#hasSpace(group, id)) continue;

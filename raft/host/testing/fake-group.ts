@@ -48,6 +48,7 @@ export function groupOf(shape: Shape): Group {
     core: { role, lastIndex: last },
     log: {
       bytes: shape.bytes ?? 0,
+      retainedIndex: Number.POSITIVE_INFINITY,
       firstIndex: () => shape.first ?? 1,
       applied: { index: shape.applied ?? last },
     },

@@ -2,6 +2,7 @@ import type { Message, Ready } from "#raft/core";
 import type { Cancel, Clock } from "#runtime";
 import type { Batch, Engine } from "#storage";
 import type { Transport } from "#transport";
+import type { SnapshotDelays } from "../catch-up/snapshot-delays.ts";
 import { agedTarget, compactionTarget } from "../compaction/compaction.ts";
 import type { ManualCompactions } from "../compaction/manual-compactions.ts";
 import type { HostLimits } from "../config.ts";
@@ -24,7 +25,6 @@ import type { SplitChildren } from "../replicas/split-children.ts";
 import type { Installs } from "../snapshots/install.ts";
 import type { SnapshotReceiver } from "../snapshots/receive.ts";
 import type { SnapshotSender } from "../snapshots/send.ts";
-import type { SplitGrace } from "../snapshots/split-grace.ts";
 import type { GroupView } from "../types.ts";
 import type { Applier } from "./apply.ts";
 import type { Deferral } from "./deferral.ts";
@@ -54,7 +54,7 @@ interface TurnParts {
   readonly sender: SnapshotSender;
   readonly receiver: SnapshotReceiver;
   readonly installs: Installs;
-  readonly splitGrace: SplitGrace;
+  readonly snapshotDelays: SnapshotDelays;
   readonly liveness: Liveness;
   readonly failover: Failover;
   readonly quiescing: Quiescing;
@@ -219,9 +219,9 @@ export class TurnLoop {
   #post(group: Group, message: Message): void {
     const node = group.members.nodeOf(message.to);
     if (node === undefined) return;
-    const { splitGrace, sender, outbox, clock, quiescing, deferral } = this.#parts;
+    const { snapshotDelays, sender, outbox, clock, quiescing, deferral } = this.#parts;
     if (message.kind === "snapshot") {
-      if (!splitGrace.delays(group, node, message)) sender.begin(group, node, message);
+      if (!snapshotDelays.delays(group, node, message)) sender.begin(group, node, message);
       return;
     }
     const flag = quiescing.flagOf(group, message);
@@ -336,6 +336,8 @@ export class TurnLoop {
       group.reads.resend(this.#parts.clock.nowMs());
       this.#parts.scheduler.enqueue(group);
     }
+    // The follower would ignore the snapshot of an earlier term, and the stream holds back compaction (R9).
+    if (group.outgoing.any && group.role !== "leader") this.#parts.sender.abort(group);
     group.machine.leadershipChanged(group);
     this.#parts.onLeadershipChange?.(group);
   }

@@ -1,4 +1,7 @@
 import type { Cancel, Clock } from "#runtime";
+import type { LagLimits } from "../catch-up/lag-limits.ts";
+import type { LaggingFollowers } from "../catch-up/lagging-followers.ts";
+import type { LogRetention } from "../catch-up/log-retention.ts";
 import type { HostTiming } from "../config.ts";
 import type { Scheduler } from "../group/scheduler.ts";
 import type { Failover } from "../liveness/failover.ts";
@@ -28,6 +31,9 @@ interface TickParts {
   readonly transfers: LeaderTransfer;
   readonly diskSpace: GroupDiskSpace;
   readonly removed: RemovedMembers;
+  readonly lagging: LaggingFollowers;
+  readonly retention: LogRetention;
+  readonly lagLimits: LagLimits;
 }
 
 /** Periodic work. The timer only sets a flag; the turn evaluates timeouts after the socket poll (R15). */
@@ -75,6 +81,9 @@ export class Ticks {
     failover.checkPeers();
     failover.tickCampaigns();
     quiescing.retryReads(nowMs);
+    this.#parts.lagging.tick(nowMs);
+    this.#parts.retention.tick(nowMs);
+    this.#parts.lagLimits.tick(nowMs);
     this.#count += 1;
     for (const group of scheduler.active) {
       if (group.installing) continue;
