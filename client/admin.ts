@@ -125,11 +125,21 @@ export interface Admin {
   waitForOperation(operation: string, options?: Call): Returns<"Operation">;
 }
 
+/** The comparison of replicas. It is separate, so that implementations of `Admin` need not add it. */
+export interface ScrubAdmin {
+  getScrub(fields?: None, options?: Call): Returns<"Scrub">;
+  /** The scrub has ended when the `run` of `getScrub` is no longer running. */
+  startScrub(fields?: Fields<"NewScrub">, options?: Call): Returns<"ScrubReceipt">;
+  cancelScrub(fields?: None, options?: Call): Returns<"ScrubReceipt">;
+}
+
+type RoutedMethods = Omit<Admin, "waitForOperation"> & ScrubAdmin;
+
 /**
  * Method and path. `*` stands for the first argument. A field named after `?` goes in the query instead of
  * the body.
  */
-const routes: Readonly<Record<Exclude<keyof Admin, "waitForOperation">, string>> = {
+const routes: Readonly<Record<keyof RoutedMethods, string>> = {
   getCluster: "GET cluster",
   listNodes: "GET nodes",
   getNode: "GET nodes/*",
@@ -170,6 +180,9 @@ const routes: Readonly<Record<Exclude<keyof Admin, "waitForOperation">, string>>
   reportArchive: "POST archives",
   requestArchiveBase: "POST archives/*/base",
   forgetArchive: "DELETE archives/*",
+  getScrub: "GET scrub",
+  startScrub: "POST scrub",
+  cancelScrub: "DELETE scrub",
   getStandby: "GET standby",
   enterStandby: "PUT standby",
   applyStandbyChanges: "POST standby/changes",
@@ -228,7 +241,7 @@ const parsedRoutes = Object.entries(routes).map(([name, route]) => {
 /** The methods of `Admin` that have a route, without the checks of their arguments. The command uses them. */
 export function adminMethodsOf(
   send: (request: AdminRequest, options?: Call) => Promise<unknown>,
-): Omit<Admin, "waitForOperation"> {
+): RoutedMethods {
   const methods = parsedRoutes.map(({ name, method, path, inQuery, hasBody }) => {
     const call = async (subject: string | number, fields: Query = {}, options?: Call): Promise<unknown> => {
       const { [inQuery]: queryValue, ...rest } = fields;
@@ -246,7 +259,7 @@ export function adminMethodsOf(
   return Object.fromEntries(methods);
 }
 
-export function adminOf(caller: Caller): Admin {
+export function adminOf(caller: Caller): Admin & ScrubAdmin {
   const rejecting: Record<string, Signature> = {
     waitForOperation: { operation: nameOrId, options: callOptions },
   };
@@ -254,7 +267,7 @@ export function adminOf(caller: Caller): Admin {
     const subjects = path.includes("*") ? { [/(\w+)s\/\*/.exec(path)?.[1] ?? "id"]: nameOrId } : {};
     rejecting[name] = { ...subjects, fields: fieldsOf(hasBody), options: callOptions };
   }
-  const admin: Admin = {
+  const admin: Admin & ScrubAdmin = {
     ...adminMethodsOf((request, options) => send(caller, request, options)),
     async waitForOperation(id, options = {}) {
       const deadline = new Deadline(caller, options);

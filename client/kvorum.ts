@@ -1,4 +1,4 @@
-import { type Admin, adminOf } from "./admin.ts";
+import { type Admin, adminOf, type ScrubAdmin } from "./admin.ts";
 import { clientMethods } from "./arguments/arguments.ts";
 import { addChecks, warnings } from "./arguments/check.ts";
 import type {
@@ -50,7 +50,7 @@ const callers = new WeakMap<object, Caller>();
 export class Kvorum extends TypedKeys<Value> {
   readonly #options: KvorumOptions;
   readonly #space: Space;
-  #admin: Admin | undefined;
+  #admin: (Admin & ScrubAdmin) | undefined;
 
   static {
     addSpans(Kvorum.prototype, (kv) => kv.#space, "method", ["lock", "undo"]);
@@ -79,7 +79,7 @@ export class Kvorum extends TypedKeys<Value> {
   }
 
   /** The admin API: nodes, shards, keyspaces and cluster settings. */
-  get admin(): Admin {
+  get admin(): Admin & ScrubAdmin {
     this.#admin ??= adminOf(this.#space.caller);
     return this.#admin;
   }

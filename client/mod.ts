@@ -3,7 +3,7 @@
  * `fetch`, and has no dependencies.
  * @module
  */
-export type { Admin, PlanOptions } from "./admin.ts";
+export type { Admin, PlanOptions, ScrubAdmin } from "./admin.ts";
 export { type Attempt, type Code, type Issue, KvorumError, type Result } from "./base/errors.ts";
 export type { Fetch, Seams } from "./base/seams.ts";
 export type { Span, SpanFacts, Traced, Tracer } from "./base/tracer.ts";

@@ -74,6 +74,8 @@ export interface ShardOrders {
   split(group: GroupId, split: SplitCommand, done: (outcome: unknown) => void): void;
   /** Proposes one step of a merge to a shard led here. A repeat is a no-op. */
   merge(group: GroupId, step: MergeStep, done: (outcome: unknown) => void): void;
+  /** Proposes the mark of a check to a shard led here (R106). */
+  markScrub?(group: GroupId, check: string, done: () => void): void;
 }
 
 export interface Capacity {
@@ -107,6 +109,8 @@ export interface PlacementEvents {
   onClusterVersion(version: number): void;
   /** The node must stop, because it is not a member or its build is too old. */
   onRemoved(detail: string): void;
+  /** A scrub could not read the store, so the node must stop (R8). */
+  onReadError?(error: Error): void;
 }
 
 /** The dependencies that a node injects into placement. */

@@ -19,6 +19,9 @@ import {
   type RouteNode,
   type RouteTable,
   type Settings,
+  scrubMethod,
+  scrubReplyCodec,
+  scrubRequestCodec,
   type Tier,
   tokenMethods,
   tokenReplyCodec,
@@ -29,6 +32,7 @@ import type { Sender } from "#transport";
 import { handleAdmin } from "./admin/admin.ts";
 import { archiveViews } from "./admin/archive-views.ts";
 import type { AdminContext } from "./admin/context.ts";
+import { hasScrubs, scrubSummary } from "./admin/scrub-views.ts";
 import { tiersView } from "./admin/tier-views.ts";
 import { keyspaceView } from "./admin/views.ts";
 import { Agent } from "./agent/agent.ts";
@@ -39,6 +43,8 @@ import { Leader } from "./leader/leader.ts";
 import { callStorage } from "./leader/node-storage.ts";
 import { TokenPublisher } from "./leader/token-publisher.ts";
 import type { Model } from "./model/model.ts";
+import { LocalCheck } from "./scrub/local-check.ts";
+import { Scrubber } from "./scrub/scrubber.ts";
 import { EventRing, type PlacementEvent } from "./state/events.ts";
 import { PlacementMachine } from "./state/machine.ts";
 
@@ -47,16 +53,19 @@ import { PlacementMachine } from "./state/machine.ts";
  * `Leader` while this node leads that group.
  */
 export class Placement {
+  readonly localCheck: LocalCheck;
   readonly #parts: PlacementDependencies;
   readonly #ring = new EventRing();
   readonly #agent: Agent;
   readonly #tokens: TokenPublisher;
   #machine: PlacementMachine | undefined;
   #leader: Leader | undefined;
+  #scrubber: Scrubber | undefined;
   #started = false;
 
   constructor(parts: PlacementDependencies) {
     this.#parts = parts;
+    this.localCheck = new LocalCheck(parts);
     this.#agent = new Agent(parts, () => this.#machine);
     this.#tokens = new TokenPublisher({
       clock: parts.clock,
@@ -78,6 +87,7 @@ export class Placement {
       },
       onEvent: (event) => this.#ring.add(event),
       onLeadership: (view) => this.#onOwnLeadership(view),
+      onScrubMark: (mark) => this.localCheck.onMark(mark),
       onClosed: () => {
         if (this.#machine !== machine) return;
         this.#stopLeading();
@@ -101,6 +111,9 @@ export class Placement {
     rpc.serve(placementMethods.compact, (_from, body, reply) => {
       compactHere(this.#parts.host(), readCompaction(body), (count) => reply(encode([count])));
     });
+    rpc.serve(scrubMethod, (_from, body, reply) =>
+      this.localCheck.serve(scrubRequestCodec.decode(body), (one) => reply(scrubReplyCodec.encode(one))),
+    );
     rpc.serve(adminMethod, (_from, body, reply) => this.#onAdmin(body, reply));
     rpc.serve(tokenMethods.placement, ({ address }, body, reply) =>
       this.#tokens.serve(address, tokenRequestCodec.decode(body), (one) =>
@@ -129,6 +142,7 @@ export class Placement {
   stop(): void {
     this.#started = false;
     this.#stopLeading();
+    this.localCheck.close();
     this.#tokens.stop();
     this.#agent.stop();
   }
@@ -181,6 +195,13 @@ export class Placement {
   get archives(): readonly ApiType<"Archive">[] {
     const state = this.leads ? this.#machine?.state : undefined;
     return state === undefined ? [] : archiveViews({ state, wallMicros: this.#parts.clock.wallMicros() });
+  }
+
+  /** The results of scrubs. Undefined unless this node is the placement leader. */
+  get scrubs(): ApiType<"ScrubSummary"> | undefined {
+    const state = this.leads ? this.#machine?.state : undefined;
+    const records = state && { state, wallMicros: this.#parts.clock.wallMicros() };
+    return records && hasScrubs(records) ? scrubSummary(records) : undefined;
   }
 
   /** The placement leader, if known. */
@@ -238,11 +259,15 @@ export class Placement {
     this.#stopLeading();
     const leader = new Leader(this.#parts, this.#machine, this.#ring, term);
     this.#leader = leader;
+    const machine = this.#machine;
+    this.#scrubber = new Scrubber(this.#parts, leader, () => machine.state);
     // The host is in the middle of a turn, so the leader must call it later.
     this.#parts.clock.after(0, () => leader.start());
   }
 
   #stopLeading(): void {
+    this.#scrubber?.stop();
+    this.#scrubber = undefined;
     this.#leader?.stop();
     this.#leader = undefined;
   }
@@ -298,6 +323,7 @@ export class Placement {
         storage: (...call) => callStorage(this.#parts.rpc, ...call),
         standbyPending: leader.standbyPending.bind(leader),
         tokens: this.#tokens,
+        scrubbing: () => this.#scrubber?.reading ?? [],
         published: () => leader.table,
         waitFor: leader.waitFor.bind(leader),
       };

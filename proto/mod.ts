@@ -286,6 +286,7 @@ export {
   untimedStepDetail,
 } from "./log/provenance.ts";
 export { decodePurge, encodePurge, type Purge, purgeTag } from "./log/purge.ts";
+export { decodeScrubMark, encodeScrubMark, scrubSince, scrubTag } from "./log/scrub.ts";
 export {
   type CommitRecord,
   decodeSettle,
@@ -572,6 +573,15 @@ export {
   type ScanResponse,
   sharedScansSince,
 } from "./rpc/scan.ts";
+export {
+  type RowsDigest,
+  type ScrubReply,
+  type ScrubRequest,
+  scrubMethod,
+  scrubRecords,
+  scrubReplyCodec,
+  scrubRequestCodec,
+} from "./rpc/scrub.ts";
 export {
   type KeyHead,
   type KeyRate,

@@ -55,4 +55,6 @@ export const settingMeanings = {
     "Approximate limit on the live leases and Consul sessions of each stored token. 0 removes it.",
   max_leases_per_file_token:
     "The same limit for each file token, and for all requests without a token together. 0 removes it.",
+  scrub_interval_ms:
+    "How often the replicas of each shard are read and compared in the background. 0 turns that off.",
 } as const;

@@ -39,6 +39,7 @@ export interface Settings {
   readonly sharing_enabled: boolean;
   readonly max_leases_per_token: number;
   readonly max_leases_per_file_token: number;
+  readonly scrub_interval_ms: number;
 }
 
 /** The cluster version from which an overloaded process is shared, and `sharing_enabled` can change (R11). */
@@ -65,6 +66,16 @@ function integer(defaultValue: number, min: number, max: number): Rule {
       typeof value === "number" && Number.isSafeInteger(value) && value >= min && value <= max
         ? undefined
         : `a whole number from ${min} to ${max}`,
+  };
+}
+
+function orZero({ defaultValue, validate }: Rule): Rule {
+  return {
+    defaultValue,
+    validate: (value) => {
+      const expected = value === 0 ? undefined : validate(value);
+      return expected && `${expected}, or 0`;
+    },
   };
 }
 
@@ -114,6 +125,7 @@ const rules: Readonly<Record<SettingName, Rule>> = {
   max_leases_per_token: integer(100_000, 0, 10_000_000),
   // Releases have file tokens and no limit, so their programs may hold any number of leases.
   max_leases_per_file_token: integer(0, 0, 10_000_000),
+  scrub_interval_ms: orZero(integer(7 * 86_400_000, 1_000, 365 * 86_400_000)),
 };
 
 export const defaultSettings: Settings = Object.fromEntries(

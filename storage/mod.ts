@@ -44,6 +44,7 @@ export {
 } from "./fetch.ts";
 export type { JournalFile, JournalFiles } from "./journal/files.ts";
 export { JournaledEngine } from "./journal/journaled-engine.ts";
+export { overlayCursor } from "./journal/overlay-cursor.ts";
 export {
   align,
   type FileId,

@@ -233,6 +233,16 @@ export const commands: readonly Command[] = [
     load: async () => (await import("./admin/compact.ts")).compact,
   },
   {
+    name: "scrub",
+    summary: "Read every replica now, verify its checksums, and compare it with the others",
+    args: ["[action]", "[id]"],
+    examples: ["kvorum scrub", "kvorum scrub shard 7", "kvorum scrub show", "kvorum scrub cancel"],
+    actions: ["shard", "show", "cancel"],
+    passes: false,
+    settings: [set.wait, ...set.clientSettings],
+    load: async () => (await import("./admin/scrub.ts")).scrub,
+  },
+  {
     name: "config",
     summary: "List, get or set cluster settings",
     args: ["[action]", "[settings...]"],

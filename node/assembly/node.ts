@@ -146,6 +146,7 @@ export class AssembledNode {
         recoveredMicros: (keyspace) => this.routes.keyspaceById(keyspace)?.descriptor.recoveredMicros,
       },
       tier: () => this.placement.tier,
+      onScrubMark: (mark) => this.placement.localCheck.onMark(mark),
     });
     this.shards.setResolver(this.router.resolver);
     this.placement = new Placement(this.#placementParts());
@@ -291,6 +292,7 @@ export class AssembledNode {
         initialRows: (shard) => initialRows(shard),
         split: (group, split, done) => this.shards.split(group, split, done),
         merge: (group, step, done) => this.shards.merge(group, step, done),
+        markScrub: (group, check, done) => this.shards.markScrub(group, check, done),
       },
       routes: {
         version: () => this.routes.version,
@@ -310,6 +312,7 @@ export class AssembledNode {
             if (error !== undefined) this.#fatal(error);
           });
         },
+        onReadError: (error) => this.#fatal(error),
         onRemoved: (detail) => this.#fatal(new PermanentError(detail)),
       },
     };

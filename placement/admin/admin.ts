@@ -38,6 +38,7 @@ import { cancelOperation } from "./operations.ts";
 import { AdminError, Parameters } from "./parameters.ts";
 import { rebalance } from "./rebalance.ts";
 import { closeCluster, openCluster } from "./rebuild.ts";
+import { scrubHandlers } from "./scrub.ts";
 import { loadHistory, shardMap } from "./shard-map.ts";
 import { mergeShards, moveReplica, scatterShard, splitShard, transferLeader } from "./shards.ts";
 import { takeSnapshots } from "./snapshot.ts";
@@ -198,6 +199,7 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
     "cluster.open": openCluster,
     ...tokenHandlers,
     ...archiveHandlers,
+    ...scrubHandlers,
     "config.get": readOnly(({ model }, parameters) => {
       parameters.end();
       return model.settings;

@@ -1,4 +1,12 @@
-import type { AdminResponse, GroupId, NodeId, RouteTable, StorageRequest, StorageStatus } from "#proto";
+import type {
+  AdminResponse,
+  ApiType,
+  GroupId,
+  NodeId,
+  RouteTable,
+  StorageRequest,
+  StorageStatus,
+} from "#proto";
 import type { LoadHistory } from "../model/load-history.ts";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
 import type { PlanCache } from "../schedulers/plan-cache.ts";
@@ -34,6 +42,8 @@ export interface AdminContext {
     mayBeTrustedBefore(version: number): boolean;
     lastUseMicros(row: TokenRow): number | undefined;
   };
+  /** The checks of replicas that are in flight. */
+  readonly scrubbing?: () => readonly ApiType<"ScrubRead">[];
   /** The route table that was pushed last. */
   readonly published?: () => RouteTable | undefined;
   /** The request's idempotency key and fingerprint. */

@@ -24,6 +24,7 @@ import { archiveViews } from "./archive-views.ts";
 import { canLose } from "./can-lose.ts";
 import { conditionsView, isInternal } from "./condition-views.ts";
 import { isoOf } from "./iso.ts";
+import { hasScrubs, scrubSummary, shardScrub } from "./scrub-views.ts";
 import { isListed } from "./system-keyspace.ts";
 import { shardTemperature, shardTierView, tiersView } from "./tier-views.ts";
 
@@ -62,6 +63,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
     config: { ...state.settings },
     tiers: tiersView(model),
     ...((state.cluster?.version ?? 1) < archivesSince ? {} : { archives: archiveViews(model) }),
+    ...(hasScrubs(model) ? { scrub: scrubSummary(model) } : {}),
     ...(state.standby.on ? { standby: true } : {}),
     ...(state.standby.isClosed === true ? { closed: true } : {}),
     ...(state.standby.rebuildSource === undefined ? {} : { rebuild_source: state.standby.rebuildSource }),
@@ -130,6 +132,7 @@ export function shardView(model: Model, shard: GroupModel): ApiType<"Shard"> {
     temperature: shardTemperature(model, shard),
     health: shard.health,
     condition: conditionOf(model, shard),
+    ...(hasScrubs(model) ? { scrub: shardScrub(model, shard.id) } : {}),
     ...(shard.operation === undefined ? {} : { operation: String(shard.operation.id) }),
   };
 }

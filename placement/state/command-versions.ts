@@ -5,6 +5,7 @@ import {
   leaseOwnersSince,
   rebuildSince,
   type Settings,
+  scrubSince,
   sharingSince,
   sizeLimitsSince,
   snapshotsSince,
@@ -50,6 +51,10 @@ const since: Readonly<Record<Command["name"], number>> = {
   "archive.report": archivesSince,
   "archive.base": archivesSince,
   "archive.forget": archivesSince,
+  "scrub.mark": scrubSince,
+  "scrub.record": scrubSince,
+  "scrub.start": scrubSince,
+  "scrub.end": scrubSince,
   "cluster.recovered": 4,
   "logs.compacted": 1,
   "config.set": 1,
@@ -82,6 +87,7 @@ const settingsSince: ReadonlyMap<string, number> = new Map<keyof Settings, numbe
   ["sharing_enabled", sharingSince],
   ["max_leases_per_token", leaseOwnersSince],
   ["max_leases_per_file_token", leaseOwnersSince],
+  ["scrub_interval_ms", scrubSince],
 ]);
 
 /** Names what a command uses, each with the version that it needs. */

@@ -100,6 +100,11 @@ const records = {
       /** Requests a new base. Here and below, `archive` is the short id. */
       "archive.base": { archive: "string" },
       "archive.forget": { archive: "string" },
+      /** Marks the position at which placement's own replicas are compared. */
+      "scrub.mark": { check: "string" },
+      "scrub.record": { comparison: "Comparison", run: "uint" },
+      "scrub.start": { id: "positive", shard: "uint?" },
+      "scrub.end": { id: "uint", state: ["done", "cancelled"], skips: "ScrubSkip[]" },
       /** Records what a recovery did to one shard or to the cluster. It only adds an event and a decision. */
       "cluster.recovered": { reason: "string", shard: "positive?" },
       /** Changes no state. It emits an event and gives the request's idempotency key something to record. */

@@ -5,19 +5,20 @@ import {
   type GroupId,
   type NodeId,
   ProtocolError,
-  placementGroup,
   type ReplicaId,
   replicasOfConf,
 } from "#proto";
 import type { ConfChange, ConfState, Entry } from "#raft/core";
-import type { GroupView, StateMachine } from "#raft/host";
+import type { GroupView, ScrubMark, StateMachine } from "#raft/host";
 import type { Clock } from "#runtime";
 import type { Engine, OverlayBatch, Range } from "#storage";
 import { applyCommand } from "./apply/apply.ts";
+import { isScrubCommand } from "./apply/scrubs.ts";
 import { type Command, type CommandResult, decodeCommand } from "./commands.ts";
 import type { NewEvent } from "./events.ts";
+import { descriptorOf } from "./scrubs.ts";
 import { ownDescriptor, type PlacementState } from "./state.ts";
-import { loadState, placementRange, Tables } from "./tables.ts";
+import { loadState, placementRange, scrubbedRanges, Tables } from "./tables.ts";
 
 /** The format version of an entry's data: `[format, timestamp in µs, [command…]]`. */
 const entryFormat = 1;
@@ -33,6 +34,7 @@ export interface MachineOptions {
   readonly onApplied: () => void;
   readonly onEvent: (event: NewEvent) => void;
   readonly onLeadership: (view: GroupView) => void;
+  readonly onScrubMark?: (mark: ScrubMark) => void;
   readonly onClosed: () => void;
 }
 
@@ -67,6 +69,7 @@ export class PlacementMachine implements StateMachine {
     const tables = new Tables(this.state, tx);
     tables.putClock(stampMicros);
     const results = commands.map((command) => {
+      if (command.name === "scrub.mark") this.#mark(command.check, entry.index, tx);
       // A report's age is measured by the wall clock, which stays below the stamps after a step back (R94).
       const atMicros = command.name === "archive.report" ? leaderMicros : stampMicros;
       const { result, events } = applyCommand(tables, command, atMicros);
@@ -75,6 +78,11 @@ export class PlacementMachine implements StateMachine {
     });
     if (!commands.every(isOnlyRecord)) this.#options.onApplied();
     return results;
+  }
+
+  #mark(check: string, index: number, tx: OverlayBatch): void {
+    const { id: group, epoch } = this.state.own;
+    this.#options.onScrubMark?.({ check, group, index, version: epoch.version, ranges: scrubbedRanges, tx });
   }
 
   applyConfChange(_entry: Entry, change: ConfChange, conf: ConfState, tx: OverlayBatch): boolean {
@@ -113,8 +121,9 @@ export class PlacementMachine implements StateMachine {
   }
 }
 
-/** Audit records and the reports of archivers arrive steadily, and no decision depends on them. */
+/** Audit records, scrubs and the reports of archivers arrive steadily, and no decision depends on them. */
 function isOnlyRecord(command: Command): boolean {
+  if (isScrubCommand(command)) return true;
   return command.name === "archive.report" || (command.name === "audit" && command.command === undefined);
 }
 
@@ -150,7 +159,7 @@ export function orphanReason(
   confVersion: number,
 ): string | undefined {
   if (state.retired.has(group)) return `shard ${group} no longer exists`;
-  const descriptor = group === placementGroup ? state.own : state.shards.get(group)?.descriptor;
+  const descriptor = descriptorOf(state, group);
   if (descriptor === undefined) return undefined;
   if (descriptor.replicas.some((r) => r.replicaId === replica)) return undefined;
   if (confVersion === 0) return abandonedReason(state, group, replica);

@@ -2,6 +2,7 @@ import {
   auditRecords,
   type PlacementTypes,
   placementTypes,
+  scrubRecords,
   type TokenTypes,
   type TypeOf,
   tokenTypes,
@@ -88,6 +89,38 @@ const records = {
     report: "ArchiveReport",
     /** Present from the request for a base until the archiver reports it as served. */
     baseRequestMicros: "positive?",
+  },
+  ReplicaDigests: { nodeId: "positive", replicaId: "positive", digests: "RowsDigest[]" },
+  /** The hashes of a group's replicas at one log index, and its range version there. */
+  Comparison: {
+    group: "uint",
+    index: "positive",
+    version: "uint",
+    atMicros: "uint",
+    replicas: "ReplicaDigests[]",
+  },
+  /** What scrubs have found in a group (R106). The API's `ScrubSummary` describes the states. */
+  ScrubRow: {
+    id: "uint",
+    state: ["ok", "unchecked", "mismatch"],
+    /** The start of the last full check if `wasChecked`, and otherwise of the wait for the first. */
+    sinceMicros: "uint",
+    wasChecked: "boolean",
+    /** The run of that check; 0 in the background. */
+    run: "uint",
+    /** The latest evidence. It stays after the replicas agree again. */
+    mismatch: "Comparison?",
+  },
+  ScrubSkip: { shard: "uint", reason: "string" },
+  /** The latest scrub that an operator has requested. The counts and `skips` are set at its end. */
+  ScrubRun: {
+    id: "positive",
+    state: ["running", "done", "cancelled"],
+    startedMicros: "uint",
+    total: "uint",
+    checked: "uint",
+    skips: "ScrubSkip[]",
+    shard: "uint?",
   },
   ClockRow: { micros: "uint" },
   NodeRow: {
@@ -274,8 +307,18 @@ const records = {
   AuditRow: { id: "positive", storedMicros: "uint", entry: "AuditEntry" },
 } as const;
 
-export type StateSchema = PlacementTypes & TokenTypes & typeof auditRecords & typeof records;
-export const stateSchema: StateSchema = { ...placementTypes, ...tokenTypes, ...auditRecords, ...records };
+export type StateSchema = PlacementTypes &
+  TokenTypes &
+  typeof auditRecords &
+  typeof scrubRecords &
+  typeof records;
+export const stateSchema: StateSchema = {
+  ...placementTypes,
+  ...tokenTypes,
+  ...auditRecords,
+  ...scrubRecords,
+  ...records,
+};
 
 export type KeyspaceSpec = TypeOf<StateSchema, "KeyspaceSpec">;
 export type ClusterRow = TypeOf<StateSchema, "ClusterRow">;
@@ -283,6 +326,9 @@ export type StandbyRow = TypeOf<StateSchema, "StandbyRow">;
 export type TokenRow = TypeOf<StateSchema, "TokenRow">;
 export type ArchiveReport = TypeOf<StateSchema, "ArchiveReport">;
 export type ArchiveRow = TypeOf<StateSchema, "ArchiveRow">;
+export type Comparison = TypeOf<StateSchema, "Comparison">;
+export type ScrubRow = TypeOf<StateSchema, "ScrubRow">;
+export type ScrubRun = TypeOf<StateSchema, "ScrubRun">;
 export type Counters = TypeOf<StateSchema, "Counters">;
 export type NodeRow = TypeOf<StateSchema, "NodeRow">;
 export type ShardCreation = TypeOf<StateSchema, "ShardCreation">;

@@ -18,6 +18,8 @@ import type {
   JobRow,
   NodeRow,
   OperationRow,
+  ScrubRow,
+  ScrubRun,
   ShardRow,
   StandbyRow,
   TokenRow,
@@ -40,6 +42,8 @@ export interface PlacementState {
   tokensVersion: number;
   /** The records of archives, by short id. */
   readonly archives: Map<string, ArchiveRow>;
+  readonly scrubs: Map<GroupId, ScrubRow>;
+  scrubRun: ScrubRun | undefined;
   /** The descriptor of group 0. */
   own: ShardDescriptor;
   readonly nodes: Map<NodeId, NodeRow>;
@@ -84,6 +88,8 @@ export function emptyState(): PlacementState {
     tokens: new Map(),
     tokensVersion: 0,
     archives: new Map(),
+    scrubs: new Map(),
+    scrubRun: undefined,
     own: ownDescriptor(0, []),
     nodes: new Map(),
     deletedNodes: new Map(),

@@ -8,9 +8,11 @@ import {
   type MergedInto,
   metaTags,
   ProtocolError,
+  type ShardDescriptor,
   shortArchiveId,
   writeSorted,
 } from "#proto";
+import type { ScrubbedRange } from "#raft/host";
 import { type Engine, type Family, type Range, scannedRows } from "#storage";
 import {
   type ArchiveRow,
@@ -22,11 +24,14 @@ import {
   type JobRow,
   type NodeRow,
   type OperationRow,
+  type ScrubRow,
+  type ScrubRun,
   type ShardRow,
   type StandbyRow,
   stateSchema,
   type TokenRow,
 } from "./records.ts";
+import { coversVoters, descriptorOf } from "./scrubs.ts";
 import { emptyState, type PlacementState } from "./state.ts";
 
 const mergedInto = codecOf(stateSchema, "MergedInto");
@@ -62,6 +67,8 @@ const tables = {
   tokens: { tag: 17, ...codecOf(stateSchema, "TokensRow") },
   token: { tag: 18, ...codecOf(stateSchema, "TokenRow") },
   archive: { tag: 19, ...codecOf(stateSchema, "ArchiveRow") },
+  scrub: { tag: 24, ...codecOf(stateSchema, "ScrubRow") },
+  scrubRun: { tag: 25, ...codecOf(stateSchema, "ScrubRun") },
 };
 
 interface Table<T> extends Codec<T> {
@@ -76,6 +83,39 @@ export const placementRange: Range = {
   start: Uint8Array.of(metaTags.placement),
   end: Uint8Array.of(metaTags.placement + 1),
 };
+
+/**
+ * A scrub reads all rows, but compares only fields that every release has. Each member writes a row in the
+ * encoding of its own build, so the bytes differ after a rolling upgrade (R106).
+ */
+export const scrubbedRanges: readonly ScrubbedRange[] = [
+  { range: placementRange },
+  compared("nodes", tables.node, ({ name, membership }) => [name, membership]),
+  compared("keyspaces", tables.keyspace, ({ name, partition, slots }) => [name, partition, slots]),
+  compared("shards", tables.shard, ({ descriptor: { keyspace, start, end, replicas } }) => [
+    keyspace,
+    start,
+    end,
+    replicas.map(({ replicaId, nodeId }) => [replicaId, nodeId]),
+  ]),
+  compared("tokens", tables.token, ({ token }) => [token.name, token.digest]),
+];
+
+function compared<T>(kind: string, table: Table<T>, fieldsOf: (row: T) => unknown[]): ScrubbedRange {
+  const project = (value: Uint8Array): Uint8Array => {
+    try {
+      return encode(fieldsOf(table.decode(value)));
+    } catch (error) {
+      if (error instanceof ProtocolError) return value;
+      throw error;
+    }
+  };
+  return {
+    kind,
+    range: { family: "meta", start: rowKey(table.tag, 0), end: rowKey(table.tag + 1, 0) },
+    project,
+  };
+}
 
 function rowKey(table: number, id: number): Uint8Array {
   const key = Buffer.allocUnsafe(10);
@@ -157,7 +197,26 @@ export class Tables {
     this.#delete(tables.archive, row.id);
   }
 
+  putScrub(row: ScrubRow): void {
+    this.state.scrubs.set(row.id, row);
+    this.#put(tables.scrub, row.id, row);
+  }
+
+  putScrubRun(row: ScrubRun): void {
+    this.state.scrubRun = row;
+    this.#put(tables.scrubRun, 0, row);
+  }
+
+  /** No scrub has read a voter that `next` adds (R106). */
+  #outdateScrub(next: ShardDescriptor): void {
+    const row = this.state.scrubs.get(next.id);
+    if (row?.state !== "ok") return;
+    const voters = descriptorOf(this.state, next.id)?.replicas.filter(({ role }) => role !== "learner");
+    if (!coversVoters(voters ?? [], next)) this.putScrub({ ...row, state: "unchecked" });
+  }
+
   putOwn(descriptor: PlacementState["own"]): void {
+    this.#outdateScrub(descriptor);
     this.state.own = descriptor;
     this.#put(tables.own, 0, descriptor);
   }
@@ -186,6 +245,7 @@ export class Tables {
   }
 
   putShard(row: ShardRow): void {
+    this.#outdateScrub(row.descriptor);
     this.state.shards.set(row.descriptor.id, row);
     this.#put(tables.shard, row.descriptor.id, row);
   }
@@ -196,6 +256,7 @@ export class Tables {
     if (into !== undefined) this.state.merged.set(id, into);
     this.#delete(tables.shard, id);
     this.#put(tables.retired, id, into);
+    if (this.state.scrubs.delete(id)) this.#delete(tables.scrub, id);
     if (this.state.decisions.delete(id)) this.#delete(tables.decisions, id);
   }
 
@@ -305,6 +366,11 @@ function readRow(state: PlacementState, key: Uint8Array, value: Uint8Array): voi
       state.archives.set(shortArchiveId(row.report.archive), row);
       return;
     }
+    case tables.scrub.tag:
+      return setById(state.scrubs, tables.scrub.decode(value));
+    case tables.scrubRun.tag:
+      state.scrubRun = tables.scrubRun.decode(value);
+      return;
     case tables.own.tag:
       state.own = tables.own.decode(value);
       return;

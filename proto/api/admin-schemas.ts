@@ -71,6 +71,7 @@ export const adminSchemas = {
         type: "string",
       },
       tokens_version: { description: "Rises with each change of the stored tokens", type: "integer" },
+      scrub: { $ref: "#/components/schemas/ScrubSummary" },
       archives: {
         description: "Absent below cluster version 7",
         type: "array",
@@ -337,6 +338,7 @@ export const adminSchemas = {
         type: "string",
         enum: ["healthy", "changing", "degraded", "unavailable"],
       },
+      scrub: { $ref: "#/components/schemas/ShardScrub" },
       operation: { description: "The id of the operation that is running on the shard", type: "string" },
     },
   },

@@ -10,6 +10,7 @@ import { operationSchemas } from "./operation-schemas.ts";
 import { rebuildSchemas } from "./rebuild-schemas.ts";
 import { requestSchemas } from "./request-schemas.ts";
 import { reservationSchemas } from "./reservation-schemas.ts";
+import { scrubSchemas } from "./scrub-schemas.ts";
 import { snapshotSchemas } from "./snapshot-schemas.ts";
 import { standbySchemas } from "./standby-schemas.ts";
 import { tokenSchemas } from "./token-schemas.ts";
@@ -18,6 +19,7 @@ import { undoSchemas } from "./undo-schemas.ts";
 
 type Schemas = typeof adminSchemas &
   typeof archiveSchemas &
+  typeof scrubSchemas &
   typeof auditSchemas &
   typeof snapshotSchemas &
   typeof standbySchemas &
@@ -49,6 +51,7 @@ export const apiSchemas: Schemas = {
   ...requestSchemas,
   ...adminSchemas,
   ...archiveSchemas,
+  ...scrubSchemas,
   ...standbySchemas,
   ...rebuildSchemas,
   ...tokenSchemas,

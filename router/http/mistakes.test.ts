@@ -78,6 +78,8 @@ const valid: Readonly<Record<string, Request>> = {
   },
   requestArchiveBase: { body: {} },
   forgetArchive: {},
+  startScrub: { body: { shard: 7 } },
+  cancelScrub: {},
   promote: { body: { force: true } },
   closeCluster: { body: { source: "a", replaces: "b" } },
   openCluster: { body: { source: "a", revision: 7, force: true } },

@@ -15,6 +15,7 @@ import {
   decodeMergeStep,
   decodeNoop,
   decodePurge,
+  decodeScrubMark,
   decodeSettle,
   decodeSplit,
   decodeTrimVersions,
@@ -35,6 +36,8 @@ import {
   noopTag,
   operationTags,
   purgeTag,
+  scrubSince,
+  scrubTag,
   separateResultsSince,
   settleTag,
   snapshotsSince,
@@ -46,7 +49,8 @@ import {
   txnsSince,
   watermarkTag,
 } from "#proto";
-import type { ClockResult, LogCommand } from "./command.ts";
+import { scrubbedRanges } from "../store/owned-rows.ts";
+import type { ApplyContext, ClockResult, LogCommand } from "./command.ts";
 import { applySettle } from "./commit-step.ts";
 import { applyCut } from "./cut.ts";
 import { applyExpire, applyWatermark } from "./expiry.ts";
@@ -93,6 +97,20 @@ export const watermarkSince = 5;
 /** Has no effect on a frozen shard. */
 function applyIdempotencyLimits(shard: ShardState, limits: IdempotencyLimits): ClockResult {
   if (shard.frozen === undefined) shard.idempotency.setLimits(limits, shard.clockMicros);
+  return { clockMicros: shard.clockMicros };
+}
+
+function applyScrubMark(shard: ShardState, check: string, at: ApplyContext): ClockResult {
+  const { group, currentDescriptor: descriptor, changeLog } = shard;
+  const ranges = [...changeLog.adopted.ranges().map((range) => ({ range })), ...scrubbedRanges(descriptor)];
+  at.onScrubMark?.({
+    check,
+    group,
+    index: at.entry.index,
+    version: descriptor.epoch.version,
+    ranges,
+    tx: at.tx,
+  });
   return { clockMicros: shard.clockMicros };
 }
 
@@ -225,6 +243,7 @@ export const logCommands: readonly LogCommand[] = [
     prefetch: prefetchCut,
     apply: applyCut,
   },
+  { tag: scrubTag, name: "scrub mark", since: scrubSince, read: decodeScrubMark, apply: applyScrubMark },
   { tag: splitTag, name: "split", since: 1, read: decodeSplit, apply: applySplit },
   { tag: mergeTags.freeze, name: "freeze", since: 1, ...mergeStep },
   { tag: mergeTags.merge, name: "merge", since: 1, ...mergeStep },

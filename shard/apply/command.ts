@@ -1,6 +1,6 @@
 import type { GroupId, ReplicaId, ShardDescriptor, WriteResponse } from "#proto";
 import type { Entry } from "#raft/core";
-import type { ChildInit, TakeOver } from "#raft/host";
+import type { ChildInit, ScrubMark, TakeOver } from "#raft/host";
 import type { OverlayBatch } from "#storage";
 import type { NeededRows } from "../store/needed-rows.ts";
 import type { ShardState } from "./shard-state.ts";
@@ -42,6 +42,7 @@ export interface ApplyContext {
   readonly takeOver: TakeOver | undefined;
   /** Returns the state of another shard on this node, for a merge. */
   readonly sibling: (group: GroupId) => ShardState | undefined;
+  readonly onScrubMark: ((mark: ScrubMark) => void) | undefined;
   /** Collects the children of a split for the host. */
   readonly childInits: ChildInit[];
 }

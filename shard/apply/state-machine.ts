@@ -49,6 +49,7 @@ export interface ShardObserver extends TtlObserver {
   leadershipChanged(machine: ShardStateMachine, view: GroupView): void;
   /** The shard has something to report to watchers after this turn. */
   changesReady?(machine: ShardStateMachine): void;
+  readonly onScrubMark?: ApplyContext["onScrubMark"];
   closed(machine: ShardStateMachine): void;
 }
 
@@ -128,6 +129,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
         takeOver,
         replica: this.#replica,
         sibling: this.#sibling,
+        onScrubMark: this.#observer?.onScrubMark,
         childInits: this.#childInits,
       };
       const results = commands.map(({ command, content }) => {

@@ -69,6 +69,7 @@ export interface ShardEvents {
   cutsRemain(group: GroupId): void;
   /** A shard's leader, or the state of its key history, has changed. */
   versionsChanged(group: GroupId): void;
+  readonly onScrubMark?: ShardObserver["onScrubMark"];
 }
 
 /** The registry of this node's shards. It creates their state machines and tracks which are led here. */
@@ -127,6 +128,7 @@ export class LocalShards implements StateMachineFactory {
         },
         watermarkRaised: (changed) => this.#expiry.watermarkRaised(changed),
         changesReady: (changed) => this.#events.changesReady(changed.group),
+        onScrubMark: this.#events.onScrubMark,
       },
       locate: (keyspace, key) => this.#locate(keyspace, key),
       sibling: (other) => this.#shards.get(other)?.machine,

@@ -3,6 +3,7 @@ import {
   cutMethod,
   defaultSettings,
   dumpMethods,
+  encodeScrubMark,
   type GroupId,
   initialIdempotencyLimits,
   type KeyspaceDescriptor,
@@ -81,6 +82,7 @@ export interface ShardServiceOptions {
   readonly origin?: CutOrigin;
   /** This node's tier. Defaults to warm. */
   readonly tier?: () => Tier;
+  readonly onScrubMark?: ShardEvents["onScrubMark"];
   /** The log commands that this build supports. */
   readonly commands?: readonly LogCommand[];
 }
@@ -129,6 +131,7 @@ export class ShardService implements StateMachineFactory {
       locksChanged: (machine) => this.locking.changed(machine),
       cutsRemain: (group) => this.#cutCleaner.watch(group),
       versionsChanged: (group) => this.#versionKeeper.check(group),
+      onScrubMark: options.onScrubMark,
     };
     this.#shards = new LocalShards(engine, clock, this.#expiry, events, commands);
     this.pauses = new WritePauses(clock);
@@ -335,6 +338,11 @@ export class ShardService implements StateMachineFactory {
   merge(group: GroupId, step: MergeStep, done: (outcome: MergeOutcome) => void): void {
     if (step.kind === "freeze") this.#proposeDrained(group, mergeProposal(step), done);
     else this.#propose(group, mergeProposal(step), done);
+  }
+
+  /** Proposes the mark of a check in a shard that this node leads (R106). `done` runs on failure too. */
+  markScrub(group: GroupId, check: string, done: () => void): void {
+    this.#proposeMaintenance(group, { ...noopProposal, encode: () => encodeScrubMark(check) }, done);
   }
 
   /** Proposes a command that is void while the shard has parts (R53). New prepares cannot starve it. */

@@ -9,6 +9,7 @@ import {
   prefixEnd,
   type ShardDescriptor,
 } from "#proto";
+import type { ScrubbedRange } from "#raft/host";
 import type { Family, Range } from "#storage";
 import { historyRange } from "./change-log.ts";
 import { stateRange } from "./state-rows.ts";
@@ -84,6 +85,25 @@ export function namedRanges(group: GroupId): readonly Range[] {
 /** The rows ordered by user key. They change owner with the keys, in place. */
 export function keyedRanges(shard: ShardDescriptor): readonly Range[] {
   return keyed.map((rows) => rangeOf(rows, shard));
+}
+
+/**
+ * The rows that a scrub compares, by the names under which it reports them. Replicas may differ in the rest
+ * (R106): in the change log, in state that is written once per turn, and in the records for retries, which
+ * older releases could write differently.
+ */
+const compared: ReadonlyMap<KeyedRows, string> = new Map([
+  [data, "keys"],
+  [ttlIndex, "expiries"],
+  [versions, "versions"],
+  [undo, "snapshot rows"],
+]);
+
+export function scrubbedRanges(shard: ShardDescriptor): readonly ScrubbedRange[] {
+  return [
+    ...namedRanges(shard.id).map((range) => ({ range })),
+    ...keyed.map((rows) => ({ range: rangeOf(rows, shard), kind: compared.get(rows) })),
+  ];
 }
 
 /** The user rows. */

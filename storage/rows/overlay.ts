@@ -129,13 +129,14 @@ export class OverlayBatch implements Batch {
   /** Like `Engine.scan`, with the batch's changes. */
   scan(range: Range, options: ScanOptions): Rows {
     const { limit, reverse = false } = options;
-    const changes = this.#changesIn(range);
+    const changes = this.changesIn(range);
     if (changes.length === 0) return this.#engine.scan(range, options);
     const older = scannedRows(this.#engine, range, limit, reverse);
     return pageOf(overlaid(older, inOrder(changes, reverse), reverse), options);
   }
 
-  #changesIn(range: Range): Change[] {
+  /** The last change of each key in `range`, in any order. */
+  changesIn(range: Range): Change[] {
     const start = keyText(range.start);
     const end = range.end && keyText(range.end);
     const inside: Change[] = [];

@@ -18,6 +18,7 @@ const columns: readonly Column<Received<"Shard">>[] = [
   { title: "KEYS", cell: (shard) => shard.keys, right: true },
   { title: "BYTES", cell: (shard) => bytesText(shard.bytes), right: true },
   { title: "HEALTH", cell: (shard) => shard.health },
+  { title: "SCRUBBED", cell: ({ scrub }) => (scrub?.state === "ok" ? scrub.checked_at : scrub?.state) },
 ];
 
 /** Names of the nodes that hold a replica; a learner is marked, as it does not count towards a quorum. */

@@ -8,6 +8,7 @@ import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { bytesText, facts, show } from "../../output/table.ts";
 import { type Archive, archiveText } from "./archives.ts";
+import { scrubText } from "./scrub.ts";
 import { orWithoutQuorum } from "./without-quorum.ts";
 
 /** `kvorum status` */
@@ -36,6 +37,7 @@ export const status: Run = orWithoutQuorum(async (context) => {
         "can lose",
         `${canLose.nodes ?? "-"} ${canLose.nodes === 1 ? "node" : "nodes"}: ${canLose.reason ?? "-"}`,
       ],
+      ...scrubFacts(cluster),
       ...archiveFacts(cluster.archives as readonly Archive[] | undefined),
       ...tierFacts(cluster.tiers),
     ]),
@@ -66,6 +68,11 @@ function conditionFacts({
       `${plural(unhealthy, "unhealthy shard")} of the internal keyspace, listed only while unhealthy`,
     ]);
   return lines;
+}
+
+function scrubFacts({ scrub, config }: Received<"Cluster">): [string, unknown][] {
+  if (scrub === undefined) return [];
+  return [["scrub", scrubText(scrub) + (config?.["scrub_interval_ms"] === 0 ? "; turned off" : "")]];
 }
 
 /** A cluster below version 7 records no archives. */

@@ -11,6 +11,7 @@ import { decideMerge } from "./merges.ts";
 import { changeMembership, deleteNode, join, liveness, raiseVersion, refresh, update } from "./nodes.ts";
 import { advanceOperation, beginOperation, decideSplit, endOperation, finish } from "./operations.ts";
 import { type Applied, done, rejected } from "./result.ts";
+import { applyScrubCommand, isScrubCommand, trackScrubs } from "./scrubs.ts";
 import {
   createKeyspace,
   deleteKeyspace,
@@ -35,6 +36,8 @@ export const idempotencyRowsMax = 1_000;
  */
 export function applyCommand(tables: Tables, command: Command, stampMicros: number): Applied {
   const applied = checked(tables, () => applyOne(tables, command, stampMicros));
+  const addsScrubs = command.name === "keyspace.create" || command.name === "cluster.raise";
+  if (addsScrubs && applied.result.ok) trackScrubs(tables, stampMicros);
   const endsJobs = command.name === "job.end" || command.name.startsWith("node.");
   if (!endsJobs || !applied.result.ok) return applied;
   return { ...applied, events: [...applied.events, ...cancelOperationsOfEndedJobs(tables, stampMicros)] };
@@ -51,7 +54,9 @@ function cancelOperationsOfEndedJobs(tables: Tables, stampMicros: number): NewEv
 }
 
 function applyOne(tables: Tables, command: Command, stampMicros: number): Applied {
+  if (isScrubCommand(command)) return applyScrubCommand(tables, command, stampMicros);
   if (isOfKeyspace(command)) return applyToKeyspace(tables, command, stampMicros);
+  if (isArchiveCommand(command)) return applyArchiveCommand(tables, command, stampMicros);
   switch (command.name) {
     case "node.join":
       return join(tables, command, stampMicros);
@@ -90,17 +95,10 @@ function applyOne(tables: Tables, command: Command, stampMicros: number): Applie
     case "tokens.import":
     case "tokens.used":
       return applyTokenCommand(tables, command, stampMicros);
-    case "archive.report":
-    case "archive.base":
-    case "archive.forget":
-      return applyArchiveCommand(tables, command, stampMicros);
     case "cluster.recovered":
       return recordRecovery(tables, command, stampMicros);
-    case "logs.compacted": {
-      const { count, reason, shard } = command;
-      const about = shard === undefined ? {} : { shard };
-      return done(count, { atMicros: stampMicros, kind: "logs_compacted", reason, ...about });
-    }
+    case "logs.compacted":
+      return recordCompaction(command, stampMicros);
     case "config.set":
       return setConfig(tables, command, stampMicros);
     case "operation.begin":
@@ -128,6 +126,10 @@ function applyOne(tables: Tables, command: Command, stampMicros: number): Applie
   }
 }
 
+function isArchiveCommand(command: Command): command is Parameters<typeof applyArchiveCommand>[1] {
+  return command.name.startsWith("archive.");
+}
+
 type KeyspaceCommand = Extract<Command, { readonly name: `keyspace.${string}` }>;
 
 function isOfKeyspace(command: Command): command is KeyspaceCommand {
@@ -149,6 +151,10 @@ function applyToKeyspace(tables: Tables, command: KeyspaceCommand, stampMicros: 
     case "keyspace.full":
       return setKeyspaceFull(tables, command, stampMicros);
   }
+}
+
+function recordCompaction({ count, reason, shard }: CommandOf<"logs.compacted">, atMicros: number): Applied {
+  return done(count, { atMicros, kind: "logs_compacted", reason, ...(shard === undefined ? {} : { shard }) });
 }
 
 function recordRecovery(tables: Tables, c: CommandOf<"cluster.recovered">, atMicros: number): Applied {

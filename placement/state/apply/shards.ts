@@ -19,6 +19,7 @@ import { beginJob } from "./jobs.ts";
 import { withHistory } from "./key-history.ts";
 import { finish } from "./operations.ts";
 import { type Applied, done, nameRule, rejected } from "./result.ts";
+import { mergeScrubs, splitScrub } from "./scrubs.ts";
 import { mergedRow, obeyTierLabels, tierFieldsOf, withTier } from "./tiers.ts";
 
 /**
@@ -206,6 +207,7 @@ export function splitShard(tables: Tables, c: CommandOf<"shards.split">, stampMi
   const events: NewEvent[] = [];
   for (const descriptor of split.children) {
     tables.putShard({ descriptor, ...tierFieldsOf(row) });
+    splitScrub(tables, parent.id, descriptor.id);
     const reason = `split from shard ${parent.id}: ${operation.reason}`;
     tables.recordDecision(descriptor.id, { atMicros: stampMicros, kind: "shard_created", reason });
     events.push({ atMicros: stampMicros, kind: "shard_created", reason, shard: descriptor.id });
@@ -231,6 +233,7 @@ export function mergeShards(tables: Tables, c: CommandOf<"shards.merge">, stampM
     { ...target.descriptor, epoch: { ...target.descriptor.epoch, version: step.expected.version } },
   );
   tables.putShard({ ...mergedRow(target, source), descriptor });
+  mergeScrubs(tables, row.group, descriptor.id);
   tables.retireShard(row.group, { group: descriptor.id, version: descriptor.epoch.version });
   const reason = `shard ${row.group} was merged into shard ${descriptor.id}: ${row.reason}`;
   tables.recordDecision(descriptor.id, { atMicros: stampMicros, kind: "merge", reason });

@@ -8,6 +8,7 @@ import { leaseResources } from "./leases.ts";
 import type { Method, Operation, Resource } from "./operation.ts";
 import { pageResources } from "./pages.ts";
 import { floorResources, rebuildResources } from "./rebuild.ts";
+import { scrubResources } from "./scrub.ts";
 import { snapshotResources } from "./snapshots.ts";
 import { standbyResources } from "./standby.ts";
 import { tokenResources } from "./tokens.ts";
@@ -28,7 +29,13 @@ const kinds: Readonly<Record<Kind, Readonly<Record<string, Resource>>>> = {
     ...floorResources,
     ...auditResources,
   },
-  admin: { ...adminResources, ...tokenResources, ...rebuildResources, ...archiveResources },
+  admin: {
+    ...adminResources,
+    ...tokenResources,
+    ...rebuildResources,
+    ...archiveResources,
+    ...scrubResources,
+  },
   page: { ...pageResources, ...dashboardResources },
 };
 
@@ -48,7 +55,8 @@ export type ResourceName =
   | keyof typeof adminResources
   | keyof typeof tokenResources
   | keyof typeof rebuildResources
-  | keyof typeof archiveResources;
+  | keyof typeof archiveResources
+  | keyof typeof scrubResources;
 
 /** A resource with the properties that are derived from its table. */
 export interface Registered extends Resource {

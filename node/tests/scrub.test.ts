@@ -1,0 +1,170 @@
+import { expect, it, vi } from "vitest";
+import { type ApiType, decode, encode, metaTags, noBytes } from "#proto";
+import { type Family, StorageError } from "#storage";
+import { TestCluster } from "../testing/cluster.ts";
+
+const names = ["n1", "n2", "n3"];
+const spec = { shards: 1, replicas: 3, partition: "range" } as const;
+const slow = { tags: ["slow"] };
+
+function loaded(): TestCluster {
+  const cluster = new TestCluster(names, spec);
+  cluster.until("placement has three voters", () => cluster.model?.placement.working.size === 3);
+  settle(cluster);
+  for (const key of ["a", "z"]) cluster.put(key);
+  cluster.until("caught up", () => cluster.isCaughtUp);
+  return cluster;
+}
+
+function settle(cluster: TestCluster): void {
+  const running = () => cluster.admin("operations.list", { state: "running" }).body as { items: unknown[] };
+  cluster.until("no operation runs", () => cluster.isHealthy && running().items.length === 0);
+}
+
+function change(cluster: TestCluster, operation: string, parameters: Record<string, unknown>): void {
+  expect(cluster.admin(operation, parameters)).toMatchObject({ kind: "ok" });
+  settle(cluster);
+}
+
+const resultOf = (cluster: TestCluster) => cluster.admin("scrub.get").body as ApiType<"Scrub">;
+const recordOf = (cluster: TestCluster, id: number) =>
+  (cluster.admin("shards.get", { id }).body as ApiType<"Shard">).scrub;
+const leaderOf = (cluster: TestCluster) => names.find((name) => cluster.nodes.get(name)?.placement.leads)!;
+
+function scrub(cluster: TestCluster, parameters = {}, meanwhile = (): void => {}): ApiType<"Scrub"> {
+  expect(cluster.admin("scrub.start", parameters)).toMatchObject({ status: 202 });
+  cluster.until("the scrub ends", () => {
+    meanwhile();
+    return cluster.model?.state.scrubRun?.state === "done";
+  });
+  return resultOf(cluster);
+}
+
+/** Changes the first row from `start` on, only on n2. */
+function alter(
+  cluster: TestCluster,
+  family: Family,
+  start: Uint8Array,
+  edit: (value: Uint8Array) => Uint8Array,
+) {
+  const { engine } = cluster.node("n2");
+  const [key, value] = engine.scan({ family, start }, { limit: 1 }).rows;
+  const batch = engine.batch();
+  batch.put(family, key!, edit(value!));
+  engine.write(batch, { sync: true }, () => {});
+  return () => engine.get(family, key!);
+}
+
+const flipLastBit = (value: Uint8Array) => value.map((byte, at) => byte ^ Number(at === value.length - 1));
+
+it("R106: reports a replica that differs, keeps the evidence, and repairs nothing", () => {
+  const cluster = loaded();
+  expect(recordOf(cluster, 1)).toEqual({ state: "unchecked", checked_at: null });
+  const stored = alter(cluster, "data", noBytes, flipLastBit);
+  const altered = stored();
+  const { shards, mismatches } = scrub(cluster);
+  expect(shards).toMatchObject({ ok: 1, mismatch: 1 });
+  const hashes = Object.fromEntries(mismatches[0]!.digests.map(({ node, hash }) => [node, hash]));
+  expect(hashes["n1"]).toBe(hashes["n3"]);
+  expect(hashes["n2"]).not.toBe(hashes["n1"]);
+  cluster.clock.advance(3_000);
+  expect(stored()).toEqual(altered);
+  cluster.put("a");
+  expect(scrub(cluster)).toMatchObject({
+    shards: { ok: 2, mismatch: 0 },
+    mismatches: [{ ...mismatches[0], resolved: true }],
+  });
+});
+
+it("R106: a run ends under load, outlives placement's leader, and counts no partial check", slow, () => {
+  const cluster = loaded();
+  let writes = 0;
+  const write = () => cluster.write(`k${writes++ % 50}`, "v", () => {});
+  expect(scrub(cluster, {}, write)).toMatchObject({ shards: { ok: 2 }, run: { checked: 2, skipped: 0 } });
+  const before = recordOf(cluster, 1);
+  const leader = leaderOf(cluster);
+  cluster.admin("scrub.start");
+  cluster.crash(leader);
+  const { run } = scrub(cluster, {}, write);
+  expect(run).toMatchObject({ id: 2, checked: 0, skipped: 2 });
+  expect(run?.skips).toContainEqual({ shard: 1, reason: `the replica on ${leader} is unavailable` });
+  expect(recordOf(cluster, 1)).toEqual(before);
+});
+
+it("R106: the records stay true through a split, a merge and a move", slow, () => {
+  const cluster = loaded();
+  change(cluster, "config.set", { changes: { rebalance_enabled: false } });
+  scrub(cluster);
+  const first = recordOf(cluster, 1);
+  change(cluster, "shards.split", { id: 1, at: "m" });
+  expect(recordOf(cluster, 2)).toEqual(first);
+  alter(cluster, "data", noBytes, flipLastBit);
+  expect(scrub(cluster, { shard: 1 }).run).toMatchObject({ total: 1, checked: 1 });
+  change(cluster, "shards.merge", { id: 1, with: 2 });
+  const { id } = cluster.shards()[0]!;
+  expect(recordOf(cluster, id)).toEqual({ ...first, state: "mismatch" });
+  cluster.put("a");
+  scrub(cluster);
+  const second = recordOf(cluster, id);
+  cluster.start("n4");
+  cluster.until("n4 is usable", () => cluster.model?.nodes.get(4)?.usable === true);
+  change(cluster, "shards.move", { id, from: "n3", to: "n4" });
+  expect(recordOf(cluster, id)).toEqual({ ...second, state: "unchecked" });
+});
+
+it("R106: checks in the background, and reports the shards that it cannot check as overdue", slow, () => {
+  const cluster = loaded();
+  change(cluster, "config.set", { changes: { scrub_interval_ms: 2_000 } });
+  cluster.until("all are checked", () => resultOf(cluster).shards.ok === 2);
+  cluster.stop("n3");
+  cluster.until("all are overdue", () => resultOf(cluster).shards.overdue === 2);
+  cluster.start("n3");
+  cluster.until("none is overdue", () => resultOf(cluster).shards.overdue === 0);
+  change(cluster, "config.set", { changes: { scrub_interval_ms: 0 } });
+  cluster.clock.advance(6_000);
+  expect(resultOf(cluster).shards.oldest_age_ms).toBeGreaterThan(6_000);
+});
+
+it("R106: compares placement's rows, but not what builds write differently", slow, () => {
+  const cluster = loaded();
+  const nodeRows = Uint8Array.of(metaTags.placement, 6);
+  const fieldsOf = (value: Uint8Array) => decode(value) as unknown[];
+  alter(cluster, "meta", nodeRows, (value) => encode([...fieldsOf(value), null]));
+  const routerSessions = Uint8Array.of(metaTags.shardState, 0, 0, 0, 0, 0, 0, 0, 1, 4);
+  alter(cluster, "meta", routerSessions, flipLastBit);
+  expect(scrub(cluster).shards).toMatchObject({ ok: 2 });
+  alter(cluster, "meta", nodeRows, (value) => encode(fieldsOf(value).with(1, "another")));
+  expect(scrub(cluster).mismatches).toMatchObject([
+    { shard: 0, digests: names.map(() => ({ kind: "nodes" })) },
+  ]);
+});
+
+it("R106: a node closes the cursors of a cancelled scrub, and stops at a failed read", slow, () => {
+  const cluster = loaded();
+  const { engine } = cluster.node("n2");
+  const close = vi.fn();
+  const opened = vi.spyOn(engine, "cursor").mockReturnValue({ next: () => {}, close });
+  cluster.admin("scrub.start", { shard: 1 });
+  cluster.until("n2 reads", () => opened.mock.calls.length > 0);
+  expect(cluster.admin("scrub.start").code).toBe("conflict");
+  cluster.admin("scrub.cancel");
+  cluster.until("the cursors are closed", () => close.mock.calls.length === opened.mock.calls.length);
+  expect(resultOf(cluster).run).toMatchObject({ state: "cancelled", skipped: 1 });
+  const error = new StorageError("read_failed", "I/O error");
+  opened.mockReturnValue({ next: (_rows, _bytes, done) => done(error), close });
+  cluster.admin("scrub.start");
+  cluster.until("n2 stops", () => cluster.fatal.get("n2") === error);
+});
+
+it("R11: nothing is scrubbed below cluster version 8, and an upgrade makes nothing overdue", slow, () => {
+  const cluster = new TestCluster(["n1"], { ...spec, replicas: 1 }, { supports: 7 });
+  expect(cluster.admin("scrub.start").code).toBe("blocked");
+  expect(cluster.admin("config.set", { changes: { scrub_interval_ms: 1_000 } }).code).toBe("conflict");
+  expect(cluster.model?.state.scrubs.size).toBe(0);
+  cluster.stop("n1");
+  cluster.clock.advance(30 * 86_400_000);
+  cluster.start("n1");
+  cluster.until("the version is raised", () => (cluster.model?.state.cluster?.version ?? 0) >= 8);
+  expect(resultOf(cluster).shards).toMatchObject({ unchecked: 2, overdue: 0 });
+  expect(cluster.admin("scrub.start", { shard: 9 }).code).toBe("not_found");
+});

@@ -1,0 +1,131 @@
+import { placementGroup, type ScrubReply, type ScrubRequest } from "#proto";
+import type { ScrubMark } from "#raft/host";
+import type { Cancel } from "#runtime";
+import type { PlacementDependencies } from "../dependencies.ts";
+import { encodeCommand } from "../state/commands.ts";
+import { ReplicaHasher } from "./hasher.ts";
+
+/** How long a poll waits for the result. */
+const pollMs = 500;
+/** A check that is not polled for this long has lost its placement leader. */
+const idleMsMax = 5_000;
+const markWaitMsMax = 5_000;
+/** Cursors pin the files that compactions replace. A check speeds up after half of this, and then fails. */
+const readMsMax = 3_600_000;
+
+type Respond = (reply: ScrubReply) => void;
+
+type Stage =
+  | { readonly kind: "waiting" }
+  | { readonly kind: "reading"; readonly hasher: ReplicaHasher }
+  | Extract<ScrubReply, { kind: "done" | "failed" }>;
+
+interface Check {
+  readonly request: ScrubRequest;
+  readonly startMs: number;
+  stage: Stage;
+}
+
+/**
+ * This node's part in a check, of which it has at most one. Only a prepared replica reads its rows at a mark,
+ * so a log that is applied late or again causes no work.
+ */
+export class LocalCheck {
+  readonly #parts: PlacementDependencies;
+  #check: Check | undefined;
+  #poll: Respond | undefined;
+  /** Cancels the timeout of the waiting poll, or the idle timeout if there is none. */
+  #cancel: Cancel = () => {};
+
+  constructor(parts: PlacementDependencies) {
+    this.#parts = parts;
+  }
+
+  serve(request: ScrubRequest, respond: Respond): void {
+    const { clock, host } = this.#parts;
+    const { step, group, replicaId } = request;
+    if (host().view(group)?.replica !== replicaId) return respond(failed("does not have the replica"));
+    if (step === "prepare") {
+      this.close();
+      this.#check = { request, startMs: clock.nowMs(), stage: { kind: "waiting" } };
+    }
+    const check = this.#check;
+    if (check?.request.check !== request.check) return respond(failed("was interrupted"));
+    this.#poll = respond;
+    const { kind } = check.stage;
+    const elapsedMs = clock.nowMs() - check.startMs;
+    if (step === "prepare" || kind === "done" || kind === "failed") return this.#respond(check);
+    if (kind === "waiting" && elapsedMs > markWaitMsMax) return this.#end(check, failed("lags behind"));
+    if (elapsedMs > readMsMax) return this.#end(check, failed("did not read the replica within an hour"));
+    this.#after(pollMs, () => this.#respond(check));
+    if (step === "mark") this.#proposeMark(check);
+  }
+
+  /** Must be called while the mark is applied. */
+  onMark(mark: ScrubMark): void {
+    const check = this.#check;
+    if (check?.request.check !== mark.check || check.request.group !== mark.group) return;
+    if (check.stage.kind !== "waiting") return;
+    const { engine, clock, events } = this.#parts;
+    const { index, version } = mark;
+    const hasher = new ReplicaHasher(mark, {
+      engine,
+      clock,
+      isUrgent: () => check.request.isUrgent || clock.nowMs() - check.startMs > readMsMax / 2,
+      done: (result) => {
+        if (!(result instanceof Error))
+          return this.#end(check, { kind: "done", index, version, digests: result });
+        this.#end(check, failed(`cannot read the replica: ${result.message}`));
+        events.onReadError?.(result);
+      },
+    });
+    check.stage = { kind: "reading", hasher };
+  }
+
+  close(): void {
+    this.#cancel();
+    if (this.#check?.stage.kind === "reading") this.#check.stage.hasher.close();
+    this.#check = undefined;
+    this.#poll = undefined;
+  }
+
+  #proposeMark(check: Check): void {
+    const { host, orders } = this.#parts;
+    const { group, check: id } = check.request;
+    const done = (): void => {
+      if (check.stage.kind === "waiting") this.#end(check, failed("could not commit an entry"));
+    };
+    if (group === placementGroup)
+      host().propose(group, encodeCommand({ name: "scrub.mark", check: id }), done);
+    else orders.markScrub?.(group, id, done);
+  }
+
+  #end(check: Check, stage: Stage): void {
+    if (this.#check !== check) return;
+    if (check.stage.kind === "reading") check.stage.hasher.close();
+    check.stage = stage;
+    this.#respond(check);
+  }
+
+  #respond(check: Check): void {
+    const poll = this.#poll;
+    this.#poll = undefined;
+    this.#after(idleMsMax, () => this.close());
+    poll?.(this.#replyOf(check));
+  }
+
+  #replyOf({ stage, request }: Check): ScrubReply {
+    if (stage.kind === "reading") return { kind: "reading", bytes: stage.hasher.readBytes };
+    if (stage.kind !== "waiting") return stage;
+    return { kind: "waiting", isLeader: this.#parts.host().view(request.group)?.role === "leader" };
+  }
+
+  #after(delayMs: number, run: () => void): void {
+    this.#cancel();
+    this.#cancel = this.#parts.clock.after(delayMs, run);
+  }
+}
+
+function failed(reason: string): Extract<ScrubReply, { kind: "failed" }> {
+  return { kind: "failed", reason };
+}

@@ -1,0 +1,110 @@
+/**
+ * Keeps the records of scrubs. No repair or other decision depends on them (R106).
+ * @module
+ */
+import { type GroupId, scrubSince } from "#proto";
+import type { Command, CommandOf } from "../commands.ts";
+import type { Comparison } from "../records.ts";
+import {
+  coversVoters,
+  descriptorOf,
+  differingKinds,
+  neverScrubbed,
+  progressOf,
+  scrubRowOf,
+  scrubRowsOf,
+} from "../scrubs.ts";
+import type { Tables } from "../tables.ts";
+import { type Applied, done, rejected } from "./result.ts";
+
+type ScrubCommand = Extract<Command, { readonly name: `scrub.${string}` }>;
+
+export function isScrubCommand(command: Command): command is ScrubCommand {
+  return command.name.startsWith("scrub.");
+}
+
+export function applyScrubCommand(tables: Tables, command: ScrubCommand, stampMicros: number): Applied {
+  switch (command.name) {
+    case "scrub.mark":
+      return done();
+    case "scrub.record":
+      return recordCheck(tables, command, stampMicros);
+    case "scrub.start":
+      return startRun(tables, command, stampMicros);
+    case "scrub.end":
+      return endRun(tables, command);
+  }
+}
+
+/** @returns the value 1 if the check was full: it has read every present voter, over the present range */
+function recordCheck(tables: Tables, c: CommandOf<"scrub.record">, atMicros: number): Applied {
+  const { state } = tables;
+  const { comparison, run } = c;
+  const { group } = comparison;
+  const descriptor = descriptorOf(state, group);
+  const isFull =
+    descriptor?.epoch.version === comparison.version && coversVoters(comparison.replicas, descriptor);
+  if (isFull) {
+    const sinceMicros = comparison.atMicros;
+    tables.putScrub({ ...scrubRowOf(state, group), state: "ok", sinceMicros, wasChecked: true, run });
+  }
+  const kinds = differingKinds(comparison);
+  if (kinds.length === 0) return done(Number(isFull));
+  recordMismatch(tables, comparison);
+  const reason = `the replicas of shard ${group} differ in their ${kinds.join(", ")} at index ${comparison.index}`;
+  return done(Number(isFull), { atMicros, kind: "scrub_mismatch", reason, shard: group });
+}
+
+function recordMismatch(tables: Tables, mismatch: Comparison): void {
+  const { state } = tables;
+  const holder = state.merged.get(mismatch.group)?.group ?? mismatch.group;
+  if (descriptorOf(state, holder) !== undefined)
+    tables.putScrub({ ...scrubRowOf(state, holder), state: "mismatch", mismatch });
+}
+
+/** A request that names an existing run joins it. */
+function startRun(tables: Tables, { id, shard }: CommandOf<"scrub.start">, startedMicros: number): Applied {
+  const last = tables.state.scrubRun;
+  if (last !== undefined && id <= last.id)
+    return last.shard === shard ? done() : rejected("another scrub is running: wait for it, or cancel it");
+  const scope = shard === undefined ? {} : { shard };
+  tables.putScrubRun({ id, state: "running", startedMicros, total: 0, checked: 0, skips: [], ...scope });
+  return done();
+}
+
+function endRun(tables: Tables, { id, state, skips }: CommandOf<"scrub.end">): Applied {
+  const run = tables.state.scrubRun;
+  if (run?.id !== id || run.state !== "running") return rejected("no scrub is running");
+  tables.putScrubRun({ ...run, ...progressOf(tables.state, run), state, skips });
+  return done();
+}
+
+/** Starts the age of the groups that have no record, so that neither a new one nor an upgrade is overdue. */
+export function trackScrubs(tables: Tables, stampMicros: number): void {
+  const { state } = tables;
+  if ((state.cluster?.version ?? 1) < scrubSince) return;
+  for (const { id } of scrubRowsOf(state))
+    if (!state.scrubs.has(id)) tables.putScrub(neverScrubbed(id, stampMicros));
+}
+
+/** A child has its parent's rows, in place, so the parent's record holds for it. */
+export function splitScrub(tables: Tables, parent: GroupId, child: GroupId): void {
+  const row = tables.state.scrubs.get(parent);
+  if (row !== undefined) tables.putScrub({ ...row, id: child });
+}
+
+/** The merged shard gets the worse of each field. */
+export function mergeScrubs(tables: Tables, source: GroupId, target: GroupId): void {
+  const { state } = tables;
+  if (!state.scrubs.has(source) && !state.scrubs.has(target)) return;
+  const a = scrubRowOf(state, source);
+  const b = scrubRowOf(state, target);
+  const isSourceWorse = a.state === "mismatch" || b.state === "ok";
+  tables.putScrub({
+    ...(isSourceWorse ? { ...b, ...a } : { ...a, ...b }),
+    id: target,
+    sinceMicros: Math.min(a.sinceMicros, b.sinceMicros),
+    wasChecked: a.wasChecked && b.wasChecked,
+    run: Math.min(a.run, b.run),
+  });
+}

@@ -1,0 +1,52 @@
+/**
+ * Reads the records of scrubs (R106).
+ * @module
+ */
+import { type GroupId, placementGroup, type ShardDescriptor } from "#proto";
+import type { Comparison, ScrubRow, ScrubRun } from "./records.ts";
+import type { PlacementState } from "./state.ts";
+
+export function descriptorOf(state: PlacementState, group: GroupId): ShardDescriptor | undefined {
+  return group === placementGroup ? state.own : state.shards.get(group)?.descriptor;
+}
+
+export function neverScrubbed(id: GroupId, sinceMicros: number): ScrubRow {
+  return { id, state: "unchecked", sinceMicros, wasChecked: false, run: 0 };
+}
+
+export function scrubRowOf({ scrubs, cluster }: PlacementState, group: GroupId): ScrubRow {
+  return scrubs.get(group) ?? neverScrubbed(group, cluster?.createdMicros ?? 0);
+}
+
+/** The rows of all groups, or the row of `only`. */
+export function scrubRowsOf(state: PlacementState, only?: GroupId): ScrubRow[] {
+  const groups = only === undefined ? [placementGroup, ...state.shards.keys()] : [only];
+  return groups.filter((id) => descriptorOf(state, id) !== undefined).map((id) => scrubRowOf(state, id));
+}
+
+/** A time in the future comes from a wrong clock, and must not postpone the next check until then. */
+export function scrubAgeMs({ sinceMicros }: ScrubRow, wallMicros: number): number {
+  return Math.round(Math.abs(wallMicros - sinceMicros) / 1_000);
+}
+
+export function progressOf(state: PlacementState, run: ScrubRun): Pick<ScrubRun, "total" | "checked"> {
+  const rows = scrubRowsOf(state, run.shard);
+  return { total: Math.max(1, rows.length), checked: rows.filter((row) => row.run === run.id).length };
+}
+
+/** The kinds of rows with more than one hash. A kind that only some builds hash is compared among those. */
+export function differingKinds({ replicas }: Comparison): string[] {
+  const all = replicas.flatMap(({ digests }) => digests);
+  const differing = all.filter((a) => all.some((b) => a.kind === b.kind && a.hash !== b.hash));
+  return [...new Set(differing.map(({ kind }) => kind))];
+}
+
+/** Whether every voter of `descriptor` is one of `replicas`. */
+export function coversVoters(
+  replicas: readonly { readonly replicaId: number }[],
+  descriptor: ShardDescriptor,
+): boolean {
+  return descriptor.replicas.every(
+    ({ role, replicaId }) => role === "learner" || replicas.some((one) => one.replicaId === replicaId),
+  );
+}
