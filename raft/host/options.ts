@@ -37,6 +37,8 @@ export interface HostStats {
   commandsProposed: number;
   electionsWon: number;
   snapshotsInstalled: number;
+  /** Outgoing snapshots that were rejected, timed out, or exceeded the retained log. */
+  snapshotsFailed: number;
   /** Bytes of snapshot streams. */
   snapshotBytesSent: number;
   snapshotBytesReceived: number;

@@ -93,7 +93,10 @@ export function makeParts(options: HostOptions): HostParts {
   };
   const snapshotDelays = new SnapshotDelays({ ...base, ended: (group, to) => report(group, to, false) });
   const finished = (group: Group, to: ReplicaId, ok: boolean): void => {
-    if (!ok) snapshotDelays.noteFailure(group, to);
+    if (!ok) {
+      base.stats.snapshotsFailed += 1;
+      snapshotDelays.noteFailure(group, to);
+    }
     report(group, to, ok);
   };
   const resumed = (): void => failStop.guarded(() => sender.resume());
@@ -166,6 +169,7 @@ function noStats(): HostStats {
     commandsProposed: 0,
     electionsWon: 0,
     snapshotsInstalled: 0,
+    snapshotsFailed: 0,
     snapshotBytesSent: 0,
     snapshotBytesReceived: 0,
     messagesToUnknown: 0,

@@ -4,6 +4,7 @@
  */
 import type { Experiment } from "../mutants/hunt.ts";
 import { archive } from "./archive/mod.ts";
+import { catchUp } from "./catch-up.ts";
 import { largeRanges } from "./large-ranges.ts";
 import { lockDelay } from "./lock-delay.ts";
 import { oldRouters } from "./old-routers.ts";
@@ -25,6 +26,7 @@ export const focuses: readonly Focus[] = [
   largeRanges,
   tenants,
   splitQuorum,
+  catchUp,
   archive,
 ];
 

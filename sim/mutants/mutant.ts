@@ -79,3 +79,16 @@ export function shadow<T extends object, K extends keyof T>(target: T, key: K, g
   Object.defineProperty(target, key, { get, configurable: true });
   return () => void Reflect.deleteProperty(target, key);
 }
+
+/** Replaces a method of a class. @returns a function that restores it */
+export function replacing<T, K extends keyof T>(
+  prototype: T,
+  key: K,
+  replace: (original: T[K]) => T[K],
+): () => void {
+  const original = prototype[key];
+  prototype[key] = replace(original);
+  return () => {
+    prototype[key] = original;
+  };
+}

@@ -77,6 +77,7 @@ const simulations = [
   ["reservations", "reservations", [sim, "--focus", "reservations"]],
   ["large-ranges", "large scans and range deletes", [sim, "--focus", "large-ranges"]],
   ["tenants", "rates and sharing", [sim, "--focus", "tenants"]],
+  ["catch-up", "followers that catch up under load", [sim, "--focus", "catch-up"]],
   ["split-quorum", "splits that followers pass by a snapshot", [sim, "--focus", "split-quorum"]],
   ["archive", "an archive, a standby and a restore", [sim, "--focus", "archive"]],
   ["packets", "damaged packets", ["dist/node/packets/main.js"]],

@@ -2,7 +2,7 @@ import { type Api, Restorer } from "#backup";
 import { Appender, Archive, BaseJob, DamageError, MemoryStore, StandbyTarget } from "#backup/testing";
 import { equalBytes, standbyPositionKey } from "#proto";
 import { RouteCache } from "#router/routing";
-import { rewritingTxns } from "../../mutants/mutant.ts";
+import { replacing, rewritingTxns } from "../../mutants/mutant.ts";
 import { basePlan } from "../plan.ts";
 import type { Focus, FocusedMutant } from "../run.ts";
 import { Drill } from "./drill.ts";
@@ -162,18 +162,5 @@ function calmRuns(changes: Partial<ArchivePlan>): Pick<Focus, "plan" | "phases">
   return {
     plan: (seed) => basePlan(seed, machines),
     phases: (run) => new Drill(run, { ...calm, standby: run.plan, ...changes }).play(),
-  };
-}
-
-/** Replaces a method of a class. @returns a function that restores it */
-function replacing<T, K extends keyof T>(
-  prototype: T,
-  key: K,
-  replace: (original: T[K]) => T[K],
-): () => void {
-  const original = prototype[key];
-  prototype[key] = replace(original);
-  return () => {
-    prototype[key] = original;
   };
 }
