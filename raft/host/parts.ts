@@ -91,7 +91,11 @@ export function makeParts(options: HostOptions): HostParts {
     group.core.step({ kind: "reportSnapshot", id: to, ok });
     scheduler.enqueueWork(group);
   };
-  const snapshotDelays = new SnapshotDelays({ ...base, ended: (group, to) => report(group, to, false) });
+  const snapshotDelays = new SnapshotDelays({
+    ...base,
+    ended: (group, to) => report(group, to, false),
+    abort: (group, to) => sender.abort(group, to),
+  });
   const finished = (group: Group, to: ReplicaId, ok: boolean): void => {
     if (!ok) {
       base.stats.snapshotsFailed += 1;

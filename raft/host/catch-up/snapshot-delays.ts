@@ -32,6 +32,8 @@ interface SnapshotDelaysParts {
   readonly failStop: FailStop;
   /** Called when a delay ends, so that the core requests the snapshot again. */
   readonly ended: (group: Group, to: ReplicaId) => void;
+  /** Ends the stream to a follower that has applied the split just before it began. */
+  readonly abort: (group: Group, to: ReplicaId) => void;
 }
 
 /**
@@ -71,9 +73,8 @@ export class SnapshotDelays {
     const delay = this.#delays.get(group)?.get(to);
     if (delay === undefined || group.core.term !== term) return false;
     delay.sinceMs ??= this.#parts.clock.nowMs();
-    if (this.#hasEnded(group, delay)) return false;
     this.#probe(group, node, to, delay);
-    return true;
+    return !this.#hasEnded(group, delay);
   }
 
   #hasEnded(group: Group, { cause, forMs, sinceMs = 0 }: Delay): boolean {
@@ -100,8 +101,11 @@ export class SnapshotDelays {
     this.#parts.clock.after(probeEveryMs[delay.cause], () => {
       if (this.#parts.failStop.stopped || group.closed || core.role !== "leader" || core.term !== term)
         return;
-      if (group.progress.get(to)?.state !== "Snapshot" || group.outgoing.has(to)) return;
-      if (this.#hasEnded(group, delay)) this.#parts.ended(group, to);
+      const state = group.progress.get(to)?.state;
+      const isSending = group.outgoing.has(to);
+      if (state === "Replicate" && isSending) this.#parts.abort(group, to);
+      if (state !== "Snapshot" || this.#delays.get(group)?.get(to) !== delay) return;
+      if (!isSending && this.#hasEnded(group, delay)) this.#parts.ended(group, to);
       else this.#probe(group, node, to, delay);
     });
   }
