@@ -106,7 +106,8 @@ export function makeParts(options: HostOptions): HostParts {
   const resumed = (): void => failStop.guarded(() => sender.resume());
   const sender = new SnapshotSender({ ...base, finished, resumed });
   const isTaken: Replicas["isTaken"] = (...args) => replicas.isTaken(...args);
-  const receiver = new SnapshotReceiver({ ...base, isTaken });
+  const abandon: OrphanedRanges["begin"] = (...args) => orphans.begin(...args);
+  const receiver = new SnapshotReceiver({ ...base, isTaken, abandon });
   const installs = new Installs(base);
 
   const failSnapshot = (group: Group, to: ReplicaId): void => {
@@ -120,12 +121,12 @@ export function makeParts(options: HostOptions): HostParts {
 
   const release = (group: Group): void => {
     sender.abort(group);
-    receiver.forget(group.group);
+    receiver.discard(group.group);
     group.abandon("no_replica");
     group.machine.closed();
   };
   const opener = new Opener({ ...base, failover });
-  const cleaner = new RangeCleaner(base);
+  const cleaner = new RangeCleaner({ ...base, receiver });
   const removals = new Removals({ ...base, cleaner });
   const orphans = new OrphanedRanges(options.engine, cleaner);
   const creations = new Creations({ ...base, opener, removals });

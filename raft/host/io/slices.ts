@@ -9,8 +9,8 @@ const pauseFactor = 3;
 const pauseMsMin = 1;
 /** The pause of work that the store has no room for (R102). */
 const heldMs = 50;
-/** Maximum bytes read by one deletion slice. */
-const sliceBytes = 1024 * 1024;
+/** The most that one slice reads of the rows that it deletes or replaces. */
+export const sliceBytes: number = 1024 * 1024;
 
 /** Reads what one slice needs, without effect. Its result does the work, and returns whether more remains. */
 export type Slice = () => () => boolean;

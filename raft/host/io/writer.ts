@@ -55,10 +55,23 @@ export class Writer {
 
   /** Writes a batch that a crash may lose. It becomes durable with the next synced write. */
   writeUnsynced(batch: Batch): void {
-    if (Number.isFinite(this.#pressure.bytesPerS)) this.#background.spend(batch.bytes);
+    this.#spend(batch);
     this.#engine.write(batch, { sync: false }, (error) => {
       if (error !== undefined) this.#failStop.fail(error);
     });
+  }
+
+  /** Writes rows in the background, as `Engine.ingest` does. */
+  ingest(batch: Batch, sync: boolean, then: () => void): void {
+    this.#spend(batch);
+    this.#engine.ingest(batch, { sync }, (error) => {
+      if (error === undefined) this.#failStop.guarded(then);
+      else this.#failStop.fail(error);
+    });
+  }
+
+  #spend({ bytes }: Batch): void {
+    if (Number.isFinite(this.#pressure.bytesPerS)) this.#background.spend(bytes);
   }
 
   /**

@@ -7,9 +7,9 @@ import type { RangeCleaner } from "./range-cleaner.ts";
 const leftoverRows = tagRange(metaTags.hostLeftover);
 
 /**
- * Deletes the rows of split children that have no replica on this node. The split's batch records their
- * ranges, so the deletion resumes after a crash. It runs in slices (R13), and overlapping snapshots are
- * rejected until it completes (R5).
+ * Deletes the rows of split children that have no replica on this node, and of interrupted snapshots. A
+ * leftover row records their ranges, so the deletion resumes after a crash. It runs in slices (R13), and
+ * overlapping snapshots are rejected until it completes (R5).
  */
 export class OrphanedRanges {
   readonly #engine: Engine;
@@ -26,21 +26,23 @@ export class OrphanedRanges {
     const { rows } = this.#engine.scan(leftoverRows, { limit: Number.MAX_SAFE_INTEGER });
     for (let i = 0; i + 1 < rows.length; i += 2) {
       const group = groupOfRow(rows[i] ?? new Uint8Array(0));
-      this.#begin(group, [...readLeftover(rows[i + 1] ?? new Uint8Array(0))]);
+      this.begin(group, readLeftover(rows[i + 1] ?? new Uint8Array(0)));
     }
   }
 
   /** Records the ranges in `tx`. Deletion starts after `tx` is written. */
   add(tx: Pick<Batch, "put">, group: GroupId, ranges: readonly Range[]): void {
     tx.put("meta", leftoverRow(group), leftoverValue(ranges));
-    this.#begin(group, [...ranges]);
+    this.begin(group, ranges);
   }
 
   pendingRanges(): Range[] {
     return [...this.#pending.values()].flat();
   }
 
-  #begin(group: GroupId, ranges: Range[]): void {
+  /** Starts to delete ranges that are already recorded. */
+  begin(group: GroupId, recorded: readonly Range[]): void {
+    const ranges = [...recorded];
     this.#pending.set(group, ranges);
     this.#cleaner.run(ranges, (batch) => {
       batch.delete("meta", leftoverRow(group));

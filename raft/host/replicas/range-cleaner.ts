@@ -6,6 +6,7 @@ import type { FailStop } from "../io/fail-stop.ts";
 import { containsRow, overlap, subtract } from "../io/ranges.ts";
 import { deleteSlice, inSlices, type Slice } from "../io/slices.ts";
 import type { Writer } from "../io/writer.ts";
+import type { SnapshotReceiver } from "../snapshots/receive.ts";
 import { installedRanges } from "../snapshots/rows.ts";
 
 const rangesPerSliceMax = 32;
@@ -17,6 +18,7 @@ interface RangeCleanerParts {
   readonly registry: Registry;
   readonly writer: Writer;
   readonly failStop: FailStop;
+  readonly receiver: Pick<SnapshotReceiver, "claimedRanges">;
 }
 
 interface Job {
@@ -88,9 +90,9 @@ export class RangeCleaner {
     if (batch.size > 0) this.#parts.writer.writeUnsynced(batch);
   }
 
-  /** The ranges that the state machines of local replicas own. */
+  /** The ranges that local replicas own, or are receiving in place. */
   #liveRanges(): Range[] {
-    const ranges: Range[] = [];
+    const ranges = this.#parts.receiver.claimedRanges();
     for (const group of this.#parts.registry.all()) {
       ranges.push(...group.machine.snapshotRanges());
       // The state machine does not know the ranges of a snapshot that is still being installed.

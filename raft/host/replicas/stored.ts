@@ -5,7 +5,7 @@ import { type Batch, type Engine, OverlayBatch } from "#storage";
 import { LogStore, writeInitialState } from "../log/log-store.ts";
 import { appliedRow, appliedValue, readReplica, replicaRow, replicaValue } from "../log/rows.ts";
 import { installMarkerRow } from "../snapshots/rows.ts";
-import { decodeEnd } from "../snapshots/wire.ts";
+import { decodeMarker } from "../snapshots/wire.ts";
 import type { ReplicaInit } from "../types.ts";
 import { replicaRecords } from "./records.ts";
 
@@ -43,7 +43,7 @@ export function storedReplicas(engine: Engine): readonly StoredReplica[] {
     if (marker !== undefined) {
       // The log starts at the snapshot, but the applied row is still the old one, so the log cannot be
       // opened.
-      const { index, term, conf } = decodeEnd(marker).meta;
+      const { index, term, conf } = decodeMarker(marker).meta;
       found.push({ group, replica, conf, applied: index, last: { index, term }, installing: true });
       continue;
     }

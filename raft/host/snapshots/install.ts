@@ -1,15 +1,13 @@
 import { type GroupId, groupOfRow, metaTags } from "#proto";
-import { type Clock, invariant } from "#runtime";
-import type { Batch, Engine, Range } from "#storage";
+import type { Clock } from "#runtime";
+import type { Engine, Range } from "#storage";
 import type { HostLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { FailStop } from "../io/fail-stop.ts";
-import { disjoint, tagRange } from "../io/ranges.ts";
+import { tagRange } from "../io/ranges.ts";
 import { deleteSlice, inSlices, type Slice } from "../io/slices.ts";
 import type { Writer } from "../io/writer.ts";
-import { appliedRow, appliedValue, splitsRow, splitsValue } from "../log/rows.ts";
-import { installMarkerRow, stagingRow } from "./rows.ts";
-import { decodeBlock, decodeEnd } from "./wire.ts";
+import { installer } from "./installer.ts";
 
 interface InstallsParts {
   readonly engine: Engine;
@@ -78,53 +76,4 @@ export class Installs {
       this.#parts.writer.writeUnsynced(batch),
     );
   }
-}
-
-/**
- * Returns the slices of an install (R13). It deletes the old rows, writes the staged rows, and finally writes
- * the applied state and deletes the marker.
- * The marker and the staged chunks are kept until the end, so that the install can restart after a crash.
- */
-function installer(engine: Engine, group: GroupId, sliceRows: number, write: (batch: Batch) => void): Slice {
-  const marker = engine.get("meta", installMarkerRow(group));
-  invariant(marker !== undefined, `group ${group}: install marker is missing`);
-  const end = decodeEnd(marker);
-  // The old and new ranges mostly coincide, and a second scan would have to skip all deleted rows in one
-  // slice.
-  const toClear = disjoint(end.ranges);
-  let chunk = 0;
-  return () => {
-    const range = toClear[0];
-    const batch = engine.batch();
-    if (range !== undefined) {
-      const left = deleteSlice(engine, range, sliceRows, batch);
-      return () => {
-        if (left === undefined) toClear.shift();
-        else toClear[0] = left;
-        if (batch.size > 0) write(batch);
-        return true;
-      };
-    }
-    if (chunk < end.chunks) {
-      const body = engine.get("meta", stagingRow(group, chunk));
-      invariant(body !== undefined, `group ${group}: staged chunk ${chunk} is missing`);
-      const block = decodeBlock(body);
-      for (let i = 0; i + 1 < block.rows.length; i += 2) {
-        batch.put(block.family, block.rows[i] ?? new Uint8Array(0), block.rows[i + 1] ?? new Uint8Array(0));
-      }
-      return () => {
-        chunk += 1;
-        if (batch.size > 0) write(batch);
-        return true;
-      };
-    }
-    batch.put("meta", appliedRow(group), appliedValue(end.meta));
-    if (end.splits !== undefined) batch.put("meta", splitsRow(group), splitsValue(end.splits));
-    batch.delete("meta", installMarkerRow(group));
-    for (let i = 0; i < end.chunks; i++) batch.delete("meta", stagingRow(group, i));
-    return () => {
-      write(batch);
-      return false;
-    };
-  };
 }

@@ -1,22 +1,17 @@
-import { addressOf, type GroupId, type NodeId, noBytes, ProtocolError } from "#proto";
+import { addressOf, type GroupId, type NodeId, ProtocolError } from "#proto";
 import type { Message } from "#raft/core";
-import { invariant, type Logger } from "#runtime";
-import type { Batch, Engine, Range } from "#storage";
+import { type Clock, invariant, type Logger } from "#runtime";
+import type { Batch, Range } from "#storage";
 import type { Transport } from "#transport";
+import type { HostLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";
-import { anyOverlap, containsRow, hostRows } from "../io/ranges.ts";
+import { anyOverlap, hostRows, subtract } from "../io/ranges.ts";
 import type { Writer } from "../io/writer.ts";
 import type { HostStats } from "../options.ts";
-import { installMarkerRow, stagingRow } from "./rows.ts";
+import { type Claims, ReceivedRows, type ReceivedRowsParts } from "./received-rows.ts";
+import { installMarkerRow } from "./rows.ts";
 import { commitNotice, entryToApplyFirst } from "./split-entries.ts";
-import {
-  addChecksum,
-  type BulkMessage,
-  decodeBlock,
-  encodeBulk,
-  encodeEnd,
-  type SnapshotEnd,
-} from "./wire.ts";
+import { addChecksum, type BulkMessage, encodeBulk, encodeMarker, type SnapshotEnd } from "./wire.ts";
 
 type Chunk = Extract<BulkMessage, { kind: "chunk" }>;
 
@@ -26,181 +21,162 @@ type Chunk = Extract<BulkMessage, { kind: "chunk" }>;
  */
 type IsTaken = (group: GroupId, ranges: readonly Range[], takenOver: readonly GroupId[]) => boolean;
 
-interface Staging {
+interface ReceiverParts extends ReceivedRowsParts {
+  readonly transport: Transport;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly limits: Pick<HostLimits, "snapshotWindowChunks">;
+  readonly stats: Pick<HostStats, "snapshotBytesReceived">;
+  readonly writer: Pick<Writer, "writeUnsynced" | "ingest" | "holdsBackground">;
+  readonly isTaken: IsTaken;
+}
+
+/** Queues a message for the group's core. */
+type Offer = (message: Message) => void;
+
+interface Stream {
   readonly id: string;
   readonly node: NodeId;
-  /** The ranges that the stream declared. Rows outside them are rejected. */
+  readonly group: GroupId;
   readonly ranges: readonly Range[];
-  /** The number of staged chunks, which is also the next expected sequence number. */
+  readonly rows: ReceivedRows;
+  /** The number of chunks with rows, which is also the next expected sequence number. */
   next: number;
-  /** The last chunk that was acknowledged. */
+  /** The last chunk that was acknowledged, and the monotonic ms of the last acknowledgement. */
   acked: number;
+  ackedMs: number;
   checksum: number;
-  /** Set once the stream is complete and the snapshot is offered to the core. */
+  /** Set once the stream is complete. */
   end?: SnapshotEnd;
   /** Monotonic ms of the last chunk. */
   aliveMs: number;
 }
 
-/** The staged chunks of a stream are discarded after it has been silent for this long. */
+/** The rows of a stream are discarded after it has been silent for this long. */
 const silentMs = 60_000;
+/** A sender that waits for this node gets an acknowledgement at least this often, so it does not give up. */
+const keepAliveMs = 1_000;
 
 const overlapsOther = "it overlaps another replica here, or rows that are no replica's";
 
 /**
- * Receives snapshot streams (R4). Chunks are staged in rows of their own, next to the current state. The
- * snapshot is stepped into the core only when all chunks have arrived and the checksum matches. The old state
- * is deleted only after the install marker is synced; after a crash, the install resumes from the marker and
- * the staged chunks.
+ * Receives snapshot streams (R4). The snapshot is stepped into the core only when all chunks are stored and
+ * the checksum matches. The old state is replaced only after the install marker is synced; after a crash, the
+ * install resumes from the marker and the stored chunks.
  */
 export class SnapshotReceiver {
-  readonly #engine: Engine;
-  readonly #transport: Transport;
-  readonly #logger: Logger;
-  readonly #writer: Pick<Writer, "writeUnsynced" | "holdsBackground">;
-  readonly #isTaken: IsTaken;
-  readonly #staging: Map<GroupId, Staging> = new Map();
-  readonly #stats: Pick<HostStats, "snapshotBytesReceived">;
+  readonly #parts: ReceiverParts;
+  readonly #streams: Map<GroupId, Stream> = new Map();
+  readonly #claims: Claims = new Map();
 
-  constructor(parts: {
-    readonly engine: Engine;
-    readonly transport: Transport;
-    readonly logger: Logger;
-    readonly stats: Pick<HostStats, "snapshotBytesReceived">;
-    readonly writer: Pick<Writer, "writeUnsynced" | "holdsBackground">;
-    readonly isTaken: IsTaken;
-  }) {
-    this.#engine = parts.engine;
-    this.#transport = parts.transport;
-    this.#logger = parts.logger;
-    this.#stats = parts.stats;
-    this.#writer = parts.writer;
-    this.#isTaken = parts.isTaken;
+  constructor(parts: ReceiverParts) {
+    this.#parts = parts;
   }
 
-  /** @returns the message to step into the core, once the stream is complete */
-  onChunk(group: Group, node: NodeId, chunk: Chunk, nowMs: number): Message | undefined {
-    const id = group.group;
-    let staging = this.#staging.get(id);
+  /** The ranges that streams are writing in place, for replicas that do not own them yet. */
+  claimedRanges(except?: ReceivedRows): Range[] {
+    return [...this.#claims].flatMap(([rows, ranges]) => (rows === except ? [] : ranges));
+  }
+
+  /** @param offer - runs once the stream is complete */
+  onChunk(group: Group, node: NodeId, chunk: Chunk, offer: Offer): void {
+    let stream = this.#streams.get(group.group);
     // A newer stream must wait until the core has accepted or rejected a complete one. Its first chunk would
     // otherwise discard chunks that are about to be installed.
-    const isBusy = group.installing || staging?.end !== undefined;
-    if (chunk.sequence === 0 && staging?.id !== chunk.id && !isBusy) {
-      this.discard(id);
+    const isBusy = group.installing || stream?.end !== undefined;
+    if (chunk.sequence === 0 && stream?.id !== chunk.id && !isBusy) {
+      stream = this.#begin(group.group, node, chunk);
       // Checked again when the stream completes, because an overlapping replica may appear meanwhile.
-      const { ranges = [], takenOver = [] } = chunk;
-      if (this.#overlaps(id, ranges, takenOver)) {
-        this.#reject(node, chunk.id, overlapsOther);
-        return undefined;
-      }
-      staging = { id: chunk.id, node, ranges, next: 0, acked: 0, checksum: 0, aliveMs: nowMs };
-      this.#staging.set(id, staging);
+      if (this.#overlaps(stream, stream.ranges, chunk.takenOver)) return this.#fail(stream, overlapsOther);
     }
-    if (staging === undefined || staging.id !== chunk.id || chunk.sequence > staging.next) {
-      this.#reject(node, chunk.id, "a chunk is missing or the group is busy");
-      return undefined;
-    }
-    staging.aliveMs = nowMs;
-    if (chunk.sequence < staging.next || staging.end !== undefined) {
-      // A duplicate chunk.
-      if (chunk.body !== undefined) this.#ack(staging);
-      return undefined;
-    }
-    return chunk.body === undefined
-      ? this.#complete(group, staging, chunk)
-      : this.#stage(id, staging, chunk, chunk.body);
+    if (stream === undefined || stream.id !== chunk.id || chunk.sequence > stream.next)
+      return this.#reject(node, chunk.id, "a chunk is missing or the group is busy");
+    stream.aliveMs = this.#parts.clock.nowMs();
+    const isDuplicate = chunk.sequence < stream.next || stream.end !== undefined;
+    if (isDuplicate) this.#ack(stream);
+    else if (chunk.body === undefined) this.#complete(group, stream, chunk, offer);
+    else this.#store(group, stream, chunk.body);
   }
 
-  #stage(group: GroupId, staging: Staging, chunk: Chunk, body: Uint8Array): undefined {
+  #begin(group: GroupId, node: NodeId, { id, ranges = [] }: Chunk): Stream {
+    this.discard(group);
+    const rows = new ReceivedRows(this.#parts, this.#claims, group, ranges);
+    const nowMs = this.#parts.clock.nowMs();
+    const stream = {
+      id,
+      node,
+      group,
+      ranges,
+      rows,
+      next: 0,
+      acked: 0,
+      checksum: 0,
+      ackedMs: nowMs,
+      aliveMs: nowMs,
+    };
+    this.#streams.set(group, stream);
+    return stream;
+  }
+
+  #store(group: Group, stream: Stream, body: Uint8Array): void {
+    stream.next += 1;
+    stream.checksum = addChecksum(stream.checksum, body);
+    this.#parts.stats.snapshotBytesReceived += body.length;
     try {
-      // Validate now: an install cannot be undone once its marker is written.
-      const { family, rows } = decodeBlock(body);
-      for (let i = 0; i < rows.length; i += 2) {
-        if (!containsRow(staging.ranges, family, rows[i] ?? noBytes))
-          throw new ProtocolError("snapshot rows: one that it does not take");
-      }
+      stream.rows.add(body, () => this.#ack(stream));
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
-      this.discard(group);
-      this.#reject(staging.node, chunk.id, error.message);
-      return;
+      return this.#fail(stream, error.message);
     }
-    staging.next += 1;
-    staging.checksum = addChecksum(staging.checksum, body);
-    this.#stats.snapshotBytesReceived += body.length;
-    const batch = this.#engine.batch();
-    batch.put("meta", stagingRow(group, chunk.sequence), body);
-    this.#writer.writeUnsynced(batch);
-    this.#ack(staging);
+    // A claim costs more than staging a few chunks.
+    if (stream.next === this.#parts.limits.snapshotWindowChunks && !group.initialised)
+      this.#claim(group, stream);
   }
 
-  #complete(group: Group, staging: Staging, chunk: Chunk): Message | undefined {
-    const { end } = chunk;
-    if (end === undefined || end.chunks !== chunk.sequence || end.checksum !== staging.checksum) {
-      this.discard(group.group);
-      this.#reject(staging.node, chunk.id, "length or checksum differ");
-      return undefined;
-    }
-    if (this.#overlaps(group.group, end.ranges, end.takenOver ?? [])) {
-      this.discard(group.group);
-      this.#reject(staging.node, chunk.id, overlapsOther);
-      return undefined;
-    }
-    const { from, to } = chunk;
-    const unapplied = entryToApplyFirst(group, end);
-    if (unapplied !== undefined) {
-      this.discard(group.group);
-      this.#reject(staging.node, chunk.id, "the replica must first apply a split in its log");
-      return commitNotice(from, to, end.term, unapplied);
-    }
-    staging.end = end;
-    return { kind: "snapshot", from, to, term: end.term, snapshot: end.meta };
+  /** The state machine's own ranges stay staged, because a restart would load it from their rows. */
+  #claim(group: Group, stream: Stream): void {
+    const own = group.machine.snapshotRanges();
+    const ranges = stream.ranges.flatMap((range) => subtract(range, own));
+    if (ranges.length > 0) stream.rows.claim(ranges, () => !group.closed && !this.#overlaps(stream, ranges));
   }
 
-  #overlaps(group: GroupId, ranges: readonly Range[], takenOver: readonly GroupId[]): boolean {
-    if (anyOverlap(ranges, hostRows)) return true;
-    return this.#isTaken(group, ranges, takenOver) || this.#overlapsStaged(group, ranges);
+  #complete(group: Group, stream: Stream, chunk: Chunk, offer: Offer): void {
+    const { from, to, end } = chunk;
+    if (end === undefined || end.chunks !== chunk.sequence || end.checksum !== stream.checksum)
+      return this.#fail(stream, "length or checksum differ");
+    stream.end = end;
+    stream.rows.end(() => {
+      if (this.#overlaps(stream, end.ranges, end.takenOver)) return this.#fail(stream, overlapsOther);
+      const unapplied = entryToApplyFirst(group, end);
+      if (unapplied === undefined)
+        return offer({ kind: "snapshot", from, to, term: end.term, snapshot: end.meta });
+      this.#fail(stream, "the replica must first apply a split in its log");
+      offer(commitNotice(from, to, end.term, unapplied));
+    });
   }
 
-  /** Whether `ranges` overlap another group's snapshot that is complete but not yet installed. */
-  #overlapsStaged(group: GroupId, ranges: readonly Range[]): boolean {
-    for (const [other, { end }] of this.#staging) {
-      if (other !== group && end !== undefined && anyOverlap(end.ranges, ranges)) return true;
-    }
-    return false;
-  }
-
-  /** Called when the core ignored the snapshot because its log is up to date. The sender resumes appends. */
-  ignored(group: GroupId): void {
-    const staging = this.#staging.get(group);
-    this.discard(group);
-    if (staging !== undefined) this.#respond(staging.node, { kind: "done", id: staging.id });
+  /** Whether other rows than those of the stream and its replica lie in `ranges`, or are about to (R5). */
+  #overlaps(stream: Stream, ranges: readonly Range[], takenOver: readonly GroupId[] = []): boolean {
+    const others = [...this.#streams.values()].filter((other) => other !== stream);
+    const complete = others.flatMap(({ end }) => end?.ranges ?? []);
+    if (anyOverlap(ranges, [...hostRows, ...complete, ...this.claimedRanges(stream.rows)])) return true;
+    return this.#parts.isTaken(stream.group, ranges, takenOver);
   }
 
   /**
-   * Deletes the staged chunks. Must not be called once the install marker is written, because the install
-   * needs them.
+   * Ends a group's stream, and lets the sender resume its appends. The snapshot is installed, or the core has
+   * ignored it because its log is up to date.
    */
+  finish(group: GroupId): void {
+    const stream = this.#streams.get(group);
+    this.discard(group);
+    if (stream !== undefined) this.#respond(stream.node, { kind: "done", id: stream.id });
+  }
+
+  /** Ends a group's stream, and deletes its rows unless an install marker has taken them over. */
   discard(group: GroupId): void {
-    const staging = this.#staging.get(group);
-    if (staging === undefined) return;
-    this.#staging.delete(group);
-    if (staging.next === 0) return;
-    const batch = this.#engine.batch();
-    for (let i = 0; i < staging.next; i++) batch.delete("meta", stagingRow(group, i));
-    this.#writer.writeUnsynced(batch);
-  }
-
-  /** Called when the replica is removed. The removal deletes the staged chunks. */
-  forget(group: GroupId): void {
-    this.#staging.delete(group);
-  }
-
-  /** Discards streams that have timed out. */
-  sweep(nowMs: number): void {
-    for (const [group, { end, aliveMs }] of this.#staging) {
-      if (end === undefined && nowMs - aliveMs > silentMs) this.discard(group);
-    }
+    this.#streams.get(group)?.rows.discard();
+    this.#streams.delete(group);
   }
 
   /**
@@ -210,45 +186,51 @@ export class SnapshotReceiver {
    * @returns the ranges and the merged groups that the install replaces
    */
   writeMarker(group: GroupId, batch: Batch, oldRanges: readonly Range[]): SnapshotEnd {
-    const end = this.#staging.get(group)?.end;
-    invariant(end !== undefined, `group ${group}: accepted snapshot is not staged`);
-    const marked = { ...end, ranges: [...oldRanges, ...end.ranges] };
-    batch.put("meta", installMarkerRow(group), encodeEnd(marked));
-    return marked;
+    const stream = this.#streams.get(group);
+    invariant(stream?.end !== undefined, `group ${group}: accepted snapshot is not staged`);
+    const marker = {
+      ...stream.end,
+      ...stream.rows.commit(batch),
+      ranges: [...oldRanges, ...stream.end.ranges],
+    };
+    batch.put("meta", installMarkerRow(group), encodeMarker(marker));
+    return marker;
   }
 
-  /** Notifies the sender that the install is complete. */
-  installed(group: GroupId): void {
-    const staging = this.#staging.get(group);
-    this.#staging.delete(group);
-    if (staging !== undefined) this.#respond(staging.node, { kind: "done", id: staging.id });
-  }
-
-  /** Runs on every tick, and acknowledges the chunks that the store had no room for. */
-  resume(nowMs: number): void {
-    for (const staging of this.#staging.values()) {
-      if (staging.acked >= staging.next - 1) continue;
-      // The sender is silent because its window is closed.
-      staging.aliveMs = nowMs;
-      this.#ack(staging);
+  /** Responds to the senders that wait for the store or for an install, and discards the silent streams. */
+  tick(nowMs: number): void {
+    for (const stream of this.#streams.values()) {
+      if (stream.end === undefined && stream.acked >= stream.next - 1) {
+        if (nowMs - stream.aliveMs > silentMs) this.discard(stream.group);
+        continue;
+      }
+      stream.aliveMs = nowMs;
+      if (this.#lastStored(stream) > stream.acked || nowMs - stream.ackedMs >= keepAliveMs) this.#ack(stream);
     }
   }
 
-  /**
-   * While the store has no room, this repeats the last acknowledgement. The sender's window then stays
-   * closed, and its stream stays alive (R102).
-   */
-  #ack(staging: Staging): void {
-    if (!this.#writer.holdsBackground) staging.acked = Math.max(0, staging.next - 1);
-    this.#respond(staging.node, { kind: "ack", id: staging.id, sequence: staging.acked });
+  /** While the store has no room, this does not advance, so the sender's window stays closed (R102). */
+  #lastStored({ acked, next, rows }: Stream): number {
+    return this.#parts.writer.holdsBackground ? acked : Math.max(acked, next - 1 - rows.ingestsInFlight);
+  }
+
+  #ack(stream: Stream): void {
+    stream.acked = this.#lastStored(stream);
+    stream.ackedMs = this.#parts.clock.nowMs();
+    this.#respond(stream.node, { kind: "ack", id: stream.id, sequence: stream.acked });
+  }
+
+  #fail({ group, node, id }: Stream, reason: string): void {
+    this.discard(group);
+    this.#reject(node, id, reason);
   }
 
   #reject(node: NodeId, id: string, reason: string): void {
-    this.#logger.info({ reason }, "rejected an incoming snapshot");
+    this.#parts.logger.info({ reason }, "rejected an incoming snapshot");
     this.#respond(node, { kind: "refused", id, reason });
   }
 
   #respond(node: NodeId, message: BulkMessage): void {
-    this.#transport.send(addressOf(node), "bulk", encodeBulk(message), "urgent");
+    this.#parts.transport.send(addressOf(node), "bulk", encodeBulk(message), "urgent");
   }
 }

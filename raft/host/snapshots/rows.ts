@@ -1,6 +1,6 @@
 import { type GroupId, groupRow, metaTags } from "#proto";
 import type { Engine, Range } from "#storage";
-import { decodeEnd } from "./wire.ts";
+import { decodeMarker } from "./wire.ts";
 
 /**
  * The `meta` rows of an incoming snapshot: one row per staged chunk, and the install marker, which commits
@@ -24,5 +24,5 @@ export function stagingRange(group: GroupId): Range {
 /** The ranges that a running install replaces; empty if none is running. */
 export function installedRanges(engine: Engine, group: GroupId): readonly Range[] {
   const marker = engine.get("meta", installMarkerRow(group));
-  return marker === undefined ? [] : decodeEnd(marker).ranges;
+  return marker === undefined ? [] : decodeMarker(marker).ranges;
 }

@@ -191,8 +191,8 @@ export class SnapshotSender {
   tick(): void {
     const nowMs = this.#clock.nowMs();
     for (const sending of [...this.#sending.values()]) {
-      // With no chunk in flight, the stream is waiting for the rate limiter and has not stalled.
-      const isFree = sending.acked === sending.sequence - 1 && sending.unsent === undefined;
+      // With no chunk in flight, the stream is waiting for the rate limiter or the disk, and has not stalled.
+      const isFree = sending.acked === sending.sequence - 1 && typeof sending.unsent !== "object";
       if (isFree && !sending.ended) sending.aliveMs = nowMs;
       if (nowMs - sending.aliveMs > stalledMs || sending.group.closed) {
         this.#drop(sending);

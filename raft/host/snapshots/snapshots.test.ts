@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { NodeId } from "#proto";
 import { silentLogger, VirtualClock } from "#runtime";
-import type { Engine } from "#storage";
+import { type Engine, noPressure } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import type { Transport } from "#transport";
 import { defaultLimits } from "../config.ts";
@@ -128,6 +128,23 @@ describe("a snapshot", () => {
     }
   });
 
+  it("is sent once, however long its install takes", () => {
+    const { h, away, want } = lagging({ limits: { ...small, sliceRows: 1 }, syncDelayMs: () => 60 });
+    const leader = h.host(h.leaderOf(1) ?? 0);
+    h.boot(away);
+    h.until("the install marker", () => h.engines.get(away)?.get("meta", installMarkerRow(1)) !== undefined);
+    const sentBytes = leader.stats.snapshotBytesSent;
+    // The install pauses while the store is stalled.
+    const { maintenance } = h.engines.get(away) as Engine;
+    Object.assign(maintenance, { pressure: () => ({ ...noPressure, bytesPerS: 0 }) });
+    h.run(25_000);
+    expect(h.host(away).stats.snapshotsInstalled).toBe(0);
+    expect((leader.view(1) as Group).outgoing.any).toBe(true);
+    Object.assign(maintenance, { pressure: () => noPressure });
+    expectCaughtUp(h, away, want);
+    expect(leader.stats.snapshotBytesSent).toBe(sentBytes);
+  });
+
   it("holds back compaction while it is in flight (R9)", () => {
     const { h, away } = lagging({ limits: { ...small, snapshotBytesPerS: 2_000 } });
     const leader = h.leaderOf(1) ?? 0;
@@ -169,7 +186,12 @@ describe("the receiver of a stream", () => {
         transport: { send } as unknown as Transport,
         logger: silentLogger,
         stats: { snapshotBytesReceived: 0 },
+        clock: new VirtualClock(),
+        limits: defaultLimits,
+        failStop: { guarded: (run) => run() },
+        abandon: () => {},
         writer: {
+          ingest: (batch, sync, then) => engine.ingest(batch, { sync }, then),
           holdsBackground: false,
           writeUnsynced: (batch) => engine.write(batch, { sync: false }, () => {}),
         },
@@ -192,58 +214,70 @@ describe("the receiver of a stream", () => {
     return { ...head, end: { chunks: 3, checksum, term: 6, meta: { index: 20, term: 6, conf }, ranges: [] } };
   }
 
+  /** @returns the message that the receiver offers to the core */
+  function receive(
+    { receiver }: Fixture,
+    group: Group,
+    node: NodeId,
+    part: ReturnType<typeof chunk>,
+  ): unknown {
+    const offered: unknown[] = [];
+    receiver.onChunk(group, node, part, (message) => offered.push(message));
+    return offered[0];
+  }
+
   const last = ({ responses }: Fixture): string => responses.at(-1)?.kind ?? "";
   const staged = ({ engine }: Fixture): number => engine.scan(stagingRange(1), { limit: 10 }).rows.length / 2;
 
   it("stages each chunk once, even if it is duplicated", () => {
     const r = fixture();
     for (const sequence of [0, 0, 1, 0, 1, 2, 2]) {
-      expect(r.receiver.onChunk(r.group, 1, chunk("a", sequence), 0)).toBeUndefined();
+      expect(receive(r, r.group, 1, chunk("a", sequence))).toBeUndefined();
       expect(last(r)).toBe("ack");
     }
-    expect(r.receiver.onChunk(r.group, 1, chunk("a", 3), 0)).toMatchObject({ kind: "snapshot", term: 6 });
-    expect(r.receiver.onChunk(r.group, 1, chunk("a", 3), 0)).toBeUndefined();
+    expect(receive(r, r.group, 1, chunk("a", 3))).toMatchObject({ kind: "snapshot", term: 6 });
+    expect(receive(r, r.group, 1, chunk("a", 3))).toBeUndefined();
     expect(staged(r)).toBe(3);
   });
 
   it("rejects a gap, and restarts with another stream", () => {
     const r = fixture();
-    r.receiver.onChunk(r.group, 1, chunk("a", 0), 0);
-    r.receiver.onChunk(r.group, 1, chunk("a", 2), 0);
+    receive(r, r.group, 1, chunk("a", 0));
+    receive(r, r.group, 1, chunk("a", 2));
     expect(last(r)).toBe("refused");
-    r.receiver.onChunk(r.group, 3, chunk("b", 0), 0);
+    receive(r, r.group, 3, chunk("b", 0));
     expect(last(r)).toBe("ack");
-    r.receiver.onChunk(r.group, 1, chunk("a", 1), 0);
+    receive(r, r.group, 1, chunk("a", 1));
     expect(last(r)).toBe("refused");
     expect(staged(r)).toBe(1);
   });
 
   it("rejects a newer stream while the core holds a complete one, and keeps its chunks (R4)", () => {
     const r = fixture();
-    for (let sequence = 0; sequence < 4; sequence++) r.receiver.onChunk(r.group, 1, chunk("a", sequence), 0);
-    r.receiver.onChunk(r.group, 3, chunk("b", 0), 0);
+    for (let sequence = 0; sequence < 4; sequence++) receive(r, r.group, 1, chunk("a", sequence));
+    receive(r, r.group, 3, chunk("b", 0));
     expect(last(r)).toBe("refused");
     r.receiver.writeMarker(1, r.engine.batch(), []);
     expect(staged(r)).toBe(3);
-    r.receiver.ignored(1);
+    r.receiver.finish(1);
     expect(r.responses.at(-1)).toEqual({ kind: "done", id: "a" });
-    r.receiver.onChunk(r.group, 3, chunk("b", 0), 0);
+    receive(r, r.group, 3, chunk("b", 0));
     expect(last(r)).toBe("ack");
   });
 
   it("rejects undecodable chunks, a wrong checksum and overlap with another replica (R5)", () => {
     const r = fixture();
-    r.receiver.onChunk(r.group, 1, { ...chunk("a", 0), body: new Uint8Array([1, 2]) }, 0);
+    receive(r, r.group, 1, { ...chunk("a", 0), body: new Uint8Array([1, 2]) });
     expect([last(r), staged(r)]).toEqual(["refused", 0]);
     for (const [id, spoil] of [
       ["b", "checksum"],
       ["c", "overlap"],
     ] as const) {
-      for (let sequence = 0; sequence < 3; sequence++) r.receiver.onChunk(r.group, 1, chunk(id, sequence), 0);
+      for (let sequence = 0; sequence < 3; sequence++) receive(r, r.group, 1, chunk(id, sequence));
       const end = chunk(id, 3);
       r.taken = spoil === "overlap";
       const wrong = end.end === undefined ? {} : { end: { ...end.end, checksum: end.end.checksum + 1 } };
-      const result = r.receiver.onChunk(r.group, 1, spoil === "checksum" ? { ...end, ...wrong } : end, 0);
+      const result = receive(r, r.group, 1, spoil === "checksum" ? { ...end, ...wrong } : end);
       expect(result).toBeUndefined();
       expect([last(r), staged(r)]).toEqual(["refused", 0]);
     }
@@ -257,14 +291,14 @@ describe("the receiver of a stream", () => {
         const part = { ...chunk(`g${group.group}`, sequence), group: group.group };
         const ranges = [{ family: "data", start: Uint8Array.of(from), end: Uint8Array.of(to) }] as const;
         const whole = part.end === undefined ? part : { ...part, end: { ...part.end, ranges } };
-        r.receiver.onChunk(group, 1, whole, 0);
+        receive(r, group, 1, whole);
       }
     };
     stream(r.group, 0, 9);
     expect(last(r)).toBe("ack");
     stream(other, 5, 12);
     expect(last(r)).toBe("refused");
-    r.receiver.installed(1);
+    r.receiver.finish(1);
     stream(other, 5, 12);
     expect(last(r)).toBe("ack");
   });
@@ -272,10 +306,10 @@ describe("the receiver of a stream", () => {
   it("R40: rejects the node's own rows, and rows outside the declared ranges", () => {
     const r = fixture();
     const ranges = [{ family: "raft", start: new Uint8Array(0) }] as const;
-    r.receiver.onChunk(r.group, 1, { ...chunk("a", 0), ranges }, 0);
+    receive(r, r.group, 1, { ...chunk("a", 0), ranges });
     expect([last(r), staged(r)]).toEqual(["refused", 0]);
     const foreign = encodeBlock({ family: "meta", rows: [Uint8Array.of(1), Uint8Array.of(1)] });
-    r.receiver.onChunk(r.group, 1, { ...chunk("b", 0), body: foreign }, 0);
+    receive(r, r.group, 1, { ...chunk("b", 0), body: foreign });
     expect([last(r), staged(r)]).toEqual(["refused", 0]);
   });
 
@@ -283,21 +317,21 @@ describe("the receiver of a stream", () => {
     const r = fixture();
     const ranges = [{ family: "data", start: Uint8Array.of(0), end: Uint8Array.of(9) }] as const;
     r.taken = true;
-    r.receiver.onChunk(r.group, 1, { ...chunk("a", 0), ranges }, 0);
+    receive(r, r.group, 1, { ...chunk("a", 0), ranges });
     expect([last(r), staged(r)]).toEqual(["refused", 0]);
-    r.receiver.onChunk(r.group, 1, chunk("a", 1), 0);
+    receive(r, r.group, 1, chunk("a", 1));
     expect([last(r), staged(r)]).toEqual(["refused", 0]);
     r.taken = false;
-    r.receiver.onChunk(r.group, 1, { ...chunk("b", 0), ranges }, 0);
+    receive(r, r.group, 1, { ...chunk("b", 0), ranges });
     expect([last(r), staged(r)]).toEqual(["ack", 1]);
   });
 
   it("discards a stream that has timed out", () => {
     const r = fixture();
-    r.receiver.onChunk(r.group, 1, chunk("a", 0), 0);
-    r.receiver.sweep(59_000);
+    receive(r, r.group, 1, chunk("a", 0));
+    r.receiver.tick(59_000);
     expect(staged(r)).toBe(1);
-    r.receiver.sweep(61_000);
+    r.receiver.tick(61_000);
     expect(staged(r)).toBe(0);
   });
 });

@@ -1,5 +1,5 @@
 import { crc32 } from "node:zlib";
-import { decode, encode, FieldReader, type GroupId, ProtocolError, type ReplicaId } from "#proto";
+import { encode, FieldReader, type GroupId, ProtocolError, type ReplicaId } from "#proto";
 import { confProblem, type SnapshotMeta } from "#raft/core";
 import { type Family, families, type Range } from "#storage";
 import {
@@ -32,6 +32,12 @@ export interface SnapshotEnd {
   readonly takenOver?: readonly GroupId[];
   /** The entries of the group's latest splits (R93). Absent if the sender has recorded none. */
   readonly splits?: readonly EntryId[];
+}
+
+/** A trailer as the receiver stores it. `chunks` counts the staged ones, and `ranges` include the old ones. */
+export interface InstallMarker extends SnapshotEnd {
+  /** The ranges that have no old rows, and already have those new rows that are not staged. */
+  readonly ingested: readonly Range[];
 }
 
 /** Messages of the `bulk` channel. The sender chooses `id`, which includes its boot id and so is unique. */
@@ -86,8 +92,7 @@ function endFields(e: SnapshotEnd): unknown[] {
 }
 
 /** @throws ProtocolError */
-function readEnd(value: unknown): SnapshotEnd {
-  const f = new FieldReader(value, "snapshot end");
+function readEnd(f: FieldReader): SnapshotEnd {
   const head = {
     chunks: f.integer(),
     checksum: f.integer(),
@@ -112,13 +117,14 @@ function readGroups(f: FieldReader): GroupId[] {
   return f.list((id) => new FieldReader([id], "group").integer(1));
 }
 
-/** Encodes the trailer as the value of the install marker. */
-export function encodeEnd(end: SnapshotEnd): Uint8Array {
-  return encode(endFields(end));
+export function encodeMarker(marker: InstallMarker): Uint8Array {
+  const noSplits = marker.splits === undefined ? [null] : [];
+  return encode([...endFields(marker), ...noSplits, marker.ingested.map(rangeFields)]);
 }
 
-export function decodeEnd(bytes: Uint8Array): SnapshotEnd {
-  return readEnd(decode(bytes));
+export function decodeMarker(bytes: Uint8Array): InstallMarker {
+  const f = FieldReader.of(bytes, "install marker");
+  return { ...readEnd(f), ingested: f.optional((r) => r.list(readRange)) ?? [] };
 }
 
 export function encodeBulk(m: BulkMessage): Uint8Array {
@@ -148,7 +154,7 @@ export function decodeBulk(bytes: Uint8Array): BulkMessage {
   if (kind === "refused") return { kind, id, reason: f.text() };
   const head = { kind, id, group: f.integer(), from: f.integer(1), to: f.integer(1), sequence: f.integer() };
   const body = f.optional((r) => r.bytes().slice());
-  const end = f.optional((r) => readEnd(r.any()));
+  const end = f.optional((r) => readEnd(new FieldReader(r.any(), "snapshot end")));
   const ranges = f.optional((r) => r.list(readRange));
   const takenOver = f.optional(readGroups);
   return {

@@ -138,7 +138,7 @@ export class Inbox {
     const { leader, term } = group.core;
     if (leader === message.from && term === message.term) group.leadership.noteLeaderBoot(sender.boot);
     // The core ignored the snapshot because its log is already up to date.
-    if (message.kind === "snapshot" && !group.core.hasPendingSnapshot) receiver.ignored(id);
+    if (message.kind === "snapshot" && !group.core.hasPendingSnapshot) receiver.finish(id);
     if (message.kind === "preVote") this.#parts.failover.queue.onPreVote(group, message);
     if (quiesce === "ask") quiescing.quiesceIfAgreed(group, message);
     scheduler.enqueue(group);
@@ -172,15 +172,15 @@ export class Inbox {
   }
 
   #onBulk(sender: Sender, node: NodeId, bulk: BulkMessage): void {
-    const { replicas, receiver, clock, scheduler } = this.#parts;
+    const { replicas, receiver, scheduler } = this.#parts;
     if (bulk.kind !== "chunk") return this.#parts.sender.onMessage(bulk);
     if (bulk.sequence === 0 && this.#parts.writer.pressure.isFull) return;
     const group = replicas.forMessage(bulk.group, bulk.from, bulk.to, node, "snapshot");
     if (group === undefined) return;
-    const message = receiver.onChunk(group, node, bulk, clock.nowMs());
-    if (message === undefined) return;
-    this.#waiting.push({ sender, node, group: bulk.group, message, quiesce: "none" });
-    scheduler.schedule();
+    receiver.onChunk(group, node, bulk, (message) => {
+      this.#waiting.push({ sender, node, group: bulk.group, message, quiesce: "none" });
+      scheduler.schedule();
+    });
   }
 
   #onEvent(event: TransportEvent): void {

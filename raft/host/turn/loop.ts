@@ -321,7 +321,7 @@ export class TurnLoop {
     registry.noteMembersChanged();
     const { index, term } = group.log.applied;
     group.proposals.snapshotInstalled(index, term);
-    receiver.installed(group.group);
+    receiver.finish(group.group);
     this.#acknowledge(group, ready);
     scheduler.enqueue(group);
     this.schedule();

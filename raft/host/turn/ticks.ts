@@ -72,7 +72,7 @@ export class Ticks {
       this.#parts;
     const nowMs = clock.nowMs();
     sender.tick();
-    this.#parts.receiver.resume(nowMs);
+    this.#parts.receiver.tick(nowMs);
     if (health.check()) {
       // Notify peers at once; otherwise they could transfer leaderships back.
       heartbeats.refresh();
@@ -101,10 +101,9 @@ export class Ticks {
   }
 
   #housekeeping(nowMs: number): void {
-    const { scheduler, receiver, failover, confChanges, transfers, removed } = this.#parts;
+    const { scheduler, failover, confChanges, transfers, removed } = this.#parts;
     this.#lastHousekeepingMs = nowMs;
     if (failover.leaderPenalty > 0) transfers.transferAll();
-    receiver.sweep(nowMs);
     removed.tick(nowMs);
     for (const group of scheduler.active) confChanges.checkJoint(group, nowMs);
   }
