@@ -18,7 +18,7 @@ export {
   identityExpiryMs,
   identityProblem,
 } from "./nats/certificates.ts";
-export { connectNats } from "./nats/nats-wire.ts";
+export { connectNats, NatsDialer } from "./nats/nats-wire.ts";
 export {
   findNatsServer,
   freePort,
@@ -29,6 +29,8 @@ export { Request } from "./rpc/request.ts";
 export { Rpc, type RpcHandler, type RpcResult } from "./rpc/rpc.ts";
 export type { RequestHandler, Responder } from "./rpc/server.ts";
 export type { RpcFailure } from "./rpc/stats.ts";
+export { MovableWire } from "./servers/movable-wire.ts";
+export { ServerSelector } from "./servers/selector.ts";
 export type {
   Priority,
   Sender,

@@ -34,3 +34,11 @@ export interface Wire {
   /** Flushes pending publishes and closes the connection. Later publishes do nothing. */
   close(): Promise<void>;
 }
+
+/** A wire that knows its server, which a reconnect may change. */
+export interface ServerWire extends Wire {
+  /** The server's URL, as it was configured. */
+  readonly server: string;
+  /** The name that the server announces. */
+  readonly serverName: string;
+}

@@ -496,6 +496,14 @@ export const nats: Setting<readonly string[]> = listSetting(
   },
   natsProblem,
 );
+export const natsPrefer: Setting<readonly string[]> = listSetting(
+  {
+    flag: "nats-prefer",
+    value: "SERVER",
+    help: "NATS servers to use whenever they work, the best first: URLs of --nats, or labels such as zone=a in a server's name",
+  },
+  (text) => (/^[\w./-]+=[^\s=@]+$/.test(text) ? undefined : natsProblem(text)),
+);
 export const natsUser: Setting<string> = textSetting({
   flag: "nats-user",
   value: "NAME",
@@ -810,6 +818,7 @@ export const restart: Setting<boolean> = switchSetting({
 /** The NATS connection of a node or router. */
 export const natsSettings: readonly Setting<unknown>[] = [
   nats,
+  natsPrefer,
   natsUser,
   natsPasswordFile,
   natsTokenFile,

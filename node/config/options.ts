@@ -6,6 +6,8 @@ export interface ServerOptions {
   /** The cluster's name, which is part of every NATS subject. */
   readonly cluster: string;
   readonly natsUrls: readonly string[];
+  /** The preferred NATS servers, the best first: URLs of `natsUrls`, or labels in the servers' names. */
+  readonly natsPreferences?: readonly string[];
   readonly natsAccess: NatsAccess;
   readonly http: { readonly host: string; readonly port: number };
   /** The address of the Redis listener, if any. */

@@ -13,6 +13,7 @@ import {
   type MetricValues,
 } from "#router/http";
 import { cryptoRandom, realClock } from "#runtime";
+import type { ServerSelector } from "#transport";
 import { healthValues } from "../assembly/health.ts";
 import { localView } from "../assembly/local-view.ts";
 import { addressText, type HostPort } from "../config/address.ts";
@@ -29,14 +30,15 @@ import { auditTokenReload } from "./token-changes.ts";
 /** The build writes the dashboard to dist/web/. */
 const dashboardFolder = fileURLToPath(new URL("../../web", import.meta.url));
 
-export type Backend =
+export type Backend = { readonly selector?: ServerSelector } & (
   | {
       readonly kind: "node";
       readonly name: string;
       readonly node: AssembledNode;
       readonly memoryBytes: number;
     }
-  | { readonly kind: "router"; readonly name: string; readonly router: AssembledRouter };
+  | { readonly kind: "router"; readonly name: string; readonly router: AssembledRouter }
+);
 
 export interface Listeners {
   readonly url: string;
@@ -62,6 +64,7 @@ export async function startListeners(
   const ownView = () => (backend.kind === "node" ? localView(backend.node, backend.name, clock) : undefined);
   const monitored = { name: backend.name, service: assembled, clock, localView: ownView };
   const { monitor, slowLog } = monitorWithSlowLog(monitored, options, credentials.tls !== undefined);
+  backend.selector?.expectNodes(() => assembled.routes.nodes.length);
   let current = credentials;
   services.tokens.start();
   const settings: HttpServerOptions = {
@@ -76,10 +79,11 @@ export async function startListeners(
     slowLog,
     connections,
     limits: () => limitsOf(assembled.settings),
-    readiness: () => readinessOf(assembled.notReadyReasons()),
+    readiness: () =>
+      readinessOf(assembled.notReadyReasons().concat(backend.selector?.notReadyReasons() ?? [])),
     localView: ownView,
     collect: () => [
-      transportValues(assembled),
+      transportValues(assembled, backend.selector),
       connectionValues(connections),
       tokenValues(assembled),
       expiryValues(current.tls, options.natsAccess, clock.wallMicros() / 1000),
@@ -119,9 +123,8 @@ export async function startListeners(
     options.watchesCredentials === true
       ? watchCredentials({ files: options, clock, logger, current: () => current, replace })
       : undefined;
-  const scheme = credentials.tls === undefined ? "http" : "https";
   return {
-    url: `${scheme}://${addressText({ host: http.host, port })}`,
+    url: `${credentials.tls === undefined ? "http" : "https"}://${addressText({ host: http.host, port })}`,
     servedRequests: () => server.dataLatencies.reduce((sum, count) => sum + count, 0),
     reload: () => reloadCredentials(options, replace),
     close: async () => {

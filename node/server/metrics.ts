@@ -5,6 +5,7 @@
 import { type ApiType, diskConditions, placementGroup } from "#proto";
 import type { ConnectionLimit, MetricValues } from "#router/http";
 import { type CacheUsage, lowSpaceThresholdBytes, pressureOf } from "#storage";
+import type { ServerSelector } from "#transport";
 import type { AssembledNode, AssembledRouter } from "../mod.ts";
 
 export function connectionValues({ served, servedMax, rejected }: ConnectionLimit): MetricValues {
@@ -15,8 +16,13 @@ export function connectionValues({ served, servedMax, rejected }: ConnectionLimi
   };
 }
 
-export function transportValues({ mesh, rpc }: AssembledNode | AssembledRouter): MetricValues {
+export function transportValues(
+  { mesh, rpc }: AssembledNode | AssembledRouter,
+  selector?: ServerSelector,
+): MetricValues {
   return {
+    kvorum_transport_server: selector !== undefined && mesh.connected ? { [selector.server]: 1 } : {},
+    kvorum_transport_server_changes_total: selector?.moves ?? {},
     kvorum_transport_packets_sent_total: mesh.stats.packetsSent,
     kvorum_transport_packets_received_total: mesh.stats.packetsReceived,
     kvorum_transport_bytes_sent_total: mesh.stats.bytesSent,

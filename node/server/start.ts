@@ -5,7 +5,7 @@
 import { mkdir } from "node:fs/promises";
 import { createServer } from "node:net";
 import { ConnectionLimit, serveWhileWaiting, type WaitingState } from "#router/http";
-import { type Clock, cryptoRandom, type Logger, realClock } from "#runtime";
+import { type Clock, cryptoRandom, type Logger, realClock, setViolationHandler } from "#runtime";
 import {
   Ballast,
   checkFormat,
@@ -18,7 +18,7 @@ import {
   releaseBallast,
   StorageError,
 } from "#storage";
-import { connectNats, type Wire } from "#transport";
+import type { Wire } from "#transport";
 import { addressText } from "../config/address.ts";
 import type {
   NodeOptions,
@@ -34,11 +34,10 @@ import { connectionBudget } from "./connection-budget.ts";
 import { readCredentials } from "./credentials.ts";
 import { handOverLeadersAndClients } from "./hand-over.ts";
 import { type Listeners, startListeners } from "./listeners.ts";
+import { type NatsConnections, openNats } from "./nats.ts";
 
-export { readCredentials };
-
-/** How long start-up retries the first connection to NATS. */
-const connectTimeoutMs = 30_000;
+// The server's bundle has its own copy of `#runtime`, so the command must set the handler through it.
+export { readCredentials, setViolationHandler };
 
 /**
  * Starts a node.
@@ -75,7 +74,7 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
     const freePort = options.founding === undefined ? undefined : await serveWhileWaiting(waiting);
     if (freePort !== undefined) closers.unshift(freePort);
     const denied = new Latch();
-    const wires = await connectBoth(options, options.name, denied);
+    const { wires, selector } = await connectTo(options, name, denied, { hasBulkWire: true });
     closers.unshift(...wires.map((wire) => () => wire.close()));
     const fatal = new Latch();
     const node = await untilJoined<AssembledNode>(denied, (resolve, reject) =>
@@ -83,7 +82,7 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
     );
     closers.unshift(() => new Promise((resolve) => node.stop({ handOver: false }, resolve)));
     await freePort?.();
-    const backend = { kind: "node", name, node, memoryBytes } as const;
+    const backend = { kind: "node", name, node, memoryBytes, selector } as const;
     const listeners = await startListeners({ ...options, http }, credentials, backend, connections);
     return running(listeners, node, closeStorage, wires, fatal);
   } catch (error) {
@@ -104,7 +103,8 @@ export async function startRouter(options: RouterOptions): Promise<RunningServer
   const servedMax = connectionBudget("router", openFilesLimit(), logger);
   const connections = new ConnectionLimit({ clock, logger, servedMax });
   const denied = new Latch();
-  const wire = await connectTo(options, "router", denied);
+  const { wires, selector } = await connectTo(options, "router", denied);
+  const [wire] = wires;
   const closers: Closer[] = [() => wire.close()];
   const fatal = new Latch();
   try {
@@ -114,7 +114,7 @@ export async function startRouter(options: RouterOptions): Promise<RunningServer
       return assembleRouter({ cluster, ...named, ...dependencies, ...limitsOf(options) }, resolve);
     });
     closers.unshift(() => new Promise((resolve) => router.stop(resolve)));
-    const backend = { kind: "router", name: name ?? "router", router } as const;
+    const backend = { kind: "router", name: name ?? "router", router, selector } as const;
     const listeners = await startListeners({ ...options, http }, credentials, backend, connections);
     return {
       httpUrl: listeners.url,
@@ -192,29 +192,14 @@ async function reservePort({ http }: ServerOptions): Promise<{ host: string; por
   });
 }
 
-/** Opens one connection for messages and one for snapshots. */
-async function connectBoth(
+function connectTo(
   options: ServerOptions,
   name: string,
   denied: Latch,
-): Promise<readonly [Wire, Wire]> {
-  return [await connectTo(options, name, denied), await connectTo(options, `${name}-bulk`, denied)];
-}
-
-function connectTo(
-  { natsUrls, natsAccess, logger }: ServerOptions,
-  name: string,
-  denied: Latch,
-): Promise<Wire> {
+  { hasBulkWire = false } = {},
+): Promise<NatsConnections> {
   const onDenied = (): void => denied.raise(new Error(deniedText));
-  return connectNats({
-    servers: natsUrls,
-    ...natsAccess,
-    name,
-    logger,
-    timeoutMs: connectTimeoutMs,
-    onDenied,
-  });
+  return openNats(options, { name, hasBulkWire, clock: realClock(), onDenied });
 }
 
 const deniedText =
@@ -246,7 +231,7 @@ interface NodeParts {
   readonly http: { readonly host: string; readonly port: number };
   readonly engine: Engine;
   readonly ballast: Ballast;
-  readonly wires: readonly [Wire, Wire];
+  readonly wires: NatsConnections["wires"];
   readonly clock: Clock;
   readonly fatal: Latch;
   readonly onWaiting: (why: string, missingFounders?: number) => void;
@@ -273,7 +258,7 @@ function assemble(
       engine,
       disk: { measure: (done) => void measureDataDirectory(options.dataDir).then(done), ballast },
       wire,
-      bulkWire,
+      ...(bulkWire === undefined ? {} : { bulkWire }),
       clock,
       random: cryptoRandom(),
       logger,

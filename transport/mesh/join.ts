@@ -1,8 +1,8 @@
 import type { Address } from "#proto";
-import { invariant, type Logger } from "#runtime";
+import { invariant, type Logger, reportException } from "#runtime";
 import type { Wire } from "../wire.ts";
 import { asBuffer, flagJoin, isNotice, plainView } from "./packet.ts";
-import { inboxSubject, joinAddress, packetSubject, sourceOf } from "./subjects.ts";
+import { inboxSubject, isAddress, joinAddress, packetSubject, sourceOf } from "./subjects.ts";
 
 export type JoinResponse =
   | { readonly kind: "answer"; readonly from: Address; readonly body: Uint8Array }
@@ -13,8 +13,8 @@ export type JoinResponse =
 const headerBytes = 7;
 /** Independent of the mesh's packet version: a joining node of any build must detect the cluster (R30). */
 const joinVersion = 1;
-const kindRequest = 1;
-const kindResponse = 2;
+export const kindRequest = 1;
+export const kindResponse = 2;
 
 export interface JoinOptions {
   readonly clusterName: string;
@@ -59,7 +59,7 @@ export class JoinExchange {
     const id = this.#lastId;
     const subject = packetSubject("main", clusterName, joinAddress, self);
     const reply = packetSubject("main", clusterName, self, joinAddress);
-    if (!wire.publish(subject, encode(kindRequest, id, body), reply)) return undefined;
+    if (!wire.publish(subject, encodeJoinPacket(kindRequest, id, body), reply)) return undefined;
     this.#pending.set(id, onResponse);
     return () => {
       this.#pending.delete(id);
@@ -73,14 +73,17 @@ export class JoinExchange {
     const { clusterName, self, wire } = this.#options;
     const onRequest = (subject: string, data: Uint8Array): void => {
       if (isNotice(data)) return;
-      const packet = decode(data);
-      if (packet?.kind !== kindRequest) {
+      const packet = decodeJoinPacket(data);
+      const from = sourceOf(subject);
+      if (packet?.kind !== kindRequest || !isAddress(from)) {
         this.malformed++;
         return;
       }
-      const from = sourceOf(subject);
       const reply = (body: Uint8Array): void => {
-        wire.publish(packetSubject("main", clusterName, from, self), encode(kindResponse, packet.id, body));
+        wire.publish(
+          packetSubject("main", clusterName, from, self),
+          encodeJoinPacket(kindResponse, packet.id, body),
+        );
       };
       handler(from, packet.body, reply);
     };
@@ -106,8 +109,8 @@ export class JoinExchange {
     }
     // The mesh and the notices of this address use the same subject.
     if (((data[1] ?? 0) & flagJoin) === 0 || isNotice(data)) return;
-    const packet = decode(data);
-    if (packet?.kind !== kindResponse) {
+    const packet = decodeJoinPacket(data);
+    if (packet?.kind !== kindResponse || !isAddress(from)) {
       this.malformed++;
       return;
     }
@@ -125,12 +128,12 @@ export class JoinExchange {
     try {
       run();
     } catch (error) {
-      this.#options.logger.error({ err: error, from }, "a join handler threw");
+      reportException(this.#options.logger, "transport", { err: error, from }, "a join handler threw");
     }
   }
 }
 
-function encode(kind: number, id: number, body: Uint8Array): Buffer {
+export function encodeJoinPacket(kind: number, id: number, body: Uint8Array): Buffer {
   const packet = Buffer.allocUnsafe(headerBytes + body.length);
   packet[0] = joinVersion;
   packet[1] = flagJoin;
@@ -140,9 +143,11 @@ function encode(kind: number, id: number, body: Uint8Array): Buffer {
   return packet;
 }
 
-function decode(data: Uint8Array): { kind: number; id: number; body: Uint8Array } | undefined {
+export function decodeJoinPacket(
+  data: Uint8Array,
+): { kind: number; id: number; body: Uint8Array } | undefined {
+  if (data.length < headerBytes || data[0] !== joinVersion || data[1] !== flagJoin) return undefined;
   const packet = asBuffer(data);
-  if (packet.length < headerBytes || packet[0] !== joinVersion || packet[1] !== flagJoin) return undefined;
   return {
     kind: packet[2] ?? 0,
     id: packet.readUInt32LE(3),

@@ -5,7 +5,7 @@ import type { TransportLimits } from "./limits.ts";
 import type { LineageCheck } from "./lineage.ts";
 import { Link, type LinkContext } from "./link.ts";
 import type { TransportStats } from "./stats.ts";
-import { inboxSubject, type LaneName, packetSubject } from "./subjects.ts";
+import { inboxSubject, isAddress, type LaneName, packetSubject } from "./subjects.ts";
 
 /** A source that has sent nothing for this long loses its share of the receive window. */
 const idleAfterMs = 60_000;
@@ -65,6 +65,10 @@ export class Lane {
   stop(): void {
     for (const stop of this.#stop) stop();
     this.#stop = [];
+  }
+
+  canAddress(address: Address): boolean {
+    return this.#links.has(address) || isAddress(address);
   }
 
   link(address: Address): Link {
@@ -138,7 +142,10 @@ export class Lane {
     return removed;
   }
 
-  /** Keeps the sum of all granted windows below half of the server's buffer for this connection (R28). */
+  /**
+   * Divides half of the server's buffer for this connection among the sources (R28). With very many sources,
+   * their minimum windows exceed it.
+   */
   #shareWindow(sources: number): void {
     const { windowBytes, minWindowBytes, natsMaxPendingBytes } = this.#context.limits;
     const share = Math.floor(natsMaxPendingBytes / 2 / Math.max(1, sources));

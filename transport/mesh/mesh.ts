@@ -1,5 +1,5 @@
 import type { Address, BootId, ClusterId } from "#proto";
-import { type Cancel, type Clock, invariant, type Logger } from "#runtime";
+import { type Cancel, type Clock, invariant, type Logger, reportException } from "#runtime";
 import type { Channel, Priority, Sender, SendResult, Transport, TransportEvent } from "../transport.ts";
 import type { Wire } from "../wire.ts";
 import { Lane } from "./lane.ts";
@@ -168,7 +168,8 @@ export class Mesh implements Transport {
       return "queued";
     }
     const lane = channel === "bulk" ? this.#bulk : this.#main;
-    if (!lane.wire.connected) return "disconnected";
+    // The address may come from a peer's message (R40).
+    if (!lane.wire.connected || !lane.canAddress(to)) return "disconnected";
     const link = lane.link(to);
     if (priority === "normal" && !link.admits(channel, body.length)) {
       this.stats.windowStalls++;
@@ -290,7 +291,7 @@ export class Mesh implements Transport {
       run();
     } catch (error) {
       this.stats.dropped.handler_threw++;
-      this.#logger.error({ err: error, from, what }, "a transport handler threw");
+      reportException(this.#logger, "transport", { err: error, from, what }, "a transport handler threw");
     }
   }
 
@@ -307,7 +308,7 @@ export class Mesh implements Transport {
     if (((packet[1] ?? 0) & flagJoin) !== 0) return;
     this.stats.packetsReceived++;
     this.stats.bytesReceived += packet.length;
-    if (packet.length > packetBytesMax) return this.#drop("malformed", from);
+    if (packet.length > packetBytesMax || !isAddress(from)) return this.#drop("malformed", from);
     const header = this.#reader.read(packet);
     if ("fault" in header) {
       this.#drop(header.fault, from);
@@ -316,7 +317,7 @@ export class Mesh implements Transport {
       for (const handler of this.#foreignHandlers) this.#guard("cluster", from, () => handler(from, cluster));
       return;
     }
-    if (isAddress(from) && from !== this.self) this.#onPacket(lane, from, header, packet);
+    if (from !== this.self) this.#onPacket(lane, from, header, packet);
     else this.#drop("malformed", from);
   }
 
@@ -400,7 +401,12 @@ export class Mesh implements Transport {
       handler(sender, body);
     } catch (error) {
       this.stats.dropped.handler_threw++;
-      this.#logger.error({ err: error, from: sender.address, what: channel }, "a transport handler threw");
+      reportException(
+        this.#logger,
+        "transport",
+        { err: error, from: sender.address, what: channel },
+        "a transport handler threw",
+      );
     }
   }
 

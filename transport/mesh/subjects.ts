@@ -42,3 +42,8 @@ export const joinAddress: Address = "join";
 export function sourceOf(subject: string): Address {
   return subject.slice(subject.lastIndexOf(".") + 1);
 }
+
+/** The destination of a packet, or the owner of an inbox. */
+export function destinationOf(subject: string): Address {
+  return subject.split(".")[2] ?? "";
+}

@@ -1,10 +1,10 @@
-import { connect, type Socket } from "node:net";
+import { connect, createServer, type Socket } from "node:net";
 import { afterEach, describe, expect, it } from "vitest";
-import { realClock, silentLogger } from "#runtime";
+import { caughtExceptions, realClock, silentLogger } from "#runtime";
 import { Mesh } from "../mesh/mesh.ts";
 import { transportConformance } from "../testing/conformance.ts";
 import type { Wire } from "../wire.ts";
-import { connectNats } from "./nats-wire.ts";
+import { connectNats, NatsDialer } from "./nats-wire.ts";
 import { freePort, type NatsServer, startNatsServer } from "./server.ts";
 
 async function until(holds: () => boolean, what: string): Promise<void> {
@@ -116,10 +116,39 @@ describe("NATS", () => {
     await until(() => wire.epoch === 2, "a connection to the other");
   });
 
+  it("R28: the server sends a message once, however many handlers its subject has", async () => {
+    const server = await start();
+    const wire = await connectNats({ servers: [server.url], name: "1", logger: silentLogger });
+    ends.push(() => wire.close());
+    const received: Uint8Array[] = [];
+    const [unsubscribe] = [1, 2, 3].map(() => wire.subscribe("a.*", (_subject, data) => received.push(data)));
+    unsubscribe?.();
+    wire.publish("a.b", new Uint8Array(1));
+    await until(() => received.length === 2, "both handlers");
+    expect(received[0]).toBe(received[1]);
+  });
+
+  it("repeated attempts at a frozen server leave only one socket open", { tags: ["slow"] }, async () => {
+    const port = await freePort();
+    const sockets: Socket[] = [];
+    const frozen = createServer((socket) => sockets.push(socket.resume())).listen(port, "127.0.0.1");
+    const url = `nats://127.0.0.1:${port}`;
+    const dialer = new NatsDialer({ servers: [url], name: "1", logger: silentLogger });
+    expect([await dialer.tryServer(url), await dialer.tryServer(url)]).toEqual([undefined, undefined]);
+    await until(() => sockets[1]?.closed === true, "the end of the second socket");
+    sockets[0]?.destroy();
+    frozen.close();
+    await start(port);
+    const wire = await dialer.tryServer(url);
+    expect(wire?.server).toBe(url);
+    await wire?.close();
+  });
+
   it("a handler that throws does not stop the reader", async () => {
     const server = await start();
     const wire = await connectNats({ servers: [server.url], name: "1", logger: silentLogger });
     ends.push(() => wire.close());
+    const caught = caughtExceptions.transport;
     let seen = 0;
     wire.subscribe("a.b", () => {
       seen++;
@@ -128,6 +157,7 @@ describe("NATS", () => {
     wire.publish("a.b", new Uint8Array(1));
     wire.publish("a.b", new Uint8Array(1));
     await until(() => seen === 2, "both");
+    expect(caughtExceptions.transport - caught).toBe(2);
   });
 
   it("rejects an oversized publish, and every publish after close", async () => {

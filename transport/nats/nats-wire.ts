@@ -1,3 +1,4 @@
+import { connect as connectSocket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import {
   type ConnectionOptions,
@@ -6,9 +7,10 @@ import {
   type NatsConnection,
   NatsConnectionImpl,
   type Server,
+  type Subscription,
 } from "@nats-io/transport-node";
-import { type Logger, realClock } from "#runtime";
-import type { Wire, WireHandler } from "../wire.ts";
+import { type Logger, realClock, reportException } from "#runtime";
+import type { ServerWire, WireHandler } from "../wire.ts";
 import { accessOptions, type NatsAccess, secretHint } from "./access.ts";
 
 export interface NatsOptions extends NatsAccess {
@@ -25,6 +27,7 @@ export interface NatsOptions extends NatsAccess {
   readonly onDenied?: () => void;
 }
 
+const defaultPort = 4222;
 const dialTimeoutMs = 2_000;
 const retryEveryMs = 100;
 const closeFlushMs = 500;
@@ -38,9 +41,56 @@ const maxPayloadBytesMin = 16 * 1024;
  * permanently. After that, the client reconnects automatically without limit.
  * @throws Error with a one-line reason
  */
-export async function connectNats(options: NatsOptions): Promise<Wire> {
+export async function connectNats(options: NatsOptions): Promise<ServerWire> {
+  return await new NatsDialer(options).connect();
+}
+
+/** Opens connections that share their last usable credentials. Each reconnects to any of the servers. */
+export class NatsDialer {
+  readonly #options: NatsOptions;
+  readonly #client: ConnectionOptions;
+  /** The servers whose last attempt has timed out. */
+  readonly #silent = new Set<string>();
+
+  /** @throws Error if a file of the credentials is unreadable or invalid */
+  constructor(options: NatsOptions) {
+    this.#options = options;
+    this.#client = connectionOptions(options);
+  }
+
+  /** As `connectNats`, but tries `preferred` first. */
+  async connect(preferred?: string): Promise<ServerWire> {
+    const wire = preferred === undefined ? undefined : await this.tryServer(preferred);
+    return wire ?? (await connectToAny(this.#client, this.#options));
+  }
+
+  /** Makes one attempt. Returns undefined if it fails. */
+  async tryServer(server: string): Promise<ServerWire | undefined> {
+    // The client leaves its socket open after a timeout, so each attempt at a frozen server would leak one.
+    if (this.#silent.has(server) && !(await sendsGreeting(server))) return undefined;
+    this.#silent.delete(server);
+    try {
+      return await wireOf(await connect({ ...this.#client, servers: [server] }), this.#options);
+    } catch (error) {
+      if (error instanceof errors.TimeoutError) this.#silent.add(server);
+      this.#options.logger.debug({ err: error, server }, "a NATS server is not reachable");
+      return undefined;
+    }
+  }
+}
+
+function sendsGreeting(server: string): Promise<boolean> {
+  const { hostname, port } = new URL(server);
+  const host = hostname.replaceAll(/[[\]]/g, "");
+  const socket = connectSocket({ host, port: Number(port || defaultPort), timeout: dialTimeoutMs }).unref();
+  return new Promise((resolve) => {
+    for (const event of ["data", "error", "timeout"]) socket.on(event, () => socket.destroy());
+    socket.on("close", () => resolve(socket.bytesRead > 0));
+  });
+}
+
+async function connectToAny(client: ConnectionOptions, options: NatsOptions): Promise<ServerWire> {
   const { servers, logger, signal } = options;
-  const client = connectionOptions(options);
   const deadlineMs = performance.now() + (options.timeoutMs ?? Number.POSITIVE_INFINITY);
   for (let tries = 1; ; tries++) {
     try {
@@ -74,7 +124,7 @@ function permanentFailureOf(error: unknown, { login }: NatsAccess): string | und
   return isPermanent ? `TLS: ${message}` : undefined;
 }
 
-async function wireOf(connection: NatsConnection, options: NatsOptions): Promise<Wire> {
+async function wireOf(connection: NatsConnection, options: NatsOptions): Promise<ServerWire> {
   // Restore the servers that the client removed because they did not respond to the first connect.
   connection.setServers([...options.servers]);
   const maxPayloadBytes = connection.info?.max_payload ?? 0;
@@ -127,8 +177,14 @@ function forceClose(connection: NatsConnection): void {
   void connection.protocol.transport.close(new Error("the NATS server does not respond to pings"));
 }
 
+/** The handlers of one subject. The list is replaced, not changed, because a handler may unsubscribe. */
+interface SharedSubscription {
+  readonly subscription: Subscription;
+  handlers: readonly WireHandler[];
+}
+
 /** One NATS connection as a `Wire`. */
-class NatsWire implements Wire {
+class NatsWire implements ServerWire {
   #connected = true;
   #epoch = 1;
   #maxPayloadBytes: number;
@@ -136,7 +192,7 @@ class NatsWire implements Wire {
   readonly #logger: Logger;
   readonly #onDenied: () => void;
   #nextErrorLogMs = Number.NEGATIVE_INFINITY;
-  readonly #subscribers = new Set<{ readonly subject: string; readonly handler: WireHandler }>();
+  readonly #subscriptions = new Map<string, SharedSubscription>();
   readonly #statusHandlers = new Set<(connected: boolean) => void>();
 
   constructor(connection: NatsConnection, { logger, onDenied }: NatsOptions, maxPayloadBytes: number) {
@@ -163,6 +219,15 @@ class NatsWire implements Wire {
     return this.#maxPayloadBytes;
   }
 
+  get server(): string {
+    const current = this.#connection.getServer();
+    return this.#connection.getServers().find(({ listen }) => listen === current)?.src ?? current;
+  }
+
+  get serverName(): string {
+    return this.#connection.info?.server_name ?? "";
+  }
+
   publish(subject: string, data: Uint8Array, reply?: string): boolean {
     if (!this.#connected) return false;
     try {
@@ -175,28 +240,34 @@ class NatsWire implements Wire {
     }
   }
 
+  /**
+   * Several components of a node read its inbox, and they share one subscription. The server would otherwise
+   * send each message once for each of them (R28), but "no responders" to only one (R21).
+   */
   subscribe(subject: string, handler: WireHandler): () => void {
-    const own = { subject, handler };
-    const subscription = this.#connection.subscribe(subject, {
-      callback: (error, message) => {
-        if (error !== null) this.#logger.warn({ err: error, subject }, "a NATS subscription failed");
-        else if (message.headers?.code !== 503) this.#deliver(handler, message.subject, message.data, false);
-        else this.#deliverNoResponders(subject, message.subject, message.data);
-      },
-    });
-    this.#subscribers.add(own);
+    const known = this.#subscriptions.get(subject);
+    const shared = known === undefined || known.subscription.isClosed() ? this.#open(subject) : known;
+    shared.handlers = [...shared.handlers, handler];
     return () => {
-      this.#subscribers.delete(own);
-      subscription.unsubscribe();
+      shared.handlers = shared.handlers.filter((other) => other !== handler);
+      if (shared.handlers.length > 0) return;
+      shared.subscription.unsubscribe();
+      if (this.#subscriptions.get(subject) === shared) this.#subscriptions.delete(subject);
     };
   }
 
-  /**
-   * The server reports to one arbitrary subscription, and several components of a node share its inbox (R21).
-   */
-  #deliverNoResponders(inbox: string, reply: string, data: Uint8Array): void {
-    for (const { subject, handler } of [...this.#subscribers])
-      if (subject === inbox) this.#deliver(handler, reply, data, true);
+  #open(subject: string): SharedSubscription {
+    const subscription = this.#connection.subscribe(subject, {
+      callback: (error, message) => {
+        if (error !== null) return this.#logger.warn({ err: error, subject }, "a NATS subscription failed");
+        const { data, headers } = message;
+        for (const handler of shared.handlers)
+          this.#deliver(handler, message.subject, data, headers?.code === 503);
+      },
+    });
+    const shared: SharedSubscription = { subscription, handlers: [] };
+    this.#subscriptions.set(subject, shared);
+    return shared;
   }
 
   /** An escaping exception would silently stop the client's reader until its ping timer fires. */
@@ -204,7 +275,7 @@ class NatsWire implements Wire {
     try {
       handler(subject, data, noResponders);
     } catch (thrown) {
-      this.#logger.error({ err: thrown, subject }, "a wire handler threw");
+      reportException(this.#logger, "transport", { err: thrown, subject }, "a wire handler threw");
     }
   }
 
@@ -259,7 +330,7 @@ class NatsWire implements Wire {
       try {
         handler(connected);
       } catch (error) {
-        this.#logger.error({ err: error }, "a wire status handler threw");
+        reportException(this.#logger, "transport", { err: error }, "a wire status handler threw");
       }
     }
   }

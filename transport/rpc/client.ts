@@ -1,5 +1,5 @@
 import type { Address } from "#proto";
-import type { Clock, Logger } from "#runtime";
+import { type Clock, type Logger, reportException } from "#runtime";
 import type { Transport } from "../transport.ts";
 import {
   FrameWriter,
@@ -107,7 +107,7 @@ export class RpcClient {
     try {
       request.onResponse(message, start, end);
     } catch (error) {
-      this.#options.logger.error({ err: error }, "response callback threw");
+      reportException(this.#options.logger, "rpc", { err: error }, "response callback threw");
     }
   }
 
@@ -118,7 +118,7 @@ export class RpcClient {
     try {
       request.onFailure(reason, sent);
     } catch (error) {
-      this.#options.logger.error({ err: error, reason }, "failure callback threw");
+      reportException(this.#options.logger, "rpc", { err: error, reason }, "failure callback threw");
     }
   }
 

@@ -1,5 +1,5 @@
 import { type Address, type BootId, type ByteWriter, ProtocolError, readU32 } from "#proto";
-import { invariant, type Logger } from "#runtime";
+import { invariant, type Logger, reportException } from "#runtime";
 import type { Sender, Transport } from "../transport.ts";
 import {
   FrameWriter,
@@ -139,7 +139,7 @@ export class RpcServer {
       handler(responder, id, message, at + frameHeaderBytes, end);
     } catch (error) {
       if (error instanceof ProtocolError) return false;
-      logger.error({ err: error, from: responder.address }, "request handler threw");
+      reportException(logger, "rpc", { err: error, from: responder.address }, "request handler threw");
     }
     return true;
   }

@@ -1,5 +1,5 @@
 import { type Clock, type Logger, type Random, silentLogger } from "#runtime";
-import type { Wire, WireHandler } from "../wire.ts";
+import type { ServerWire, WireHandler } from "../wire.ts";
 
 /** The properties of the one-way link from one host to another. */
 export interface SimLink {
@@ -105,6 +105,7 @@ export class SimNetwork {
   readonly #paused = new Set<string>();
   /** Hosts that are cut off from the server without either side noticing. */
   readonly #isolated = new Set<string>();
+  readonly #cutRoutes = new Set<string>();
   #up = true;
 
   constructor(options: SimNetworkOptions) {
@@ -117,9 +118,12 @@ export class SimNetwork {
     this.#default = { ...calmLink, ...options.link };
   }
 
-  /** Creates a connection of `host`. It connects asynchronously, once the server is up. */
-  wire(host: string): Wire {
-    const wire = new SimWire(this, host);
+  /**
+   * Creates a connection of `host`. It connects asynchronously, once the server is up.
+   * @param server - its URL and name. All servers act as one, except for `cutRoutes`.
+   */
+  wire(host: string, server = ""): ServerWire {
+    const wire = new SimWire(this, host, server);
     this.#wires.add(wire);
     this.clock.soon(() => this.#connect(wire));
     return wire;
@@ -156,10 +160,16 @@ export class SimNetwork {
     this.#isolated.add(host);
   }
 
+  /** Cuts the routes between a server and others. As in NATS, no third server forwards their messages. */
+  cutRoutes(server: string, others: readonly string[]): void {
+    for (const other of others) this.#cutRoutes.add(`${server}>${other}`).add(`${other}>${server}`);
+  }
+
   /** Removes all partitions, pauses and link overrides. Lost messages stay lost. */
   heal(): void {
     this.#links.clear();
     this.#isolated.clear();
+    this.#cutRoutes.clear();
     for (const host of [...this.#paused]) this.resume(host);
   }
 
@@ -241,12 +251,12 @@ export class SimNetwork {
       this.stats.lost++;
       return;
     }
-    const listeners = this.#matching(subject);
+    const listeners = this.#matching(subject, from);
     for (const subscription of listeners) {
       this.#route(from, { subscription, subject, data, noResponders: false });
     }
     if (listeners.length > 0 || reply === undefined) return;
-    for (const subscription of this.#matching(reply)) {
+    for (const subscription of this.#matching(reply, from)) {
       if (subscription.wire !== from) continue;
       this.stats.noResponders++;
       this.#route(from, { subscription, subject: reply, data: new Uint8Array(0), noResponders: true });
@@ -254,12 +264,14 @@ export class SimNetwork {
   }
 
   /** The matching subscriptions of connected wires; the server forgets those of a dropped connection. */
-  #matching(subject: string): Subscription[] {
+  #matching(subject: string, from: SimWire): Subscription[] {
     const wildcard = `${subject.slice(0, subject.lastIndexOf(".") + 1)}*`;
     const found: Subscription[] = [];
     for (const key of [subject, wildcard]) {
       for (const subscription of this.#subscriptions.get(key) ?? []) {
-        if (subscription.wire.connected) found.push(subscription);
+        const { connected, server } = subscription.wire;
+        const isCut = server !== from.server && this.#cutRoutes.has(`${from.server}>${server}`);
+        if (connected && !isCut) found.push(subscription);
       }
     }
     return found;
@@ -353,8 +365,10 @@ export class SimNetwork {
   }
 }
 
-class SimWire implements Wire {
+class SimWire implements ServerWire {
   readonly host: string;
+  readonly server: string;
+  readonly serverName: string;
   readonly #network: SimNetwork;
   #connected = false;
   #notifiedConnected = false;
@@ -364,9 +378,11 @@ class SimWire implements Wire {
   #heldBytes = 0;
   readonly #statusHandlers = new Set<(connected: boolean) => void>();
 
-  constructor(network: SimNetwork, host: string) {
+  constructor(network: SimNetwork, host: string, server: string) {
     this.#network = network;
     this.host = host;
+    this.server = server;
+    this.serverName = server;
   }
 
   get connected(): boolean {

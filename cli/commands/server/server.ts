@@ -102,6 +102,7 @@ function serverOptions(values: Values, logFields: object): ServerOptions {
   return {
     cluster: required(values, set.cluster),
     natsUrls: required(values, set.nats),
+    ...natsPreferences(values),
     natsAccess: natsAccess(values),
     http,
     ...(redis === undefined ? {} : { redis }),
@@ -121,6 +122,17 @@ function serverOptions(values: Values, logFields: object): ServerOptions {
       fields: logFields,
     }),
   };
+}
+
+function natsPreferences(values: Values): Pick<ServerOptions, "natsPreferences"> {
+  const preferences = values.get(set.natsPrefer);
+  if (preferences === undefined) return {};
+  const servers = required(values, set.nats);
+  // Only the first is checked, so that removing another host from --nats does not keep a node from starting.
+  const [first = ""] = preferences;
+  if (!first.includes("=") && !servers.includes(first))
+    throw new UsageError(`--${set.natsPrefer.flag}: ${first} is not one of the URLs of --${set.nats.flag}`);
+  return { natsPreferences: preferences };
 }
 
 function tlsFiles(values: Values): ServerOptions["tls"] {
@@ -172,20 +184,20 @@ function serve(
   const { environment, io } = context;
   const { logger } = options;
   const clock = realClock();
-  for (const event of ["uncaughtException", "unhandledRejection"]) {
-    process.on(event, (error: unknown) => {
-      // The state after an uncaught error is unknown: exit, and let the next start recover from the disk
-      // (R8).
-      logger.error({ err: error }, event);
-      io.err(`kvorum: ${error instanceof Error ? error.message : String(error)}\n`);
-      process.exit(1);
-    });
-  }
+  // The state after such an error is unknown: exit, and let the next start recover from the disk (R8, R108).
+  const abort = (error: unknown, what: string): never => {
+    logger.error({ err: error }, what);
+    io.err(`kvorum: ${error instanceof Error ? error.message : String(error)}\n`);
+    process.exit(1);
+  };
+  for (const event of ["uncaughtException", "unhandledRejection"])
+    process.on(event, (error: unknown) => abort(error, event));
   const fd = Number(environment[stopFdVariable] ?? Number.NaN);
   const pipe = Number.isInteger(fd) ? new Socket({ fd, readable: true, writable: true }) : undefined;
   return serveUntilStopped({
     start: async () => {
       const server = await loadServer();
+      server.setViolationHandler((error) => abort(error, "an assertion failed; stopping"));
       // After the change of a flag, V8 rejects all code caches, including those of Node's own modules.
       letHeapGrow(options.memoryBytes);
       const running = await start(server);

@@ -240,6 +240,16 @@ export const commonMetrics = {
     type: "counter",
     help: "Notices from NATS that the recipient of a packet is not connected.",
   },
+  kvorum_transport_server: {
+    type: "gauge",
+    help: "1 for the NATS server that this process is connected to.",
+    labels: ["server"],
+  },
+  kvorum_transport_server_changes_total: {
+    type: "counter",
+    help: "Changes to a NATS server that reaches more nodes (`reach`) or is preferred (`preference`).",
+    labels: ["reason"],
+  },
   kvorum_transport_dropped_total: {
     type: "counter",
     help: "Incoming packets and messages that were discarded, by reason.",
@@ -265,6 +275,11 @@ export const commonMetrics = {
   },
   kvorum_rpc_malformed_total: { type: "counter", help: "RPC messages that could not be decoded." },
 
+  kvorum_process_exceptions_total: {
+    type: "counter",
+    help: "Unexpected exceptions that were logged without stopping the process, by the layer that caught them.",
+    labels: ["layer"],
+  },
   kvorum_process_cpu_seconds_total: { type: "counter", help: "User and system CPU time of the process." },
   kvorum_process_resident_memory_bytes: { type: "gauge", help: "Resident memory of the process." },
   kvorum_process_heap_used_bytes: { type: "gauge", help: "JavaScript heap in use." },

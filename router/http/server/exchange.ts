@@ -9,7 +9,7 @@ import type {
   Failure,
   Work,
 } from "#router/routing";
-import type { Clock, Logger } from "#runtime";
+import { type Clock, type Logger, reportException } from "#runtime";
 import type { Operation } from "../api/operation.ts";
 import { type QueryName, responseHeaders } from "../api/parameters.ts";
 import { Problem, problemFields } from "../api/problem.ts";
@@ -298,7 +298,8 @@ export abstract class Exchange implements AccountedRequest {
   /** Responds with a thrown `Problem`. Any other error is a bug, which is logged and sent as `internal`. */
   failWith(error: unknown): void {
     if (error instanceof Problem) return this.fail(error);
-    this.#options.logger.error({ err: error, request_id: this.requestId }, "request handler failed");
+    const fields = { err: error, request_id: this.requestId };
+    reportException(this.#options.logger, "http", fields, "request handler failed");
     this.fail(new Problem("internal", "unexpected error; search the server's log for the request_id"));
   }
 

@@ -1,5 +1,6 @@
 import { type Metric, Registry } from "prom-client";
 import type { LeaseApi, ReservationApi, RouteCache, Router, Services, StandbyApi } from "#router/routing";
+import { caughtExceptions } from "#runtime";
 import {
   commonMetrics,
   type MetricDefinition,
@@ -156,6 +157,7 @@ function processValues(): MetricValues {
   const { user, system } = process.cpuUsage();
   const { rss, heapUsed, external } = process.memoryUsage();
   return {
+    kvorum_process_exceptions_total: caughtExceptions,
     kvorum_process_cpu_seconds_total: (user + system) / 1e6,
     kvorum_process_resident_memory_bytes: rss,
     kvorum_process_heap_used_bytes: heapUsed,
