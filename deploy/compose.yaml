@@ -39,6 +39,7 @@ x-environment: &environment
   KVORUM_SHARDS: ${KVORUM_SHARDS:-}
   KVORUM_HISTORY: ${KVORUM_HISTORY:-24h}
   KVORUM_NATS: nats://nats:4222
+  KVORUM_NATS_MAX_PENDING: 256MiB
   KVORUM_NATS_TOKEN_FILE: /nats-token
   KVORUM_TOKEN_FILE: /tokens
 

@@ -49,22 +49,42 @@ export function checkInherited(dir: string, cluster: Cluster, commands: readonly
 /**
  * The files are edited, not generated again, so that an operator's changes stay. No route is added, because
  * an added NATS server opens its own.
+ * @param zone - the zone of the added hosts
  * @throws Error that names an invalid file
  */
-export function planAdditions(dir: string, cluster: Cluster, added: readonly Host[]): Additions {
+export function planAdditions(
+  dir: string,
+  cluster: Cluster,
+  added: readonly Host[],
+  zone: string | undefined,
+): Additions {
   const files: Record<string, File> = {};
   const unchanged: string[] = [];
   const edit = (path: string, text: string): void => {
     files[path] = { text, mode: statSync(join(dir, path)).mode & 0o777 };
   };
-  const addUrls = (path: string, key: string, urlOf: (host: string) => string): void => {
+  /** @param alsoIn - lists that get the URLs too, if the file has them */
+  const addUrls = (
+    path: string,
+    key: string,
+    urlOf: (host: string) => string,
+    alsoIn: string[] = [],
+  ): void => {
     const { keys } = parseConfigFile(join(dir, path), readFileSync(join(dir, path)));
-    const listed = [keys[key] ?? []].flat().flatMap((urls) => String(urls).split(/\s*,\s*/));
-    edit(path, json({ ...keys, [key]: [...new Set([...listed, ...added.map(({ host }) => urlOf(host))])] }));
+    const lists = [key, ...alsoIn.filter((name) => name in keys)].map((name) => {
+      const listed = [keys[name] ?? []].flat().flatMap((urls) => String(urls).split(/\s*,\s*/));
+      return [name, [...new Set([...listed, ...added.map(({ host }) => urlOf(host))])]];
+    });
+    edit(path, json({ ...keys, ...Object.fromEntries(lists) }));
   };
   if (exists(join(dir, "admin.json"))) addUrls("admin.json", "url", httpUrlOf);
-  for (const { path } of cluster.hosts) {
-    addUrls(`${path}/kvorum.json`, "nats", natsUrlOf);
+  for (const { path, zone: own } of cluster.hosts) {
+    addUrls(
+      `${path}/kvorum.json`,
+      "nats",
+      natsUrlOf,
+      own !== undefined && own === zone ? ["nats_prefer"] : [],
+    );
     const file = join(dir, path, "nats-server.conf");
     const text = withNatsUsers(
       decodeText(file, readFileSync(file), /#/),

@@ -8,7 +8,7 @@ import { addressText } from "#node/config";
 import type { Layout } from "../args/layout.ts";
 import { createAuthority, issueCertificate, type KeyedCertificate } from "./certificates.ts";
 import { type Host, nodeIdsOf } from "./hosts.ts";
-import { type NatsUser, natsConfiguration, newSecret } from "./nats-config.ts";
+import { maxPendingMebibytes, type NatsUser, natsConfiguration, newSecret } from "./nats-config.ts";
 import { deployScript, installScript } from "./scripts.ts";
 import { type ArchiveService, archiveServiceUnit, natsUnit, nodeUnit } from "./units.ts";
 
@@ -33,7 +33,7 @@ export interface Cluster {
   /** Keys of the configuration file; a host's own keys override them. */
   readonly settings: Readonly<Record<string, unknown>>;
   /** The hosts that already have a folder, with its path in the cluster's. */
-  readonly hosts: readonly (Host & { readonly path: string })[];
+  readonly hosts: readonly (Host & { readonly path: string; readonly zone: string | undefined })[];
 }
 
 /** What the clients of a cluster trust and present. */
@@ -120,6 +120,7 @@ export async function newClusterFiles(
       token_file: installedTokenFile,
       tls_cert: "/etc/kvorum/cert.pem",
       tls_key: "/etc/kvorum/key.pem",
+      nats_max_pending: `${maxPendingMebibytes}MiB`,
       nats_tls_ca: "/etc/kvorum/ca.pem",
       nats_tls_cert: "/etc/kvorum/cert.pem",
       nats_tls_key: "/etc/kvorum/key.pem",
@@ -157,6 +158,13 @@ export function natsUrlOf(host: string): string {
   return `tls://${addressText({ host, port: natsPort })}`;
 }
 
+/** A host, then the others of its zone. Each host starts with its successor, so that they do not gather. */
+function nearestHosts(own: string, inZone: readonly Host[]): string[] {
+  const hosts = inZone.map(({ host }) => host);
+  const at = hosts.indexOf(own);
+  return [own, ...hosts.slice(at + 1), ...hosts.slice(0, at)];
+}
+
 export function natsUserOf(host: Host): NatsUser {
   return { host: host.host, addresses: nodeIdsOf(host).map(String) };
 }
@@ -175,6 +183,8 @@ export async function newHostFiles(
   const archiveServiceTokens = { backup: newSecret(), standby: newSecret() };
   const newLines = archiveServices.map(({ name, role }) => `${archiveServiceTokens[name]} ${name}:${role}\n`);
   const tokens = secret(cluster.tokens + newLines.join(""));
+  const { zone } = labels;
+  const inZone = zone === undefined ? [] : [...cluster.hosts.filter((each) => each.zone === zone), ...added];
   const files: Record<string, File> = {};
   for (const each of added) {
     const { host, nodeId, nodes } = each;
@@ -190,6 +200,7 @@ export async function newHostFiles(
       http: addressText({ host: isIPv6(host) ? "::" : "0.0.0.0", port: httpPort }),
       advertise: host,
       nats: users.map((server) => natsUrlOf(server.host)),
+      nats_prefer: nearestHosts(host, inZone).map(natsUrlOf),
     };
     const own: Files = {
       "ca.pem": plain(cluster.trusted),

@@ -177,6 +177,7 @@ interface SavedHost extends Host {
   readonly folder: string;
   readonly path: string;
   readonly cluster: string;
+  readonly zone: string | undefined;
   readonly keys: Readonly<Record<string, unknown>>;
 }
 
@@ -184,7 +185,11 @@ function readHost(folder: string, name: string): SavedHost {
   const path = join(folder, "kvorum.json");
   const file = parseConfigFile(path, readFileSync(path));
   const sources = { flags: new Map(), environment: {}, file };
-  const values = resolve([set.cluster, set.nodeId, set.hostNodes], sources, Object.keys(file.keys));
+  const values = resolve(
+    [set.cluster, set.nodeId, set.hostNodes, set.labels],
+    sources,
+    Object.keys(file.keys),
+  );
   const cluster = values.get(set.cluster);
   const nodeId = values.get(set.nodeId);
   if (cluster === undefined || nodeId === undefined) throw new Error(`${path} lacks "cluster" or "node_id"`);
@@ -195,6 +200,7 @@ function readHost(folder: string, name: string): SavedHost {
     folder,
     path: `hosts/${name}`,
     cluster,
+    zone: values.get(set.labels)?.["zone"],
     keys: file.keys,
   };
 }

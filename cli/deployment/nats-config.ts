@@ -14,6 +14,9 @@ export interface NatsUser {
   readonly addresses: readonly string[];
 }
 
+/** The servers' `max_pending`, from which the nodes derive their windows (R28). */
+export const maxPendingMebibytes = 256;
+
 /** 256 random bits in hexadecimal. */
 export function newSecret(): string {
   return randomBytes(32).toString("hex");
@@ -45,8 +48,9 @@ export function natsConfiguration(
   }`;
   return `# nats-server configuration for the Kvorum cluster ${name}. Install it on ${hosts.join(", ")}, readable only by the nats-server user.
 port: 4222
-max_pending: 256MB
-# Detect a broken connection within five seconds, and do not let a slow consumer block others.
+max_pending: ${maxPendingMebibytes}MB
+# Drop a broken client or route within five seconds, and one that blocks a write after one second.
+# Until then, a slow consumer can delay its publishers, much less so from nats-server 2.10.27 on.
 ping_interval: "1s"
 ping_max: 2
 write_deadline: "1s"

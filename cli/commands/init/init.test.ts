@@ -82,6 +82,7 @@ describe("a new cluster", () => {
       http: { host: "::", port: 7401 },
       advertise: "2001:db8::3",
       natsUrls: ["tls://a.example:4222", "tls://10.0.0.2:4222", "tls://[2001:db8::3]:4222"],
+      natsMaxPendingBytes: 256 * 2 ** 20,
       founding: { expect: 3, shards: 8, replicas: 3, historyMs: 24 * 3_600_000 },
     });
     valuesOf("status", "admin.json");
@@ -89,6 +90,18 @@ describe("a new cluster", () => {
     expect(read("hosts/a.example/tokens")).toContain(`${token} admin:admin\n`);
     expect(read("hosts/a.example/tokens")).toContain(`${read("metrics.token").trim()} metrics:metrics\n`);
     expect([url[2], ca]).toEqual(["https://[2001:db8::3]:7401", join(dir, "ca.pem")]);
+  });
+
+  it("R109: each host prefers its own NATS server, then those of its zone", async () => {
+    await init("--labels", "zone=x", "a", "b");
+    await init("--add", "--labels", "zone=y", "c");
+    await init("--add", "--labels", "zone=x", "d");
+    await init("--add", "e", "f");
+    const preferredBy = (host: string): string | undefined =>
+      nodeOptions(valuesOf("node", `hosts/${host}/kvorum.json`))
+        .natsPreferences?.map((url) => new URL(url).hostname)
+        .join("");
+    expect([..."abcdef"].map(preferredBy)).toEqual(["abd", "bad", "c", "dab", "e", "f"]);
   });
 
   it("keeps each secret in files of mode 0600, prints none, and gives no host the authority's key", async () => {

@@ -101,8 +101,9 @@ async function addHosts(context: Context, dir: string): Promise<string> {
     firstId: values.get(initNodeId),
   });
   const archiveServices = await planArchiveServices(context, hosts);
-  const own = await newHostFiles(cluster, hosts, { labels: values.get(initLabels, {}), archiveServices });
-  const { files, unchanged } = planAdditions(dir, cluster, hosts);
+  const labels = values.get(initLabels, {});
+  const own = await newHostFiles(cluster, hosts, { labels, archiveServices });
+  const { files, unchanged } = planAdditions(dir, cluster, hosts, labels["zone"]);
   const scripts = scriptUpdates(dir, cluster);
   commitChanges(dir, {
     ...scripts.files,

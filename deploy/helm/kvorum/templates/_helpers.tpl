@@ -132,6 +132,16 @@ imagePullSecrets: {{ toJson $values.imagePullSecrets }}
 nodeSelector: {{ toJson $values.nodeSelector }}
 tolerations: {{ toJson $values.tolerations }}
 affinity:
+  {{- with get (dict "node" "nats" "nats" "node") (last .) }}
+  # A node with a NATS server on its own machine depends on no other machine.
+  podAffinity:
+    preferredDuringSchedulingIgnoredDuringExecution:
+      - weight: 20
+        podAffinityTerm:
+          topologyKey: kubernetes.io/hostname
+          labelSelector:
+            matchLabels: {{- include "kvorum.selector" (list (first $) .) | nindent 14 }}
+  {{- end }}
   podAntiAffinity:
     {{- if eq $values.antiAffinity "required" }}
     requiredDuringSchedulingIgnoredDuringExecution:

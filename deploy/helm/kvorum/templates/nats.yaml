@@ -54,6 +54,22 @@ spec:
         checksum/config: {{ include "kvorum.natsConfig" . | sha256sum | quote }}
     spec:
       {{- include "kvorum.podSettings" $nats | nindent 6 }}
+      serviceAccountName: {{ include "kvorum.name" . }}-node
+      initContainers:
+        - name: zone
+          {{- include "kvorum.image" . | nindent 10 }}
+          {{- include "kvorum.containerSecurity" . | nindent 10 }}
+          command: [node, /etc/kvorum/scripts/zone.mjs, nats, /tmp/zone]
+          env:
+            - { name: CLUSTER, value: {{ include "kvorum.name" . | quote }} }
+            - { name: NAMESPACE, value: {{ quote .Release.Namespace }} }
+            - name: POD_UID
+              valueFrom: { fieldRef: { fieldPath: metadata.uid } }
+          resources: {{ toJson .Values.nats.resources }}
+          volumeMounts:
+            - { name: tmp, mountPath: /tmp }
+            - { name: scripts, mountPath: /etc/kvorum/scripts, readOnly: true }
+            - { name: account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true }
       containers:
         - name: nats
           {{- include "kvorum.image" . | nindent 10 }}
@@ -65,6 +81,8 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: NODE_NAME
+              valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - { name: NATS_HOSTS, value: {{ include "kvorum.natsHosts" . | replace "," " " | quote }} }
           ports:
             - { name: client, containerPort: 4222 }
@@ -90,6 +108,7 @@ spec:
       volumes:
         - { name: config, configMap: { name: {{ $name }} } }
         - { name: scripts, configMap: { name: {{ include "kvorum.name" . }}-scripts } }
+        {{- include "kvorum.accountVolume" . | nindent 8 }}
         - { name: tmp, emptyDir: { medium: Memory } }
         - name: auth
           secret:

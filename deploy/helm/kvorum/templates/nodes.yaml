@@ -92,6 +92,7 @@ spec:
             - { name: KVORUM_TOKEN_FILE, value: /etc/kvorum/auth/tokens }
             - { name: KVORUM_WATCH_CREDENTIALS, value: "true" }
             - { name: KVORUM_NATS, value: {{ join "," $nats | quote }} }
+            - { name: KVORUM_NATS_MAX_PENDING, value: 256MiB }
             - { name: KVORUM_NATS_TOKEN_FILE, value: /etc/kvorum/auth/nats-token }
             {{- if .Values.tls.enabled }}
             - { name: KVORUM_TLS_CERT, value: /etc/kvorum/tls/tls.crt }

@@ -4,6 +4,10 @@ set -eu
 umask 077
 # A changed configuration waits for the pod's turn in the rollout.
 settings=$(cat /etc/nats/nats-server.conf)
+# Nodes prefer a server whose name has the label of their host or zone.
+zone=$(cat /tmp/zone 2>/dev/null || true)
+settings="server_name: \"$POD_NAME${NODE_NAME:+,host=$NODE_NAME}${zone:+,zone=$zone}\"
+$settings"
 
 configure() {
   token=$(cat /etc/kvorum/auth/nats-token)

@@ -5,4 +5,6 @@ case ",$KVORUM_LABELS" in
   *,zone=*) ;;
   *) [ -z "$zone" ] || export KVORUM_LABELS="${KVORUM_LABELS:+$KVORUM_LABELS,}zone=$zone" ;;
 esac
+# nats.sh puts the same labels into each server's name.
+export KVORUM_NATS_PREFER="${KVORUM_NATS_PREFER-host=$NODE_NAME${zone:+,zone=$zone}}"
 exec kvorum "$@"

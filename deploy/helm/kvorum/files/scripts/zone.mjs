@@ -1,17 +1,18 @@
 /**
- * A node's init container: stores the zone of its machine for node.sh. The zone is read from the pod's own
- * endpoint, which needs no right outside the namespace, as reading the Node would.
+ * The init container of a node or NATS server: stores the zone of its machine for node.sh or nats.sh. The
+ * zone is read from the pod's own endpoint, which needs no right outside the namespace, as reading the Node
+ * would.
  * @module
  */
 import { renameSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { kubernetes, log, messageOf, variable } from "./api.mjs";
 
-const file = "/var/lib/kvorum/zone";
+const [service = "nodes", file = "/var/lib/kvorum/zone"] = process.argv.slice(2);
 const waitMs = 60_000;
 
 async function zone() {
-  const selector = encodeURIComponent(`kubernetes.io/service-name=${variable("CLUSTER")}-nodes`);
+  const selector = encodeURIComponent(`kubernetes.io/service-name=${variable("CLUSTER")}-${service}`);
   /** @type {{ items: { endpoints: { zone?: string, targetRef?: { uid: string } }[] | null }[] }} */
   const slices = await kubernetes(
     "GET",
@@ -24,7 +25,7 @@ async function zone() {
   return own.zone ?? "";
 }
 
-// Neither an unavailable API server nor a full volume may keep a node from starting.
+// Neither an unavailable API server nor a full volume may keep a pod from starting.
 for (const endMs = performance.now() + waitMs; ; await sleep(500)) {
   try {
     const found = await zone();
@@ -34,7 +35,7 @@ for (const endMs = performance.now() + waitMs; ; await sleep(500)) {
     break;
   } catch (error) {
     if (performance.now() < endMs) continue;
-    log(`the node keeps the zone of its last start: ${messageOf(error)}`);
+    log(`the pod keeps the zone of its last start: ${messageOf(error)}`);
     break;
   }
 }
