@@ -98,7 +98,10 @@ describe("moving a replica", () => {
       () => {
         const model = h.leader()?.placement.model;
         const busy = [...(model?.state.operations.values() ?? [])].filter(
-          (row) => row.state === "running" && row.steps[row.at]?.kind !== "turn",
+          (row) =>
+            row.state === "running" &&
+            row.steps[row.at]?.kind !== "turn" &&
+            row.steps.slice(row.at).some(({ kind }) => kind === "caughtUp"),
         );
         most = Math.max(most, busy.length);
         return ids.every((id) => h.operationBody(id)?.state === "done");

@@ -21,7 +21,7 @@ export function planText(plan: Received<"Plan">, isOffered: boolean): string {
   const lines: string[] = [];
   if (steps.length > 0) {
     const bytes = steps.reduce((sum, step) => sum + Number(step.bytes ?? 0), 0);
-    const eta = durationText(plan.eta_ms);
+    const eta = durationText(plan.eta_ms) + assumptionText(plan);
     lines.push(
       `${steps.length} ${steps.length === 1 ? "step" : "steps"}, ${bytesText(bytes)}, about ${eta}\n`,
     );
@@ -36,6 +36,11 @@ export function planText(plan: Received<"Plan">, isOffered: boolean): string {
     lines.push(`nothing was changed; to apply this plan, repeat the command with --plan ${plan.plan}\n`);
   }
   return lines.join("");
+}
+
+/** The suffix of an estimate that no measurement supports. */
+export function assumptionText({ eta_assumed: isAssumed }: Received<"Plan" | "Operation">): string {
+  return isAssumed === true ? " (assumed, not yet measured)" : "";
 }
 
 function emptyPlanText(reason: string, blocked: boolean): string {

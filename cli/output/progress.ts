@@ -4,7 +4,7 @@ import type { Received } from "../api/response-types.ts";
 import { json } from "../args/flags.ts";
 import type { Context, Io } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";
-import { durationText } from "./plan.ts";
+import { assumptionText, durationText } from "./plan.ts";
 import { show } from "./table.ts";
 
 const drawMs = 250;
@@ -81,8 +81,9 @@ export function progressDisplay(io: Io): ProgressDisplay {
 }
 
 function progressOf(operation: Received<"Operation">): Progress {
-  const stage = JSON.stringify([operation.steps_done, operation.blocked_by]);
-  return { share: Number(operation.progress ?? 0), text: statusText(operation), stage };
+  const share = Number(operation.progress ?? 0);
+  const stage = JSON.stringify([operation.steps_done, operation.blocked_by, Math.floor(share * 10)]);
+  return { share, text: statusText(operation), stage };
 }
 
 /** A progress bar that is redrawn in place. */
@@ -122,7 +123,9 @@ function statusText(operation: Received<"Operation">): string {
   return [
     ...(typeof progress === "number" ? [`${Math.floor(progress * 100)} %`] : []),
     ...(typeof steps === "number" ? [`${steps}/${total} ${total === 1 ? "step" : "steps"}`] : []),
-    ...(typeof eta === "number" && eta > 0 ? [`about ${durationText(eta)} left`] : []),
+    ...(typeof eta === "number" && eta > 0
+      ? [`about ${durationText(eta)} left${assumptionText(operation)}`]
+      : []),
     ...(typeof blocked === "string" ? [waitingText(blocked)] : []),
   ].join(", ");
 }

@@ -1,11 +1,12 @@
 import type { ApiType, NodeId } from "#proto";
-import { isAutomatic } from "../checkers/jobs.ts";
 import { type Model, nameOf } from "../model/model.ts";
+import { isAutomatic } from "../operators/priority.ts";
 import type { Blocker, Plan } from "../schedulers/plan-cache.ts";
 import { planRebalance, tasksOf } from "../schedulers/plans.ts";
 import { type AdminContext, type Respond, submit } from "./context.ts";
 import { distributionOf } from "./distribution.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
+import { etaView } from "./views.ts";
 
 /** `{dry_run?, plan?}` */
 export function rebalance(context: AdminContext, parameters: Parameters, respond: Respond): void {
@@ -61,7 +62,7 @@ export function planView(model: Model, id: string, plan: Plan): ApiType<"Plan"> 
     })),
     blockers: blockersView(model, plan.blockers),
     imbalance: plan.imbalance,
-    eta_ms: plan.etaMs,
+    ...etaView(plan),
     reason: plan.reason,
   };
 }

@@ -15,9 +15,10 @@ import { snapshotObstacle } from "../operators/merge.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import { groupOf } from "../operators/progress.ts";
 import { buildLayout } from "../planner/build-layout.ts";
-import { etaOf, planDecommission } from "../schedulers/plans.ts";
+import { copiedShare, type Estimate, estimateJob, estimateOperation } from "../schedulers/estimates.ts";
+import { planDecommission } from "../schedulers/plans.ts";
 import { isRoutine, type PlacementEvent } from "../state/events.ts";
-import type { JobRow, OperationRow, Step, Task } from "../state/records.ts";
+import type { JobRow, OperationRow, Task } from "../state/records.ts";
 import { findKeyspace } from "../state/state.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
 import { archiveViews } from "./archive-views.ts";
@@ -197,29 +198,17 @@ function serialOf({ state }: Model, id: number): number {
   return id > (findKeyspace(state, systemKeyspace)?.id ?? id) ? id - 1 : id;
 }
 
-/** The estimated duration of each kind of step, excluding the time to copy data. */
-const stepEtaMs: Readonly<Record<Step["kind"], number>> = {
-  turn: 0,
-  transfer: 500,
-  handOver: 500,
-  conf: 500,
-  caughtUp: 500,
-  gone: 500,
-  suggest: 500,
-  split: 500,
-  freeze: 200,
-  merge: 200,
-  seal: 200,
-  thaw: 200,
-};
+export function etaView({
+  etaMs,
+  isAssumed,
+}: Estimate): Pick<ApiType<"Operation">, "eta_ms" | "eta_assumed"> {
+  return { eta_ms: etaMs, ...(isAssumed ? { eta_assumed: true } : {}) };
+}
 
 export function operationView(model: Model, row: OperationRow): ApiType<"Operation"> {
   const total = row.steps.length;
   const running = row.state === "running";
-  const left = row.steps.slice(row.at);
-  const bytes = left.some((step) => step.kind === "caughtUp") ? (row.move?.bytes ?? 0) : 0;
-  const copyMs = (bytes / model.settings.move_bytes_per_s) * 1_000;
-  const etaMs = left.reduce((sum, step) => sum + stepEtaMs[step.kind], Math.round(copyMs));
+  const estimate = estimateOperation(model, row);
   const blockedBy = running ? blockedOn(model, row) : undefined;
   const { from, to } = row.move ?? {};
   return {
@@ -231,8 +220,8 @@ export function operationView(model: Model, row: OperationRow): ApiType<"Operati
     ...(to === undefined ? {} : { to: nameOf(model, to) }),
     ...(row.job === undefined ? {} : { part_of: String(row.job) }),
     state: row.state,
-    progress: total === 0 ? 1 : row.at / total,
-    eta_ms: running ? etaMs : 0,
+    progress: estimate.progress,
+    ...(running ? etaView(estimate) : { eta_ms: 0 }),
     steps_done: row.at,
     steps_total: total,
     ...endingView(row, blockedBy),
@@ -284,8 +273,6 @@ export function jobView(
 ): ApiType<"Operation"> {
   const running = row.state === "running";
   const { done, total } = jobProgress(model, row);
-  const waiting = row.tasks.filter((task) => task.state === "waiting" || task.state === "running");
-  const steps = waiting.map((task) => ({ ...task, etaMs: 0 }));
   const blockedBy = running ? jobBlockedOn(model, row) : undefined;
   return {
     id: String(row.id),
@@ -294,8 +281,8 @@ export function jobView(
     ...(row.shards.length === 1 ? { shard: row.shards[0] } : {}),
     ...(row.plan === undefined ? {} : { plan: row.plan }),
     state: row.state,
-    progress: total === 0 || row.state === "done" ? 1 : done / total,
-    eta_ms: running ? etaOf(model, steps) : 0,
+    progress: total === 0 || row.state === "done" ? 1 : (copiedShare(model, row) ?? done / total),
+    ...(running ? etaView(estimateJob(model, row)) : { eta_ms: 0 }),
     steps_done: done,
     steps_total: total,
     ...endingView(row, blockedBy),

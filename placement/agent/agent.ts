@@ -24,6 +24,7 @@ import type { RpcResult } from "#transport";
 import type { PlacementDependencies } from "../dependencies.ts";
 import type { PlacementMachine } from "../state/machine.ts";
 import { ReplicaReporter } from "./replica-reporter.ts";
+import { StepWatcher } from "./step-watcher.ts";
 
 const reportIntervalMs = 500;
 /** The minimum interval between two reports. */
@@ -51,6 +52,7 @@ interface Acknowledged {
 export class Agent {
   readonly #parts: PlacementDependencies;
   readonly #reporter: ReplicaReporter;
+  readonly #steps: StepWatcher;
   #sequence = 0;
   #acknowledged: Acknowledged | undefined;
   #reachedQuorum = false;
@@ -80,6 +82,10 @@ export class Agent {
     this.#reporter = new ReplicaReporter(parts, (group) =>
       group === placementGroup ? machine()?.state.own : parts.shards.descriptorOf(group),
     );
+    this.#steps = new StepWatcher(parts, (group) => {
+      this.#reporter.touch(group);
+      this.reportSoon();
+    });
   }
 
   start(): void {
@@ -94,6 +100,7 @@ export class Agent {
   stop(): void {
     this.#stopped = true;
     this.#cancel();
+    this.#steps.stop();
     for (const cancel of this.#timers) cancel();
   }
 
@@ -152,6 +159,7 @@ export class Agent {
   leadershipChanged(view: GroupView): void {
     // A report from before placement had this leader may have gone to a node that was down or starting.
     if (view.group === placementGroup && view.leaderNode !== undefined) this.#inFlight = false;
+    if (view.role === "leader" && view.conf.learners.length > 0) this.#steps.watch(view.group);
     this.#reporter.touch(view.group);
     this.reportSoon();
   }
@@ -310,6 +318,7 @@ export class Agent {
         host.proposeConfChange(order.group, change, (outcome) => {
           const { group } = order;
           this.#parts.logger.info({ group, changes, outcome: outcome.kind }, "proposed a membership change");
+          this.#steps.watch(group);
           this.#reporter.touch(group);
           this.reportSoon();
         });

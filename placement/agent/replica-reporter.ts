@@ -241,9 +241,11 @@ export class ReplicaReporter {
     const frozen = this.#frozenOf(view, descriptor);
     const historySerial = this.#parts.shards.historySerialOf?.(view.group);
     const snapshots = this.#snapshotsOf(view.group);
+    const peers = this.#peers(view, descriptor, nowMs);
+    const streams = peers.filter(({ state }) => state === "Snapshot").length;
     return {
       descriptor,
-      peers: this.#peers(view, descriptor, nowMs),
+      peers,
       bytes: Math.round(stats?.bytes ?? 0),
       keys: Math.round(stats?.keys ?? 0),
       writesPerSecond: load?.writesPerSecond ?? 0,
@@ -255,6 +257,9 @@ export class ReplicaReporter {
       ...(stats?.isOneKey === true ? { isOneKey: true } : {}),
       ...(stats?.versionBytes ? { versionBytes: Math.round(stats.versionBytes) } : {}),
       ...(snapshots === undefined ? {} : { snapshots }),
+      ...(streams === 0
+        ? {}
+        : { copiedBytes: Math.round(this.#parts.host().snapshotBytes(view.group) / streams) }),
     };
   }
 

@@ -10,8 +10,9 @@ import {
   type Model,
   nameOf,
 } from "../model/model.ts";
-import { beginMove, beginTransfer } from "../operators/create.ts";
+import { beginMove, beginTransfer, preemptMove } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
+import { isAutomatic, isRepairRunning } from "../operators/priority.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { needsDistinctHosts, sharesHost } from "../planner/failure-domains.ts";
 import { evacuate } from "../planner/replica-moves.ts";
@@ -20,7 +21,7 @@ import type { JobRow, Task } from "../state/records.ts";
 import { groupsOn } from "../state/state.ts";
 
 /** The maximum number of concurrent leader transfers of a job. */
-const transfersMax = 8;
+export const transfersMax = 8;
 
 /** Advances every running job: starts the tasks that can start, and finishes the jobs that are complete. */
 export const checkJobs: Checker = (model) => {
@@ -43,6 +44,7 @@ function progress(model: Model, job: JobRow, limiter: MoveLimiter): Command[] {
   // Its running moves finish first, because the plan of a requested job counts on them.
   if (yields !== undefined)
     return hasRunningTask ? [] : [{ name: "job.end", id, state: "cancelled", detail: yields }];
+  if (isAutomatic(job) && isRepairRunning(model)) return [];
   const begun = beginTasks(model, job, limiter);
   if (begun.length > 0 || job.tasks.some((task) => !isFinished(task))) return begun;
   if (job.kind === "decommission") return planRemainingMoves(model, job);
@@ -55,11 +57,6 @@ function progress(model: Model, job: JobRow, limiter: MoveLimiter): Command[] {
   return [{ name: "job.end", id, state: "failed", detail }];
 }
 
-/** Whether placement started this rebalance by itself, for new nodes. A requested one has a plan id. */
-export function isAutomatic({ kind, plan }: JobRow): boolean {
-  return kind === "rebalance" && plan === undefined;
-}
-
 /** The kinds of jobs that move replicas. Background balancing pauses while one is running. */
 const movingJobKinds: ReadonlySet<JobRow["kind"]> = new Set(["rebalance", "scatter", "decommission"]);
 
@@ -67,6 +64,11 @@ export function isMovingJobRunning(model: Model): boolean {
   return [...model.state.jobs.values()].some(
     (job) => job.state === "running" && movingJobKinds.has(job.kind),
   );
+}
+
+/** Balancing also waits for repairs, which need the bandwidth of the same leaders (R107). */
+export function isBalancingPaused(model: Model): boolean {
+  return !model.settings.rebalance_enabled || isMovingJobRunning(model) || isRepairRunning(model);
 }
 
 /** Like all background balancing, an automatic rebalance gives way to the operator. */
@@ -129,6 +131,7 @@ function beginTasks(model: Model, job: JobRow, limiter: MoveLimiter): Command[] 
       commands.push({ name: "job.task", id: job.id, task: at, ...settled });
       continue;
     }
+    commands.push(...preemptFor(model, job, at, task, limiter));
     if (taskBlocker(model, task, limiter) !== undefined) continue;
     if (task.action === "transfer_leader" && transfers >= transfersMax) continue;
     const command = commandOf(model, job, at, task);
@@ -138,6 +141,16 @@ function beginTasks(model: Model, job: JobRow, limiter: MoveLimiter): Command[] 
     else transfers += 1;
   }
   return commands;
+}
+
+function preemptFor(model: Model, job: JobRow, at: number, task: Task, limiter: MoveLimiter): Command[] {
+  const shard = model.shards.get(task.shard);
+  if (job.kind !== "decommission" || shard?.operation === undefined) return [];
+  // Such a task fails once the shard is idle.
+  const hasSource = shard.descriptor.replicas.some((r) => isVoter(r) && r.nodeId === task.from);
+  if (!hasSource || hostConflict(model, shard, task.from, task.to) !== undefined) return [];
+  const parts = { kind: "move_replica", reason: task.reason, job: job.id, task: at } as const;
+  return preemptMove(model, shard, task, parts, limiter);
 }
 
 function commandOf(model: Model, { id: job }: JobRow, at: number, task: Task): Command | undefined {
@@ -180,7 +193,7 @@ function settle(
 
 /** Explains why R60 forbids this move, or returns undefined if it does not. */
 export function hostConflict(model: Model, shard: GroupModel, from: NodeId, to: NodeId): string | undefined {
-  const { replicas } = shard.descriptor;
+  const replicas = shard.descriptor.replicas.filter(isVoter);
   const target = model.nodes.get(to)?.row;
   const other = replicas
     .flatMap((r) => (r.nodeId === from ? [] : (model.nodes.get(r.nodeId)?.row ?? [])))

@@ -10,7 +10,7 @@ const repairCooldownMs = 5_000;
 export const checkRepair: Checker = (model) => {
   const dead = deadNodes(model);
   if (dead.size === 0) return [];
-  const options = { background: true, cooldownMs: repairCooldownMs };
+  const options = { background: true, cooldownMs: repairCooldownMs, leaving: dead };
   const healthy = evacuate(buildLayout(model, options), dead);
   const { moves } =
     healthy.moves.length > 0 || healthy.stuck.length === 0

@@ -32,6 +32,7 @@ import { buildModel, buildNodes, type Model, type ModelInput, nameOf } from "../
 import { ReportStore } from "../model/reports.ts";
 import { isRouterTooOld, RouterVersions } from "../model/routers.ts";
 import { TemperatureTracker } from "../model/temperatures.ts";
+import { TimingTracker } from "../model/timings.ts";
 import { planOrders } from "../operators/orders.ts";
 import { isFollowingPlan } from "../schedulers/drain-plan.ts";
 import { PlanCache } from "../schedulers/plan-cache.ts";
@@ -84,6 +85,7 @@ export class Leader {
   readonly #ring: EventRing;
   readonly #reports: ReportStore;
   readonly #ages = new AgeTracker();
+  readonly #timings = new TimingTracker();
   readonly #temperatures = new TemperatureTracker();
   readonly #routes: RoutePublisher;
   readonly #routers = new RouterVersions();
@@ -252,6 +254,7 @@ export class Leader {
       routersSupport,
       tierUnits: this.#temperatures.update(model),
       troubles: this.#troubles,
+      timings: this.#timings.update(model),
     };
   }
 

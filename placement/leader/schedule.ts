@@ -1,3 +1,4 @@
+import { type GroupId, isSameEpoch } from "#proto";
 import { checkJobs } from "../checkers/jobs.ts";
 import { checkDefaultKeyspace, recordCreatedShards } from "../checkers/keyspaces.ts";
 import { checkJoint, checkLearners, checkPlacementVoters } from "../checkers/membership.ts";
@@ -28,11 +29,8 @@ const recorders: readonly Checker[] = [
   recordFullKeyspaces,
 ];
 
-/**
- * The checkers and schedulers by priority: cleanup, then safety, then user jobs, then shard sizes, then tiers
- * and balance. The first one that returns commands ends the pass.
- */
-const checkers: readonly Checker[] = [
+/** The checkers by priority: cleanup, then safety, then user jobs, then shard sizes. */
+const urgentCheckers: readonly Checker[] = [
   checkJoint,
   checkLearners,
   checkPlacementVoters,
@@ -41,6 +39,10 @@ const checkers: readonly Checker[] = [
   checkReplicaCount,
   checkJobs,
   checkSplits,
+];
+
+/** These follow, but only in a pass without updates, because their choices depend on all shards. */
+const backgroundCheckers: readonly Checker[] = [
   checkTemperatures,
   checkMerges,
   evacuateFullDisks,
@@ -52,8 +54,8 @@ const checkers: readonly Checker[] = [
 ];
 
 /**
- * Runs one scheduling pass and returns the commands to propose. If there is a fact to record or an operation
- * to advance, new work waits for the next pass, so that it is planned from current state.
+ * Runs one scheduling pass and returns the commands to propose. These are the updates, which record facts and
+ * advance operations, and the commands of the first checker that has any.
  * It yields before each checker, because most of them visit every shard (R13).
  */
 export function* plan(model: Model): Generator<undefined, readonly Command[]> {
@@ -62,11 +64,37 @@ export function* plan(model: Model): Generator<undefined, readonly Command[]> {
     yield;
     for (const command of check(model)) updates.push(command);
   }
-  if (updates.length > 0 || !model.warm) return updates;
-  for (const check of checkers) {
+  if (!model.warm || updates.some((update) => affectsOtherGroups(model, update))) return updates;
+  const isCurrent = updates.length === 0;
+  const advancing = new Set(updates.map((update) => groupOfCommand(model, update)));
+  for (const check of isCurrent ? [...urgentCheckers, ...backgroundCheckers] : urgentCheckers) {
     yield;
-    const commands = check(model);
-    if (commands.length > 0) return commands;
+    const commands = check(model).filter((command) => {
+      if (isCurrent) return true;
+      // A group is planned from its current state, but does not wait for the updates of others (R107).
+      const group = groupOfCommand(model, command);
+      return group !== undefined && !advancing.has(group) && isRecorded(model, group);
+    });
+    if (commands.length > 0) return [...updates, ...commands];
   }
-  return [];
+  return updates;
+}
+
+/** Whether the update changes the labels of a node, or admits a move that the limiter does not count yet. */
+function affectsOtherGroups({ state }: Model, update: Command): boolean {
+  if (update.name !== "operation.advance") return update.name === "node.refresh";
+  return state.operations.get(update.id)?.steps[update.at - 1]?.kind === "turn";
+}
+
+/** Returns the group whose operation the command begins, advances or ends. */
+function groupOfCommand({ state }: Model, command: Command): GroupId | undefined {
+  if (command.name === "operation.begin") return command.group;
+  if (command.name !== "operation.advance" && command.name !== "operation.end") return undefined;
+  return state.operations.get(command.id)?.group;
+}
+
+/** Whether the state has the epoch that the group's leader reports. Group 0 applies its own. */
+function isRecorded({ shards }: Model, group: GroupId): boolean {
+  const shard = shards.get(group);
+  return shard?.lead === undefined || isSameEpoch(shard.lead.descriptor.epoch, shard.descriptor.epoch);
 }

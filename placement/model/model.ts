@@ -16,6 +16,7 @@ import type { Ages } from "./ages.ts";
 import { type Liveness, livenessOf } from "./liveness.ts";
 import { clockOffset, type ReportedNode, type ReportStore, skewedClocks } from "./reports.ts";
 import type { TierUnits } from "./tier-unit.ts";
+import { noTimings, type Timings } from "./timings.ts";
 import type { Troubles } from "./trouble.ts";
 
 /** A node must have been reporting for this long before it receives leaders. */
@@ -88,6 +89,7 @@ export interface Model {
   /** The temperature history of the shards whose keyspace has the tier `auto`. */
   readonly tierUnits: TierUnits;
   readonly troubles: Troubles;
+  readonly timings: Timings;
 }
 
 export interface ModelInput {
@@ -143,6 +145,7 @@ export function buildModel(input: ModelInput & { readonly ages: Ages }, previous
     placement,
     tierUnits: new Map(),
     troubles: new Map(),
+    timings: noTimings,
   };
 }
 
@@ -364,6 +367,11 @@ export function isCaughtUp(group: GroupModel, replica: ReplicaId): boolean {
   if (group.leader?.replicaId === replica) return true;
   const peer = group.lead?.peers.find((p) => p.replicaId === replica);
   return peer?.active === true && peer.state === "Replicate" && peer.lag <= caughtUpLag;
+}
+
+/** Whether the leader is streaming a snapshot, which a change of leader would restart. */
+export function isSendingSnapshot({ lead }: GroupModel): boolean {
+  return lead?.peers.some(({ state }) => state === "Snapshot") === true;
 }
 
 /** Returns the name of a node, even of a deleted one. */

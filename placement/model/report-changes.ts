@@ -14,7 +14,7 @@ import {
 } from "#proto";
 
 /** A lag that crosses this many entries is always reported, so that a replica that catches up is noticed. */
-const nearlyCaughtUpLag = 64;
+export const nearlyCaughtUpLag = 64;
 
 export function liveBytes({
   bytes,
@@ -62,6 +62,7 @@ function trafficDiffers(previous: ReplicaReport, now: ReplicaReport): boolean {
   const b = now.lead;
   if (a === undefined || b === undefined) return false;
   return (
+    a.copiedBytes !== b.copiedBytes ||
     differsEnough(a.writesPerSecond, b.writesPerSecond, 5) ||
     differsEnough(a.readsPerSecond, b.readsPerSecond, 5) ||
     b.peers.some(({ lag }, i) => lagDiffers(a.peers[i]?.lag ?? 0, lag))

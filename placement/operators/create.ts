@@ -14,6 +14,7 @@ import { lowest } from "../planner/rank.ts";
 import type { Command } from "../state/commands.ts";
 import type { MemberStep, MoveInfo, OperationKind, Step } from "../state/records.ts";
 import { MoveLimiter } from "./move-limiter.ts";
+import { preemptibleMove } from "./priority.ts";
 
 /** Returns the nodes of the voters, with `from` replaced by `to`. */
 function targetOf({ descriptor }: GroupModel, { from, to }: Omit<MoveInfo, "bytes">): Set<NodeId> {
@@ -21,6 +22,14 @@ function targetOf({ descriptor }: GroupModel, { from, to }: Omit<MoveInfo, "byte
   if (from !== undefined) target.delete(from);
   if (to !== undefined) target.add(to);
   return target;
+}
+
+interface MoveParts {
+  readonly kind: OperationKind;
+  readonly reason: string;
+  readonly waitForLimiter?: boolean;
+  readonly job?: number;
+  readonly task?: number;
 }
 
 /**
@@ -31,13 +40,7 @@ function targetOf({ descriptor }: GroupModel, { from, to }: Omit<MoveInfo, "byte
 export function beginMove(
   group: GroupModel,
   move: Omit<MoveInfo, "bytes">,
-  parts: {
-    readonly kind: OperationKind;
-    readonly reason: string;
-    readonly waitForLimiter?: boolean;
-    readonly job?: number;
-    readonly task?: number;
-  },
+  parts: MoveParts,
 ): Extract<Command, { name: "operation.begin" }> {
   const { kind, reason, waitForLimiter, job, task } = parts;
   const wait: Step[] = waitForLimiter === true ? [{ kind: "turn" }] : [];
@@ -51,6 +54,31 @@ export function beginMove(
     ...(job === undefined ? {} : { job }),
     ...(task === undefined ? {} : { task }),
   };
+}
+
+/**
+ * Cancels the shard's running move in favour of `move`, if it must give way (R107). With the same target,
+ * `move` starts at once and takes over the learner, whose copy continues. Otherwise it can start after
+ * `checkLearners` has removed the learner.
+ */
+export function preemptMove(
+  model: Model,
+  shard: GroupModel,
+  move: ReplicaMove,
+  parts: MoveParts,
+  limiter: MoveLimiter,
+): Command[] {
+  const running = preemptibleMove(model, shard, move.from);
+  if (running === undefined) return [];
+  const step = running.steps[running.at]?.kind;
+  // Until the ordered learner is recorded, the next operation would be planned from a stale membership.
+  if (step === "conf") return [];
+  const keepsLearner = step === "caughtUp" && running.move?.to === move.to;
+  if (!keepsLearner && !limiter.has(move)) return [];
+  limiter.take(move);
+  const detail = `${keepsLearner ? "its copy was taken over" : "preempted"}: ${parts.reason}`;
+  const cancel: Command = { name: "operation.end", id: running.id, state: "cancelled", detail };
+  return keepsLearner ? [cancel, beginMove(shard, { from: move.from, to: move.to }, parts)] : [cancel];
 }
 
 export function beginTransfer(
@@ -200,12 +228,16 @@ export function beginMoves(
   const commands: Command[] = [];
   for (const move of moves) {
     const shard = model.shards.get(move.shard);
-    if (shard === undefined || started.has(shard.id) || !isFree(shard) || !limiter.has(move)) continue;
+    if (shard === undefined || started.has(shard.id)) continue;
     if (!shard.descriptor.replicas.filter(isVoter).some((r) => r.nodeId === move.from)) continue;
-    started.add(shard.id);
-    limiter.take(move);
-    const { from, to } = move;
-    commands.push(beginMove(shard, { from, to }, { kind, reason: reasonOf(move) }));
+    if (kind === "repair" && shard.operation !== undefined) {
+      started.add(shard.id);
+      commands.push(...preemptMove(model, shard, move, { kind, reason: reasonOf(move) }, limiter));
+    } else if (isFree(shard) && limiter.has(move)) {
+      started.add(shard.id);
+      limiter.take(move);
+      commands.push(beginMove(shard, { from: move.from, to: move.to }, { kind, reason: reasonOf(move) }));
+    }
   }
   return commands;
 }

@@ -1,27 +1,32 @@
 import type { NodeId } from "#proto";
 import type { Model } from "../model/model.ts";
 import type { MoveInfo } from "../state/records.ts";
+import { hasCopied, priorityOf } from "./priority.ts";
 
 /**
  * Enforces `max_concurrent_moves`, which counts the moves that a node takes part in as source or as target. A
- * node that is not up does not count as a source, because its replicas are copied from other nodes.
+ * move counts until its copy is complete, and never against a move of a higher priority (R107).
  */
 export class MoveLimiter {
   readonly #model: Model;
-  readonly #counts = new Map<NodeId, number>();
+  /** The priorities of each node's moves. */
+  readonly #running = new Map<NodeId, number[]>();
 
   constructor(model: Model) {
     this.#model = model;
     for (const row of model.state.operations.values()) {
       if (row.state !== "running" || row.move === undefined) continue;
-      if (row.steps[row.at]?.kind !== "turn") this.take(row.move);
+      if (row.steps[row.at]?.kind !== "turn" && !hasCopied(model, row)) this.take(row.move);
     }
   }
 
   /** Returns the nodes of this move that are at their limit. */
   full(move: MoveInfo): NodeId[] {
-    const max = this.#model.settings.max_concurrent_moves;
-    return this.#nodesOf(move).filter((node) => (this.#counts.get(node) ?? 0) >= max);
+    const priority = priorityOf(this.#model, move);
+    return limitedNodes(this.#model, move).filter((node) => {
+      const ahead = this.#running.get(node)?.filter((other) => other >= priority) ?? [];
+      return ahead.length >= this.#model.settings.max_concurrent_moves;
+    });
   }
 
   has(move: MoveInfo): boolean {
@@ -30,11 +35,14 @@ export class MoveLimiter {
 
   /** Counts a move as running. */
   take(move: MoveInfo): void {
-    for (const node of this.#nodesOf(move)) this.#counts.set(node, (this.#counts.get(node) ?? 0) + 1);
+    const priority = priorityOf(this.#model, move);
+    for (const node of limitedNodes(this.#model, move))
+      this.#running.set(node, [...(this.#running.get(node) ?? []), priority]);
   }
+}
 
-  #nodesOf({ from, to }: MoveInfo): NodeId[] {
-    const source = from !== undefined && this.#model.nodes.get(from)?.liveness === "up" ? [from] : [];
-    return to === undefined ? source : [...source, to];
-  }
+/** A node that is not up does not count as a source, because its replicas are copied from other nodes. */
+export function limitedNodes({ nodes }: Model, { from, to }: MoveInfo): NodeId[] {
+  const source = from !== undefined && nodes.get(from)?.liveness === "up" ? [from] : [];
+  return to === undefined ? source : [...source, to];
 }

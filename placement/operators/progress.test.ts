@@ -155,6 +155,17 @@ it("a copy fails at once if the target has another replica of the shard", () => 
   expect(checkOperations(model)).toEqual([{ name: "operation.end", id: 5, state: "failed", detail }]);
 });
 
+it("no learner is ordered onto a node that has another replica of the shard", () => {
+  const added = [{ replicaId: 99, nodeId: 2 }];
+  const row = operationOf({
+    kind: "repair",
+    steps: [{ kind: "conf", changes: [{ kind: "learner", id: 99 }], joint: false, added }],
+  });
+  const model = modelOf(3, [{ id: 1, on: [1, 2, 3] }], { operations: [row] });
+  expect(orderOf(model, row)).toBeUndefined();
+  expect(checkOperations(model)).toMatchObject([{ detail: "n2 has another replica of the shard" }]);
+});
+
 describe("a slow copy", () => {
   const gibibyte = 2 ** 30;
   // 1 GiB at 1 MiB/s takes 1,024 s, or 8 times as long when the copy yields to user traffic.

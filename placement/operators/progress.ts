@@ -1,21 +1,23 @@
 import { equalBytes, type NodeId, type Order, type ReplicaId } from "#proto";
-import { slowestStreamShare } from "#raft/host";
 import { samplingReplica } from "../model/load.ts";
 import {
   ageOf,
   type Checker,
   type GroupModel,
   isCaughtUp,
+  isStaying,
   isVoter,
   type Model,
   nameOf,
 } from "../model/model.ts";
+import { copyOf } from "../model/timings.ts";
 import { lowest } from "../planner/rank.ts";
 import type { Command } from "../state/commands.ts";
 import type { OperationRow, Step } from "../state/records.ts";
 import { tierOfNode } from "../state/tiers.ts";
 import { freezeObstacle, isSealed, isThawed, mergeOf, mergeOrder } from "./merge.ts";
 import { MoveLimiter } from "./move-limiter.ts";
+import { preemptibleMove } from "./priority.ts";
 import { whyVotersMustStay } from "./split-children.ts";
 
 /** How long a step may take before its operation fails. The wait for the move limiter has no timeout. */
@@ -70,6 +72,8 @@ function progress(model: Model, operation: OperationRow, limiter: MoveLimiter): 
     // A failure would keep leaders from the node for a minute, although it may be back in seconds.
     return { name: "operation.end", id, state: "cancelled", detail: "the target is stopping" };
   }
+  if (step.kind === "caughtUp" && isTargetLeaving(model, group, move?.to))
+    return { name: "operation.end", id, state: "cancelled", detail: "the target is being decommissioned" };
   if (step.kind === "suggest") {
     const hint = hintFor(model, group, step);
     if (hint !== undefined && hint.boundaries.length > 0) {
@@ -86,6 +90,12 @@ function progress(model: Model, operation: OperationRow, limiter: MoveLimiter): 
   // The removed replica is now an orphan, so its destroy order is repeated even after the operation ends.
   if (step.kind === "gone") return next;
   return { name: "operation.end", id, state: "failed", detail: failed };
+}
+
+/** The decommission would have to copy the new replica again (R107). */
+function isTargetLeaving(model: Model, group: GroupModel, to: NodeId | undefined): boolean {
+  if (to === undefined || isStaying(model.nodes.get(to)?.row.membership ?? "active")) return false;
+  return preemptibleMove(model, group, to) !== undefined;
 }
 
 function isTargetStopping({ nodes }: Model, { descriptor }: GroupModel, step: Step): boolean {
@@ -169,6 +179,9 @@ function failureReason(
   const limitMs =
     stepTimeoutMs[step.kind] + (step.kind === "caughtUp" ? copyAllowanceMs(model, operation) : 0);
   if (ageMs <= limitMs) return undefined;
+  // The timeout of a copy counts from its last progress (R107).
+  const copy = copyOf(model.timings, operation);
+  if (copy !== undefined && model.nowMs - copy.progressedMs <= limitMs) return undefined;
   const late = `step ${operation.at + 1} did not finish within ${Math.round(limitMs / 1000)} s`;
   const obstacle =
     splitObstacle(model, group, step) ??
@@ -187,10 +200,10 @@ function splitObstacle(model: Model, group: GroupModel, step: Step): string | un
 }
 
 /**
- * Multiplies the nominal copy time. A snapshot stream slows down for user traffic and shares its rate with
- * other streams.
+ * Multiplies the nominal copy time, for the work that shows no progress: a copy from a build that does not
+ * report its bytes, and an install. A stream slows down for user traffic and shares its rate with others.
  */
-const copyTimeFactor = 4 / slowestStreamShare;
+const copyTimeFactor = 32;
 
 function copyAllowanceMs(model: Model, operation: OperationRow): number {
   return (copyTimeFactor * 1_000 * (operation.move?.bytes ?? 0)) / model.settings.move_bytes_per_s;
@@ -221,6 +234,8 @@ function impossibleReason(model: Model, group: GroupModel, step: Step, ageMs: nu
       if (isTaken) return `${node.row.name} has another replica of the shard`;
     }
   }
+  const taken = step.kind === "conf" ? takenNode(group, step) : undefined;
+  if (taken !== undefined) return `${nameOf(model, taken)} has another replica of the shard`;
   if (step.kind === "split") {
     const { epoch } = group.descriptor;
     const { version, confVersion } = step.expected;
@@ -231,6 +246,14 @@ function impossibleReason(model: Model, group: GroupModel, step: Step, ageMs: nu
     }
   }
   return undefined;
+}
+
+/** Finds a node of a new learner that has a replica. The order of a cancelled move can take effect late. */
+function takenNode(
+  { descriptor }: GroupModel,
+  { added }: Extract<Step, { kind: "conf" }>,
+): NodeId | undefined {
+  return added.find(({ nodeId }) => descriptor.replicas.some((r) => r.nodeId === nodeId))?.nodeId;
 }
 
 /** The order for an operation's current step, and the node to execute it, usually the group's leader. */
@@ -253,6 +276,7 @@ export function orderOf(
       return to === undefined ? undefined : { node, order: { kind: "transfer", group: group.id, to } };
     }
     case "conf": {
+      if (takenNode(group, step) !== undefined) return undefined;
       // If the recorded version is stale, or the change is already made, the order is a no-op at apply (R6).
       const { confVersion } = group.descriptor.epoch;
       const context = { expectedConfVersion: confVersion, replicas: step.added };

@@ -11,7 +11,8 @@ import {
   type Model,
   type NodeModel,
 } from "../model/model.ts";
-import type { OperationRow } from "../state/records.ts";
+import { preemptibleMove } from "../operators/priority.ts";
+import type { MoveInfo, OperationRow } from "../state/records.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
 import { Layout, type LayoutNode, type LayoutShard } from "./layout.ts";
 
@@ -23,10 +24,16 @@ const failureCooldownMs = 60_000;
  * - `background`: pins shards that are busy or had a failed move within `cooldownMs`, and excludes the
  * targets of those moves.
  * - `allowSlowDisks`: accepts nodes with a slow disk as targets.
+ * - `leaving`: the nodes to empty. Running moves that must give way to that count as cancelled (R107).
  */
 export function buildLayout(
   model: Model,
-  options: { readonly background: boolean; readonly cooldownMs?: number; readonly allowSlowDisks?: boolean },
+  options: {
+    readonly background: boolean;
+    readonly cooldownMs?: number;
+    readonly allowSlowDisks?: boolean;
+    readonly leaving?: ReadonlySet<NodeId>;
+  },
 ): Layout {
   const cooldownMs = options.cooldownMs ?? failureCooldownMs;
   const failed = options.background ? recentFailedMoves(model, cooldownMs) : [];
@@ -42,12 +49,15 @@ export function buildLayout(
     return { ...layoutNode(node, options.background), acceptsReplicas, tier };
   });
   const shards = [...model.shards.values()].map((shard): LayoutShard => {
+    const isPreempted = options.leaving !== undefined && givesWay(model, shard, options.leaving);
+    const move = shard.operation?.move;
     const free = options.background
-      ? isRepairable(shard, dead) && !coolingDown.has(shard.id)
+      ? (isPreempted || isRepairable(shard, dead)) && !coolingDown.has(shard.id)
       : canHaveLeader(model, shard);
     return {
       id: shard.id,
-      on: nodesAfter(shard),
+      on: nodesAfter(shard, isPreempted ? undefined : move),
+      receiver: isPreempted ? move?.to : undefined,
       ...(shard.leader === undefined ? {} : { leader: shard.leader.nodeId }),
       bytes: bytesOf(shard),
       tier: tierOfShard(model.state, shard.id),
@@ -75,9 +85,16 @@ function layoutNode(
   };
 }
 
-/** Returns the nodes of the voters as they will be after the running operation. */
-function nodesAfter({ descriptor, operation }: GroupModel): NodeId[] {
-  const { from, to } = operation?.move ?? {};
+function givesWay(model: Model, shard: GroupModel, leaving: ReadonlySet<NodeId>): boolean {
+  const to = shard.operation?.move?.to;
+  if (to === undefined) return false;
+  const involved = [to, ...shard.descriptor.replicas.map((r) => r.nodeId)];
+  return involved.some((node) => leaving.has(node) && preemptibleMove(model, shard, node) !== undefined);
+}
+
+/** Returns the nodes of the voters as they will be after the move. */
+function nodesAfter({ descriptor }: GroupModel, move: MoveInfo | undefined): NodeId[] {
+  const { from, to } = move ?? {};
   const now = descriptor.replicas
     .filter((r) => isVoter(r) && r.role !== "outgoing")
     .map((r) => r.nodeId)

@@ -26,6 +26,8 @@ export interface LayoutShard {
   readonly movable: boolean;
   /** Balancing is moving one of its replicas. */
   readonly isMoving?: boolean;
+  /** The target of a running move that the plan may cancel. It is not in `on`, but has a partial copy. */
+  readonly receiver?: NodeId | undefined;
   /** The tier on which its replicas belong. Absent means warm. */
   readonly tier?: Tier;
 }
@@ -260,15 +262,20 @@ export class Layout {
 
   /**
    * Chooses the target for the replica on `from`: the node with the fewest conflicts, then in the shard's
-   * tier (R65), then with the lowest load. A node in the copyset of the shard's other replicas wins if its
-   * load is higher by less than half a replica.
+   * tier (R65), then with a partial copy, then with the lowest load. A node in the copyset of the shard's
+   * other replicas wins if its load is higher by less than half a replica.
    */
   bestFor(shard: LayoutShard, from: NodeId): NodeId | undefined {
     const targets = [...this.nodes.keys()].filter((node) => this.fits(shard, node, from));
     return lowest(targets, (node) => {
       const shares = this.replicasNear(shard.id, node, from) > 0 ? 0.5 : 1;
       const load = this.load(node) + shares * this.share(shard, node);
-      return [this.conflictsAfter(shard.id, from, node), Number(!this.isInTier(shard, node)), load];
+      return [
+        this.conflictsAfter(shard.id, from, node),
+        Number(!this.isInTier(shard, node)),
+        Number(node !== shard.receiver),
+        load,
+      ];
     });
   }
 

@@ -35,3 +35,13 @@ it("a started node gets its share of the leaders over five seconds", () => {
 it("a started node gets no leader while one of its voters is behind, for at most a minute", () => {
   expect([10_000, 60_000].map((upMs) => transfers(upMs, 10_000))).toEqual([0, 5]);
 });
+
+it("a leader stays while it sends a snapshot", () => {
+  const model = modelOf(
+    3,
+    [1, 2, 3].map((id) => ({ id, on: [1, 2, 3] })),
+  );
+  expect(balanceLeaders(model)).not.toEqual([]);
+  for (const { lead } of model.shards.values()) Object.assign(lead!.peers[0]!, { state: "Snapshot" });
+  expect(balanceLeaders(model)).toEqual([]);
+});

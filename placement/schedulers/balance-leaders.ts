@@ -4,6 +4,7 @@ import {
   type Checker,
   isCaughtUp,
   isJoint,
+  isSendingSnapshot,
   type Model,
   nameOf,
   settledAfterMs,
@@ -55,7 +56,7 @@ export const balanceLeaders: Checker = (model) => {
     leaderships.push({
       group: shard.id,
       leader,
-      candidates: isPinned || isJoint(shard.descriptor) ? [] : candidates,
+      candidates: isPinned || isJoint(shard.descriptor) || isSendingSnapshot(shard) ? [] : candidates,
     });
   }
   const share = Math.min(Math.floor(model.shards.size * transfersShare), transfersOfLargeMax);

@@ -1,4 +1,4 @@
-import { isMovingJobRunning } from "../checkers/jobs.ts";
+import { isBalancingPaused, isMovingJobRunning } from "../checkers/jobs.ts";
 import { ageOf, type Checker, isStaying, type Model, nameOf } from "../model/model.ts";
 import { beginMoves } from "../operators/create.ts";
 import { buildLayout } from "../planner/build-layout.ts";
@@ -20,7 +20,7 @@ const movesPerPass = 32;
 
 /** Separates replicas that share a zone or host, if a better node exists. */
 export const separateReplicas: Checker = (model) => {
-  if (!model.settings.rebalance_enabled || isMovingJobRunning(model) || !anyLabels(model)) return [];
+  if (isBalancingPaused(model) || !anyLabels(model)) return [];
   const moves = planSeparation(buildLayout(model, { background: true }), movesPerPass);
   return beginMoves(model, moves, "move_replica", (move) => separationReason(model, move));
 };
@@ -61,7 +61,7 @@ export const evacuateFullDisks: Checker = (model) => {
 
 /** Balances replicas by count, size and node weight, within each tier. A balanced cluster gets no moves. */
 export const balanceReplicas: Checker = (model) => {
-  if (!model.settings.rebalance_enabled || isMovingJobRunning(model)) return [];
+  if (isBalancingPaused(model)) return [];
   const staying = [...model.nodes.values()].filter(({ row }) => isStaying(row.membership));
   // A suspect node may return, which would make any balancing without it wasted work.
   if (staying.some((node) => node.liveness === "suspect")) return [];

@@ -9,8 +9,9 @@ import { canTakeLeaders, isVoter, type Model, nameOf } from "../model/model.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import type { JobRow } from "../state/records.ts";
 import { tierOfNode } from "../state/tiers.ts";
+import { estimatePlan, transferEtaMs } from "./estimates.ts";
 import type { Blocker, Plan, PlannedStep } from "./plan-cache.ts";
-import { etaOf, leaderSpread, leadersNow, transferEtaMs } from "./plans.ts";
+import { leaderSpread, leadersNow } from "./plans.ts";
 
 /**
  * Gives each shard that `node` leads to the working voter with the fewest leaders, and a warm one if there is
@@ -42,7 +43,7 @@ export function planDrain(model: Model, node: NodeId, blockers: readonly Blocker
       to,
       reason,
       bytes: 0,
-      etaMs: transferEtaMs,
+      etaMs: transferEtaMs(model),
     });
   }
   const others = new Map([...model.nodes].filter(([id]) => id !== node));
@@ -55,7 +56,7 @@ export function planDrain(model: Model, node: NodeId, blockers: readonly Blocker
       before: rounded(before),
       after: rounded(leaderSpread({ ...model, nodes: others }, leaders)),
     },
-    etaMs: etaOf(model, steps),
+    ...estimatePlan(model, steps),
     reason:
       blockers.length > 0
         ? `${name} cannot be drained now`

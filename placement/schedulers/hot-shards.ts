@@ -1,5 +1,13 @@
 import { type NodeId, tiers } from "#proto";
-import { type Checker, type GroupModel, isCaughtUp, isIdle, type Model, nameOf } from "../model/model.ts";
+import {
+  type Checker,
+  type GroupModel,
+  isCaughtUp,
+  isIdle,
+  isSendingSnapshot,
+  type Model,
+  nameOf,
+} from "../model/model.ts";
 import { beginTransfer } from "../operators/create.ts";
 import type { Command } from "../state/commands.ts";
 import { tierOfNode } from "../state/tiers.ts";
@@ -86,6 +94,7 @@ function bestSwap(
 }
 
 function canLead(shard: GroupModel, node: NodeId): boolean {
+  if (isSendingSnapshot(shard)) return false;
   const replica = shard.descriptor.replicas.find((r) => r.nodeId === node && r.role === "voter");
   return replica !== undefined && isIdle(shard) && isCaughtUp(shard, replica.replicaId);
 }

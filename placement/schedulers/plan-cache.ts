@@ -2,6 +2,7 @@ import type { GroupId, NodeId } from "#proto";
 import type { Model } from "../model/model.ts";
 import type { Task } from "../state/records.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
+import type { Estimate } from "./estimates.ts";
 
 export interface PlannedStep {
   readonly action: Task["action"];
@@ -21,13 +22,12 @@ export interface Blocker {
 }
 
 /** The steps of a rebalance, drain or decommission, with their reasons and the expected result. */
-export interface Plan {
+export interface Plan extends Estimate {
   readonly kind: "rebalance" | "drain" | "decommission";
   readonly node?: NodeId;
   readonly steps: readonly PlannedStep[];
   readonly blockers: readonly Blocker[];
   readonly imbalance: { readonly before: number; readonly after: number };
-  readonly etaMs: number;
   readonly reason: string;
 }
 

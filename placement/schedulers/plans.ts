@@ -24,16 +24,10 @@ import type { Task } from "../state/records.ts";
 import { tierOfNode } from "../state/tiers.ts";
 import { leaderBalanceReason } from "./balance-leaders.ts";
 import { loadsOf, replicaBalanceReason, separationReason } from "./balance-replicas.ts";
+import { estimatePlan, estimateWork, transferEtaMs } from "./estimates.ts";
 import type { Blocker, Plan, PlannedStep } from "./plan-cache.ts";
 import { regroupReason } from "./regroup.ts";
 import { tierMoveReason, tierObstacle } from "./tiers.ts";
-
-/**
- * The time a move takes besides copying data: adding the learner, and entering and leaving the joint
- * configuration.
- */
-const moveOverheadMs = 2_000;
-export const transferEtaMs = 500;
 
 /**
  * Plans all the work of the background schedulers at once: separate replicas, move them to their tiers,
@@ -65,7 +59,7 @@ export function planRebalance(model: Model): Plan {
     steps,
     blockers: [...rebalanceBlockers(model), ...tierBlockers(model, layout)],
     imbalance: { before: rounded(before), after: rounded(after) },
-    etaMs: etaOf(model, steps),
+    ...estimatePlan(model, steps),
     reason:
       steps.length === 0
         ? `nothing to do: replicas and leaders are balanced across ${plural(layout.nodes.size, "node")}`
@@ -95,7 +89,7 @@ export function leaderSpread(
 }
 
 function moveStep(model: Model, move: ReplicaMove, reason: string): PlannedStep {
-  const etaMs = Math.round((move.bytes / model.settings.move_bytes_per_s) * 1_000) + moveOverheadMs;
+  const { etaMs } = estimateWork(model, { action: "move", bytes: move.bytes });
   return { ...move, action: "move", reason, etaMs };
 }
 
@@ -136,7 +130,7 @@ function transferSteps(model: Model, layout: Layout, leaderships: readonly Leade
       to: move.to,
       reason: leaderBalanceReason(model, move),
       bytes: 0,
-      etaMs: transferEtaMs,
+      etaMs: transferEtaMs(model),
     }),
   );
 }
@@ -186,10 +180,11 @@ function leaderless(model: Model, shards: readonly GroupModel[]): Blocker[] {
 
 /** Plans a move for every replica of a node, each to its best target. */
 export function planDecommission(model: Model, node: NodeId): Plan {
-  const full = buildLayout(model, { background: false });
+  const leaving = new Set([node]);
+  const full = buildLayout(model, { background: false, leaving });
   const nodes = [...full.nodes.values()].map((n) => (n.id === node ? { ...n, acceptsReplicas: false } : n));
   const layout = new Layout(nodes, [...full.shards.values()]);
-  const evacuation = evacuate(layout, new Set([node]));
+  const evacuation = evacuate(layout, leaving);
   const name = nameOf(model, node);
   const steps = evacuation.moves.map((move) =>
     moveStep(model, move, `decommission ${name}: move shard ${move.shard} to ${nameOf(model, move.to)}`),
@@ -201,7 +196,7 @@ export function planDecommission(model: Model, node: NodeId): Plan {
     steps,
     blockers,
     imbalance: { before: rounded(full.imbalance()), after: rounded(layout.imbalance()) },
-    etaMs: etaOf(model, steps),
+    ...estimatePlan(model, steps),
     reason:
       blockers.length > 0
         ? `${name} cannot be decommissioned now`
@@ -264,27 +259,6 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
   return blockers;
 }
 
-/**
- * Estimates a plan's duration as that of its busiest node. A sender shares its rate among its moves, and each
- * node runs `max_concurrent_moves` at a time.
- */
-export function etaOf(model: Model, steps: readonly PlannedStep[]): number {
-  const { max_concurrent_moves: concurrency, move_bytes_per_s: rate } = model.settings;
-  const busy = new Map<NodeId, { count: number; bytes: number }>();
-  for (const { action, from, to, bytes } of steps) {
-    if (action !== "move") continue;
-    for (const node of [from, to]) {
-      const sum = busy.get(node) ?? { count: 0, bytes: 0 };
-      busy.set(node, { count: sum.count + 1, bytes: sum.bytes + bytes });
-    }
-  }
-  const times = [...busy.values()].map(
-    ({ count, bytes }) => (bytes / rate) * 1_000 + Math.ceil(count / concurrency) * moveOverheadMs,
-  );
-  const transfers = steps.filter((step) => step.action === "transfer_leader").length;
-  return Math.round(Math.max(0, ...times) + Math.ceil(transfers / 8) * transferEtaMs);
-}
-
 export function tasksOf(steps: readonly PlannedStep[]): Task[] {
   return steps.map(({ action, shard, from, to, reason, bytes }) => ({
     ...newTask,
@@ -331,7 +305,7 @@ export function planScatter(model: Model, shard: GroupModel): PlannedStep[] {
       to,
       reason,
       bytes: 0,
-      etaMs: transferEtaMs,
+      etaMs: transferEtaMs(model),
     });
   }
   return steps;

@@ -1,5 +1,5 @@
 import { plural } from "#runtime";
-import { isMovingJobRunning } from "../checkers/jobs.ts";
+import { isBalancingPaused } from "../checkers/jobs.ts";
 import { tierReason } from "../checkers/temperatures.ts";
 import { type Checker, type GroupModel, isStaying, isVoter, type Model, nameOf } from "../model/model.ts";
 import { beginMoves } from "../operators/create.ts";
@@ -13,7 +13,7 @@ const movesPerPass = 32;
 
 /** Moves replicas to their shard's tier. It plans nothing for a cluster without cold nodes. */
 export const moveToTiers: Checker = (model) => {
-  if (!model.settings.rebalance_enabled || isMovingJobRunning(model)) return [];
+  if (isBalancingPaused(model)) return [];
   return beginMoves(model, dueTierMoves(model), "move_replica", (move) => tierMoveReason(model, move));
 };
 

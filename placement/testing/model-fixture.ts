@@ -1,6 +1,7 @@
 import { defaultSettings, type GroupId, type LeadReport, type NodeId, noBytes, type Settings } from "#proto";
 import { changedMicros } from "../model/ages.ts";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
+import { noTimings } from "../model/timings.ts";
 import type { NodeRow, OperationRow } from "../state/records.ts";
 import { emptyState } from "../state/state.ts";
 
@@ -50,6 +51,7 @@ export function modelOf(
     placement: groupOf({ id: 0, on: parts.voters ?? ids.slice(0, 1) }),
     tierUnits: new Map(),
     troubles: new Map(),
+    timings: noTimings,
   };
 }
 

@@ -461,6 +461,10 @@ export const adminSchemas = {
         properties: { before: { type: "number" }, after: { type: "number" } },
       },
       eta_ms: { type: "integer" },
+      eta_assumed: {
+        description: "Present if `eta_ms` assumes a rate, because no copy has been measured yet",
+        type: "boolean",
+      },
       reason: { type: "string" },
     },
   },
@@ -498,6 +502,10 @@ export const adminSchemas = {
       state: { type: "string", enum: ["running", "done", "failed", "cancelled"] },
       progress: { type: "number", minimum: 0, maximum: 1 },
       eta_ms: { type: "integer" },
+      eta_assumed: {
+        description: "Present if `eta_ms` assumes a rate, because no copy has been measured yet",
+        type: "boolean",
+      },
       steps_done: { type: "integer" },
       steps_total: { type: "integer" },
       reason: { type: "string" },

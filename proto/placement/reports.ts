@@ -67,6 +67,8 @@ const records = {
     versionBytes: "uint?",
     /** Present only after an order to freeze, which they void (R55). */
     snapshots: "OpenSnapshots?",
+    /** While followers receive a snapshot: the mean of what they have stored. Release 0.7.0 omits it. */
+    copiedBytes: "uint?",
   },
   /** The requests that one replica serves, whether it is the leader or not. */
   LoadReport: {

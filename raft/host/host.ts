@@ -232,6 +232,10 @@ export class Host implements GroupHost {
     return this.#parts.scheduler.takeRecentlyActive();
   }
 
+  snapshotBytes(group: GroupId): number {
+    return this.#parts.sender.bytesAcknowledged(group);
+  }
+
   suspected(node: NodeId): boolean {
     return this.#parts.liveness.isSuspected(node);
   }

@@ -198,6 +198,8 @@ export interface GroupHost {
   compact(group: GroupId, done: (compacted: boolean) => void): void;
   /** Whether this host's failure detector suspects `node` (R21). */
   suspected(node: NodeId): boolean;
+  /** What the followers have stored of the snapshots that a group is sending now. */
+  snapshotBytes(group: GroupId): number;
 }
 
 /** The node whose compaction debt limits a group's writes, and the rate that it accepts (R102). */

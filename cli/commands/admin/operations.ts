@@ -4,7 +4,7 @@ import type { Received } from "../../api/response-types.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
 import type { Run } from "../../command.ts";
-import { durationText } from "../../output/plan.ts";
+import { assumptionText, durationText } from "../../output/plan.ts";
 import { follow, waitingText } from "../../output/progress.ts";
 import { type Column, show as shown } from "../../output/table.ts";
 import { followPlan, planFields } from "./change.ts";
@@ -24,7 +24,7 @@ function doneText({ progress }: Received<"Operation">): string {
 }
 
 function leftText(operation: Received<"Operation">): string {
-  return operation.state === "running" ? durationText(operation.eta_ms) : "-";
+  return operation.state === "running" ? durationText(operation.eta_ms) + assumptionText(operation) : "-";
 }
 
 function reasonText({ reason, blocked_by: blocked, detail }: Received<"Operation">): string {
