@@ -35,14 +35,14 @@ it("never exceeds its limit by more than a burst and one chunk, for any delays",
   );
 });
 
-it("slows to an eighth of the limit while chunks queue, and recovers to the limit", () => {
+it("slows to half of the limit while chunks queue, and recovers to the limit", () => {
   const limiter = new RateLimiter(
     new VirtualClock(),
     () => 800,
     () => {},
   );
   for (let i = 0; i < 100; i++) limiter.acknowledged(6);
-  expect(limiter.rate).toBe(100);
+  expect(limiter.rate).toBe(400);
   for (let i = 0; i < 100; i++) limiter.acknowledged(5);
   expect(limiter.rate).toBe(800);
   limiter.acknowledged(6);

@@ -7,9 +7,8 @@ import type { Cancel, Clock } from "#runtime";
 const burstMs = 20;
 /** A chunk that takes this much longer than the fastest one was queued, and so were users' requests. */
 const queueMs = 5;
-/** The minimum rate, as a fraction of the limit. It guarantees that a snapshot completes under load. */
-export const minShare: number = 1 / 8;
-const initialShare = 1 / 4;
+/** The minimum rate, as a fraction of the limit. Under any load, a lost copy must return soon. */
+export const minShare: number = 1 / 2;
 const decreaseFactor = 0.9;
 const increaseShare = 1 / 64;
 
@@ -23,7 +22,7 @@ export class RateLimiter {
   readonly #clock: Clock;
   readonly #limitPerS: () => number;
   readonly #resume: () => void;
-  #share = initialShare;
+  #share = minShare;
   #tokens: number;
   #refilledMs: number;
   #cancel: Cancel | undefined;

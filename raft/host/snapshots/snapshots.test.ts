@@ -461,8 +461,8 @@ describe("the sender of a stream", () => {
   it("slows down if chunks queue, but never stops (R13)", () => {
     const sent = perSecond(1_000_000, 8, (ms) => (ms < 8_000 ? 2 : 40 + (ms % 30)));
     expect(Math.max(...sent.slice(0, 3))).toBeGreaterThan(0.8 * 1_000_000);
-    expect(sent.at(-1)).toBeLessThan(0.2 * 1_000_000);
-    expect(sent.at(-1)).toBeGreaterThan(0.1 * 1_000_000);
+    expect(sent.at(-1)).toBeLessThan(0.6 * 1_000_000);
+    expect(sent.at(-1)).toBeGreaterThan(0.45 * 1_000_000);
   });
 
   it("sends the first chunk alone, then a few per acknowledgement (R13)", () => {
