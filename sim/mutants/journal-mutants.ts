@@ -5,12 +5,15 @@ import { noCalls } from "../plan.ts";
 import { RecordedBatch } from "../probes/engine-probe.ts";
 import {
   all,
+  type Bias,
   using,
   withBusyPowerLosses,
+  withFaults,
   withLargeValues,
   withLostDisk,
   withPowerLosses,
 } from "./biased-plans.ts";
+import { every } from "./calm-plan.ts";
 import { acceptsOldRecords, truncatesAnywhere, withoutSyncs } from "./journal-files.ts";
 import type { Mutant, MutantSite } from "./mutant.ts";
 
@@ -86,7 +89,27 @@ class NeverSyncs extends EngineWrapper {
   }
 }
 
+/** The snapshot has many chunks, and all nodes lose power soon after it is installed. */
+const withPowerLossAfterMove: Bias = all(
+  using({ nodes: 4, keys: 200, valueBytesMax: 200, mix: { ...noCalls, put: 1 } }),
+  (plan) => ({ ...plan, limits: { ...plan.limits, snapshotChunkBytes: 50 } }),
+  withFaults(every(1, 900, 4, (to) => ({ kind: "move", forMs: 1, shard: 0, to }))),
+  withFaults([{ kind: "powerLoss", atMs: 1150, forMs: 10, target: { node: 0 }, all: true, keep: "none" }]),
+);
+
+class SkipsIngestSync extends EngineWrapper {
+  override ingest(batch: Batch, _options: unknown, done: (error?: Error) => void): void {
+    super.ingest(batch, { sync: false }, done);
+  }
+}
+
 export const journalMutants: readonly Mutant[] = [
+  {
+    name: "ingest-not-synced",
+    about: "R4: the install marker is durable before the rows that were written in place",
+    plan: withPowerLossAfterMove,
+    engine: (engine) => new SkipsIngestSync(engine),
+  },
   {
     name: "read-past-the-journal",
     about: "a read misses rows that are still only in the journal",
