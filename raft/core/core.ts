@@ -2,7 +2,7 @@ import { invariant, pushed, unreachable } from "#runtime";
 import { changeConf, confProblem, isJoint } from "./conf-change.ts";
 import { encodeConfChange } from "./conf-codec.ts";
 import { campaignIfAllowed } from "./election.ts";
-import { hold, reportSnapshot, reportUnreachable, tickLeader, transferTo } from "./leader.ts";
+import { hold, reportSnapshot, reportUnreachable, reportUnsent, tickLeader, transferTo } from "./leader.ts";
 import { dataBytes, Raft } from "./raft.ts";
 import { propose, receive, stepMessage, tickFollower } from "./step.ts";
 import {
@@ -227,6 +227,8 @@ export class Core {
         return this.#read(input.context);
       case "reportUnreachable":
         return reportUnreachable(raft, input.id);
+      case "reportUnsent":
+        return reportUnsent(raft, input.id, input.index);
       case "hold":
         return hold(raft, input.id, input.held);
       case "reportSnapshot":

@@ -130,6 +130,19 @@ describe("progress of a follower", () => {
 });
 
 describe("sending", () => {
+  it("repeats only the appends that the host could not send, after the next acknowledgement (R103)", () => {
+    const cluster = led();
+    for (const text of ["a", "b", "c"]) cluster.propose(1, text);
+    cluster.process(1);
+    const sent = progressOf(cluster, 2).match + 1;
+    cluster.lose(({ to, index = 0 }) => to === 2 && index >= sent);
+    cluster.lose();
+    for (const index of [sent, sent + 1]) cluster.step(1, { kind: "reportUnsent", id: 2, index });
+    expect(progressOf(cluster, 2)).toMatchObject({ state: "Replicate", next: sent + 1, paused: true });
+    cluster.settle();
+    expect(cluster.texts(2)).toEqual(["a", "b", "c"]);
+  });
+
   it("probes with one append at a time; a heartbeat response allows the next", () => {
     const cluster = led();
     cluster.step(1, { kind: "reportUnreachable", id: 2 });

@@ -147,6 +147,13 @@ export function reportUnreachable(raft: Raft, id: number): StepResult {
   return "ok";
 }
 
+export function reportUnsent(raft: Raft, id: number, index: number): StepResult {
+  const peer = raft.peer(id);
+  if (raft.role !== "leader" || peer?.state !== "Replicate" || index >= peer.next - 1) return "ignored";
+  peer.unsentAfter(index);
+  return "ok";
+}
+
 export function hold(raft: Raft, id: number, held: boolean): StepResult {
   const peer = raft.peer(id);
   if (id === raft.id || peer === undefined || peer.held === held) return "ignored";

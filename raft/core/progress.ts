@@ -96,6 +96,18 @@ export class Progress {
     }
   }
 
+  /**
+   * Takes back the appends after `index`, which the next acknowledgement sends again. A probe would also
+   * repeat those in flight, over a link that is already full.
+   */
+  unsentAfter(index: number): void {
+    this.inflights.shrinkTo(index);
+    if (this.inflights.count === 0) return this.becomeProbe();
+    this.next = index + 1;
+    this.sentCommit = Math.min(this.sentCommit, index);
+    this.flowPaused = true;
+  }
+
   /** Whether sending `commit` now could let the follower commit more than was sent before. */
   canBumpCommit(commit: number): boolean {
     return commit > this.sentCommit && this.sentCommit < this.next - 1;

@@ -199,6 +199,8 @@ export type Input =
   | { readonly kind: "transferLeader"; readonly to: number; readonly nowMs: number }
   | { readonly kind: "readIndex"; readonly context: string; readonly nowMs: number }
   | { readonly kind: "reportUnreachable"; readonly id: number }
+  /** The host could not send the append of the entries after `index`. Earlier ones are still in flight. */
+  | { readonly kind: "reportUnsent"; readonly id: number; readonly index: number }
   /**
    * Pauses or resumes replication to a member whose disk is full; a held member gets only heartbeats. Step
    * this on followers too, because a newly elected leader would otherwise send the member its backlog at

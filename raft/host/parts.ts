@@ -86,37 +86,14 @@ export function makeParts(options: HostOptions): HostParts {
   const confChanges = new ConfChanges({ ...base, transfers, removed });
   const compactions = new ManualCompactions(base);
 
-  const report = (group: Group, to: ReplicaId, ok: boolean): void => {
-    if (group.closed || failStop.stopped) return;
-    group.core.step({ kind: "reportSnapshot", id: to, ok });
-    scheduler.enqueueWork(group);
-  };
-  const snapshotDelays = new SnapshotDelays({
-    ...base,
-    ended: (group, to) => report(group, to, false),
-    abort: (group, to) => sender.abort(group, to),
-  });
-  const finished = (group: Group, to: ReplicaId, ok: boolean): void => {
-    if (!ok) {
-      base.stats.snapshotsFailed += 1;
-      snapshotDelays.noteFailure(group, to);
-    }
-    report(group, to, ok);
-  };
+  const catchUp = makeCatchUpParts({ ...base, compactions }, (group, to) => sender.abort(group, to));
+  const { finished, snapshotDelays, lagging, retention, lagLimits } = catchUp;
   const resumed = (): void => failStop.guarded(() => sender.resume());
   const sender = new SnapshotSender({ ...base, finished, resumed });
   const isTaken: Replicas["isTaken"] = (...args) => replicas.isTaken(...args);
   const abandon: OrphanedRanges["begin"] = (...args) => orphans.begin(...args);
   const receiver = new SnapshotReceiver({ ...base, isTaken, abandon });
   const installs = new Installs(base);
-
-  const failSnapshot = (group: Group, to: ReplicaId): void => {
-    sender.abort(group, to);
-    finished(group, to, false);
-  };
-  const lagging = new LaggingFollowers(base);
-  const retention: LogRetention = new LogRetention({ ...base, compactions, lagging, failSnapshot });
-  const lagLimits = new LagLimits({ ...base, lagging, retention });
   const diskSpace = new GroupDiskSpace({ ...base, transfers, lagLimits });
 
   const release = (group: Group): void => {
@@ -151,14 +128,48 @@ export function makeParts(options: HostOptions): HostParts {
   return { ...parts, ...streams, ...lifecycle, opener, replicas };
 }
 
+type CatchUpBase = HostOptions &
+  ReturnType<typeof makeSharedParts> &
+  Pick<HostParts, "failStop" | "scheduler" | "compactions">;
+
+/** The components for lagging followers. `abort` ends a snapshot's stream, and `finished` takes its result. */
+function makeCatchUpParts(base: CatchUpBase, abort: (group: Group, to: ReplicaId) => void) {
+  const { failStop, scheduler } = base;
+  const report = (group: Group, to: ReplicaId, ok: boolean): void => {
+    if (group.closed || failStop.stopped) return;
+    group.core.step({ kind: "reportSnapshot", id: to, ok });
+    scheduler.enqueueWork(group);
+  };
+  const snapshotDelays = new SnapshotDelays({
+    ...base,
+    ended: (group, to) => report(group, to, false),
+    abort,
+  });
+  const finished = (group: Group, to: ReplicaId, ok: boolean): void => {
+    if (!ok) {
+      base.stats.snapshotsFailed += 1;
+      snapshotDelays.noteFailure(group, to);
+    }
+    report(group, to, ok);
+  };
+  const failSnapshot = (group: Group, to: ReplicaId): void => {
+    abort(group, to);
+    finished(group, to, false);
+  };
+  const lagging = new LaggingFollowers(base);
+  const retention = new LogRetention({ ...base, lagging, failSnapshot });
+  const lagLimits = new LagLimits({ ...base, lagging, retention });
+  return { finished, snapshotDelays, lagging, retention, lagLimits };
+}
+
 /** The components that most others depend on. */
 function makeSharedParts(options: HostOptions, failStop: FailStop) {
   const { transport, clock, timing } = options;
   const stats = noStats();
   const registry = new Registry();
   const writer = new Writer({ ...options, failStop, stats });
-  const outbox = new Outbox(transport, (group, { to }) => {
-    registry.get(group)?.core.step({ kind: "reportUnreachable", id: to });
+  const outbox = new Outbox(transport, (group, { to, index = 0 }) => {
+    registry.get(group)?.core.step({ kind: "reportUnsent", id: to, index });
   });
   const liveness = new Liveness(clock, transport, timing);
   const health = new Health({ ...options, writer, liveness });

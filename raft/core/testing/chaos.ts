@@ -190,7 +190,9 @@ class Chaos {
     } else if (draw < 98) {
       this.#step(replica, { kind: "forgetLeader" });
     } else if (draw < 99) {
-      this.#step(leader, { kind: "reportUnreachable", id: 1 + this.#random.below(6) });
+      const id = 1 + this.#random.below(6);
+      const kind = this.#random.chance(0.5) ? "reportUnreachable" : "reportUnsent";
+      this.#step(leader, { kind, id, index: this.#random.below(100) });
     } else {
       this.#step(leader, { kind: "hold", id: 1 + this.#random.below(6), held: this.#random.below(2) === 0 });
     }

@@ -22,7 +22,7 @@ const bodyBytesMax = 4 * 1024 * 1024;
 export class Outbox {
   readonly #transport: Transport;
   readonly #batches: Map<NodeId, Record<Priority, Batch>> = new Map();
-  /** Called for each append that could not be sent, so that the leader probes the follower. */
+  /** Called for each append that could not be sent, so that the leader sends it again. */
   readonly #onDropped: (group: GroupId, message: Message) => void;
 
   constructor(transport: Transport, onDropped: (group: GroupId, message: Message) => void) {
@@ -32,7 +32,10 @@ export class Outbox {
 
   add(node: NodeId, group: GroupId, message: Message, quiesce: QuiesceFlag = "none"): void {
     const isAppend = message.entries !== undefined && message.entries.length > 0;
-    const batch = this.#batchesTo(node)[isAppend ? "normal" : "urgent"];
+    const { normal, urgent } = this.#batchesTo(node);
+    // An empty append that overtook its group's entries would be rejected, and they would be sent again.
+    const keepsOrder = isAppend || (message.kind === "append" && normal.appends.at(-1)?.group === group);
+    const batch = keepsOrder ? normal : urgent;
     // Check before adding: one more large message could make the body too large for the transport.
     const isFull = isAppend && batch.messages > 0 && batch.body.length + bytesOf(message) > bodyBytesMax;
     if (isFull || batch.messages === messagesMax) this.#send(batch);
