@@ -36,8 +36,6 @@ const limits = {
 };
 /** A follower that is this close to the commit index lacks only entries in flight. */
 const lagEntriesMax = 6;
-/** The backoff permits this many attempts in the half minute that a parent's snapshot takes at most. */
-const rejectionsPerChildMax = 9;
 
 interface Fixture {
   readonly run: FocusedRun;
@@ -163,7 +161,10 @@ async function missSplits(fixture: Fixture): Promise<void> {
   const children = 1 + random.below(2);
   for (let i = 0; i < children; i++) await split(fixture);
   follower.start();
+  const startMs = run.nowMs;
   await untilCaughtUp(fixture, 1 + children);
+  // The delays double from a quarter of a second.
+  const rejectionsPerChildMax = 2 + Math.log2((run.nowMs - startMs) / 250);
   const failed = run.cluster.nodes.reduce((sum, node) => sum + (statsOf(node)?.snapshotsFailed ?? 0), 0);
   if (failed > rejectionsPerChildMax * children)
     throw new Violation(check, `${failed} snapshots of ${children} children were rejected`);

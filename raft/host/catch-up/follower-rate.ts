@@ -4,6 +4,8 @@ import type { HostLimits } from "../config.ts";
 const periodMs = 1_000;
 /** A node that acknowledges nothing for this long is stuck, and writers stop waiting for it. */
 const stuckMs = 3_000;
+/** The rate outlasts the lag by this long, so that placement sees a follower that has caught up. */
+export const settleMs = 2_000;
 /** The bounds of the writers' share of that rate. The remainder reduces the lag. */
 const shareMin = 1 / 4;
 const shareMax = 3 / 4;
@@ -25,21 +27,23 @@ export class FollowerRate {
   #period: { readonly startMs: number; readonly lagBytes: number; acknowledgedBytes: number } | undefined;
   #sustainedBytesPerS = 0;
   #share = shareMax;
-  #hasExceededLag = false;
+  /** When the pacing ends: Infinity until the followers have caught up, and undefined without pacing. */
+  #pacedUntilMs: number | undefined;
 
   constructor(limits: HostLimits) {
     this.#limits = limits;
   }
 
-  /** Infinity until the lag has exceeded its limit, and for a node that is too slow to wait for. */
+  /** Infinity unless the lag has exceeded its limit, and for a node that is too slow to wait for. */
   get bytesPerS(): number {
-    const isPaced = this.#hasExceededLag && this.#sustainedBytesPerS >= this.#limits.pacedBytesPerSMin;
+    const isPaced =
+      this.#pacedUntilMs !== undefined && this.#sustainedBytesPerS >= this.#limits.pacedBytesPerSMin;
     return isPaced ? this.#share * this.#sustainedBytesPerS : Number.POSITIVE_INFINITY;
   }
 
   /** Runs on every tick. Without a lag, the node acknowledges only what is written, so the rate is kept. */
   sample({ lagBytes, acknowledgedBytes }: LagSample, nowMs: number): void {
-    this.#hasExceededLag ||= lagBytes > this.#limits.pacedLagBytes;
+    this.#startOrEnd(lagBytes, nowMs);
     const period = this.#period;
     if (period !== undefined && lagBytes > 0) {
       period.acknowledgedBytes += acknowledgedBytes;
@@ -49,6 +53,14 @@ export class FollowerRate {
       this.#adjust(period.acknowledgedBytes, period.lagBytes - lagBytes, tookMs);
     }
     this.#period = lagBytes > 0 ? { startMs: nowMs, lagBytes, acknowledgedBytes: 0 } : undefined;
+  }
+
+  #startOrEnd(lagBytes: number, nowMs: number): void {
+    if (lagBytes > this.#limits.pacedLagBytes) this.#pacedUntilMs = Number.POSITIVE_INFINITY;
+    if (this.#pacedUntilMs === undefined) return;
+    // One tick without a lag is enough, because each large entry is a lag while it is in flight.
+    if (lagBytes === 0) this.#pacedUntilMs = Math.min(this.#pacedUntilMs, nowMs + settleMs);
+    if (nowMs >= this.#pacedUntilMs) this.#pacedUntilMs = undefined;
   }
 
   #adjust(acknowledgedBytes: number, gainedBytes: number, tookMs: number): void {

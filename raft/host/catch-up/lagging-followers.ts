@@ -3,12 +3,11 @@ import type { HostLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { Scheduler } from "../group/scheduler.ts";
 import type { Liveness } from "../liveness/liveness.ts";
+import { settleMs } from "./follower-rate.ts";
 import { bytesAfter, LaggingFollower } from "./lagging-follower.ts";
 
 /** A follower lags from this share of `pacedLagBytes`. Every replica keeps more than that of its log. */
 const laggingShare = 1 / 16;
-/** A record outlasts the lag by this long, and so does the writers' rate. Placement then sees no lag. */
-const keptMs = 2_000;
 /** A node that is suspected for less than this may be overloaded or restarting. */
 const absenceMsMax = 30_000;
 
@@ -67,7 +66,7 @@ export class LaggingFollowers {
       }
       follower.update(status, liveness.isLive(follower.node));
       if (!follower.usesLog || this.isLag(follower.lagBytes)) follower.laggedMs = nowMs;
-      else if (nowMs - follower.laggedMs > keptMs) followers.delete(replica);
+      else if (nowMs - follower.laggedMs > settleMs) followers.delete(replica);
     }
   }
 }
