@@ -160,6 +160,8 @@ export interface Plan extends MachinesPlan {
   readonly faults: readonly Fault[];
   /** Transactions across shards, snapshots and leases, in keyspaces of their own. */
   readonly store?: StorePlan;
+  /** The replicas are compared every second (R106). */
+  readonly isScrubbed?: boolean;
   /** Skips the check of ended leases, or runs it with a dead shard. If unset, the seed decides. */
   readonly leaseCleanup?: "skipped" | "blocked";
 }
@@ -241,6 +243,11 @@ export function withColdReads(plan: Plan): Plan {
     ...plan,
     coldReads: { missShare: pick(random, [0.1, 0.5, 1]), delayMsMax: pick(random, [1, 5, 20, 80]) },
   };
+}
+
+/** Scrubs two seeds of three. In the others, idle groups stay quiesced. */
+export function withScrubs(plan: Plan): Plan {
+  return { ...plan, isScrubbed: plan.seed % 3 !== 0 };
 }
 
 export function pick<T>(random: Random, from: readonly [T, ...T[]]): T {

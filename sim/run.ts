@@ -14,6 +14,7 @@ import type { World } from "./cluster/world.ts";
 import { Driver, finish } from "./driver.ts";
 import type { Mutant } from "./mutants/mutant.ts";
 import { clockErrorMsOf, mayMerge, type Plan, planRun } from "./plan.ts";
+import { ScrubPhases } from "./scrub-phases.ts";
 import { StorePhases } from "./store-phases.ts";
 import { TierPhases } from "./tier-phases.ts";
 import { allOf, keysOf } from "./workload/keys.ts";
@@ -72,6 +73,7 @@ class Run {
   readonly #workload: Workload;
   readonly #watchers: readonly Watcher[];
   readonly #store: StorePhases | undefined;
+  readonly #scrubs: ScrubPhases | undefined;
   readonly #tiers: TierPhases | undefined;
 
   constructor(plan: Plan, options: RunOptions) {
@@ -114,6 +116,7 @@ class Run {
         random: random.fork(name),
       });
     });
+    this.#scrubs = plan.isScrubbed === true ? new ScrubPhases(this.#cluster) : undefined;
     this.#tiers = plan.tiers && new TierPhases(plan.tiers, this.#cluster);
     this.#store =
       plan.store &&
@@ -172,6 +175,7 @@ class Run {
     this.#workload.start();
     this.#store?.start();
     this.#tiers?.start();
+    this.#scrubs?.start();
     for (const watcher of this.#watchers) watcher.start();
     cluster.faults.schedule(this.#plan.faults);
     const faultsMs = this.#clock.nowMs();
@@ -223,6 +227,7 @@ class Run {
     checkExpiry(this.#history, this.#clocks);
     checkRevisionOrder(this.#history, (key) => this.#clockOf(key));
     this.#store?.workload.check(2 * this.#clocks.offMsMax);
+    this.#scrubs?.settle((...wait) => this.#await(...wait));
     let stopped = false;
     cluster.stop(() => {
       stopped = true;

@@ -6,7 +6,7 @@ import { type Random, seededRandom } from "#runtime";
 import { type Fault, type FaultKind, planFaults } from "./faults/schedule.ts";
 import { type StoreFaultKind, storeFaultKinds } from "./faults/store-faults.ts";
 import { planStoreFaults } from "./faults/store-schedule.ts";
-import { type Plan, pick, planRun, type TimingPlan, withColdReads } from "./plan.ts";
+import { type Plan, pick, planRun, type TimingPlan, withColdReads, withScrubs } from "./plan.ts";
 import { withTiers } from "./tier-plan.ts";
 import type { PastPlan } from "./workload/past/plan.ts";
 import type { StorePlan } from "./workload/store/plan.ts";
@@ -16,7 +16,7 @@ const storeFaultMs = 3000;
 
 /** Plans a short run in which nearly all load is the store workload. */
 export function planStoreRun(seed: number): Plan {
-  const plan = withColdReads(planRun(seed, storeFaultMs));
+  const plan = withScrubs(withColdReads(planRun(seed, storeFaultMs)));
   const random = seededRandom(`small/${seed}`);
   const nodes = pick(random, [3, 3, 3, 3, 3, 3, 3, 4, 4, 5]);
   const small: Plan = {
@@ -50,8 +50,9 @@ function slowed(timing: TimingPlan, factor: number): TimingPlan {
  * the others cold nodes or tenants.
  */
 export function planMixedRun(seed: number): Plan {
-  if (seed % 4 !== 0) return { ...withTiers(withColdReads(planRun(seed))), hasTenants: seed % 4 === 2 };
-  const plan = withColdReads(planRun(seed, storeFaultMs));
+  if (seed % 4 !== 0)
+    return { ...withTiers(withScrubs(withColdReads(planRun(seed)))), hasTenants: seed % 4 === 2 };
+  const plan = withScrubs(withColdReads(planRun(seed, storeFaultMs)));
   return withStore({ ...plan, clients: Math.ceil(plan.clients / 2) });
 }
 

@@ -598,3 +598,31 @@ tests:
             exp_annotations:
               summary: The standby does not know where its archive ends.
               runbook: docs/guides/monitoring.md#kvorumreplayersilent
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_scrub_mismatched_shards{job="kvorum", instance="a"}
+        values: 0 1x80
+    alert_rule_test:
+      - { alertname: KvorumReplicasDiffer, eval_time: 0m }
+      - alertname: KvorumReplicasDiffer
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum }
+            exp_annotations:
+              summary: A scrub has found replicas of a shard that differ.
+              runbook: docs/guides/monitoring.md#kvorumreplicasdiffer
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_scrub_overdue_shards{job="kvorum", instance="a"}
+        values: 0 1x80
+    alert_rule_test:
+      - { alertname: KvorumScrubOverdue, eval_time: 30m }
+      - alertname: KvorumScrubOverdue
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum }
+            exp_annotations:
+              summary: Some shards have had no full check for twice the scrub interval.
+              runbook: docs/guides/monitoring.md#kvorumscruboverdue

@@ -256,6 +256,20 @@ groups:
         annotations:
           summary: "The continuous backup cannot be scraped."
           runbook: docs/guides/monitoring.md#kvorumbackupmissing
+      - alert: KvorumReplicasDiffer
+        expr: max by (job, namespace) (kvorum_scrub_mismatched_shards{job=~".*kvorum.*"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: A scrub has found replicas of a shard that differ.
+          runbook: docs/guides/monitoring.md#kvorumreplicasdiffer
+      - alert: KvorumScrubOverdue
+        expr: max by (job, namespace) (kvorum_scrub_overdue_shards{job=~".*kvorum.*"}) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: Some shards have had no full check for twice the scrub interval.
+          runbook: docs/guides/monitoring.md#kvorumscruboverdue
       - alert: KvorumArchiverSilent
         expr: max by (job, namespace, archive) (kvorum_archive_contact_age_seconds{job=~".*kvorum.*"}) > 60
         for: 2m

@@ -111,6 +111,7 @@ export function nodeValues(node: AssembledNode, memoryBytes: number): MetricValu
       keyspaces.flatMap(({ name, max_bytes: max }) => (max === undefined ? [] : [[name, max]])),
     ),
     kvorum_closed: Number(services.standby.gauges.isClosed),
+    ...scrubValues(placement.scrubs),
     ...archiveValues(placement.archives),
     kvorum_standby: Number(services.standby.gauges.isStandby),
     kvorum_standby_loading: Number(services.standby.gauges.isLoading),
@@ -150,6 +151,15 @@ function storageValues({ disk, engine }: AssembledNode, memoryBytes: number): Me
     kvorum_storage_pending_compaction_bytes: pressure.pendingBytes,
     kvorum_storage_level0_files: pressure.level0Files,
     kvorum_storage_backlog_bytes: pressure.backlogBytes,
+  };
+}
+
+function scrubValues(summary: ApiType<"ScrubSummary"> | undefined): MetricValues {
+  return {
+    kvorum_scrub_oldest_age_seconds: (summary?.oldest_age_ms ?? 0) / 1000,
+    kvorum_scrub_unchecked_shards: summary?.unchecked ?? 0,
+    kvorum_scrub_overdue_shards: summary?.overdue ?? 0,
+    kvorum_scrub_mismatched_shards: summary?.mismatch ?? 0,
   };
 }
 

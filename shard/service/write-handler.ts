@@ -140,7 +140,7 @@ export class WriteHandler {
       this.#reject(write, {
         kind: "too_busy",
         rejectedBy: "compaction_debt",
-        detail: "the disk of a replica cannot keep up with the writes",
+        detail: "a replica cannot keep up with the writes",
       });
     const start = (): void => {
       if (endWait()) this.#admit(write);

@@ -62,6 +62,9 @@ export interface PlacementView {
   readonly keyspaces: readonly KeyspaceDescriptor[];
   /** The placement group. */
   readonly own: ShardDescriptor;
+  readonly scrubRun?:
+    | { readonly state: string; readonly checked: number; readonly total: number }
+    | undefined;
   /** The ids of the keyspaces whose tier is `cold` or `auto`. */
   readonly coldKeyspaces: readonly number[];
   /** The reasons of the latest decisions about each shard. */

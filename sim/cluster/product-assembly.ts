@@ -114,6 +114,7 @@ function viewOf(model: AssembledNode["placement"]["model"]): PlacementView | und
     nodes: [...nodes.values()].map(({ name, membership }) => ({ name, membership })),
     keyspaces: [...keyspaces.values()],
     own,
+    scrubRun: model.state.scrubRun,
     coldKeyspaces: [...keyspaces.values()].filter(({ tier }) => tier !== undefined).map(({ id }) => id),
     get decisions() {
       return [...decisions.values()].flat().map(({ reason }) => reason);

@@ -12,7 +12,7 @@ export interface SimLoggerOptions {
   readonly onBug: (violation: Violation) => void;
 }
 
-/** Adds log messages to the timeline, and reports a logged unexpected exception as a bug. */
+/** Adds log messages to the timeline, and reports a logged unexpected exception or mismatch as a bug. */
 export class SimLogger implements Logger {
   readonly #options: SimLoggerOptions;
 
@@ -44,6 +44,7 @@ export class SimLogger implements Logger {
     const why = err instanceof Error ? `: ${err.message}` : "";
     const details = Object.keys(rest).length === 0 ? "" : ` ${JSON.stringify(rest)}`;
     trace.note(nowMs(), `${name} logs: ${message}${why}${details}`);
+    if ("comparison" in rest) onBug(new Violation("scrubs find no mismatch (R106)", details));
     if (!(err instanceof Error) || isOperationalError(err)) return;
     onBug(err instanceof Violation ? err : unexpectedException(err, `${name}: ${message}: `));
   }

@@ -20,6 +20,7 @@ import { mergeMutants } from "./merge-mutants.ts";
 import type { Mutant } from "./mutant.ts";
 import { pastMutants } from "./past-mutants.ts";
 import { reshapeMutants } from "./reshape-mutants.ts";
+import { scrubMutants } from "./scrub-mutants.ts";
 import { serviceMutants } from "./service-mutants.ts";
 import { sessionMutants } from "./session-mutants.ts";
 import { snapshotMutants } from "./snapshot-mutants.ts";
@@ -36,6 +37,7 @@ export const mutants: readonly Mutant[] = [
   ...fetchMutants,
   ...coreMutants,
   ...stateMutants,
+  ...scrubMutants,
   ...reshapeMutants,
   ...mergeMutants,
   ...txnMutants,

@@ -120,6 +120,7 @@ async function upgrade(cluster: Cluster, checkout: string, partition: Partition)
         await until(`${name} work on ${url}`, () => use(new Kvorum({ url, retry: false })).then(() => true));
     say(`${Object.keys(features).join(", ")} work`);
     increments ??= startIncrements();
+    gating.push(...(await scrubProblems(cluster, urls)));
     const upgradedMs = performance.now();
     await until("the upgraded cluster serves the load", () => load.succeeded(upgradedMs) > 500);
     await loads.untilAdvanced();
@@ -138,6 +139,13 @@ async function upgrade(cluster: Cluster, checkout: string, partition: Partition)
   if (violations.length === 0)
     say(`${load.results.length} calls, ${recorder.acknowledged} writes acknowledged, 0 lost, linearizable`);
   return violations;
+}
+
+/** Rows that two builds have written side by side must raise no alarm (R106). */
+async function scrubProblems({ folder }: Cluster, [url = ""]: readonly string[]): Promise<string[]> {
+  const { code, out, err } = await kvorum(["scrub", "--url", url], folder);
+  say(out.trim());
+  return code === 0 ? [] : [`the scrub failed: ${err}`];
 }
 
 const featuresSince = 5;

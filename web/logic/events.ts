@@ -30,7 +30,7 @@ export function groupEvents(events: readonly ClusterEvent[]): EventGroup[] {
 }
 
 export function toneOfEvent({ kind }: ClusterEvent): Tone {
-  if (/_(down|failed|damaged)$/.test(kind)) return "critical";
+  if (/_(down|failed|damaged|mismatch)$/.test(kind)) return "critical";
   if (/_(suspect|cancelled|outdated)$/.test(kind)) return "warning";
   return /_(up|done)$/.test(kind) ? "good" : "neutral";
 }

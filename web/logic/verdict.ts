@@ -45,7 +45,11 @@ export function verdictOf(
   const { user, internal, outage } = conditionsOf(status.cluster);
   const members = status.nodes.filter(({ membership }) => membership !== "decommissioned");
   const lost = lostNodes(status);
-  const problems = [...replicaProblems(status, lost, withoutNats), ...nodeProblems(members)];
+  const problems = [
+    ...mismatchProblems(status),
+    ...replicaProblems(status, lost, withoutNats),
+    ...nodeProblems(members),
+  ];
   const [first, ...others] = problems.sort((a, b) => Number(b.isCritical) - Number(a.isCritical));
   if (first !== undefined) {
     const margin =
@@ -120,6 +124,12 @@ function natsRemedy(who: string): string {
 function byCause(lost: readonly string[], withoutNats: readonly string[]) {
   const isCutOff = (name: string): boolean => withoutNats.includes(name);
   return { silent: lost.filter((name) => !isCutOff(name)), cutOff: lost.filter(isCutOff) };
+}
+
+function mismatchProblems({ cluster: { scrub } }: Status): Problem[] {
+  if (scrub === undefined || scrub.mismatch === 0) return [];
+  const what = `The replicas of ${plural(scrub.mismatch, "shard")} differ.`;
+  return [{ isCritical: false, what, advice: "Nothing is repaired automatically: see kvorum scrub show." }];
 }
 
 function replicaProblems(

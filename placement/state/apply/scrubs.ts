@@ -2,7 +2,7 @@
  * Keeps the records of scrubs. No repair or other decision depends on them (R106).
  * @module
  */
-import { type GroupId, scrubSince } from "#proto";
+import { type GroupId, placementGroup, scrubSince } from "#proto";
 import type { Command, CommandOf } from "../commands.ts";
 import type { Comparison } from "../records.ts";
 import {
@@ -52,7 +52,8 @@ function recordCheck(tables: Tables, c: CommandOf<"scrub.record">, atMicros: num
   if (kinds.length === 0) return done(Number(isFull));
   recordMismatch(tables, comparison);
   const reason = `the replicas of shard ${group} differ in their ${kinds.join(", ")} at index ${comparison.index}`;
-  return done(Number(isFull), { atMicros, kind: "scrub_mismatch", reason, shard: group });
+  const about = group === placementGroup ? {} : { shard: group };
+  return done(Number(isFull), { atMicros, kind: "scrub_mismatch", reason, ...about });
 }
 
 function recordMismatch(tables: Tables, mismatch: Comparison): void {

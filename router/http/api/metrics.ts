@@ -508,6 +508,19 @@ export const nodeMetrics = {
     labels: ["keyspace"],
   },
   kvorum_closed: { type: "gauge", help: "1 while the cluster is closed to clients, otherwise 0." },
+  kvorum_scrub_oldest_age_seconds: {
+    type: "gauge",
+    help: "The longest time that a shard has had no full check of its replicas. The metrics of scrubs are 0 except on placement's leader.",
+  },
+  kvorum_scrub_unchecked_shards: { type: "gauge", help: "Shards with a voter that no full check has read." },
+  kvorum_scrub_overdue_shards: {
+    type: "gauge",
+    help: "Shards without a full check for twice scrub_interval_ms.",
+  },
+  kvorum_scrub_mismatched_shards: {
+    type: "gauge",
+    help: "Shards whose replicas differed, and have passed no full check since.",
+  },
   kvorum_archive_ok: {
     type: "gauge",
     help: "1 if an archiver reports, and has checked that a recent state can be restored. Only placement's leader exports the metrics of archives.",

@@ -5,6 +5,7 @@ import { archiveProblems } from "../../logic/archives.ts";
 import { conditionsOf, unhealthyOf } from "../../logic/conditions.ts";
 import { eventsKept, groupEvents } from "../../logic/events.ts";
 import { count, duration, names, time } from "../../logic/format.ts";
+import { scrubProblems, scrubText } from "../../logic/scrub.ts";
 import { lostNodes, type Verdict, verdictOf } from "../../logic/verdict.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { useActivity, useWithoutNats } from "../../state/use-activity.ts";
@@ -50,11 +51,13 @@ function Overview({
         <VerdictText verdict={verdict} noticedMs={noticedMs} />
         {current !== undefined && <Counts status={current} />}
       </section>
-      {archiveProblems(current?.cluster.archives).map((text) => (
-        <Notice key={text} tone="warning">
-          {text}
-        </Notice>
-      ))}
+      {[...archiveProblems(current?.cluster.archives), ...scrubProblems(current?.cluster.scrub)].map(
+        (text) => (
+          <Notice key={text} tone="warning">
+            {text}
+          </Notice>
+        ),
+      )}
       {views !== undefined && <ViewTable views={views} />}
       {current !== undefined && <RunningJobs running={current.running} />}
       <Charts specs={requestSpecs} activity={activity} />
@@ -111,6 +114,7 @@ function Counts({ status: { cluster, nodes } }: { readonly status: Status }) {
       items={[
         ["Nodes up", `${up} / ${members.length}`],
         ["Healthy shards", `${count(user.total - unhealthyOf(user))} / ${count(user.total)}`],
+        ...(cluster.scrub === undefined ? [] : [["Scrub", scrubText(cluster.scrub)] as const]),
         ["Placement leader", cluster.placement.leader],
       ]}
     />

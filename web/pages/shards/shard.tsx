@@ -3,6 +3,7 @@ import type { Keyspace, Shard, Why } from "../../api/types.ts";
 import { bytes, capital, count, names, rate, time, words } from "../../logic/format.ts";
 import { rangeText } from "../../logic/keys.ts";
 import { hrefOf } from "../../logic/route.ts";
+import { shardScrubText } from "../../logic/scrub.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { pauseMsFor } from "../../state/use-cluster.ts";
 import { usePoll } from "../../state/use-poll.ts";
@@ -110,6 +111,7 @@ function Facts({ shard, keyspace }: { readonly shard: Shard; readonly keyspace: 
           ["Keys", count(shard.keys)],
           ["Reads/s", rate(shard.reads_per_s)],
           ["Writes/s", rate(shard.writes_per_s)],
+          ["Scrubbed", shardScrubText(shard)],
         ]}
       />
     </section>
