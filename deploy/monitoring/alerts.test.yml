@@ -179,6 +179,34 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: kvorum_scrub_mismatched_shards{job="kvorum", instance="a"}
+        values: 0 1x80
+    alert_rule_test:
+      - { alertname: KvorumReplicasDiffer, eval_time: 0m }
+      - alertname: KvorumReplicasDiffer
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum }
+            exp_annotations:
+              summary: A scrub has found replicas of a shard that differ.
+              runbook: docs/guides/monitoring.md#kvorumreplicasdiffer
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_scrub_overdue_shards{job="kvorum", instance="a"}
+        values: 0 1x80
+    alert_rule_test:
+      - { alertname: KvorumScrubOverdue, eval_time: 30m }
+      - alertname: KvorumScrubOverdue
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum }
+            exp_annotations:
+              summary: Some shards have had no full check for twice the scrub interval.
+              runbook: docs/guides/monitoring.md#kvorumscruboverdue
+
+  - interval: 1m
+    input_series:
       - series: kvorum_token_table_age_seconds{job="kvorum", instance="a"}
         values: 1x10 61+60x10
     alert_rule_test:
@@ -302,6 +330,34 @@ tests:
             exp_annotations:
               summary: Over 1 % of the key requests to a take more than 500 ms.
               runbook: docs/guides/monitoring.md#kvorumslowrequests
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_connections_rejected_total{job="kvorum", instance="a"}
+        values: 5x20 6x5
+    alert_rule_test:
+      - { alertname: KvorumConnectionsRejected, eval_time: 15m }
+      - alertname: KvorumConnectionsRejected
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a }
+            exp_annotations:
+              summary: a has too many connections, and rejects new ones.
+              runbook: docs/guides/monitoring.md#kvorumconnectionsrejected
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_process_exceptions_total{job="kvorum", instance="a", layer="rpc"}
+        values: 5x20 6x5
+    alert_rule_test:
+      - { alertname: KvorumUnexpectedExceptions, eval_time: 15m }
+      - alertname: KvorumUnexpectedExceptions
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a, layer: rpc }
+            exp_annotations:
+              summary: a has caught an unexpected exception in its rpc layer.
+              runbook: docs/guides/monitoring.md#kvorumunexpectedexceptions
 
   - interval: 1m
     input_series:
@@ -452,20 +508,6 @@ tests:
 
   - interval: 1m
     input_series:
-      - series: kvorum_connections_rejected_total{job="kvorum", instance="a"}
-        values: 5x20 6x5
-    alert_rule_test:
-      - { alertname: KvorumConnectionsRejected, eval_time: 15m }
-      - alertname: KvorumConnectionsRejected
-        eval_time: 25m
-        exp_alerts:
-          - exp_labels: { severity: warning, job: kvorum, instance: a }
-            exp_annotations:
-              summary: a has too many connections, and rejects new ones.
-              runbook: docs/guides/monitoring.md#kvorumconnectionsrejected
-
-  - interval: 1m
-    input_series:
       # 30 days and an hour after the test's start.
       - series: kvorum_certificate_expiry_timestamp_seconds{job="kvorum", instance="a", file="tls_cert"}
         values: 2595600x90
@@ -598,31 +640,3 @@ tests:
             exp_annotations:
               summary: The standby does not know where its archive ends.
               runbook: docs/guides/monitoring.md#kvorumreplayersilent
-
-  - interval: 1m
-    input_series:
-      - series: kvorum_scrub_mismatched_shards{job="kvorum", instance="a"}
-        values: 0 1x80
-    alert_rule_test:
-      - { alertname: KvorumReplicasDiffer, eval_time: 0m }
-      - alertname: KvorumReplicasDiffer
-        eval_time: 5m
-        exp_alerts:
-          - exp_labels: { severity: critical, job: kvorum }
-            exp_annotations:
-              summary: A scrub has found replicas of a shard that differ.
-              runbook: docs/guides/monitoring.md#kvorumreplicasdiffer
-
-  - interval: 1m
-    input_series:
-      - series: kvorum_scrub_overdue_shards{job="kvorum", instance="a"}
-        values: 0 1x80
-    alert_rule_test:
-      - { alertname: KvorumScrubOverdue, eval_time: 30m }
-      - alertname: KvorumScrubOverdue
-        eval_time: 70m
-        exp_alerts:
-          - exp_labels: { severity: warning, job: kvorum }
-            exp_annotations:
-              summary: Some shards have had no full check for twice the scrub interval.
-              runbook: docs/guides/monitoring.md#kvorumscruboverdue

@@ -88,6 +88,20 @@ groups:
         annotations:
           summary: "Some replicas have been outside their tier for six hours."
           runbook: docs/guides/monitoring.md#kvorumreplicasinwrongtier
+      - alert: KvorumReplicasDiffer
+        expr: max by (job, namespace) (kvorum_scrub_mismatched_shards{job=~".*kvorum.*"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: A scrub has found replicas of a shard that differ.
+          runbook: docs/guides/monitoring.md#kvorumreplicasdiffer
+      - alert: KvorumScrubOverdue
+        expr: max by (job, namespace) (kvorum_scrub_overdue_shards{job=~".*kvorum.*"}) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: Some shards have had no full check for twice the scrub interval.
+          runbook: docs/guides/monitoring.md#kvorumscruboverdue
       - alert: KvorumTokensStale
         expr: kvorum_token_table_age_seconds{job=~".*kvorum.*"} > 60
         for: 2m
@@ -154,6 +168,18 @@ groups:
         annotations:
           summary: "Over 1 % of the key requests to {{ $labels.instance }} take more than 500 ms."
           runbook: docs/guides/monitoring.md#kvorumslowrequests
+      - alert: KvorumConnectionsRejected
+        expr: increase(kvorum_connections_rejected_total{job=~".*kvorum.*"}[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has too many connections, and rejects new ones."
+          runbook: docs/guides/monitoring.md#kvorumconnectionsrejected
+      - alert: KvorumUnexpectedExceptions
+        expr: increase(kvorum_process_exceptions_total{job=~".*kvorum.*"}[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has caught an unexpected exception in its {{ $labels.layer }} layer."
+          runbook: docs/guides/monitoring.md#kvorumunexpectedexceptions
   - name: kvorum-storage
     rules:
       - alert: KvorumDiskFull
@@ -225,12 +251,6 @@ groups:
           runbook: docs/guides/monitoring.md#kvorumindexesoutgrowmemory
   - name: kvorum-certificates
     rules:
-      - alert: KvorumConnectionsRejected
-        expr: increase(kvorum_connections_rejected_total{job=~".*kvorum.*"}[10m]) > 0
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.instance }} has too many connections, and rejects new ones."
-          runbook: docs/guides/monitoring.md#kvorumconnectionsrejected
       - alert: KvorumCertificateExpiring
         expr: kvorum_certificate_expiry_timestamp_seconds{job=~".*kvorum.*"} - time() < 30 * 86400
         for: 10m
@@ -256,20 +276,6 @@ groups:
         annotations:
           summary: "The continuous backup cannot be scraped."
           runbook: docs/guides/monitoring.md#kvorumbackupmissing
-      - alert: KvorumReplicasDiffer
-        expr: max by (job, namespace) (kvorum_scrub_mismatched_shards{job=~".*kvorum.*"}) > 0
-        for: 1m
-        labels: { severity: critical }
-        annotations:
-          summary: A scrub has found replicas of a shard that differ.
-          runbook: docs/guides/monitoring.md#kvorumreplicasdiffer
-      - alert: KvorumScrubOverdue
-        expr: max by (job, namespace) (kvorum_scrub_overdue_shards{job=~".*kvorum.*"}) > 0
-        for: 1h
-        labels: { severity: warning }
-        annotations:
-          summary: Some shards have had no full check for twice the scrub interval.
-          runbook: docs/guides/monitoring.md#kvorumscruboverdue
       - alert: KvorumArchiverSilent
         expr: max by (job, namespace, archive) (kvorum_archive_contact_age_seconds{job=~".*kvorum.*"}) > 60
         for: 2m
