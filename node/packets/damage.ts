@@ -68,7 +68,7 @@ function damageStart(data: Uint8Array, random: Random): Uint8Array {
 }
 
 /** Truncates or extends the bytes, or changes a few. */
-function damageBytes(bytes: Uint8Array, random: Random): Uint8Array {
+export function damageBytes(bytes: Uint8Array, random: Random): Uint8Array {
   if (random.chance(0.2)) return bytes.subarray(0, random.below(bytes.length + 1));
   const longer = random.chance(0.2) ? random.below(200) : 0;
   const damaged = Buffer.concat([bytes, Buffer.alloc(longer, random.below(256))]);

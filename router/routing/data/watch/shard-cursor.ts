@@ -247,7 +247,8 @@ export class ShardCursor implements CursorPosition, Subscriber {
   }
 
   #undelivered(changes: readonly Change[], log: GroupId): readonly Change[] {
-    const after = Math.max(this.#upTo, this.#skipped);
+    // The feed's position counts too, because a faulty replica may send a change from before it (R40).
+    const after = Math.max(this.upTo, this.#skipped);
     const { start, end } = this.range;
     return changes.filter(
       (change) =>
