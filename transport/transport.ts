@@ -34,8 +34,8 @@ export type TransportEvent =
  * identifies both ends. The transport applies flow control, and fragments messages that exceed the network's
  * packet limit.
  *
- * NATS may lose messages, but never duplicates them or reorders them within a connection. The simulated
- * network may do all three.
+ * NATS may lose messages, but never duplicates them or reorders them within a connection. A change of the
+ * server may reorder them (R109), and the simulated network may do all three.
  */
 export interface Transport {
   readonly self: Address;

@@ -99,3 +99,23 @@ it("holds no election while a node reconnects to NATS or stalls, idle or under l
   cluster.run(1_500);
   expect(terms()).toEqual(before);
 });
+
+it("serves writes on every node while a broken NATS route makes two of them appear absent (R21)", {
+  tags: ["slow"],
+}, () => {
+  const cluster = new TestCluster();
+  const bootstrap = { partition: "hash", shards: 3, replicas: 3 } as const;
+  for (const name of ["n1", "n2", "n3"])
+    cluster.start(name, { wire: cluster.network.wire(name, name), ...(name === "n1" && { bootstrap }) });
+  cluster.until("the cluster is healthy", () => cluster.nodes.size === 3 && cluster.isHealthy);
+  cluster.run(2_000);
+  const events: string[] = [];
+  cluster.node("n2").mesh.onEvent(({ kind }) => events.push(kind));
+  cluster.network.cutRoutes("n1", ["n2"]);
+  cluster.run(500);
+  for (const node of cluster.nodes.values())
+    for (const key of "abcdefgh") expect(cluster.put(key, key, node)).toMatchObject({ kind: "put" });
+  cluster.network.heal();
+  cluster.run(500);
+  expect(events).toEqual(["peer_absent", "peer_up"]);
+});

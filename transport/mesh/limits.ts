@@ -10,7 +10,7 @@ export interface TransportLimits {
   readonly minWindowBytes: number;
   /**
    * The server's `max_pending`: it disconnects a slow consumer beyond this backlog. Defaults to the server's
-   * default, 64 MiB.
+   * default, 64 MiB. It applies only to clients, not to the routes between servers.
    */
   readonly natsMaxPendingBytes: number;
 }

@@ -31,6 +31,13 @@ describe("a node's options", () => {
     expect(node({}).bootstrap).toBeUndefined();
   });
 
+  it("--nats-prefer takes labels and the URLs of --nats", () => {
+    const preferences = ["nats://127.0.0.1:4222", "zone=a"];
+    expect(node({ "nats-prefer": preferences.join() }).natsPreferences).toEqual(preferences);
+    expect(() => node({ "nats-prefer": "nats://127.0.0.1:4223" })).toThrow("not one of the URLs of --nats");
+    expect(() => node({ "nats-prefer": "a.example" })).toThrow("expected URLs");
+  });
+
   it("an advertised name is accepted in the Host header, and has no port", () => {
     expect(node({ advertise: "a.example", host: "b" }).hosts).toEqual(["b", "a.example"]);
     expect(() => node({ advertise: "a.example:7401" })).toThrow("without a port");
