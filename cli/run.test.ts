@@ -231,7 +231,7 @@ describe("lists", () => {
     const lines = (await kvorum(["shards"])).out.split("\n");
     expect(lines[0]).toMatch(/^ID {2}KEYSPACE/);
     expect(lines[1]).toMatch(/^ 1 .* n1,n2\(learner\) .* 2\.0 KiB/);
-    expect(lines[2]).toMatch(/^12 .* leaderless$/);
+    expect(lines[2]).toMatch(/^12 .* leaderless +-$/);
   });
 
   it("are NDJSON with --json", async () => {

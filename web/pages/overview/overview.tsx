@@ -114,7 +114,7 @@ function Counts({ status: { cluster, nodes } }: { readonly status: Status }) {
       items={[
         ["Nodes up", `${up} / ${members.length}`],
         ["Healthy shards", `${count(user.total - unhealthyOf(user))} / ${count(user.total)}`],
-        ...(cluster.scrub === undefined ? [] : [["Scrub", scrubText(cluster.scrub)] as const]),
+        ...(cluster.scrub === undefined ? [] : [["Scrubbed", scrubText(cluster.scrub)] as const]),
         ["Placement leader", cluster.placement.leader],
       ]}
     />
