@@ -10,7 +10,9 @@ export {
   joinAsRouter,
   probeCluster,
   probeClusterIds,
+  type ReleaseOutcome,
   type RouterWelcome,
+  requestRelease,
   requestToJoin,
 } from "./agent/join.ts";
 export type { PlacementDependencies } from "./dependencies.ts";

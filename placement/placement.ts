@@ -130,6 +130,7 @@ export class Placement {
         this.#leader.onJoin(from, request, reply);
         return true;
       },
+      onDamage: (notice, reply) => this.#leader?.onDamage(notice, reply),
       routes: () => this.#leader?.table ?? routes.table(),
       settings: () => ({ version: this.#agent.settingsVersion, values: this.#agent.settings }),
       clusterVersion: () => this.clusterVersion,

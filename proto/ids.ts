@@ -25,6 +25,14 @@ export function nodeOf(address: Address): NodeId | undefined {
   return /^[1-9]\d{0,14}$/.test(address) ? Number(address) : undefined;
 }
 
+/** The node ids from this one on belong to no node. */
+export const firstVacancy: NodeId = 1_000_000;
+
+/** A voter with such a node id is a *vacancy*: it keeps its group's size odd until it is repaired (R105). */
+export function isVacancy(node: NodeId): boolean {
+  return node >= firstVacancy;
+}
+
 /** Whether `text` is a valid cluster, node or keyspace name. */
 export function isName(text: string): boolean {
   return /^[a-z0-9][a-z0-9_-]{0,62}$/.test(text);

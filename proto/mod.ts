@@ -42,8 +42,10 @@ export {
   type BootId,
   type ClusterId,
   coreLabel,
+  firstVacancy,
   type GroupId,
   isName,
+  isVacancy,
   keyspaceListTrustMs,
   type NodeId,
   nodeOf,
@@ -374,6 +376,8 @@ export {
   type FoundingTerms,
 } from "./placement/founding.ts";
 export {
+  type DamageNotice,
+  damageReasonLengthMax,
   decodeJoinReply,
   decodeJoinRequest,
   decodeRegisterReply,

@@ -8,6 +8,7 @@ import type { DiskSpace } from "./engine.ts";
  * - `write_failed`: this write or its sync failed; the engine accepts no more writes (R8).
  * - `stopped`: an earlier write failed, so this one was rejected (R8).
  * - `read_failed`: the disk returned an error or corrupt data.
+ * - `damaged`: the directory has a record of damage, and is not opened (R104).
  * - `closed`: used after `close`, or after a simulated crash.
  */
 export type StorageErrorCode =
@@ -18,6 +19,7 @@ export type StorageErrorCode =
   | "write_failed"
   | "stopped"
   | "read_failed"
+  | "damaged"
   | "closed";
 
 /** An operational error of an engine. Match on `code`, never on the message. */
@@ -34,6 +36,20 @@ export class StorageError extends Error {
   static is(error: unknown, code?: StorageErrorCode): error is StorageError {
     return error instanceof StorageError && (code === undefined || error.code === code);
   }
+}
+
+/**
+ * RocksDB's report of a failed checksum, or of a malformed or missing file, if `error` or one of its causes
+ * has one (R104). The library sets a code on only some of these errors, so the status text identifies them.
+ */
+export function damageOf(error: unknown): string | undefined {
+  if (!(error instanceof Error)) return undefined;
+  return damageOf(error.cause) ?? /(?:^|: )(Corruption: .*)/.exec(error.message)?.[1];
+}
+
+/** Whether a store has failed because it is damaged. It has then notified its owner too. */
+export function isDamage(error: unknown): boolean {
+  return StorageError.is(error) && (error.code === "damaged" || damageOf(error) !== undefined);
 }
 
 /** Builds a `truncated_recovery` error. The remedy is the same wherever the loss is detected. */

@@ -4,11 +4,13 @@
  * @module
  */
 
-export { checkFormat, openDataDirectory } from "./assembly/data-directory.ts";
+export { checkFormat, openDataDirectory, resetDataDirectory } from "./assembly/data-directory.ts";
 export { openStack, type StackParts } from "./assembly/stack.ts";
 export { CachedEngine } from "./cache/cached-engine.ts";
 export { Ballast, createBallast, releaseBallast } from "./disk/ballast.ts";
+export { readDamage } from "./disk/damage-record.ts";
 export { measureDataDirectory } from "./disk/disk-usage.ts";
+export { replaceFile } from "./disk/file-system.ts";
 export { raiseMarginLimit } from "./disk/margin-limit.ts";
 export { openFilesLimit, storeFilesMax } from "./disk/open-files.ts";
 export {
@@ -30,7 +32,7 @@ export {
   type WritePressure,
 } from "./engine.ts";
 export { EngineWrapper } from "./engine-wrapper.ts";
-export { StorageError } from "./errors.ts";
+export { isDamage, StorageError } from "./errors.ts";
 export { FetchingEngine } from "./fetch/fetching-engine.ts";
 export {
   type Fetch,

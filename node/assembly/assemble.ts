@@ -1,7 +1,7 @@
 import { buildTooOldError, isName } from "#proto";
 import { defaultTiming } from "#raft/host";
 import type { Cancel } from "#runtime";
-import { type Member, readIdentity } from "../identity/identity.ts";
+import { type Member, readIdentity, whyNotOwner } from "../identity/identity.ts";
 import { leftBehindText } from "../identity/other-clusters.ts";
 import { NodeLineageCheck } from "../lineage/check.ts";
 import { readOutdatedBy } from "../lineage/rejections.ts";
@@ -23,18 +23,8 @@ export function assembleNode(options: AssembleOptions, done: (result: AssembleRe
   if (!isName(options.name)) return rejectNow(done, `invalid node name: ${options.name}`);
   if (!isName(options.cluster)) return rejectNow(done, `invalid cluster name: ${options.cluster}`);
   const identity = readIdentity(options.engine);
-  if (identity !== undefined && identity.cluster !== options.cluster) {
-    return rejectNow(
-      done,
-      `this is the data directory of cluster ${identity.cluster}, not ${options.cluster}`,
-    );
-  }
-  if (identity !== undefined && identity.name !== options.name) {
-    return rejectNow(done, `this is the data directory of node ${identity.name}, not ${options.name}`);
-  }
-  const { nodeId } = options;
-  if (nodeId !== undefined && identity?.kind === "member" && identity.nodeId !== nodeId)
-    return rejectNow(done, `this is the data directory of node ${identity.nodeId}, not ${nodeId}`);
+  const mismatch = identity && whyNotOwner(identity, options);
+  if (mismatch !== undefined) return rejectNow(done, mismatch);
   const tooOld = buildTooOldError(
     supportedVersionOf(options),
     identity?.kind === "member" ? identity.clusterVersion : 1,

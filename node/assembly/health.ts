@@ -8,7 +8,11 @@ import type { AssembledNode } from "./node.ts";
  */
 export function healthValues(node: AssembledNode): MetricValues {
   const { model } = node.placement;
-  const own = { kvorum_node_ready: node.ready() ? 1 : 0 };
+  const own = {
+    kvorum_node_ready: node.ready() ? 1 : 0,
+    kvorum_storage_damaged: node.isDamaged ? 1 : 0,
+    kvorum_storage_resets_total: node.resets,
+  };
   if (model === undefined)
     return { ...own, kvorum_cluster_nodes: {}, kvorum_cluster_shards: {}, kvorum_cluster_can_lose_nodes: {} };
   const { nodes, shards, can_lose: canLose } = clusterView(model);

@@ -30,8 +30,10 @@ import { defaultLimits, defaultTiming, Host, type HostLimits, type HostTiming } 
 import { DemandLedger, ReservationQueue, RouteCache, Router, Services } from "#router/routing";
 import type { Cancel } from "#runtime";
 import { allVersionBytes, initialRows, ShardService, type ShardSettings, snapshotSettingsOf } from "#shard";
+import { StorageError } from "#storage";
 import { JoinExchange, Mesh, Rpc, windowsFor } from "#transport";
 import { PermanentError } from "../config/permanent-error.ts";
+import { awaitRelease, damagedText } from "../damage/release.ts";
 import { clusterIdOf } from "../founding/charter.ts";
 import { type BootstrapSpec, type Member, writeIdentity } from "../identity/identity.ts";
 import { OtherClusters } from "../identity/other-clusters.ts";
@@ -90,6 +92,9 @@ export class AssembledNode {
   /** The node is shutting down and must not become a leader again. */
   #stopping = false;
   #stopped = false;
+  /** Set once the store is known to be damaged: what its replacement waits for. */
+  #damage: string | undefined;
+  #cancelRelease: Cancel = () => {};
 
   constructor(
     options: AssembleOptions,
@@ -239,7 +244,9 @@ export class AssembledNode {
             group === placementGroup ? this.placement.createStateMachine() : this.shards.make(group, replica);
           return machine === undefined ? undefined : (overrides?.wrapMachine?.(machine, group) ?? machine);
         },
-        expects: (group, replica, sender) => isExpectedReplica(this, group, replica, sender),
+        expects: (group, replica, sender) =>
+          replica >= (this.#identity.resets?.replicaIdMin ?? 0) &&
+          isExpectedReplica(this, group, replica, sender),
       },
       onFatal: (error) => this.#fatal(error),
       onLeadershipChange: (view) => this.#leadershipChanged(view),
@@ -464,6 +471,7 @@ export class AssembledNode {
   /** Why the node is not ready; empty if it is. */
   notReadyReasons(): readonly string[] {
     if (this.#stopped || this.#readiness === undefined) return ["the node has stopped"];
+    if (this.#damage !== undefined) return [this.#damage];
     if (this.#stopping) return ["the node is stopping"];
     const reasons = this.#readiness.reasons();
     return reasons.length > 0 ? reasons : this.services.tokens.notReadyReasons();
@@ -479,9 +487,46 @@ export class AssembledNode {
     return this.placement.settings;
   }
 
+  get isDamaged(): boolean {
+    return this.#damage !== undefined;
+  }
+
+  /** How often the node has replaced a damaged store. */
+  get resets(): number {
+    return this.#identity.resets?.count ?? 0;
+  }
+
+  /**
+   * Stops all replicas, because the store is damaged (R104). The router continues with the other nodes. After
+   * placement has decided about the store, `onFatal` receives `damaged`, and the caller must stop the node.
+   */
+  withdraw(reason: string): void {
+    if (this.#stopped || this.isDamaged) return;
+    const { clock, onFatal } = this.#options;
+    this.#damage = damagedText();
+    this.#lineage.keepInMemory();
+    const onWaiting = (why: string): void => {
+      this.#damage = why;
+    };
+    // The read that has found the damage is still on the stack.
+    clock.soon(() => {
+      if (this.#stopped) return;
+      const groups = this.host.groups();
+      this.#endReplicas(() => {
+        this.host.kill();
+        for (const group of groups) this.shards.machineOf(group)?.closed();
+      });
+      this.engine.fetches.cancelAll();
+      this.mesh.heartbeat([], () => undefined);
+      const parts = { ...this.#options, identity: this.#identity, reason, onWaiting };
+      this.#cancelRelease = awaitRelease(parts, () => onFatal(new StorageError("damaged", reason)));
+    });
+  }
+
   /** Transfers leadership. Calls `done` when none is left that can be transferred, or after four seconds. */
   handOver(done: () => void): void {
     const { clock } = this.#options;
+    if (this.isDamaged) return done();
     const untilMs = clock.nowMs() + handOverMs;
     this.#stopping = true;
     this.placement.announceStop();
@@ -523,25 +568,31 @@ export class AssembledNode {
   #end(endHost: () => void): void {
     if (this.#stopped) return;
     this.#stopped = true;
+    this.#cancelRelease();
+    this.routes.close();
+    this.services.close();
+    this.router.close();
+    this.#reservations.close();
+    this.#endReplicas(endHost);
+    this.rpc.close();
+    void this.mesh.close();
+  }
+
+  /** Stops all that uses the store, or that speaks for the cluster. It may run twice. */
+  #endReplicas(endHost: () => void): void {
     this.#cancelSearch();
     this.#cancelUndrain();
     this.#readiness?.stop();
     this.#others.stop();
     this.disk.stop();
     this.placement.stop();
-    this.routes.close();
-    this.services.close();
-    this.router.close();
-    this.#reservations.close();
     endHost();
     this.shards.close();
-    this.rpc.close();
     this.#joins.close();
-    void this.mesh.close();
   }
 
   #fatal(error: Error): void {
-    if (this.#stopped) return;
+    if (this.#stopped || (this.isDamaged && StorageError.is(error))) return;
     this.kill();
     this.#options.onFatal(error);
   }

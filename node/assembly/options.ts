@@ -38,7 +38,7 @@ export interface AssembleOptions {
   readonly version: string;
   /** Overrides the cluster version that this build supports, so a test can simulate another one (R11). */
   readonly supports?: number;
-  /** Called once after a fatal error (R8, R11, R30), when the node has already stopped. */
+  /** Called once after a fatal error (R8, R11, R30), when the node has stopped; or as `withdraw` says. */
   readonly onFatal: (error: Error) => void;
   /** For tests: replaces the Raft core or wraps the state machines. */
   readonly overrides?: {

@@ -8,6 +8,7 @@ import {
   FieldReader,
   metaTags,
   type NodeId,
+  type ReplicaId,
 } from "#proto";
 import type { Batch, Engine } from "#storage";
 
@@ -58,10 +59,27 @@ export type Identity =
        * again (R43).
        */
       readonly leftBehindBy?: ClusterId;
+      /**
+       * How often a damaged store was replaced. Replicas with lower ids may have voted from such a store, so
+       * the node never creates one (R105).
+       */
+      readonly resets?: { readonly count: number; readonly replicaIdMin: ReplicaId };
     };
 
 export type Joining = Extract<Identity, { kind: "joining" }>;
 export type Member = Extract<Identity, { kind: "member" }>;
+
+/** @returns why a node with these flags must not use the directory, or undefined if it may */
+export function whyNotOwner(
+  identity: Identity,
+  { cluster, name, nodeId }: { readonly cluster: string; readonly name: string; readonly nodeId?: NodeId },
+): string | undefined {
+  const prefix = "this is the data directory of";
+  if (identity.cluster !== cluster) return `${prefix} cluster ${identity.cluster}, not ${cluster}`;
+  if (identity.name !== name) return `${prefix} node ${identity.name}, not ${name}`;
+  if (nodeId === undefined || identity.kind !== "member" || identity.nodeId === nodeId) return undefined;
+  return `${prefix} node ${identity.nodeId}, not ${nodeId}`;
+}
 
 const identityKey = Uint8Array.of(metaTags.node);
 
@@ -84,7 +102,11 @@ function unwrap(row: Uint8Array | undefined): Uint8Array | undefined {
 /** @throws ProtocolError if the row cannot be decoded */
 export function readIdentity(engine: Engine): Identity | undefined {
   const value = unwrap(engine.get("meta", identityKey));
-  if (value === undefined) return undefined;
+  return value === undefined ? undefined : decodeIdentity(value);
+}
+
+/** @throws ProtocolError */
+export function decodeIdentity(value: Uint8Array): Identity {
   const f = FieldReader.of(value, "node identity");
   const kind = f.choice(["joining", "member"] as const);
   const base = { cluster: f.text(), name: f.text(), nonce: f.text() };
@@ -109,6 +131,7 @@ export function readIdentity(engine: Engine): Identity | undefined {
   const clusterVersion = f.optional((r) => r.integer(1)) ?? 1;
   const leftBehindBy = f.optional((r) => r.text());
   const charter = f.optional((r) => decodeCharter(r.bytes()));
+  const resets = f.optional((r) => ({ count: r.integer(1), replicaIdMin: r.integer(1) }));
   return {
     kind,
     ...base,
@@ -118,6 +141,7 @@ export function readIdentity(engine: Engine): Identity | undefined {
     ...(bootstrap === undefined ? {} : { bootstrap }),
     ...(leftBehindBy === undefined ? {} : { leftBehindBy }),
     ...(charter === undefined ? {} : { charter }),
+    ...(resets === undefined ? {} : { resets }),
   };
 }
 
@@ -129,6 +153,10 @@ export function writeIdentity(engine: Engine, identity: Identity, done: (error?:
 }
 
 export function putIdentity(batch: Batch, identity: Identity): void {
+  batch.put("meta", identityKey, encodeIdentity(identity));
+}
+
+export function encodeIdentity(identity: Identity): Uint8Array {
   const fields: unknown[] = [identity.kind, identity.cluster, identity.name, identity.nonce];
   if (identity.kind === "member") {
     const { bootstrap } = identity;
@@ -140,7 +168,9 @@ export function putIdentity(batch: Batch, identity: Identity): void {
   }
   const charter = identity.kind === "member" ? identity.charter : identity.pledge;
   if (charter !== undefined) fields.push(encodeCharter(charter));
-  batch.put("meta", identityKey, encode(fields));
+  else if (identity.kind === "member" && identity.resets !== undefined)
+    fields.push(null, identity.resets.count, identity.resets.replicaIdMin);
+  return encode(fields);
 }
 
 function specFields(spec: BootstrapSpec): readonly unknown[] {

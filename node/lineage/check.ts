@@ -113,6 +113,11 @@ export class NodeLineageCheck implements LineageCheck {
     return true;
   }
 
+  /** Continues without writes, which a damaged store may reject. */
+  keepInMemory(): void {
+    this.#witnesses.keepInMemory();
+  }
+
   /** Stores what is known about the peers, and closes. */
   stop(): void {
     if (this.#state !== "closed") this.#witnesses.store();

@@ -7,6 +7,9 @@ import type { RunPoint } from "./run-point.ts";
 /** A peer that missed more restarts than this can no longer prove anything about the directory. */
 export const runsMax = 64;
 
+/** More synced writes than one store makes: 10,000 a second for 13 years. */
+const sequencesPerStore = 2 ** 42;
+
 const synced = { sync: true } as const;
 
 interface Run {
@@ -63,17 +66,17 @@ export class DirectoryHistory {
     const runs = this.#runs;
     const index = runs.findIndex((run) => run.boot === boot);
     if (index >= 0) return sequence >= (runs[index + 1]?.firstSequence ?? this.#writtenSequence + 1);
-    const mayBeForgotten = runs.length === runsMax && sequence < (runs[0]?.firstSequence ?? 0);
-    return !mayBeForgotten;
+    // The runs of a replaced store, and those beyond `runsMax`, are forgotten.
+    const replacedBelow = this.#writtenSequence - (this.#writtenSequence % sequencesPerStore);
+    const forgottenBelow = runs.length === runsMax ? (runs[0]?.firstSequence ?? 0) : replacedBelow;
+    return sequence >= forgottenBelow;
   }
 
   /** Writes and syncs a batch, together with the new count. */
   writeSynced(batch: Batch, done: (error?: Error) => void): void {
     this.#writtenSequence += 1;
     const sequence = this.#writtenSequence;
-    const value = Buffer.allocUnsafe(8);
-    value.writeDoubleLE(sequence);
-    batch.put("meta", sequenceRow, value);
+    putSequence(batch, sequence);
     this.#engine.write(batch, synced, (error) => {
       // Before `done`, which sends the votes and acknowledgements that this write made durable.
       if (error === undefined)
@@ -85,6 +88,20 @@ export class DirectoryHistory {
   #keyOf(boot: BootId): number {
     return crc32(`${this.#secret}/${boot}`);
   }
+}
+
+/**
+ * Starts the history of a store above those of the damaged stores that it replaces. Peers then admit it, and
+ * reject a copy of an earlier one (R105).
+ */
+export function putFirstSequence(batch: Batch, resets: number): void {
+  putSequence(batch, resets * sequencesPerStore);
+}
+
+function putSequence(batch: Batch, sequence: number): void {
+  const value = Buffer.allocUnsafe(8);
+  value.writeDoubleLE(sequence);
+  batch.put("meta", sequenceRow, value);
 }
 
 /** The number of synced writes that a directory contains. */

@@ -17,6 +17,7 @@ export class Witnesses {
   readonly #points = new Map<Address, RunPoint>();
   readonly #unstored = new Set<Address>();
   #cancelStore: Cancel | undefined;
+  #isInMemory = false;
 
   /**
    * @param engine - must not count its syncs in the node's own history, or idle nodes would keep each other
@@ -55,7 +56,7 @@ export class Witnesses {
   /** Writes the points that have changed. */
   store(): void {
     this.cancel();
-    if (this.#unstored.size === 0) return;
+    if (this.#unstored.size === 0 || this.#isInMemory) return;
     const batch = this.#engine.batch();
     for (const peer of this.#unstored) {
       const point = this.#points.get(peer);
@@ -63,8 +64,13 @@ export class Witnesses {
     }
     this.#unstored.clear();
     this.#engine.write(batch, { sync: true }, (error) => {
-      if (error !== undefined) this.#onError(error);
+      if (error !== undefined && !this.#isInMemory) this.#onError(error);
     });
+  }
+
+  /** Writes nothing from now on. */
+  keepInMemory(): void {
+    this.#isInMemory = true;
   }
 
   /** Cancels the pending write. */

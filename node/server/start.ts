@@ -11,11 +11,13 @@ import {
   checkFormat,
   createBallast,
   type Engine,
+  isDamage,
   measureDataDirectory,
   openDataDirectory,
   openFilesLimit,
   raiseMarginLimit,
   releaseBallast,
+  resetDataDirectory,
   StorageError,
 } from "#storage";
 import type { Wire } from "#transport";
@@ -29,66 +31,155 @@ import type {
 } from "../config/options.ts";
 import { PermanentError } from "../config/permanent-error.ts";
 import { buildVersion } from "../config/version.ts";
-import { type AssembledNode, type AssembledRouter, assembleNode, assembleRouter } from "../mod.ts";
+import { damagedText } from "../damage/release.ts";
+import { whyNotOwner } from "../identity/identity.ts";
+import {
+  type AssembledNode,
+  type AssembledRouter,
+  assembleNode,
+  assembleRouter,
+  awaitRelease,
+  type Release,
+} from "../mod.ts";
 import { connectionBudget } from "./connection-budget.ts";
-import { readCredentials } from "./credentials.ts";
+import { type Credentials, readCredentials } from "./credentials.ts";
+import { runAcrossDamage } from "./damage.ts";
 import { handOverLeadersAndClients } from "./hand-over.ts";
+import { copyIdentity, readCopiedIdentity } from "./identity-file.ts";
+import { Latch } from "./latch.ts";
 import { type Listeners, startListeners } from "./listeners.ts";
 import { type NatsConnections, openNats } from "./nats.ts";
 
 // The server's bundle has its own copy of `#runtime`, so the command must set the handler through it.
-export { readCredentials, setViolationHandler };
+export { isDamage, readCredentials, setViolationHandler };
 
 /**
  * Starts a node.
  * @throws Error with a message for the operator: for example, the join was rejected, the directory is locked,
  *   NATS is unreachable or the HTTP port is in use
  */
-export async function startNode(options: NodeOptions): Promise<RunningNode> {
-  const { logger, dataDir, memoryBytes } = options;
-  const clock = realClock();
-  const credentials = await readCredentials(options).catch(throwAsPermanent);
-  const http = await reservePort(options);
+export async function startNode(requested: NodeOptions): Promise<RunningNode> {
+  const { logger, dataDir } = requested;
+  // Each run reads them again, because they may have changed.
+  const credentials = (): Promise<Credentials> => readCredentials(requested).catch(throwAsPermanent);
+  await credentials();
+  const options = { ...requested, http: await reservePort(requested) };
   const servedMax = connectionBudget("node", openFilesLimit(), logger);
-  const connections = new ConnectionLimit({ clock, logger, servedMax });
+  const connections = new ConnectionLimit({ clock: realClock(), logger, servedMax });
   await mkdir(dataDir, { recursive: true });
   await checkFormat(dataDir).catch(throwStorageError);
+  return await runAcrossDamage({
+    dataDir,
+    run: async () => await runNode(options, await credentials(), connections),
+    replaceStore: async (reason) => await replaceStore(options, await credentials(), connections, reason),
+  });
+}
+
+async function runNode(
+  options: NodeOptions,
+  credentials: Credentials,
+  connections: ConnectionLimit,
+): Promise<RunningNode> {
+  const { logger, dataDir, memoryBytes, http, name } = options;
+  const clock = realClock();
+  const damage = new Latch();
+  const onDamage = (reason: string): void => damage.raise(new StorageError("damaged", reason));
   await releaseBallast(dataDir, { logger });
   const marginBytesMax = await raiseMarginLimit(dataDir, logger);
-  const storeOptions = { logger, clock, memoryBytes, marginBytesMax };
+  const storeOptions = { logger, clock, memoryBytes, marginBytesMax, onDamage };
   const engine = await openDataDirectory(dataDir, storeOptions).catch(throwStorageError);
   const ballast = new Ballast(dataDir, logger, memoryBytes);
   const closeStorage = async (): Promise<void> => {
-    await Promise.all([engine.close(), ballast.close()]);
+    // A damaged store may fail its last flush.
+    const closed = engine.close().catch((error: unknown) => {
+      if (!isDamage(error)) throw error;
+    });
+    await Promise.all([closed, ballast.close()]);
   };
   const closers: Closer[] = [closeStorage];
   try {
+    await copyIdentity(dataDir, engine, logger);
     await createBallast(dataDir, { logger });
     let state: WaitingState = { why: "the node is starting" };
     const onWaiting = (why: string, missingFounders?: number): void => {
       state = { why, missingFounders };
     };
-    const { name, hosts, corsOrigins } = options;
-    const listening = { ...credentials, name, hosts, corsOrigins, http, connections };
-    const waiting = { ...listening, random: cryptoRandom(), state: () => state };
-    const freePort = options.founding === undefined ? undefined : await serveWhileWaiting(waiting);
+    const freePort =
+      options.founding === undefined
+        ? undefined
+        : await serveState(options, credentials, connections, () => state);
     if (freePort !== undefined) closers.unshift(freePort);
     const denied = new Latch();
     const { wires, selector } = await connectTo(options, name, denied, { hasBulkWire: true });
     closers.unshift(...wires.map((wire) => () => wire.close()));
     const fatal = new Latch();
+    damage.listen(denied.raise);
     const node = await untilJoined<AssembledNode>(denied, (resolve, reject) =>
       assemble(options, { http, engine, ballast, wires, clock, fatal, onWaiting }, resolve, reject),
     );
     closers.unshift(() => new Promise((resolve) => node.stop({ handOver: false }, resolve)));
+    damage.listen(({ message }) => node.withdraw(message));
+    await copyIdentity(dataDir, engine, logger);
     await freePort?.();
     const backend = { kind: "node", name, node, memoryBytes, selector } as const;
-    const listeners = await startListeners({ ...options, http }, credentials, backend, connections);
+    const listeners = await startListeners(options, credentials, backend, connections);
     return running(listeners, node, closeStorage, wires, fatal);
   } catch (error) {
     await closeAll(closers, logger);
     throw error;
   }
+}
+
+/** Waits until placement releases the damaged store, and then replaces it (R105). */
+async function replaceStore(
+  options: NodeOptions,
+  credentials: Credentials,
+  connections: ConnectionLimit,
+  reason: string,
+): Promise<void> {
+  const { logger, dataDir, nodeId } = options;
+  const giveUp = (why: string): PermanentError =>
+    new PermanentError(`${damagedText(why)}; replace the node, on an empty directory (${reason})`);
+  const identity = await readCopiedIdentity(dataDir);
+  if (identity === undefined) throw giveUp(`${dataDir} does not say which node it holds`);
+  const mismatch = whyNotOwner(identity, options);
+  if (mismatch !== undefined) throw new PermanentError(mismatch);
+  let why = damagedText();
+  const onWaiting = (text: string): void => {
+    why = text;
+  };
+  const closers = [await serveState(options, credentials, connections, () => ({ why }))];
+  try {
+    const denied = new Latch();
+    const [wire] = (await connectTo(options, options.name, denied)).wires;
+    closers.unshift(() => wire.close());
+    const clock = realClock();
+    const parts = { identity, reason, nodeId, wire, clock, random: cryptoRandom(), logger, onWaiting };
+    const release = await untilJoined<Release>(denied, (resolve) => awaitRelease(parts, resolve));
+    if (!release.ok) throw giveUp(release.rejection);
+    logger.info({ dataDir }, "no group needs the damaged store; replacing it");
+    await resetDataDirectory(dataDir, { logger, clock }, release.fill);
+  } finally {
+    await closeAll(closers, logger);
+  }
+}
+
+function serveState(
+  { name, hosts, corsOrigins, http }: NodeOptions,
+  credentials: Credentials,
+  connections: ConnectionLimit,
+  state: () => WaitingState,
+): Promise<Closer> {
+  return serveWhileWaiting({
+    ...credentials,
+    name,
+    hosts,
+    corsOrigins,
+    http,
+    connections,
+    random: cryptoRandom(),
+    state,
+  });
 }
 
 /**
@@ -153,23 +244,6 @@ async function closeAll(closers: readonly Closer[], logger: Logger): Promise<voi
     } catch (err) {
       logger.warn({ err }, "failed to close a resource");
     }
-  }
-}
-
-/** Holds the first error, and delivers it to a handler that is registered before or after it. */
-class Latch {
-  #error: Error | undefined;
-  #handler: ((error: Error) => void) | undefined;
-
-  readonly raise = (error: Error): void => {
-    if (this.#error !== undefined) return;
-    this.#error = error;
-    this.#handler?.(error);
-  };
-
-  listen(handler: (error: Error) => void): void {
-    this.#handler = handler;
-    if (this.#error !== undefined) handler(this.#error);
   }
 }
 

@@ -1,4 +1,4 @@
-import type { ApiType, NodeId, ReplicaDescriptor } from "#proto";
+import { type ApiType, isVacancy, type NodeId, type ReplicaDescriptor } from "#proto";
 import { plural } from "#runtime";
 import { type GroupModel, halves, isCaughtUp, type Model, nameOf } from "../model/model.ts";
 import { type AdminContext, type Respond, takeNode } from "./context.ts";
@@ -54,6 +54,8 @@ function problemOf(
 ): string | undefined {
   const node = model.nodes.get(nodeId);
   const name = nameOf(model, nodeId);
+  if (isVacancy(nodeId)) return "a damaged replica is not rebuilt yet";
+  if (node?.damage !== undefined) return `${name} has a damaged store`;
   if (node === undefined) return `the replica of the removed node ${name} is not rebuilt yet`;
   if (node.liveness !== "up") return `${name} is ${node.liveness}`;
   if (node.row.membership === "draining") return `${name} is draining`;

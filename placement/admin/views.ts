@@ -6,6 +6,7 @@ import {
   type ReplicaDescriptor,
   systemKeyspace,
 } from "#proto";
+import { whyStoreIsNeeded } from "../checkers/damage.ts";
 import { remainingWork, taskBlocker } from "../checkers/jobs.ts";
 import { keyspaceSize } from "../checkers/size-limits.ts";
 import { conditionOf, isJoining } from "../model/conditions.ts";
@@ -34,6 +35,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
   const nodes = [...model.nodes.values()];
   const shards = [...model.shards.values()].filter(isListed);
   const live = (liveness: string): number => nodes.filter((node) => node.liveness === liveness).length;
+  const damaged = nodes.filter((node) => node.damage !== undefined).length;
   const health = (kind: string): number => shards.filter((shard) => shard.health === kind).length;
   return {
     cluster: state.cluster?.name ?? null,
@@ -50,6 +52,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
       suspect: live("suspect"),
       down: live("down"),
       draining: nodes.filter((node) => node.row.membership === "draining").length,
+      ...(damaged === 0 ? {} : { damaged }),
       sick: nodes.filter((node) => node.reported?.ailment !== undefined).length,
     },
     shards: {
@@ -104,6 +107,9 @@ export function nodeView(model: Model, node: NodeModel): ApiType<"Node"> {
     joined_at: isoOf(row.joinedMicros),
     clock_off: node.clockBad,
     ailment: reported?.ailment ?? null,
+    ...(node.damage === undefined
+      ? {}
+      : { damage: `${node.damage}; ${whyStoreIsNeeded(model, row.id) ?? "the node may replace its store"}` }),
   };
 }
 

@@ -2,6 +2,7 @@ import {
   type Address,
   buildTooOldError,
   type ClusterId,
+  type DamageNotice,
   decodeJoinReply,
   decodeJoinRequest,
   encodeJoinReply,
@@ -33,6 +34,8 @@ export interface JoinMember {
    * @returns false if this node is not the placement leader
    */
   admit(from: Address, request: NodeRequest, reply: (reply: JoinReply) => void): boolean;
+  /** Replies only if this node is the placement leader. */
+  onDamage(notice: DamageNotice, reply: (reply: JoinReply) => void): void;
   routes(): RouteTable | undefined;
   settings(): VersionedSettings;
   clusterVersion(): number;
@@ -87,6 +90,8 @@ function handleJoin(
     return;
   }
   if (request.kind === "node" && member.admit(from, request, reply)) return;
+  if (request.kind === "probe" && request.damage?.clusterId === clusterId)
+    member.onDamage(request.damage, reply);
   // Any response under the cluster's name proves that the cluster exists (R30).
   const leader = member.leader();
   reply({ kind: "member", clusterId, ...(leader === undefined ? {} : { leader }) });
@@ -181,6 +186,30 @@ export function requestToJoin(
       else if (reply.kind === "waiting") outcome = { kind: "waiting", detail: reply.detail };
       else if (outcome.kind !== "waiting") outcome = { kind: "no_answer", heard: true };
       return reply.kind === "joined" || reply.kind === "refused";
+    },
+    onEnd: () => done(outcome),
+  });
+}
+
+export type ReleaseOutcome =
+  | Extract<JoinReply, { kind: "released" }>
+  | Exclude<JoinOutcome, { kind: "joined" }>;
+
+/** Requests to delete a damaged store, until the placement leader decides or `timeoutMs` passes (R105). */
+export function requestRelease(
+  parts: JoinDependencies,
+  damage: DamageNotice,
+  timeoutMs: number,
+  done: (outcome: ReleaseOutcome) => void,
+): Cancel {
+  let outcome: ReleaseOutcome = { kind: "no_answer", heard: false };
+  return requestRepeatedly(parts, { kind: "probe", damage }, timeoutMs, {
+    onReply: (reply) => {
+      if (reply.clusterId !== damage.clusterId) return false;
+      if (reply.kind === "released" && reply.round === damage.round) outcome = reply;
+      else if (reply.kind === "refused" || reply.kind === "waiting") outcome = reply;
+      else if (outcome.kind !== "waiting") outcome = { kind: "no_answer", heard: true };
+      return outcome.kind === "released" || outcome.kind === "refused";
     },
     onEnd: () => done(outcome),
   });

@@ -23,6 +23,6 @@ export function whyNotReplaceable(holder: NodeRow, modelOf: () => Model): string
   return `${owner}: ${what} has no quorum without it, so restore its directory or start the other nodes`;
 }
 
-function hasQuorum(model: Model, group: GroupModel): boolean {
+export function hasQuorum(model: Model, group: GroupModel): boolean {
   return group.leader !== undefined && quorumsOf(model, group).every(({ margin }) => margin >= 0);
 }

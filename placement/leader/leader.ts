@@ -2,6 +2,7 @@ import {
   type Address,
   addressOf,
   buildTooOldError,
+  type DamageNotice,
   encode,
   type GroupId,
   type JoinReply,
@@ -20,6 +21,7 @@ import {
 import { type Cancel, invariant } from "#runtime";
 import type { Sender } from "#transport";
 import type { PendingCheck } from "../admin/context.ts";
+import { respondToDamage } from "../admin/damage.ts";
 import { fingerprint } from "../admin/fingerprint.ts";
 import { awaitsJoiningNodes } from "../checkers/keyspaces.ts";
 import { whyNotReplaceable } from "../checkers/replacement.ts";
@@ -505,6 +507,21 @@ export class Leader {
         members,
         clusterVersion: this.#clusterVersion,
       });
+    });
+  }
+
+  onDamage(notice: DamageNotice, reply: (reply: JoinReply) => void): void {
+    const { nodeId: node, name } = notice;
+    this.whenCurrent((model) => {
+      // A removed member of group 0 is needed until that group's membership is settled (R10).
+      if (model === undefined || this.#parts.host().view(placementGroup)?.settled !== true) return;
+      const markDamaged = (damage: string): void => {
+        this.#reports.damaged.set(node, damage);
+        const reason = `${name} has a damaged store: ${damage}`;
+        this.#ring.add({ atMicros: model.wallMicros, kind: "node_damaged", reason, node });
+        this.changed();
+      };
+      reply(respondToDamage(model, notice, markDamaged));
     });
   }
 

@@ -1,4 +1,5 @@
 import { type GroupId, isSameEpoch } from "#proto";
+import { checkDamage } from "../checkers/damage.ts";
 import { checkJobs } from "../checkers/jobs.ts";
 import { checkDefaultKeyspace, recordCreatedShards } from "../checkers/keyspaces.ts";
 import { checkJoint, checkLearners, checkPlacementVoters } from "../checkers/membership.ts";
@@ -33,6 +34,7 @@ const recorders: readonly Checker[] = [
 const urgentCheckers: readonly Checker[] = [
   checkJoint,
   checkLearners,
+  checkDamage,
   checkPlacementVoters,
   checkDefaultKeyspace,
   checkRepair,

@@ -5,7 +5,7 @@ export interface LivenessFacts {
   readonly ageMs: number;
   /** The placement leader has lost its own link to the node (R21). */
   readonly linkLost: boolean;
-  /** The log records the node as down, and it has not reported in this placement term. */
+  /** Its store is damaged, or the log records it as down and it has not reported in this placement term. */
   readonly loggedDown: boolean;
   /** How many live nodes share a group with the node, and how many of them cannot reach it either. */
   readonly witnesses: number;

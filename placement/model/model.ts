@@ -1,13 +1,14 @@
-import type {
-  GroupId,
-  KeyspaceDescriptor,
-  LeadReport,
-  Membership,
-  NodeId,
-  ReplicaDescriptor,
-  ReplicaId,
-  Settings,
-  ShardDescriptor,
+import {
+  type GroupId,
+  isVacancy,
+  type KeyspaceDescriptor,
+  type LeadReport,
+  type Membership,
+  type NodeId,
+  type ReplicaDescriptor,
+  type ReplicaId,
+  type Settings,
+  type ShardDescriptor,
 } from "#proto";
 import type { Command } from "../state/commands.ts";
 import type { NodeRow, OperationRow, ShardCreation } from "../state/records.ts";
@@ -29,6 +30,8 @@ export interface NodeModel {
   readonly liveness: Liveness;
   /** Undefined until its first report in this placement term. */
   readonly reported?: ReportedNode;
+  /** Why its store is damaged. Such a node is down, without the wait of `down_after_ms` (R104). */
+  readonly damage?: string;
   readonly clockBad: boolean;
   /** Up, reporting, active and without clock skew. The node can receive new replicas. */
   readonly usable: boolean;
@@ -179,10 +182,11 @@ export function buildNodes(input: ModelInput): Map<NodeId, NodeModel> {
     // Finding witnesses visits every shard, so it is done only after a long silence.
     if (silent) sharing ??= neighbours(state);
     const witnesses = live.filter((id) => id !== row.id && sharing?.get(row.id)?.has(id) === true);
+    const damage = reports.damaged.get(row.id);
     const liveness = livenessOf({
       ageMs,
       linkLost: row.id !== input.self && input.linkLost(row.id),
-      loggedDown: isRecordedDown && reported === undefined,
+      loggedDown: damage !== undefined || (isRecordedDown && reported === undefined),
       witnesses: witnesses.length,
       missedBy: witnesses.filter((id) => id === input.self || reports.get(id)?.absent.has(row.id)).length,
       suspectAfterMs: settings.suspect_after_ms,
@@ -200,6 +204,7 @@ export function buildNodes(input: ModelInput): Map<NodeId, NodeModel> {
       usable,
       settled,
       ...(reported === undefined ? {} : { reported }),
+      ...(damage === undefined ? {} : { damage }),
     });
   }
   return nodes;
@@ -376,6 +381,7 @@ export function isSendingSnapshot({ lead }: GroupModel): boolean {
 
 /** Returns the name of a node, even of a deleted one. */
 export function nameOf(model: Model, node: NodeId): string {
+  if (isVacancy(node)) return "(vacant)";
   return model.nodes.get(node)?.row.name ?? model.state.deletedNodes.get(node) ?? `node ${node}`;
 }
 

@@ -48,6 +48,8 @@ export interface IngestResult {
 
 /** Holds the reports of one placement term. A new leader starts with an empty store. */
 export class ReportStore {
+  /** The nodes that have announced a damaged store since their last report, with the reasons (R104). */
+  readonly damaged: Map<NodeId, string> = new Map();
   readonly #term: number;
   readonly #nodes = new Map<NodeId, ReportedNode>();
   /** The groups that deltas have named since `takeChanged`; undefined after a full report. */
@@ -86,6 +88,7 @@ export class ReportStore {
     const fits = same !== undefined && report.baseTerm === this.#term && report.baseSequence <= same.sequence;
     const info = report.info ?? (fits ? same.info : undefined);
     if (info === undefined || !(full || fits)) return { wantFull: true, changed: false };
+    this.damaged.delete(node);
     const offset = report.wallMicros - Math.round(nowMs * 1000);
     const steady = same !== undefined && nowMs - same.lastSeenMs <= gapMs;
     this.#nodes.set(node, {

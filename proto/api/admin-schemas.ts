@@ -28,6 +28,10 @@ export const adminSchemas = {
           suspect: { type: "integer" },
           down: { type: "integer" },
           draining: { type: "integer" },
+          damaged: {
+            description: "Nodes that are down because their store is damaged. Absent if none is",
+            type: "integer",
+          },
           sick: {
             description: "Nodes with an unhealthy disk; see each node's `ailment`",
             type: "integer",
@@ -208,6 +212,11 @@ export const adminSchemas = {
       started_at: { type: ["string", "null"] },
       joined_at: { type: "string" },
       clock_off: { description: "Whether the node's clock skew exceeds max_clock_skew_ms", type: "boolean" },
+      damage: {
+        description:
+          "Present while the node's store is damaged: the error, and what its replacement waits for",
+        type: "string",
+      },
       ailment: {
         description:
           "The condition of an unhealthy disk. Such a node transfers its leaderships where possible and receives no new replicas",

@@ -7,16 +7,26 @@ import { type Codec, codecOf, type Field, type TypeOf } from "./schema.ts";
  * @module
  */
 
+export const damageReasonLengthMax = 500;
+
 const records = {
+  /** A node requests to delete its damaged store (R105). `round` is random, and identifies the reply. */
+  DamageNotice: {
+    clusterId: "string",
+    nodeId: "positive",
+    name: "string",
+    round: "string",
+    reason: "string",
+  },
   /** Broadcast to all nodes under a cluster name. */
   JoinRequest: {
     tag: "kind",
     variants: {
       /**
        * Checks before a bootstrap whether the cluster already exists (R30). Only candidates read `poll`
-       * (R64).
+       * (R64), and only placement's leader reads `damage`.
        */
-      probe: { poll: "FoundingPoll?" },
+      probe: { poll: "FoundingPoll?", damage: "DamageNotice?" },
       /** Requests a node id for an empty data directory. A retry with the same nonce gets the same id. */
       node: {
         nonce: "string",
@@ -52,13 +62,20 @@ const records = {
         settings: "VersionedSettings",
         clusterVersion: "ClusterVersion",
       },
-      /** The reply to a request with `replaces` that cannot be granted yet. */
+      /** The reply to a request with `replaces` or `damage` that cannot be granted yet. */
       waiting: { clusterId: "string", detail: "string" },
       /**
        * A candidate's reply to a poll. `boundTo` is the cluster id of the charter that it has pledged to or
        * proposes.
        */
       candidate: { round: "string", candidate: "Candidate", boundTo: "string?" },
+      /** No group needs the damaged store. All replicas that it ever had have ids below `replicaIdMin`. */
+      released: {
+        clusterId: "string",
+        round: "string",
+        replicaIdMin: "positive",
+        clusterVersion: "ClusterVersion",
+      },
     },
   },
   /** Subscribes a stateless router to route changes. The router repeats it to stay subscribed. */
@@ -80,6 +97,7 @@ const schema: Schema = {
   RouteTable: { write: encodeRouteTable, read: (r) => decodeRouteTable(r.bytes()) },
 };
 
+export type DamageNotice = TypeOf<Schema, "DamageNotice">;
 export type JoinRequest = TypeOf<Schema, "JoinRequest">;
 export type JoinReply = TypeOf<Schema, "JoinReply">;
 export type RegisterRequest = TypeOf<Schema, "RegisterRequest">;

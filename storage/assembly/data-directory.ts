@@ -1,11 +1,12 @@
 import { existsSync } from "node:fs";
-import { readFile, writeFile } from "node:fs/promises";
+import { readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { cryptoRandom } from "#runtime";
 import { rowCacheSize } from "../cache/cached-engine.ts";
-import { makeDirectory, replaceFile, spaceOf, syncPath } from "../disk/file-system.ts";
-import type { Engine } from "../engine.ts";
+import { clearDamage, readDamage, recordDamage } from "../disk/damage-record.ts";
+import { emptyDirectory, makeDirectory, replaceFile, spaceOf, syncPath } from "../disk/file-system.ts";
+import type { Batch, Engine } from "../engine.ts";
 import { openFailed, StorageError, truncatedRecovery } from "../errors.ts";
 import type { JournalFiles } from "../journal/files.ts";
 import { openJournalFiles } from "../journal/node-files.ts";
@@ -14,6 +15,7 @@ import { planMemory } from "../limits/memory-plan.ts";
 import { reclaimLimits } from "../limits/reclaim.ts";
 import { openRocks, type RocksOptions } from "../rocks/rocks.ts";
 import { loadBinding } from "../rocks/rocks-binding.ts";
+import { deleteDatabase } from "../rocks/rocks-database.ts";
 import { openStack } from "./stack.ts";
 
 /** A marker file. Once it exists, the journal folder must never be empty. */
@@ -30,9 +32,47 @@ const supportedFormat = 4;
  * Opens a node's data directory, creating it if necessary, and returns the stack over RocksDB. After it
  * resolves, older builds reject the directory.
  * @throws StorageError `locked` if another engine has it open, `truncated_recovery` if the node must be
- *   replaced, `unknown_format` as `checkFormat` does, and `open_failed` otherwise
+ *   replaced, `unknown_format` as `checkFormat` does, `damaged` if damage is recorded, and `open_failed`
+ *   otherwise
  */
 export async function openDataDirectory(dir: string, options: RocksOptions): Promise<Engine> {
+  const reason = readDamage(dir);
+  if (reason !== undefined) throw new StorageError("damaged", `the store in ${dir} is damaged: ${reason}`);
+  const onDamage = (found: string): void => {
+    recordDamage(dir, found, options.logger);
+    options.onDamage?.(found);
+  };
+  return await openStore(dir, { ...options, onDamage });
+}
+
+/**
+ * Replaces a damaged store by one that has only the rows of `fill`. The record of the damage is deleted last,
+ * so no crash leaves a directory that opens with a part of the old store, or without those rows (R105).
+ * @throws StorageError `open_failed` if no damage is recorded, and otherwise as `openDataDirectory` does
+ */
+export async function resetDataDirectory(
+  dir: string,
+  options: RocksOptions,
+  fill: (batch: Batch) => void,
+): Promise<void> {
+  await checkFormat(dir);
+  if (readDamage(dir) === undefined)
+    throw new StorageError("open_failed", `the store in ${dir} is kept, because it has no record of damage`);
+  await deleteDatabase(join(dir, "rocksdb"));
+  await emptyDirectory(join(dir, "journal"));
+  for (const name of [markerName, "sequence"]) await rm(join(dir, name), { force: true });
+  const engine = await openStore(dir, options);
+  try {
+    const batch = engine.batch();
+    fill(batch);
+    await sync(engine, batch);
+  } finally {
+    await engine.close();
+  }
+  await clearDamage(dir);
+}
+
+async function openStore(dir: string, options: RocksOptions): Promise<Engine> {
   // A build that cannot run here must not lock out the one that can.
   loadBinding();
   // RocksDB writes tables in its new format while it opens.
@@ -98,8 +138,8 @@ async function recordFormat(dir: string): Promise<void> {
   });
 }
 
-function sync(engine: Engine): Promise<void> {
-  return promisify(engine.write.bind(engine))(engine.batch(), { sync: true });
+function sync(engine: Engine, batch: Batch = engine.batch()): Promise<void> {
+  return promisify(engine.write.bind(engine))(batch, { sync: true });
 }
 
 /** Tells a deleted journal, which is data loss, from one that must still be created (R7). */

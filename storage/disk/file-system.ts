@@ -1,6 +1,6 @@
 import { mkdirSync, statfsSync } from "node:fs";
-import { open, rename, writeFile } from "node:fs/promises";
-import { dirname } from "node:path";
+import { open, readdir, rename, rm, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import type { DiskSpace } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 
@@ -18,6 +18,14 @@ export function makeDirectory(path: string): void {
   }
 }
 
+/** Leaves an empty directory. It does not delete the directory, which may be a link or a mount point. */
+export async function emptyDirectory(path: string): Promise<void> {
+  makeDirectory(path);
+  for (const name of await readdir(path))
+    if (name !== "lost+found") await rm(join(path, name), { recursive: true });
+  await syncPath(path);
+}
+
 /** Syncs a file, or the entries of a directory. */
 export async function syncPath(path: string): Promise<void> {
   const file = await open(path, "r");
@@ -29,7 +37,7 @@ export async function syncPath(path: string): Promise<void> {
 }
 
 /** The new file is synced before the rename; otherwise some file systems keep neither after a power loss. */
-export async function replaceFile(path: string, content: string): Promise<void> {
+export async function replaceFile(path: string, content: string | Uint8Array): Promise<void> {
   await writeFile(`${path}.new`, content);
   await syncPath(`${path}.new`);
   await rename(`${path}.new`, path);

@@ -16,8 +16,10 @@ type Done = (results: readonly Rows[] | StorageError, cost: RequestCost) => void
 /** A worker thread that reads the database of the main thread. */
 export class ReaderThread {
   readonly #thread: RocksThread<ReaderSetup, ReaderRequest, ReaderResponse>;
+  readonly #onError: (error: Error) => void;
 
-  constructor(setup: ReaderSetup) {
+  constructor(setup: ReaderSetup, onError: (error: Error) => void) {
+    this.#onError = onError;
     this.#thread = new RocksThread(
       serveReads,
       setup,
@@ -39,12 +41,11 @@ export class ReaderThread {
   }
 
   #onResponse(response: ReaderResponse, done: Done): void {
-    if (typeof response === "string")
-      return done(new StorageError("read_failed", `rows could not be read: ${response}`), {
-        tookMs: 0,
-        waits: 0,
-        bytes: 0,
-      });
+    if (typeof response === "string") {
+      const error = new StorageError("read_failed", `rows could not be read: ${response}`);
+      this.#onError(error);
+      return done(error, { tookMs: 0, waits: 0, bytes: 0 });
+    }
     const bytes = Buffer.from(response);
     done(resultsOf(bytes), {
       tookMs: bytes.readFloatLE(0),

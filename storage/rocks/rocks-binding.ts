@@ -35,6 +35,8 @@ export interface NativeColumn {
   /** Creates the database and the family if they are missing. */
   open(path: string, options: NativeOptions & { readonly name: string }): void;
   close(): void;
+  /** Closes the database without a flush, and deletes its files. */
+  destroy(): void;
   setDefaultKeyBuffer(buffer: Uint8Array): void;
   setDefaultValueBuffer(buffer: Uint8Array): void;
   /** Receives the key length and the value length of an iterator's row, as two 32-bit numbers. */

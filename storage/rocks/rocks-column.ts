@@ -16,12 +16,14 @@ export interface IteratorOptions {
 export class RocksColumn {
   readonly native: NativeColumn;
   readonly #binding: Binding;
+  readonly #onError: (error: unknown) => void;
   #keys: Buffer = Buffer.allocUnsafeSlow(sharedBytes);
   readonly #values: Buffer = Buffer.allocUnsafeSlow(sharedBytes);
   readonly #lengths: Uint32Array = new Uint32Array(new ArrayBuffer(8));
 
   /** @param native - an open handle */
-  constructor(binding: Binding, native: NativeColumn) {
+  constructor(binding: Binding, native: NativeColumn, onError: (error: unknown) => void) {
+    this.#onError = onError;
     this.#binding = binding;
     this.native = native;
     native.setDefaultKeyBuffer(this.#keys);
@@ -51,8 +53,13 @@ export class RocksColumn {
     try {
       return this.native.getSync(key, flags);
     } catch (error) {
-      throw new StorageError("read_failed", "a row could not be read", error);
+      throw this.#failure("a row could not be read", error);
     }
+  }
+
+  #failure(message: string, cause: unknown): StorageError {
+    this.#onError(cause);
+    return new StorageError("read_failed", message, cause);
   }
 
   /** The size of this family's table and blob files. */
@@ -91,7 +98,7 @@ export class RocksColumn {
         asyncIO: false,
       });
     } catch (error) {
-      throw new StorageError("read_failed", "a range could not be read", error);
+      throw this.#failure("a range could not be read", error);
     }
   }
 
@@ -136,7 +143,7 @@ export class RocksColumn {
         bytes += key.length + value.length;
       } while (rows.length < 2 * limit && bytes < maxBytes && mayContinue?.() !== false);
     } catch (error) {
-      throw new StorageError("read_failed", "a range could not be read", error);
+      throw this.#failure("a range could not be read", error);
     }
     return { rows, finished: false };
   }

@@ -1,8 +1,9 @@
-import { realpathSync } from "node:fs";
+import { existsSync, realpathSync } from "node:fs";
 import { setImmediate as nextIteration } from "node:timers/promises";
+import { emptyDirectory } from "../disk/file-system.ts";
 import { openFilesLimit, tableFilesMax } from "../disk/open-files.ts";
 import { byFamily, type Family } from "../engine.ts";
-import { StorageError } from "../errors.ts";
+import { damageOf, StorageError } from "../errors.ts";
 import { writeBufferBytesFor } from "../limits/memory-plan.ts";
 import { writeBufferNumberMax } from "../limits/write-pressure.ts";
 import { type Binding, loadBinding, type NativeColumn, type NativeOptions } from "./rocks-binding.ts";
@@ -28,6 +29,22 @@ export const commitAttemptsMax = 8;
 /** The library shares a database within a process, so its lock excludes only other processes. */
 const openPaths: Set<string> = new Set();
 
+/** The library keeps a database whose last flush has failed, and does not open its path again. */
+const unclosed: Map<string, NativeColumn> = new Map();
+
+/**
+ * Deletes a database, even one that has failed to close.
+ * @throws StorageError `locked` if this process has it open
+ */
+export async function deleteDatabase(path: string): Promise<void> {
+  if (!existsSync(path)) return;
+  const realPath = realpathSync(path);
+  if (openPaths.has(realPath)) throw new StorageError("locked", `${path} is still open`);
+  unclosed.get(realPath)?.destroy();
+  unclosed.delete(realPath);
+  await emptyDirectory(realPath);
+}
+
 /** An open RocksDB database: the calls that concern all its column families. */
 export class RocksDatabase {
   readonly columns: Readonly<Record<ColumnName, RocksColumn>>;
@@ -41,13 +58,15 @@ export class RocksDatabase {
   readonly #any: NativeColumn;
   /** The first error of a flush or compaction that stopped writes. The library keeps only the latest. */
   #failure: Error | undefined;
+  #onDamage: ((reason: string) => void) | undefined;
 
   /**
    * @param path - an existing directory
    * @param writeBufferBytesMax - the limit for the write buffer, which grows with the data
    * @throws StorageError `locked`, or the library's error
    */
-  constructor(path: string, writeBufferBytesMax: number) {
+  constructor(path: string, writeBufferBytesMax: number, onDamage?: (reason: string) => void) {
+    this.#onDamage = onDamage;
     this.#writeBufferBytesMax = writeBufferBytesMax;
     this.#path = realpathSync(path);
     const locked = (cause?: unknown): StorageError =>
@@ -63,20 +82,31 @@ export class RocksDatabase {
       this.#handles.push(handle);
       return handle;
     };
-    const column = (name: ColumnName): RocksColumn => new RocksColumn(this.#binding, open(name));
+    const column = (name: ColumnName): RocksColumn =>
+      new RocksColumn(this.#binding, open(name), this.noteError);
     try {
       this.#any = open(guardFamily);
       this.columns = { ...byFamily(column), samples: column("samples") };
     } catch (error) {
+      this.noteError(error);
       this.close();
       throw (error as { code?: unknown }).code === "ERR_DATABASE_LOCKED" ? locked(error) : error;
     }
     this.#any.addListener("error", (error) => {
+      this.noteError(error);
       if (error.writesDisabled) this.#failure ??= error;
     });
     openPaths.add(this.#path);
     this.#sizeWriteBuffer();
   }
+
+  /** Must receive every error of the library. It reports the first one that shows damage (R104). */
+  readonly noteError = (error: unknown): void => {
+    const reason = damageOf(error);
+    if (reason === undefined) return;
+    this.#onDamage?.(reason);
+    this.#onDamage = undefined;
+  };
 
   /** What another thread needs to open this database too. */
   get sharing(): { readonly library: string; readonly path: string; readonly options: NativeOptions } {
@@ -117,6 +147,7 @@ export class RocksDatabase {
       fill(transaction.id);
       transaction.commitSync();
     } catch (error) {
+      this.noteError(error);
       transaction.abort();
       if ((error as { code?: unknown }).code !== "ERR_TRY_AGAIN" || attempt === commitAttemptsMax)
         throw error;
@@ -175,7 +206,15 @@ export class RocksDatabase {
    */
   close(): void {
     openPaths.delete(this.#path);
-    for (const handle of this.#handles.splice(0)) handle.close();
+    for (const handle of this.#handles.splice(0)) {
+      try {
+        handle.close();
+      } catch (error) {
+        this.noteError(error);
+        unclosed.set(this.#path, handle);
+        throw error;
+      }
+    }
   }
 
   /** Lowers the limit of the write buffer below the one that the database was opened with. */

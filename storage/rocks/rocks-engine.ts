@@ -274,6 +274,7 @@ export class RocksEngine implements Engine {
 
   #fail(error: unknown): StorageError {
     this.#failed = true;
+    this.#opened.db.noteError(error);
     this.#opened.logger.error({ error }, "a write or its sync failed; this node must stop");
     return new StorageError("write_failed", "a write or its sync failed", error);
   }

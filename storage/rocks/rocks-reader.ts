@@ -133,7 +133,10 @@ export class RocksReader implements DiskReader {
 
   /** The thread counts as busy until it has responded to an empty job, so no read waits for its start. */
   #addThread(): void {
-    const thread = new ReaderThread({ ...this.#db.sharing, ...requestLimits, openEnd, waitMsMin });
+    const thread = new ReaderThread(
+      { ...this.#db.sharing, ...requestLimits, openEnd, waitMsMin },
+      this.#db.noteError,
+    );
     this.#threads.push(thread);
     this.#isStarting = true;
     thread.send({ kind: "read", reads: [] }, () => {

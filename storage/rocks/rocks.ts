@@ -20,6 +20,8 @@ export interface RocksOptions {
   readonly memoryBytes?: number;
   /** The limit of `DiskSpace.marginBytes`. */
   readonly marginBytesMax?: number;
+  /** Called once, at the first sign of damage, before the failed call returns or throws (R104). */
+  readonly onDamage?: (reason: string) => void;
 }
 
 /**
@@ -30,7 +32,7 @@ export interface RocksOptions {
  */
 export function openRocks(
   dir: string,
-  { logger, clock, memoryBytes, marginBytesMax }: RocksOptions,
+  { logger, clock, memoryBytes, marginBytesMax, onDamage }: RocksOptions,
 ): RocksEngine {
   const path = join(dir, "rocksdb");
   makeDirectory(path);
@@ -39,7 +41,7 @@ export function openRocks(
   const { readerThreads, writeBufferBytes } = planMemory(memoryBytes);
   // On a small disk, the WAL and a flush must leave most of the free space unused.
   const diskLimit = Math.max(memtableBudgetBytes.small, Math.floor(spaceOf(path).freeBytes / 16));
-  const db = openDatabase(path, Math.min(writeBufferBytes, diskLimit), logger);
+  const db = openDatabase(path, Math.min(writeBufferBytes, diskLimit), logger, onDamage);
   try {
     const sequence = new SequenceFile(dir, clock, logger);
     sequence.check(db.latestSequence());
@@ -54,10 +56,15 @@ export function openRocks(
   }
 }
 
-function openDatabase(path: string, writeBufferBytes: number, logger: Logger): RocksDatabase {
+function openDatabase(
+  path: string,
+  writeBufferBytes: number,
+  logger: Logger,
+  onDamage: RocksOptions["onDamage"],
+): RocksDatabase {
   try {
     if (completeCreation(path)) logger.info({ path }, "completing a database whose creation was interrupted");
-    return new RocksDatabase(path, writeBufferBytes);
+    return new RocksDatabase(path, writeBufferBytes, onDamage);
   } catch (error) {
     if (StorageError.is(error)) throw error;
     throw openFailed(`${path} cannot be opened: ${(error as Error).message}`, error, spaceOf(path));

@@ -88,6 +88,7 @@ async function cluster(context: Context): Promise<readonly Finding[]> {
     return [
       { check: "cluster", verdict: "ok", detail: `reachable at ${where}` },
       shardHealth(found),
+      ...(found.nodes?.damaged === undefined ? [] : await damagedNodes(context)),
       ...closure(found),
       ...(found.standby === true ? [await standbyHealth(context)] : []),
       ...((found.archives ?? []) as readonly Archive[]).map(archiveHealth),
@@ -99,6 +100,13 @@ async function cluster(context: Context): Promise<readonly Finding[]> {
     const lines = views.length === 0 ? [] : report(views).filter((line) => line !== "");
     return [detail, ...lines].map((line) => ({ check: "cluster", verdict: "failed", detail: line }));
   }
+}
+
+async function damagedNodes(context: Context): Promise<readonly Finding[]> {
+  const nodes = await openAdmin(context).listNodes();
+  return nodes
+    .filter(({ damage }) => damage !== undefined)
+    .map(({ name, damage }) => ({ check: "damage", verdict: "failed", detail: `${name}: ${damage}` }));
 }
 
 async function certificates(context: Context): Promise<readonly Finding[]> {

@@ -15,7 +15,10 @@ import { orWithoutQuorum } from "./without-quorum.ts";
 const columns: readonly Column<Received<"Node">>[] = [
   { title: "NAME", cell: (node) => node.name },
   { title: "ID", cell: (node) => node.id, right: true },
-  { title: "STATE", cell: ({ state, ailment }) => (ailment == null ? state : `${state}, ${ailment}`) },
+  {
+    title: "STATE",
+    cell: ({ state, ailment, damage }) => [state, ailment, damage && "damaged"].filter(Boolean).join(", "),
+  },
   { title: "HTTP", cell: (node) => node.http },
   { title: "PID", cell: (node) => node.pid, right: true },
   { title: "REPLICAS", cell: (node) => node.replicas, right: true },

@@ -190,13 +190,18 @@ function serve(
     io.err(`kvorum: ${error instanceof Error ? error.message : String(error)}\n`);
     process.exit(1);
   };
-  for (const event of ["uncaughtException", "unhandledRejection"])
-    process.on(event, (error: unknown) => abort(error, event));
+  let server: Server | undefined;
+  for (const event of ["uncaughtException", "unhandledRejection"]) {
+    process.on(event, (error: unknown) => {
+      // A store reports its damage itself, and the node then stops its replicas (R104).
+      if (server?.isDamage(error) !== true) abort(error, event);
+    });
+  }
   const fd = Number(environment[stopFdVariable] ?? Number.NaN);
   const pipe = Number.isInteger(fd) ? new Socket({ fd, readable: true, writable: true }) : undefined;
   return serveUntilStopped({
     start: async () => {
-      const server = await loadServer();
+      server = await loadServer();
       server.setViolationHandler((error) => abort(error, "an assertion failed; stopping"));
       // After the change of a flag, V8 rejects all code caches, including those of Node's own modules.
       letHeapGrow(options.memoryBytes);

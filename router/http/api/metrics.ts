@@ -408,6 +408,14 @@ export const nodeMetrics = {
     type: "gauge",
     help: "Journal bytes that wait in memory because RocksDB accepted no writes.",
   },
+  kvorum_storage_damaged: {
+    type: "gauge",
+    help: "1 while this node only routes requests, because a checksum of its store has failed.",
+  },
+  kvorum_storage_resets_total: {
+    type: "counter",
+    help: "Damaged stores that this node has replaced. The count survives restarts.",
+  },
   kvorum_disk_ailment: {
     type: "gauge",
     help: "1 while the disk has this condition (slow_disk, low_space or no_space), otherwise 0.",

@@ -1,0 +1,83 @@
+/**
+ * Takes a node with a damaged store out of all its groups, after which it may delete that store (R105).
+ * @module
+ */
+import { firstVacancy, isVacancy, type NodeId, type ReplicaDescriptor } from "#proto";
+import { plural } from "#runtime";
+import { type Checker, type GroupModel, isJoint, isVoter, type Model, nameOf } from "../model/model.ts";
+import { leave } from "../operators/create.ts";
+import type { Command } from "../state/commands.ts";
+import type { Step } from "../state/records.ts";
+import { hasQuorum } from "./replacement.ts";
+
+/** The most operations that run before further voters are vacated. They copy no data. */
+const operationsMax = 256;
+
+/**
+ * Replaces each voter on a damaged node by a vacancy, which repair then fills. A node holds one replica of a
+ * group, so without this step a cluster with no spare node could not rebuild it.
+ */
+export const checkDamage: Checker = (model) => {
+  const isDamaged = (node: NodeId): boolean => model.nodes.get(node)?.damage !== undefined;
+  if (![...model.nodes.keys()].some(isDamaged)) return [];
+  const groups = [model.placement, ...model.shards.values()];
+  const running = groups.filter(({ operation }) => operation !== undefined).length;
+  const commands: Command[] = [];
+  for (const group of groups) {
+    if (running + commands.length >= operationsMax) break;
+    if (group.operation !== undefined || isJoint(group.descriptor)) continue;
+    const voter = group.descriptor.replicas.find((r) => isVoter(r) && isDamaged(r.nodeId));
+    if (voter === undefined || !hasQuorum(model, group)) continue;
+    commands.push({
+      name: "operation.begin",
+      kind: "repair",
+      group: group.id,
+      reason: `${nameOf(model, voter.nodeId)} has a damaged store: remove its replica of ${titleOf(group)}`,
+      steps: [vacateStep(group, voter), leave],
+    });
+  }
+  return commands;
+};
+
+function vacateStep({ descriptor }: GroupModel, voter: ReplicaDescriptor): Step {
+  const taken = new Set(descriptor.replicas.map(({ nodeId }) => nodeId));
+  let nodeId = firstVacancy;
+  while (taken.has(nodeId)) nodeId += 1;
+  const changes = [
+    { kind: "voter", id: -nodeId },
+    { kind: "remove", id: voter.replicaId },
+  ] as const;
+  return { kind: "conf", changes, joint: true, added: [{ replicaId: -nodeId, nodeId }] };
+}
+
+/**
+ * Checks whether a damaged node may delete its store. A group that has committed the removal of its replica
+ * has every acknowledged entry on a quorum of other disks. That quorum must still be up, or the damaged store
+ * could be the last copy.
+ * @returns what the deletion waits for, or undefined if it may proceed
+ */
+export function whyStoreIsNeeded(model: Model, node: NodeId): string | undefined {
+  const groups = [model.placement, ...model.shards.values()];
+  const held = groups.filter((group) => involves(group, node));
+  const alone = held.find(({ descriptor }) =>
+    descriptor.replicas.filter(isVoter).every(({ nodeId }) => nodeId === node),
+  );
+  if (alone !== undefined) {
+    const keyspace = alone.keyspace?.name;
+    return `${titleOf(alone)} has no other replica: save the keyspace ${keyspace} with kvorum salvage, and then delete it`;
+  }
+  const vacated = groups.filter(({ descriptor }) => descriptor.replicas.some((r) => isVacancy(r.nodeId)));
+  const needy = [...held, ...vacated].find((group) => !hasQuorum(model, group));
+  if (needy !== undefined) return `${titleOf(needy)} has no leader or quorum: start the nodes that are down`;
+  return held.length === 0 ? undefined : `its replica is being removed from ${plural(held.length, "group")}`;
+}
+
+/** Whether the group has a replica on the node, or its operation has assigned the id of one. */
+function involves({ descriptor, operation }: GroupModel, node: NodeId): boolean {
+  const added = operation?.steps.flatMap((step) => (step.kind === "conf" ? step.added : [])) ?? [];
+  return [...descriptor.replicas, ...added].some(({ nodeId }) => nodeId === node);
+}
+
+function titleOf({ id, keyspace }: GroupModel): string {
+  return keyspace === undefined ? "placement" : `shard ${id}`;
+}
