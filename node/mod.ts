@@ -9,6 +9,6 @@ export { AssembledNode } from "./assembly/node.ts";
 export type { AssembleOptions } from "./assembly/options.ts";
 export { AssembledRouter, assembleRouter } from "./assembly/router.ts";
 export { awaitRelease, type Release } from "./damage/release.ts";
-export { type Identity, type Member, putIdentity, readIdentity } from "./identity/identity.ts";
+export { type Identity, readIdentity } from "./identity/identity.ts";
 export { readSequence } from "./lineage/history.ts";
 export { readWitnessRow } from "./lineage/rows.ts";

@@ -9,6 +9,7 @@ import { type Clock, cryptoRandom, type Logger, realClock, setViolationHandler }
 import {
   Ballast,
   checkFormat,
+  closeDespiteDamage,
   createBallast,
   type Engine,
   isDamage,
@@ -90,11 +91,7 @@ async function runNode(
   const engine = await openDataDirectory(dataDir, storeOptions).catch(throwStorageError);
   const ballast = new Ballast(dataDir, logger, memoryBytes);
   const closeStorage = async (): Promise<void> => {
-    // A damaged store may fail its last flush.
-    const closed = engine.close().catch((error: unknown) => {
-      if (!isDamage(error)) throw error;
-    });
-    await Promise.all([closed, ballast.close()]);
+    await Promise.all([closeDespiteDamage(engine), ballast.close()]);
   };
   const closers: Closer[] = [closeStorage];
   try {

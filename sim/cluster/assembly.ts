@@ -81,6 +81,8 @@ export interface NodeProcess extends RouterProcess {
   readonly settings: Settings;
   readonly host: GroupHost;
   readonly shards: ShardService;
+  /** Stops the replicas of a damaged store (R104). */
+  withdraw(reason: string): void;
   /** Returns undefined unless this node is the placement leader. */
   placement(): PlacementView | undefined;
 }

@@ -1,4 +1,5 @@
 import type { Cancel, Clock, Random, VirtualClock } from "#runtime";
+import { isDamage } from "#storage";
 
 export interface NodeClockOptions {
   /** The drift of the node's oscillator, in parts per million. */
@@ -92,7 +93,12 @@ export class NodeClock implements Clock {
       return;
     }
     this.#pending.delete(timer);
-    timer.run();
+    try {
+      timer.run();
+    } catch (error) {
+      // A real process survives this uncaught error too (R104).
+      if (!isDamage(error)) throw error;
+    }
   }
 
   /** The number of scheduled callbacks that have neither run nor been cancelled. */

@@ -78,6 +78,7 @@ export const productAssembly: Assembly = {
               return node.settings;
             },
             placement: () => viewOf(node.placement.model),
+            withdraw: (reason) => node.withdraw(reason),
             ready: () => node.isSettled,
             stop: (stopped) => node.stop({ handOver: false }, stopped),
             kill: () => node.kill(),

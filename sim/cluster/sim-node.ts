@@ -1,14 +1,15 @@
-import { readSequence } from "#node";
+import { awaitRelease, readIdentity, readSequence } from "#node";
 import { type GroupId, groupRow, metaTags, type NodeId } from "#proto";
 import { Core } from "#raft/core";
 import type { StateMachine } from "#raft/host";
 import { type Clock, invariant, type Random, seededRandom, VirtualClock } from "#runtime";
 import { readExpiryRow, ShardStateMachine } from "#shard";
-import { type Engine, families, type Range, StorageError } from "#storage";
+import { type Batch, type Engine, families, type Range, StorageError } from "#storage";
 import { type CrashOptions, MemoryDisk } from "#storage/testing";
 import type { Wire } from "#transport";
 import type { LeaseHolder } from "../checker/invariants/leader-lease.ts";
 import { Violation } from "../checker/violation.ts";
+import { CorruptibleEngine, type CorruptTable, corruption } from "../faults/corrupt-table.ts";
 import { damageJournal } from "../faults/journal-damage.ts";
 import type { MutantSite } from "../mutants/mutant.ts";
 import { CommitProbe } from "../probes/commit-probe.ts";
@@ -41,6 +42,8 @@ interface Boot {
   readonly machines: Map<GroupId, StateMachine>;
   readonly holders: LeaseHolder[];
   process: NodeProcess | undefined;
+  /** The process has had the time to stop the replicas of its damaged store. */
+  isWithdrawn?: true;
 }
 
 export interface SimNodeOptions {
@@ -65,6 +68,7 @@ export class SimNode implements Endpoint {
   #wipes = 0;
   /** If true, the node must refuse to start from this disk. */
   #isDamaged = false;
+  #corruptTable: CorruptTable | undefined;
   #starts = 0;
   /** Belongs to the machine, so restarting the process does not reset it. */
   #wallOffsetMicros: number;
@@ -147,7 +151,7 @@ export class SimNode implements Endpoint {
     if (this.#boot !== undefined) return;
     const { world, bootstrap, copy } = this.#options;
     this.#starts += 1;
-    const { plan, network, trace, assembly, monitor, mutant } = world;
+    const { plan, network, trace, monitor, mutant } = world;
     const closed = plan.isClosed === undefined ? {} : { isClosed: plan.isClosed };
     const random = this.#random.fork(`start ${this.#starts}`);
     const site: MutantSite = { node: this.name, start: this.#starts, isCopy: copy !== undefined, random };
@@ -202,7 +206,7 @@ export class SimNode implements Endpoint {
         : {}),
       supports: this.supports,
       isCold: plan.tiers?.coldNodes.includes(copy?.of ?? this.name) === true,
-      engine,
+      engine: this.#corruptible(engine, boot, random.fork("corruption")),
       journalBytes: () => this.#disk.folder.bytes,
       timing: { ...plan.timing, ...mutant?.timing },
       limits: plan.limits,
@@ -210,6 +214,12 @@ export class SimNode implements Endpoint {
       onFatal: (error) => this.#onExit(boot, error.message),
     };
     trace.note(nowMs(), `${this.name} starts${this.#starts > 1 ? ` again (${this.#starts})` : ""}`);
+    if (this.hasRecordedDamage) this.#replaceStore(boot, parts);
+    else this.#assemble(boot, parts);
+  }
+
+  #assemble(boot: Boot, parts: NodeParts): void {
+    const { assembly, mutant, trace, clock } = this.#options.world;
     assembly.node(parts, (result) => {
       if (this.#boot !== boot) return;
       if (!result.ok) {
@@ -219,7 +229,7 @@ export class SimNode implements Endpoint {
       mutant?.node?.(result.process);
       boot.process = result.process;
       this.#nodeId = result.process.nodeId;
-      trace.note(nowMs(), `${this.name} runs as node ${result.process.nodeId}`);
+      trace.note(clock.nowMs(), `${this.name} runs as node ${result.process.nodeId}`);
     });
   }
 
@@ -328,6 +338,7 @@ export class SimNode implements Endpoint {
     const old = this.#disk;
     this.#wipes += 1;
     this.#isDamaged = false;
+    this.#corruptTable = undefined;
     this.#disk = this.#newDisk();
     if (this.#options.world.mutant?.keepsIdentityWhenWiped === true) copyIdentity(old, this.#disk);
     this.healDisk();
@@ -390,6 +401,71 @@ export class SimNode implements Endpoint {
     this.#disk.faults.failWrites = false;
     this.#disk.faults.occupiedBytes = 0;
     this.#disk.faults.slowTables = undefined;
+  }
+
+  // ---- a damaged store
+
+  get hasRecordedDamage(): boolean {
+    return this.#corruptTable?.isRecorded === true;
+  }
+
+  /**
+   * Flips a bit in a table file. Any read of a running node may find it.
+   * @returns a function that lets a compaction find it
+   */
+  corruptTable(): () => void {
+    const { trace, clock, monitor } = this.#options.world;
+    // A node without an identity has no tables yet.
+    if (this.#nodeId === undefined) return () => {};
+    trace.note(clock.nowMs(), `FAULT a table of ${this.name} is corrupt`);
+    monitor.allowsVacancies = true;
+    const table = { isRecorded: false, stopsWrites: false };
+    this.#corruptTable = table;
+    return () => {
+      table.stopsWrites = true;
+      this.#onDamage();
+    };
+  }
+
+  #corruptible(engine: Engine, boot: Boot, random: Random): Engine {
+    const { monitor } = this.#options.world;
+    return new CorruptibleEngine(engine, {
+      table: () => (boot.process === undefined ? undefined : this.#corruptTable),
+      random,
+      onDamage: () => this.#onDamage(),
+      onDataRead: () => {
+        if (boot.isWithdrawn)
+          monitor.report(new Violation("a damaged copy serves nothing", `${this.name} reads it (R104)`));
+      },
+    });
+  }
+
+  #onDamage(): void {
+    const boot = this.#boot;
+    if (this.#corruptTable?.isRecorded !== false) return;
+    this.#corruptTable.isRecorded = true;
+    this.disturbances += 1;
+    if (boot === undefined) return;
+    if (boot.process === undefined) return this.#onExit(boot, corruption);
+    boot.process.withdraw(corruption);
+    boot.clock.after(1, () => {
+      boot.isWithdrawn = true;
+    });
+  }
+
+  #replaceStore(boot: Boot, parts: NodeParts): void {
+    const identity = readIdentity(boot.engine);
+    invariant(identity?.kind === "member", "only a member's table is corrupted");
+    awaitRelease({ ...parts, identity, reason: corruption }, (release) => {
+      if (!release.ok) return this.#onExit(boot, release.rejection);
+      boot.clock.soon(() => {
+        this.kill({ keep: "all" });
+        this.wipe();
+        writeOffline(this.#disk, release.fill);
+        this.healDisk();
+        this.start();
+      });
+    });
   }
 
   // ---- queries
@@ -476,14 +552,20 @@ function copyIdentity(from: MemoryDisk, to: MemoryDisk): void {
 }
 
 function copyRows(source: Engine, to: MemoryDisk, ranges: readonly Range[]): void {
-  to.faults.syncDelayMs = () => 0;
-  const target = openOffline(to);
+  writeOffline(to, (batch) => {
+    for (const range of ranges) {
+      const { rows } = source.scan(range, { limit: Number.MAX_SAFE_INTEGER });
+      for (let i = 0; i + 1 < rows.length; i += 2)
+        batch.put(range.family, rows[i] ?? none, rows[i + 1] ?? none);
+    }
+  });
+}
+
+function writeOffline(disk: MemoryDisk, fill: (batch: Batch) => void): void {
+  disk.faults.syncDelayMs = () => 0;
+  const target = openOffline(disk);
   const batch = target.batch();
-  for (const range of ranges) {
-    const { rows } = source.scan(range, { limit: Number.MAX_SAFE_INTEGER });
-    for (let i = 0; i + 1 < rows.length; i += 2)
-      batch.put(range.family, rows[i] ?? none, rows[i + 1] ?? none);
-  }
+  fill(batch);
   target.write(batch, { sync: true }, () => {});
   void target.close();
 }

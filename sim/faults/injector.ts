@@ -161,6 +161,8 @@ export class FaultInjector {
         return () => node.jumpWall(-fault.micros);
       case "crash":
         return this.#kill(node, "all");
+      case "corruptTable":
+        return this.#context.canLose(node) ? node.corruptTable() : undefined;
       case "disconnect":
         this.#note(`${node.name} loses its connections`);
         this.#context.world.network.disconnect(node.name);

@@ -75,6 +75,8 @@ export type Fault = { readonly atMs: number; readonly forMs: number } & (
    * instead, and the node must refuse to start (R7). A new node then joins.
    */
   | { readonly kind: "wipe"; readonly node: number; readonly damaged: boolean }
+  /** A bit flips in a table file, and is found within `forMs` (R104). Half of the wipes are planned so. */
+  | { readonly kind: "corruptTable"; readonly target: Target }
   | { readonly kind: "disconnect"; readonly target: Target }
   | { readonly kind: "natsRestart" }
   | { readonly kind: "transferLeader"; readonly shard: number; readonly to: number }
@@ -196,9 +198,9 @@ function planFault(random: Random, kind: FaultKind, setting: FaultSetting): Faul
       return { ...base, kind, target, freeBytes: random.chance(0.5) ? 0 : 4000 };
     case "wipe":
       // Lost replicas are not replaced automatically, so the others must remain a quorum of every group.
-      return setting.replicas < 3
-        ? undefined
-        : { ...base, kind, node: random.below(nodes), damaged: random.chance(0.5) };
+      if (setting.replicas < 3) return undefined;
+      if (random.fork("corrupt table").chance(0.5)) return { ...base, kind: "corruptTable", target };
+      return { ...base, kind, node: random.below(nodes), damaged: random.chance(0.5) };
     case "duplicateProcess":
     case "diskRolledBack": {
       // A lone voter needs no other node, so no other node can stop its copy.

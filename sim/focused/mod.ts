@@ -5,6 +5,7 @@
 import type { Experiment } from "../mutants/hunt.ts";
 import { archive } from "./archive/mod.ts";
 import { catchUp } from "./catch-up.ts";
+import { damage } from "./damage.ts";
 import { largeRanges } from "./large-ranges.ts";
 import { lockDelay } from "./lock-delay.ts";
 import { oldRouters } from "./old-routers.ts";
@@ -28,6 +29,7 @@ export const focuses: readonly Focus[] = [
   splitQuorum,
   catchUp,
   archive,
+  damage,
 ];
 
 export const focusedExperiments: readonly Experiment[] = focuses.flatMap((focus) =>

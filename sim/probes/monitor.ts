@@ -27,6 +27,8 @@ export class Monitor {
   readonly splits: SplitQuorum = new SplitQuorum();
   /** Set in the runs that keep a ledger. */
   recorder: Recorder | undefined;
+  /** Set once a store is damaged. */
+  allowsVacancies = false;
   /** The highest index that any replica of each group has applied. */
   readonly #applied = new Map<GroupId, number>();
   readonly #onElected: (group: GroupId, term: number, replica: ReplicaId, disk: string) => void;
@@ -62,8 +64,9 @@ export class Monitor {
     return true;
   }
 
-  /** Whether the replica has ever stored state of its group. */
+  /** Whether the replica has ever stored state of its group, or may be a vacancy, which needs none (R105). */
   hasState(group: GroupId, replica: ReplicaId): boolean {
+    if (this.allowsVacancies && !this.durability.wasOpened(group, replica)) return true;
     return this.durability.hasState(group, replica);
   }
 

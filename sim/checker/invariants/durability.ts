@@ -103,7 +103,7 @@ export class Durability {
   }
 
   voted(group: GroupId, replica: ReplicaId, term: number, candidate: ReplicaId): void {
-    if (this.#disks.get(group)?.has(replica) !== true) return;
+    if (!this.wasOpened(group, replica)) return;
     const { hardState, votes } = this.#log(group, replica);
     // A replica with a later term on disk cannot vote in this term again, so the vote itself need not be
     // durable.
@@ -127,6 +127,10 @@ export class Durability {
     }
   }
 
+  wasOpened(group: GroupId, replica: ReplicaId): boolean {
+    return this.#disks.get(group)?.has(replica) === true;
+  }
+
   /** Whether the replica has ever had durable state: entries, a snapshot or an initial state. */
   hasState(group: GroupId, replica: ReplicaId): boolean {
     const { terms, truncated } = this.#log(group, replica);
@@ -135,7 +139,7 @@ export class Durability {
 
   #holds(group: GroupId, replica: ReplicaId, index: number, term: number | undefined): boolean {
     // The replica was never opened. Only forged messages could come from it, and other tests cover those.
-    if (this.#disks.get(group)?.has(replica) !== true) return true;
+    if (!this.wasOpened(group, replica)) return true;
     const log = this.#log(group, replica);
     if (index <= log.truncated) return true;
     const known = log.terms.get(index);

@@ -1,0 +1,114 @@
+/**
+ * Flips a bit in a table file of each of three nodes in turn, under a running bank (R104, R105).
+ * @module
+ */
+import { randomBytes } from "node:crypto";
+import { join } from "node:path";
+import { Kvorum } from "#client";
+import { seededRandom } from "#runtime";
+import { flipBit } from "../support/flip-bit.ts";
+import { Cluster, type Member } from "../support/launcher/cluster.ts";
+import type { Scope } from "../support/launcher/scope.ts";
+import { until } from "../support/wait.ts";
+import { Bank } from "../support/workload/bank.ts";
+
+export interface DrillOptions {
+  /** The size of the data beside the bank. */
+  readonly megabytes: number;
+  /** The mean pause of each teller. */
+  readonly pauseMs: number;
+  readonly say: (line: string) => void;
+}
+
+const patience = { limitMs: 30 * 60_000, everyMs: 200 };
+/** A flipped bit does no harm if its block is cached, or holds no live row. */
+const flipsMax = 5;
+
+/** @returns the violations */
+export async function damageDrill(scope: Scope, { megabytes, pauseMs, say }: DrillOptions): Promise<readonly string[]> {
+  const cluster = await Cluster.startHealthy({
+    folder: scope.folder(),
+    defer: (end) => scope.defer(end),
+    shards: 4,
+    // As in a cluster from `kvorum init`, each node is a founder and is bound to its id.
+    commonFlags: ["--bootstrap-expect", "3", "--shards", "4"],
+    environmentOf: (name) => ({ environment: { KVORUM_NODE_ID: name.slice(1) } }),
+  });
+  const kv = new Kvorum({ urls: cluster.clients.map(({ url }) => url), timeout: "30s" });
+  const keys = await load(kv, megabytes);
+  say(`loaded ${megabytes} MB in ${keys} keys`);
+  const bank = new Bank(kv, seededRandom("damage"), { pauseMs });
+  await bank.start();
+  const violations: string[] = [];
+  try {
+    await untilReportedHealthy(cluster, kv);
+    for (const member of cluster.members) {
+      await damage(cluster, kv, member, say);
+      await untilReportedHealthy(cluster, kv);
+      say(`${member.name} is rebuilt; ${bank.counts.committed} transfers so far`);
+    }
+  } finally {
+    violations.push(...(await bank.finish()));
+  }
+  const { run, shards } = await scrub(kv);
+  if (run?.skipped !== 0 || shards.mismatch > 0) violations.push(`the replicas do not all agree: ${JSON.stringify({ run, shards })}`);
+  const found = await kv.count({ prefix: "bulk/" }, { timeout: "1m" });
+  if (found !== keys) violations.push(`${found} of ${keys} keys are left`);
+  say(`the bank: ${JSON.stringify(bank.counts)}`);
+  return violations;
+}
+
+/** A fifth of each megabyte is in tables, and the rest in blob files. @returns the number of keys */
+async function load(kv: Kvorum, megabytes: number): Promise<number> {
+  const sizes = [...Array<number>(200).fill(1_000), ...Array<number>(50).fill(16_000)];
+  let next = 0;
+  const write = async (): Promise<void> => {
+    while (next < megabytes) {
+      const prefix = `bulk/${next++}/`;
+      await kv.putMany(sizes.map((bytes, at) => [prefix + at, randomBytes(bytes)] as const));
+    }
+  };
+  await Promise.all([write(), write(), write()]);
+  return megabytes * sizes.length;
+}
+
+/** Resolves after the node has found the damage. */
+async function damage(cluster: Cluster, kv: Kvorum, member: Member, say: DrillOptions["say"]): Promise<void> {
+  const { name } = member;
+  // The rows of a small store are not in tables yet.
+  await kv.admin.compactNode(name);
+  await until("the compaction ends", async () => (await kv.admin.getNode(name)).compaction?.state !== "running", patience);
+  for (let flip = 0; flip < flipsMax; flip++) {
+    const path = flipBit(join(cluster.folder, name), ".sst", (bytes) => Math.floor(bytes / (2 + flip)));
+    say(`flipped a bit in ${path}`);
+    await kv.admin.startScrub();
+    const outcome = await until("the scrub ends", async () => {
+      if (!member.running || (await member.metric("kvorum_storage_resets_total")) > 0) return "found";
+      const isOver = (await kv.admin.getScrub()).run?.state !== "running";
+      const isUnharmed = (await member.metric("kvorum_node_ready")) === 1 && (await member.metric("kvorum_storage_resets_total")) === 0;
+      return isOver && isUnharmed && "missed";
+    }, patience);
+    if (outcome === "found") return say(`${name} has found the damage`);
+  }
+  throw new Error(`${name} has not noticed ${flipsMax} flipped bits`);
+}
+
+async function scrub(kv: Kvorum): Promise<Awaited<ReturnType<Kvorum["admin"]["getScrub"]>>> {
+  const untilIdle = () =>
+    until("the scrub ends", async () => {
+      const status = await kv.admin.getScrub();
+      return status.run?.state !== "running" && status;
+    }, patience);
+  await untilIdle();
+  await kv.admin.startScrub();
+  return await untilIdle();
+}
+
+async function untilReportedHealthy(cluster: Cluster, kv: Kvorum): Promise<void> {
+  await until("the cluster reports that it can lose a node", async () => {
+    if (!cluster.members.every(({ running }) => running)) return true;
+    const { shards, can_lose: canLose } = await kv.admin.getCluster();
+    return shards.healthy === shards.total && canLose.nodes === 1;
+  }, patience);
+  cluster.assertAlive();
+}
