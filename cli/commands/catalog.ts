@@ -309,17 +309,17 @@ export const commands: readonly Command[] = [
     settings: [set.plan, set.survey, set.json, set.config],
     load: async () => (await import("./server/recover.ts")).recover,
   },
-{
-  name: "salvage",
-  summary: "Export the readable keys of a stopped node whose store is damaged",
-  args: ["<dir>"],
-  examples: [
-    "kvorum salvage /var/lib/kvorum --keyspace users > users.ndjson   # exit code 1: keys were skipped",
-  ],
-  passes: false,
-  settings: [set.keyspace, salvageShard, salvagePartition, set.config],
-  load: async () => (await import("./server/salvage.ts")).salvage,
-},
+  {
+    name: "salvage",
+    summary: "Export the readable keys of a stopped node whose store is damaged",
+    args: ["<dir>"],
+    examples: [
+      "kvorum salvage /var/lib/kvorum --keyspace users > users.ndjson   # exit code 1: keys were skipped",
+    ],
+    passes: false,
+    settings: [set.keyspace, salvageShard, salvagePartition, set.config],
+    load: async () => (await import("./server/salvage.ts")).salvage,
+  },
   {
     name: "demo",
     summary: "Kill a node of a temporary cluster under load, and verify that no write is lost",

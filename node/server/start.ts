@@ -56,10 +56,11 @@ export { isDamage, readCredentials, setViolationHandler };
 
 /**
  * Starts a node.
+ * @param onDamaged - the node waits for the others, so a supervisor must not make them wait for it
  * @throws Error with a message for the operator: for example, the join was rejected, the directory is locked,
  *   NATS is unreachable or the HTTP port is in use
  */
-export async function startNode(requested: NodeOptions): Promise<RunningNode> {
+export async function startNode(requested: NodeOptions, onDamaged?: () => void): Promise<RunningNode> {
   const { logger, dataDir } = requested;
   // Each run reads them again, because they may have changed.
   const credentials = (): Promise<Credentials> => readCredentials(requested).catch(throwAsPermanent);
@@ -72,7 +73,10 @@ export async function startNode(requested: NodeOptions): Promise<RunningNode> {
   return await runAcrossDamage({
     dataDir,
     run: async () => await runNode(options, await credentials(), connections),
-    replaceStore: async (reason) => await replaceStore(options, await credentials(), connections, reason),
+    replaceStore: async (reason) => {
+      onDamaged?.();
+      await replaceStore(options, await credentials(), connections, reason);
+    },
   });
 }
 

@@ -52,7 +52,8 @@ const finders: Record<string, (engine: Engine, dir: string) => unknown> = {
   cursor: async (engine) => {
     const cursor = engine.cursor([all]);
     let page: unknown;
-    while (page !== "end" && !(page instanceof Error)) page = await new Promise((done) => cursor.next(100, 2 ** 20, done));
+    while (page !== "end" && !(page instanceof Error))
+      page = await new Promise((done) => cursor.next(100, 2 ** 20, done));
     cursor.close();
     expect(isDamage(page)).toBe(true);
   },
@@ -69,16 +70,19 @@ it.each([
   ["scan", ".sst"],
   ["cursor", ".blob"],
   ["compaction", ".sst"],
-] as const)("R104: a %s records the damage of a %s file, and the store can be replaced", async (finder, kind) => {
-  const dir = await filledDirectory(valueBytes[kind]);
-  flipBit(dir, kind);
-  const onDamage = vi.fn();
-  const engine = await openDataDirectory(dir, { ...options, onDamage });
-  await finders[finder]!(engine, dir);
-  expect(onDamage.mock.calls).toEqual([[readDamage(dir)]]);
-  await closeDespiteDamage(engine);
-  await expectReset(dir);
-});
+] as const)(
+  "R104: a %s records the damage of a %s file, and the store can be replaced",
+  async (finder, kind) => {
+    const dir = await filledDirectory(valueBytes[kind]);
+    flipBit(dir, kind);
+    const onDamage = vi.fn();
+    const engine = await openDataDirectory(dir, { ...options, onDamage });
+    await finders[finder]!(engine, dir);
+    expect(onDamage.mock.calls).toEqual([[readDamage(dir)]]);
+    await closeDespiteDamage(engine);
+    await expectReset(dir);
+  },
+);
 
 it("R104: damage that prevents the opening is recorded", async () => {
   const dir = await filledDirectory();
@@ -88,7 +92,9 @@ it("R104: damage that prevents the opening is recorded", async () => {
 });
 
 it("R8: another error of the disk is no damage", () => {
-  expect(isDamage(new StorageError("read_failed", "a read", new Error("Get failed: IO error: pread")))).toBe(false);
+  expect(isDamage(new StorageError("read_failed", "a read", new Error("Get failed: IO error: pread")))).toBe(
+    false,
+  );
 });
 
 it("R105: only a damaged store is replaced, and an interrupted replacement starts again", async () => {

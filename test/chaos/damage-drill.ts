@@ -15,6 +15,7 @@ import { Bank } from "../support/workload/bank.ts";
 export interface DrillOptions {
   /** The size of the data beside the bank. */
   readonly megabytes: number;
+  readonly damagedNodes: number;
   /** The mean pause of each teller. */
   readonly pauseMs: number;
   readonly say: (line: string) => void;
@@ -23,9 +24,14 @@ export interface DrillOptions {
 const patience = { limitMs: 30 * 60_000, everyMs: 200 };
 /** A flipped bit does no harm if its block is cached, or holds no live row. */
 const flipsMax = 5;
+/** A store of up to this size may have all its rows in write buffers. */
+const bufferedMegabytesMax = 300;
 
 /** @returns the violations */
-export async function damageDrill(scope: Scope, { megabytes, pauseMs, say }: DrillOptions): Promise<readonly string[]> {
+export async function damageDrill(
+  scope: Scope,
+  { megabytes, damagedNodes, pauseMs, say }: DrillOptions,
+): Promise<readonly string[]> {
   const cluster = await Cluster.startHealthy({
     folder: scope.folder(),
     defer: (end) => scope.defer(end),
@@ -42,7 +48,8 @@ export async function damageDrill(scope: Scope, { megabytes, pauseMs, say }: Dri
   const violations: string[] = [];
   try {
     await untilReportedHealthy(cluster, kv);
-    for (const member of cluster.members) {
+    for (const member of cluster.members.slice(0, damagedNodes)) {
+      if (megabytes <= bufferedMegabytesMax) await moveRowsToTables(kv, member.name);
       await damage(cluster, kv, member, say);
       await untilReportedHealthy(cluster, kv);
       say(`${member.name} is rebuilt; ${bank.counts.committed} transfers so far`);
@@ -51,7 +58,8 @@ export async function damageDrill(scope: Scope, { megabytes, pauseMs, say }: Dri
     violations.push(...(await bank.finish()));
   }
   const { run, shards } = await scrub(kv);
-  if (run?.skipped !== 0 || shards.mismatch > 0) violations.push(`the replicas do not all agree: ${JSON.stringify({ run, shards })}`);
+  if (run?.skipped !== 0 || shards.mismatch > 0)
+    violations.push(`the replicas do not all agree: ${JSON.stringify({ run, shards })}`);
   const found = await kv.count({ prefix: "bulk/" }, { timeout: "1m" });
   if (found !== keys) violations.push(`${found} of ${keys} keys are left`);
   say(`the bank: ${JSON.stringify(bank.counts)}`);
@@ -72,22 +80,34 @@ async function load(kv: Kvorum, megabytes: number): Promise<number> {
   return megabytes * sizes.length;
 }
 
+export async function moveRowsToTables(kv: Kvorum, name: string): Promise<void> {
+  await kv.admin.compactNode(name);
+  await until(
+    "the compaction ends",
+    async () => (await kv.admin.getNode(name)).compaction?.state !== "running",
+    patience,
+  );
+}
+
 /** Resolves after the node has found the damage. */
 async function damage(cluster: Cluster, kv: Kvorum, member: Member, say: DrillOptions["say"]): Promise<void> {
   const { name } = member;
-  // The rows of a small store are not in tables yet.
-  await kv.admin.compactNode(name);
-  await until("the compaction ends", async () => (await kv.admin.getNode(name)).compaction?.state !== "running", patience);
   for (let flip = 0; flip < flipsMax; flip++) {
     const path = flipBit(join(cluster.folder, name), ".sst", (bytes) => Math.floor(bytes / (2 + flip)));
     say(`flipped a bit in ${path}`);
     await kv.admin.startScrub();
-    const outcome = await until("the scrub ends", async () => {
-      if (!member.running || (await member.metric("kvorum_storage_resets_total")) > 0) return "found";
-      const isOver = (await kv.admin.getScrub()).run?.state !== "running";
-      const isUnharmed = (await member.metric("kvorum_node_ready")) === 1 && (await member.metric("kvorum_storage_resets_total")) === 0;
-      return isOver && isUnharmed && "missed";
-    }, patience);
+    const outcome = await until(
+      "the scrub ends",
+      async () => {
+        if (!member.running || (await member.metric("kvorum_storage_resets_total")) > 0) return "found";
+        const isOver = (await kv.admin.getScrub()).run?.state !== "running";
+        const isUnharmed =
+          (await member.metric("kvorum_node_ready")) === 1 &&
+          (await member.metric("kvorum_storage_resets_total")) === 0;
+        return isOver && isUnharmed && "missed";
+      },
+      patience,
+    );
     if (outcome === "found") return say(`${name} has found the damage`);
   }
   throw new Error(`${name} has not noticed ${flipsMax} flipped bits`);
@@ -95,20 +115,28 @@ async function damage(cluster: Cluster, kv: Kvorum, member: Member, say: DrillOp
 
 async function scrub(kv: Kvorum): Promise<Awaited<ReturnType<Kvorum["admin"]["getScrub"]>>> {
   const untilIdle = () =>
-    until("the scrub ends", async () => {
-      const status = await kv.admin.getScrub();
-      return status.run?.state !== "running" && status;
-    }, patience);
+    until(
+      "the scrub ends",
+      async () => {
+        const status = await kv.admin.getScrub();
+        return status.run?.state !== "running" && status;
+      },
+      patience,
+    );
   await untilIdle();
   await kv.admin.startScrub();
   return await untilIdle();
 }
 
 async function untilReportedHealthy(cluster: Cluster, kv: Kvorum): Promise<void> {
-  await until("the cluster reports that it can lose a node", async () => {
-    if (!cluster.members.every(({ running }) => running)) return true;
-    const { shards, can_lose: canLose } = await kv.admin.getCluster();
-    return shards.healthy === shards.total && canLose.nodes === 1;
-  }, patience);
+  await until(
+    "the cluster reports that it can lose a node",
+    async () => {
+      if (!cluster.members.every(({ running }) => running)) return true;
+      const { shards, can_lose: canLose } = await kv.admin.getCluster();
+      return shards.healthy === shards.total && canLose.nodes === 1;
+    },
+    patience,
+  );
   cluster.assertAlive();
 }

@@ -16,7 +16,7 @@ for (const signal of ["SIGINT", "SIGTERM"] as const)
   process.once(signal, () => void scope.end().finally(() => process.exit(130)));
 try {
   if (!Number.isInteger(megabytes) || megabytes < 5) throw new Error("--megabytes must be an integer from 5");
-  const violations = await damageDrill(scope, { megabytes, pauseMs: 100, say });
+  const violations = await damageDrill(scope, { megabytes, damagedNodes: 3, pauseMs: 100, say });
   for (const line of violations) say(`VIOLATION: ${line}`);
   hasPassed = violations.length === 0;
   if (hasPassed) say("each node was rebuilt, the replicas agree, and the sum is whole");

@@ -1,7 +1,5 @@
 import type { Partition } from "#node/config";
-import { config, keyspace } from "../../args/flags.ts";
 import { choiceSetting, integerSetting, type Setting } from "../../args/setting.ts";
-import type { Command } from "../../command.ts";
 
 export const salvageShard: Setting<number> = integerSetting(
   {
@@ -20,4 +18,3 @@ export const salvagePartition: Setting<Partition> = choiceSetting(
   },
   ["hash", "range"],
 );
-

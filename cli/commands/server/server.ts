@@ -38,7 +38,7 @@ const natsMaxPendingBytes = 64 * 2 ** 20;
 export const node: Run = (context) => {
   const options = nodeOptions(context.values);
   if (context.values.get(set.checkConfig, false)) return checkFiles(options);
-  return serve(context, options, ({ startNode }) => startNode(options));
+  return serve(context, options, ({ startNode }, announce) => startNode(options, announce));
 };
 
 /** @throws CommandError if a file would keep the server from starting */
@@ -179,7 +179,7 @@ function required<T>(values: Values, setting: Setting<T>): T {
 function serve(
   context: Context,
   options: ServerOptions & { readonly memoryBytes?: number },
-  start: (server: Server) => Promise<RunningServer>,
+  start: (server: Server, announce: () => void) => Promise<RunningServer>,
 ): Promise<number> {
   const { environment, io } = context;
   const { logger } = options;
@@ -205,8 +205,9 @@ function serve(
       server.setViolationHandler((error) => abort(error, "an assertion failed; stopping"));
       // After the change of a flag, V8 rejects all code caches, including those of Node's own modules.
       letHeapGrow(options.memoryBytes);
-      const running = await start(server);
-      pipe?.write("started\n");
+      const announce = (): void => void pipe?.write("started\n");
+      const running = await start(server, announce);
+      announce();
       optimiseEarly(clock);
       return running;
     },
