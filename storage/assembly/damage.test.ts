@@ -32,6 +32,8 @@ async function filledDirectory(bytes = 200): Promise<string> {
   const engine = await openDataDirectory(dir, options);
   await put(engine, keys, bytes);
   await flush(engine);
+  // A pending compaction would find the damage first.
+  await new Promise((resolve) => engine.maintenance.compact(all, resolve));
   await put(engine, [Buffer.from("k9")], 1);
   await engine.close();
   return dir;
