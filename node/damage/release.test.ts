@@ -46,7 +46,7 @@ it("R104, R105: a damaged node counts for nothing, routes requests, and keeps a 
   node.withdraw(reason);
   cluster.until("it says why", () => `${node.notReadyReasons()}`.includes("save the keyspace single"));
   expect(cluster.get("a", node).kind).toBe("found");
-  expect(cluster.put("b", "b", node).kind).toBe("applied");
+  expect(cluster.put("b", "b", node).kind).toBe("put");
   expect(cluster.admin("nodes.get", { name }, node)).toMatchObject({
     body: { state: "down", damage: expect.stringContaining(reason) },
   });
@@ -85,9 +85,10 @@ it("R105: a leader's message creates no replica that the replaced store may have
     putIdentity(batch, { ...member, resets });
     putFirstSequence(batch, 1);
   });
-  const { host } = cluster.node("n1");
-  cluster.put("a");
-  cluster.until("messages arrive", () => host.stats.messagesToUnknown > 30);
+  const { host, routes } = cluster.node("n1");
+  cluster.until("it has routes", () => routes.loaded);
+  const before = host.stats.messagesToUnknown;
+  cluster.until("messages arrive", () => cluster.put("a").kind === "put" && host.stats.messagesToUnknown > before, 5_000);
   expect(host.groups()).toEqual([]);
 });
 

@@ -1,4 +1,5 @@
 import { type Checker, deadNodes, nameOf } from "../model/model.ts";
+import { isVacancy } from "#proto";
 import { beginMoves } from "../operators/create.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { evacuate } from "../planner/replica-moves.ts";
@@ -17,7 +18,8 @@ export const checkRepair: Checker = (model) => {
       ? healthy
       : evacuate(buildLayout(model, { ...options, allowSlowDisks: true }), dead);
   return beginMoves(model, moves, "repair", ({ shard, from, to }) => {
-    const why = `${nameOf(model, from)} ${model.nodes.has(from) ? "is down" : "was deleted"}`;
+    const fate = model.nodes.has(from) ? "is down" : "was deleted";
+    const why = isVacancy(from) ? "a store was damaged" : `${nameOf(model, from)} ${fate}`;
     return `${why}: rebuild its replica of shard ${shard} on ${nameOf(model, to)}`;
   });
 };

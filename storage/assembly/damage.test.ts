@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { realClock, silentLogger } from "#runtime";
-import { flipBit } from "../../test/support/flip-bit.ts";
+import { flipBit } from "../testing/flip-bit.ts";
 import { readDamage, recordDamage } from "../disk/damage-record.ts";
 import type { Engine } from "../engine.ts";
 import { isDamage, StorageError } from "../errors.ts";
@@ -61,7 +61,7 @@ const finders: Record<string, (engine: Engine, dir: string) => unknown> = {
   },
   compaction: async (engine, dir) => {
     for (let round = 0; round < 50 && readDamage(dir) === undefined; round++) {
-      await put(engine, [keys[0]!, keys[599]!], 10);
+      await put(engine, keys, 200);
       await flush(engine);
     }
   },

@@ -6,7 +6,7 @@ import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { Kvorum } from "#client";
 import { seededRandom } from "#runtime";
-import { flipBit } from "../support/flip-bit.ts";
+import { flipBit } from "#storage/testing";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";
 import type { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { expect, it } from "vitest";
 import { Kvorum } from "#client";
 import { damageDrill, moveRowsToTables } from "../chaos/damage-drill.ts";
-import { flipBit } from "../support/flip-bit.ts";
+import { flipBit } from "#storage/testing";
 import { Cluster } from "../support/launcher/cluster.ts";
 import { kvorum } from "../support/launcher/command.ts";
 import { testScope } from "../support/launcher/test-scope.ts";
