@@ -98,7 +98,7 @@ const real: readonly RegExp[] = [
   /^transport\/nats\//,
   /^storage\/rocks\/(rocks[^/]*|reader-[^/]*|sequence-file)\.ts$/,
   /^storage\/(disk\/|assembly\/data-directory\.ts$)/,
-  /^storage\/journal\/node-files\.ts$/,
+  /^storage\/(journal\/node-files|testing\/flip-bit)\.ts$/,
   /^adapters\/(unstorage|express-session|opentelemetry)\.ts$/,
   /^client\/(transport\/(defaults|node-fetch|socket-fetch|watch-channel|platform)|testing\/fixture)\.ts$/,
   /^sim\/(main|cli)[^/]*\.ts$/,

@@ -88,7 +88,11 @@ it("R105: a leader's message creates no replica that the replaced store may have
   const { host, routes } = cluster.node("n1");
   cluster.until("it has routes", () => routes.loaded);
   const before = host.stats.messagesToUnknown;
-  cluster.until("messages arrive", () => cluster.put("a").kind === "put" && host.stats.messagesToUnknown > before, 5_000);
+  cluster.until(
+    "messages arrive",
+    () => cluster.put("a").kind === "put" && host.stats.messagesToUnknown > before,
+    5_000,
+  );
   expect(host.groups()).toEqual([]);
 });
 

@@ -115,10 +115,14 @@ async function runNode(
     closers.unshift(...wires.map((wire) => () => wire.close()));
     const fatal = new Latch();
     damage.listen(denied.raise);
-    const node = await untilJoined<AssembledNode>(denied, (resolve, reject) =>
-      assemble(options, { http, engine, ballast, wires, clock, fatal, onWaiting }, resolve, reject),
-    );
-    closers.unshift(() => new Promise((resolve) => node.stop({ handOver: false }, resolve)));
+    const node = await untilJoined<AssembledNode>(denied, (resolve, reject) => {
+      // A node that finds damage while it opens its replicas arrives after the rejection.
+      const onNode = (started: AssembledNode): void => {
+        closers.unshift(() => new Promise((stopped) => started.stop({ handOver: false }, stopped)));
+        resolve(started);
+      };
+      return assemble(options, { http, engine, ballast, wires, clock, fatal, onWaiting }, onNode, reject);
+    });
     damage.listen(({ message }) => node.withdraw(message));
     await copyIdentity(dataDir, engine, logger);
     await freePort?.();

@@ -1,5 +1,5 @@
-import { type Checker, deadNodes, nameOf } from "../model/model.ts";
 import { isVacancy } from "#proto";
+import { type Checker, deadNodes, nameOf } from "../model/model.ts";
 import { beginMoves } from "../operators/create.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { evacuate } from "../planner/replica-moves.ts";

@@ -105,6 +105,7 @@ export const joinRequests: readonly JoinRequest[] = [
   { kind: "router", supports: 5 },
   { kind: "node", nonce: "abc", name: "n1", ...build },
   { kind: "probe", poll: { round: "r", proposal, isClosing: true } },
+  { kind: "probe", damage: { clusterId: "c", nodeId: 1, name: "n1", round: "r", reason: "d" } },
 ];
 
 const nodes = [{ id: 1, name: "n1", http: "h:1" }];
@@ -126,6 +127,7 @@ export const joinReplies: readonly JoinReply[] = [
   },
   { kind: "waiting", clusterId: "c", detail: "d" },
   { kind: "candidate", round: "r", candidate: { ...founder, terms }, boundTo: "c" },
+  { kind: "released", clusterId: "c", round: "r", replicaIdMin: 9, clusterVersion: 8 },
 ];
 
 const steps: readonly Step[] = [

@@ -7,6 +7,7 @@ import { withSessionsAcrossShards } from "../mutants/cross-shard-session-mutants
 import { describeFailure } from "../report.ts";
 import { runSeed } from "../run.ts";
 import { archive } from "./archive/mod.ts";
+import { damage } from "./damage.ts";
 import { lockDelay } from "./lock-delay.ts";
 import { oldRouters } from "./old-routers.ts";
 import { recovery } from "./recovery.ts";
@@ -40,6 +41,9 @@ it("R58: the version waits for an old router, which later cannot join and breaks
     "transactions across shards beside an old router",
     "responses with leased keys that an old router could not decode",
   ]));
+
+it("R104, R105: a damaged node routes requests, and is rebuilt under load", () =>
+  expectExercised(damage, ["scans through a damaged node"]));
 
 it("R62: a Consul lock can be acquired after its lock delay, and not before", () =>
   expectExercised(lockDelay, [

@@ -5,10 +5,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { realClock, silentLogger } from "#runtime";
-import { flipBit } from "../testing/flip-bit.ts";
 import { readDamage, recordDamage } from "../disk/damage-record.ts";
 import type { Engine } from "../engine.ts";
 import { isDamage, StorageError } from "../errors.ts";
+import { flipBit } from "../testing/flip-bit.ts";
 import { openDataDirectory, resetDataDirectory } from "./data-directory.ts";
 import { closeDespiteDamage, salvageRange, withDamagedStore } from "./salvage.ts";
 
