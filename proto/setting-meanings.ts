@@ -12,7 +12,7 @@ export const settingMeanings = {
   rebalance_enabled:
     "Whether the cluster is rebalanced in the background. Repairs and changes that an operator requests run regardless.",
   max_concurrent_moves:
-    "Maximum number of concurrent replica moves in which one node is the source or the target.",
+    "Maximum number of concurrent replica moves in which one node is the source or the target. A move counts until its data is copied, and never against a more urgent one: a repair is the most urgent, and then a decommission.",
   move_bytes_per_s: "Rate limit of the replica data that each node sends during moves and repairs.",
   suspect_after_ms: "A node that has not reported for this long is considered suspect.",
   down_after_ms:
