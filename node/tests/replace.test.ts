@@ -78,6 +78,19 @@ it("a move waits for no periodic report", () => {
   expect(Math.max(...virtualMs)).toBeLessThan(500);
 });
 
+it("a repair starts without a timeout when a new node joins, although a member of placement is dead", () => {
+  const cluster = new TestCluster(["n1", "n2", "n3"], { shards: 1, replicas: 3, partition: "hash" });
+  ok(cluster, "config.set", { changes: { down_after_ms: 2_000 } });
+  cluster.until("placement has its voters", () =>
+    operationsOf(cluster).every(({ state }) => state === "done"),
+  );
+  cluster.crash(cluster.model!.nodes.get(2)!.row.name);
+  cluster.until("it is down", () => cluster.model?.nodes.get(2)?.liveness === "down");
+  cluster.start("n4");
+  cluster.until("n4 has joined", () => cluster.model?.nodes.has(4) === true);
+  cluster.until("a repair has begun", () => operationsOf(cluster).some(({ kind }) => kind === "repair"), 400);
+});
+
 describe("the estimate of a decommission", () => {
   it.each([
     { shards: 1, mebibytes: 4 },

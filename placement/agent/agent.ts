@@ -218,8 +218,8 @@ export class Agent {
     );
     const known = [...this.#members, ...seeds().flatMap((address) => nodeOf(address) ?? []), nodeId];
     const others = [...new Set(known)];
-    this.#rotation += 1;
     const rotated = others.map((_, i) => others[(i + this.#rotation) % others.length] as NodeId);
+    this.#rotation += 1;
     const candidates = [...ranked, ...rotated];
     return candidates.find((node) => (this.#avoidUntilMs.get(node) ?? 0) <= nowMs) ?? candidates[0];
   }

@@ -499,7 +499,9 @@ export class Leader {
       // The outcome is unknown. The node retries, and its nonce gets the same id.
       if (typeof result === "string") return;
       if (!result.ok) return reply({ kind: "refused", clusterId, detail: result.detail });
-      const members = this.#machine.state.own.replicas.map((r) => r.nodeId);
+      // The node reports to the first member. If that were the dead one, its repair would wait for a timeout.
+      const { nodeId } = this.#parts;
+      const members = [...new Set([nodeId, ...this.#machine.state.own.replicas.map((r) => r.nodeId)])];
       reply({
         kind: "joined",
         clusterId,
