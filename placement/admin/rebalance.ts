@@ -1,6 +1,6 @@
 import type { ApiType, NodeId } from "#proto";
 import { type Model, nameOf } from "../model/model.ts";
-import { isAutomatic } from "../operators/priority.ts";
+import { isAutomatic } from "../model/priority.ts";
 import type { Blocker, Plan } from "../schedulers/plan-cache.ts";
 import { planRebalance, tasksOf } from "../schedulers/plans.ts";
 import { type AdminContext, type Respond, submit } from "./context.ts";

@@ -10,9 +10,9 @@ import {
   type Model,
   nameOf,
 } from "../model/model.ts";
+import { isAutomatic, isRepairRunning } from "../model/priority.ts";
 import { beginMove, beginTransfer, preemptMove } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
-import { isAutomatic, isRepairRunning } from "../operators/priority.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { needsDistinctHosts, sharesHost } from "../planner/failure-domains.ts";
 import { evacuate } from "../planner/replica-moves.ts";

@@ -30,8 +30,8 @@ export const noTimings: Timings = { copies: new Map(), stepMs: new Map() };
 
 /** The duration of a smaller copy is mostly latency, and says nothing about the rate. */
 export const timedBytesMin: number = 256 * 1024;
-/** The weight of a measurement halves in this time. */
-const halfLifeMs = 10_000;
+/** The time constant with which a measurement loses weight. */
+const decayMs = 10_000;
 /** A copy that has restarted more often no longer counts as making progress, so that it can time out. */
 const restartsMax = 8;
 
@@ -46,14 +46,14 @@ interface Observed {
   >;
 }
 
-/** The ratio of two exponentially decaying sums. It keeps its value while nothing is added. */
+/** The ratio of two decaying sums. It keeps its value while nothing is added. */
 class DecayingRatio {
   #numerator = 0;
   #denominator = 0;
   #addedMs = Number.NEGATIVE_INFINITY;
 
   add(numerator: number, denominator: number, nowMs: number): void {
-    const kept = 2 ** ((this.#addedMs - nowMs) / halfLifeMs);
+    const kept = decayMs / (decayMs + nowMs - this.#addedMs);
     this.#numerator = this.#numerator * kept + numerator;
     this.#denominator = this.#denominator * kept + denominator;
     this.#addedMs = nowMs;

@@ -8,13 +8,13 @@ import {
   isVoter,
   type Model,
 } from "../model/model.ts";
+import { preemptibleMove } from "../model/priority.ts";
 import { conflictsAmong, type Located, sharesHost } from "../planner/failure-domains.ts";
 import type { ReplicaMove } from "../planner/layout.ts";
 import { lowest } from "../planner/rank.ts";
 import type { Command } from "../state/commands.ts";
 import type { MemberStep, MoveInfo, OperationKind, Step } from "../state/records.ts";
 import { MoveLimiter } from "./move-limiter.ts";
-import { preemptibleMove } from "./priority.ts";
 
 /** Returns the nodes of the voters, with `from` replaced by `to`. */
 function targetOf({ descriptor }: GroupModel, { from, to }: Omit<MoveInfo, "bytes">): Set<NodeId> {

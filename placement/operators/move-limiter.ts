@@ -1,7 +1,7 @@
 import type { NodeId } from "#proto";
 import type { Model } from "../model/model.ts";
+import { hasCopied, priorityOf } from "../model/priority.ts";
 import type { MoveInfo } from "../state/records.ts";
-import { hasCopied, priorityOf } from "./priority.ts";
 
 /**
  * Enforces `max_concurrent_moves`, which counts the moves that a node takes part in as source or as target. A

@@ -10,6 +10,7 @@ import {
   type Model,
   nameOf,
 } from "../model/model.ts";
+import { preemptibleMove } from "../model/priority.ts";
 import { copyOf } from "../model/timings.ts";
 import { lowest } from "../planner/rank.ts";
 import type { Command } from "../state/commands.ts";
@@ -17,7 +18,6 @@ import type { OperationRow, Step } from "../state/records.ts";
 import { tierOfNode } from "../state/tiers.ts";
 import { freezeObstacle, isSealed, isThawed, mergeOf, mergeOrder } from "./merge.ts";
 import { MoveLimiter } from "./move-limiter.ts";
-import { preemptibleMove } from "./priority.ts";
 import { whyVotersMustStay } from "./split-children.ts";
 
 /** How long a step may take before its operation fails. The wait for the move limiter has no timeout. */

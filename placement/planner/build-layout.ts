@@ -11,7 +11,7 @@ import {
   type Model,
   type NodeModel,
 } from "../model/model.ts";
-import { preemptibleMove } from "../operators/priority.ts";
+import { preemptibleMove } from "../model/priority.ts";
 import type { MoveInfo, OperationRow } from "../state/records.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
 import { Layout, type LayoutNode, type LayoutShard } from "./layout.ts";

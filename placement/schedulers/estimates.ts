@@ -100,7 +100,7 @@ export function copiedShare(model: Model, { kind, tasks }: JobRow): number | und
   return doneBytes / totalBytes;
 }
 
-/** Another operation may be doing the task's work, such as the repair of a node that is being decommissioned. */
+/** Another operation may be doing the task's work, such as a repair during a decommission. */
 function estimateTask(model: Model, task: Task): Remaining {
   const running = model.shards.get(task.shard)?.operation;
   const isSameWork = task.action === "move" && running?.move?.from === task.from;

@@ -1,7 +1,7 @@
 /** Which move goes first: a repair, then a decommission, then all others (R107). @module */
 import type { NodeId } from "#proto";
-import { type GroupModel, isCaughtUp, isExpectedBack, type Model } from "../model/model.ts";
 import type { JobRow, MoveInfo, OperationRow } from "../state/records.ts";
+import { type GroupModel, isCaughtUp, isExpectedBack, type Model } from "./model.ts";
 
 export const priorities = { other: 0, decommission: 1, repair: 2 } as const;
 
