@@ -208,7 +208,7 @@ export class PlacementHarness extends VirtualCluster<string> {
   bootstrap(name: string): TestNode {
     this.disks.set(name, new MemoryDisk());
     this.ids.set(name, bootstrapNodeId);
-    const node = this.start(name);
+    const node = this.start(name, true);
     const init = bootstrapReplica({
       clusterId,
       clusterName,
@@ -232,14 +232,14 @@ export class PlacementHarness extends VirtualCluster<string> {
       if (result.kind === "joined" && !this.nodes.has(name)) {
         this.disks.set(name, new MemoryDisk());
         this.ids.set(name, result.nodeId);
-        this.start(name);
+        this.start(name, true);
       }
       outcome(result);
     });
   }
 
   /** Starts or restarts a node that has an id. */
-  start(name: string): TestNode {
+  start(name: string, isFirstRun = false): TestNode {
     const nodeId = this.ids.get(name);
     const disk = this.disks.get(name);
     if (nodeId === undefined || disk === undefined) throw new Error(`${name} has no id`);
@@ -279,6 +279,7 @@ export class PlacementHarness extends VirtualCluster<string> {
     const host: Host = new Host({
       ...base,
       random: this.random.fork(boot),
+      isFirstRun,
       timing: defaultTiming,
       limits: defaultLimits,
       factory: {
