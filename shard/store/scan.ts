@@ -14,7 +14,6 @@ import {
   slotBoundary,
   slotsOf,
 } from "#proto";
-import { invariant } from "#runtime";
 import { keyBytes, keyText, type Range, type Rows, readEach, withReadAhead } from "#storage";
 import type { KeyOrder, Slots } from "./key-order.ts";
 import { type Interval, unbounded } from "./known-keys.ts";
@@ -193,7 +192,8 @@ function readKnown(engine: RowSource, request: ByKeys, slots: Slots, order: KeyO
     if (bytes >= maxBytes) return sortedRun({ rows, finished: false }, userKeyAt, reverse);
     const key = rowKeyOf(text);
     const row = withReadAhead(() => engine.get("data", key), readAhead);
-    invariant(row !== undefined, "the cache of key order lists a key that is not stored");
+    // The row's key depends on the request's number of slots, which the shard cannot check (R40).
+    if (row === undefined) return undefined;
     rows.push(key, row);
     bytes += key.length + row.length;
   }
