@@ -28,8 +28,8 @@ export class LagLimits {
     this.#parts = parts;
   }
 
-  get any(): boolean {
-    return this.#limits.size > 0;
+  get size(): number {
+    return this.#limits.size;
   }
 
   limitOf(group: Group): WriteLimit | undefined {
@@ -39,7 +39,7 @@ export class LagLimits {
   tick(nowMs: number): void {
     const { lagging, liveness, limits } = this.#parts;
     this.#sampleRates(nowMs);
-    if (this.any) this.#limits.clear();
+    if (this.size > 0) this.#limits.clear();
     for (const [group, followers] of lagging.groups) {
       for (const follower of followers.values()) {
         const { node } = follower;

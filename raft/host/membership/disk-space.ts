@@ -10,7 +10,7 @@ import type { LeaderTransfer } from "./leader-transfer.ts";
 
 /**
  * Tracks whether the disks of a group's replicas have space for more writes (R36, R39; ADR 12), and at which
- * rate they accept them (R102; ADR 85).
+ * rate they accept them (R102, R103; ADR 85).
  */
 export class GroupDiskSpace {
   readonly #liveness: Liveness;
@@ -43,9 +43,13 @@ export class GroupDiskSpace {
     return this.#liveness.anyWithoutSpace && !this.#hasQuorumWithSpace(group) ? "none" : "enough";
   }
 
+  get pacedGroups(): number {
+    return this.#lagLimits.size;
+  }
+
   get anyLimitsWrites(): boolean {
     return (
-      this.#liveness.anyLimitsWrites || this.#lagLimits.any || Number.isFinite(this.#health.writeBytesPerS)
+      this.#liveness.anyLimitsWrites || this.pacedGroups > 0 || Number.isFinite(this.#health.writeBytesPerS)
     );
   }
 
