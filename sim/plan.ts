@@ -69,6 +69,8 @@ export interface TimingPlan {
 export interface LimitsPlan {
   readonly compactLogBytes: number;
   readonly compactCapBytes: number;
+  /** Default: that of production, at which no follower of a short run counts as lagging (R9, R103). */
+  readonly pacedLagBytes?: number;
   readonly snapshotChunkBytes: number;
   readonly maxEntriesBytesPerMessage: number;
   readonly maxInflightMessages: number;
@@ -285,6 +287,7 @@ function planLimits(random: Random): LimitsPlan {
   return {
     compactLogBytes,
     compactCapBytes: compactLogBytes * pick(random, [2, 4, 16]),
+    ...(random.fork("lag").chance(0.3) ? { pacedLagBytes: 2 * compactLogBytes } : {}),
     snapshotChunkBytes: pick(random, [200, 1000, 256 * 1024]),
     maxEntriesBytesPerMessage: pick(random, [500, 20_000, 2 * 1024 * 1024]),
     maxInflightMessages: pick(random, [2, 8, 256]),

@@ -72,6 +72,8 @@ export function nodeValues(node: AssembledNode, memoryBytes: number): MetricValu
     kvorum_raft_entries_applied_total: host.stats.entriesApplied,
     kvorum_raft_commands_proposed_total: host.stats.commandsProposed,
     kvorum_raft_elections_won_total: host.stats.electionsWon,
+    kvorum_raft_groups_paced: host.pacedGroups,
+    kvorum_raft_snapshots_failed_total: host.stats.snapshotsFailed,
     kvorum_raft_snapshots_installed_total: host.stats.snapshotsInstalled,
     kvorum_raft_snapshot_bytes_sent_total: host.stats.snapshotBytesSent,
     kvorum_raft_snapshot_bytes_received_total: host.stats.snapshotBytesReceived,

@@ -36,6 +36,11 @@ export class Host implements GroupHost {
     return { groups: this.#parts.registry.size, awake: this.#parts.scheduler.active.size };
   }
 
+  /** The number of groups whose writes wait for a lagging follower (R103). */
+  get pacedGroups(): number {
+    return this.#parts.diskSpace.pacedGroups;
+  }
+
   // ---- Lifecycle
 
   /** Opens the groups stored on disk and starts the turn loop. */

@@ -202,7 +202,7 @@ export interface GroupHost {
   snapshotBytes(group: GroupId): number;
 }
 
-/** The node whose compaction debt limits a group's writes, and the rate that it accepts (R102). */
+/** The node whose debt or lag limits a group's writes, and the rate that it accepts (R102, R103). */
 export interface WriteLimit {
   readonly node: NodeId;
   readonly bytesPerS: number;

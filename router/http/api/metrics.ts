@@ -316,6 +316,14 @@ export const nodeMetrics = {
     type: "counter",
     help: "Times that a replica on this node became leader.",
   },
+  kvorum_raft_groups_paced: {
+    type: "gauge",
+    help: "Groups led by this node whose writes are slowed, so that a lagging follower catches up.",
+  },
+  kvorum_raft_snapshots_failed_total: {
+    type: "counter",
+    help: "Raft snapshots sent by this node that were rejected, timed out, or outlasted the retained log.",
+  },
   kvorum_raft_snapshots_installed_total: {
     type: "counter",
     help: "Raft snapshots received from a leader and installed.",
