@@ -8,8 +8,9 @@ import { descriptorOf, differingKinds, scrubAgeMs, scrubRowsOf } from "../state/
 import type { PlacementState } from "../state/state.ts";
 import { type CheckResult, GroupCheck } from "./group-check.ts";
 
-/** A tick starts at most one background check, which bounds the cost of many small shards. */
 const tickMsMax = 1_000;
+/** A check wakes its group and writes two entries. This gap bounds the cost of many small shards. */
+const backgroundGapMsMax = 3_000;
 /** How many ticks a list of due groups is used for. Making it visits every shard. */
 const listTicks = 10;
 /** A new or moved shard is due after at most this time. */
@@ -53,6 +54,7 @@ export class Scrubber {
   #model: Model | undefined;
   #listedMs = Number.NEGATIVE_INFINITY;
   #checks = 0;
+  #startedMs = Number.NEGATIVE_INFINITY;
   #cancelTick: Cancel;
 
   constructor(parts: PlacementDependencies, leader: ScrubLeader, state: () => PlacementState) {
@@ -87,8 +89,11 @@ export class Scrubber {
     const run = scrubRun?.state === "running" ? scrubRun : undefined;
     if (run === undefined && settings.scrub_interval_ms === 0) return this.#switchTo(undefined);
     if (run?.id !== this.#run?.id) this.#switchTo(run);
+    const nowMs = this.#parts.clock.nowMs();
+    const gapMs = Math.min(backgroundGapMsMax, settings.scrub_interval_ms / listTicks);
+    if (run === undefined && nowMs - this.#startedMs < gapMs) return;
     const isRoundOver = run !== undefined && this.#queue.size + this.#running.size === 0;
-    if (isRoundOver || this.#parts.clock.nowMs() - this.#listedMs >= listTicks * this.#tickMs) this.#list();
+    if (isRoundOver || nowMs - this.#listedMs >= listTicks * this.#tickMs) this.#list();
     if (this.#model !== undefined) this.#startChecks(this.#model);
   }
 
@@ -181,6 +186,7 @@ export class Scrubber {
       return false;
     }
     this.#checks += 1;
+    this.#startedMs = clock.nowMs();
     const atMicros = clock.wallMicros();
     const check: GroupCheck = new GroupCheck({
       rpc,
