@@ -49,6 +49,23 @@ describe("the verdict", () => {
     expect(verdictOf(statusOf([{}], { total: 0 }, 0)).label).toBe("Starting");
   });
 
+  it("names a damaged store, and advises no restart", () => {
+    const status = statusOf([{}, {}, { ...silent, damage: "bad block" }], { under_replicated: 16 }, 0);
+    expect(verdictOf(status)).toMatchObject({
+      sentence: "The store of n3 is damaged.",
+      details: ["You cannot lose another node. Bad block."],
+    });
+  });
+
+  it("R106: is not healthy while replicas differ", () => {
+    const status = statusOf([{}, {}, {}]);
+    const scrub = { ok: 16, unchecked: 0, mismatch: 1, overdue: 0, oldest_age_ms: 0 };
+    expect(verdictOf({ ...status, cluster: { ...status.cluster, scrub } })).toMatchObject({
+      label: "Degraded",
+      sentence: "The replicas of 1 shard differ.",
+    });
+  });
+
   it("names a lost node, the time of its last report, and the remedy", () => {
     expect(verdictOf(statusOf([{}, {}, silent], { under_replicated: 16 }, 0))).toEqual({
       tone: "warning",

@@ -47,6 +47,7 @@ export function verdictOf(
   const lost = lostNodes(status);
   const problems = [
     ...mismatchProblems(status),
+    ...damageProblems(members),
     ...replicaProblems(status, lost, withoutNats),
     ...nodeProblems(members),
   ];
@@ -126,6 +127,14 @@ function byCause(lost: readonly string[], withoutNats: readonly string[]) {
   return { silent: lost.filter((name) => !isCutOff(name)), cutOff: lost.filter(isCutOff) };
 }
 
+function damageProblems(members: readonly ClusterNode[]): Problem[] {
+  return members.flatMap(({ name, damage }) =>
+    damage === undefined
+      ? []
+      : { isCritical: false, what: `The store of ${name} is damaged.`, advice: `${capital(damage)}.` },
+  );
+}
+
 function mismatchProblems({ cluster: { scrub } }: Status): Problem[] {
   if (scrub === undefined || scrub.mismatch === 0) return [];
   const what = `The replicas of ${plural(scrub.mismatch, "shard")} differ.`;
@@ -134,9 +143,11 @@ function mismatchProblems({ cluster: { scrub } }: Status): Problem[] {
 
 function replicaProblems(
   status: Status,
-  lost: readonly ClusterNode[],
+  absent: readonly ClusterNode[],
   withoutNats: readonly string[],
 ): Problem[] {
+  // A restart does not help a damaged node, which has its own advice.
+  const lost = absent.filter(({ damage }) => damage === undefined);
   const { user, internal } = conditionsOf(status.cluster);
   const who = lost.map(({ name }) => name);
   const loss = lossText(who, withoutNats);
@@ -151,9 +162,9 @@ function replicaProblems(
     const effect =
       user.unavailable > 0 ? "Their keys cannot be read or written" : "Leases and some transactions fail";
     const advice =
-      lost.length === 0
+      absent.length === 0
         ? `${effect} until an election ends. If this lasts, check the network between the nodes.`
-        : `${effect}. ${capital(remedy)}.`;
+        : `${effect}. ${capital(remedy || "keep the damaged data directories")}.`;
     return [{ isCritical: true, what: what(`${share(user.unavailable)} no leader`), advice }];
   }
   const isShort = unhealthyOf(user) + unhealthyOf(internal) > 0;
@@ -164,7 +175,7 @@ function replicaProblems(
       : `${capital(remedy)}, or remove it with kvorum nodes rm --force once it is down.`;
     return [{ isCritical: false, what: isShort ? shortage : `${loss}.`, advice }];
   }
-  if (!isShort) return [];
+  if (!isShort || absent.length > 0) return [];
   // A draining or joining node is missing from the spare ones only for a while.
   const staying = status.nodes.map((node) =>
     node.membership === "draining" || node.joining === true ? { ...node, state: "up" as const } : node,

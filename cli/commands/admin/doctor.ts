@@ -14,6 +14,7 @@ import { bytesText } from "../../output/table.ts";
 import { environmentOf } from "../backup/environment.ts";
 import { type Archive, archiveText } from "./archives.ts";
 import { certificateVerdicts } from "./doctor-certificates.ts";
+import { scrubText } from "./scrub.ts";
 import { localViews, report } from "./without-quorum.ts";
 
 interface Finding {
@@ -89,6 +90,7 @@ async function cluster(context: Context): Promise<readonly Finding[]> {
       { check: "cluster", verdict: "ok", detail: `reachable at ${where}` },
       shardHealth(found),
       ...(found.nodes?.damaged === undefined ? [] : await damagedNodes(context)),
+      ...scrubHealth(found),
       ...closure(found),
       ...(found.standby === true ? [await standbyHealth(context)] : []),
       ...((found.archives ?? []) as readonly Archive[]).map(archiveHealth),
@@ -137,6 +139,13 @@ async function standbyHealth(context: Context): Promise<Finding> {
 }
 
 /** The cluster works without its archive, so a problem does not fail the scripts that wait for it. */
+function scrubHealth({ scrub }: Received<"Cluster">): Finding[] {
+  if (scrub === undefined) return [];
+  const { mismatch = 0, overdue = 0 } = scrub;
+  const verdict = mismatch > 0 ? "failed" : overdue > 0 ? "warning" : "ok";
+  return [{ check: "scrub", verdict, detail: scrubText(scrub) }];
+}
+
 function archiveHealth(archive: Archive): Finding {
   const verdict = archive.problem === undefined ? "ok" : "warning";
   return { check: "archive", verdict, detail: archiveText(archive) };

@@ -19,6 +19,7 @@ export const status: Run = orWithoutQuorum(async (context) => {
     cluster.standby === true
       ? [["standby", await (await import("../standby/state.ts")).statusText(context)] as [string, unknown]]
       : [];
+  const damage = nodes.damaged === undefined ? [] : await damageFacts(context);
   const closure = describeClosure(cluster);
   return print(context, cluster, () =>
     facts([
@@ -31,6 +32,7 @@ export const status: Run = orWithoutQuorum(async (context) => {
         `leader ${placement.leader ?? "none"}, term ${placement.term}, on ${listText(placement.members)}`,
       ],
       ["nodes", counts(nodes)],
+      ...damage,
       ["shards", counts(shards)],
       ...conditionFacts(cluster.shard_conditions),
       [
@@ -68,6 +70,11 @@ function conditionFacts({
       `${plural(unhealthy, "unhealthy shard")} of the internal keyspace, listed only while unhealthy`,
     ]);
   return lines;
+}
+
+async function damageFacts(context: Context): Promise<[string, unknown][]> {
+  const damaged = (await openAdmin(context).listNodes()).filter(({ damage }) => damage !== undefined);
+  return damaged.map(({ name, damage }) => ["damaged", `${name}: ${damage}`]);
 }
 
 function scrubFacts({ scrub, config }: Received<"Cluster">): [string, unknown][] {

@@ -22,6 +22,7 @@ export function NodeState({ node }: { readonly node: ClusterNode }) {
       </Badge>
       {membership !== "active" && <Badge tone="info">{membership}</Badge>}
       {ailment !== null && <Badge tone="warning">{words(ailment)}</Badge>}
+      {node.damage !== undefined && <Badge tone="critical">damaged</Badge>}
       {isClockOff && <Badge tone="warning">clock off</Badge>}
     </span>
   );
