@@ -132,7 +132,7 @@ type CatchUpBase = HostOptions &
   ReturnType<typeof makeSharedParts> &
   Pick<HostParts, "failStop" | "scheduler" | "compactions">;
 
-/** The components for lagging followers. `abort` ends a snapshot's stream, and `finished` takes its result. */
+/** The components for lagging followers. `abort` ends a snapshot, and `finished` takes its result. */
 function makeCatchUpParts(base: CatchUpBase, abort: (group: Group, to: ReplicaId) => void) {
   const { failStop, scheduler } = base;
   const report = (group: Group, to: ReplicaId, ok: boolean): void => {

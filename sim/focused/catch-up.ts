@@ -164,7 +164,8 @@ async function missSplits(fixture: Fixture): Promise<void> {
   const startMs = run.nowMs;
   await untilCaughtUp(fixture, 1 + children);
   // The delays double from a quarter of a second.
-  const rejectionsPerChildMax = 2 + Math.log2((run.nowMs - startMs) / 250);
+  let rejectionsPerChildMax = 1;
+  for (let ms = 250; ms < run.nowMs - startMs; ms *= 2) rejectionsPerChildMax += 1;
   const failed = run.cluster.nodes.reduce((sum, node) => sum + (statsOf(node)?.snapshotsFailed ?? 0), 0);
   if (failed > rejectionsPerChildMax * children)
     throw new Violation(check, `${failed} snapshots of ${children} children were rejected`);
