@@ -361,6 +361,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: kvorum_storage_resets_total{job="kvorum", instance="a"}
+        values: 0x10 1x80
+    alert_rule_test:
+      - { alertname: KvorumStoreDamaged, eval_time: 80m }
+      - alertname: KvorumStoreDamaged
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a }
+            exp_annotations:
+              summary: A checksum has failed on the disk of a.
+              runbook: docs/guides/monitoring.md#kvorumstoredamaged
+
+  - interval: 1m
+    input_series:
       - series: kvorum_disk_ailment{job="kvorum", instance="a", kind="no_space"}
         values: 0x10 1x20
     alert_rule_test:

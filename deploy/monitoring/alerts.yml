@@ -182,6 +182,12 @@ groups:
           runbook: docs/guides/monitoring.md#kvorumunexpectedexceptions
   - name: kvorum-storage
     rules:
+      - alert: KvorumStoreDamaged
+        expr: kvorum_storage_damaged{job=~".*kvorum.*"} == 1 or increase(kvorum_storage_resets_total{job=~".*kvorum.*"}[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A checksum has failed on the disk of {{ $labels.instance }}."
+          runbook: docs/guides/monitoring.md#kvorumstoredamaged
       - alert: KvorumDiskFull
         expr: kvorum_disk_ailment{job=~".*kvorum.*", kind="no_space"} == 1
         for: 1m

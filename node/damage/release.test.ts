@@ -44,7 +44,7 @@ it("R104, R105: a damaged node counts for nothing, routes requests, and keeps a 
     ([, { nodeId }]) => nodeId === single.descriptor.replicas[0]!.nodeId,
   )!;
   node.withdraw(reason);
-  cluster.until("it says why", () => `${node.notReadyReasons()}`.includes("save the keyspace single"));
+  cluster.until("it says why", () => `${node.notReadyReasons()}`.includes("has no other replica"));
   expect(cluster.get("a", node).kind).toBe("found");
   expect(cluster.put("b", "b", node).kind).toBe("put");
   expect(cluster.admin("nodes.get", { name }, node)).toMatchObject({

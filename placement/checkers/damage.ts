@@ -62,10 +62,8 @@ export function whyStoreIsNeeded(model: Model, node: NodeId): string | undefined
   const alone = held.find(({ descriptor }) =>
     descriptor.replicas.filter(isVoter).every(({ nodeId }) => nodeId === node),
   );
-  if (alone !== undefined) {
-    const keyspace = alone.keyspace?.name;
-    return `${titleOf(alone)} has no other replica: save the keyspace ${keyspace} with kvorum salvage, and then delete it`;
-  }
+  if (alone !== undefined)
+    return `${titleOf(alone)} has no other replica: save its keyspace with kvorum salvage, and then delete it`;
   const vacated = groups.filter(({ descriptor }) => descriptor.replicas.some((r) => isVacancy(r.nodeId)));
   const needy = [...held, ...vacated].find((group) => !hasQuorum(model, group));
   if (needy !== undefined) return `${titleOf(needy)} has no leader or quorum: start the nodes that are down`;
