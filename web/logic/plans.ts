@@ -1,5 +1,5 @@
 import type { NodeShare, Operation, Status, Step, Tone } from "../api/types.ts";
-import { capital, plural, words } from "./format.ts";
+import { capital, duration, plural, words } from "./format.ts";
 
 export const planKinds = ["rebalance", "drain", "decommission"] as const;
 export type PlanKind = (typeof planKinds)[number];
@@ -121,3 +121,10 @@ export const stateTones: Readonly<Record<Operation["state"] | "waiting", Tone>> 
   failed: "critical",
   cancelled: "warning",
 };
+
+export function etaText({
+  eta_ms: ms,
+  eta_assumed: isAssumed,
+}: Pick<Operation, "eta_ms" | "eta_assumed">): string {
+  return duration(ms) + (isAssumed === true ? " (assumed)" : "");
+}

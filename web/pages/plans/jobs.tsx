@@ -1,6 +1,6 @@
 import type { Operation } from "../../api/types.ts";
-import { count, duration, plural, time } from "../../logic/format.ts";
-import { isJob, recentOperations, stateTones, titleOf } from "../../logic/plans.ts";
+import { count, plural, time } from "../../logic/format.ts";
+import { etaText, isJob, recentOperations, stateTones, titleOf } from "../../logic/plans.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { usePoll } from "../../state/use-poll.ts";
@@ -19,7 +19,7 @@ export function RunningJobs({ running }: { readonly running: readonly Operation[
           action={<a href={hrefOf("plans", { operation: job.id })}>Show progress</a>}
         >
           <strong>{titleOf(job)}</strong> <Meter share={job.progress} /> {count(job.steps_done)} of{" "}
-          {plural(job.steps_total, "step")} done, about {duration(job.eta_ms)} left
+          {plural(job.steps_total, "step")} done, about {etaText(job)} left
         </Notice>
       ))}
     </>

@@ -1,8 +1,8 @@
 import { KvorumError } from "#client";
 import { type Api, hasListings } from "../../api/api.ts";
 import type { Plan, Status } from "../../api/types.ts";
-import { bytes, capital, count, duration, errorText, percent, plural, time } from "../../logic/format.ts";
-import { drainMinutes, type PlanKind, titleOf, totalsOf, unchanged } from "../../logic/plans.ts";
+import { bytes, capital, count, errorText, percent, plural, time } from "../../logic/format.ts";
+import { drainMinutes, etaText, type PlanKind, titleOf, totalsOf, unchanged } from "../../logic/plans.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { navigate } from "../../state/browser.ts";
 import { useDashboard } from "../../state/dashboard.ts";
@@ -136,7 +136,7 @@ function Summary({ subject, plan, previewAgain, onApplied }: SummaryProps) {
   const { api } = useDashboard();
   const apply = useAction();
   const { kind, node } = subject;
-  const { steps, blockers, imbalance, eta_ms: etaMs } = plan;
+  const { steps, blockers, imbalance } = plan;
   const totals = totalsOf(steps);
   const isBlocked = !canRun(kind, plan);
   const isStale = KvorumError.is(apply.error, "conflict");
@@ -156,7 +156,7 @@ function Summary({ subject, plan, previewAgain, onApplied }: SummaryProps) {
             ["Replica moves", count(totals.moves)],
             ["Leader transfers", count(totals.transfers)],
             ["Data to copy", bytes(totals.bytes)],
-            ["Estimated time", steps.length === 0 ? "–" : duration(etaMs)],
+            ["Estimated time", steps.length === 0 ? "–" : etaText(plan)],
             ["Imbalance", `${percent(imbalance.before)} → ${percent(imbalance.after)}`],
           ]}
         />
@@ -191,7 +191,7 @@ function Summary({ subject, plan, previewAgain, onApplied }: SummaryProps) {
             onConfirm={run}
           >
             This runs {plural(steps.length, "step")} and copies {bytes(totals.bytes)}, in about{" "}
-            {duration(etaMs)}. The cluster keeps serving requests.{" "}
+            {etaText(plan)}. The cluster keeps serving requests.{" "}
             {kind !== "rebalance" &&
               `${node} ${kind === "drain" ? "leads no shard" : "holds no data"} until you return it to service. `}
             {kind === "drain" &&

@@ -1,7 +1,7 @@
 import { useEffect } from "preact/hooks";
 import type { NodeShare, Operation, Plan, Status, Task } from "../../api/types.ts";
 import { bytes, capital, count, duration, percent, time } from "../../logic/format.ts";
-import { nextStepOf, stateTones, titleOf, totalsOf } from "../../logic/plans.ts";
+import { etaText, nextStepOf, stateTones, titleOf, totalsOf } from "../../logic/plans.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { useAction } from "../../state/use-action.ts";
 import { usePoll } from "../../state/use-poll.ts";
@@ -126,7 +126,7 @@ function Summary({ operation, status, refresh }: SummaryProps) {
           ["Data copied", `${bytes(copied)} / ${bytes(totalsOf(steps).bytes)}`],
           ["Started", time(startedAt)],
           [isRunning ? "Running for" : "Took", duration(tookMs)],
-          ...(isRunning ? [["Time left", duration(operation.eta_ms)] as const] : []),
+          ...(isRunning ? [["Time left", etaText(operation)] as const] : []),
         ]}
       />
       {blockedBy !== undefined && <Notice tone="info">Waiting: {blockedBy}.</Notice>}
