@@ -24,7 +24,6 @@ export {
   writeInitialReplica,
 } from "./replicas/stored.ts";
 export type { ScrubbedRange, ScrubMark } from "./scrub-mark.ts";
-export { minShare as slowestStreamShare } from "./snapshots/rate-limiter.ts";
 export { type BulkMessage, decodeBulk, encodeBulk } from "./snapshots/wire.ts";
 export type {
   ChildInit,

@@ -8,7 +8,7 @@ const burstMs = 20;
 /** A chunk that takes this much longer than the fastest one was queued, and so were users' requests. */
 const queueMs = 5;
 /** The minimum rate, as a fraction of the limit. Under any load, a lost copy must return soon. */
-export const minShare: number = 1 / 2;
+const minShare = 1 / 2;
 const decreaseFactor = 0.9;
 const increaseShare = 1 / 64;
 
