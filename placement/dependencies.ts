@@ -68,6 +68,8 @@ export type SplitKeyResult =
 
 /** The parts of order execution that the shard module implements. */
 export interface ShardOrders {
+  /** A replica with a lower id may have voted from a store that the node has replaced (R105). */
+  readonly replicaIdMin?: number | undefined;
   /** Returns the initial rows of a new shard. */
   initialRows(shard: ShardDescriptor, keyspace: KeyspaceDescriptor): ReplicaInit["rows"];
   /** Proposes a split to a shard led here. A repeat is a no-op, because the epoch has changed (R6). */

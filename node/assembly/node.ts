@@ -296,6 +296,7 @@ export class AssembledNode {
         suggestSplit: (group, spec, done) => this.shards.suggestSplit(group, spec, done),
       },
       orders: {
+        replicaIdMin: this.#identity.resets?.replicaIdMin,
         initialRows: (shard) => initialRows(shard),
         split: (group, split, done) => this.shards.split(group, split, done),
         merge: (group, step, done) => this.shards.merge(group, step, done),

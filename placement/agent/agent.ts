@@ -392,6 +392,8 @@ export class Agent {
     const { shard, keyspace, replicaId, index, term, campaign } = order;
     const host = this.#parts.host();
     if (host.view(shard.id) !== undefined) return;
+    // A deposed leader may still order a replica that the node had in a store that it has replaced (R105).
+    if (replicaId < (this.#parts.orders.replicaIdMin ?? 0)) return;
     const voters = shard.replicas.map((r) => r.replicaId).sort((a, b) => a - b);
     host.create(
       {
