@@ -51,7 +51,8 @@ async function poll(context: Context, id: string): Promise<Received<"Operation">
 
 function ended(context: Context, operation: Received<"Operation">, done: string): number {
   const { id, state, detail, reason } = operation;
-  if (state === "done") return print(context, operation, () => `${done}\n`);
+  const note = typeof detail === "string" ? ` (${show(detail)})` : "";
+  if (state === "done") return print(context, operation, () => `${done}${note}\n`);
   if (context.values.get(json, false)) context.io.out(`${JSON.stringify(operation)}\n`);
   const why = show(detail ?? reason);
   throw new CommandError(

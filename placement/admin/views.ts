@@ -299,8 +299,8 @@ export function jobView(
 function jobProgress(model: Model, row: JobRow): { readonly done: number; readonly total: number } {
   const byTasks = row.kind === "rebalance" || row.kind === "scatter";
   const total = byTasks ? row.tasks.length : row.total;
-  if (row.state === "done") return { done: total, total };
   if (byTasks) return { done: row.tasks.filter((task) => task.state === "done").length, total };
+  if (row.state === "done") return { done: total, total };
   // The node may have gained leaders or replicas since the job started.
   return { done: Math.max(0, total - remainingWork(model, row)), total };
 }

@@ -11,7 +11,7 @@ import {
   nameOf,
 } from "../model/model.ts";
 import { isAutomatic, isRepairRunning } from "../model/priority.ts";
-import { beginMove, beginTransfer, preemptMove } from "../operators/create.ts";
+import { beginMove, beginTransfer, preemptMove, wasPreempted } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { needsDistinctHosts, sharesHost } from "../planner/failure-domains.ts";
@@ -48,13 +48,22 @@ function progress(model: Model, job: JobRow, limiter: MoveLimiter): Command[] {
   const begun = beginTasks(model, job, limiter);
   if (begun.length > 0 || job.tasks.some((task) => !isFinished(task))) return begun;
   if (job.kind === "decommission") return planRemainingMoves(model, job);
-  if (!isFixed) return [];
-  const failures = job.tasks.filter((task) => task.state === "failed");
+  return isFixed ? [endOfPlan(job)] : [];
+}
+
+/** A preempted move is no failure, and neither are the steps of its shard that relied on it (R107). */
+function endOfPlan({ id, tasks }: JobRow): Command {
+  const undone = tasks.filter((task) => task.state === "failed");
+  const preempted = new Set(undone.filter(wasPreempted).map(({ shard }) => shard));
+  const failures = undone.filter(({ shard }) => !preempted.has(shard));
+  const steps = plural(tasks.length, "step");
   const [first] = failures;
-  if (first === undefined) return [complete];
+  if (first === undefined) {
+    const detail = undone.length === 0 ? "" : `${undone.length} of ${steps} skipped for more urgent moves`;
+    return { name: "job.end", id, state: "done", detail };
+  }
   const why = first.detail === undefined ? "" : `, for example shard ${first.shard}: ${first.detail}`;
-  const detail = `${failures.length} of ${plural(job.tasks.length, "step")} failed${why}`;
-  return [{ name: "job.end", id, state: "failed", detail }];
+  return { name: "job.end", id, state: "failed", detail: `${failures.length} of ${steps} failed${why}` };
 }
 
 /** The kinds of jobs that move replicas. Background balancing pauses while one is running. */

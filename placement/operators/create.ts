@@ -13,7 +13,7 @@ import { conflictsAmong, type Located, sharesHost } from "../planner/failure-dom
 import type { ReplicaMove } from "../planner/layout.ts";
 import { lowest } from "../planner/rank.ts";
 import type { Command } from "../state/commands.ts";
-import type { MemberStep, MoveInfo, OperationKind, Step } from "../state/records.ts";
+import type { MemberStep, MoveInfo, OperationKind, Step, Task } from "../state/records.ts";
 import { MoveLimiter } from "./move-limiter.ts";
 
 /** Returns the nodes of the voters, with `from` replaced by `to`. */
@@ -56,6 +56,13 @@ export function beginMove(
   };
 }
 
+const preempted = "preempted: ";
+
+/** Whether `preemptMove` has cancelled the task's move. Only the detail tells that from a failure. */
+export function wasPreempted({ detail }: Task): boolean {
+  return detail?.startsWith(preempted) === true;
+}
+
 /**
  * Cancels the shard's running move in favour of `move`, if it must give way (R107). With the same target,
  * `move` starts at once and takes over the learner, whose copy continues. Otherwise it can start after
@@ -76,7 +83,7 @@ export function preemptMove(
   const keepsLearner = step === "caughtUp" && running.move?.to === move.to;
   if (!keepsLearner && !limiter.has(move)) return [];
   limiter.take(move);
-  const detail = `${keepsLearner ? "its copy was taken over" : "preempted"}: ${parts.reason}`;
+  const detail = `${preempted}${parts.reason}${keepsLearner ? "; its copy was taken over" : ""}`;
   const cancel: Command = { name: "operation.end", id: running.id, state: "cancelled", detail };
   return keepsLearner ? [cancel, beginMove(shard, { from: move.from, to: move.to }, parts)] : [cancel];
 }

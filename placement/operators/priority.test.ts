@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { checkJobs, newTask } from "../checkers/jobs.ts";
 import { checkRepair } from "../checkers/repair.ts";
 import { plan } from "../leader/schedule.ts";
 import type { Model } from "../model/model.ts";
@@ -81,6 +82,25 @@ describe("a repair (R107)", () => {
 
   it("cancels the move if its learner is in the wrong zone", () => {
     expect(checkRepair(copying([degraded], {}, "abcb"))).toMatchObject([cancel]);
+  });
+
+  it.each([undefined, "abcb"])("does not fail the rebalance whose move it cancels (zones %s)", (zones) => {
+    const model = copying([degraded], {}, zones);
+    const { detail } = checkRepair(model)[0] as { detail: string };
+    const task = { ...newTask, state: "failed", shard: 1, from: 2, to: 4, reason: "", bytes: 0 } as const;
+    const endWithFailedTransfer = (shard: number) => {
+      const tasks = [
+        { ...task, action: "move", detail },
+        { ...task, action: "transfer_leader", shard },
+      ] as const;
+      const job = { id: 7, reason: "", shards: [], total: 2, tasks, startedMicros: 0 };
+      model.state.jobs.set(7, { ...job, kind: "rebalance", state: "running" });
+      return checkJobs(model);
+    };
+    expect(endWithFailedTransfer(1)).toMatchObject([
+      { state: "done", detail: "2 of 2 steps skipped for more urgent moves" },
+    ]);
+    expect(endWithFailedTransfer(2)).toMatchObject([{ state: "failed", detail: "1 of 2 steps failed" }]);
   });
 
   it.each([0, 2])("leaves the move alone at step %i, when the members may be changing", (at) => {
