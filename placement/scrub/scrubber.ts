@@ -20,6 +20,8 @@ const retryMsMax = 600_000;
 /** A run tries a group this often, which outlasts an election or a split. */
 const attemptsMax = 5;
 const attemptPauseMs = 1_000;
+/** The search for idle nodes follows every check of a run, so it passes over only this many groups. */
+const waitingMax = 1_000;
 const skipsListedMax = 100;
 
 /** What the scrubber needs of the placement leader. */
@@ -155,17 +157,19 @@ export class Scrubber {
 
   #startChecks(model: Model): void {
     const busy = new Set([...this.#running.values()].flatMap((check) => check.nodes));
-    let hasReserved = false;
+    let waiting = 0;
     for (const group of this.#queue) {
-      if (busy.size >= model.nodes.size) return;
+      if (busy.size >= model.nodes.size || waiting >= waitingMax) return;
       const voters = descriptorOf(this.#state(), group)?.replicas.filter(isVoter) ?? [];
       if (!voters.some(({ nodeId }) => busy.has(nodeId))) {
         this.#queue.delete(group);
         if (!this.#start(model, group, voters)) continue;
         if (this.#run === undefined) return;
-      } else if (hasReserved) continue;
-      // The first group that waits reserves its nodes, so that later ones cannot starve it.
-      else hasReserved = true;
+      } else {
+        waiting += 1;
+        // The first group that waits reserves its nodes, so that later ones cannot starve it.
+        if (waiting > 1) continue;
+      }
       for (const { nodeId } of voters) busy.add(nodeId);
     }
   }
