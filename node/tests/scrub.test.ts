@@ -168,3 +168,34 @@ it("R11: nothing is scrubbed below cluster version 8, and an upgrade makes nothi
   expect(resultOf(cluster).shards).toMatchObject({ unchecked: 2, overdue: 0 });
   expect(cluster.admin("scrub.start", { shard: 9 }).code).toBe("not_found");
 });
+
+it("R106: balancing and merging leave mismatched shards in place until a check has passed", slow, () => {
+  const cluster = new TestCluster(names, { shards: 4, replicas: 3, partition: "hash" });
+  settle(cluster);
+  const keys = [..."abcdefghijklmnopqrstuvwxyz"];
+  for (const key of keys) cluster.put(key);
+  cluster.until("caught up", () => cluster.isCaughtUp);
+  const { rows } = cluster.node("n2").engine.scan({ family: "data", start: noBytes }, { limit: 100 });
+  for (const key of rows.filter((_, at) => at % 2 === 0)) alter(cluster, "data", key, flipLastBit);
+  expect(scrub(cluster).shards.mismatch).toBe(4);
+  change(cluster, "config.set", { changes: { merge_enabled: true } });
+  cluster.clock.advance(3_000);
+  expect(cluster.shards()).toHaveLength(4);
+  const hasMoved = () => cluster.shards().some(({ replicas }) => replicas.some((r) => r.nodeId === 4));
+  cluster.start("n4");
+  cluster.until("n4 has settled", () => cluster.model?.nodes.get(4)?.settled === true);
+  cluster.clock.advance(3_000);
+  expect(hasMoved()).toBe(false);
+  for (const key of keys) cluster.put(key);
+  scrub(cluster);
+  cluster.until("a replica moves", hasMoved);
+});
+
+it("R106: the result lists the requested shard, however many others are mismatched", slow, () => {
+  const cluster = loaded();
+  alter(cluster, "data", noBytes, flipLastBit);
+  scrub(cluster, { shard: 1 });
+  const { scrubs } = cluster.model!.state;
+  for (let id = -100; id < 0; id++) scrubs.set(id, { ...scrubs.get(1)!, id });
+  expect(resultOf(cluster).mismatches.map(({ shard }) => shard)).toContain(1);
+});

@@ -56,9 +56,12 @@ function change(
 
 function scrubView({ model, scrubbing }: AdminContext): ApiType<"Scrub"> {
   const { scrubs, scrubRun } = model.state;
+  // The command takes its verdict from this list, so the limit must not drop the requested shard.
+  const rankOf = ({ id, state }: ScrubRow): number =>
+    id === scrubRun?.shard ? 0 : state === "mismatch" ? 1 : 2;
   const mismatches = [...scrubs.values()]
     .filter((row) => row.mismatch !== undefined)
-    .sort((a, b) => Number(b.state === "mismatch") - Number(a.state === "mismatch") || a.id - b.id)
+    .sort((a, b) => rankOf(a) - rankOf(b) || a.id - b.id)
     .slice(0, mismatchesListedMax)
     .flatMap((row) => mismatchView(model, row) ?? []);
   const run = scrubRun === undefined ? {} : { run: runView(model, scrubRun) };

@@ -18,6 +18,7 @@ import { needsDistinctHosts, sharesHost } from "../planner/failure-domains.ts";
 import { evacuate } from "../planner/replica-moves.ts";
 import type { Command } from "../state/commands.ts";
 import type { JobRow, Task } from "../state/records.ts";
+import { isMismatched } from "../state/scrubs.ts";
 import { groupsOn } from "../state/state.ts";
 
 /** The maximum number of concurrent leader transfers of a job. */
@@ -40,7 +41,7 @@ function progress(model: Model, job: JobRow, limiter: MoveLimiter): Command[] {
   // A running task is left to finish, because the membership can be final before its last steps are done.
   const hasRunningTask = job.tasks.some((task) => task.state === "running");
   if (!isFixed && !hasRunningTask && remainingWork(model, job) === 0) return [complete];
-  const yields = isAutomatic(job) ? whyYield(model) : undefined;
+  const yields = isAutomatic(job) ? whyYield(model, job) : undefined;
   // Its running moves finish first, because the plan of a requested job counts on them.
   if (yields !== undefined)
     return hasRunningTask ? [] : [{ name: "job.end", id, state: "cancelled", detail: yields }];
@@ -80,9 +81,11 @@ export function isBalancingPaused(model: Model): boolean {
   return !model.settings.rebalance_enabled || isMovingJobRunning(model) || isRepairRunning(model);
 }
 
-/** Like all background balancing, an automatic rebalance gives way to the operator. */
-function whyYield({ settings, state }: Model): string | undefined {
+/** Like all background balancing, an automatic rebalance gives way to the operator and to R106. */
+function whyYield({ settings, state }: Model, { tasks }: JobRow): string | undefined {
   if (!settings.rebalance_enabled) return "rebalance_enabled is off";
+  const mismatched = tasks.find((task) => task.state === "waiting" && isMismatched(state, task.shard));
+  if (mismatched !== undefined) return `the replicas of shard ${mismatched.shard} differ`;
   const requested = [...state.jobs.values()].find(
     (job) => job.state === "running" && movingJobKinds.has(job.kind) && !isAutomatic(job),
   );

@@ -2,6 +2,7 @@ import { areNeighbours, type GroupId, keepsHistory } from "#proto";
 import { loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
 import { ageOf, bytesOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
 import { beginMerge } from "../operators/create.ts";
+import { isMismatched } from "../state/scrubs.ts";
 import { tierOfShard } from "../state/tiers.ts";
 
 /** A shard is not merged for this long after a split or merge, because the load that caused it may return. */
@@ -18,7 +19,11 @@ export const checkMerges: Checker = (model) => {
   if (!merge_enabled || isMerging(model)) return [];
   const coolingDown = shardsInCooldown(model);
   const isFree = (shard: GroupModel): boolean =>
-    isIdle(shard) && shard.lead !== undefined && shard.health === "healthy" && !coolingDown.has(shard.id);
+    isIdle(shard) &&
+    shard.lead !== undefined &&
+    shard.health === "healthy" &&
+    !coolingDown.has(shard.id) &&
+    !isMismatched(model.state, shard.id);
   for (const [keyspace, shards] of byKeyspace(model)) {
     if (shards.length <= Math.max(1, usableNodes(model))) continue;
     for (const [i, first] of shards.entries()) {

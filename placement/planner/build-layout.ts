@@ -13,6 +13,7 @@ import {
 } from "../model/model.ts";
 import { preemptibleMove } from "../model/priority.ts";
 import type { MoveInfo, OperationRow } from "../state/records.ts";
+import { isMismatched } from "../state/scrubs.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
 import { Layout, type LayoutNode, type LayoutShard } from "./layout.ts";
 
@@ -23,6 +24,7 @@ const failureCooldownMs = 60_000;
  * Builds the layout on which moves are planned.
  * - `background`: pins shards that are busy or had a failed move within `cooldownMs`, and excludes the
  * targets of those moves.
+ * - `pinMismatched`: pins shards whose replicas differ, for moves that can wait (R106).
  * - `allowSlowDisks`: accepts nodes with a slow disk as targets.
  * - `leaving`: the nodes to empty. Running moves that must give way to that count as cancelled (R107).
  */
@@ -31,6 +33,7 @@ export function buildLayout(
   options: {
     readonly background: boolean;
     readonly cooldownMs?: number;
+    readonly pinMismatched?: boolean;
     readonly allowSlowDisks?: boolean;
     readonly leaving?: ReadonlySet<NodeId>;
   },
@@ -61,7 +64,7 @@ export function buildLayout(
       ...(shard.leader === undefined ? {} : { leader: shard.leader.nodeId }),
       bytes: bytesOf(shard),
       tier: tierOfShard(model.state, shard.id),
-      movable: free,
+      movable: free && !(options.pinMismatched === true && isMismatched(model.state, shard.id)),
       isMoving: options.background && shard.operation?.kind === "move_replica",
     };
   });

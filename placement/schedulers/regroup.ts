@@ -28,7 +28,7 @@ export function hasEmptyNode(layout: Layout): boolean {
  */
 export const regroupForNewNodes: Checker = (model) => {
   if (hasAbandonedRebalance(model)) return [];
-  const layout = buildLayout(model, { background: false });
+  const layout = buildLayout(model, { background: false, pinMismatched: true });
   const needed = layout.eachTier().reduce((sum, tier) => sum + replicasForEmptyNodes(tier), 0);
   const movesMax = Math.min(tasksMax, movesFactorMax * needed);
   const moves = layout.planEachTier((tier) => (hasEmptyNode(tier) ? planRegrouping(tier) : []));

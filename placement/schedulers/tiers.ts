@@ -21,7 +21,8 @@ export const moveToTiers: Checker = (model) => {
 export function dueTierMoves(model: Model): ReplicaMove[] {
   if (!hasColdNodes(model.state)) return [];
   const only = ({ id }: LayoutShard): boolean => model.shards.get(id)?.health === "healthy";
-  return planTierMoves(buildLayout(model, { background: true }), { perShard: 1, limit: movesPerPass, only });
+  const layout = buildLayout(model, { background: true, pinMismatched: true });
+  return planTierMoves(layout, { perShard: 1, limit: movesPerPass, only });
 }
 
 export function tierMoveReason(model: Model, { shard, from, to }: ReplicaMove): string {

@@ -121,7 +121,7 @@ export class PlacementMachine implements StateMachine {
   }
 }
 
-/** Audit records, scrubs and the reports of archivers arrive steadily, and no decision depends on them. */
+/** Audit records, scrubs and the reports of archivers arrive steadily, and need no scheduling pass. */
 function isOnlyRecord(command: Command): boolean {
   if (isScrubCommand(command)) return true;
   return command.name === "archive.report" || (command.name === "audit" && command.command === undefined);

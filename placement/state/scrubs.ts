@@ -18,6 +18,11 @@ export function scrubRowOf({ scrubs, cluster }: PlacementState, group: GroupId):
   return scrubs.get(group) ?? neverScrubbed(group, cluster?.createdMicros ?? 0);
 }
 
+/** The replicas of such a shard are evidence, which a move would replace with the leader's copy. */
+export function isMismatched({ scrubs }: PlacementState, group: GroupId): boolean {
+  return scrubs.get(group)?.state === "mismatch";
+}
+
 /** The rows of all groups, or the row of `only`. */
 export function scrubRowsOf(state: PlacementState, only?: GroupId): ScrubRow[] {
   const groups = only === undefined ? [placementGroup, ...state.shards.keys()] : [only];

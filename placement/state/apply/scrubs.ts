@@ -1,5 +1,5 @@
 /**
- * Keeps the records of scrubs. No repair or other decision depends on them (R106).
+ * Keeps the records of scrubs. No repair depends on them (R106).
  * @module
  */
 import { type GroupId, placementGroup, scrubSince } from "#proto";
