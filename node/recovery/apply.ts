@@ -7,16 +7,23 @@ import {
   placementGroup,
   supportedClusterVersion,
 } from "#proto";
-import { forceLearner, forceSoleVoter, soleVoterConf, storedReplicas, writeInitialReplica } from "#raft/host";
+import {
+  deleteLeftovers,
+  forceLearner,
+  forceSoleVoter,
+  soleVoterConf,
+  storedReplicas,
+  writeInitialReplica,
+} from "#raft/host";
 import { plural } from "#runtime";
-import { encodeEntry, initialRows, putDescriptor } from "#shard";
+import { encodeEntry, initialRows, keyedRanges, putDescriptor } from "#shard";
 import type { Batch, Engine } from "#storage";
 import { putIdentity, readIdentity } from "../identity/identity.ts";
 import { nameOf, type Recovery, type ShardPlan } from "./plan.ts";
 
 /**
  * Applies this node's part of the plan atomically, in one synced batch. Every other surviving node must apply
- * its part too. No data is deleted: replicas that the plan does not use become orphans, which placement
+ * its part too. No replica is deleted: those that the plan does not use become orphans, which placement
  * tracks.
  */
 export function applyRecovery(
@@ -84,6 +91,7 @@ function writeShard(engine: Engine, batch: Batch, shard: ShardPlan, recoveredMic
     forceSoleVoter(engine, batch, { group, replica }, entries);
     putDescriptor(batch, descriptor);
   } else if (fate === "empty") {
+    deleteLeftovers(engine, keyedRanges(descriptor));
     const first = { index: firstLogIndex, term: firstLogTerm, conf: soleVoterConf(replica) };
     const rows = initialRows(descriptor, recoveredMicros);
     writeInitialReplica(engine, batch, { group, replica, ...first, rows });

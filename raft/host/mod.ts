@@ -15,6 +15,7 @@ export {
 } from "./io/wire.ts";
 export { appliedRow, appliedValue, hardStateRow, hardStateValue } from "./log/rows.ts";
 export {
+  deleteLeftovers,
   forceLearner,
   forceSoleVoter,
   type StoredReplica,

@@ -1,4 +1,4 @@
-import { type GroupId, groupOfRow, metaTags } from "#proto";
+import { type GroupId, groupOfRow, metaTags, noBytes } from "#proto";
 import type { Batch, Engine, Range } from "#storage";
 import { tagRange } from "../io/ranges.ts";
 import { leftoverRow, leftoverValue, readLeftover } from "../log/rows.ts";
@@ -23,17 +23,17 @@ export class OrphanedRanges {
 
   /** Resumes the deletions that a crash interrupted. */
   resume(): void {
-    const { rows } = this.#engine.scan(leftoverRows, { limit: Number.MAX_SAFE_INTEGER });
-    for (let i = 0; i + 1 < rows.length; i += 2) {
-      const group = groupOfRow(rows[i] ?? new Uint8Array(0));
-      this.begin(group, readLeftover(rows[i + 1] ?? new Uint8Array(0)));
-    }
+    for (const [group, ranges] of storedLeftovers(this.#engine)) this.begin(group, ranges);
   }
 
   /** Records the ranges in `tx`. Deletion starts after `tx` is written. */
   add(tx: Pick<Batch, "put">, group: GroupId, ranges: readonly Range[]): void {
     tx.put("meta", leftoverRow(group), leftoverValue(ranges));
     this.begin(group, ranges);
+  }
+
+  isPending(group: GroupId): boolean {
+    return this.#pending.has(group);
   }
 
   pendingRanges(): Range[] {
@@ -49,4 +49,13 @@ export class OrphanedRanges {
       this.#pending.delete(group);
     });
   }
+}
+
+/** The recorded ranges that await deletion. */
+export function storedLeftovers(engine: Engine): ReadonlyMap<GroupId, readonly Range[]> {
+  const { rows } = engine.scan(leftoverRows, { limit: Number.MAX_SAFE_INTEGER });
+  const found = new Map<GroupId, readonly Range[]>();
+  for (let i = 0; i + 1 < rows.length; i += 2)
+    found.set(groupOfRow(rows[i] ?? noBytes), readLeftover(rows[i + 1] ?? noBytes));
+  return found;
 }

@@ -95,6 +95,8 @@ export class Replicas {
    * @param takenOver - groups that were merged into this one, whose rows it may replace
    */
   isTaken(id: GroupId, ranges: readonly Range[], takenOver: readonly GroupId[]): boolean {
+    // A group has one leftover row, which the claim of a snapshot would overwrite (R4).
+    if (this.#parts.orphans.isPending(id)) return true;
     if (anyOverlap(ranges, [...this.#parts.removals.pendingRanges(), ...this.#parts.orphans.pendingRanges()]))
       return true;
     for (const group of this.#parts.registry.all()) {

@@ -1,12 +1,16 @@
 import { type GroupId, groupOfRow, type ReplicaId } from "#proto";
 import type { ConfState, Entry } from "#raft/core";
 import { invariant } from "#runtime";
-import { type Batch, type Engine, OverlayBatch } from "#storage";
+import { type Batch, type Engine, OverlayBatch, type Range } from "#storage";
+import { defaultLimits } from "../config.ts";
+import { subtract } from "../io/ranges.ts";
+import { deleteSlice } from "../io/slices.ts";
 import { LogStore, writeInitialState } from "../log/log-store.ts";
 import { appliedRow, appliedValue, readReplica, replicaRow, replicaValue } from "../log/rows.ts";
 import { installMarkerRow } from "../snapshots/rows.ts";
 import { decodeMarker } from "../snapshots/wire.ts";
 import type { ReplicaInit } from "../types.ts";
+import { storedLeftovers } from "./orphaned-ranges.ts";
 import { replicaRecords } from "./records.ts";
 
 /**
@@ -140,6 +144,22 @@ function rewriteUnapplied(
     data: hasCommands(entry) ? rewrite(entry.data) : entry.data,
   }));
   log.append(batch, entries);
+}
+
+/**
+ * Deletes the rows in `ranges` that await deletion, such as those of an interrupted snapshot. The node would
+ * keep them once a new replica owns the ranges (R34). The next synced write makes this durable, or fails.
+ */
+export function deleteLeftovers(engine: Engine, ranges: readonly Range[]): void {
+  const leftovers = [...storedLeftovers(engine).values()].flat();
+  const overlaps = leftovers.flatMap((range) => subtract(range, subtract(range, ranges)));
+  for (const range of overlaps) {
+    for (let rest: Range | undefined = range; rest !== undefined; ) {
+      const batch = engine.batch();
+      rest = deleteSlice(engine, rest, defaultLimits.sliceRows, batch);
+      engine.write(batch, { sync: false }, () => {});
+    }
+  }
 }
 
 export function soleVoterConf(replica: ReplicaId): ConfState {
