@@ -16,7 +16,9 @@ const range = (start: number, end: number) =>
   ({ family: "data", start: Uint8Array.of(start), end: Uint8Array.of(end) }) as const;
 const sorted = (rows: Rows) => [...new Map(rows)].sort(([a], [b]) => a - b);
 
-/** The old state has the keys from 5 to 24, and the snapshot those from 10 to 39. From 35 they are ingested. */
+/**
+ * The old state has the keys from 5 to 24, and the snapshot those from 10 to 39. From 35 they are ingested.
+ */
 function install(stored: Rows, chunks: readonly Rows[], sliceRows: number, restartAfter = 0) {
   const engine = openMemory(new MemoryDisk());
   const batch = engine.batch();

@@ -34,7 +34,9 @@ export interface SnapshotEnd {
   readonly splits?: readonly EntryId[];
 }
 
-/** A trailer as the receiver stores it. `chunks` counts the staged ones, and `ranges` include the old ones. */
+/**
+ * A trailer as the receiver stores it. `chunks` counts the staged ones, and `ranges` include the old ones.
+ */
 export interface InstallMarker extends SnapshotEnd {
   /** The ranges that have no old rows, and already have those new rows that are not staged. */
   readonly ingested: readonly Range[];
