@@ -74,7 +74,13 @@ function releasingAtOnce(wire: Wire, replicaIdMin: number): Wire {
 
 function plan(seed: number): Plan {
   const nodes = pickOne(seededRandom(`damage/${seed}`), [3, 3, 5]);
-  return { ...calmPlan(seed), nodes, replicas: nodes, shards: 2 };
+  return {
+    ...calmPlan(seed),
+    nodes,
+    replicas: nodes,
+    shards: 2,
+    partition: seed % 2 === 0 ? "hash" : "range",
+  };
 }
 
 function phasesOf(cases: readonly Case[]): Focus["phases"] {
