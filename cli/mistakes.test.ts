@@ -23,7 +23,7 @@ const others = [
   ..."dev node host router init nats-config get scan count history watch leases export snapshots backup status nodes shards".split(
     " ",
   ),
-  ..."keyspaces operations rebalance compact config locate why recover demo bench doctor version completion".split(
+  ..."keyspaces operations rebalance compact config locate why recover scrub salvage demo bench doctor version completion".split(
     " ",
   ),
 ];
