@@ -411,9 +411,9 @@ export class SimNode implements Endpoint {
 
   /**
    * Flips a bit in a table file. Any read of a running node may find it.
-   * @returns a function that lets a compaction find it
+   * @returns a function that makes the node find it, by default in a compaction
    */
-  corruptTable(): () => void {
+  corruptTable(): (by?: "compaction" | "background read") => void {
     const { trace, clock, monitor } = this.#options.world;
     // A node without an identity has no tables yet.
     if (this.#nodeId === undefined) return () => {};
@@ -421,8 +421,8 @@ export class SimNode implements Endpoint {
     monitor.allowsVacancies = true;
     const table = { isRecorded: false, stopsWrites: false };
     this.#corruptTable = table;
-    return () => {
-      table.stopsWrites = true;
+    return (by = "compaction") => {
+      table.stopsWrites = by === "compaction";
       this.#onDamage();
     };
   }

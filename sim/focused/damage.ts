@@ -23,7 +23,7 @@ type Case = (run: FocusedRun, random: Random) => Promise<void>;
 export const damage: Focus = {
   name: "damage",
   plan,
-  phases: phasesOf([minorityIsDamaged, nodesCrash, quorumIsDown, damagedAgain]),
+  phases: phasesOf([foundByRead, minorityIsDamaged, nodesCrash, quorumIsDown, damagedAgain]),
   mutants: [
     {
       name: "damaged-copy-serves",
@@ -31,6 +31,7 @@ export const damage: Focus = {
       node: (node) => {
         node.withdraw = () => {};
       },
+      runs: { plan, phases: phasesOf([foundByRead]) },
     },
     {
       name: "damaged-replica-returns-empty",
@@ -103,6 +104,12 @@ function phasesOf(cases: readonly Case[]): Focus["phases"] {
     await run.heal();
     await run.complete("the keys can be read", 15_000, () => checkKeys(run, random, acknowledged));
   };
+}
+
+async function foundByRead(run: FocusedRun, random: Random): Promise<void> {
+  const find = pickOne(random, run.cluster.nodes).corruptTable();
+  find("background read");
+  await run.advance(1_000);
 }
 
 async function minorityIsDamaged(run: FocusedRun, random: Random): Promise<void> {

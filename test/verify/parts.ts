@@ -80,6 +80,7 @@ const simulations = [
   ["catch-up", "followers that catch up under load", [sim, "--focus", "catch-up"]],
   ["split-quorum", "splits that followers pass by a snapshot", [sim, "--focus", "split-quorum"]],
   ["archive", "an archive, a standby and a restore", [sim, "--focus", "archive"]],
+  ["damage", "damaged stores", [sim, "--focus", "damage"]],
   ["packets", "damaged packets", ["dist/node/packets/main.js"]],
 ] as const;
 
