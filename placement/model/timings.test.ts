@@ -39,6 +39,12 @@ describe("the estimate of a copy", () => {
     expect(estimateWork(model, work)).toMatchObject({ isAssumed: false, etaMs: 100_500 });
   });
 
+  it("leaves out the wait at its start", () => {
+    const report = copying();
+    expect(estimateOperation(report(5, 1), row).isAssumed).toBe(true);
+    expect(estimateOperation(report(6, 10), row).etaMs).toBe(10_000);
+  });
+
   it("comes from whole copies if the shard's leader reports no bytes", () => {
     expect(estimateWork(copying()(50, undefined, 1), work)).toMatchObject({
       isAssumed: false,

@@ -30,6 +30,8 @@ export const noTimings: Timings = { copies: new Map(), stepMs: new Map() };
 
 /** The duration of a smaller copy is mostly latency, and says nothing about the rate. */
 export const timedBytesMin: number = 256 * 1024;
+/** The start of a copy says nothing about its rate, because it waits for the receiver's claim (ADR 89). */
+const untimedShare = 0.03;
 /** The time constant with which a measurement loses weight. */
 const decayMs = 10_000;
 /** A copy that has restarted more often no longer counts as making progress, so that it can time out. */
@@ -97,7 +99,7 @@ export class TimingTracker {
       if (replica === undefined) continue;
       const times = { startedMs: nowMs, sampledMs: nowMs, progressedMs: nowMs };
       const copy = this.#copies.get(replica) ?? { ...times, isInherited, bytes: 0, restarts: 0 };
-      copies.set(replica, this.#sample(model, row.group, copy));
+      copies.set(replica, this.#sample(model, row, copy));
     }
     this.#steps = steps;
     this.#copies = copies;
@@ -105,7 +107,7 @@ export class TimingTracker {
     return { copies, stepMs, bytesPerMs: this.#rate.value };
   }
 
-  #sample({ nowMs, nodes, shards }: Observed, group: GroupId, copy: Copy): Copy {
+  #sample({ nowMs, nodes, shards }: Observed, { group, move }: OperationRow, copy: Copy): Copy {
     const { leader, lead } = shards.get(group) ?? {};
     const bytes = lead?.copiedBytes;
     // Every change of the bytes is reported, so they are those of the node's latest report.
@@ -113,14 +115,15 @@ export class TimingTracker {
     if (bytes === undefined || bytes === copy.bytes || sampledMs === undefined || sampledMs <= copy.sampledMs)
       return copy;
     if (bytes < copy.bytes) return { ...copy, bytes, sampledMs, restarts: copy.restarts + 1 };
-    if (copy.isInherited) return { ...copy, bytes, sampledMs, startedMs: sampledMs, isInherited: false };
+    const progressedMs = copy.restarts > restartsMax ? copy.progressedMs : nowMs;
+    if (copy.isInherited || bytes < untimedShare * (move?.bytes ?? 0))
+      return { ...copy, bytes, sampledMs, progressedMs, startedMs: sampledMs, isInherited: false };
     const tookMs = sampledMs - copy.sampledMs;
     if (bytes >= timedBytesMin) this.#rate.add(bytes - copy.bytes, tookMs, nowMs);
     // The weight of a moment grows linearly with the copy's age, because a stream starts slowly.
     const kept = ((copy.sampledMs - copy.startedMs) / (sampledMs - copy.startedMs)) ** 2;
     const latest = (bytes - copy.bytes) / tookMs;
     const bytesPerMs = kept * (copy.bytesPerMs ?? latest) + (1 - kept) * latest;
-    const progressedMs = copy.restarts > restartsMax ? copy.progressedMs : nowMs;
     return { ...copy, bytes, sampledMs, bytesPerMs, progressedMs };
   }
 
