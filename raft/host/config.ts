@@ -83,7 +83,7 @@ export const defaultLimits: HostLimits = {
   compactCapBytes: 64 * mebibyte,
   retainedLogBytes: 1024 * mebibyte,
   pacedLagBytes: 16 * mebibyte,
-  snapshotChunkBytes: 64 * 1024,
+  snapshotChunkBytes: 256 * 1024,
   snapshotWindowChunks: 8,
   snapshotBytesPerS: 32 * mebibyte,
   pacedBytesPerSMin: mebibyte / 4,

@@ -43,6 +43,11 @@ export function serveReads(port: MessagePort, binding: Binding, setup: ReaderSet
   const { constants } = binding;
   // A scan that has paid for its seek reads at least one block.
   const blockBytes = 4096;
+  // RocksDB turns off the kernel's readahead, so a cursor would otherwise wait for the disk at each block.
+  const iterators = {
+    scan: { fillCache: true, asyncIO: false },
+    cursor: { fillCache: false, asyncIO: false, readaheadSize: 256 * 1024 },
+  };
   // The library allocates what does not fit these buffers. Their unused pages take no memory.
   const keys = Buffer.allocUnsafeSlow(2 * setup.requestBytesMax);
   const values = Buffer.allocUnsafeSlow(2 * setup.requestBytesMax);
@@ -99,11 +104,15 @@ export function serveReads(port: MessagePort, binding: Binding, setup: ReaderSet
     endResult(true);
   }
 
-  function iterate({ family, start, end }: Bounds, reverse: boolean, fillCache: boolean): NativeIterator {
+  function iterate(
+    { family, start, end }: Bounds,
+    reverse: boolean,
+    kind: keyof typeof iterators,
+  ): NativeIterator {
     const bounds = end === setup.openEnd ? start : start + end;
     if (keys.write(bounds, "latin1") < bounds.length) throw new Error("the bounds of a range are too long");
     const flags = constants.ITERATOR_INCLUDE_VALUES_FLAG | (reverse ? constants.ITERATOR_REVERSE_FLAG : 0);
-    const options = { fillCache, asyncIO: false };
+    const options = iterators[kind];
     return new binding.Iterator(columnOf(family), flags, start.length, start.length, bounds.length, options);
   }
 
@@ -130,7 +139,7 @@ export function serveReads(port: MessagePort, binding: Binding, setup: ReaderSet
   }
 
   function readRange(read: RangeRead): void {
-    const iterator = iterate(read, read.reverse, true);
+    const iterator = iterate(read, read.reverse, "scan");
     try {
       readRows(iterator, read);
     } finally {
@@ -151,7 +160,7 @@ export function serveReads(port: MessagePort, binding: Binding, setup: ReaderSet
       case "read":
         return readAll(request.reads);
       case "open":
-        cursors.set(request.cursor, iterate(request.range, false, false));
+        cursors.set(request.cursor, iterate(request.range, false, "cursor"));
         return;
       case "next":
         return readRows(cursors.get(request.cursor) as NativeIterator, request.limits);

@@ -90,7 +90,7 @@ export interface Binding {
     startTo: number,
     endFrom: number,
     endTo: number,
-    options: { readonly fillCache: boolean; readonly asyncIO: boolean },
+    options: { readonly fillCache: boolean; readonly asyncIO: boolean; readonly readaheadSize?: number },
   ) => NativeIterator;
   readonly constants: {
     readonly ONLY_IF_IN_MEMORY_CACHE_FLAG: number;
