@@ -220,7 +220,8 @@ export interface Engine {
    * Writes the puts of one family in the background, outside the journal and the order of `write` (ADR 89).
    * Their keys must be absent, and no `write` may change them from the start of a `prepareIngest` until
    * `done`. Reads see the rows from `done` on, at the latest. A crash may lose any of them, until this ingest
-   * or a later one has completed with `sync`. Callbacks run in order, and errors are as for `write`.
+   * or a later one has completed with `sync`. Such a sync completes after all earlier ingests. Errors are as
+   * for `write`.
    */
   ingest(batch: Batch, options: WriteOptions, done: Done): void;
   /**

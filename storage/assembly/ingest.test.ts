@@ -37,12 +37,16 @@ describe("an ingest on a simulated disk", () => {
     stateLagBytes: 8192,
   };
 
-  function open(disk: MemoryDisk, seed = 1) {
+  function open(disk: MemoryDisk, seed = 1, fileBytes = journal.fileBytes) {
     const clock = new VirtualClock();
     const random = seededRandom(seed);
     const base = new ColdEngine(openMemory(disk, { clock }), { missShare: 1, delayMsMax: 10 }, clock, random);
     const files = new MemoryFiles(disk, clock);
-    const limits = { journal, cache: { bytes: 4096, rows: 16 }, reclaim: reclaimLimits };
+    const limits = {
+      journal: { ...journal, fileBytes },
+      cache: { bytes: 4096, rows: 16 },
+      reclaim: reclaimLimits,
+    };
     const engine = openStack({ base, reader: base, files, limits, clock, random, logger: silentLogger });
     const result = (start: (done: (value?: unknown) => void) => void) => {
       const results: unknown[] = [];
@@ -51,7 +55,7 @@ describe("an ingest on a simulated disk", () => {
       expect(results).toHaveLength(1);
       return results[0];
     };
-    return { engine, result };
+    return { engine, clock, files, result };
   }
 
   it.each([0, 1, 3])(
@@ -89,6 +93,21 @@ describe("an ingest on a simulated disk", () => {
     });
     expect(count(engine)).toBe(500);
     expect(engine.get("data", keyOf(7))).toBeDefined();
+  });
+
+  it("is prepared while other writes take each journal file as soon as it is ready", () => {
+    const disk = new MemoryDisk();
+    const { engine, clock, files, result } = open(disk, 1, 256);
+    const create = files.create.bind(files);
+    files.create = (...args) => void clock.after(10, () => create(...args));
+    const rename = files.rename.bind(files);
+    files.rename = (...args) => void clock.after(10, () => rename(...args));
+    const write = (): void => {
+      engine.write(batchOf(engine, 10, "load"), { sync: true }, succeeds);
+      clock.after(1, write);
+    };
+    write();
+    expect(result((done) => engine.prepareIngest(done))).toBe(true);
   });
 
   it("R36: is not prepared without space for a journal file, and writes continue", () => {

@@ -96,10 +96,11 @@ export class FileSupply {
       );
   }
 
-  /** Prepares the next file, and reports whether `take` would now return it. */
-  whenPrepared(done: (isReady: boolean) => void): void {
+  /** Prepares the file with this number, and reports whether it is ready or already taken. */
+  whenPrepared(number: number, done: (exists: boolean) => void): void {
+    if (number < this.#user.nextNumber()) return done(true);
     this.prepare();
-    if (this.#preparing) this.#waiting.push(() => this.whenPrepared(done));
+    if (this.#preparing) this.#waiting.push(() => this.whenPrepared(number, done));
     else done(this.#next !== undefined);
   }
 

@@ -196,13 +196,14 @@ export class Journal {
   }
 
   /**
-   * Makes the next record start a file.
+   * Ends the current file as soon as another is ready.
    * @param done - receives the number of that file, or undefined if none can be created
    */
   startFile(done: (number: number | undefined) => void): void {
-    this.#supply.whenPrepared((isReady) => {
-      this.#endsEarly ||= isReady;
-      done(isReady ? this.newestNumber + 1 : undefined);
+    const number = this.newestNumber + 1;
+    this.#supply.whenPrepared(number, (exists) => {
+      this.#endsEarly ||= exists && number > this.newestNumber;
+      done(exists ? number : undefined);
     });
   }
 

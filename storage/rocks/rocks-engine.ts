@@ -165,8 +165,9 @@ export class RocksEngine implements Engine {
     this.#ingester.write(changes, (cause) => {
       if (cause !== undefined) return this.#failJob(cause, done);
       this.#noteSizes(changes);
-      // This write stores the samples of the rows, and its sync covers the thread's writes.
-      this.write(this.batch(), options, done);
+      // A write stores the samples of the rows, and its sync covers the thread's writes.
+      if (options.sync || this.#opened.stored.hasManyUnsaved) this.write(this.batch(), options, done);
+      else done();
     });
   }
 

@@ -62,6 +62,10 @@ export class StoredSamples {
     }
   }
 
+  get hasManyUnsaved(): boolean {
+    return this.#unsaved.length >= pageSamples;
+  }
+
   /** Continues thinning after a write, and visits more samples than it has rows. */
   thinAfter(rows: number): void {
     this.samples.thin(Math.ceil(rows / samplesPerStep));

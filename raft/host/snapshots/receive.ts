@@ -3,7 +3,6 @@ import type { Message } from "#raft/core";
 import { type Clock, invariant, type Logger } from "#runtime";
 import type { Batch, Range } from "#storage";
 import type { Transport } from "#transport";
-import type { HostLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import { anyOverlap, hostRows, subtract } from "../io/ranges.ts";
 import type { Writer } from "../io/writer.ts";
@@ -25,7 +24,6 @@ interface ReceiverParts extends ReceivedRowsParts {
   readonly transport: Transport;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly limits: Pick<HostLimits, "snapshotWindowChunks">;
   readonly stats: Pick<HostStats, "snapshotBytesReceived">;
   readonly writer: Pick<Writer, "writeUnsynced" | "ingest" | "holdsBackground">;
   readonly isTaken: IsTaken;
@@ -56,6 +54,9 @@ interface Stream {
 const silentMs = 60_000;
 /** A sender that waits for this node gets an acknowledgement at least this often, so it does not give up. */
 const keepAliveMs = 1_000;
+
+/** A claim costs more than staging this many chunks. */
+const chunksBeforeClaim = 8;
 
 const overlapsOther = "it overlaps another replica here, or rows that are no replica's";
 
@@ -128,9 +129,7 @@ export class SnapshotReceiver {
       if (!(error instanceof ProtocolError)) throw error;
       return this.#fail(stream, error.message);
     }
-    // A claim costs more than staging a few chunks.
-    if (stream.next === this.#parts.limits.snapshotWindowChunks && !group.initialised)
-      this.#claim(group, stream);
+    if (stream.next === chunksBeforeClaim && !group.initialised) this.#claim(group, stream);
   }
 
   /** The state machine's own ranges stay staged, because a restart would load it from their rows. */
@@ -209,9 +208,10 @@ export class SnapshotReceiver {
     }
   }
 
-  /** While the store has no room, this does not advance, so the sender's window stays closed (R102). */
+  /** This does not advance during a claim, or while the store has no room (R102), so the sender waits. */
   #lastStored({ acked, next, rows }: Stream): number {
-    return this.#parts.writer.holdsBackground ? acked : Math.max(acked, next - 1 - rows.ingestsInFlight);
+    const waits = rows.isClaiming || this.#parts.writer.holdsBackground;
+    return waits ? acked : Math.max(acked, next - 1 - rows.ingestsInFlight);
   }
 
   #ack(stream: Stream): void {

@@ -29,7 +29,7 @@ export class ReceivedRows {
   readonly #group: GroupId;
   readonly #declared: readonly Range[];
   /** A stream is `ended` once it is complete. */
-  #state: "staging" | "ingesting" | "ended" | "discarded" = "staging";
+  #state: "staging" | "claiming" | "ingesting" | "ended" | "discarded" = "staging";
   #stagedChunks = 0;
   #ingestsInFlight = 0;
 
@@ -45,6 +45,11 @@ export class ReceivedRows {
     return this.#ingestsInFlight;
   }
 
+  /** Further chunks would be staged, so the sender should wait. */
+  get isClaiming(): boolean {
+    return this.#state === "claiming";
+  }
+
   get #claimed(): readonly Range[] {
     return this.#claims.get(this) ?? [];
   }
@@ -56,15 +61,17 @@ export class ReceivedRows {
    */
   claim(ranges: readonly Range[], isFree: () => boolean): void {
     const { engine, writer, failStop } = this.#parts;
+    this.#state = "claiming";
+    const onPrepared = (isPrepared: boolean): void => {
+      if (this.isClaiming) this.#state = isPrepared ? "ingesting" : "staging";
+    };
     const onChecked = (areEmpty: boolean): void => {
-      if (!areEmpty || this.#state !== "staging" || !isFree()) return;
+      if (!areEmpty || !this.isClaiming || !isFree()) return onPrepared(false);
       this.#claims.set(this, ranges);
       const batch = engine.batch();
       batch.put("meta", leftoverRow(this.#group), leftoverValue(ranges));
       writer.writeUnsynced(batch);
-      engine.prepareIngest((isPrepared) => {
-        if (isPrepared && this.#state === "staging") this.#state = "ingesting";
-      });
+      engine.prepareIngest(onPrepared);
     };
     whenFetched(
       engine.fetches,

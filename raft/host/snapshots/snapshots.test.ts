@@ -187,7 +187,6 @@ describe("the receiver of a stream", () => {
         logger: silentLogger,
         stats: { snapshotBytesReceived: 0 },
         clock: new VirtualClock(),
-        limits: defaultLimits,
         failStop: { guarded: (run) => run() },
         abandon: () => {},
         writer: {
