@@ -93,7 +93,7 @@ export async function moveRowsToTables(kv: Kvorum, name: string): Promise<void> 
 async function damage(cluster: Cluster, kv: Kvorum, member: Member, say: DrillOptions["say"]): Promise<void> {
   const { name } = member;
   for (let flip = 0; flip < flipsMax; flip++) {
-    const path = flipBit(join(cluster.folder, name), ".sst", (bytes) => Math.floor(bytes / (2 + flip)));
+    const path = flipBit(join(cluster.folder, name), ".sst", (bytes) => Math.floor(bytes / (2.7 + flip)));
     say(`flipped a bit in ${path}`);
     await kv.admin.startScrub();
     const outcome = await until(
