@@ -12,6 +12,7 @@ import { attemptsDefault } from "../jobs/layout.ts";
 import type { CronFunction } from "../jobs/types.ts";
 import { op } from "../operations/operations.ts";
 import { sendTransaction } from "../operations/transaction.ts";
+import { compare } from "../values/bounds.ts";
 import { textOf, toBytes } from "../values/bytes.ts";
 import { bytes, type Codec } from "../values/codec.ts";
 import type { OpenQueue } from "./context.ts";
@@ -102,8 +103,7 @@ async function holdsPayload(
   payload: Codec<Value>,
 ): Promise<boolean> {
   const wanted = toBytes(await payload.encode(""));
-  const isEqual = value.length === wanted.length && value.every((byte, i) => byte === wanted[i]);
-  return isEqual && contentType === payload.contentType;
+  return compare(value, wanted) === 0 && contentType === payload.contentType;
 }
 
 function isSameTiming(a: Timing, b: Timing): boolean {
