@@ -26,7 +26,7 @@ export function nodeOf(address: Address): NodeId | undefined {
 }
 
 /** The node ids from this one on belong to no node. */
-export const firstVacancy: NodeId = 1_000_000;
+export const firstVacancy: NodeId = 1_000_000_000;
 
 /** A voter with such a node id is a *vacancy*: it keeps its group's size odd until it is repaired (R105). */
 export function isVacancy(node: NodeId): boolean {
