@@ -13,7 +13,8 @@ const loneOperations: readonly Operation[] = ["put", "get", "get-leader"];
 const serviceShards = 16;
 const keys = 1_500;
 const timeoutMs = 5_000;
-const quiesceMs = 1_500;
+/** The groups quiesce, and the last rows of the fill reach the base, which takes up to 4 s. */
+const quiesceMs = 4_500;
 
 interface Row {
   readonly name: string;
