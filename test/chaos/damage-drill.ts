@@ -6,7 +6,7 @@ import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { Kvorum } from "#client";
 import { seededRandom } from "#runtime";
-import { flipBit } from "#storage/testing";
+import { flipBit } from "#storage/testing/flip-bit";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";
 import type { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";

@@ -4,7 +4,7 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { Kvorum } from "#client";
-import { flipBit } from "#storage/testing";
+import { flipBit } from "#storage/testing/flip-bit";
 import { damageDrill, moveRowsToTables } from "../chaos/damage-drill.ts";
 import { Cluster } from "../support/launcher/cluster.ts";
 import { kvorum } from "../support/launcher/command.ts";
