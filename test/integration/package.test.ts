@@ -278,6 +278,7 @@ describe("the package as it is packed", () => {
       "scan",
       "status",
       "compact",
+      "scrub",
       "nodes",
       "shards",
       "keyspaces",
@@ -328,6 +329,7 @@ describe("the package as it is packed", () => {
     dev.signal("SIGTERM");
     await dev.exited;
     expect(await kvorum(`recover ${join("../data", "n1")} --survey`)).toContain("n1");
+    expect(await kvorum(`salvage ${join("../data", "n1")} --keyspace default`)).toContain('"key":"a"');
     // The next test runs it. The package must at least have all its modules.
     await run(process.execPath, [join(installed, "dist/cli/commands/dev/demo.js")]);
     ran.add("demo");
