@@ -260,7 +260,8 @@ it("a listing of few versions that runs out of time is not too large, so the cal
   // The shards are read in three rounds, and some timeouts end in the last.
   const c = new Cluster("hash", 24);
   c.set("a", "1");
-  const outcomes = [0.5, 1, 1.5, 2, 3, 4, 6, 8, 12, 100].map((timeoutMs) => {
+  const timeoutsMs = Array.from({ length: 48 }, (_, at) => (at + 1) / 4);
+  const outcomes = [...timeoutsMs, 100].map((timeoutMs) => {
     const outcome = c.versions({ timeoutMs });
     return outcome.kind === "failed" ? outcome.code : outcome.kind;
   });

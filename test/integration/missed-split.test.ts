@@ -26,8 +26,12 @@ it("a node that passed a split by a snapshot completes the child's quorum (R5)",
   const { id } = (await cluster.shards())[0]!;
 
   await n3.kill();
-  // The log is compacted past the end of n3's.
-  for (let i = 0; i < 24; i++) await put("large", randomBytes(2 ** 20));
+  await until("n3 is suspected", async () => {
+    const reply = await n2.client.call("GET", "/v1/admin/nodes/n3");
+    return reply.status === 200 && JSON.parse(reply.body.toString()).liveness !== "up";
+  });
+  // The log is compacted past the end of n3's: it is kept for a suspect only up to the shard's size (R9).
+  for (let i = 0; i < 96; i++) await put("large", randomBytes(2 ** 18));
   await until("the shard has split", async () => {
     if ((await shardsOf(n2.client)).length > 1) return true;
     await n2.client.call("POST", `/v1/admin/shards/${id}/split`, {
