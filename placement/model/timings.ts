@@ -72,7 +72,7 @@ interface RunningStep {
   readonly sinceMs: number | undefined;
 }
 
-/** Measures steps and copies during one placement term. Nothing is stored, so a new leader starts anew. */
+/** Measures steps and copies during one placement term. The next leader does not inherit the results. */
 export class TimingTracker {
   #steps: ReadonlyMap<number, RunningStep> | undefined;
   #copies: ReadonlyMap<ReplicaId, Copy> = new Map();

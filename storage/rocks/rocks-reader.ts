@@ -23,8 +23,9 @@ const jobReadsMax = 256;
 const latestJobWeight = 0.1;
 
 /**
- * Reads RocksDB in worker threads, which start on demand. The library's own asynchronous reads would share
- * libuv's four threads with the journal's syncs, and cannot scan (ADR 83).
+ * Reads RocksDB on the main thread while `ReadSpeed` finds that fast, and otherwise in worker threads, which
+ * start on demand. The library's own asynchronous reads would share libuv's four threads with the journal's
+ * syncs, and cannot scan (ADR 83).
  */
 export class RocksReader implements DiskReader {
   readonly speed: ReadSpeed = new ReadSpeed();
