@@ -10,6 +10,7 @@
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { build } from "./setup/build.mjs";
+import { correctLockFile } from "./setup/lock-file.mjs";
 import {
   checkNode,
   installBrowser,
@@ -31,6 +32,7 @@ try {
     for (const spec of names) process.stdout.write(`${installFromConda(root, spec)}\n`);
   else if (mode !== "prepare" || mustPrepare(root)) {
     checkNode();
+    correctLockFile(root);
     installPackages(root);
     if (mode === undefined || mode === "test") await installServer();
     if (mode !== "packages" && !build(root))

@@ -270,14 +270,6 @@ describe("time, randomness and I/O (R37)", () => {
   });
 });
 
-it("the lock file lets npm install RocksDB on Node 20: delete `engines` from its entries after an update", () => {
-  const { packages }: { packages: Record<string, { engines?: unknown }> } = JSON.parse(
-    read("package-lock.json"),
-  );
-  const entries = Object.entries(packages).filter(([path]) => path.includes("@harperfast/rocksdb-js-"));
-  expect(entries.map(([, { engines }]) => engines)).toEqual(Array.from({ length: 4 }));
-});
-
 it("the lock file names no host", () => {
   expect(read("package-lock.json")).not.toMatch(/"resolved"|https?:\/\/[^"]*(registry|npmjs)/);
 });
