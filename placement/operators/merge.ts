@@ -7,7 +7,7 @@ import {
   type NodeId,
   type Order,
 } from "#proto";
-import { type Checker, type GroupModel, isCaughtUp, type Model } from "../model/model.ts";
+import { type Checker, type GroupModel, isCaughtUp, type Model, nameOf } from "../model/model.ts";
 import type { Command } from "../state/commands.ts";
 import type { OperationRow, Step } from "../state/records.ts";
 
@@ -96,6 +96,28 @@ function mayFreeze(source: GroupModel, target: GroupModel): boolean {
       ),
   );
   return ready && areOnSameNodes(source.descriptor, target.descriptor);
+}
+
+/** How long a frozen source waits for its replicas. Its requests wait too, by default for at most 5 s. */
+const frozenMsMax = 2_000;
+
+/**
+ * Returns the reason to roll back the freeze step before its timeout. Only that step needs every replica. The
+ * later ones need a quorum, as the requests do.
+ * @param ageMs - the time since the start of the step
+ */
+export function whyFreezeMustEnd(model: Model, source: GroupModel, ageMs: number): string | undefined {
+  const { descriptor, lead } = source;
+  const lost = descriptor.replicas.find(
+    ({ nodeId, replicaId }) =>
+      model.nodes.get(nodeId)?.liveness !== "up" ||
+      lead?.peers.some((peer) => peer.replicaId === replicaId && !peer.active),
+  );
+  if (lost !== undefined)
+    return `${nameOf(model, lost.nodeId)} is unavailable, and a merge needs every replica`;
+  if (lead?.frozen !== undefined && ageMs > frozenMsMax)
+    return `a replica was not ready for the merge within ${frozenMsMax / 1000} s`;
+  return undefined;
 }
 
 /**

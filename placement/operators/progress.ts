@@ -16,7 +16,7 @@ import { lowest } from "../planner/rank.ts";
 import type { Command } from "../state/commands.ts";
 import type { OperationRow, Step } from "../state/records.ts";
 import { tierOfNode } from "../state/tiers.ts";
-import { freezeObstacle, isSealed, isThawed, mergeOf, mergeOrder } from "./merge.ts";
+import { freezeObstacle, isSealed, isThawed, mergeOf, mergeOrder, whyFreezeMustEnd } from "./merge.ts";
 import { MoveLimiter } from "./move-limiter.ts";
 import { whyVotersMustStay } from "./split-children.ts";
 
@@ -212,6 +212,7 @@ function copyAllowanceMs(model: Model, operation: OperationRow): number {
 /** Returns the reason why a step can no longer succeed, so that it fails without waiting for its timeout. */
 function impossibleReason(model: Model, group: GroupModel, step: Step, ageMs: number): string | undefined {
   const replicaOf = (id: ReplicaId) => group.descriptor.replicas.find((r) => r.replicaId === id);
+  if (step.kind === "freeze") return whyFreezeMustEnd(model, group, ageMs);
   if (step.kind === "transfer") {
     const target = replicaOf(step.to);
     if (target === undefined || target.role === "learner") return "the target is no longer a voter";

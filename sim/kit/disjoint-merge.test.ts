@@ -55,7 +55,7 @@ it.each(failures)(
 
     // Both changes complete. Only the freeze needs every replica, so it fails without a node of the target.
     const { state, detail } = await admin.getOperation(operation);
-    expect(detail ?? state).toBe(role === "source" ? "done" : "step 13 did not finish within 5 s");
+    expect(detail ?? state).toContain(role === "source" ? "done" : "a merge needs every replica");
     for (const shard of await list())
       expect(shard.replicas.map((replica) => replica.role)).toEqual(["voter", "voter", "voter"]);
     expect(await values()).toEqual(keys);
