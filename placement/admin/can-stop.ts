@@ -54,7 +54,7 @@ function problemOf(
 ): string | undefined {
   const node = model.nodes.get(nodeId);
   const name = nameOf(model, nodeId);
-  if (isVacancy(nodeId)) return "a damaged replica is not rebuilt yet";
+  if (isVacancy(nodeId)) return "a missing replica is not built yet";
   if (node?.damage !== undefined) return `${name} has a damaged store`;
   if (node === undefined) return `the replica of the removed node ${name} is not rebuilt yet`;
   if (node.liveness !== "up") return `${name} is ${node.liveness}`;

@@ -10,7 +10,7 @@ import {
 import { plural } from "#runtime";
 import { defaultKeyspace, planKeyspace } from "../checkers/keyspaces.ts";
 import { keyspaceSize } from "../checkers/size-limits.ts";
-import type { Model } from "../model/model.ts";
+import { type GroupModel, type Model, missingInitialReplicas } from "../model/model.ts";
 import { nameRule } from "../state/apply/result.ts";
 import { withSizeLimit } from "../state/apply/size-limits.ts";
 import type { Command } from "../state/commands.ts";
@@ -183,12 +183,21 @@ export function awaitKeyspaceCreated(
     committedByMs ??= nowMs;
     if (nowMs - committedByMs < keyspaceListTrustMs) return `routers may still take ${name} to be absent`;
     const keyspace = typeof name === "string" ? findKeyspace(state, name) : undefined;
-    const shards = [...state.shards.values()].filter((row) => row.descriptor.keyspace === keyspace?.id);
-    const creating = shards.filter((row) => row.creation !== undefined).length;
+    const shards = [...model.shards.values()].filter((shard) => shard.descriptor.keyspace === keyspace?.id);
+    const creating = shards.filter((shard) => isStarting(model, shard)).length;
     if (creating === 0) return missingHistory(model, String(name));
     return `${creating} of ${plural(shards.length, "shard")} of ${name} ${creating === 1 ? "is" : "are"} being created`;
   };
   return whenComplete(waitFor, missing, respond);
+}
+
+/** A node that has failed during the creation does not delay the response. Its replica follows (R31). */
+function isStarting({ nodes }: Model, shard: GroupModel): boolean {
+  if (shard.creation === undefined) return false;
+  const missing = missingInitialReplicas(shard);
+  const lacksOnlyFailedNodes =
+    missing.length > 0 && missing.every(({ nodeId }) => nodes.get(nodeId)?.liveness !== "up");
+  return shard.leader === undefined || !lacksOnlyFailedNodes;
 }
 
 function whenComplete(waitFor: AdminContext["waitFor"], missing: PendingCheck, respond: Respond): Respond {

@@ -26,7 +26,10 @@ export function ensureSystemKeyspace(context: AdminContext, parameters: Paramete
   submit(context, { command: planSystemKeyspace(model), status: 200, body: {}, isOperation: false }, respond);
 }
 
-/** One shard, which splits like any other. A down or drained node gets a replica if a quorum is up. */
+/**
+ * One shard, which splits like any other. Where another keyspace could not be created, a down or drained node
+ * gets a replica if a quorum is up.
+ */
 function planSystemKeyspace(model: Model): Command {
   const { replicas } = model.settings;
   const spec = { keyspace: systemKeyspace, partition: "hash", slots: defaultSlots(1), replicas } as const;

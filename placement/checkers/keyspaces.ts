@@ -1,9 +1,10 @@
-import { defaultSlots, evenBoundaries, type KeyspaceTier, type Partition } from "#proto";
+import { defaultSlots, evenBoundaries, firstVacancy, type KeyspaceTier, type Partition } from "#proto";
 import { plural } from "#runtime";
-import { type Checker, type Model, missingInitialReplicas, nameOf } from "../model/model.ts";
+import { type Checker, isStaying, type Model, missingInitialReplicas, nameOf } from "../model/model.ts";
 import { obstacleText, unusableNodes } from "../model/obstacles.ts";
-import { countHosts, needsDistinctHosts } from "../planner/failure-domains.ts";
+import { countHosts, type Located, needsDistinctHosts } from "../planner/failure-domains.ts";
 import { type Site, spreadShards } from "../planner/initial-placement.ts";
+import { initialVacanciesSince } from "../state/command-versions.ts";
 import type { Command } from "../state/commands.ts";
 import { findKeyspace } from "../state/state.ts";
 import { tierOfNode } from "../state/tiers.ts";
@@ -78,8 +79,11 @@ export function planKeyspace(
   const existing = [...model.shards.values()].map(({ descriptor }) =>
     descriptor.replicas.map((r) => r.nodeId),
   );
-  const placements = spreadShards(sites, spec.shards, spec.replicas, { existing, distinctHosts });
-  if (placements === undefined) {
+  // A cluster becomes ready with its default keyspace, and must then survive the loss of a node.
+  const missing =
+    spec.keyspace === defaultKeyspace ? 0 : countVacancies(model, sites, spec.replicas, distinctHosts);
+  const holders = spreadShards(sites, spec.shards, spec.replicas - missing, { existing, distinctHosts });
+  if (holders === undefined) {
     const unusable = unusableNodes(model);
     const cause = unusable.length === 0 ? "" : `, because ${obstacleText(unusable)}`;
     if (sites.length >= spec.replicas)
@@ -90,16 +94,39 @@ export function planKeyspace(
   // The keys of a range keyspace are not known yet, so the first two bytes are divided evenly. Splits adjust
   // this later.
   const bounds = evenBoundaries(partition === "hash" ? slots : prefixes, spec.shards);
-  const used = new Set(placements.flat());
+  const vacancies = Array.from({ length: missing }, (_, i) => firstVacancy + i);
+  const placements = holders.map((nodes) => [...nodes, ...vacancies]);
+  const used = new Set(holders.flat());
   const names = sites
     .filter(({ id, isOffTier }) => !isOffTier || used.has(id))
     .map((site) => nameOf(model, site.id))
     .join(", ");
-  const reason = `keyspace ${keyspace}: ${plural(spec.shards, "shard")} with ${plural(replicas, "replica")}${spec.shards === 1 ? "" : " each"} on ${names}`;
+  const later =
+    missing === 0 ? "" : `; ${missing} will follow, because ${obstacleText(unusableNodes(model))}`;
+  const reason = `keyspace ${keyspace}: ${plural(spec.shards, "shard")} with ${plural(replicas, "replica")}${spec.shards === 1 ? "" : " each"} on ${names}${later}`;
   const own = spec.ownReplicas === true ? ({ ownReplicas: true } as const) : {};
   const history = historyMs === 0 ? {} : { historyMs };
   const command = { keyspace, partition, slots, replicas, bounds, placements, reason, ...own, ...history };
   return { name: "keyspace.create", ...command, ...(spec.tier === undefined ? {} : { tier: spec.tier }) };
+}
+
+/**
+ * Counts the replicas of a new shard that start as vacancies, because their nodes are down or drained (R31).
+ * Repair fills a vacancy from a snapshot, so the shard may split in the meantime.
+ * @returns 0 also if the sites hold no quorum, or if the cluster is too small even with all its nodes
+ */
+function countVacancies(
+  { state }: Model,
+  sites: readonly Site[],
+  replicas: number,
+  distinctHosts: boolean,
+): number {
+  if ((state.cluster?.version ?? 1) < initialVacanciesSince) return 0;
+  const replicasOn = (nodes: readonly Located[]): number =>
+    Math.min(replicas, distinctHosts ? countHosts(nodes) : nodes.length);
+  const members = [...state.nodes.values()].filter(({ membership }) => isStaying(membership));
+  const placed = replicasOn(sites);
+  return placed * 2 > replicas && replicasOn(members) === replicas ? replicas - placed : 0;
 }
 
 /**

@@ -19,7 +19,7 @@ export const checkRepair: Checker = (model) => {
       : evacuate(buildLayout(model, { ...options, allowSlowDisks: true }), dead);
   return beginMoves(model, moves, "repair", ({ shard, from, to }) => {
     const fate = model.nodes.has(from) ? "is down" : "was deleted";
-    const why = isVacancy(from) ? "a store was damaged" : `${nameOf(model, from)} ${fate}`;
+    const why = isVacancy(from) ? "a voter is vacant" : `${nameOf(model, from)} ${fate}`;
     return `${why}: rebuild its replica of shard ${shard} on ${nameOf(model, to)}`;
   });
 };

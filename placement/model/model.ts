@@ -389,7 +389,7 @@ export function nameOf(model: Model, node: NodeId): string {
 export function missingInitialReplicas(shard: GroupModel): readonly { replicaId: number; nodeId: number }[] {
   const { creation, descriptor, present } = shard;
   if (creation === undefined) return [];
-  const still = new Set(descriptor.replicas.map((r) => r.replicaId));
+  const still = new Set(descriptor.replicas.filter((r) => !isVacancy(r.nodeId)).map((r) => r.replicaId));
   return creation.descriptor.replicas.filter((r) => still.has(r.replicaId) && !present.has(r.replicaId));
 }
 

@@ -2,6 +2,7 @@ import {
   archivesSince,
   auditSince,
   commitTimesSince,
+  isVacancy,
   leaseOwnersSince,
   rebuildSince,
   type Settings,
@@ -14,6 +15,9 @@ import {
   tiersSince,
 } from "#proto";
 import type { Command } from "./commands.ts";
+
+/** The cluster version from which a new shard can have vacancies (R31). */
+export const initialVacanciesSince = 8;
 
 /**
  * The cluster version from which each command may be proposed. Below it, some member could not apply the
@@ -98,6 +102,8 @@ function needsOf(command: Command): (readonly [string, number])[] {
       own,
       ...Object.keys(command.changes).map((name) => [name, settingsSince.get(name) ?? 1] as const),
     ];
+  if (command.name === "keyspace.create" && command.placements.flat().some(isVacancy))
+    return [["a missing replica", initialVacanciesSince]];
   if (command.name === "keyspace.create" && command.maxBytes !== undefined)
     return [["max_bytes", sizeLimitsSince]];
   if (command.name === "keyspace.create" && command.historyMs !== undefined)

@@ -3,6 +3,7 @@ import {
   type GroupId,
   isName,
   isSameRange,
+  isVacancy,
   type KeyspaceDescriptor,
   type Membership,
   mergedDescriptor,
@@ -68,7 +69,7 @@ export function createKeyspace(
       replicas,
     };
     tables.putShard({ descriptor, creation: { descriptor, leader: replica } });
-    const names = nodes.map((node) => state.nodes.get(node)?.name ?? node).join(", ");
+    const names = nodes.flatMap((node) => state.nodes.get(node)?.name ?? []).join(", ");
     const reason = `shard ${shard} was created on ${names}, the nodes with the fewest replicas`;
     tables.recordDecision(shard, { atMicros: stampMicros, kind: "shard_created", reason });
     events.push({ atMicros: stampMicros, kind: "shard_created", reason, shard });
@@ -92,7 +93,9 @@ function validatePlacements(tables: Tables, c: CommandOf<"keyspace.create">): st
     if (on.length !== c.replicas || new Set(on).size !== on.length) {
       return `each shard needs ${c.replicas} different nodes`;
     }
-    const gone = on.find((node) => !mayHold(nodes.get(node)?.membership));
+    const holders = on.filter((node) => !isVacancy(node));
+    if (holders.length * 2 <= c.replicas) return "each shard needs a quorum of its replicas";
+    const gone = holders.find((node) => !mayHold(nodes.get(node)?.membership));
     if (gone !== undefined) return `node ${gone} is no longer active`;
   }
   return undefined;

@@ -1,4 +1,4 @@
-import type { Consistency, NodeId } from "#proto";
+import { type Consistency, isVacancy, type NodeId } from "#proto";
 import type { RouteEntry } from "../routes/route-map.ts";
 import type { Context } from "./call.ts";
 
@@ -21,7 +21,7 @@ export function chooseReplica(
   let best: NodeId | undefined;
   let bestRank = Number.POSITIVE_INFINITY;
   for (const { nodeId, role } of shard.replicas) {
-    if ((role === "learner" && consistency !== "stale") || isExcluded(nodeId)) continue;
+    if ((role === "learner" && consistency !== "stale") || isVacancy(nodeId) || isExcluded(nodeId)) continue;
     let rank = peers.isSuspect(nodeId) ? suspectPenalty : 0;
     if (consistency === "leader") rank += nodeId === leader ? 0 : 1;
     else if (nodeId === self) rank -= 1;
