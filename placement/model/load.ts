@@ -7,7 +7,7 @@ import type { GroupModel, Model } from "./model.ts";
  */
 
 /** Requests per second. */
-export type Load = Omit<LoadReport, "version" | "splitHint">;
+export type Load = Omit<LoadReport, "version" | "splitHint" | "leaderReadsPerSecond">;
 
 /** Undefined while no leader reports on the shard. */
 export function loadOf(model: Pick<Model, "nodes">, shard: GroupModel): Load | undefined {
@@ -19,6 +19,21 @@ export function loadOf(model: Pick<Model, "nodes">, shard: GroupModel): Load | u
     sum.missesPerSecond += load.missesPerSecond ?? 0;
     sum.sustainedPerSecond += load.sustainedPerSecond;
   }
+  return sum;
+}
+
+/** Below this cluster version, some nodes report no reads of leaders, and would attract every busy shard. */
+const leaderReadsSince = 8;
+
+/**
+ * The requests per second that move with a shard's leadership. After a transfer, the old leader's average
+ * falls as the new one's rises, so only their sum is steady.
+ */
+export function leaderLoadOf(model: Pick<Model, "nodes" | "state">, shard: GroupModel): number {
+  const countsReads = (model.state.cluster?.version ?? 1) >= leaderReadsSince;
+  let sum = 0;
+  for (const { writesPerSecond, leaderReadsPerSecond = 0 } of loadsByNode(model, shard).values())
+    sum += writesPerSecond + (countsReads ? leaderReadsPerSecond : 0);
   return sum;
 }
 

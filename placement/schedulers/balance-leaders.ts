@@ -1,6 +1,5 @@
 import type { NodeId } from "#proto";
 import {
-  ageOf,
   type Checker,
   isCaughtUp,
   isJoint,
@@ -13,6 +12,7 @@ import type { LeaderMove, Leadership } from "../planner/leader-moves.ts";
 import { leaderMovesByTier } from "../planner/leaders-by-tier.ts";
 import type { Command } from "../state/commands.ts";
 import { tierOfNode } from "../state/tiers.ts";
+import { groupsInCooldown, targetsInCooldown } from "./transfer-cooldowns.ts";
 
 /** The maximum number of concurrent leader transfers. Each one pauses its shard briefly. */
 const transfersMax = 8;
@@ -21,7 +21,6 @@ const transfersShare = 1 / 50;
 const transfersOfLargeMax = 128;
 /** A shard's leader is not transferred again for this long, or for longer after a failure. */
 const cooldownMs = 5_000;
-const failureCooldownMs = 60_000;
 /**
  * A node that has just started runs unoptimised code on cold caches. It gets its share of the leaders evenly
  * over this time, counted from when it has settled.
@@ -38,7 +37,7 @@ export const balanceLeaders: Checker = (model) => {
   ).length;
   // A plan is correct only if no transfer of an earlier plan is still running.
   if (running > 0) return [];
-  const coolingDown = groupsInCooldown(model);
+  const coolingDown = groupsInCooldown(model, cooldownMs);
   const targets = targetsInCooldown(model);
   const nodes = [...model.nodes.values()]
     .filter((node) => node.settled && !targets.has(node.row.id))
@@ -109,30 +108,6 @@ function isBehind(model: Model, node: NodeId): boolean {
     if (own !== undefined && shard.lead !== undefined && !isCaughtUp(shard, own.replicaId)) return true;
   }
   return false;
-}
-
-/** The targets of recently failed transfers. Another transfer to them would probably fail too (R39). */
-function targetsInCooldown(model: Model): Set<number> {
-  const coolingDown = new Set<number>();
-  for (const row of model.state.operations.values()) {
-    if (row.state !== "failed" || ageOf(model, row) >= failureCooldownMs) continue;
-    for (const step of row.steps) {
-      if (step.kind !== "transfer") continue;
-      const { replicas = [] } = model.shards.get(row.group)?.descriptor ?? {};
-      for (const { replicaId, nodeId } of replicas) if (replicaId === step.to) coolingDown.add(nodeId);
-    }
-  }
-  return coolingDown;
-}
-
-function groupsInCooldown(model: Model): Set<number> {
-  const coolingDown = new Set<number>();
-  for (const row of model.state.operations.values()) {
-    if (row.kind !== "transfer_leader" || row.state === "running") continue;
-    if (ageOf(model, row) < (row.state === "failed" ? failureCooldownMs : cooldownMs))
-      coolingDown.add(row.group);
-  }
-  return coolingDown;
 }
 
 export function leaderBalanceReason(model: Model, { from, to, most, fewest }: LeaderMove): string {

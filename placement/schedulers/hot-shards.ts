@@ -1,4 +1,5 @@
 import { type NodeId, tiers } from "#proto";
+import { leaderLoadOf } from "../model/load.ts";
 import {
   type Checker,
   type GroupModel,
@@ -11,6 +12,7 @@ import {
 import { beginTransfer } from "../operators/create.ts";
 import type { Command } from "../state/commands.ts";
 import { tierOfNode } from "../state/tiers.ts";
+import { groupsInCooldown, targetsInCooldown } from "./transfer-cooldowns.ts";
 
 /** A node is hot if its leaders serve at least this many requests per second, or half of `split_qps`, … */
 const hotPerSecond = 500;
@@ -18,16 +20,20 @@ const hotPerSecond = 500;
 const hotFactor = 1.5;
 /** The minimum fraction of the load gap that a transfer must close. */
 const minimumGain = 0.2;
+/** A leader stays for this long after any transfer, so that it does not follow short changes of the load. */
+const cooldownMs = 60_000;
 
-/** The load on the leader. Reads that followers serve do not move with the leadership. */
-function loadOf(shard: GroupModel): number {
-  return (shard.lead?.writesPerSecond ?? 0) + (shard.lead?.readsPerSecond ?? 0);
+interface Led {
+  readonly shard: GroupModel;
+  /** The requests per second that move with the leadership. */
+  readonly load: number;
+  readonly isCoolingDown: boolean;
 }
 
 interface Swap {
-  readonly hot: GroupModel;
+  readonly hot: Led;
   /** A shard whose leader moves the other way, to keep the leader counts balanced. */
-  readonly cold?: GroupModel;
+  readonly cold?: Led;
   readonly from: NodeId;
   readonly to: NodeId;
 }
@@ -40,7 +46,10 @@ interface Swap {
 export const balanceHotShards: Checker = (model) => {
   if (!model.settings.rebalance_enabled) return [];
   if ([...model.state.operations.values()].some((row) => row.state === "running")) return [];
-  const settled = [...model.nodes.values()].filter((node) => node.settled).map((node) => node.row.id);
+  const failedTargets = targetsInCooldown(model);
+  const settled = [...model.nodes.values()]
+    .filter((node) => node.settled && !failedTargets.has(node.row.id))
+    .map((node) => node.row.id);
   return tiers.flatMap((tier) =>
     relieveHottest(
       model,
@@ -50,9 +59,17 @@ export const balanceHotShards: Checker = (model) => {
 };
 
 function relieveHottest(model: Model, nodes: readonly NodeId[]): Command[] {
-  const led = new Map(nodes.map((node) => [node, [] as GroupModel[]]));
-  for (const shard of model.shards.values()) led.get(shard.leader?.nodeId ?? 0)?.push(shard);
-  const load = (node: NodeId): number => (led.get(node) ?? []).reduce((sum, s) => sum + loadOf(s), 0);
+  const led = new Map(nodes.map((node) => [node, [] as Led[]]));
+  const loads = new Map<NodeId, number>();
+  const load = (node: NodeId): number => loads.get(node) ?? 0;
+  const coolingDown = groupsInCooldown(model, cooldownMs);
+  for (const shard of model.shards.values()) {
+    const node = shard.leader?.nodeId;
+    if (node === undefined || !led.has(node)) continue;
+    const entry = { shard, load: leaderLoadOf(model, shard), isCoolingDown: coolingDown.has(shard.id) };
+    led.get(node)?.push(entry);
+    loads.set(node, load(node) + entry.load);
+  }
   const byLoad = [...nodes].sort((a, b) => load(b) - load(a) || a - b);
   const [from] = byLoad;
   if (from === undefined) return [];
@@ -67,7 +84,7 @@ function relieveHottest(model: Model, nodes: readonly NodeId[]): Command[] {
 }
 
 function bestSwap(
-  led: ReadonlyMap<NodeId, readonly GroupModel[]>,
+  led: ReadonlyMap<NodeId, readonly Led[]>,
   from: NodeId,
   to: NodeId,
   gap: number,
@@ -78,14 +95,16 @@ function bestSwap(
     ([node, shards]) => shards.length + (node === to ? 1 : node === from ? -1 : 0),
   );
   const needsSwap = Math.max(...numbers) - Math.min(...numbers) > 1;
-  const hot = mine.filter((shard) => canLead(shard, to)).sort((a, b) => loadOf(b) - loadOf(a) || a.id - b.id);
+  const hot = mine
+    .filter((shard) => canLead(shard, to))
+    .sort((a, b) => b.load - a.load || a.shard.id - b.shard.id);
   const quiet = theirs
     .filter((shard) => canLead(shard, from))
-    .sort((a, b) => loadOf(a) - loadOf(b) || a.id - b.id);
+    .sort((a, b) => a.load - b.load || a.shard.id - b.shard.id);
   const [cold] = quiet;
   if (needsSwap && cold === undefined) return undefined;
   for (const shard of hot) {
-    const moved = loadOf(shard) - (needsSwap && cold !== undefined ? loadOf(cold) : 0);
+    const moved = shard.load - (needsSwap && cold !== undefined ? cold.load : 0);
     // Too large a transfer only reverses the gap, and too small a transfer is not worth its pause.
     if (moved <= 0 || moved > gap * (1 - minimumGain) || 2 * moved < gap * minimumGain) continue;
     return { hot: shard, from, to, ...(needsSwap && cold !== undefined ? { cold } : {}) };
@@ -93,8 +112,8 @@ function bestSwap(
   return undefined;
 }
 
-function canLead(shard: GroupModel, node: NodeId): boolean {
-  if (isSendingSnapshot(shard)) return false;
+function canLead({ shard, isCoolingDown }: Led, node: NodeId): boolean {
+  if (isCoolingDown || isSendingSnapshot(shard)) return false;
   const replica = shard.descriptor.replicas.find((r) => r.nodeId === node && r.role === "voter");
   return replica !== undefined && isIdle(shard) && isCaughtUp(shard, replica.replicaId);
 }
@@ -106,14 +125,14 @@ function commandsOf(
   toLoad: number,
 ): Command[] {
   const rates = `${nameOf(model, from)} serves ${Math.round(fromLoad)} requests/s and ${nameOf(model, to)} serves ${Math.round(toLoad)}`;
-  const reason = `${rates}: transfer the leader of hot shard ${hot.id} (${Math.round(loadOf(hot))} requests/s)`;
+  const reason = `${rates}: transfer the leader of hot shard ${hot.shard.id} (${Math.round(hot.load)} requests/s)`;
   const background = true;
-  const away = beginTransfer(hot, to, { reason, background });
+  const away = beginTransfer(hot.shard, to, { reason, background });
   const back =
     cold === undefined
       ? undefined
-      : beginTransfer(cold, from, {
-          reason: `${rates}: transfer the leader of shard ${cold.id} in exchange for hot shard ${hot.id}`,
+      : beginTransfer(cold.shard, from, {
+          reason: `${rates}: transfer the leader of shard ${cold.shard.id} in exchange for hot shard ${hot.shard.id}`,
           background,
         });
   return [away, back].filter((command) => command !== undefined);

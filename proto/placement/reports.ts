@@ -82,6 +82,11 @@ const records = {
     splitHint: "SplitHint?",
     /** The part of `readsPerSecond` that was not served from memory. Absent if there is none. */
     missesPerSecond: "number?",
+    /**
+     * The part of `readsPerSecond` that would follow the leadership to another node. Absent if there is
+     * none, and from release 0.7.0.
+     */
+    leaderReadsPerSecond: "number?",
   },
   ReplicaReport: {
     group: "uint",

@@ -35,7 +35,7 @@ export class GetHandler extends ReadHandler<ReadRequest> {
     const { row, expiresMs, bytesRead } = stored;
     if (bytesRead > largeBytesMin) this.throttle.spend(bytesRead);
     if (this.divertsForExpiry(read, expiresMs, stalenessMs)) return;
-    shard.load.addRead(this.engine.caches.readMisses !== missesBefore);
+    this.countRead(read, missesBefore);
     shard.load.sample.add(key);
     const found = { clockMicros, stalenessMs, row };
     responder.respond(number, found, appendFoundRow, row?.length);

@@ -1,4 +1,5 @@
 import {
+  addressOf,
   appendReadRejection,
   type PastTime,
   type ReadRejection,
@@ -236,6 +237,11 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     else reject(read, { kind: "no_replica" });
   }
 
+  /** @param missesBefore - the engine's count of cache misses before the rows were read */
+  protected countRead(read: PendingRead<Request>, missesBefore: number): void {
+    read.shard.load.addRead(this.engine.caches.readMisses !== missesBefore, followsLeader(read));
+  }
+
   /** The state that a request reads: that of its cut or time, if it names one, and otherwise the present. */
   protected stateOf({ request, shard: { machine } }: PendingRead<Request>): ReadState {
     if (request.past !== undefined) return stateAtTime(this.engine, request.keyspace, request.past.micros);
@@ -313,6 +319,16 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     reject(read, { kind: "compacted", earliestMicros });
     return true;
   }
+}
+
+/**
+ * Whether the router chose this replica because it leads. A router sends a linearizable read to the leader
+ * only if its own node has no replica, and a stale read to the nearest replica.
+ */
+function followsLeader({ request, shard, responder }: PendingRead<ShardReadParams>): boolean {
+  const { isLeader, leaderNode } = shard.machine.leadership;
+  if (!isLeader || leaderNode === undefined || request.consistency === "stale") return false;
+  return request.consistency === "leader" || responder.address !== addressOf(leaderNode);
 }
 
 function isTooStale(request: ShardReadParams, stalenessMs: number, { machine }: LocalShard): boolean {

@@ -73,7 +73,7 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     if (this.divertsForExpiry(read, earliestExpiryMs(page.rows), stalenessMs)) return;
     const [first] = page.rows;
     if (first !== undefined) shard.load.sample.add(first, page.rows.at(-2));
-    shard.load.addRead(this.engine.caches.readMisses !== missesBefore);
+    this.countRead(read, missesBefore);
     const sent = request.countOnly ? [] : page.rows;
     const count = request.countOnly ? page.rows.length / 2 : undefined;
     const bytes = sent.reduce((sum, { length }) => sum + length, 0);

@@ -35,7 +35,7 @@ export class VersionsHandler extends ReadHandler<VersionsRequest> {
     const result = this.readOrFetch(read, undefined, () => listing.read());
     this.throttle.spend(listing.work);
     if (result === missed) return;
-    shard.load.addRead(this.engine.caches.readMisses !== missesBefore);
+    this.countRead(read, missesBefore);
     let bytes = 0;
     for (const { key, previous, after } of result.versions)
       bytes += key.length + (previous?.length ?? 0) + (after?.length ?? 0);

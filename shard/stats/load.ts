@@ -12,6 +12,7 @@ interface Second {
   writes: number;
   reads: number;
   misses: number;
+  leaderReads: number;
 }
 
 /** The reads that a node has served since it started: from memory, and from its disk in each tier. */
@@ -52,10 +53,12 @@ export class ShardLoad {
     this.#currentSecond().writes += count;
   }
 
-  addRead(missedMemory: boolean): void {
+  /** @param followsLeader - whether the read came to this replica because it leads */
+  addRead(missedMemory: boolean, followsLeader = false): void {
     const second = this.#currentSecond();
     second.reads += 1;
     if (missedMemory) second.misses += 1;
+    if (followsLeader) second.leaderReads += 1;
     this.#onRead(missedMemory);
   }
 
@@ -69,6 +72,7 @@ export class ShardLoad {
     let writes = 0;
     let reads = 0;
     let misses = 0;
+    let leaderReads = 0;
     const periods = new Array<number>(sustainedPeriods).fill(0);
     for (const [second, counts] of this.#seconds) {
       // The oldest second is partly outside the window.
@@ -76,6 +80,7 @@ export class ShardLoad {
       writes += counts.writes * weight;
       reads += counts.reads * weight;
       misses += counts.misses * weight;
+      leaderReads += counts.leaderReads * weight;
       const period = Math.floor((current - 1 - second) / periodSeconds);
       const before = periods[period];
       if (before !== undefined) periods[period] = before + counts.writes + counts.reads;
@@ -91,6 +96,7 @@ export class ShardLoad {
       readsPerSecond: reads / averagedSeconds,
       sustainedPerSecond: Math.min(...periods) / periodSeconds,
       ...(misses === 0 ? {} : { missesPerSecond: misses / averagedSeconds }),
+      ...(leaderReads === 0 ? {} : { leaderReadsPerSecond: leaderReads / averagedSeconds }),
     };
   }
 
@@ -102,7 +108,7 @@ export class ShardLoad {
       this.#forgetBefore(second - averagedSeconds);
       const previous = this.#seconds.get(second - 1);
       this.#sample.adaptTo((previous?.writes ?? 0) + (previous?.reads ?? 0));
-      counts = { writes: 0, reads: 0, misses: 0 };
+      counts = { writes: 0, reads: 0, misses: 0, leaderReads: 0 };
       this.#seconds.set(second, counts);
     }
     return counts;
