@@ -28,7 +28,7 @@ export function isAutomatic({ kind, plan }: JobRow): boolean {
 }
 
 /** Whether no operator has requested the move. A requested single move starts with a wait for the limiter. */
-function isBackground({ state }: Model, { job, steps }: OperationRow): boolean {
+export function isBackground({ state }: Model, { job, steps }: OperationRow): boolean {
   if (job === undefined) return steps[0]?.kind !== "turn";
   const row = state.jobs.get(job);
   return row !== undefined && isAutomatic(row);
@@ -46,7 +46,9 @@ export function preemptibleMove(
   if (operation?.kind !== "move_replica" || hasCopied(model, operation)) return undefined;
   if (priorityOf(model, operation.move ?? {}) === priorities.repair) return undefined;
   const isRepair = priorityOf(model, { from: leaving }) === priorities.repair;
-  return isRepair || isBackground(model, operation) ? operation : undefined;
+  // A job can choose another target, but an operator has named that of a single move.
+  const isRedirectable = operation.job !== undefined && operation.move?.to === leaving;
+  return isRepair || isRedirectable || isBackground(model, operation) ? operation : undefined;
 }
 
 export function isRepairRunning({ state }: Model): boolean {

@@ -56,7 +56,8 @@ export function beginMove(
   };
 }
 
-const preempted = "preempted: ";
+/** The start of the detail of a move that gave way to a more urgent one. */
+export const preempted = "preempted: ";
 
 /** Whether `preemptMove` has cancelled the task's move. Only the detail tells that from a failure. */
 export function wasPreempted({ detail }: Task): boolean {

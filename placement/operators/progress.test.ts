@@ -138,6 +138,7 @@ function copying(replicaId: number): Model {
 it("a copy fails at once if the target's disk is full (R39)", () => {
   const model = copying(12);
   const shard = model.shards.get(1);
+  Object.assign(shard?.descriptor.replicas[1] ?? {}, { role: "learner" });
   const behind = { replicaId: 12, lag: 9, active: true, state: "Snapshot" };
   if (shard?.lead !== undefined) Object.assign(shard.lead, { peers: [behind] });
   expect(checkOperations(model)).toEqual([]);

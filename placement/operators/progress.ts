@@ -10,7 +10,7 @@ import {
   type Model,
   nameOf,
 } from "../model/model.ts";
-import { preemptibleMove } from "../model/priority.ts";
+import { isBackground, preemptibleMove } from "../model/priority.ts";
 import { copyOf } from "../model/timings.ts";
 import { lowest } from "../planner/rank.ts";
 import type { Command } from "../state/commands.ts";
@@ -18,6 +18,7 @@ import type { OperationRow, Step } from "../state/records.ts";
 import { tierOfNode } from "../state/tiers.ts";
 import { freezeObstacle, isSealed, isThawed, mergeOf, mergeOrder, whyFreezeMustEnd } from "./merge.ts";
 import { MoveLimiter } from "./move-limiter.ts";
+import { awaitsLearner, whyAbandoned } from "./participants.ts";
 import { whyVotersMustStay } from "./split-children.ts";
 
 /** How long a step may take before its operation fails. The wait for the move limiter has no timeout. */
@@ -62,18 +63,23 @@ function progress(model: Model, operation: OperationRow, limiter: MoveLimiter): 
   }
   const step = steps[at];
   const next: Command = { name: "operation.advance", id, at: at + 1 };
-  if (step?.kind === "turn") {
+  if (step === undefined || isDone(model, group, step)) return next;
+  const abandoned = whyAbandoned(model, group, operation);
+  if (abandoned !== undefined) return { name: "operation.end", id, state: "failed", detail: abandoned };
+  if (step.kind === "turn") {
     if (move !== undefined && !(model.warm && limiter.has(move))) return undefined;
     if (move !== undefined) limiter.take(move);
     return next;
   }
-  if (step === undefined || isDone(model, group, step)) return next;
   if (operation.kind === "transfer_leader" && isTargetStopping(model, group, step)) {
     // A failure would keep leaders from the node for a minute, although it may be back in seconds.
     return { name: "operation.end", id, state: "cancelled", detail: "the target is stopping" };
   }
-  if (step.kind === "caughtUp" && isTargetLeaving(model, group, move?.to))
-    return { name: "operation.end", id, state: "cancelled", detail: "the target is being decommissioned" };
+  if (step.kind === "caughtUp" && isTargetLeaving(model, group, move?.to)) {
+    // A job starts the task of a failed move again, with another target.
+    const state = isBackground(model, operation) ? "cancelled" : "failed";
+    return { name: "operation.end", id, state, detail: "the target is being decommissioned" };
+  }
   if (step.kind === "suggest") {
     const hint = hintFor(model, group, step);
     if (hint !== undefined && hint.boundaries.length > 0) {
@@ -225,14 +231,10 @@ function impossibleReason(model: Model, group: GroupModel, step: Step, ageMs: nu
     for (const id of step.replicas) {
       const replica = replicaOf(id);
       if (replica === undefined) return "the new replica is no longer a member";
-      const node = model.nodes.get(replica.nodeId);
-      if (node === undefined || node.liveness === "down") return `${nameOf(model, replica.nodeId)} is down`;
-      // The leader sends nothing to a replica whose disk is full (ADR 12).
-      if (node.reported?.ailment === "no_space") return `${node.row.name} has no disk space left`;
       // A node holds one replica of a shard at a time, so the leftover of an earlier operation must be
       // removed first.
       const isTaken = group.descriptor.replicas.some((r) => r.nodeId === replica.nodeId && r.replicaId < id);
-      if (isTaken) return `${node.row.name} has another replica of the shard`;
+      if (isTaken) return `${nameOf(model, replica.nodeId)} has another replica of the shard`;
     }
   }
   const taken = step.kind === "conf" ? takenNode(group, step) : undefined;
@@ -278,6 +280,7 @@ export function orderOf(
     }
     case "conf": {
       if (takenNode(group, step) !== undefined) return undefined;
+      if (step.joint && awaitsLearner(model, group, operation)) return undefined;
       // If the recorded version is stale, or the change is already made, the order is a no-op at apply (R6).
       const { confVersion } = group.descriptor.epoch;
       const context = { expectedConfVersion: confVersion, replicas: step.added };

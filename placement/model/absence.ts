@@ -1,0 +1,40 @@
+/** When operations and jobs stop waiting for a node, which is long before its repair starts. @module */
+import type { NodeId } from "#proto";
+import { type GroupModel, halves, isStaying, type Model, nameOf } from "./model.ts";
+
+/** How long work waits for a node. A restart takes less, and so ends no operation and changes no plan. */
+export const restartGraceMs = 20_000;
+
+/** Says why a node is not worth waiting for, or returns undefined if it is up or may be restarting. */
+export function whyAbsent(model: Model, id: NodeId): string | undefined {
+  const node = model.nodes.get(id);
+  if (node === undefined) return `${nameOf(model, id)} is deleted`;
+  const { row, liveness, reported } = node;
+  if (liveness === "up") return undefined;
+  if (liveness === "down") return `${row.name} is down`;
+  const silentMs =
+    reported === undefined ? (model.ages.nodes.get(id) ?? 0) : model.nowMs - reported.lastSeenMs;
+  return silentMs >= restartGraceMs ? `${row.name} has stopped reporting` : undefined;
+}
+
+/** Says why a node can receive neither a replica nor a leader, unless it may only be restarting. */
+export function whyNoTarget(model: Model, id: NodeId): string | undefined {
+  const node = model.nodes.get(id);
+  if (node !== undefined && !isStaying(node.row.membership))
+    return `${node.row.name} is ${node.row.membership}`;
+  if (node?.liveness !== "up") return whyAbsent(model, id);
+  const { row, clockBad, reported } = node;
+  if (row.membership === "draining") return `${row.name} is draining`;
+  if (clockBad) return `${row.name} has a clock that is off`;
+  return reported?.ailment && `${row.name} has an unhealthy disk (${reported.ailment})`;
+}
+
+/** Says which absent nodes keep a group from electing a leader, or returns undefined if it can elect one. */
+export function whyNoQuorum(model: Model, { leader, descriptor }: GroupModel): string | undefined {
+  if (leader !== undefined) return undefined;
+  for (const voters of halves(descriptor)) {
+    const causes = voters.flatMap(({ nodeId }) => whyAbsent(model, nodeId) ?? []);
+    if (2 * causes.length >= voters.length) return `the shard has no quorum: ${causes.join(", ")}`;
+  }
+  return undefined;
+}
