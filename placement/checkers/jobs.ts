@@ -1,17 +1,17 @@
 import type { NodeId } from "#proto";
 import { plural } from "#runtime";
+import { whyNoQuorum, whyNoTarget } from "../model/absence.ts";
 import {
   type Checker,
   type GroupModel,
   isCaughtUp,
   isIdle,
-  isStaying,
   isVoter,
   type Model,
   nameOf,
 } from "../model/model.ts";
-import { isAutomatic, isRepairRunning } from "../model/priority.ts";
-import { beginMove, beginTransfer, preemptMove, wasPreempted } from "../operators/create.ts";
+import { isAutomatic, isRepairRunning, priorities, priorityOf } from "../model/priority.ts";
+import { beginMove, beginTransfer, preempted, preemptMove, wasPreempted } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { needsDistinctHosts, sharesHost } from "../planner/failure-domains.ts";
@@ -20,6 +20,7 @@ import type { Command } from "../state/commands.ts";
 import type { JobRow, Task } from "../state/records.ts";
 import { isMismatched } from "../state/scrubs.ts";
 import { groupsOn } from "../state/state.ts";
+import { drawbackOf, replan, type StaleTask } from "./replan.ts";
 
 /** The maximum number of concurrent leader transfers of a job. */
 export const transfersMax = 8;
@@ -55,8 +56,8 @@ function progress(model: Model, job: JobRow, limiter: MoveLimiter): Command[] {
 /** A preempted move is no failure, and neither are the steps of its shard that relied on it (R107). */
 function endOfPlan({ id, tasks }: JobRow): Command {
   const undone = tasks.filter((task) => task.state === "failed");
-  const preempted = new Set(undone.filter(wasPreempted).map(({ shard }) => shard));
-  const failures = undone.filter(({ shard }) => !preempted.has(shard));
+  const skipped = new Set(undone.filter(wasPreempted).map(({ shard }) => shard));
+  const failures = undone.filter(({ shard }) => !skipped.has(shard));
   const steps = plural(tasks.length, "step");
   const [first] = failures;
   if (first === undefined) {
@@ -70,7 +71,7 @@ function endOfPlan({ id, tasks }: JobRow): Command {
 /** The kinds of jobs that move replicas. Background balancing pauses while one is running. */
 const movingJobKinds: ReadonlySet<JobRow["kind"]> = new Set(["rebalance", "scatter", "decommission"]);
 
-export function isMovingJobRunning(model: Model): boolean {
+function isMovingJobRunning(model: Model): boolean {
   return [...model.state.jobs.values()].some(
     (job) => job.state === "running" && movingJobKinds.has(job.kind),
   );
@@ -130,44 +131,67 @@ export function transferableLeaders(model: Model, node: NodeId): number {
 
 function beginTasks(model: Model, job: JobRow, limiter: MoveLimiter): Command[] {
   const commands: Command[] = [];
-  // The tasks of one shard run in order. Tasks of different shards run concurrently.
-  const busy = new Set<number>();
+  const stale: StaleTask[] = [];
   let transfers = job.tasks.filter((t) => t.state === "running" && t.action === "transfer_leader").length;
-  for (const [at, task] of job.tasks.entries()) {
-    if (isFinished(task)) continue;
-    const first = !busy.has(task.shard);
-    busy.add(task.shard);
-    if (!first || task.state !== "waiting") continue;
+  for (const [at, task] of nextTasks(job)) {
     const settled = settle(model, task);
-    if (settled !== undefined) {
-      commands.push({ name: "job.task", id: job.id, task: at, ...settled });
-      continue;
-    }
+    if (settled !== undefined) commands.push({ name: "job.task", id: job.id, task: at, ...settled });
+    const shard = model.shards.get(task.shard);
+    if (settled !== undefined || shard === undefined) continue;
     commands.push(...preemptFor(model, job, at, task, limiter));
-    if (taskBlocker(model, task, limiter) !== undefined) continue;
+    const isBlocked = taskBlocker(model, task, limiter) !== undefined;
+    const why = whyStale(model, shard, task, isBlocked);
+    if (why !== undefined) stale.push({ at, task, shard, why });
+    if (why !== undefined || isBlocked) continue;
     if (task.action === "transfer_leader" && transfers >= transfersMax) continue;
-    const command = commandOf(model, job, at, task);
+    const command = commandOf(shard, job, at, task);
     if (command === undefined) continue;
     commands.push(command);
     if (task.action === "move") limiter.take(task);
     else transfers += 1;
   }
-  return commands;
+  // Stale tasks go last, which gives their targets time to recover.
+  return [...commands, ...replan(model, job, stale, limiter, commands.length > 0)];
+}
+
+/** The tasks of one shard run in order. Tasks of different shards run concurrently. */
+function* nextTasks({ tasks }: JobRow): Generator<[number, Task]> {
+  const busy = new Set<number>();
+  for (const [at, task] of tasks.entries()) {
+    if (isFinished(task) || busy.has(task.shard)) continue;
+    busy.add(task.shard);
+    if (task.state === "waiting") yield [at, task];
+  }
+}
+
+/** The plan may rely on a node that has become unusable, on a move that failed, or on changed labels. */
+function whyStale(model: Model, shard: GroupModel, task: Task, isBlocked: boolean): string | undefined {
+  if (!isIdle(shard)) return undefined;
+  const obstacle = whyNoTarget(model, task.to);
+  if (obstacle !== undefined) return obstacle;
+  if (task.action === "transfer_leader") return whyStalled(model, shard, task.to);
+  if (isBlocked) return undefined;
+  return hostConflict(model, shard, task.from, task.to) ?? drawbackOf(model, shard, task);
+}
+
+function whyStalled(model: Model, { descriptor, working }: GroupModel, node: NodeId): string | undefined {
+  const isWorking = descriptor.replicas.some((r) => r.nodeId === node && working.has(r.replicaId));
+  if (isWorking || model.nodes.get(node)?.settled !== true) return undefined;
+  return `the replica on ${nameOf(model, node)} makes no progress`;
 }
 
 function preemptFor(model: Model, job: JobRow, at: number, task: Task, limiter: MoveLimiter): Command[] {
   const shard = model.shards.get(task.shard);
   if (job.kind !== "decommission" || shard?.operation === undefined) return [];
-  // Such a task fails once the shard is idle.
+  // Such a task fails or gets another target once the shard is idle.
+  if (whyNoTarget(model, task.to) !== undefined) return [];
   const hasSource = shard.descriptor.replicas.some((r) => isVoter(r) && r.nodeId === task.from);
   if (!hasSource || hostConflict(model, shard, task.from, task.to) !== undefined) return [];
   const parts = { kind: "move_replica", reason: task.reason, job: job.id, task: at } as const;
   return preemptMove(model, shard, task, parts, limiter);
 }
 
-function commandOf(model: Model, { id: job }: JobRow, at: number, task: Task): Command | undefined {
-  const shard = model.shards.get(task.shard);
-  if (shard === undefined) return undefined;
+function commandOf(shard: GroupModel, { id: job }: JobRow, at: number, task: Task): Command | undefined {
   const parts = { reason: task.reason, job, task: at };
   const { from, to } = task;
   return task.action === "move"
@@ -181,9 +205,8 @@ function settle(
   { action, shard: id, from, to }: Task,
 ): { readonly state: "done" | "failed"; readonly detail: string } | undefined {
   const shard = model.shards.get(id);
-  if (shard === undefined) return { state: "failed", detail: "the shard no longer exists" };
+  if (shard === undefined) return { state: "done", detail: "the shard no longer exists" };
   const held = shard.descriptor.replicas.map((r) => r.nodeId);
-  const target = model.nodes.get(to);
   // A running operation may be one that the plan relied on, or may do the same work, so wait for its outcome.
   const idle = isIdle(shard);
   if (action === "transfer_leader") {
@@ -191,16 +214,11 @@ function settle(
     if (idle && !held.includes(to)) return failed(`${nameOf(model, to)} has no replica of the shard`);
   } else if (idle && !held.includes(from)) {
     if (held.includes(to)) return { state: "done", detail: "" };
-    return failed(`${nameOf(model, from)} no longer has a replica of the shard`);
-  } else if (idle && held.includes(to)) {
-    return failed(`${nameOf(model, to)} already has a replica of the shard`);
+    const prefix = priorityOf(model, { from }) > priorities.other ? preempted : "";
+    return failed(`${prefix}${nameOf(model, from)} no longer has a replica of the shard`);
   }
-  if (target === undefined || target.liveness === "down" || !isStaying(target.row.membership)) {
-    return failed(`${nameOf(model, to)} is ${target === undefined ? "deleted" : target.row.membership}`);
-  }
-  // The plan may rely on a move that failed, or on labels that have changed.
-  const conflict = action === "move" && idle ? hostConflict(model, shard, from, to) : undefined;
-  return conflict === undefined ? undefined : failed(conflict);
+  const outage = whyNoQuorum(model, shard);
+  return outage === undefined ? undefined : failed(outage);
 }
 
 /** Explains why R60 forbids this move, or returns undefined if it does not. */
@@ -229,10 +247,9 @@ export function taskBlocker(model: Model, task: Task, limiter: MoveLimiter): str
   if (shard.operation !== undefined)
     return `operation ${shard.operation.id} is running on shard ${task.shard}`;
   if (!isIdle(shard)) return `the membership of shard ${task.shard} is changing`;
-  const target = model.nodes.get(task.to);
-  if (target?.usable !== true) return `${nameOf(model, task.to)} is ${target?.liveness ?? "deleted"}`;
-  const ailment = target.reported?.ailment;
-  if (ailment !== undefined) return `${nameOf(model, task.to)} has an unhealthy disk (${ailment})`;
+  const obstacle = whyNoTarget(model, task.to);
+  if (obstacle !== undefined) return obstacle;
+  if (model.nodes.get(task.to)?.usable !== true) return `${nameOf(model, task.to)} is suspect`;
   if (task.action === "move") {
     const full = limiter.full(task).map((node) => nameOf(model, node));
     return full.length === 0 ? undefined : `max_concurrent_moves is reached on ${full.join(" and ")}`;
@@ -250,7 +267,7 @@ export function taskBlocker(model: Model, task: Task, limiter: MoveLimiter): str
  */
 function planRemainingMoves(model: Model, { id, node }: JobRow): Command[] {
   if (node === undefined) return [];
-  const { moves } = evacuate(buildLayout(model, { background: true }), new Set([node]));
+  const { moves } = evacuate(buildLayout(model, { background: true, usesSpareSpace: true }), new Set([node]));
   if (moves.length === 0) return [];
   const reason = `${nameOf(model, node)} is being decommissioned`;
   const tasks = moves.map((move): Task => ({ ...move, ...newTask, reason, action: "move" }));

@@ -1,4 +1,4 @@
-import type { NodeId } from "#proto";
+import type { GroupId, NodeId } from "#proto";
 import { lowSpaceThresholdBytes } from "#storage";
 import {
   ageOf,
@@ -12,9 +12,10 @@ import {
   type NodeModel,
 } from "../model/model.ts";
 import { preemptibleMove } from "../model/priority.ts";
-import type { MoveInfo, OperationRow } from "../state/records.ts";
+import type { JobRow, MoveInfo, OperationRow } from "../state/records.ts";
 import { isMismatched } from "../state/scrubs.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
+import { disksOf, weightsOfSmallDisks } from "./disks.ts";
 import { Layout, type LayoutNode, type LayoutShard } from "./layout.ts";
 
 /** Background work leaves a shard alone for this long after a failed move. */
@@ -26,6 +27,7 @@ const failureCooldownMs = 60_000;
  * targets of those moves.
  * - `pinMismatched`: pins shards whose replicas differ, for moves that can wait (R106).
  * - `allowSlowDisks`: accepts nodes with a slow disk as targets.
+ * - `usesSpareSpace`: with `background`, fills disks as far as a requested plan does.
  * - `leaving`: the nodes to empty. Running moves that must give way to that count as cancelled (R107).
  */
 export function buildLayout(
@@ -35,6 +37,7 @@ export function buildLayout(
     readonly cooldownMs?: number;
     readonly pinMismatched?: boolean;
     readonly allowSlowDisks?: boolean;
+    readonly usesSpareSpace?: boolean;
     readonly leaving?: ReadonlySet<NodeId>;
   },
 ): Layout {
@@ -43,13 +46,14 @@ export function buildLayout(
   const coolingDown = new Set(failed.map(({ group }) => group));
   const targets = new Set(failed.map(({ move }) => move?.to));
   const dead = deadNodes(model);
+  const keepsSpare = options.background && options.usesSpareSpace !== true;
   const nodes = [...model.nodes.values()].map((node) => {
     const ailment = node.reported?.ailment;
     const hasUsableDisk =
       ailment === undefined || (ailment === "slow_disk" && options.allowSlowDisks === true);
     const acceptsReplicas = node.usable && hasUsableDisk && !targets.has(node.row.id);
     const tier = tierOfNode(model.state, node.row.id);
-    return { ...layoutNode(node, options.background), acceptsReplicas, tier };
+    return { ...layoutNode(node, keepsSpare), acceptsReplicas, tier };
   });
   const shards = [...model.shards.values()].map((shard): LayoutShard => {
     const isPreempted = options.leaving !== undefined && givesWay(model, shard, options.leaving);
@@ -68,18 +72,38 @@ export function buildLayout(
       isMoving: options.background && shard.operation?.kind === "move_replica",
     };
   });
-  return new Layout(nodes, shards);
+  return new Layout(withDisks(model, nodes, shards), shards);
 }
 
-function layoutNode(
-  { row, reported }: NodeModel,
-  isBackground: boolean,
-): Omit<LayoutNode, "acceptsReplicas"> {
+function withDisks(model: Model, nodes: readonly LayoutNode[], shards: readonly LayoutShard[]): LayoutNode[] {
+  const heldBytes = new Map<NodeId, number>();
+  for (const { on, bytes } of shards)
+    for (const node of on) heldBytes.set(node, (heldBytes.get(node) ?? 0) + bytes);
+  const disks = disksOf(model);
+  const weights = weightsOfSmallDisks(model, disks, heldBytes);
+  return nodes.map((node) => ({
+    ...node,
+    disk: disks.get(node.id),
+    weight: weights.get(node.id) ?? node.weight,
+  }));
+}
+
+/** Applies the moves that a job has yet to start and that are still possible, except those of some shards. */
+export function applyWaitingMoves(layout: Layout, { tasks }: JobRow, except?: ReadonlySet<GroupId>): void {
+  for (const task of tasks) {
+    if (task.state !== "waiting" || task.action !== "move" || except?.has(task.shard) === true) continue;
+    const shard = layout.shards.get(task.shard);
+    const hasSource = shard !== undefined && layout.on(shard.id).includes(task.from);
+    if (hasSource && layout.fits(shard, task.to, task.from)) layout.move(task);
+  }
+}
+
+function layoutNode({ row, reported }: NodeModel, keepsSpare: boolean): Omit<LayoutNode, "acceptsReplicas"> {
   const { diskFreeBytes = 0, diskTotalBytes = 0, diskMarginBytes = 0 } = reported ?? {};
   const lowBytes = lowSpaceThresholdBytes(diskTotalBytes, diskMarginBytes);
   // Background work stays this far above the threshold, so that a compaction does not make the disk low,
   // and a replica that left a full disk does not return at once (R36).
-  const spareBytes = isBackground ? Math.max(lowSpaceThresholdBytes(diskTotalBytes), diskMarginBytes) : 0;
+  const spareBytes = keepsSpare ? Math.max(lowSpaceThresholdBytes(diskTotalBytes), diskMarginBytes) : 0;
   return {
     id: row.id,
     weight: row.weight,

@@ -1,6 +1,7 @@
 import { type GroupId, type NodeId, type Tier, tiers } from "#proto";
 import { invariant } from "#runtime";
 import { formCopysets, Peers } from "./copysets.ts";
+import { type Disk, fullness, fullnessOf, isSameDisk } from "./disks.ts";
 import { conflictsAmong, type Located, needsDistinctHosts, sharesHost } from "./failure-domains.ts";
 import { lowest } from "./rank.ts";
 
@@ -12,6 +13,8 @@ export interface LayoutNode {
   readonly acceptsReplicas: boolean;
   /** The space available for new replicas. */
   readonly freeBytes: number;
+  /** Absent until the node has reported. */
+  readonly disk?: Disk | undefined;
   /** Absent means warm. */
   readonly tier?: Tier;
 }
@@ -31,6 +34,8 @@ export interface LayoutShard {
   /** The tier on which its replicas belong. Absent means warm. */
   readonly tier?: Tier;
 }
+
+type Sized = Pick<LayoutShard, "bytes">;
 
 export interface ReplicaMove {
   readonly shard: GroupId;
@@ -52,7 +57,8 @@ export class Layout {
   readonly hasBothTiers: boolean;
   readonly #on = new Map<GroupId, NodeId[]>();
   readonly #cost = new Map<NodeId, number>();
-  readonly #free = new Map<NodeId, number>();
+  /** The bytes that the simulated moves bring to each disk. A source frees its space only much later. */
+  #addedBytes = new Map<Disk["id"], number>();
   readonly #held = new Map<NodeId, Set<GroupId>>();
   readonly #unit: number;
   readonly #distinctHosts = new Map<number, boolean>();
@@ -68,7 +74,6 @@ export class Layout {
     for (const node of nodes) {
       this.#cost.set(node.id, 0);
       this.#held.set(node.id, new Set());
-      this.#free.set(node.id, node.freeBytes);
     }
     for (const shard of shards) {
       this.#on.set(shard.id, [...shard.on]);
@@ -100,13 +105,13 @@ export class Layout {
     const nodes = [...this.nodes.values()].map((node) => ({
       ...node,
       acceptsReplicas: node.acceptsReplicas && isKept(node.id),
-      freeBytes: this.#free.get(node.id) ?? 0,
     }));
     const shards = [...this.shards.values()].map((shard) => ({ ...shard, on: this.on(shard.id) }));
     const copy = new Layout(
       nodes,
       shards.filter(({ on }) => on.some(isKept)),
     );
+    copy.#addedBytes = new Map(this.#addedBytes);
     copy.#copysets = this.copysets.filter((copyset) => copyset.every(isKept));
     return copy;
   }
@@ -202,14 +207,47 @@ export class Layout {
   }
 
   /**
-   * Whether a move that is not needed for durability may be made: the target fits, and adds no zone or host
-   * conflict.
+   * Whether a move that is not needed for durability may be made: the target fits, is not nearly full, and
+   * adds no zone or host conflict.
    */
   allowsMove(shard: LayoutShard, from: NodeId, to: NodeId): boolean {
     return (
       this.fits(shard, to, from) &&
+      this.#staysBelow(fullness.nearlyFull, shard, from, to) &&
       this.conflictsAfter(shard.id, from, to) <= this.conflicts(this.on(shard.id))
     );
+  }
+
+  /** Whether a move to a node that fits removes a zone or host conflict, and fills no disk for that. */
+  separates(shard: LayoutShard, from: NodeId, to: NodeId): boolean {
+    return (
+      this.conflictsAfter(shard.id, from, to) < this.conflicts(this.on(shard.id)) &&
+      this.#staysBelow(fullness.full, shard, from, to)
+    );
+  }
+
+  /** Whether the disk of `to` allows any move from `from` that is not needed for durability. */
+  hasRoom(from: NodeId, to: NodeId): boolean {
+    return this.#staysBelow(fullness.nearlyFull, { bytes: 0 }, from, to);
+  }
+
+  #staysBelow(level: number, shard: Sized, from: NodeId, to: NodeId): boolean {
+    return (
+      this.#fullnessWith(shard, to) < level ||
+      isSameDisk(this.nodes.get(from)?.disk, this.nodes.get(to)?.disk)
+    );
+  }
+
+  #fullnessWith(shard: Sized, node: NodeId): number {
+    return fullnessOf(this.nodes.get(node)?.disk, this.#addedWith(shard, node));
+  }
+
+  #addedWith(shard: Sized, node: NodeId): number {
+    return (this.#addedBytes.get(this.#diskOf(node)) ?? 0) + shard.bytes;
+  }
+
+  #diskOf(node: NodeId): Disk["id"] {
+    return this.nodes.get(node)?.disk?.id ?? node;
   }
 
   /** Whether R60 allows a replica on `node` in a group whose other replicas are on `others`. */
@@ -233,7 +271,7 @@ export class Layout {
   }
 
   #hasSpace(shard: LayoutShard, node: NodeId): boolean {
-    return (this.#free.get(node) ?? 0) > shard.bytes;
+    return (this.nodes.get(node)?.freeBytes ?? 0) > this.#addedWith(shard, node);
   }
 
   move({ shard: id, from, to }: Pick<ReplicaMove, "shard" | "from" | "to">): ReplicaMove {
@@ -245,7 +283,8 @@ export class Layout {
     this.#on.set(id, on.with(on.indexOf(from), to));
     this.#cost.set(from, (this.#cost.get(from) ?? 0) - this.costOf(shard));
     this.#held.get(from)?.delete(id);
-    this.#free.set(to, (this.#free.get(to) ?? 0) - shard.bytes);
+    if (this.#diskOf(to) !== this.#diskOf(from))
+      this.#addedBytes.set(this.#diskOf(to), this.#addedWith(shard, to));
     this.#put(shard, to);
     return { shard: id, from, to, bytes: shard.bytes };
   }
@@ -261,9 +300,19 @@ export class Layout {
   }
 
   /**
-   * Chooses the target for the replica on `from`: the node with the fewest conflicts, then in the shard's
-   * tier (R65), then with a partial copy, then with the lowest load. A node in the copyset of the shard's
-   * other replicas wins if its load is higher by less than half a replica.
+   * Ranks a node for a replica that must be placed. The lowest rank has a disk that is not full, then the
+   * fewest conflicts, then the shard's tier (R65), and then a disk that is not nearly full.
+   * @param conflicts - the shard's score with a replica on that node
+   */
+  rankOf(shard: LayoutShard, node: NodeId, conflicts: number): number[] {
+    const level = this.#fullnessWith(shard, node);
+    return [Number(level >= fullness.full), conflicts, Number(!this.isInTier(shard, node)), level];
+  }
+
+  /**
+   * Chooses the target for the replica on `from`: the node with the lowest `rankOf`, then with a partial
+   * copy, then with the lowest load. A node in the copyset of the shard's other replicas wins if its load is
+   * higher by less than half a replica.
    */
   bestFor(shard: LayoutShard, from: NodeId): NodeId | undefined {
     const targets = [...this.nodes.keys()].filter((node) => this.fits(shard, node, from));
@@ -271,8 +320,7 @@ export class Layout {
       const shares = this.replicasNear(shard.id, node, from) > 0 ? 0.5 : 1;
       const load = this.load(node) + shares * this.share(shard, node);
       return [
-        this.conflictsAfter(shard.id, from, node),
-        Number(!this.isInTier(shard, node)),
+        ...this.rankOf(shard, node, this.conflictsAfter(shard.id, from, node)),
         Number(node !== shard.receiver),
         load,
       ];

@@ -1,4 +1,5 @@
 import type { GroupId, NodeId } from "#proto";
+import { isSameDisk } from "./disks.ts";
 import type { Layout, LayoutShard, ReplicaMove } from "./layout.ts";
 import { compareRanks, lowest } from "./rank.ts";
 
@@ -45,7 +46,7 @@ function nextMove(layout: Layout, tolerance: number, arrived: Arrived): Move | u
     for (const to of [...byLoad].reverse()) {
       const difference = layout.load(from) - layout.load(to);
       if (difference <= 0 || difference < differenceMin) break;
-      const shard = pick(layout, from, to, arrived);
+      const shard = layout.hasRoom(from, to) ? pick(layout, from, to, arrived) : undefined;
       if (shard === undefined) continue;
       return gatheringMove(layout, differenceMin, arrived) ?? { shard: shard.id, from, to };
     }
@@ -117,9 +118,8 @@ export function planSeparation(layout: Layout, limit: number): ReplicaMove[] {
   const moves: ReplicaMove[] = [];
   for (const shard of layout.shards.values()) {
     while (moves.length < limit && shard.movable) {
-      const before = layout.conflicts(layout.on(shard.id));
-      if (before === 0) break;
-      const best = bestSeparation(layout, shard, before);
+      if (layout.conflicts(layout.on(shard.id)) === 0) break;
+      const best = bestSeparation(layout, shard);
       if (best === undefined) break;
       moves.push(layout.move(best));
     }
@@ -127,17 +127,42 @@ export function planSeparation(layout: Layout, limit: number): ReplicaMove[] {
   return moves;
 }
 
-function bestSeparation(layout: Layout, shard: LayoutShard, before: number): Move | undefined {
+function bestSeparation(layout: Layout, shard: LayoutShard): Move | undefined {
   let best: { move: Move; conflicts: number } | undefined;
   for (const from of layout.on(shard.id)) {
     const to = layout.bestFor(shard, from);
-    if (to === undefined) continue;
+    if (to === undefined || !layout.separates(shard, from, to)) continue;
     const conflicts = layout.conflictsAfter(shard.id, from, to);
-    if (conflicts < before && (best === undefined || conflicts < best.conflicts)) {
+    if (best === undefined || conflicts < best.conflicts) {
       best = { move: { shard: shard.id, from, to }, conflicts };
     }
   }
   return best?.move;
+}
+
+/** The most replicas of a full node for which one plan seeks a target. */
+const reliefCandidatesMax = 32;
+
+/**
+ * Plans the move of one replica off a full disk, the largest that has a target, and applies it to `layout`.
+ * @param isUrgent - accepts any target. Otherwise the move is one that no other planner would undo.
+ */
+export function planRelief(layout: Layout, from: NodeId, isUrgent: boolean): ReplicaMove | undefined {
+  const shards = [...layout.held(from)].flatMap((id) => layout.shards.get(id) ?? []);
+  const bySize = shards.filter(({ movable }) => movable).sort((a, b) => b.bytes - a.bytes);
+  // The candidates span all sizes, because only small replicas may fit.
+  const stride = Math.ceil(bySize.length / reliefCandidatesMax);
+  for (const shard of bySize.filter((_, at) => at % stride === 0)) {
+    const to = layout.bestFor(shard, from);
+    if (to === undefined || (!isUrgent && !relieves(layout, shard, from, to))) continue;
+    return layout.move({ shard: shard.id, from, to });
+  }
+  return undefined;
+}
+
+function relieves(layout: Layout, shard: LayoutShard, from: NodeId, to: NodeId): boolean {
+  if (isSameDisk(layout.nodes.get(from)?.disk, layout.nodes.get(to)?.disk)) return false;
+  return layout.isInTier(shard, to) && layout.allowsMove(shard, from, to);
 }
 
 export interface Evacuation {

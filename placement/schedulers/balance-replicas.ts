@@ -1,11 +1,12 @@
-import { isBalancingPaused, isMovingJobRunning } from "../checkers/jobs.ts";
-import { ageOf, type Checker, isStaying, type Model, nameOf } from "../model/model.ts";
+import { isBalancingPaused } from "../checkers/jobs.ts";
+import { ageOf, type Checker, isStaying, type Model, type NodeModel, nameOf } from "../model/model.ts";
 import { beginMoves } from "../operators/create.ts";
 import { buildLayout } from "../planner/build-layout.ts";
+import { fullness, fullnessOf, isNearlyFull, spaceOf } from "../planner/disks.ts";
 import type { Layout, ReplicaMove } from "../planner/layout.ts";
 import {
   backgroundTolerance,
-  evacuate,
+  planRelief,
   planReplicaBalance,
   planSeparation,
 } from "../planner/replica-moves.ts";
@@ -35,29 +36,42 @@ export function separationReason(model: Model, { shard, from, to }: ReplicaMove)
 
 /** The delay between two moves off a full disk. The space is freed only after RocksDB compacts its files. */
 const evacuationCooldownMs = 30_000;
+/** A disk that other data has filled gains nothing from losing replicas below this share of its size. */
+const reliefShareMin = 0.01;
 
-/** Moves replicas off nodes that are low on disk space, one at a time per node (R39). */
+/** Moves replicas off full disks, one at a time per node (R39). It also runs during jobs, which take hours. */
 export const evacuateFullDisks: Checker = (model) => {
-  if (!model.settings.rebalance_enabled || isMovingJobRunning(model)) return [];
-  const full = new Set<number>();
-  for (const [id, { reported }] of model.nodes) {
-    if (reported?.ailment === "low_space" || reported?.ailment === "no_space") full.add(id);
-  }
+  if (!model.settings.rebalance_enabled) return [];
+  const nodes = [...model.nodes.values()].filter(
+    ({ liveness, row }) => liveness === "up" && isStaying(row.membership),
+  );
+  const isRoomLeft = nodes.some((node) => node.usable && !isNearlyFull(node));
+  const sources = nodes.filter((node) => isLowOnSpace(node) || (isRoomLeft && isFullOfReplicas(node)));
+  const full = new Map(sources.map((node) => [node.row.id, node]));
   for (const row of model.state.operations.values()) {
     if (row.move?.from === undefined) continue;
     if (row.state === "running" || ageOf(model, row) < evacuationCooldownMs) full.delete(row.move.from);
   }
   if (full.size === 0) return [];
-  const { moves } = evacuate(buildLayout(model, { background: true }), full, movesPerPass);
-  const first = moves.filter(({ from }, at) => moves.findIndex((move) => move.from === from) === at);
+  const layout = buildLayout(model, { background: true });
+  const moves = [...full].flatMap(([id, node]) => planRelief(layout, id, isLowOnSpace(node)) ?? []);
   return beginMoves(
     model,
-    first,
+    moves,
     "move_replica",
     ({ shard, from, to }) =>
       `${nameOf(model, from)} is low on disk space: move its replica of shard ${shard} to ${nameOf(model, to)}`,
   );
 };
+
+function isLowOnSpace({ reported }: NodeModel): boolean {
+  return reported?.ailment === "low_space" || reported?.ailment === "no_space";
+}
+
+function isFullOfReplicas(node: NodeModel): boolean {
+  const { bytes = 0, diskTotalBytes = 0 } = node.reported ?? {};
+  return fullnessOf(spaceOf(node)) >= fullness.full && bytes >= reliefShareMin * diskTotalBytes;
+}
 
 /** Balances replicas by count, size and node weight, within each tier. A balanced cluster gets no moves. */
 export const balanceReplicas: Checker = (model) => {

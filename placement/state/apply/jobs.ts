@@ -16,6 +16,8 @@ import { type Applied, done, rejected } from "./result.ts";
 const finishedJobsMax = 200;
 /** The number of attempts after which a task fails. */
 const taskAttemptsMax = 3;
+/** The cluster version from which a task records the target that replaced its planned one (R11). */
+const redirectsSince = 8;
 
 /** Jobs of these kinds have no work to wait for and finish immediately. */
 const immediateKinds: ReadonlySet<JobRow["kind"]> = new Set(["update_node", "undrain", "recommission"]);
@@ -121,7 +123,10 @@ export function startTask(tables: Tables, c: CommandOf<"operation.begin">, id: n
   const job = tables.state.jobs.get(c.job);
   const task = job?.tasks[c.task];
   if (job?.state !== "running" || task?.state !== "waiting") return `task ${c.task} is not waiting`;
-  putTask(tables, job, c.task, { ...task, state: "running", attempts: task.attempts + 1, operation: id });
+  const to = c.move?.to ?? task.to;
+  const isRedirected = to !== task.to && (tables.state.cluster?.version ?? 1) >= redirectsSince;
+  const started = isRedirected ? { ...task, to, reason: c.reason } : task;
+  putTask(tables, job, c.task, { ...started, state: "running", attempts: task.attempts + 1, operation: id });
   return undefined;
 }
 
