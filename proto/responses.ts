@@ -4,6 +4,7 @@
  * @module
  */
 import type { ApiType, SchemaName } from "./api/schemas.ts";
+import type { Partition } from "./keys/keys.ts";
 
 /** A response with every field optional: an older server omits fields, and a newer one adds some. */
 export type Received<Name extends SchemaName> = Partly<ApiType<Name>>;
@@ -106,6 +107,29 @@ export function plainText(value: unknown): string {
   }
   const { base64 } = asDocument(value);
   return typeof base64 === "string" ? `base64:${base64}` : String(value);
+}
+
+/**
+ * Formats the bound of a key range as one word. Bytes that are not visible text are escaped as `\xNN`, and so
+ * are the backslash and the comma, which separates two bounds.
+ */
+export function boundText(bound: Uint8Array): string {
+  const bytes = Buffer.from(bound);
+  const isUtf8 = bytes.equals(Buffer.from(bytes.toString()));
+  const encoding = isUtf8 ? "utf8" : "latin1";
+  const escaped = isUtf8 ? /[\p{C}\p{Z}\\,]/gu : /[^!-~]|[\\,]/g;
+  const escapeOf = (char: string): string =>
+    Buffer.from(char, encoding).toString("hex").replace(/../g, "\\x$&");
+  return bytes.toString(encoding).replace(escaped, escapeOf);
+}
+
+/**
+ * Formats the bound of a shard: a key, or the number of a slot in a hash keyspace.
+ * @param hex - the bound as the API returns it; empty if the shard is unbounded
+ */
+export function shardBoundText(hex: string, partition: Partition | undefined): string {
+  const isSlot = partition === "hash" && hex.length === 4;
+  return isSlot ? `slot:${Number.parseInt(hex, 16)}` : boundText(Buffer.from(hex, "hex"));
 }
 
 function hexOf(control: string): string {

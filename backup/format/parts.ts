@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { isName, type Partition } from "#proto";
-import { asDocument, type Document, documentsOf, plainText } from "#proto/responses";
+import { asDocument, type Document, documentsOf, plainText, shardBoundText } from "#proto/responses";
 import { plural, type TextLine } from "#runtime";
 import { BackupError } from "../base/errors.ts";
 import { type Configuration, isConfiguration } from "./configuration.ts";
@@ -146,9 +146,7 @@ export class PartReader {
   }
 
   #damaged(why: string): BackupError {
-    const { keyspace, start } = this.#head ?? {};
-    const which =
-      keyspace === undefined ? "" : ` in the part of ${keyspace} from ${start || "its beginning"}`;
+    const which = this.#head === undefined ? "" : ` in ${partText(this.#head, this.#head.start)}`;
     const place = this.#number === undefined ? this.#file : `${this.#file}, line ${this.#number}`;
     return new BackupError("failed", `${place}: the backup is damaged${which}: ${why}`);
   }
@@ -184,8 +182,9 @@ export class PartOrder {
    * @throws BackupError if a part is missing before it
    */
   add(head: PartHead, file?: string): void {
-    const { keyspace, end } = this.#last ?? { keyspace: head.keyspace, end: "" };
-    if (head.start !== end || (end !== "" && head.keyspace !== keyspace)) throw missing(keyspace, end, file);
+    const previous = this.#last === undefined || this.#last.end === "" ? { ...head, end: "" } : this.#last;
+    if (head.start !== previous.end || head.keyspace !== previous.keyspace)
+      throw missingAfter(previous, file);
     this.#last = head;
     this.#parts += 1;
   }
@@ -195,8 +194,7 @@ export class PartOrder {
    * @throws BackupError
    */
   end(parts: number): void {
-    const { keyspace = "", end = "" } = this.#last ?? {};
-    if (end !== "") throw missing(keyspace, end);
+    if (this.#last !== undefined && this.#last.end !== "") throw missingAfter(this.#last);
     if (parts !== this.#parts)
       throw new BackupError(
         "failed",
@@ -205,8 +203,12 @@ export class PartOrder {
   }
 }
 
-function missing(keyspace: string, start: string, nextFile?: string): BackupError {
-  const what = `the part of ${keyspace} from ${start || "its beginning"} is missing`;
+function partText({ keyspace, partition }: PartHead, start: string): string {
+  return `the part of ${keyspace} from ${shardBoundText(start, partition) || "its beginning"}`;
+}
+
+function missingAfter(previous: PartHead, nextFile?: string): BackupError {
+  const what = `${partText(previous, previous.end)} is missing`;
   const place = nextFile === undefined ? "" : ` before ${nextFile}`;
   return new BackupError("failed", `the backup is damaged: ${what}${place}`);
 }

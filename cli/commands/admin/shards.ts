@@ -1,3 +1,4 @@
+import { shardBoundText } from "#proto/responses";
 import { openAdmin } from "../../api/admin.ts";
 import { printFields, printList } from "../../api/documents.ts";
 import type { Received } from "../../api/response-types.ts";
@@ -26,6 +27,22 @@ function replicaText(replicas: Received<"Shard">["replicas"] = []): string {
   return replicas.map(({ node, role }) => (role === "learner" ? `${node}(${role})` : node)).join(",");
 }
 
+/** Replaces the shards' hex bounds by text, unless the output is JSON. */
+async function withTextBounds(
+  context: Context,
+  shards: readonly Received<"Shard">[],
+): Promise<readonly Received<"Shard">[]> {
+  if (context.values.get(set.json, false) || shards.every(({ start, end }) => !start && !end)) return shards;
+  const keyspaces = await openAdmin(context).listKeyspaces();
+  const partitions = new Map(keyspaces.map(({ name, partition }) => [name, partition]));
+  return shards.map((shard) => {
+    // The list omits the internal keyspace, which is a hash keyspace.
+    const partition = partitions.get(shard.keyspace ?? "") ?? "hash";
+    const { start = "", end = "" } = shard;
+    return { ...shard, start: shardBoundText(start, partition), end: shardBoundText(end, partition) };
+  });
+}
+
 const list: Action = {
   flags: [set.keyspace, set.onNode, set.shardState],
   run: async (context) => {
@@ -35,14 +52,17 @@ const list: Action = {
       node: values.get(set.onNode),
       state: values.get(set.shardState),
     });
-    return printList(context, columns, shards);
+    return printList(context, columns, await withTextBounds(context, shards));
   },
 };
 
 const show: Action = {
   names: "shard",
   flags: [],
-  run: async (context, id) => printFields(context, await openAdmin(context).getShard(id)),
+  run: async (context, id) => {
+    const [shard = {}] = await withTextBounds(context, [await openAdmin(context).getShard(id)]);
+    return printFields(context, shard);
+  },
 };
 
 const split: Action = {

@@ -263,12 +263,12 @@ describe("kvorum restore", () => {
     fixture.requests.length = 0;
     expect(await fixture.kvorum(["restore", folder])).toMatchObject({
       code: 1,
-      err: `kvorum: ${path}, line 3: the backup is damaged in the part of default from 62: its checksum does not match\n  no key was restored\n`,
+      err: `kvorum: ${path}, line 3: the backup is damaged in the part of default from b: its checksum does not match\n  no key was restored\n`,
     });
     rmSync(path);
     expect(await fixture.kvorum(["restore", folder])).toMatchObject({
       code: 1,
-      err: expect.stringMatching(/default from 62 is missing before .*users.*\n {2}no key was restored\n$/),
+      err: expect.stringMatching(/default from b is missing before .*users.*\n {2}no key was restored\n$/),
     });
     rmSync(join(folder, "backup.json"));
     expect(await fixture.kvorum(["restore", folder])).toMatchObject({ code: 1 });

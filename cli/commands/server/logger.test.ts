@@ -37,3 +37,11 @@ it("an error is shown with its stack", () => {
   };
   expect(prettyLine(JSON.stringify(line))).toContain("err=Error: no\n  at x");
 });
+
+it("the bounds of a shard are logged as text, at any depth", () => {
+  const lines: string[] = [];
+  const logger = stderrLogger({ level: "info", pretty: false, fields: {} }, (line) => lines.push(line));
+  const shard = { start: new TextEncoder().encode("users/"), end: Buffer.from([0x75, 0xff, 10]) };
+  logger.info({ outcome: { shards: [shard] } }, "proposed a split");
+  expect(JSON.parse(lines[0]!).outcome).toEqual({ shards: [{ start: "users/", end: "u\\xff\\x0a" }] });
+});

@@ -1,5 +1,6 @@
 import { writeSync } from "node:fs";
 import { pino } from "pino";
+import { boundText } from "#proto/responses";
 import type { Logger } from "#runtime";
 
 export type LogLevel = "debug" | "info" | "warn" | "error";
@@ -21,7 +22,10 @@ export function stderrLogger(
   // line.
   const log = (own: object): Record<string, unknown> =>
     Object.fromEntries(
-      Object.entries(own).map(([key, value]) => [key in fields ? `peer_${key}` : key, value]),
+      Object.entries(own).map(([key, value]) => [
+        key in fields ? `peer_${key}` : key,
+        withBytesAsText(value),
+      ]),
     );
   const options = { level, base: fields, formatters: { level: (label: string) => ({ level: label }), log } };
   // By default pino serializes only `err`, and an Error under another key becomes `{}`.
@@ -30,6 +34,19 @@ export function stderrLogger(
     { ...options, serializers },
     { write: (line: string) => write(pretty ? prettyLine(line) : line) },
   );
+}
+
+/** Ends the descent into a field that refers to itself. */
+const fieldDepthMax = 8;
+
+/** JSON would show bytes, such as the bounds of a shard, as an object of numbers. */
+function withBytesAsText(value: unknown, depth = 0): unknown {
+  if (value instanceof Uint8Array) return boundText(value);
+  if (typeof value !== "object" || value === null || depth === fieldDepthMax) return value;
+  if (Array.isArray(value)) return value.map((item) => withBytesAsText(item, depth + 1));
+  if (Object.getPrototypeOf(value) !== Object.prototype) return value;
+  const members = Object.entries(value).map(([key, member]) => [key, withBytesAsText(member, depth + 1)]);
+  return Object.fromEntries(members);
 }
 
 /** Drops the line if the reader is slow or gone, so that logging cannot stall or crash the node. */
