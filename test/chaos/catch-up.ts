@@ -10,8 +10,9 @@ import { setTimeout as delay } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { isCaughtUp, underLoad } from "../support/client/admin.ts";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";
-import { Scope } from "../support/launcher/scope.ts";
+import type { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
+import { runDrill, say } from "./drill.ts";
 
 const usage = `usage: npm run chaos:catch-up -- restart|load [--mib N] [--value-bytes N] [--main FILE]
   restart  restarts a follower of one shard (200 MiB) under overwrites of --mib-per-s (3)
@@ -43,10 +44,6 @@ const valueBytes = Number(values["value-bytes"]);
 const keys = Math.ceil(dataBytes / valueBytes);
 const batchKeys = Math.min(batchKeysMax, Math.ceil(batchBytes / valueBytes));
 let retriedBatches = 0;
-
-function say(line: string): void {
-  process.stdout.write(`${(performance.now() / 1000).toFixed(1).padStart(6)} s  ${line}\n`);
-}
 
 async function writeBatch(members: readonly Member[], first: number): Promise<void> {
   const ops = Array.from({ length: batchKeys }, (_, i) => {
@@ -113,7 +110,7 @@ async function restart(cluster: Cluster): Promise<boolean> {
   return hasCaughtUp;
 }
 
-async function run(scope: Scope): Promise<boolean> {
+async function run(scope: Scope): Promise<readonly string[]> {
   const cluster = await Cluster.startHealthy({
     folder: scope.folder(),
     defer: (end) => scope.defer(end),
@@ -140,7 +137,8 @@ async function run(scope: Scope): Promise<boolean> {
   const rejected = count(/follower rejected the snapshot/);
   say(`${sent} snapshots sent, ${rejected} of them rejected; ${(await cluster.shards()).length} shards`);
   say(`${count(/is suspected/)} suspicions, ${retriedBatches} retried batches`);
-  return hasCaughtUp && sent - rejected <= (name === "load" ? 0 : 1);
+  if (!hasCaughtUp) return ["a follower has not caught up"];
+  return sent - rejected > (name === "load" ? 0 : 1) ? ["the followers needed too many snapshots"] : [];
 }
 
 const isValid = dataBytes > 0 && overwrittenBytesPerS > 0 && Number.isInteger(valueBytes) && valueBytes > 0;
@@ -148,14 +146,4 @@ if (!isValid || (name !== "restart" && name !== "load")) {
   process.stderr.write(`${usage}\n`);
   process.exit(2);
 }
-const scope = new Scope();
-let hasPassed = false;
-for (const signal of ["SIGINT", "SIGTERM"] as const)
-  process.once(signal, () => void scope.end().finally(() => process.exit(130)));
-try {
-  hasPassed = await run(scope);
-} finally {
-  await scope.end(hasPassed ? undefined : "catch-up");
-}
-say(hasPassed ? "passed" : "FAILED");
-process.exitCode = hasPassed ? 0 : 1;
+await runDrill("catch-up", run);

@@ -50,6 +50,13 @@ export function releaseParts(minutes: number): readonly Part[] {
       limitMinutes: 60,
       judge: byVitestSummary,
     },
+    {
+      name: "growth",
+      summary: "Grow a cluster from 3 to 9 nodes and shrink it, under load",
+      needs: [natsServer],
+      commands: [[node, "dist/test/chaos/growth.js"]],
+      limitMinutes: 15,
+    },
     ...chaosParts(minutes),
   ];
 }
