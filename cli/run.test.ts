@@ -161,7 +161,7 @@ describe("exit codes", () => {
     { argv: ["nodes", "shwo", "n1"], names: "shwo" },
     { argv: ["dev", "--replicas", "2"], names: "--replicas" },
     { argv: ["dev", "--nodes", "0"], names: "--nodes" },
-    { argv: ["dev", "extra"], names: "too many arguments" },
+    { argv: ["dev", "add", "extra"], names: "too many arguments" },
     { argv: ["dev", "--data", "d", "--ephemeral"], names: "--ephemeral" },
     { argv: ["node", "--name", "n1"], names: "--http" },
     { argv: ["node", "--name", "N 1"], names: "--name" },

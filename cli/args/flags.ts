@@ -770,10 +770,11 @@ export const hostNodeId: Setting<number> = {
 
 // The dev cluster
 
+export const devNodesMax = 64;
 export const nodes: Setting<number> = integerSetting(
   { flag: "nodes", value: "N", help: "number of node processes (default 3)" },
   1,
-  64,
+  devNodesMax,
 );
 export const devReplicas: Setting<number> = numberChoiceSetting(
   {

@@ -16,9 +16,10 @@ const client = { passes: false, settings: set.clientSettings };
 export const commands: readonly Command[] = [
   {
     name: "dev",
-    summary: "Run a local cluster: one nats-server and several nodes",
-    args: [],
-    examples: ["kvorum dev", "kvorum dev --ephemeral --nodes 5 -- npm run e2e"],
+    summary: "Run a local cluster of one nats-server and several nodes, or add a node to it",
+    args: ["[action]"],
+    actions: ["add"],
+    examples: ["kvorum dev", "kvorum dev add", "kvorum dev --ephemeral --nodes 5 -- npm run e2e"],
     passes: true,
     settings: [
       set.nodes,

@@ -67,6 +67,11 @@ export class Supervisor {
     this.#launch(member);
   }
 
+  /** Cancels the pending restart of a node that has exited. */
+  cancelRestart(name: string): void {
+    clearTimeout(this.#members.find(({ node }) => node.name === name)?.restart);
+  }
+
   signalAll(signal: NodeJS.Signals): void {
     for (const { process } of this.#members) process?.kill(signal);
   }

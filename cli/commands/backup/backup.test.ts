@@ -327,7 +327,7 @@ describe("kvorum restore", () => {
     { name: "is cut between parts", rest: "", why: "the backup is cut short" },
     { name: "is cut within a part", rest: second.slice(0, 150), why: "cut short" },
     { name: "is damaged", rest: second.replace("of b", "of c"), why: "checksum" },
-    { name: "lacks a part", rest: users, why: "the part of default from 62 is missing" },
+    { name: "lacks a part", rest: users, why: "the part of default from b is missing" },
   ])("writes nothing of a stream that $name, and with --stream only its complete parts", async (at) => {
     fixture.respond = holding({});
     const refused = await fixture.kvorum(["restore", "-"], { input: first + at.rest });

@@ -1,43 +1,57 @@
 import { readFileSync } from "node:fs";
+import { resolve } from "node:path";
 import { parseTokenLines, tokenComment } from "#proto";
 import { decodeText } from "#runtime";
 import { startNatsServer } from "#transport";
+import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
 import { flagsOf } from "../../args/flags-of.ts";
 import { layoutOf } from "../../args/layout.ts";
 import { type Source, UsageError, type Values } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
-import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { exitCodes } from "../../exit-codes.ts";
+import { addDevNode } from "../../supervisor/dev/add.ts";
 import { type DevOptions, runDev } from "../../supervisor/dev/cluster.ts";
-import { DevFailure } from "../../supervisor/dev/failure.ts";
 
-/** `kvorum dev` */
-export const dev: Run = ({ values, passed, environment, io }) =>
+const defaultDataDir = "data";
+
+const start: Run = ({ values, passed, environment, io }) =>
   // With a program to run, stdout is reserved for its output.
   supervise(devOptions(values, passed), environment, passed.length > 0 ? io.err : io.out);
 
+const add: Action = {
+  flags: [set.devData, set.config],
+  run: async ({ values, passed, io }) => {
+    if (passed.length > 0) throw new UsageError("dev add: takes no program");
+    const { name, url } = await addDevNode(resolve(values.get(set.devData, defaultDataDir)));
+    io.out(`added ${name} at ${url}\n`);
+    return exitCodes.ok;
+  },
+};
+
+/** `kvorum dev [add]` */
+export const dev: Run = (context) => {
+  const flags = context.commands.find(({ name }) => name === "dev")?.settings ?? [];
+  return withActions("dev", flags, { flags, run: start }, { add })(context);
+};
+
 /**
  * Runs the cluster until it is stopped.
- * @throws CommandError if it cannot start
+ * @throws DevFailure if it cannot start
  */
-export async function supervise(
+export function supervise(
   options: DevOptions,
   environment: Context["environment"],
   print: (text: string) => void,
 ): Promise<number> {
-  try {
-    return await runDev(options, {
-      kvorum: [process.execPath, ...process.execArgv, process.argv[1] ?? ""],
-      environment,
-      signals: process,
-      startNats: startNatsServer,
-      print: (line) => print(`${line}\n`),
-      exitNow: (code) => process.exit(code),
-    });
-  } catch (error) {
-    if (error instanceof DevFailure) throw new CommandError(exitCodes.failed, error.message);
-    throw error;
-  }
+  return runDev(options, {
+    kvorum: [process.execPath, ...process.execArgv, process.argv[1] ?? ""],
+    environment,
+    signals: process,
+    startNats: startNatsServer,
+    print: (line) => print(`${line}\n`),
+    exitNow: (code) => process.exit(code),
+  });
 }
 
 /** @throws UsageError for conflicting flags */
@@ -74,7 +88,7 @@ const precedence: Readonly<Record<Source, number>> = { flag: 3, environment: 2, 
 /** If both `--data` and `--ephemeral` are set, the source with the higher precedence wins. */
 function dataDirOf(values: Values): string | undefined {
   const data = values.get(set.devData);
-  if (!values.get(set.ephemeral, false)) return data ?? "data";
+  if (!values.get(set.ephemeral, false)) return data ?? defaultDataDir;
   const dataRank = precedence[values.source(set.devData)];
   const ephemeralRank = precedence[values.source(set.ephemeral)];
   if (data !== undefined && dataRank === ephemeralRank)

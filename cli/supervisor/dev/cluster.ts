@@ -3,7 +3,7 @@
  * @module
  */
 import type { EventEmitter } from "node:events";
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve as resolvePath } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -17,7 +17,7 @@ import { DevFailure } from "./failure.ts";
 import { DevNats, maxPendingBytes, type NatsDependencies } from "./nats.ts";
 import { type DevPlan, type DevSpec, planDev } from "./plan.ts";
 import { Program } from "./program.ts";
-import { checkReady, httpFetch } from "./ready.ts";
+import { checkReady, httpFetch, isUnknownNode, readyPollMs } from "./ready.ts";
 
 export interface DevOptions {
   readonly spec: DevSpec;
@@ -47,7 +47,7 @@ export interface DevDependencies extends Launcher, NatsDependencies {
 
 const clusterName = "dev";
 const stopSignals = ["SIGINT", "SIGTERM", "SIGHUP"];
-const readyPollMs = 100;
+const requestPollMs = 250;
 const waitingNoteMs = 30_000;
 /** A clean shutdown takes at most nine seconds. */
 const nodeStopLimitMs = 9500;
@@ -72,6 +72,7 @@ export async function runDev(options: DevOptions, deps: DevDependencies): Promis
       partition: plan.partition,
       bootstrapped: !options.fresh && existing?.bootstrapped === true,
       pid: process.pid,
+      removed: options.fresh ? [] : (existing?.removed ?? []),
     };
     mkdirSync(directory, { recursive: true });
     writeMarker(directory, marker);
@@ -120,6 +121,7 @@ class DevCluster {
   #marker: Marker;
   #nats: DevNats | undefined;
   #program: Program | undefined;
+  #requestTimer: NodeJS.Timeout | undefined;
   #phase: "starting" | "ready" | "stopping" = "starting";
   /** Stops the cluster with an exit code. */
   #end: (code: number) => void = () => {};
@@ -165,8 +167,34 @@ class DevCluster {
     for (let number = 1; number <= this.#plan.nodes; number++) this.#addNode(number, this.#nats.url);
   }
 
+  /** Starts the next node if `kvorum dev add` has requested it. */
+  #addRequestedNode(): void {
+    const number = this.#marker.nodes + 1;
+    const name = `n${number}`;
+    if (this.#nats === undefined || !existsSync(nodePaths(this.#directory, name).startRequest)) return;
+    this.#record({ nodes: number });
+    this.#addNode(number, this.#nats.url);
+    this.#deps.print(`added  ${name} ${this.#urls.get(name)}`);
+  }
+
+  /** A node that an operator has removed from the cluster would fail at every start. */
+  async #forgetIfRemoved(name: string): Promise<void> {
+    const isRemoved = await isUnknownNode(name, this.#urls.values(), httpFetch(this.#options.token));
+    if (!isRemoved || this.#phase === "stopping") return;
+    this.#supervisor.cancelRestart(name);
+    this.#urls.delete(name);
+    this.#record({ removed: [...new Set(this.#marker.removed).add(name)] });
+    this.#deps.print(`${name} is not a member of the cluster, and will not start again`);
+  }
+
+  #record(change: Partial<Marker>): void {
+    this.#marker = { ...this.#marker, ...change };
+    writeMarker(this.#directory, this.#marker);
+  }
+
   #addNode(number: number, natsUrl: string): void {
     const name = `n${number}`;
+    if (this.#marker.removed?.includes(name)) return;
     const isFirst = number === 1;
     const address = `127.0.0.1:${this.#plan.httpPort + number - 1}`;
     const paths = nodePaths(this.#directory, name);
@@ -183,7 +211,7 @@ class DevCluster {
       name,
       flags: [
         ...Object.entries(own).flat(),
-        ...memoryFlags(this.#options.memoryBytes, this.#plan.nodes),
+        ...memoryFlags(this.#options.memoryBytes, this.#marker.nodes),
         ...this.#options.nodeFlags,
         ...(isFirst ? this.#options.firstNodeFlags : []),
       ],
@@ -206,6 +234,7 @@ class DevCluster {
       this.#end(1);
       return false;
     }
+    if (hasFailed(exit)) void this.#forgetIfRemoved(exit.name);
     return this.#options.restart;
   }
 
@@ -227,8 +256,8 @@ class DevCluster {
   #onReady(): void {
     if (this.#phase === "stopping") return;
     this.#phase = "ready";
-    this.#marker = { ...this.#marker, bootstrapped: true };
-    writeMarker(this.#directory, this.#marker);
+    this.#record({ bootstrapped: true, httpPort: this.#plan.httpPort });
+    this.#requestTimer = setInterval(() => this.#addRequestedNode(), requestPollMs);
     const urls = [...this.#urls.values()];
     const [first = ""] = urls;
     this.#deps.print(`ready  ${urls.join(" ")}`);
@@ -261,10 +290,11 @@ class DevCluster {
    */
   async #stop(): Promise<void> {
     this.#phase = "stopping";
+    clearInterval(this.#requestTimer);
     this.#nats?.unwatch();
     await this.#program?.stop();
     await this.#supervisor.stop({ limitMs: nodeStopLimitMs, handOver: false });
     await this.#nats?.stop();
-    writeMarker(this.#directory, { ...this.#marker, pid: 0 });
+    this.#record({ pid: 0 });
   }
 }

@@ -13,6 +13,10 @@ export interface Marker extends ExistingCluster {
   readonly bootstrapped: boolean;
   /** The process ID of the running supervisor, or 0. */
   readonly pid: number;
+  /** The port of node 1. It is recorded once the cluster is ready, and can take further nodes. */
+  readonly httpPort?: number;
+  /** The nodes among the first `nodes` that are not members of the cluster, and do not start again. */
+  readonly removed?: readonly string[];
 }
 
 /**
@@ -24,12 +28,29 @@ export function readMarker(directory: string): Marker | undefined {
   // A first start that was killed may have left the marker's temporary file.
   if (!existsSync(directory) || readdirSync(directory).every((name) => name === `${markerName}.new`))
     return undefined;
-  const path = join(directory, markerName);
-  if (!existsSync(path)) {
+  if (!existsSync(join(directory, markerName))) {
     throw new UsageError(
       `--data ${directory}: the directory is not empty and holds no dev cluster: use an empty or new directory`,
     );
   }
+  const marker = parseMarker(directory);
+  if (isRunningDev(marker.pid)) {
+    throw new DevFailure(`--data ${directory} is in use by the dev cluster with process id ${marker.pid}`);
+  }
+  return marker;
+}
+
+/** @throws DevFailure unless a `kvorum dev` is using the directory */
+export function readRunningMarker(directory: string): Marker {
+  const marker = existsSync(join(directory, markerName)) ? parseMarker(directory) : undefined;
+  if (marker !== undefined && isRunningDev(marker.pid)) return marker;
+  throw new DevFailure(
+    `no dev cluster is running in ${directory}: start one without --ephemeral, or pass its --data`,
+  );
+}
+
+function parseMarker(directory: string): Marker {
+  const path = join(directory, markerName);
   let marker: Marker;
   try {
     marker = JSON.parse(readFileSync(path, "utf8"));
@@ -37,9 +58,6 @@ export function readMarker(directory: string): Marker | undefined {
     throw new UsageError(`${path} cannot be read: remove ${directory} to start over`);
   }
   if (marker.format !== 1) throw new UsageError(`${path} was written by another version of Kvorum`);
-  if (isRunningDev(marker.pid)) {
-    throw new DevFailure(`--data ${directory} is in use by the dev cluster with process id ${marker.pid}`);
-  }
   return marker;
 }
 
@@ -62,10 +80,16 @@ export function wipe(directory: string): void {
 export interface NodePaths {
   readonly data: string;
   readonly log: string;
+  /** The file that `kvorum dev add` creates to have the node started. */
+  readonly startRequest: string;
 }
 
 export function nodePaths(directory: string, name: string): NodePaths {
-  return { data: join(directory, name), log: join(directory, "logs", `${name}.log`) };
+  return {
+    data: join(directory, name),
+    log: join(directory, "logs", `${name}.log`),
+    startRequest: join(directory, "logs", `${name}.requested`),
+  };
 }
 
 export function natsFolder(directory: string): string {

@@ -1,2 +1,8 @@
-/** The flags are valid, but the cluster cannot run on this machine now. Exit code 1. */
-export class DevFailure extends Error {}
+import { CommandError, exitCodes } from "../../exit-codes.ts";
+
+/** An expected failure to start the dev cluster or one of its nodes. */
+export class DevFailure extends CommandError {
+  constructor(message: string) {
+    super(exitCodes.failed, message);
+  }
+}

@@ -3,7 +3,10 @@
  * @module
  */
 import { nodeFetch } from "#client/node-fetch";
+import { asDocument, documentsOf } from "#proto/responses";
 import { plural } from "#runtime";
+
+export const readyPollMs = 100;
 
 export interface Readiness {
   readonly ready: boolean;
@@ -34,6 +37,16 @@ export async function checkReady(
       ? ""
       : `${healthy} of ${plural(Math.max(shards, total), "shard")} ${healthy === 1 ? "has" : "have"} a leader and all replicas`,
   };
+}
+
+/** Whether the cluster confirms that it has no node of this name. Without a response, the result is false. */
+export async function isUnknownNode(name: string, urls: Iterable<string>, fetch: Fetch): Promise<boolean> {
+  for (const url of urls) {
+    const response = await fetch(`${url}/v1/admin/nodes?limit=1000`);
+    const { items } = asDocument(response?.body);
+    if (Array.isArray(items)) return !documentsOf(items).some((node) => node["name"] === name);
+  }
+  return false;
 }
 
 function shardCountsOf(body: unknown): { readonly total: number; readonly healthy: number } {
