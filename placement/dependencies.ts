@@ -115,13 +115,31 @@ export interface PlacementEvents {
   onReadError?(error: Error): void;
 }
 
+/** The part of the Raft host that placement uses. */
+type PlacementHost = Pick<
+  GroupHost,
+  | "campaign"
+  | "compact"
+  | "create"
+  | "destroy"
+  | "groups"
+  | "propose"
+  | "proposeConfChange"
+  | "read"
+  | "snapshotBytes"
+  | "suspected"
+  | "takeRecentlyActive"
+  | "transferLeader"
+  | "view"
+>;
+
 /** The dependencies that a node injects into placement. */
 export interface PlacementDependencies {
   readonly clusterId: ClusterId;
   readonly nodeId: NodeId;
   readonly boot: BootId;
   /** Called only after `start`, because the host and placement's state machine depend on each other. */
-  readonly host: () => GroupHost;
+  readonly host: () => PlacementHost;
   readonly engine: Engine;
   readonly transport: Pick<Transport, "send">;
   readonly rpc: Pick<Rpc, "call" | "serve">;

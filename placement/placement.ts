@@ -27,7 +27,7 @@ import {
   tokenReplyCodec,
   tokenRequestCodec,
 } from "#proto";
-import type { GroupView, StateMachine } from "#raft/host";
+import type { GroupView } from "#raft/host";
 import type { Sender } from "#transport";
 import { handleAdmin } from "./admin/admin.ts";
 import { archiveViews } from "./admin/archive-views.ts";
@@ -77,7 +77,7 @@ export class Placement {
   }
 
   /** Creates the state machine of group 0 for the Raft host. */
-  createStateMachine(): StateMachine {
+  createStateMachine(): PlacementMachine {
     const machine: PlacementMachine = new PlacementMachine({
       engine: this.#parts.engine,
       clock: this.#parts.clock,

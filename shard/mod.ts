@@ -3,7 +3,9 @@
  * @module
  */
 export { decodeEntry, encodeEntry } from "./apply/entry.ts";
+export { validateMergeStep } from "./apply/merge.ts";
 export { ShardState } from "./apply/shard-state.ts";
+export { validateSplit } from "./apply/split.ts";
 export { ShardStateMachine } from "./apply/state-machine.ts";
 export { snapshotSettingsOf } from "./service/cut-handler.ts";
 export { ShardService } from "./service/service.ts";

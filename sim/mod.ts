@@ -4,6 +4,7 @@
  */
 
 export { productAssembly } from "./cluster/product-assembly.ts";
+export { ModelledCluster } from "./convergence/model/cluster.ts";
 export type { Fault } from "./faults/schedule.ts";
 export { focuses } from "./focused/mod.ts";
 export { experiments, hunt, type Mutant, mutants } from "./mutants/mod.ts";

@@ -1,0 +1,230 @@
+import { Placement, type PlacementDependencies } from "#placement";
+import {
+  addressOf,
+  type DiskCondition,
+  decodeRouteDelta,
+  type GroupId,
+  type NodeId,
+  placementGroup,
+  type RouteTable,
+  supportedClusterVersion,
+} from "#proto";
+import { defaultTiming } from "#raft/host";
+import { silentLogger } from "#runtime";
+import { type FreeSpaceLevel, freeSpaceLevelOf } from "#storage";
+import type { World } from "./group.ts";
+import { ModelledHost } from "./host.ts";
+import type { Endpoint } from "./network.ts";
+import type { ModelledReplica, Site } from "./replica.ts";
+import { applyMergeStep, applySplit, splitKeys } from "./reshape.ts";
+
+export interface NodeSpec {
+  readonly labels?: Readonly<Record<string, string>>;
+  /** The default is 1 TiB. */
+  readonly diskBytes?: number;
+}
+
+export const clusterId: string = "c".repeat(32);
+export const build: { readonly version: string; readonly supports: number } = {
+  version: "modelled",
+  supports: supportedClusterVersion,
+};
+
+const bytesPerKey = 1024;
+const conditions = { enough: undefined, low: "low_space", none: "no_space" } as const;
+
+/** A node that runs the real `Placement`, with its agent, on a modelled Raft host and disk. */
+export class ModelledNode implements Site {
+  readonly id: NodeId;
+  readonly name: string;
+  readonly http: string;
+  readonly labels: Readonly<Record<string, string>>;
+  readonly diskBytes: number;
+  readonly replicas: Map<GroupId, ModelledReplica> = new Map();
+  bytes = 0;
+  /** The size of other programs' files on the disk. */
+  foreignBytes = 0;
+  active: Set<GroupId> = new Set();
+  readonly #world: World;
+  #process:
+    | { readonly placement: Placement; readonly host: ModelledHost; readonly endpoint: Endpoint }
+    | undefined;
+  #lostAtMs: number | undefined = 0;
+  #space: FreeSpaceLevel = "enough";
+
+  constructor(world: World, id: NodeId, { labels = {}, diskBytes = 2 ** 40 }: NodeSpec) {
+    this.#world = world;
+    this.id = id;
+    this.name = `n${id}`;
+    this.http = `n${id}:7401`;
+    this.labels = labels;
+    this.diskBytes = diskBytes;
+  }
+
+  /** Undefined while the node is dead. */
+  get placement(): Placement | undefined {
+    return this.#process?.placement;
+  }
+
+  get isReachable(): boolean {
+    return this.#lostAtMs === undefined;
+  }
+
+  get isSuspected(): boolean {
+    return (
+      this.#lostAtMs !== undefined &&
+      this.#world.clock.nowMs() - this.#lostAtMs >= defaultTiming.electionMinMs
+    );
+  }
+
+  get acceptsCopies(): boolean {
+    return this.isReachable && this.#space !== "none";
+  }
+
+  get freeBytes(): number {
+    return Math.max(0, this.diskBytes - this.bytes - this.foreignBytes);
+  }
+
+  get condition(): DiskCondition | undefined {
+    return conditions[this.#space];
+  }
+
+  get leaderPenalty(): number {
+    if (this.placement?.status.membership === "draining") return 2;
+    return this.#space === "enough" ? 0 : 1;
+  }
+
+  /** Starts a process, unless one is running. */
+  start(): void {
+    if (this.#process !== undefined) return;
+    const endpoint = this.#world.network.connect(addressOf(this.id));
+    const host = new ModelledHost(this.#world, this, endpoint.clock);
+    const placement = new Placement(this.#dependencies(endpoint, host));
+    this.#process = { placement, host, endpoint };
+    this.reconnect();
+    placement.start();
+  }
+
+  kill(): void {
+    this.#process?.endpoint.close();
+    this.#process = undefined;
+    this.isolate();
+  }
+
+  /** Cuts the node off from all others. */
+  isolate(): void {
+    this.#world.network.isolated.add(addressOf(this.id));
+    this.#lostAtMs ??= this.#world.clock.nowMs();
+    this.#updateGroups();
+  }
+
+  reconnect(): void {
+    if (this.#process === undefined) return;
+    this.#world.network.isolated.delete(addressOf(this.id));
+    this.#lostAtMs = undefined;
+    this.#updateGroups();
+  }
+
+  leadershipChanged(group: GroupId): void {
+    const view = this.#process?.host.view(group);
+    if (this.placement === undefined || view === undefined) return;
+    if (group === placementGroup && view.role === "leader") this.#world.log.beginTerm(this.placement, view);
+    this.placement.leadershipChanged(view);
+  }
+
+  #updateGroups(): void {
+    for (const group of this.#world.groups.values()) if (group.on.includes(this.id)) group.update();
+  }
+
+  #dependencies(endpoint: Endpoint, host: ModelledHost): PlacementDependencies {
+    const world = this.#world;
+    const { name, http, labels } = this;
+    return {
+      clusterId,
+      nodeId: this.id,
+      boot: endpoint.boot,
+      host: () => host,
+      engine: world.log.engine,
+      transport: endpoint,
+      rpc: endpoint,
+      joins: { serve: () => {} },
+      clock: endpoint.clock,
+      logger: silentLogger,
+      info: {
+        name,
+        http,
+        labels,
+        ...build,
+        pid: 1,
+        startedAtMs: Math.floor(world.clock.wallMicros() / 1000),
+      },
+      clusterVersion: build.supports,
+      capacity: () => this.#measureDisk(),
+      shards: this.#shardReporter(),
+      orders: {
+        initialRows: () => () => {},
+        split: (id, split, done) => host.commit(id, (group) => applySplit(world, group, split), done),
+        merge: (id, step, done) => host.commit(id, (group) => applyMergeStep(world, group, step), done),
+      },
+      routes: routeSink(endpoint),
+      seeds: () => (world.groups.get(placementGroup)?.on ?? [1]).map(addressOf),
+      events: {
+        onSettings: () => {},
+        onClusterVersion: () => {},
+        onNodeStatus: () => world.clock.soon(() => this.#updateGroups()),
+        onRemoved: () => world.clock.soon(() => this.kill()),
+      },
+    };
+  }
+
+  #measureDisk(): ReturnType<PlacementDependencies["capacity"]> {
+    const { freeBytes, diskBytes, bytes } = this;
+    const space = freeSpaceLevelOf({ freeBytes, totalBytes: diskBytes }, this.#space);
+    if (space !== this.#space) this.#world.clock.soon(() => this.#updateGroups());
+    this.#space = space;
+    return {
+      diskFreeBytes: freeBytes,
+      diskTotalBytes: diskBytes,
+      bytes,
+      fsyncP99Ms: 1,
+      ailment: this.condition,
+    };
+  }
+
+  #shardReporter(): PlacementDependencies["shards"] {
+    const { replicas } = this;
+    return {
+      descriptorOf: (id) => replicas.get(id)?.descriptor,
+      statsOf: (id) => {
+        const { descriptor, bytes = 0 } = replicas.get(id) ?? {};
+        return descriptor && { descriptor, bytes, keys: Math.ceil(bytes / bytesPerKey) };
+      },
+      ratesOf: (id) => replicas.get(id)?.rates(this.#world.clock.nowMs()),
+      frozenOf: (id) => replicas.get(id)?.group.frozen,
+      suggestSplit: (id, request, done) => {
+        const descriptor = replicas.get(id)?.descriptor;
+        const boundaries = descriptor === undefined ? [] : splitKeys(descriptor, request);
+        done(
+          boundaries.length > 0
+            ? { kind: "at", boundaries }
+            : { kind: "blocked", reason: "the range is too narrow" },
+        );
+      },
+    };
+  }
+}
+
+/** A route cache that keeps only what the agent reads of it. */
+function routeSink(endpoint: Endpoint): PlacementDependencies["routes"] {
+  let version = { term: 0, sequence: 0 };
+  let leader: NodeId | undefined;
+  const take = (table: RouteTable): void => {
+    version = table.version;
+    leader = table.placementLeader;
+  };
+  endpoint.onEvent = (body) => {
+    const { base, table } = decodeRouteDelta(body);
+    if (base.term === version.term && base.sequence === version.sequence) take(table);
+  };
+  return { version: () => version, placementLeader: () => leader, take, table: () => undefined };
+}
