@@ -19,6 +19,7 @@ import { ModelledGroup, type World } from "./group.ts";
 import { type Endpoint, Network } from "./network.ts";
 import { build, clusterId, ModelledNode, type NodeSpec } from "./node.ts";
 import { PlacementLog } from "./placement-log.ts";
+import { RouteSinks } from "./route-sink.ts";
 
 export interface ModelledClusterOptions {
   readonly seed?: number;
@@ -46,6 +47,7 @@ export class ModelledCluster implements World {
   readonly random: Random;
   readonly network: Network;
   readonly log: PlacementLog = new PlacementLog();
+  readonly routes: RouteSinks = new RouteSinks();
   readonly copies: Copies = new Copies(this);
   readonly nodes: Map<NodeId, ModelledNode> = new Map();
   /** The true state of all groups, including group 0. */

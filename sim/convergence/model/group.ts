@@ -18,6 +18,7 @@ import type { Copies } from "./copies.ts";
 import type { Network } from "./network.ts";
 import type { PlacementLog } from "./placement-log.ts";
 import { ModelledReplica, type Replicated, type Site } from "./replica.ts";
+import type { RouteSinks } from "./route-sink.ts";
 
 /** What the parts of a modelled cluster share. */
 export interface World {
@@ -25,6 +26,7 @@ export interface World {
   readonly random: Random;
   readonly network: Network;
   readonly log: PlacementLog;
+  readonly routes: RouteSinks;
   readonly copies: Copies;
   readonly nodes: ReadonlyMap<NodeId, Site>;
   readonly groups: Map<GroupId, ModelledGroup>;

@@ -2,11 +2,9 @@ import { Placement, type PlacementDependencies } from "#placement";
 import {
   addressOf,
   type DiskCondition,
-  decodeRouteDelta,
   type GroupId,
   type NodeId,
   placementGroup,
-  type RouteTable,
   supportedClusterVersion,
 } from "#proto";
 import { defaultTiming } from "#raft/host";
@@ -166,7 +164,7 @@ export class ModelledNode implements Site {
         split: (id, split, done) => host.commit(id, (group) => applySplit(world, group, split), done),
         merge: (id, step, done) => host.commit(id, (group) => applyMergeStep(world, group, step), done),
       },
-      routes: routeSink(endpoint),
+      routes: world.routes.subscribe(endpoint),
       seeds: () => (world.groups.get(placementGroup)?.on ?? [1]).map(addressOf),
       events: {
         onSettings: () => {},
@@ -212,19 +210,4 @@ export class ModelledNode implements Site {
       },
     };
   }
-}
-
-/** A route cache that keeps only what the agent reads of it. */
-function routeSink(endpoint: Endpoint): PlacementDependencies["routes"] {
-  let version = { term: 0, sequence: 0 };
-  let leader: NodeId | undefined;
-  const take = (table: RouteTable): void => {
-    version = table.version;
-    leader = table.placementLeader;
-  };
-  endpoint.onEvent = (body) => {
-    const { base, table } = decodeRouteDelta(body);
-    if (base.term === version.term && base.sequence === version.sequence) take(table);
-  };
-  return { version: () => version, placementLeader: () => leader, take, table: () => undefined };
 }

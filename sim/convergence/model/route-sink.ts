@@ -1,0 +1,29 @@
+import type { PlacementDependencies } from "#placement";
+import { decodeRouteDelta, type NodeId, type RouteDelta, type RouteTable } from "#proto";
+import type { Endpoint } from "./network.ts";
+
+/** Creates the nodes' route caches, which keep only what an agent reads of them. */
+export class RouteSinks {
+  /** Most nodes receive the same bytes, and decoding those for each would dominate a large run. */
+  #latest: { readonly body: Uint8Array; readonly delta: RouteDelta } | undefined;
+
+  subscribe(endpoint: Endpoint): PlacementDependencies["routes"] {
+    let version = { term: 0, sequence: 0 };
+    let leader: NodeId | undefined;
+    const take = (table: RouteTable): void => {
+      version = table.version;
+      leader = table.placementLeader;
+    };
+    endpoint.onEvent = (body) => {
+      const { base, table } = this.#decode(body);
+      if (base.term === version.term && base.sequence === version.sequence) take(table);
+    };
+    return { version: () => version, placementLeader: () => leader, take, table: () => undefined };
+  }
+
+  #decode(body: Uint8Array): RouteDelta {
+    if (this.#latest === undefined || Buffer.compare(this.#latest.body, body) !== 0)
+      this.#latest = { body, delta: decodeRouteDelta(body) };
+    return this.#latest.delta;
+  }
+}
