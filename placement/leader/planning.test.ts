@@ -25,10 +25,10 @@ it("yields to the event loop between the slices of a long plan (R13)", () => {
 
 it("drops a sliced plan when a command is proposed, and then plans again (R13)", () => {
   const h = new PlacementHarness();
-  const models = vi.spyOn(Leader.prototype, "model");
+  const starts = vi.spyOn(Leader.prototype, "start");
   h.bootstrap("n1");
   h.run(5_000);
-  const leader = models.mock.contexts.at(-1) as Leader;
+  const leader = starts.mock.contexts.at(-1) as Leader;
   const { run } = Planning.prototype;
   const done = vi.fn();
   const runs = vi.spyOn(Planning.prototype, "run").mockImplementationOnce(function (this: Planning, steps) {

@@ -5,7 +5,7 @@
  * @module
  */
 import type { GroupId, ReplicaDescriptor } from "#proto";
-import type { GroupModel, Model, NodeModel } from "./model.ts";
+import { type GroupModel, type Model, type NodeModel, unsteadyShards } from "./model.ts";
 import type { Condition, Trouble, Troubles } from "./trouble.ts";
 
 /** An election or a change of members takes less than this, with its reports. */
@@ -18,7 +18,7 @@ export function troublesOf(model: Model, before: Troubles | undefined): Troubles
   const { nowMs } = model;
   const troubles = new Map<GroupId, Trouble>();
   const isUp = ({ nodeId }: ReplicaDescriptor): boolean => model.nodes.get(nodeId)?.liveness === "up";
-  for (const { id, health, descriptor, keyspace } of model.shards.values()) {
+  for (const { id, health, descriptor, keyspace } of unsteadyShards(model)) {
     if (health === "healthy") continue;
     const old = before?.get(id);
     const unhealthySinceMs = old?.unhealthySinceMs ?? nowMs;

@@ -3,6 +3,8 @@ export type Liveness = "up" | "suspect" | "down";
 export interface LivenessFacts {
   /** Time since the node's last report, or since the start of the placement term. */
   readonly ageMs: number;
+  /** The part of that time in which the node has been a member. */
+  readonly silentMs: number;
   /** The placement leader has lost its own link to the node (R21). */
   readonly linkLost: boolean;
   /** Its store is damaged, or the log records it as down and it has not reported in this placement term. */
@@ -23,5 +25,5 @@ export function livenessOf(f: LivenessFacts): Liveness {
   if (f.loggedDown) return "down";
   if (f.ageMs < f.suspectAfterMs && !f.linkLost) return "up";
   const confirmed = f.witnesses === 0 || f.missedBy * 2 > f.witnesses;
-  return f.ageMs >= f.downAfterMs && confirmed ? "down" : "suspect";
+  return f.silentMs >= f.downAfterMs && confirmed ? "down" : "suspect";
 }

@@ -14,16 +14,14 @@ import type { Command } from "../state/commands.ts";
 import type { NodeRow, OperationRow, ShardCreation } from "../state/records.ts";
 import type { PlacementState } from "../state/state.ts";
 import type { Ages } from "./ages.ts";
-import { type Liveness, livenessOf } from "./liveness.ts";
-import { clockOffset, type ReportedNode, type ReportStore, skewedClocks } from "./reports.ts";
+import type { Liveness } from "./liveness.ts";
+import type { ReportedNode, ReportedReplica } from "./reports.ts";
 import type { TierUnits } from "./tier-unit.ts";
-import { noTimings, type Timings } from "./timings.ts";
+import type { Timings } from "./timings.ts";
 import type { Troubles } from "./trouble.ts";
 
 /** A node must have been reporting for this long before it receives leaders. */
 export const settledAfterMs = 3_000;
-/** The longest time that a new leader waits for the first report of every node. */
-const graceMsMax = 3_000;
 
 export interface NodeModel {
   readonly row: NodeRow;
@@ -50,12 +48,12 @@ export interface LeaderModel {
 export interface GroupModel {
   readonly id: GroupId;
   readonly descriptor: ShardDescriptor;
-  readonly keyspace?: KeyspaceDescriptor;
-  readonly creation?: ShardCreation;
+  readonly keyspace?: KeyspaceDescriptor | undefined;
+  readonly creation?: ShardCreation | undefined;
   /** Undefined if no node that is up reports a leader. */
-  readonly leader?: LeaderModel;
+  readonly leader?: LeaderModel | undefined;
   /** That leader's report. */
-  readonly lead?: LeadReport;
+  readonly lead?: LeadReport | undefined;
   /** The members of the descriptor that nodes which are up have reported. */
   readonly present: ReadonlySet<ReplicaId>;
   /**
@@ -64,7 +62,7 @@ export interface GroupModel {
    */
   readonly working: ReadonlySet<ReplicaId>;
   readonly health: Health;
-  readonly operation?: OperationRow;
+  readonly operation?: OperationRow | undefined;
 }
 
 /**
@@ -88,6 +86,13 @@ export interface Model {
   readonly nodes: ReadonlyMap<NodeId, NodeModel>;
   /** All groups except the placement group. */
   readonly shards: ReadonlyMap<GroupId, GroupModel>;
+  /**
+   * The shards that are not steady, by id. A steady shard is healthy, runs no operation, has exactly the
+   * voters that its keyspace requires, and its leader reports the recorded epoch. Absent: any shard.
+   */
+  readonly unsteady?: readonly GroupModel[];
+  /** The reported replicas that no recorded descriptor lists. Only they can be orphans (R34). */
+  readonly unlisted: readonly ReportedReplica[];
   readonly placement: GroupModel;
   /** The temperature history of the shards whose keyspace has the tier `auto`. */
   readonly tierUnits: TierUnits;
@@ -95,214 +100,12 @@ export interface Model {
   readonly timings: Timings;
 }
 
-export interface ModelInput {
-  readonly nowMs: number;
-  readonly wallMicros: number;
-  readonly self: NodeId;
-  /** When this leader became active, on the monotonic clock. */
-  readonly termStartMs: number;
-  readonly state: PlacementState;
-  readonly reports: ReportStore;
-  readonly linkLost: (node: NodeId) => boolean;
-}
-
-/** @param previous - the last model built from these reports. Shards with unchanged inputs are reused. */
-export function buildModel(input: ModelInput & { readonly ages: Ages }, previous?: Model): Model {
-  const { nowMs, wallMicros, self, state } = input;
-  const nodes = buildNodes(input);
-  const operations = new Map<GroupId, OperationRow>();
-  for (const row of state.operations.values()) {
-    if (row.state !== "running") continue;
-    operations.set(row.group, row);
-    if (row.target !== undefined) operations.set(row.target, row);
-  }
-  const changed = input.reports.takeChanged();
-  const reusable =
-    changed !== undefined && areSameNodesUp(previous?.nodes, nodes) ? previous?.shards : undefined;
-  const all = reusable === undefined ? collectGroupReports(nodes) : undefined;
-  const seenOf = (id: GroupId): Seen | undefined => (all ?? collectGroupReports(nodes, id)).get(id);
-  const shards = new Map<GroupId, GroupModel>();
-  for (const { descriptor, creation } of state.shards.values()) {
-    const { id } = descriptor;
-    const keyspace = state.keyspaces.get(descriptor.keyspace);
-    const operation = operations.get(id);
-    const old = changed?.has(id) === false ? reusable?.get(id) : undefined;
-    const isSameRow = old?.descriptor === descriptor && old.creation === creation;
-    if (isSameRow && old.keyspace === keyspace && old.operation === operation) shards.set(id, old);
-    else shards.set(id, buildGroup(descriptor, { creation, keyspace, operation }, seenOf(id), nodes));
-  }
-  const placement = buildGroup(state.own, { operation: operations.get(0) }, seenOf(0), nodes);
-  const isInGracePeriod = nowMs - input.termStartMs < Math.min(state.settings.suspect_after_ms, graceMsMax);
-  // Only nodes that are up are worth waiting for. A node whose link is lost will not report.
-  const allReported = [...nodes.values()].every((n) => n.reported !== undefined || n.liveness !== "up");
-  return {
-    nowMs,
-    wallMicros,
-    self,
-    settings: state.settings,
-    state,
-    ages: input.ages,
-    warm: allReported || !isInGracePeriod,
-    nodes,
-    shards,
-    placement,
-    tierUnits: new Map(),
-    troubles: new Map(),
-    timings: noTimings,
-  };
-}
-
-function areSameNodesUp(before: Model["nodes"] | undefined, now: Model["nodes"]): boolean {
-  if (before?.size !== now.size) return false;
-  return [...now].every(([id, { liveness }]) => before.get(id)?.liveness === liveness);
-}
-
-/** Builds only the node part of the model, which is cheap. */
-export function buildNodes(input: ModelInput): Map<NodeId, NodeModel> {
-  const { nowMs, state, reports } = input;
-  const { settings } = state;
-  const ages = new Map<NodeId, number>();
-  for (const id of state.nodes.keys()) {
-    ages.set(id, nowMs - (reports.get(id)?.lastSeenMs ?? input.termStartMs));
-  }
-  const live = [...state.nodes.keys()].filter(
-    (id) => reports.get(id) !== undefined && (ages.get(id) ?? 0) < settings.suspect_after_ms,
-  );
-  const offsets = new Map(live.map((id) => [id, clockOffset(reports.get(id) as ReportedNode)]));
-  const off = skewedClocks(offsets, settings.max_clock_skew_ms);
-  let sharing: Map<NodeId, Set<NodeId>> | undefined;
-  const nodes = new Map<NodeId, NodeModel>();
-  for (const row of state.nodes.values()) {
-    const reported = reports.get(row.id);
-    const ageMs = ages.get(row.id) ?? 0;
-    const isRecordedDown = row.downSinceMicros !== undefined;
-    // Such a node's wait is over. A raised `down_after_ms` must not suspend its repair (R32).
-    const downAfterMs = isRecordedDown ? settings.suspect_after_ms : settings.down_after_ms;
-    const silent = ageMs >= downAfterMs;
-    // Finding witnesses visits every shard, so it is done only after a long silence.
-    if (silent) sharing ??= neighbours(state);
-    const witnesses = live.filter((id) => id !== row.id && sharing?.get(row.id)?.has(id) === true);
-    const damage = reports.damaged.get(row.id);
-    const liveness = livenessOf({
-      ageMs,
-      linkLost: row.id !== input.self && input.linkLost(row.id),
-      loggedDown: damage !== undefined || (isRecordedDown && reported === undefined),
-      witnesses: witnesses.length,
-      missedBy: witnesses.filter((id) => id === input.self || reports.get(id)?.absent.has(row.id)).length,
-      suspectAfterMs: settings.suspect_after_ms,
-      downAfterMs,
-    });
-    const clockBad = off.has(row.id);
-    const usable =
-      liveness === "up" && reported !== undefined && row.membership === "active" && clockBad === false;
-    const acceptsLeaders = reported?.ailment === undefined && reported?.isStopping !== true;
-    const settled = usable && acceptsLeaders && nowMs - reported.sinceMs >= settledAfterMs;
-    nodes.set(row.id, {
-      row,
-      liveness,
-      clockBad,
-      usable,
-      settled,
-      ...(reported === undefined ? {} : { reported }),
-      ...(damage === undefined ? {} : { damage }),
-    });
-  }
-  return nodes;
-}
-
-/** Maps each node to the nodes that share a group with it. */
-function neighbours(state: PlacementState): Map<NodeId, Set<NodeId>> {
-  const sharing = new Map<NodeId, Set<NodeId>>();
-  for (const { replicas } of [state.own, ...[...state.shards.values()].map((row) => row.descriptor)]) {
-    for (const { nodeId } of replicas) {
-      const others = sharing.get(nodeId) ?? new Set<NodeId>();
-      sharing.set(nodeId, others);
-      for (const other of replicas) if (other.nodeId !== nodeId) others.add(other.nodeId);
-    }
-  }
-  return sharing;
-}
-
-interface Seen {
-  readonly on: Map<NodeId, ReplicaId>;
-  /** The highest term of any live replica. */
-  term: number;
-  /** Whether any live replica is initialised. */
-  hasData?: true;
-  leader?: LeaderModel;
-  lead?: LeadReport;
-}
-
-/**
- * Collects the reports of the nodes that are up, by group. The leader with the highest term wins (R32).
- * @param only - the one group to collect; by default all
- */
-function collectGroupReports(nodes: ReadonlyMap<NodeId, NodeModel>, only?: GroupId): Map<GroupId, Seen> {
-  const groups = new Map<GroupId, Seen>();
-  for (const [nodeId, { reported, liveness }] of nodes) {
-    if (reported === undefined || liveness !== "up") continue;
-    for (const report of only === undefined ? reported.replicas.values() : [reported.replicas.get(only)]) {
-      if (report === undefined) continue;
-      const seen: Seen = groups.get(report.group) ?? { on: new Map(), term: 0 };
-      groups.set(report.group, seen);
-      seen.on.set(nodeId, report.replicaId);
-      seen.term = Math.max(seen.term, report.term);
-      if (report.confVersion > 0) seen.hasData = true;
-      if (report.state !== "leader" || report.lead === undefined) continue;
-      if (seen.leader !== undefined && seen.leader.term >= report.term) continue;
-      seen.leader = { nodeId, replicaId: report.replicaId, term: report.term };
-      seen.lead = report.lead;
-    }
-  }
-  return groups;
-}
-
-function buildGroup(
-  descriptor: ShardDescriptor,
-  parts: {
-    readonly creation?: ShardCreation | undefined;
-    readonly keyspace?: KeyspaceDescriptor | undefined;
-    readonly operation?: OperationRow | undefined;
-  },
-  seen: Seen | undefined,
-  nodes: ReadonlyMap<NodeId, NodeModel>,
-): GroupModel {
-  const { creation, keyspace, operation } = parts;
-  const present = new Set(
-    descriptor.replicas.filter((r) => seen?.on.get(r.nodeId) === r.replicaId).map((r) => r.replicaId),
-  );
-  // If a live replica is in a higher term, the reported leader is stale.
-  const leader = seen?.leader !== undefined && seen.leader.term >= seen.term ? seen.leader : undefined;
-  const working = workingOf(present, seen, leader !== undefined);
-  const wanted = keyspace?.replicas ?? 0;
-  const voters = descriptor.replicas.filter(isVoter);
-  const liveVoters = voters.filter((r) => working.has(r.replicaId) && nodes.get(r.nodeId)?.liveness === "up");
-  const isUnderReplicated =
-    creation !== undefined || liveVoters.length < voters.length || liveVoters.length < wanted;
-  return {
-    id: descriptor.id,
-    descriptor,
-    present,
-    working,
-    health: leader === undefined ? "leaderless" : isUnderReplicated ? "under_replicated" : "healthy",
-    ...(keyspace === undefined ? {} : { keyspace }),
-    ...(creation === undefined ? {} : { creation }),
-    ...(leader === undefined ? {} : { leader }),
-    ...(leader === undefined || seen?.lead === undefined ? {} : { lead: seen.lead }),
-    ...(operation === undefined ? {} : { operation }),
-  };
-}
-
-function workingOf(
-  present: ReadonlySet<ReplicaId>,
-  seen: Seen | undefined,
-  hasLeader: boolean,
-): ReadonlySet<ReplicaId> {
-  // Uninitialised replicas vote, but none of them can lead (R5).
-  if (!hasLeader) return seen?.hasData === true ? present : new Set();
-  const inactive = seen?.lead?.peers.filter((peer) => !peer.active) ?? [];
-  if (inactive.length === 0) return present;
-  return new Set([...present].filter((id) => !inactive.some((peer) => peer.replicaId === id)));
+/** The shards that may need a checker. Every other shard is steady: see `Model.unsteady`. */
+export function unsteadyShards({
+  unsteady,
+  shards,
+}: Pick<Model, "unsteady" | "shards">): readonly GroupModel[] {
+  return unsteady ?? [...shards.values()];
 }
 
 /** Time since an operation started its current step or finished, in ms. */
@@ -415,7 +218,7 @@ function isStable({ descriptor, operation, leader }: GroupModel): boolean {
 /** Returns the nodes that hold shard replicas and are deleted, or are down and not expected back. */
 export function deadNodes(model: Model): Set<NodeId> {
   const dead = new Set<NodeId>();
-  for (const { descriptor } of model.shards.values()) {
+  for (const { descriptor } of unsteadyShards(model)) {
     for (const { nodeId } of descriptor.replicas) {
       const node = model.nodes.get(nodeId);
       if (node === undefined || (node.liveness === "down" && !isExpectedBack(model, node))) dead.add(nodeId);

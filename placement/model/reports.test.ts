@@ -2,9 +2,10 @@ import { describe, expect, it } from "vitest";
 import { decodeNodeReport, encodeNodeReport, type NodeReport, type ReplicaReport } from "#proto";
 import { canLose } from "../admin/can-lose.ts";
 import { modelOf } from "../testing/model-fixture.ts";
+import { GroupModels } from "./group-models.ts";
 import { livenessOf } from "./liveness.ts";
-import { buildModel, canHaveLeader } from "./model.ts";
-import { clockOffset, ReportStore, skewedClocks } from "./reports.ts";
+import { canHaveLeader } from "./model.ts";
+import { clockOffset, isClockSkewed, ReportStore } from "./reports.ts";
 
 const info = {
   name: "n2",
@@ -144,7 +145,8 @@ it.each([
   { confVersions: [0, 1], canElect: true },
   { confVersions: [0, 0], canElect: false },
 ])("R5: two of three voters at $confVersions can elect a leader: $canElect", ({ confVersions, canElect }) => {
-  const { state, ages, placement, shards } = modelOf(3, [{ id: 2, on: [1, 2, 3] }], { voters: [2] });
+  const fixture = modelOf(3, [{ id: 2, on: [1, 2, 3] }], { voters: [2] });
+  const { state, placement, shards } = fixture;
   const { descriptor } = shards.get(2)!;
   state.own = placement.descriptor;
   state.shards.set(2, { descriptor });
@@ -154,8 +156,7 @@ it.each([
     const shard = { ...replica(2, "leaderless"), replicaId, confVersion: confVersions[i]! };
     reports.take(nodeId, "b", report({ info, replicas: [own, shard] }), 1e6, gapMs);
   }
-  const input = { nowMs: 1e6, wallMicros: 1e12, self: 2, termStartMs: 0, linkLost: () => false };
-  const model = buildModel({ ...input, state, reports, ages });
+  const model = { ...fixture, ...new GroupModels(reports).update(state, new Set([2, 3]), 1) };
   expect(canHaveLeader(model, model.shards.get(2)!)).toBe(canElect);
   expect(/shard 2 .* has lost its quorum/.test(canLose(model).reason)).toBe(!canElect);
 });
@@ -171,7 +172,7 @@ describe("clocks (R25)", () => {
     { name: "two against three", offsets: [0, 0, 0, 900_000, 900_000], off: [4, 5] },
   ])("$name", ({ offsets, off }) => {
     const map = new Map(offsets.map((offset, i) => [i + 1, offset]));
-    expect([...skewedClocks(map, 500)]).toEqual(off);
+    expect([...map.keys()].filter((node) => isClockSkewed(node, map, 500))).toEqual(off);
   });
 
   it("one delayed report does not make a clock look slow", () => {
@@ -205,11 +206,12 @@ describe("liveness (R32)", () => {
       change: { witnesses: 0, missedBy: 0 },
       want: "down",
     },
+    { name: "joined late in the term", change: { silentMs: 10 }, want: "suspect" },
     { name: "briefly silent", change: { ageMs: 5_000 }, want: "suspect" },
     { name: "link lost a moment ago", change: { ageMs: 100 }, want: "suspect" },
     { name: "reporting", change: { ageMs: 100, linkLost: false }, want: "up" },
     { name: "recorded as down", change: { ageMs: 0, linkLost: false, loggedDown: true }, want: "down" },
   ])("$name: $want", ({ change, want }) => {
-    expect(livenessOf({ ...facts, ...change })).toBe(want);
+    expect(livenessOf({ ...facts, silentMs: change.ageMs ?? facts.ageMs, ...change })).toBe(want);
   });
 });

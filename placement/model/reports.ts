@@ -34,7 +34,17 @@ export interface ReportedNode {
   readonly routes: RouteVersion;
   readonly settingsVersion: number;
   readonly absent: ReadonlySet<NodeId>;
+  /** Later reports update this map in place, so it can be newer than the other members. */
   readonly replicas: ReadonlyMap<GroupId, ReplicaReport>;
+}
+
+interface StoredNode extends ReportedNode {
+  readonly replicas: Map<GroupId, ReplicaReport>;
+}
+
+export interface ReportedReplica {
+  readonly node: NodeId;
+  readonly report: ReplicaReport;
 }
 
 export interface IngestResult {
@@ -50,10 +60,11 @@ export interface IngestResult {
 export class ReportStore {
   /** The nodes that have announced a damaged store since their last report, with the reasons (R104). */
   readonly damaged: Map<NodeId, string> = new Map();
+  /** The groups whose reports have changed. The model removes those that it has rebuilt. */
+  readonly changed: Set<GroupId> = new Set();
   readonly #term: number;
-  readonly #nodes = new Map<NodeId, ReportedNode>();
-  /** The groups that deltas have named since `takeChanged`; undefined after a full report. */
-  #changed: Set<GroupId> | undefined;
+  readonly #nodes = new Map<NodeId, StoredNode>();
+  readonly #groups = new Map<GroupId, readonly ReportedReplica[]>();
 
   constructor(term: number) {
     this.#term = term;
@@ -63,11 +74,24 @@ export class ReportStore {
     return this.#nodes.get(node);
   }
 
-  /** @returns the groups whose reports have changed since the previous call; undefined if any may have */
-  takeChanged(): ReadonlySet<GroupId> | undefined {
-    const changed = this.#changed;
-    this.#changed = new Set();
-    return changed;
+  /** The latest reports of a group's replicas, including those of nodes that are no longer up. */
+  replicasOf(group: GroupId): readonly ReportedReplica[] {
+    return this.#groups.get(group) ?? [];
+  }
+
+  /** Marks all groups that a node has reported as changed. */
+  touch(node: NodeId): void {
+    for (const group of this.#nodes.get(node)?.replicas.keys() ?? []) this.changed.add(group);
+  }
+
+  /** The clock offsets, in µs, of those of `nodes` that have reported after `afterMs`. */
+  clockOffsets(nodes: Iterable<NodeId>, afterMs: number): Map<NodeId, number> {
+    const offsets = new Map<NodeId, number>();
+    for (const node of nodes) {
+      const reported = this.#nodes.get(node);
+      if (reported !== undefined && reported.lastSeenMs > afterMs) offsets.set(node, clockOffset(reported));
+    }
+    return offsets;
   }
 
   /**
@@ -91,6 +115,7 @@ export class ReportStore {
     this.damaged.delete(node);
     const offset = report.wallMicros - Math.round(nowMs * 1000);
     const steady = same !== undefined && nowMs - same.lastSeenMs <= gapMs;
+    const replicas = previous?.replicas ?? new Map<GroupId, ReplicaReport>();
     this.#nodes.set(node, {
       boot,
       sequence: report.sequence,
@@ -109,31 +134,33 @@ export class ReportStore {
       routes: report.routes,
       settingsVersion: report.settingsVersion,
       absent: new Set(report.absent),
-      replicas: mergeReplicas(full ? undefined : same?.replicas, report),
+      replicas,
     });
-    if (full) this.#changed = undefined;
-    for (const { group } of report.replicas) this.#changed?.add(group);
-    for (const group of report.removed) this.#changed?.add(group);
     const isSameCondition = report.ailment === same?.ailment && report.isStopping === same?.isStopping;
     const changed = full || !steady || report.removed.length > 0 || !isSameCondition;
-    if (changed || report.replicas.length === 0) return { wantFull: false, changed };
     const isOnlyTraffic = report.replicas.every((replica) => {
-      const before = same.replicas.get(replica.group);
+      const before = replicas.get(replica.group);
       return before !== undefined && !stateDiffers(before, replica);
     });
+    for (const group of full ? replicas.keys() : report.removed) {
+      replicas.delete(group);
+      this.#index(node, group, undefined);
+    }
+    for (const replica of report.replicas) {
+      replicas.set(replica.group, replica);
+      this.#index(node, replica.group, replica);
+    }
+    if (changed || report.replicas.length === 0) return { wantFull: false, changed };
     return { wantFull: false, changed: true, ...(isOnlyTraffic && { isOnlyTraffic }) };
   }
-}
 
-function mergeReplicas(
-  base: ReadonlyMap<GroupId, ReplicaReport> | undefined,
-  report: NodeReport,
-): ReadonlyMap<GroupId, ReplicaReport> {
-  if (base !== undefined && report.replicas.length === 0 && report.removed.length === 0) return base;
-  const replicas = new Map(base);
-  for (const group of report.removed) replicas.delete(group);
-  for (const replica of report.replicas) replicas.set(replica.group, replica);
-  return replicas;
+  #index(node: NodeId, group: GroupId, report: ReplicaReport | undefined): void {
+    const others = this.replicasOf(group).filter((other) => other.node !== node);
+    const replicas = report === undefined ? others : others.concat({ node, report });
+    if (replicas.length === 0) this.#groups.delete(group);
+    else this.#groups.set(group, replicas);
+    this.changed.add(group);
+  }
 }
 
 /**
@@ -146,16 +173,18 @@ export function clockOffset(reported: ReportedNode): number {
 }
 
 /**
- * Returns the nodes whose clock is within `maxSkewMs` of fewer than half of the live nodes, including itself
+ * Whether a live node's clock is within `maxSkewMs` of fewer than half of the live nodes, including itself
  * (R25).
  * @param offsets - the clock offsets of the live nodes, in µs
  */
-export function skewedClocks(offsets: ReadonlyMap<NodeId, number>, maxSkewMs: number): Set<NodeId> {
-  const off = new Set<NodeId>();
-  for (const [node, own] of offsets) {
-    let near = 0;
-    for (const other of offsets.values()) if (Math.abs(other - own) <= maxSkewMs * 1000) near += 1;
-    if (near * 2 < offsets.size) off.add(node);
-  }
-  return off;
+export function isClockSkewed(
+  node: NodeId,
+  offsets: ReadonlyMap<NodeId, number>,
+  maxSkewMs: number,
+): boolean {
+  const own = offsets.get(node);
+  if (own === undefined) return false;
+  let near = 0;
+  for (const other of offsets.values()) if (Math.abs(other - own) <= maxSkewMs * 1000) near += 1;
+  return near * 2 < offsets.size;
 }

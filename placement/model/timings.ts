@@ -44,7 +44,7 @@ interface Observed {
   readonly nodes: ReadonlyMap<NodeId, { readonly reported?: { readonly lastSeenMs: number } }>;
   readonly shards: ReadonlyMap<
     GroupId,
-    { readonly leader?: { readonly nodeId: NodeId }; readonly lead?: LeadReport }
+    { readonly leader?: { readonly nodeId: NodeId } | undefined; readonly lead?: LeadReport | undefined }
   >;
 }
 

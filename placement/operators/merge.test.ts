@@ -350,9 +350,8 @@ describe("merge steps", () => {
     const { model } = fixture([{ kind: "freeze" }]);
     model.state.retired.add(9);
     model.state.merged.set(9, { group: 2, version: 7 });
-    const replicas = new Map([[9, { group: 9, replicaId: 91, term: 1, state: "follower", confVersion: 1 }]]);
-    Object.assign(model.nodes.get(2) ?? {}, { reported: { replicas } });
-    expect(planOrders(model).get(2)).toContainEqual({
+    const report = { group: 9, replicaId: 91, term: 1, state: "follower", confVersion: 1 } as const;
+    expect(planOrders({ ...model, unlisted: [{ node: 2, report }] }).get(2)).toContainEqual({
       kind: "destroy",
       group: 9,
       replicaId: 91,

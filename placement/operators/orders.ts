@@ -1,6 +1,6 @@
 import type { NodeId, Order } from "#proto";
 import type { Model } from "../model/model.ts";
-import { canHaveLeader, missingInitialReplicas } from "../model/model.ts";
+import { canHaveLeader, missingInitialReplicas, unsteadyShards } from "../model/model.ts";
 import { firstIndex, firstTerm, orphanReason } from "../state/machine.ts";
 import { orderOf } from "./progress.ts";
 
@@ -16,7 +16,7 @@ export function planOrders(model: Model): Map<NodeId, Order[]> {
     else list.push(order);
   };
   let creations = 0;
-  for (const shard of model.shards.values()) {
+  for (const shard of unsteadyShards(model)) {
     const { creation, keyspace } = shard;
     if (creation === undefined || keyspace === undefined) continue;
     const missing = missingInitialReplicas(shard);
@@ -50,12 +50,11 @@ export function planOrders(model: Model): Map<NodeId, Order[]> {
  * (R34).
  */
 function* planDestroys(model: Model): Generator<[NodeId, Order]> {
-  for (const [node, { reported }] of model.nodes) {
-    for (const { group, replicaId, confVersion } of reported?.replicas.values() ?? []) {
-      const reason = orphanReason(model.state, group, replicaId, confVersion);
-      if (reason === undefined) continue;
-      const into = model.state.merged.get(group);
-      yield [node, { kind: "destroy", group, replicaId, reason, ...(into === undefined ? {} : { into }) }];
-    }
+  for (const { node, report } of model.unlisted) {
+    const { group, replicaId, confVersion } = report;
+    const reason = orphanReason(model.state, group, replicaId, confVersion);
+    if (reason === undefined || !model.nodes.has(node)) continue;
+    const into = model.state.merged.get(group);
+    yield [node, { kind: "destroy", group, replicaId, reason, ...(into === undefined ? {} : { into }) }];
   }
 }

@@ -49,6 +49,7 @@ export function modelOf(
     nodes: new Map(models.map((node) => [node.row.id, node])),
     shards: new Map(shards.map((spec) => [spec.id, groupOf(spec)])),
     placement: groupOf({ id: 0, on: parts.voters ?? ids.slice(0, 1) }),
+    unlisted: [],
     tierUnits: new Map(),
     troubles: new Map(),
     timings: noTimings,

@@ -1,0 +1,74 @@
+import { isSameEpoch, type NodeId, type ReplicaId } from "#proto";
+import { type GroupModel, isVoter } from "./model.ts";
+import type { ReportedReplica } from "./reports.ts";
+
+/** The part of a group's model that comes from the replicated state. */
+export type GroupRows = Pick<GroupModel, "descriptor" | "creation" | "keyspace" | "operation">;
+
+/** Combines a group's rows with its reports. Only the reports of the nodes that are `up` count. */
+export function buildGroup(
+  { descriptor, creation, keyspace, operation }: GroupRows,
+  reports: readonly ReportedReplica[],
+  up: ReadonlySet<NodeId>,
+): GroupModel {
+  const live = reports.filter(({ node }) => up.has(node));
+  const present = new Set<ReplicaId>();
+  for (const { nodeId, replicaId } of descriptor.replicas)
+    if (live.some(({ node, report }) => node === nodeId && report.replicaId === replicaId))
+      present.add(replicaId);
+  const leading = leaderAmong(live);
+  const leader = leading && {
+    nodeId: leading.node,
+    replicaId: leading.report.replicaId,
+    term: leading.report.term,
+  };
+  const lead = leading?.report.lead;
+  const working = workingOf(present, live, lead);
+  const voters = descriptor.replicas.filter(isVoter);
+  const isUnderReplicated =
+    creation !== undefined ||
+    voters.length < (keyspace?.replicas ?? 0) ||
+    voters.some(({ replicaId }) => !working.has(replicaId));
+  const health = leader === undefined ? "leaderless" : isUnderReplicated ? "under_replicated" : "healthy";
+  return {
+    id: descriptor.id,
+    descriptor,
+    keyspace,
+    creation,
+    operation,
+    leader,
+    lead,
+    present,
+    working,
+    health,
+  };
+}
+
+/** A reported leader is stale if any live replica is in a higher term (R32). */
+function leaderAmong(live: readonly ReportedReplica[]): ReportedReplica | undefined {
+  const term = live.reduce((highest, { report }) => Math.max(highest, report.term), 0);
+  return live.find(
+    ({ report }) => report.term === term && report.state === "leader" && report.lead !== undefined,
+  );
+}
+
+function workingOf(
+  present: ReadonlySet<ReplicaId>,
+  live: readonly ReportedReplica[],
+  lead: GroupModel["lead"],
+): ReadonlySet<ReplicaId> {
+  // Uninitialised replicas vote, but none of them can lead (R5).
+  if (lead === undefined) return live.some(({ report }) => report.confVersion > 0) ? present : new Set();
+  const inactive = lead.peers.filter((peer) => !peer.active);
+  if (inactive.length === 0) return present;
+  return new Set([...present].filter((id) => !inactive.some((peer) => peer.replicaId === id)));
+}
+
+/** See `Model.unsteady`. */
+export function isSteady({ health, operation, descriptor, keyspace, lead }: GroupModel): boolean {
+  if (health !== "healthy" || operation !== undefined || lead === undefined) return false;
+  const { replicas, epoch } = descriptor;
+  const hasItsVoters =
+    replicas.length === keyspace?.replicas && replicas.every(({ role }) => role === "voter");
+  return hasItsVoters && isSameEpoch(lead.descriptor.epoch, epoch);
+}

@@ -1,0 +1,177 @@
+import type { NodeId } from "#proto";
+import { type Clock, invariant } from "#runtime";
+import type { PlacementState } from "../state/state.ts";
+import { AgeTracker } from "./ages.ts";
+import { buildNodes, type NodesInput } from "./build-nodes.ts";
+import { troublesOf } from "./conditions.ts";
+import { GroupModels, type Groups } from "./group-models.ts";
+import type { Model } from "./model.ts";
+import { isClockSkewed, ReportStore } from "./reports.ts";
+import { RouterVersions } from "./routers.ts";
+import { TemperatureTracker } from "./temperatures.ts";
+import { noTimings, TimingTracker } from "./timings.ts";
+
+/** The longest time that a new leader waits for the first report of every node. */
+const graceMsMax = 3_000;
+/** The most shards that one attempt at a model rebuilds (R13). */
+const rebuildsMax = 5_000;
+/** After this many attempts the next one has no limit, so that reports cannot outpace the model forever. */
+const attemptsMax = 64;
+
+export interface ObserverOptions {
+  readonly self: NodeId;
+  readonly term: number;
+  readonly clock: Pick<Clock, "nowMs" | "wallMicros">;
+  readonly state: () => PlacementState;
+  /** Whether the Raft host misses the node's heartbeats (R21). */
+  readonly isSuspected: (node: NodeId) => boolean;
+}
+
+/** Holds what the leader has observed in one placement term, and builds the models from that. */
+export class Observer {
+  readonly reports: ReportStore;
+  readonly routers: RouterVersions = new RouterVersions();
+  readonly #options: ObserverOptions;
+  readonly #groups: GroupModels;
+  readonly #ages = new AgeTracker();
+  readonly #timings = new TimingTracker();
+  readonly #temperatures = new TemperatureTracker();
+  /** When the leader first noticed that the Raft host suspects each node. */
+  readonly #lostSinceMs = new Map<NodeId, number>();
+  #termStartMs = 0;
+  #attempts = 0;
+  #lastModel: Model | undefined;
+
+  constructor(options: ObserverOptions) {
+    this.#options = options;
+    this.reports = new ReportStore(options.term);
+    this.#groups = new GroupModels(this.reports);
+  }
+
+  /** Call when the leader becomes active. Silences and ages count from then. */
+  start(): void {
+    this.#termStartMs = this.#options.clock.nowMs();
+    this.#ages.update(this.#options.state(), this.#termStartMs);
+  }
+
+  get lastModel(): Model | undefined {
+    return this.#lastModel;
+  }
+
+  /** Builds the current model, however many shards have changed. */
+  model(): Model {
+    const model = this.#build(Number.POSITIVE_INFINITY);
+    invariant(model !== undefined, "a build without a limit completes");
+    return model;
+  }
+
+  /** Like `model`, but does a limited part of the work, and returns undefined if some is left. */
+  tryModel(): Model | undefined {
+    this.#attempts += 1;
+    return this.#attempts > attemptsMax ? this.model() : this.#build(rebuildsMax);
+  }
+
+  /**
+   * Estimates the nodes of the next model, without visiting all shards. The witnesses are those of the last
+   * model, so the result may start a pass but must decide nothing (R32).
+   */
+  estimateNodes(): Model["nodes"] {
+    return nodesOf(this.#input(), this.#lastModel?.unsteady ?? []);
+  }
+
+  /** Whether the next model will be warm. */
+  get isWarm(): boolean {
+    return isWarm(this.#input(), nodesOf(this.#input(), []));
+  }
+
+  isClockBad(node: NodeId): boolean {
+    const { nodes, settings } = this.#options.state();
+    const live = this.reports.clockOffsets(
+      nodes.keys(),
+      this.#options.clock.nowMs() - settings.suspect_after_ms,
+    );
+    return isClockSkewed(node, live, settings.max_clock_skew_ms);
+  }
+
+  /** The nodes that have not reported for `suspect_after_ms`. */
+  silentNodes(): NodeId[] {
+    const { nodes, settings } = this.#options.state();
+    const sinceMs = this.#options.clock.nowMs() - settings.suspect_after_ms;
+    return [...nodes.keys()].filter(
+      (id) => (this.reports.get(id)?.lastSeenMs ?? this.#termStartMs) <= sinceMs,
+    );
+  }
+
+  #build(limit: number): Model | undefined {
+    const input = this.#input();
+    const { nowMs, self, state, ages } = input;
+    const up = [...nodesOf(input, []).values()].filter(({ liveness }) => liveness === "up");
+    const groups = this.#groups.update(state, new Set(up.map(({ row }) => row.id)), limit);
+    if (groups === undefined) return undefined;
+    this.#attempts = 0;
+    const nodes = nodesOf(input, groups.unsteady);
+    const model: Model = {
+      nowMs,
+      wallMicros: this.#options.clock.wallMicros(),
+      self,
+      settings: state.settings,
+      state,
+      ages,
+      warm: isWarm(input, nodes),
+      routersSupport: this.routers.supported(nowMs, this.#termStartMs),
+      nodes,
+      ...groups,
+      tierUnits: new Map(),
+      troubles: new Map(),
+      timings: noTimings,
+    };
+    this.#lastModel = {
+      ...model,
+      tierUnits: this.#temperatures.update(model),
+      troubles: troublesOf(model, this.#lastModel?.troubles),
+      timings: this.#timings.update(model),
+    };
+    return this.#lastModel;
+  }
+
+  #input(): NodesInput {
+    const nowMs = this.#options.clock.nowMs();
+    const state = this.#options.state();
+    return {
+      nowMs,
+      self: this.#options.self,
+      termStartMs: this.#termStartMs,
+      state,
+      reports: this.reports,
+      ages: this.#ages.update(state, nowMs),
+      linkLost: (node) => this.#isLinkLost(node),
+    };
+  }
+
+  /**
+   * Whether the Raft host misses a node's heartbeats (R21) and the node has not reported since. A report
+   * overrides the suspicion, because the node may have no reason to send heartbeats: a replaced local replica
+   * still counts it as a peer.
+   */
+  #isLinkLost(node: NodeId): boolean {
+    const { clock, isSuspected } = this.#options;
+    if (!isSuspected(node)) {
+      this.#lostSinceMs.delete(node);
+      return false;
+    }
+    const sinceMs = this.#lostSinceMs.get(node) ?? clock.nowMs();
+    this.#lostSinceMs.set(node, sinceMs);
+    return (this.reports.get(node)?.lastSeenMs ?? Number.NEGATIVE_INFINITY) <= sinceMs;
+  }
+}
+
+/** A shard with a replica on a node that is not up is unsteady, so the others provide no witnesses. */
+function nodesOf(input: NodesInput, unsteady: Groups["unsteady"]): Model["nodes"] {
+  return buildNodes(input, [input.state.own, ...unsteady.map(({ descriptor }) => descriptor)]);
+}
+
+function isWarm({ nowMs, termStartMs, state }: NodesInput, nodes: Model["nodes"]): boolean {
+  if (nowMs - termStartMs >= Math.min(state.settings.suspect_after_ms, graceMsMax)) return true;
+  // Only nodes that are up are worth waiting for. A node whose link is lost will not report.
+  return [...nodes.values()].every(({ reported, liveness }) => reported !== undefined || liveness !== "up");
+}
