@@ -64,7 +64,8 @@ export interface Admin {
     fields?: { readonly keyspace?: string; readonly after?: number },
     options?: Call,
   ): Returns<"LoadHistory">;
-  rebalance(fields?: PlanOptions, options?: Call): Returns<"Plan">;
+  /** With `split`, it first splits the shards that are too few or too unequal to balance the nodes. */
+  rebalance(fields?: PlanOptions & Fields<"Rebalance">, options?: Call): Returns<"Plan">;
   listOperations(fields?: { readonly state?: string }, options?: Call): List<"Operation">;
   getOperation(operation: string, fields?: None, options?: Call): Returns<"Operation">;
   cancelOperation(operation: string, fields?: None, options?: Call): Returns<"Operation">;

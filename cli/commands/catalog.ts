@@ -1,7 +1,7 @@
 import * as set from "../args/flags.ts";
 import type { Command } from "../command.ts";
 import * as audit from "./admin/audit-flags.ts";
-import { topRows, within } from "./admin/flags.ts";
+import { split, topRows, within } from "./admin/flags.ts";
 import { rebuildCommands } from "./backup/rebuild-catalog.ts";
 import { dataCommands } from "./data/catalog.ts";
 import { certsCommand, initCommand } from "./init/command.ts";
@@ -220,9 +220,9 @@ export const commands: readonly Command[] = [
     name: "rebalance",
     summary: "Balance replicas and leaders across the nodes",
     args: [],
-    examples: ["kvorum rebalance --dry-run", "kvorum rebalance"],
+    examples: ["kvorum rebalance --dry-run", "kvorum rebalance", "kvorum rebalance --split"],
     passes: false,
-    settings: [set.dryRun, set.plan, set.wait, ...set.clientSettings],
+    settings: [split, set.dryRun, set.plan, set.wait, ...set.clientSettings],
     load: async () => (await import("./admin/operations.ts")).rebalance,
   },
   {

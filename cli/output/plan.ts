@@ -17,22 +17,28 @@ const stepColumns: readonly Column<Received<"Step">>[] = [
  * @param isOffered - adds how to apply the plan
  */
 export function planText(plan: Received<"Plan">, isOffered: boolean): string {
-  const { steps = [], blockers = [], imbalance: { before, after } = {} } = plan;
-  const lines: string[] = [];
+  const { steps = [], splits = [], blockers = [], imbalance: { before, after } = {} } = plan;
+  const hasWork = steps.length + splits.length > 0;
+  const lines = splits.map(
+    ({ shard, bytes, ways }) => `split shard ${shard} (${bytesText(bytes)}) into ${ways}\n`,
+  );
   if (steps.length > 0) {
+    if (splits.length > 0) lines.push("then, as a forecast for equal parts: ");
     const bytes = steps.reduce((sum, step) => sum + Number(step.bytes ?? 0), 0);
     const eta = durationText(plan.eta_ms) + assumptionText(plan);
     lines.push(
       `${steps.length} ${steps.length === 1 ? "step" : "steps"}, ${bytesText(bytes)}, about ${eta}\n`,
     );
     lines.push(table(stepColumns, steps));
-  } else lines.push(`${emptyPlanText(show(plan.reason), blockers.length > 0)}\n`);
+  }
+  if (!hasWork) lines.push(`${emptyPlanText(show(plan.reason), blockers.length > 0)}\n`);
   if (blockers.length > 0) lines.push("blocked by:\n", ...blockers.map((each) => `  ${blockerText(each)}\n`));
+  for (const { node, reason } of plan.empty_nodes ?? []) lines.push(`${node} stays empty: ${show(reason)}\n`);
   if (before !== undefined) lines.push(`imbalance ${percent(before)} → ${percent(after)}\n`);
-  if (steps.length > 0 && typeof plan.reason === "string" && plan.reason !== "") {
+  if (hasWork && typeof plan.reason === "string" && plan.reason !== "") {
     lines.push(`${plan.reason}\n`);
   }
-  if (isOffered && steps.length > 0 && typeof plan.plan === "string") {
+  if (isOffered && hasWork && typeof plan.plan === "string") {
     lines.push(`nothing was changed; to apply this plan, repeat the command with --plan ${plan.plan}\n`);
   }
   return lines.join("");

@@ -1,11 +1,7 @@
-import { type ApiType, systemKeyspace } from "#proto";
-import { conditionOf } from "../model/conditions.ts";
-import type { GroupModel, Model } from "../model/model.ts";
+import type { ApiType } from "#proto";
+import { conditionOf, isInternal } from "../model/conditions.ts";
+import type { Model } from "../model/model.ts";
 import { isoOf } from "./iso.ts";
-
-export function isInternal({ keyspace }: GroupModel): boolean {
-  return keyspace?.name === systemKeyspace;
-}
 
 export function conditionsView(model: Model): ApiType<"ShardConditions"> {
   const none = { total: 0, healthy: 0, changing: 0, degraded: 0, unavailable: 0 };

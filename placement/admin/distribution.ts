@@ -1,7 +1,8 @@
 import type { ApiType, NodeId, Tier } from "#proto";
 import type { GroupModel, Model } from "../model/model.ts";
-import type { PlannedStep } from "../schedulers/plan-cache.ts";
+import type { Plan } from "../schedulers/plan-cache.ts";
 import { leadershipsAfter } from "../schedulers/plans.ts";
+import { modelAfterSplits } from "../schedulers/rebalance-splits.ts";
 import { tierOfNode } from "../state/tiers.ts";
 import { isListed } from "./system-keyspace.ts";
 
@@ -9,7 +10,8 @@ import { isListed } from "./system-keyspace.ts";
  * What each node holds now, and will hold after the steps. Raft chooses the successor of a leader whose
  * replica moves, so those leaders are a prediction.
  */
-export function distributionOf(model: Model, steps: readonly PlannedStep[]): ApiType<"NodeShare">[] {
+export function distributionOf(now: Model, { steps, splits = [] }: Plan): ApiType<"NodeShare">[] {
+  const model = modelAfterSplits(now, splits);
   const holdersNow = ({ descriptor }: GroupModel): NodeId[] => descriptor.replicas.map((r) => r.nodeId);
   const holders = new Map([...model.shards.values()].map((shard) => [shard.id, holdersNow(shard)]));
   for (const { action, shard, from, to } of steps) {
@@ -46,8 +48,10 @@ export function distributionOf(model: Model, steps: readonly PlannedStep[]): Api
       if (node === leader) share.leaders[when] += 1;
     }
   };
-  for (const shard of [...model.shards.values()].filter(isListed)) {
+  for (const shard of [...now.shards.values()].filter(isListed)) {
     count("before", shard, holdersNow(shard), shard.leader?.nodeId);
+  }
+  for (const shard of [...model.shards.values()].filter(isListed)) {
     count("after", shard, on(shard.id), leaders.get(shard.id));
   }
   return [...shares.values()];

@@ -2,19 +2,35 @@ import type { ApiType, NodeId } from "#proto";
 import { type Model, nameOf } from "../model/model.ts";
 import { isAutomatic } from "../model/priority.ts";
 import type { Blocker, Plan } from "../schedulers/plan-cache.ts";
-import { planRebalance, tasksOf } from "../schedulers/plans.ts";
+import { tasksOf } from "../schedulers/plans.ts";
+import { planRequestedRebalance } from "../schedulers/rebalance-plan.ts";
+import { splitTask } from "../schedulers/rebalance-splits.ts";
 import { type AdminContext, type Respond, submit } from "./context.ts";
 import { distributionOf } from "./distribution.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 import { etaView } from "./views.ts";
 
-/** `{dry_run?, plan?}` */
+/** The cluster version from which a job's task can be a split (R11). */
+const splitTasksSince = 8;
+
+/** `{dry_run?, plan?, split?}` */
 export function rebalance(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model, plans } = context;
   const dryRun = parameters.boolean("dry_run") ?? false;
   const requested = parameters.text("plan");
+  const maySplit = parameters.boolean("split");
   parameters.end();
-  const plan = requested === undefined ? planRebalance(model) : takePlan(context, requested, "rebalance");
+  const version = model.state.cluster?.version ?? 1;
+  if (maySplit === true && version < splitTasksSince) {
+    const detail = `split needs cluster version ${splitTasksSince}, but the cluster is at version ${version}: upgrade every node first`;
+    throw new AdminError("conflict", detail);
+  }
+  const plan =
+    requested === undefined
+      ? planRequestedRebalance(model, maySplit === true)
+      : takePlan(context, requested, "rebalance");
+  if (maySplit !== undefined && maySplit !== (plan.splits !== undefined))
+    throw new AdminError("conflict", `plan ${requested} was created ${maySplit ? "without" : "with"} split`);
   const planId = requested ?? plans.remember(plan, model);
   if (dryRun) return respondWithPlan(model, planId, plan, respond);
   const body = planView(model, planId, plan);
@@ -23,15 +39,16 @@ export function rebalance(context: AdminContext, parameters: Parameters, respond
   );
   if (running !== undefined)
     throw new AdminError("conflict", `a rebalance is already running (operation ${running.id})`);
-  const tasks = tasksOf(plan.steps);
-  const { reason } = plan;
-  const job = { kind: "rebalance", reason, shards: [], total: tasks.length, tasks, plan: planId } as const;
+  const { reason, steps, splits = [] } = plan;
+  const tasks = splits.length > 0 ? splits.map(splitTask) : tasksOf(steps);
+  const total = splits.length + steps.length;
+  const job = { kind: "rebalance", reason, shards: [], total, tasks, plan: planId } as const;
   submit(context, { command: { name: "job.begin", job }, status: 202, body, isOperation: true }, respond);
 }
 
 /** Responds to a dry run. Only this response has the distribution, because the log stores the others. */
 export function respondWithPlan(model: Model, id: string, plan: Plan, respond: Respond): void {
-  const body = { ...planView(model, id, plan), distribution: distributionOf(model, plan.steps) };
+  const body = { ...planView(model, id, plan), distribution: distributionOf(model, plan) };
   respond({ kind: "ok", status: 200, body });
 }
 
@@ -49,8 +66,10 @@ export function takePlan(context: AdminContext, id: string, kind: Plan["kind"], 
 }
 
 export function planView(model: Model, id: string, plan: Plan): ApiType<"Plan"> {
+  const splits = plan.splits?.map(({ shard, ways, bytes, reason }) => ({ shard, ways, bytes, reason }));
   return {
     plan: id,
+    ...(splits === undefined ? {} : { splits }),
     steps: plan.steps.map(({ shard, action, from, to, reason, bytes, etaMs }) => ({
       shard,
       action,
@@ -61,6 +80,8 @@ export function planView(model: Model, id: string, plan: Plan): ApiType<"Plan"> 
       eta_ms: etaMs,
     })),
     blockers: blockersView(model, plan.blockers),
+    ...(plan.emptyNodes === undefined ? {} : { empty_nodes: plan.emptyNodes }),
+    ...(plan.needsSplits === true ? { needs_splits: true } : {}),
     imbalance: plan.imbalance,
     ...etaView(plan),
     reason: plan.reason,

@@ -6,12 +6,10 @@ import { type GroupModel, isCaughtUp, isVoter, type Model, type NodeModel } from
 import { beginMerge, beginMove, beginSplit, beginTransfer, splitAt } from "../operators/create.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { planScatter, tasksOf } from "../schedulers/plans.ts";
+import { waysMax } from "../schedulers/rebalance-splits.ts";
 import type { Step } from "../state/records.ts";
 import { type AdminContext, type Respond, submit, takeNode, takeShard } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
-
-/** The maximum number of shards that one split produces. */
-const waysMax = 64;
 
 /** A shard runs one operation at a time. A background operation is no obstacle, because it is preempted. */
 function requireNoOperation({ id, operation, creation }: GroupModel): void {

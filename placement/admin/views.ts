@@ -7,15 +7,16 @@ import {
   systemKeyspace,
 } from "#proto";
 import { whyStoreIsNeeded } from "../checkers/damage.ts";
-import { remainingWork, taskBlocker } from "../checkers/jobs.ts";
+import { awaitsMoves, remainingWork, taskBlocker } from "../checkers/jobs.ts";
 import { keyspaceSize } from "../checkers/size-limits.ts";
-import { conditionOf, isJoining } from "../model/conditions.ts";
+import { conditionOf, isInternal, isJoining } from "../model/conditions.ts";
 import { loadOf } from "../model/load.ts";
 import { type GroupModel, type Model, type NodeModel, nameOf } from "../model/model.ts";
 import { snapshotObstacle } from "../operators/merge.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import { groupOf } from "../operators/progress.ts";
 import { buildLayout } from "../planner/build-layout.ts";
+import { emptyNodes } from "../schedulers/empty-nodes.ts";
 import { copiedShare, type Estimate, estimateJob, estimateOperation } from "../schedulers/estimates.ts";
 import { planDecommission } from "../schedulers/plans.ts";
 import { isRoutine, type PlacementEvent } from "../state/events.ts";
@@ -24,7 +25,7 @@ import { findKeyspace } from "../state/state.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
 import { archiveViews } from "./archive-views.ts";
 import { canLose } from "./can-lose.ts";
-import { conditionsView, isInternal } from "./condition-views.ts";
+import { conditionsView } from "./condition-views.ts";
 import { isoOf } from "./iso.ts";
 import { hasScrubs, scrubSummary, shardScrub } from "./scrub-views.ts";
 import { isListed } from "./system-keyspace.ts";
@@ -64,6 +65,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
     shard_conditions: conditionsView(model),
     keyspaces_created: serialOf(model, state.counters.keyspace) - 1,
     can_lose: canLose(model),
+    empty_nodes: emptyNodes(model),
     config: { ...state.settings },
     tiers: tiersView(model),
     ...((state.cluster?.version ?? 1) < archivesSince ? {} : { archives: archiveViews(model) }),
@@ -298,7 +300,7 @@ export function jobView(
 
 function jobProgress(model: Model, row: JobRow): { readonly done: number; readonly total: number } {
   const byTasks = row.kind === "rebalance" || row.kind === "scatter";
-  const total = byTasks ? row.tasks.length : row.total;
+  const total = byTasks && !awaitsMoves(row) ? row.tasks.length : row.total;
   if (byTasks) return { done: row.tasks.filter((task) => task.state === "done").length, total };
   if (row.state === "done") return { done: total, total };
   // The node may have gained leaders or replicas since the job started.

@@ -11,7 +11,14 @@ import {
   nameOf,
 } from "../model/model.ts";
 import { isAutomatic, isRepairRunning, priorities, priorityOf } from "../model/priority.ts";
-import { beginMove, beginTransfer, preempted, preemptMove, wasPreempted } from "../operators/create.ts";
+import {
+  beginMove,
+  beginSplit,
+  beginTransfer,
+  preempted,
+  preemptMove,
+  wasPreempted,
+} from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { needsDistinctHosts, sharesHost } from "../planner/failure-domains.ts";
@@ -22,7 +29,7 @@ import { isMismatched } from "../state/scrubs.ts";
 import { groupsOn } from "../state/state.ts";
 import { drawbackOf, replan, type StaleTask } from "./replan.ts";
 
-/** The maximum number of concurrent leader transfers of a job. */
+/** The maximum number of concurrent leader transfers or splits of a job. */
 export const transfersMax = 8;
 
 /** Advances every running job: starts the tasks that can start, and finishes the jobs that are complete. */
@@ -50,11 +57,16 @@ function progress(model: Model, job: JobRow, limiter: MoveLimiter): Command[] {
   const begun = beginTasks(model, job, limiter);
   if (begun.length > 0 || job.tasks.some((task) => !isFinished(task))) return begun;
   if (job.kind === "decommission") return planRemainingMoves(model, job);
-  return isFixed ? [endOfPlan(job)] : [];
+  return isFixed && !awaitsMoves(job) ? [endOfPlan(job)] : [];
+}
+
+/** Whether a rebalance has only its splits so far. `planMovesAfterSplits` continues or ends it. */
+export function awaitsMoves({ state, tasks }: JobRow): boolean {
+  return state === "running" && tasks.at(-1)?.action === "split";
 }
 
 /** A preempted move is no failure, and neither are the steps of its shard that relied on it (R107). */
-function endOfPlan({ id, tasks }: JobRow): Command {
+export function endOfPlan({ id, tasks }: JobRow): Command {
   const undone = tasks.filter((task) => task.state === "failed");
   const skipped = new Set(undone.filter(wasPreempted).map(({ shard }) => shard));
   const failures = undone.filter(({ shard }) => !skipped.has(shard));
@@ -93,7 +105,7 @@ function whyYield({ settings, state }: Model, { tasks }: JobRow): string | undef
   return requested === undefined ? undefined : `superseded by operation ${requested.id}`;
 }
 
-function isFinished({ state }: Task): boolean {
+export function isFinished({ state }: Task): boolean {
   return state === "done" || state === "failed";
 }
 
@@ -132,7 +144,7 @@ export function transferableLeaders(model: Model, node: NodeId): number {
 function beginTasks(model: Model, job: JobRow, limiter: MoveLimiter): Command[] {
   const commands: Command[] = [];
   const stale: StaleTask[] = [];
-  let transfers = job.tasks.filter((t) => t.state === "running" && t.action === "transfer_leader").length;
+  let transfers = job.tasks.filter((t) => t.state === "running" && t.action !== "move").length;
   for (const [at, task] of nextTasks(job)) {
     const settled = settle(model, task);
     if (settled !== undefined) commands.push({ name: "job.task", id: job.id, task: at, ...settled });
@@ -143,7 +155,7 @@ function beginTasks(model: Model, job: JobRow, limiter: MoveLimiter): Command[] 
     const why = whyStale(model, shard, task, isBlocked);
     if (why !== undefined) stale.push({ at, task, shard, why });
     if (why !== undefined || isBlocked) continue;
-    if (task.action === "transfer_leader" && transfers >= transfersMax) continue;
+    if (task.action !== "move" && transfers >= transfersMax) continue;
     const command = commandOf(shard, job, at, task);
     if (command === undefined) continue;
     commands.push(command);
@@ -166,7 +178,7 @@ function* nextTasks({ tasks }: JobRow): Generator<[number, Task]> {
 
 /** The plan may rely on a node that has become unusable, on a move that failed, or on changed labels. */
 function whyStale(model: Model, shard: GroupModel, task: Task, isBlocked: boolean): string | undefined {
-  if (!isIdle(shard)) return undefined;
+  if (!isIdle(shard) || task.action === "split") return undefined;
   const obstacle = whyNoTarget(model, task.to);
   if (obstacle !== undefined) return obstacle;
   if (task.action === "transfer_leader") return whyStalled(model, shard, task.to);
@@ -193,7 +205,9 @@ function preemptFor(model: Model, job: JobRow, at: number, task: Task, limiter: 
 
 function commandOf(shard: GroupModel, { id: job }: JobRow, at: number, task: Task): Command | undefined {
   const parts = { reason: task.reason, job, task: at };
-  const { from, to } = task;
+  const { from, to, ways } = task;
+  if (ways !== undefined)
+    return { ...beginSplit(shard, task.reason, { kind: "suggest", by: "size", ways }), ...parts };
   return task.action === "move"
     ? beginMove(shard, { from, to }, { kind: "move_replica", ...parts })
     : beginTransfer(shard, to, parts);
@@ -212,7 +226,7 @@ function settle(
   if (action === "transfer_leader") {
     if (shard.leader?.nodeId === to) return { state: "done", detail: "" };
     if (idle && !held.includes(to)) return failed(`${nameOf(model, to)} has no replica of the shard`);
-  } else if (idle && !held.includes(from)) {
+  } else if (action === "move" && idle && !held.includes(from)) {
     if (held.includes(to)) return { state: "done", detail: "" };
     const prefix = priorityOf(model, { from }) > priorities.other ? preempted : "";
     return failed(`${prefix}${nameOf(model, from)} no longer has a replica of the shard`);
@@ -247,6 +261,7 @@ export function taskBlocker(model: Model, task: Task, limiter: MoveLimiter): str
   if (shard.operation !== undefined)
     return `operation ${shard.operation.id} is running on shard ${task.shard}`;
   if (!isIdle(shard)) return `the membership of shard ${task.shard} is changing`;
+  if (task.action === "split") return undefined;
   const obstacle = whyNoTarget(model, task.to);
   if (obstacle !== undefined) return obstacle;
   if (model.nodes.get(task.to)?.usable !== true) return `${nameOf(model, task.to)} is suspect`;

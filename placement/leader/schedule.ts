@@ -16,6 +16,7 @@ import { checkOperations } from "../operators/progress.ts";
 import { balanceLeaders } from "../schedulers/balance-leaders.ts";
 import { balanceReplicas, evacuateFullDisks, separateReplicas } from "../schedulers/balance-replicas.ts";
 import { balanceHotShards } from "../schedulers/hot-shards.ts";
+import { planMovesAfterSplits } from "../schedulers/rebalance-splits.ts";
 import { moveToTiers } from "../schedulers/tiers.ts";
 import type { Command } from "../state/commands.ts";
 
@@ -40,6 +41,7 @@ const urgentCheckers: readonly Checker[] = [
   checkRepair,
   checkReplicaCount,
   checkJobs,
+  planMovesAfterSplits,
   checkSplits,
 ];
 

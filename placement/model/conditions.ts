@@ -4,7 +4,7 @@
  * this.
  * @module
  */
-import type { GroupId, ReplicaDescriptor } from "#proto";
+import { type GroupId, type ReplicaDescriptor, systemKeyspace } from "#proto";
 import { type GroupModel, type Model, type NodeModel, unsteadyShards } from "./model.ts";
 import type { Condition, Trouble, Troubles } from "./trouble.ts";
 
@@ -46,4 +46,8 @@ export function conditionOf({ troubles }: Model, { id }: GroupModel): Condition 
 export function isJoining({ wallMicros }: Model, { liveness, reported, row }: NodeModel): boolean {
   const ageMs = (wallMicros - row.joinedMicros) / 1_000;
   return liveness === "suspect" && reported === undefined && Math.abs(ageMs) < joinMsMax;
+}
+
+export function isInternal({ keyspace }: GroupModel): boolean {
+  return keyspace?.name === systemKeyspace;
 }

@@ -213,7 +213,11 @@ export function beginMerge(model: Model, source: GroupModel, target: GroupModel,
   };
 }
 
-export function beginSplit(shard: GroupModel, reason: string, step: Step): Command {
+export function beginSplit(
+  shard: GroupModel,
+  reason: string,
+  step: Step,
+): Extract<Command, { name: "operation.begin" }> {
   return { name: "operation.begin", kind: "split", group: shard.id, reason, steps: [step] };
 }
 

@@ -1,6 +1,6 @@
 /** The remaining time and the progress of operations, jobs and plans, from measured timings. @module */
 import type { NodeId } from "#proto";
-import { transfersMax } from "../checkers/jobs.ts";
+import { awaitsMoves, transfersMax } from "../checkers/jobs.ts";
 import type { Model } from "../model/model.ts";
 import { copyOf, timedBytesMin } from "../model/timings.ts";
 import { limitedNodes } from "../operators/move-limiter.ts";
@@ -32,6 +32,7 @@ const stepBytes = 16 * 1024;
 const stepsOf: Readonly<Record<Task["action"], readonly Step["kind"][]>> = {
   move: ["conf", "caughtUp", "handOver", "conf", "conf", "gone"],
   transfer_leader: ["transfer"],
+  split: ["suggest", "split"],
 };
 
 /** @param ownBytesPerMs - the rate of this copy, if it has been measured */
@@ -86,7 +87,9 @@ export function estimateJob(model: Model, { tasks }: JobRow): Estimate {
 }
 
 /** The copied share of a job's bytes. Undefined if it has no moves. */
-export function copiedShare(model: Model, { kind, tasks }: JobRow): number | undefined {
+export function copiedShare(model: Model, job: JobRow): number | undefined {
+  if (awaitsMoves(job)) return 0;
+  const { kind, tasks } = job;
   // A decommission replaces a failed task by another.
   const counted = tasks.filter(({ state }) => kind !== "decommission" || state !== "failed");
   if (!counted.some(({ action }) => action === "move")) return undefined;
@@ -113,7 +116,7 @@ function combine(model: Model, parts: readonly (readonly [Work, Remaining])[]): 
   let movesMs = 0;
   let transfers = 0;
   for (const [work, { etaMs, limitedMs }] of parts) {
-    if (work.action === "transfer_leader") {
+    if (work.action !== "move") {
       transfers += 1;
       continue;
     }

@@ -1,17 +1,26 @@
-import type { GroupId, NodeId } from "#proto";
+import type { ApiType, GroupId, NodeId } from "#proto";
 import type { Model } from "../model/model.ts";
 import type { Task } from "../state/records.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
 import type { Estimate } from "./estimates.ts";
 
 export interface PlannedStep {
-  readonly action: Task["action"];
+  readonly action: Exclude<Task["action"], "split">;
   readonly shard: GroupId;
   readonly from: NodeId;
   readonly to: NodeId;
   readonly reason: string;
   readonly bytes: number;
   readonly etaMs: number;
+}
+
+export interface PlannedSplit {
+  readonly shard: GroupId;
+  /** The number of parts. */
+  readonly ways: number;
+  readonly leader: NodeId;
+  readonly bytes: number;
+  readonly reason: string;
 }
 
 export interface Blocker {
@@ -25,6 +34,12 @@ export interface Blocker {
 export interface Plan extends Estimate {
   readonly kind: "rebalance" | "drain" | "decommission";
   readonly node?: NodeId;
+  /** Present if splits were requested. If there are any, `steps` is a forecast of what follows them. */
+  readonly splits?: readonly PlannedSplit[];
+  /** Splits, or further ones, would improve the result. */
+  readonly needsSplits?: boolean;
+  /** The nodes that a rebalance leaves empty. */
+  readonly emptyNodes?: readonly ApiType<"EmptyNode">[];
   readonly steps: readonly PlannedStep[];
   readonly blockers: readonly Blocker[];
   readonly imbalance: { readonly before: number; readonly after: number };

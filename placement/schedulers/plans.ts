@@ -32,9 +32,12 @@ import { tierMoveReason, tierObstacle } from "./tiers.ts";
 /**
  * Plans all the work of the background schedulers at once: separate replicas, move them to their tiers,
  * regroup and balance them, and balance leaders.
+ * @param layout - receives the moves
  */
-export function planRebalance(model: Model): Plan {
-  const layout = buildLayout(model, { background: false });
+export function planRebalance(
+  model: Model,
+  layout: Layout = buildLayout(model, { background: false }),
+): Plan {
   const before = Math.max(layout.imbalance(), leaderSpread(model, leadersNow(model)));
   const loads = loadsOf(layout);
   const unlimited = Number.POSITIVE_INFINITY;
@@ -62,7 +65,7 @@ export function planRebalance(model: Model): Plan {
     ...estimatePlan(model, steps),
     reason:
       steps.length === 0
-        ? `nothing to do: replicas and leaders are balanced across ${plural(layout.nodes.size, "node")}`
+        ? "nothing to do"
         : `move ${plural(steps.length - transfers.length, "replica")} and transfer ${plural(transfers.length, "leader")} to balance the nodes${tiering.length === 0 ? "" : `; ${plural(tiering.length, "of the moves changes", "of the moves change")} tier`}`,
   };
 }

@@ -247,7 +247,7 @@ const records = {
 
   /** One planned step of a job. It becomes an operation when it can start. */
   Task: {
-    action: ["move", "transfer_leader"],
+    action: ["move", "transfer_leader", "split"],
     shard: "positive",
     from: "positive",
     to: "positive",
@@ -259,6 +259,8 @@ const records = {
     operation: "positive?",
     /** Why the latest failed attempt failed. */
     detail: "string?",
+    /** The number of parts of a split. Its `from` and `to` are both the leader's node at planning time. */
+    ways: "SplitWays?",
   },
   JobKind: [
     "update_node",

@@ -312,6 +312,7 @@ export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
   "operation, finished": (t) =>
     t.putOperation({ ...operation, ...details, ...progress, ...finished, rollback }),
   job: (t) => t.putJob({ ...job, ...running }),
+  "job, split": (t) => t.putJob({ ...job, ...running, tasks: [{ ...task, action: "split", ways: 9 }] }),
   "job, finished": (t) => t.putJob({ ...fullJob, ...finished }),
   decisions: (t) => {
     t.putShard({ descriptor: shard });

@@ -67,6 +67,11 @@ export const adminSchemas = {
           },
         },
       },
+      empty_nodes: {
+        description: "The nodes without data, except those that are leaving the cluster",
+        type: "array",
+        items: { $ref: "#/components/schemas/EmptyNode" },
+      },
       config: { $ref: "#/components/schemas/Settings" },
       tiers: { $ref: "#/components/schemas/Tiers" },
       closed: { description: "True while the cluster is closed to clients", type: "boolean" },
@@ -85,6 +90,31 @@ export const adminSchemas = {
         description: "True while the cluster is a standby; see `/v1/admin/standby`",
         type: "boolean",
       },
+    },
+  },
+  EmptyNode: {
+    description: "A node without a voting replica of any user shard",
+    type: "object",
+    required: ["node", "cause", "reason"],
+    properties: {
+      node: { type: "string" },
+      cause: {
+        description: "`pending` ends by itself. Later releases may add causes",
+        type: "string",
+        enum: [
+          "pending",
+          "too_few_shards",
+          "no_shards",
+          "weight",
+          "balancing_off",
+          "unusable",
+          "disk",
+          "failure_domains",
+          "unhealthy_shards",
+          "move_failed",
+        ],
+      },
+      reason: { description: "Why it is empty, and when that changes", type: "string" },
     },
   },
   Tiers: {
@@ -447,6 +477,16 @@ export const adminSchemas = {
       eta_ms: { type: "integer" },
     },
   },
+  PlannedSplit: {
+    type: "object",
+    required: ["shard", "ways", "bytes", "reason"],
+    properties: {
+      shard: { type: "integer" },
+      ways: { description: "The number of parts, which have about equal sizes", type: "integer" },
+      bytes: { description: "The shard's size. A split copies no data", type: "integer" },
+      reason: { type: "string" },
+    },
+  },
   Plan: {
     description: "The planned steps. They have been started unless this is a dry run",
     type: "object",
@@ -457,7 +497,22 @@ export const adminSchemas = {
         description: "The id of the plan. Send it in a later request to run exactly these steps",
         type: "string",
       },
+      splits: {
+        description:
+          "Present if `split` was requested. They run first. If there are any, `steps` is a forecast, and is planned again from the actual parts",
+        type: "array",
+        items: { $ref: "#/components/schemas/PlannedSplit" },
+      },
       steps: { type: "array", items: { $ref: "#/components/schemas/Step" } },
+      needs_splits: {
+        description: "Present if a rebalance with `split` would improve the result",
+        type: "boolean",
+      },
+      empty_nodes: {
+        description: "The nodes that a rebalance leaves without data",
+        type: "array",
+        items: { $ref: "#/components/schemas/EmptyNode" },
+      },
       blockers: { type: "array", items: { $ref: "#/components/schemas/Blocker" } },
       distribution: {
         description: "The expected result for each node. Only in a dry run",
@@ -534,8 +589,8 @@ export const adminSchemas = {
     required: ["shard", "action", "from", "to", "state", "reason", "bytes"],
     properties: {
       shard: { type: "integer" },
-      action: { type: "string", enum: ["move", "transfer_leader"] },
-      from: { type: "string" },
+      action: { type: "string", enum: ["move", "transfer_leader", "split"] },
+      from: { description: "In a split, the leader's node at planning time, like `to`", type: "string" },
       to: { type: "string" },
       state: { type: "string", enum: ["waiting", "running", "done", "failed"] },
       reason: { type: "string" },

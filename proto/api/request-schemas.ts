@@ -35,6 +35,19 @@ export const requestSchemas = {
     properties: { plan: { $ref: "#/components/schemas/Id" } },
     examples: [{}],
   },
+  Rebalance: {
+    type: "object",
+    additionalProperties: false,
+    properties: {
+      plan: { $ref: "#/components/schemas/Id" },
+      split: {
+        description:
+          "true or false: whether to split shards that are too few or too unequal to balance the nodes",
+        type: "boolean",
+      },
+    },
+    examples: [{}],
+  },
   Split: {
     description: 'an object with "at" or with "ways", not both',
     type: "object",

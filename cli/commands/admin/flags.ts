@@ -1,4 +1,4 @@
-import { durationSetting, integerSetting, type Setting } from "../../args/setting.ts";
+import { durationSetting, integerSetting, type Setting, switchSetting } from "../../args/setting.ts";
 
 export const within: Setting<number> = durationSetting({
   flag: "within",
@@ -11,3 +11,8 @@ export const topRows: Setting<number> = integerSetting(
   1,
   100,
 );
+
+export const split: Setting<boolean> = switchSetting({
+  flag: "split",
+  help: "first split the shards that are too few or too unequal to balance the nodes",
+});

@@ -8,6 +8,7 @@ import { assumptionText, durationText } from "../../output/plan.ts";
 import { follow, waitingText } from "../../output/progress.ts";
 import { type Column, show as shown } from "../../output/table.ts";
 import { followPlan, planFields } from "./change.ts";
+import { split } from "./flags.ts";
 
 const columns: readonly Column<Received<"Operation">>[] = [
   { title: "ID", cell: (operation) => operation.id, right: true },
@@ -67,8 +68,13 @@ const cancel: Action = {
 /** `kvorum operations [show|wait|cancel ID]` */
 export const operations: Run = withActions("operations", [set.operationState], list, { show, wait, cancel });
 
-/** `kvorum rebalance [--dry-run] [--plan ID]` */
+/** `kvorum rebalance [--split] [--dry-run] [--plan ID]` */
 export const rebalance: Run = async (context) => {
-  const plan = await openAdmin(context).rebalance(planFields(context));
-  return followPlan(context, plan, "rebalanced the cluster", { runsIfBlocked: true });
+  // An earlier release rejects the field, so it is sent only on request.
+  const fields = { ...planFields(context), split: context.values.get(split, false) || undefined };
+  const plan = await openAdmin(context).rebalance(fields);
+  const { steps = [], splits = [] } = plan;
+  const isStuck = steps.length + splits.length === 0 && (plan.empty_nodes ?? []).length > 0;
+  const done = isStuck ? "nothing was moved" : "rebalanced the cluster";
+  return followPlan(context, plan, done, { runsIfBlocked: true });
 };

@@ -252,7 +252,7 @@ export const adminResources = {
       summary: "Rebalance the cluster or, with `dry_run`, only plan it",
       placementOperation: "rebalance",
       query: ["dry_run", "wait"],
-      body: "PlanChoice",
+      body: "Rebalance",
       responses: { 200: ["Plan", "Operation"], 202: "Plan" },
       codes: ["not_found"],
     },

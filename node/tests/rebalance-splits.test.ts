@@ -1,0 +1,68 @@
+// @module-tag slow
+import { describe, expect, it } from "vitest";
+import type { ApiType, Partition } from "#proto";
+import { TestCluster } from "../testing/cluster.ts";
+
+const keys = Array.from({ length: 200 }, (_, i) => `key${i}`);
+
+/** One shard on three nodes, and further nodes that have joined since. */
+function grown(partition: Partition, nodes: number): TestCluster {
+  const cluster = new TestCluster(["n1", "n2", "n3"], { shards: 1, replicas: 3, partition });
+  cluster.admin("config.set", { changes: { rebalance_enabled: false } });
+  for (const key of keys) cluster.write(key, Buffer.alloc(1024), () => {});
+  cluster.until("the keys are reported", () => (cluster.model?.shards.get(1)?.lead?.keys ?? 0) > 100);
+  for (let id = 4; id <= nodes; id++) cluster.start(`n${id}`);
+  const settled = () => [...(cluster.model?.nodes.values() ?? [])].filter((node) => node.settled);
+  cluster.until("the nodes are settled", () => settled().length === nodes);
+  return cluster;
+}
+
+function rebalance(cluster: TestCluster, parameters: Record<string, unknown>): ApiType<"Plan"> {
+  const result = cluster.admin("rebalance", parameters);
+  expect(result).toMatchObject({ kind: "ok" });
+  return result.body as ApiType<"Plan">;
+}
+
+const jobOf = (cluster: TestCluster, { operation }: ApiType<"Plan">) =>
+  cluster.model?.state.jobs.get(Number(operation));
+
+function expectSpread(cluster: TestCluster, plan: ApiType<"Plan">, nodes: number): void {
+  cluster.until("the job has ended", () => (jobOf(cluster, plan)?.state ?? "running") !== "running");
+  expect(jobOf(cluster, plan)).toMatchObject({ state: "done" });
+  expect(cluster.shards()).toHaveLength(nodes);
+  expect(cluster.admin("cluster.get", {}).body).toMatchObject({ empty_nodes: [] });
+  for (const key of keys) expect(cluster.get(key)).toMatchObject({ kind: "found" });
+}
+
+describe("a rebalance with splits", () => {
+  it.each([
+    ["range", 5],
+    ["hash", 9],
+  ] as const)("spreads one %s shard over %i nodes, as its preview says", (partition, nodes) => {
+    const cluster = grown(partition, nodes);
+    const plain = rebalance(cluster, { dry_run: true });
+    expect(plain).toMatchObject({ steps: [], needs_splits: true });
+    expect(cluster.admin("rebalance", { plan: plain.plan, split: true })).toMatchObject({ code: "conflict" });
+    const preview = rebalance(cluster, { dry_run: true, split: true });
+    expect(preview).toMatchObject({ splits: [{ shard: 1, ways: nodes }], empty_nodes: [] });
+    expect(preview.distribution?.at(-1)).toMatchObject({ replicas: { before: 0, after: 3 } });
+    expect(cluster.shards()).toHaveLength(1);
+    expectSpread(cluster, rebalance(cluster, { plan: preview.plan }), nodes);
+    expect(rebalance(cluster, { dry_run: true, split: true })).toMatchObject({ splits: [] });
+  });
+
+  it.each(["running", "done"])(
+    "survives a restart of placement's leader while its split is %s (R32)",
+    (state) => {
+      const cluster = grown("range", 5);
+      const plan = rebalance(cluster, { split: true });
+      // The moves are planned within one step of `until`.
+      for (let ms = 0; ms < 5_000 && jobOf(cluster, plan)?.tasks[0]?.state !== state; ms++) cluster.run(1);
+      expect(jobOf(cluster, plan)?.tasks).toMatchObject([{ state }]);
+      const { name } = cluster.model!.nodes.get(cluster.model!.self)!.row;
+      cluster.crash(name);
+      cluster.start(name);
+      expectSpread(cluster, plan, 5);
+    },
+  );
+});

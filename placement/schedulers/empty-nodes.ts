@@ -1,0 +1,204 @@
+/** Why a node holds no data, and when that changes. Plans and the cluster's status show it. @module */
+import type { ApiType, GroupId, NodeId } from "#proto";
+import { plural } from "#runtime";
+import { isBalancingPaused, isFinished } from "../checkers/jobs.ts";
+import { isInternal, isJoining } from "../model/conditions.ts";
+import { type GroupModel, isStaying, isVoter, type Model, type NodeModel } from "../model/model.ts";
+import { obstacleText } from "../model/obstacles.ts";
+import { isRepairRunning } from "../model/priority.ts";
+import { buildLayout } from "../planner/build-layout.ts";
+import type { Layout } from "../planner/layout.ts";
+import { isUseful } from "../planner/replica-moves.ts";
+import { tierOfNode, tierOfShard } from "../state/tiers.ts";
+import { waysMaxOf } from "./rebalance-splits.ts";
+
+type Explanation = Omit<ApiType<"EmptyNode">, "node">;
+
+/** Moves are tried for an even sample of this many shards, because dashboards poll the status. */
+const sampleShardsMax = 2_000;
+
+/**
+ * Explains each node that is a voter of no user shard, unless it is leaving the cluster.
+ * @param planned - the layout after a plan; by default the present one is explained
+ */
+export function emptyNodes(model: Model, planned?: Layout): ApiType<"EmptyNode">[] {
+  const shards = [...model.shards.values()].filter((shard) => !isInternal(shard));
+  const empty = new Map([...model.nodes].filter(([, { row }]) => isStaying(row.membership)));
+  for (const { id, descriptor } of shards) {
+    const voters = planned?.on(id) ?? descriptor.replicas.filter(isVoter).map((r) => r.nodeId);
+    for (const node of voters) empty.delete(node);
+    if (empty.size === 0) return [];
+  }
+  const stride = Math.ceil(shards.length / sampleShardsMax);
+  const byTier = { warm: [] as GroupModel[], cold: [] as GroupModel[] };
+  for (const shard of shards) byTier[tierOfShard(model.state, shard.id)].push(shard);
+  const sampleOf = (all: readonly GroupModel[]): GroupModel[] => all.filter((_, at) => at % stride === 0);
+  const sample = { warm: sampleOf(byTier.warm), cold: sampleOf(byTier.cold) };
+  const layout = planned ?? layoutOf(model, [...sample.warm, ...sample.cold]);
+  const arrivals = planned === undefined ? arrivalsOf(model) : undefined;
+  return [...empty].map(([id, node]) => {
+    const candidates = sample[tierOfNode(model.state, id)];
+    const explanation =
+      byCondition(model, node) ??
+      byArrival(node, arrivals?.get(id)) ??
+      byLayout(model, layout, node, candidates) ??
+      byScheduling(model, node);
+    return { node: node.row.name, ...explanation };
+  });
+}
+
+function layoutOf(model: Model, sample: readonly GroupModel[]): Layout {
+  const kept = [...sample, ...[...model.shards.values()].filter(isInternal)];
+  const shards = new Map(kept.map((shard) => [shard.id, shard]));
+  return buildLayout({ ...model, shards }, { background: false, pinMismatched: true });
+}
+
+function byCondition(model: Model, node: NodeModel): Explanation | undefined {
+  const { name } = node.row;
+  if (isJoining(model, node))
+    return { cause: "pending", reason: `${name} has just joined, and is considered after its first report` };
+  if (node.damage !== undefined)
+    return { cause: "unusable", reason: `${name} receives replicas after its damaged store is replaced` };
+  if (!node.usable)
+    return { cause: "unusable", reason: `${name} receives no replicas while ${obstacleText([node])}` };
+  const ailment = node.reported?.ailment;
+  if (ailment === undefined) return undefined;
+  return { cause: "disk", reason: `${name} receives replicas after its disk has recovered from ${ailment}` };
+}
+
+/** Maps each node to an operation or job that moves a user shard to it. */
+function arrivalsOf({ state, shards }: Model): Map<NodeId, number> {
+  const arrivals = new Map<NodeId, number>();
+  const add = (group: GroupId, to: NodeId | undefined, operation: number): void => {
+    const shard = shards.get(group);
+    if (to !== undefined && shard !== undefined && !isInternal(shard)) arrivals.set(to, operation);
+  };
+  for (const row of state.operations.values()) {
+    if (row.state === "running") add(row.group, row.move?.to, row.id);
+  }
+  for (const job of state.jobs.values()) {
+    if (job.state !== "running") continue;
+    for (const task of job.tasks) if (!isFinished(task)) add(task.shard, task.to, job.id);
+  }
+  return arrivals;
+}
+
+function byArrival({ row }: NodeModel, operation: number | undefined): Explanation | undefined {
+  if (operation === undefined) return undefined;
+  return { cause: "pending", reason: `${row.name} is receiving replicas from operation ${operation}` };
+}
+
+/** Whether a move keeps the shard's replicas in as many zones and hosts. */
+export function keepsApart(layout: Layout, shard: GroupId, from: NodeId, to: NodeId): boolean {
+  const on = layout.on(shard);
+  const others = on.filter((node) => node !== from);
+  return layout.allowsHost(to, others) && layout.conflictsAfter(shard, from, to) <= layout.conflicts(on);
+}
+
+/** The conditions of a balancing move, in the order in which they are tested. */
+const stages = ["source", "domains", "space", "gain", "movable"] as const;
+
+/** Returns the condition on which the most promising move to the node fails, or undefined if none does. */
+function failingStage(
+  layout: Layout,
+  to: NodeId,
+  candidates: readonly GroupModel[],
+): (typeof stages)[number] | undefined {
+  let furthest = 0;
+  for (const { id } of candidates) {
+    const shard = layout.shards.get(id);
+    if (shard === undefined) continue;
+    for (const from of layout.on(id)) {
+      const isNeeded = (): boolean => !layout.isInTier(shard, from) || layout.separates(shard, from, to);
+      const holds = {
+        source: () => layout.nodes.get(from)?.acceptsReplicas === true,
+        domains: () => keepsApart(layout, id, from, to),
+        space: () => layout.allowsMove(shard, from, to),
+        gain: () => isUseful(layout, shard, from, to) || isNeeded(),
+        movable: () => shard.movable,
+      };
+      const failed = stages.findIndex((stage) => !holds[stage]());
+      if (failed === -1) return undefined;
+      furthest = Math.max(furthest, failed);
+    }
+  }
+  return stages[furthest];
+}
+
+function byLayout(
+  model: Model,
+  layout: Layout,
+  node: NodeModel,
+  candidates: readonly GroupModel[],
+): Explanation | undefined {
+  const { id, name } = node.row;
+  if (candidates.length === 0) {
+    const tier = tierOfNode(model.state, id);
+    const reason = `${name} is a ${tier} node, and receives replicas once a keyspace has ${tier} shards`;
+    return { cause: "no_shards", reason };
+  }
+  switch (failingStage(layout, id, candidates)) {
+    case "source":
+    case "movable": {
+      const reason = `${name} receives replicas once the shards are on healthy nodes, with a quorum and without a scrub mismatch`;
+      return { cause: "unhealthy_shards", reason };
+    }
+    case "domains": {
+      const reason = `a replica on ${name} would share its zone or host with another: correct the labels, or restore the other nodes there`;
+      return { cause: "failure_domains", reason };
+    }
+    case "space":
+      return {
+        cause: "disk",
+        reason: `a replica would leave the disk of ${name} nearly full: free some space`,
+      };
+    case "gain":
+      return byGain(model, node, candidates);
+    case undefined:
+      return undefined;
+  }
+}
+
+/** One replica would load the node more than it relieves any other. */
+function byGain(model: Model, { row }: NodeModel, candidates: readonly GroupModel[]): Explanation {
+  const { name, weight } = row;
+  const tier = tierOfNode(model.state, row.id);
+  const peers = [...model.nodes.values()].filter(
+    (n) => n.usable && tierOfNode(model.state, n.row.id) === tier,
+  );
+  if (candidates.length >= peers.length && peers.some((peer) => peer.row.weight > weight)) {
+    const reason = `the weight ${weight} gives ${name} a share of less than one replica: raise it with kvorum nodes set`;
+    return { cause: "weight", reason };
+  }
+  const { split_bytes: bytes, split_qps: rate } = model.settings;
+  const cause = `${plural(candidates.length, "shard is", "shards are")} too few for ${plural(peers.length, "node")}`;
+  const when = `${name} receives replicas after a shard splits at split_bytes (${bytes}) or split_qps (${rate})`;
+  const sooner = candidates.some((shard) => waysMaxOf(shard) > 1)
+    ? ", or now with kvorum rebalance --split"
+    : "; no shard has enough keys or slots to be split now";
+  return { cause: "too_few_shards", reason: `${cause}: ${when}${sooner}` };
+}
+
+/** A move to the node would be useful, but has not begun. */
+function byScheduling(model: Model, { row: { id, name } }: NodeModel): Explanation {
+  const after = (event: string): Explanation => ({
+    cause: "pending",
+    reason: `${name} receives replicas after ${event}`,
+  });
+  if (!model.settings.rebalance_enabled) {
+    const reason = `rebalance_enabled is off: ${name} receives replicas after it is turned on, or with kvorum rebalance`;
+    return { cause: "balancing_off", reason };
+  }
+  if (isRepairRunning(model)) return after("the running repairs");
+  if (isBalancingPaused(model)) return after("the running rebalance, scatter or decommission");
+  const suspect = [...model.nodes.values()].find(
+    ({ liveness, row }) => liveness === "suspect" && isStaying(row.membership),
+  );
+  if (suspect !== undefined) return after(`${suspect.row.name}, which is suspect, is up or counts as down`);
+  const latest = [...model.state.operations.values()].findLast(({ move }) => move?.to === id);
+  if (latest?.state === "failed") {
+    const reason = `the latest move to ${name} failed, and is retried after a pause: ${latest.detail}`;
+    return { cause: "move_failed", reason };
+  }
+  return after("any more urgent moves, or now with kvorum rebalance");
+}

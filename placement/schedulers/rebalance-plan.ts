@@ -1,0 +1,73 @@
+/** The plan of a requested rebalance, with an account of what it leaves unbalanced. @module */
+import { plural } from "#runtime";
+import type { Model } from "../model/model.ts";
+import { buildLayout } from "../planner/build-layout.ts";
+import type { Layout } from "../planner/layout.ts";
+import { imbalanceMax } from "../planner/splits.ts";
+import { emptyNodes, keepsApart } from "./empty-nodes.ts";
+import type { Plan } from "./plan-cache.ts";
+import { planRebalance } from "./plans.ts";
+import { modelAfterSplits, neededSplits } from "./rebalance-splits.ts";
+
+export function planRequestedRebalance(model: Model, maySplit: boolean): Plan {
+  const { plan, splits } = explainedPlan(model);
+  if (!maySplit) return plan;
+  if (splits.length === 0) return { ...plan, splits };
+  const { plan: forecast } = explainedPlan(modelAfterSplits(model, splits));
+  const parts = splits.reduce((sum, { ways }) => sum + ways, 0);
+  const first = `split ${plural(splits.length, "shard")} into ${parts}`;
+  return {
+    ...forecast,
+    splits,
+    imbalance: { before: plan.imbalance.before, after: forecast.imbalance.after },
+    reason: forecast.steps.length === 0 ? first : `${first}, then ${forecast.reason}`,
+  };
+}
+
+/** Returns the plan without splits, and the splits that would improve it. */
+function explainedPlan(model: Model): { plan: Plan; splits: NonNullable<Plan["splits"]> } {
+  const layout = buildLayout(model, { background: false });
+  const plan = { ...planRebalance(model, layout), emptyNodes: emptyNodes(model, layout) };
+  const splits = neededSplits(model, layout);
+  const rest = remainderText(plan, layout, splits.length > 0);
+  const nodes = [...layout.nodes.values()].filter((node) => node.acceptsReplicas).length;
+  const balanced = `replicas and leaders are balanced across ${plural(nodes, "node")}`;
+  let { reason } = plan;
+  if (plan.steps.length === 0) reason += `: ${rest ?? balanced}`;
+  else if (rest !== undefined) reason += `; ${rest}`;
+  return { plan: { ...plan, reason, needsSplits: splits.length > 0 }, splits };
+}
+
+/** What stays unbalanced after the plan, and why. Undefined if nothing does. */
+function remainderText(plan: Plan, layout: Layout, needsSplits: boolean): string | undefined {
+  const empty = plan.emptyNodes?.length ?? 0;
+  const emptyText = empty === 0 ? undefined : `${plural(empty, "node stays", "nodes stay")} empty`;
+  if (needsSplits) {
+    const cause = "the shards are too few or too unequal to spread further";
+    return `${cause}${emptyText === undefined ? "" : `, and ${emptyText}`}; kvorum rebalance --split divides them`;
+  }
+  if (plan.imbalance.after <= imbalanceMax) return emptyText;
+  const uneven = `the nodes stay uneven, because ${obstacleOf(plan, layout)}`;
+  return emptyText === undefined ? uneven : `${uneven}; ${emptyText}`;
+}
+
+/** Why neither moves nor splits lower a large imbalance. */
+function obstacleOf({ blockers }: Plan, layout: Layout): string {
+  const tier = layout.eachTier().find((each) => each.imbalance() > imbalanceMax);
+  const nodes = [...(tier?.nodes.values() ?? [])].filter((node) => node.acceptsReplicas).map(({ id }) => id);
+  const byLoad = nodes.sort((a, b) => (tier?.load(b) ?? 0) - (tier?.load(a) ?? 0));
+  const [from] = byLoad;
+  const to = byLoad.at(-1);
+  if (tier !== undefined && from !== undefined && to !== undefined) {
+    const shards = [...tier.held(from)].flatMap((id) => tier.shards.get(id) ?? []);
+    const absent = shards.filter(({ id }) => !tier.on(id).includes(to));
+    if (absent.length === 0) return "a node holds at most one replica of a shard, whatever its weight";
+    const apart = absent.filter(({ id }) => keepsApart(tier, id, from, to));
+    if (apart.length === 0) return "the replicas of a shard are kept in different zones and hosts";
+    if (!apart.some((shard) => tier.allowsMove(shard, from, to)))
+      return "the least loaded node has too little disk space";
+  }
+  return blockers.length > 0
+    ? "some nodes or shards are blocked"
+    : "the shards are few or unequal, and no possible split would help";
+}

@@ -1,0 +1,94 @@
+/**
+ * The splits of a requested rebalance. Its job begins with the splits alone, and gets its moves after them,
+ * because only then are the ids and sizes of the parts known. The tasks show which phase the job is in, so a
+ * new placement leader continues it.
+ * @module
+ */
+import { consulKeyspace, type GroupId, slotsOf } from "#proto";
+import { awaitsMoves, endOfPlan, isFinished, newTask } from "../checkers/jobs.ts";
+import { isInternal } from "../model/conditions.ts";
+import { ageOf, bytesOf, type Checker, type GroupModel, type Model } from "../model/model.ts";
+import type { Layout } from "../planner/layout.ts";
+import { planSplits } from "../planner/splits.ts";
+import type { Command } from "../state/commands.ts";
+import type { Task } from "../state/records.ts";
+import type { PlannedSplit } from "./plan-cache.ts";
+import { planRebalance, tasksOf } from "./plans.ts";
+
+/** The maximum number of shards that one split produces. */
+export const waysMax = 64;
+/** The longest wait for the reports of a split's parts. The moves leave out a part without a quorum. */
+const partsWaitMs = 15_000;
+
+/** The most parts into which a rebalance can split the shard now. */
+export function waysMaxOf(shard: GroupModel | undefined): number {
+  if (shard?.lead === undefined || shard.keyspace === undefined || shard.creation !== undefined) return 1;
+  const { keyspace, descriptor, lead } = shard;
+  if (isInternal(shard) || keyspace.name === consulKeyspace) return 1;
+  if (keyspace.partition === "hash") {
+    const { first, end } = slotsOf(descriptor, keyspace.slots);
+    return Math.min(waysMax, end - first);
+  }
+  return lead.isOneKey === true ? 1 : Math.min(waysMax, Math.max(1, Math.floor(lead.keys)));
+}
+
+/** @param layout - the layout after the moves that are possible without a split */
+export function neededSplits({ shards }: Model, layout: Layout): PlannedSplit[] {
+  const internal = new Set([...shards.values()].filter(isInternal).map(({ id }) => id));
+  const divisibility = {
+    waysMax: (id: GroupId) => waysMaxOf(shards.get(id)),
+    isInternal: (id: GroupId) => internal.has(id),
+  };
+  // A shard with replicas in both tiers is split once.
+  const splits = new Map(layout.eachTier().flatMap((tier) => [...planSplits(tier, divisibility)]));
+  return [...splits].flatMap(([id, ways]) => {
+    const shard = shards.get(id);
+    if (shard?.leader === undefined) return [];
+    const reason = `the shards are too few or too unequal to balance the nodes: split shard ${id} into ${ways}`;
+    return { shard: id, ways, leader: shard.leader.nodeId, bytes: bytesOf(shard), reason };
+  });
+}
+
+/** Predicts the model after the splits: equal parts with the next ids, on the nodes of their parent. */
+export function modelAfterSplits(model: Model, splits: readonly PlannedSplit[]): Model {
+  const shards = new Map(model.shards);
+  const rows = new Map(model.state.shards);
+  let nextId = model.state.counters.shard;
+  for (const { shard, ways } of splits) {
+    const parent = shards.get(shard);
+    if (parent?.lead === undefined) continue;
+    const row = rows.get(shard);
+    const lead = {
+      ...parent.lead,
+      bytes: Math.round(parent.lead.bytes / ways),
+      keys: parent.lead.keys / ways,
+    };
+    const children = Array.from({ length: ways - 1 }, () => nextId++);
+    for (const id of [shard, ...children]) {
+      shards.set(id, { ...parent, id, lead });
+      if (row !== undefined) rows.set(id, row);
+    }
+  }
+  return { ...model, shards, state: { ...model.state, shards: rows } };
+}
+
+export function splitTask({ shard, ways, leader, reason }: PlannedSplit): Task {
+  return { ...newTask, action: "split", shard, from: leader, to: leader, reason, bytes: 0, ways };
+}
+
+/** Plans the moves of a rebalance whose splits have ended. */
+export const planMovesAfterSplits: Checker = (model) =>
+  [...model.state.jobs.values()]
+    .filter((job) => awaitsMoves(job) && job.tasks.every((task) => areResultsKnown(model, task)))
+    .map((job): Command => {
+      const tasks = tasksOf(planRebalance(model).steps);
+      return tasks.length === 0 ? endOfPlan(job) : { name: "job.extend", id: job.id, tasks };
+    });
+
+function areResultsKnown(model: Model, task: Task): boolean {
+  if (!isFinished(task)) return false;
+  const split = model.state.operations.get(task.operation ?? 0);
+  if (split?.state !== "done" || ageOf(model, split) >= partsWaitMs) return true;
+  const children = split.steps.flatMap((step) => (step.kind === "split" ? step.children : []));
+  return children.every(({ id }) => model.shards.get(id)?.lead !== undefined);
+}
