@@ -68,6 +68,52 @@ describe("a node that leaves while balancing fills a new one (R107)", () => {
   });
 });
 
+describe("a move whose target dies during the copy (R107)", () => {
+  function interrupted(): { cluster: TestCluster; state: () => string | undefined } {
+    const cluster = filled(1, 2 ** 20, { down_after_ms: 300_000 });
+    const { operation } = ok<ApiType<"Begun">>(cluster, "shards.move", { id: 1, from: "n3", to: "n4" });
+    cluster.until("a copy is running", () => receivedBytes(cluster) > 2 ** 18);
+    cluster.crash("n4");
+    return { cluster, state: () => cluster.model?.state.operations.get(Number(operation))?.state };
+  }
+
+  it("is abandoned, so that the shard splits within 30 s", () => {
+    const { cluster, state } = interrupted();
+    ok(cluster, "config.set", { changes: { split_bytes: 2 ** 19 } });
+    cluster.until("the shard has split", () => cluster.shards().length > 1, 30_000);
+    expect(state()).toBe("failed");
+  });
+
+  it("completes if the target restarts", () => {
+    const { cluster, state } = interrupted();
+    cluster.run(10_000);
+    cluster.start("n4", options);
+    cluster.until("the move has ended", () => state() !== "running");
+    expect(state()).toBe("done");
+  });
+});
+
+it.each(["low on space", "dead", "decommissioned"])(
+  "a decommission avoids a target that is %s (R107)",
+  (fate) => {
+    const cluster = filled(6, 3 * 2 ** 19, { down_after_ms: 300_000, max_concurrent_moves: 1 });
+    cluster.start("n5", options);
+    cluster.until("n5 is usable", () => cluster.model?.nodes.get(5)?.usable === true);
+    const plan = ok<ApiType<"Plan">>(cluster, "nodes.decommission", { name: "n3" });
+    expect(plan.steps.filter(({ to }) => to === "n5")).toHaveLength(3);
+    const job = () => cluster.model?.state.jobs.get(Number(plan.operation));
+    cluster.until("n5 is receiving", () => cluster.node("n5").host.stats.snapshotBytesReceived > 0);
+    const disk = cluster.disks.get("n5")!;
+    if (fate === "dead") cluster.crash("n5");
+    else if (fate === "decommissioned") ok(cluster, "nodes.decommission", { name: "n5" });
+    else disk.faults.occupiedBytes = disk.freeBytes - 2 ** 30;
+    cluster.until("the job is done", () => job()?.state === "done", 40_000);
+    expect(job()?.tasks.map(({ state }) => state)).toEqual(plan.steps.map(() => "done"));
+    const last = plan.steps.findLastIndex(({ to }) => to === "n5");
+    expect(job()?.tasks[last]).toMatchObject({ to: 4, reason: expect.stringContaining("to n4 instead") });
+  },
+);
+
 it("a move waits for no periodic report", () => {
   const cluster = filled(8, 0);
   ok(cluster, "nodes.decommission", { name: "n3" });

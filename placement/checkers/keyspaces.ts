@@ -2,6 +2,7 @@ import { defaultSlots, evenBoundaries, firstVacancy, type KeyspaceTier, type Par
 import { plural } from "#runtime";
 import { type Checker, isStaying, type Model, missingInitialReplicas, nameOf } from "../model/model.ts";
 import { obstacleText, unusableNodes } from "../model/obstacles.ts";
+import { isNearlyFull } from "../planner/disks.ts";
 import { countHosts, type Located, needsDistinctHosts } from "../planner/failure-domains.ts";
 import { type Site, spreadShards } from "../planner/initial-placement.ts";
 import { initialVacanciesSince } from "../state/command-versions.ts";
@@ -74,6 +75,7 @@ export function planKeyspace(
   const sites = usableSites(model, spec.replicas).map((site) => ({
     ...site,
     isOffTier: tierOfNode(model.state, site.id) !== tier,
+    isNearlyFull: isNearlyFull(model.nodes.get(site.id)),
   }));
   const distinctHosts = needsDistinctHosts([...model.state.nodes.values()], spec.replicas);
   const existing = [...model.shards.values()].map(({ descriptor }) =>
@@ -98,7 +100,7 @@ export function planKeyspace(
   const placements = holders.map((nodes) => [...nodes, ...vacancies]);
   const used = new Set(holders.flat());
   const names = sites
-    .filter(({ id, isOffTier }) => !isOffTier || used.has(id))
+    .filter((site) => !(site.isOffTier || site.isNearlyFull) || used.has(site.id))
     .map((site) => nameOf(model, site.id))
     .join(", ");
   const later =

@@ -52,11 +52,7 @@ function grow(model: Model, layout: Layout, shard: GroupModel, limiter: MoveLimi
       [...layout.nodes.keys()].filter(
         (node) => layout.fits(layoutShard, node) && !others.includes(node) && layout.allowsHost(node, others),
       ),
-      (node) => [
-        layout.conflicts([...others, node]),
-        Number(!layout.isInTier(layoutShard, node)),
-        layout.load(node),
-      ],
+      (node) => [...layout.rankOf(layoutShard, node, layout.conflicts([...others, node])), layout.load(node)],
     );
   const first = choose(held);
   const second = first === undefined ? undefined : choose([...held, first]);

@@ -167,6 +167,47 @@ it("no learner is ordered onto a node that has another replica of the shard", ()
   expect(checkOperations(model)).toMatchObject([{ detail: "n2 has another replica of the shard" }]);
 });
 
+describe("a move to n4 whose nodes fall silent (R107)", () => {
+  const steps: readonly Step[] = [
+    { kind: "turn" },
+    { kind: "caughtUp", replicas: [14] },
+    { kind: "handOver", from: [11] },
+    { kind: "conf", changes: [{ kind: "voter", id: 14 }], joint: true, added: [] },
+  ];
+
+  function silent(nodes: readonly number[], silentMs: number, at: number): [Model, OperationRow] {
+    const move = { from: 1, to: 4, bytes: 0 };
+    const row = operationOf({ kind: "move_replica", steps, at, move, stepStartedMicros: 1e12 });
+    const model = modelOf(4, [{ id: 1, on: [1, 2, 3] }], { operations: [row] });
+    const { descriptor } = model.shards.get(1)!;
+    const learner = { replicaId: 14, nodeId: 4, role: "learner" };
+    Object.assign(descriptor, { replicas: [...descriptor.replicas, learner] });
+    const reported = { lastSeenMs: model.nowMs - silentMs };
+    for (const id of nodes) Object.assign(model.nodes.get(id)!, { liveness: "suspect", reported });
+    return [model, row];
+  }
+
+  it.each([0, 1, 2, 3])("outlasts a restart of the target at step %i, but no longer silence", (at) => {
+    const failure = [{ state: "failed", detail: "n4 has stopped reporting" }];
+    expect(checkOperations(silent([4], 19_000, at)[0])).not.toMatchObject(failure);
+    expect(checkOperations(silent([4], 20_000, at)[0])).toMatchObject(failure);
+  });
+
+  it("promotes no silent learner", () => {
+    expect(orderOf(...silent([], 0, 3))).toBeDefined();
+    expect(orderOf(...silent([4], 3_000, 3))).toBeUndefined();
+  });
+
+  it.each([
+    { name: "continues without its source", nodes: [1], want: [] },
+    { name: "fails without a quorum", nodes: [1, 2], want: [{ state: "failed" }] },
+  ])("$name", ({ nodes, want }) => {
+    const [model] = silent(nodes, 20_000, 1);
+    Object.assign(model.shards.get(1)!, { leader: undefined, lead: undefined });
+    expect(checkOperations(model)).toMatchObject(want);
+  });
+});
+
 describe("a slow copy", () => {
   const gibibyte = 2 ** 30;
   // 1 GiB at 1 MiB/s takes 1,024 s, or 8 times as long when the copy yields to user traffic.

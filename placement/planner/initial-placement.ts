@@ -9,6 +9,8 @@ export interface Site extends Located {
   readonly replicas: number;
   /** The node is not in the new shards' tier. It is used only if that lacks nodes, zones or hosts (R65). */
   readonly isOffTier?: boolean;
+  /** Its disk is nearly full. It is used only if the rest of its tier lacks nodes, zones or hosts (R39). */
+  readonly isNearlyFull?: boolean;
 }
 
 export interface SpreadOptions {
@@ -38,7 +40,9 @@ export function spreadShards(
   const conflictsOn = (nodes: readonly Site[]): number =>
     conflictsAmong(pick(nodes, replicas, distinctHosts, () => []));
   const inTier = all.filter((site) => site.isOffTier !== true);
-  const sites = canHold(inTier) && conflictsOn(inTier) <= conflictsOn(all) ? inTier : all;
+  const withRoom = inTier.filter((site) => site.isNearlyFull !== true);
+  const sites =
+    [withRoom, inTier].find((nodes) => canHold(nodes) && conflictsOn(nodes) <= conflictsOn(all)) ?? all;
   const spansTiers = inTier.length > 0 && inTier.length < sites.length;
   const size = existing.reduce((most, on) => Math.max(most, on.length), replicas);
   const formed = formCopysets(sites, new Peers(existing), size);
@@ -48,6 +52,7 @@ export function spreadShards(
   const offerOf = (copyset: readonly Site[], shard: number): Site[] =>
     pick(copyset, replicas, distinctHosts, (site) => [
       Number(site.isOffTier === true),
+      Number(site.isNearlyFull === true),
       countOf(site),
       // Ties are broken in round-robin order.
       (copyset.indexOf(site) + copyset.length - (shard % copyset.length)) % copyset.length,

@@ -43,6 +43,20 @@ describe("hot shards", () => {
     expect(transfers(balanceHotShards(modelOf(3, shards)))).toEqual(want);
   });
 
+  const busy = [three(1, 1, 3_000), three(2, 1, 2_000), three(3, 2), three(4, 2), three(5, 3), three(6, 3)];
+
+  it("a leader that has just moved stays", () => {
+    const operations = [operationOf({ kind: "transfer_leader", state: "done", finishedMicros: 1e12 - 30e6 })];
+    expect(transfers(balanceHotShards(modelOf(3, busy, { operations })))[0]).toEqual([2, 3]);
+  });
+
+  it("a shard's load includes what its previous leader still reports", () => {
+    const model = modelOf(3, busy);
+    const replicas = new Map([[5, { load: { version: 1, writesPerSecond: 6_000 } }]]);
+    Object.assign(model.nodes.get(2)!, { reported: { replicas } });
+    expect(balanceHotShards(model)).toEqual([]);
+  });
+
   it("converges under random loads and keeps leader counts balanced", () => {
     const spec = fc.record({ rate: fc.constantFrom(0, 10, 500, 2_000, 9_000) });
     fc.assert(

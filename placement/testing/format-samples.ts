@@ -52,7 +52,11 @@ export const nodeReports: readonly NodeReport[] = [
       { ...replica, lead: { ...lead, splitHint, frozen: { ...frozen, everywhere: true }, rooted: true } },
     ],
   },
-  { ...report, cachedBytes: 77, replicas: [{ ...replica, load: { ...rates, missesPerSecond: 2.5 } }] },
+  {
+    ...report,
+    cachedBytes: 77,
+    replicas: [{ ...replica, load: { ...rates, missesPerSecond: 2.5, leaderReadsPerSecond: 3 } }],
+  },
 ];
 
 const orders: readonly Order[] = [
