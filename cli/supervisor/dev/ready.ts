@@ -42,7 +42,7 @@ export async function checkReady(
 /** Whether the cluster confirms that it has no node of this name. Without a response, the result is false. */
 export async function isUnknownNode(name: string, urls: Iterable<string>, fetch: Fetch): Promise<boolean> {
   for (const url of urls) {
-    const response = await fetch(`${url}/v1/admin/nodes?limit=1000`);
+    const response = await fetch(`${url}/v1/admin/nodes`);
     const { items } = asDocument(response?.body);
     if (Array.isArray(items)) return !documentsOf(items).some((node) => node["name"] === name);
   }
