@@ -11,7 +11,8 @@ import type {
   NodeInfo,
   NodeStatus,
   Partition,
-  RouteTable,
+  Route,
+  RouteDelta,
   RouteVersion,
   Settings,
   ShardDescriptor,
@@ -97,10 +98,10 @@ export interface RouteSink {
   version(): RouteVersion;
   /** The placement leader according to the cached routes. It may be out of date. */
   placementLeader(): NodeId | undefined;
-  /** Receives the complete table after every change. Called only on the placement leader. */
-  take(table: RouteTable): void;
-  /** The cached table, if any. It is sent to stateless routers that join. */
-  table(): RouteTable | undefined;
+  /** Receives every change. Called only on the placement leader. */
+  take(delta: RouteDelta): void;
+  /** The routes of `version`, as placement has published them. */
+  published(): readonly Route[];
 }
 
 /** Notifications from placement to its node. */

@@ -41,6 +41,7 @@ import type { PlacementDependencies } from "./dependencies.ts";
 import { compactHere, readCompaction } from "./leader/compaction.ts";
 import { Leader } from "./leader/leader.ts";
 import { callStorage } from "./leader/node-storage.ts";
+import { ReportQueue } from "./leader/report-queue.ts";
 import { TokenPublisher } from "./leader/token-publisher.ts";
 import type { Model } from "./model/model.ts";
 import { LocalCheck } from "./scrub/local-check.ts";
@@ -57,6 +58,7 @@ export class Placement {
   readonly #parts: PlacementDependencies;
   readonly #ring = new EventRing();
   readonly #agent: Agent;
+  readonly #reports: ReportQueue;
   readonly #tokens: TokenPublisher;
   #machine: PlacementMachine | undefined;
   #leader: Leader | undefined;
@@ -66,6 +68,7 @@ export class Placement {
   constructor(parts: PlacementDependencies) {
     this.#parts = parts;
     this.localCheck = new LocalCheck(parts);
+    this.#reports = new ReportQueue(parts.clock, parts.logger);
     this.#agent = new Agent(parts, () => this.#machine);
     this.#tokens = new TokenPublisher({
       clock: parts.clock,
@@ -100,7 +103,7 @@ export class Placement {
 
   /** Starts serving requests and sending reports. The Raft host must exist. */
   start(): void {
-    const { rpc, joins, clusterId, logger, routes } = this.#parts;
+    const { rpc, joins, clusterId, logger } = this.#parts;
     this.#started = true;
     rpc.serve(placementMethods.report, (from, body, reply) => this.#onReport(from, body, reply));
     rpc.serve(placementMethods.register, (from, body, reply) => this.#onRegister(from, body, reply));
@@ -131,7 +134,6 @@ export class Placement {
         return true;
       },
       onDamage: (notice, reply) => this.#leader?.onDamage(notice, reply),
-      routes: () => this.#leader?.table ?? routes.table(),
       settings: () => ({ version: this.#agent.settingsVersion, values: this.#agent.settings }),
       clusterVersion: () => this.clusterVersion,
     });
@@ -145,6 +147,7 @@ export class Placement {
     this.#stopLeading();
     this.localCheck.close();
     this.#tokens.stop();
+    this.#reports.stop();
     this.#agent.stop();
   }
 
@@ -275,14 +278,15 @@ export class Placement {
 
   #onReport(from: Sender, body: Uint8Array, reply: (body: Uint8Array) => void): void {
     const node = nodeOf(from.address);
-    const report = decodeNodeReport(body);
     if (node === undefined) return;
-    if (this.#leader !== undefined) {
-      reply(encodeReportReply(this.#leader.onReport(from, node, report)));
-      return;
-    }
-    const leader = this.#remoteLeader();
-    reply(encodeReportReply({ kind: "not_leader", ...(leader === undefined ? {} : { leader }) }));
+    const receivedMs = this.#parts.clock.nowMs();
+    this.#reports.add(from.address, body.length, () => {
+      if (this.#leader === undefined) {
+        const leader = this.#remoteLeader();
+        return reply(encodeReportReply({ kind: "not_leader", ...(leader === undefined ? {} : { leader }) }));
+      }
+      reply(encodeReportReply(this.#leader.onReport(from, node, decodeNodeReport(body), receivedMs)));
+    });
   }
 
   #onRegister(from: Sender, body: Uint8Array, reply: (body: Uint8Array) => void): void {

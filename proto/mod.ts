@@ -550,16 +550,28 @@ export {
   reservationsSince,
 } from "./rpc/reservations.ts";
 export {
+  compareRouteVersions,
   decodeRouteDelta,
+  decodeRoutePage,
+  decodeRouteRequest,
   decodeRouteTable,
   encodeRouteDelta,
+  encodeRoutePage,
+  encodeRouteRequest,
   encodeRouteTable,
+  noRouteVersion,
   type Route,
   type RouteDelta,
+  type RouteMetadata,
   type RouteNode,
+  type RoutePage,
+  type RoutePosition,
   type RouteTable,
   type RouteVersion,
+  routeBytes,
+  routePageBytes,
   routesMethod,
+  smallTableRoutesMax,
 } from "./rpc/routes.ts";
 export {
   appendScanPage,

@@ -305,8 +305,8 @@ export class AssembledNode {
       routes: {
         version: () => this.routes.version,
         placementLeader: () => this.routes.placementLeader,
-        take: (table) => void this.routes.applyTable(table),
-        table: () => (this.routes.loaded ? this.routes.table() : undefined),
+        take: (delta) => this.routes.applyDelta(delta),
+        published: () => this.routes.publishedRoutes(),
       },
       seeds: () => this.#seeds(),
       events: {

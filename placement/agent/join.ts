@@ -11,7 +11,6 @@ import {
   type JoinRequest,
   type NodeId,
   ProtocolError,
-  type RouteTable,
   supportedClusterVersion,
   type VersionedSettings,
 } from "#proto";
@@ -36,7 +35,6 @@ export interface JoinMember {
   admit(from: Address, request: NodeRequest, reply: (reply: JoinReply) => void): boolean;
   /** Replies only if this node is the placement leader. */
   onDamage(notice: DamageNotice, reply: (reply: JoinReply) => void): void;
-  routes(): RouteTable | undefined;
   settings(): VersionedSettings;
   clusterVersion(): number;
 }
@@ -78,14 +76,12 @@ function handleJoin(
       reply({ kind: "refused", clusterId, detail });
       return;
     }
-    const routes = member.routes();
     reply({
       kind: "router",
       clusterId,
       members: member.members(),
       settings: member.settings(),
       clusterVersion,
-      ...(routes === undefined ? {} : { routes }),
     });
     return;
   }

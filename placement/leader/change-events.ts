@@ -1,7 +1,8 @@
 import type { GroupId, NodeId } from "#proto";
 import { isJoining } from "../model/conditions.ts";
 import type { Liveness } from "../model/liveness.ts";
-import { type Model, nameOf } from "../model/model.ts";
+import { type GroupModel, type Model, nameOf } from "../model/model.ts";
+import { type Steps, visitInSteps } from "../model/steps.ts";
 import type { EventRing } from "../state/events.ts";
 
 /** Emits an event for each change of a node's liveness or a shard's leader. The log records neither. */
@@ -14,9 +15,9 @@ export class ChangeEvents {
     this.#ring = ring;
   }
 
-  emit(model: Model): void {
+  *emit(model: Model): Steps {
     this.#emitLiveness(model);
-    this.#emitLeaders(model);
+    yield* visitInSteps(model.shards.values(), (shard) => this.#emitLeader(model, shard));
   }
 
   #emitLiveness(model: Model): void {
@@ -37,21 +38,19 @@ export class ChangeEvents {
     }
   }
 
-  #emitLeaders(model: Model): void {
-    for (const { id, leader } of model.shards.values()) {
-      if (leader === undefined) continue;
-      const before = this.#leaders.get(id);
-      if (before === leader.nodeId) continue;
-      this.#leaders.set(id, leader.nodeId);
-      if (before === undefined) continue;
-      const reason = `the leader changed from ${nameOf(model, before)} to ${nameOf(model, leader.nodeId)} in term ${leader.term}`;
-      this.#ring.add({
-        atMicros: model.wallMicros,
-        kind: "leader_change",
-        reason,
-        shard: id,
-        node: leader.nodeId,
-      });
-    }
+  #emitLeader(model: Model, { id, leader }: GroupModel): void {
+    if (leader === undefined) return;
+    const before = this.#leaders.get(id);
+    if (before === leader.nodeId) return;
+    this.#leaders.set(id, leader.nodeId);
+    if (before === undefined) return;
+    const reason = `the leader changed from ${nameOf(model, before)} to ${nameOf(model, leader.nodeId)} in term ${leader.term}`;
+    this.#ring.add({
+      atMicros: model.wallMicros,
+      kind: "leader_change",
+      reason,
+      shard: id,
+      node: leader.nodeId,
+    });
   }
 }

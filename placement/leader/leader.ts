@@ -28,6 +28,7 @@ import { LoadHistory } from "../model/load-history.ts";
 import type { Model } from "../model/model.ts";
 import { Observer } from "../model/observer.ts";
 import { isRouterTooOld } from "../model/routers.ts";
+import type { Steps } from "../model/steps.ts";
 import { planOrders } from "../operators/orders.ts";
 import { isFollowingPlan } from "../schedulers/drain-plan.ts";
 import { PlanCache } from "../schedulers/plan-cache.ts";
@@ -41,10 +42,10 @@ import { ChangeEvents } from "./change-events.ts";
 import { compactEverywhere } from "./compaction.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { PassTimer } from "./pass-timer.ts";
-import { Planning } from "./planning.ts";
 import { Proposer } from "./proposer.ts";
 import { RoutePublisher } from "./routes.ts";
 import { plan } from "./schedule.ts";
+import { SlicedTask } from "./sliced-task.ts";
 import { Waiters } from "./waiters.ts";
 
 const nudgeTimeoutMs = 1_000;
@@ -67,7 +68,9 @@ export class Leader {
   readonly #ring: EventRing;
   readonly #observer: Observer;
   readonly #timer: PassTimer;
-  readonly #planning: Planning;
+  /** A plan reads the live state, so it is cancelled before that changes. */
+  readonly #planning: SlicedTask;
+  readonly #publishing: SlicedTask;
   readonly #proposer: Proposer;
   readonly #dispatcher = new Dispatcher();
   readonly #routes: RoutePublisher;
@@ -98,7 +101,7 @@ export class Leader {
       clock: parts.clock,
       state: () => machine.state,
       nodes: () => this.#observer.estimateNodes(),
-      costMs: () => this.#passTookMs + this.#planning.laterSlicesMs,
+      costMs: () => this.#passTookMs + this.#planning.laterSlicesMs + this.#publishing.laterSlicesMs,
       pass: () => this.#pass(),
     });
     this.#proposer = new Proposer(parts, machine, {
@@ -108,7 +111,8 @@ export class Leader {
     });
     this.#events = new ChangeEvents(ring);
     this.#waiters = new Waiters(parts.clock);
-    this.#planning = new Planning(parts.clock);
+    this.#planning = new SlicedTask(parts.clock);
+    this.#publishing = new SlicedTask(parts.clock);
     this.plans = new PlanCache(term, (text) => fingerprint([parts.clusterId, text]));
     this.#routes = new RoutePublisher({
       clusterId: parts.clusterId,
@@ -116,7 +120,7 @@ export class Leader {
       self: parts.nodeId,
       clock: parts.clock,
       transport: parts.transport,
-      take: (table) => parts.routes.take(table),
+      sink: parts.routes,
     });
   }
 
@@ -138,6 +142,7 @@ export class Leader {
     this.#timer.stop();
     this.#proposer.stop();
     this.#planning.cancel();
+    this.#publishing.cancel();
     this.#waiters.stop();
   }
 
@@ -190,15 +195,20 @@ export class Leader {
     const model = this.#tryModel();
     if (model === undefined) return;
     this.#timer.observed(model);
-    this.#events.emit(model);
-    this.loads.record(model);
-    this.#routes.update(model);
-    this.#announceChanges(model);
+    if (this.#publishing.isRunning) this.changed();
+    else this.#publishing.run(this.#publish(model, this.#routes.update(model)), startMs, () => {});
     this.#plan(model, startMs);
     const orders = this.#deferPlacementDestroys(planOrders(model));
     for (const node of this.#dispatcher.replace(orders)) this.#nudge(addressOf(node));
     if (awaitsJoiningNodes(model)) this.changed();
     this.#passTookMs = this.#parts.clock.nowMs() - startMs;
+  }
+
+  *#publish(model: Model, routeUpdate: Steps): Steps {
+    yield* routeUpdate;
+    this.#announceChanges(model);
+    yield* this.#events.emit(model);
+    yield* this.loads.record(model);
   }
 
   #plan(model: Model, startMs: number): void {
@@ -241,7 +251,8 @@ export class Leader {
 
   // ── Reports ──
 
-  onReport(from: Sender, node: NodeId, report: NodeReport): ReportReply {
+  /** @param receivedMs - a report's wait in the queue must not make its node's clock look slow (R25) */
+  onReport(from: Sender, node: NodeId, report: NodeReport, receivedMs: number): ReportReply {
     if (!this.#active) return { kind: "not_leader", leader: this.#parts.nodeId };
     const { state } = this.#machine;
     const row = state.nodes.get(node);
@@ -250,13 +261,12 @@ export class Leader {
     const { supports } = report.info ?? this.#observer.reports.get(node)?.info ?? row;
     const tooOld = buildTooOldError(supports, this.#proposer.clusterVersion);
     if (tooOld !== undefined) return { kind: "not_a_member", detail: tooOld };
-    const nowMs = this.#parts.clock.nowMs();
     const gapMs = state.settings.suspect_after_ms;
     const { wantFull, changed, isOnlyTraffic } = this.#observer.reports.take(
       node,
       from.boot,
       report,
-      nowMs,
+      receivedMs,
       gapMs,
     );
     if (isOnlyTraffic) this.#timer.trafficChanged();
@@ -275,7 +285,7 @@ export class Leader {
       ...(current ? {} : { settings: { version: state.settingsVersion, values: state.settings } }),
       ask: this.#observer.silentNodes(),
       members: state.own.replicas.map((r) => r.nodeId),
-      orders: wantFull ? [] : this.#dispatcher.take(node, nowMs),
+      orders: wantFull ? [] : this.#dispatcher.take(node, this.#parts.clock.nowMs()),
       ...(tierOfNode(state, node) === "cold" ? { cold: true } : {}),
       ...([...state.keyspaces.values()].some(({ tier }) => tier === "auto")
         ? { wantTemperatures: true }

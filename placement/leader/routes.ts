@@ -1,23 +1,31 @@
 import {
   type Address,
   type ClusterId,
+  compareRouteVersions,
   encodeRouteDelta,
   type GroupId,
+  isSameEpoch,
   type NodeId,
   nodeOf,
+  noRouteVersion,
   type Route,
+  type RouteDelta,
+  type RouteMetadata,
   type RouteNode,
   type RouteTable,
   type RouteVersion,
+  smallTableRoutesMax,
 } from "#proto";
 import type { Clock } from "#runtime";
 import type { Transport } from "#transport";
+import type { RouteSink } from "../dependencies.ts";
 import type { Model } from "../model/model.ts";
+import { type Steps, visitInSteps } from "../model/steps.ts";
+import { RouteLog } from "./route-log.ts";
 
 /** For this long after a push, an old reported version is ignored, because the push may be in flight. */
 const pushGraceMs = 300;
-/** A large table takes longer to arrive, and a needless copy of it would delay the next push in turn. */
-const pushGraceMsPerRoute = 0.5;
+const pushesKeptMax = 32;
 /** A subscriber that has not reported or registered for this long is dropped. */
 const subscriberTimeoutMs = 15_000;
 /** A router registers at least every three seconds. After this silence, no request waits for it. */
@@ -40,18 +48,34 @@ export interface PublisherOptions {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly transport: Pick<Transport, "send">;
-  /** Passes each new table to the local route cache. */
-  readonly take: (table: RouteTable) => void;
+  /** The local route cache. */
+  readonly sink: RouteSink;
+}
+
+type Metadata = Omit<RouteMetadata, "version">;
+
+/** The encoded delta for the subscribers of one version. */
+interface Push {
+  readonly body: Uint8Array;
+  readonly version: RouteVersion;
 }
 
 /**
- * Builds the route table for one placement term and pushes its changes. A subscriber with the previous
- * version gets a delta; a subscriber that reports any other version gets the full table.
+ * Maintains the route table of one placement term and pushes its changes. A subscriber that is behind gets
+ * one delta per report and per change, so that a large table never fills a window (R28).
  */
 export class RoutePublisher {
   readonly #options: PublisherOptions;
   readonly #subscribers = new Map<Address, Subscriber>();
-  #table: RouteTable | undefined;
+  readonly #log = new RouteLog();
+  /** Undefined until the first table is complete. */
+  #metadata: Metadata | undefined;
+  /** What the last change removed. A cache that misses it drops those for their overlap or keyspace. */
+  #removed: readonly GroupId[] = [];
+  /** A version of an earlier term that has all routes of the log up to `sequence`. */
+  #inherited: { readonly version: RouteVersion; readonly sequence: number } | undefined;
+  /** The pushes since the last change, by their base version. */
+  readonly #pushes = new Map<string, Push>();
   /** The sequence of the first table of this term with the current `isStandby` and `isClosed`. */
   #standbySequence = 1;
   /** Until this time, a router that is no subscriber yet may have the other value. */
@@ -62,7 +86,8 @@ export class RoutePublisher {
   }
 
   get table(): RouteTable | undefined {
-    return this.#table;
+    const routes = this.#log.routes().sort((a, b) => a.shard.id - b.shard.id);
+    return this.#metadata && { ...this.#metadata, version: this.#version, routes };
   }
 
   /** The stateless routers that are subscribed. */
@@ -70,40 +95,90 @@ export class RoutePublisher {
     return [...this.#subscribers.keys()].filter((address) => nodeOf(address) === undefined);
   }
 
-  /** Rebuilds the table from the model and pushes any changes. */
-  update(model: Model): void {
-    const { term, clusterId, self } = this.#options;
-    const before = this.#table;
-    const next: RouteTable = {
+  /** Publishes the model's routes. It reads the live state at once, so the steps may run after a change. */
+  update(model: Model): Steps {
+    const { clusterId, self } = this.#options;
+    const { own, keyspaces, standby } = model.state;
+    return this.#publish(model, {
       clusterId,
-      version: { term, sequence: (before?.version.sequence ?? 0) + 1 },
-      placementMembers: model.state.own.replicas.map((r) => r.nodeId),
+      placementMembers: own.replicas.map((r) => r.nodeId),
       placementLeader: self,
       nodes: routeNodes(model),
-      keyspaces: [...model.state.keyspaces.values()],
-      routes: routesOf(model),
-      ...(model.state.standby.on ? { isStandby: true } : {}),
-      ...(model.state.standby.isClosed === true ? { isClosed: true } : {}),
-    };
-    if (before === undefined || before.isStandby !== next.isStandby || before.isClosed !== next.isClosed) {
-      this.#standbySequence = next.version.sequence;
-      const untilMs = model.nowMs + (before === undefined ? routerSilenceMs : firstRegistrationMs);
+      keyspaces: [...keyspaces.values()],
+      ...(standby.on ? { isStandby: true } : {}),
+      ...(standby.isClosed === true ? { isClosed: true } : {}),
+    });
+  }
+
+  *#publish(model: Model, metadata: Metadata): Steps {
+    const before = this.#metadata;
+    const log = this.#log;
+    if (before === undefined && model.shards.size > smallTableRoutesMax) yield* this.#inherit(model);
+    const changed: Route[] = [];
+    let kept = 0;
+    yield* visitInSteps(model.shards.values(), ({ id, descriptor: shard, leader }) => {
+      const old = log.get(id);
+      if (old !== undefined) kept += 1;
+      // Until the model is warm, a missing leader may only be a missing report.
+      const node = leader?.nodeId ?? (model.warm ? undefined : old?.leader);
+      // Descriptors are immutable, so comparing their identity is enough.
+      if (old?.shard !== shard || old.leader !== node)
+        changed.push(node === undefined ? { shard } : { shard, leader: node });
+    });
+    const removed = kept < log.size ? log.retain(model.shards) : [];
+    if (before !== undefined && changed.length + removed.length === 0 && sameMetadata(before, metadata))
+      return;
+    if (
+      before === undefined ||
+      before.isStandby !== metadata.isStandby ||
+      before.isClosed !== metadata.isClosed
+    ) {
+      this.#standbySequence = log.sequence + 1;
+      const untilMs =
+        this.#options.clock.nowMs() + (before === undefined ? routerSilenceMs : firstRegistrationMs);
       this.#unregisteredUntilMs = Math.max(this.#unregisteredUntilMs, untilMs);
     }
-    const changed = changedRoutes(before, next);
-    const kept = new Set(next.routes.map((route) => route.shard.id));
-    const removed = (before?.routes ?? []).map((route) => route.shard.id).filter((id) => !kept.has(id));
-    if (before !== undefined && changed.length === 0 && removed.length === 0 && sameMetadata(before, next)) {
-      return;
+    log.append(changed);
+    this.#metadata = metadata;
+    this.#removed = removed;
+    this.#pushes.clear();
+    yield* this.#distribute(metadata);
+  }
+
+  /** Starts the log with the local cache's routes, so that an election sends only the changes since then. */
+  *#inherit({ shards }: Model): Steps {
+    const { sink } = this.#options;
+    const version = sink.version();
+    const routes: Route[] = [];
+    yield* visitInSteps(sink.published(), (route) => {
+      const shard = shards.get(route.shard.id)?.descriptor;
+      if (shard !== undefined && isSameEpoch(shard.epoch, route.shard.epoch))
+        routes.push({ ...route, shard });
+    });
+    this.#log.append(routes);
+    this.#inherited = { version, sequence: this.#log.sequence };
+  }
+
+  *#distribute(metadata: Metadata): Steps {
+    const { sink, clock, term } = this.#options;
+    for (let sequence = 0; sequence < this.#log.sequence; ) {
+      const delta = this.#deltaAfter(sink.version(), metadata);
+      sink.take(delta);
+      // A cache that has a later term's table takes nothing.
+      if (!sameVersion(sink.version(), delta.table.version)) break;
+      sequence = delta.table.version.sequence;
+      yield;
     }
-    this.#table = next;
-    this.#options.take(next);
-    if (before !== undefined) this.#push(before.version, { ...next, routes: changed }, removed);
+    for (const [address, subscriber] of this.#subscribers) {
+      if (clock.nowMs() - subscriber.seenAtMs > subscriberTimeoutMs) this.#subscribers.delete(address);
+      else if (subscriber.version.term === term) this.#push(address, subscriber);
+      yield;
+    }
   }
 
   /** Describes the live nodes and routers that may not know whether it is a standby or closed (R82, R95). */
   standbyPending({ state, nodes, nowMs }: Model): string | undefined {
-    const { isStandby = false, isClosed } = this.#table ?? {};
+    const { isStandby = false, isClosed } = this.#metadata ?? {};
     if (isStandby !== state.standby.on || isClosed !== state.standby.isClosed)
       return "the routes are not published yet";
     const isBehind = (version: RouteVersion | undefined): boolean =>
@@ -119,7 +194,7 @@ export class RoutePublisher {
   }
 
   /**
-   * Records the table version of a node or router. If it is out of date, sends the full table, unless a push
+   * Records the table version of a node or router. If it is out of date, sends the next delta, unless a push
    * may still be in flight.
    */
   onVersionReported(address: Address, version: RouteVersion): void {
@@ -133,42 +208,57 @@ export class RoutePublisher {
     this.#subscribers.set(address, subscriber);
     subscriber.seenAtMs = nowMs;
     subscriber.confirmed = version;
-    if (this.#table === undefined) return;
-    if (sameVersion(version, this.#table.version)) {
-      subscriber.version = version;
-      return;
-    }
-    const graceMs = Math.max(pushGraceMs, this.#table.routes.length * pushGraceMsPerRoute);
-    if (nowMs - subscriber.pushedAtMs < graceMs) return;
+    const mayBeInFlight = compareRouteVersions(version, subscriber.version) < 0;
+    if (mayBeInFlight && nowMs - subscriber.pushedAtMs < pushGraceMs) return;
     subscriber.version = version;
-    this.#send(address, subscriber, version, this.#table, []);
+    this.#push(address, subscriber);
   }
 
-  #push(base: RouteVersion, table: RouteTable, removed: readonly GroupId[]): void {
-    const nowMs = this.#options.clock.nowMs();
-    for (const [address, subscriber] of this.#subscribers) {
-      if (nowMs - subscriber.seenAtMs > subscriberTimeoutMs) this.#subscribers.delete(address);
-      else if (sameVersion(subscriber.version, base)) this.#send(address, subscriber, base, table, removed);
-    }
+  #push(address: Address, subscriber: Subscriber): void {
+    const { self, transport, clock } = this.#options;
+    const base = subscriber.version;
+    if (
+      this.#metadata === undefined ||
+      nodeOf(address) === self ||
+      compareRouteVersions(base, this.#version) >= 0
+    )
+      return;
+    const key = `${base.term}.${base.sequence}`;
+    const push = this.#pushes.get(key) ?? pushOf(this.#deltaAfter(base, this.#metadata));
+    if (this.#pushes.size >= pushesKeptMax) this.#pushes.clear();
+    this.#pushes.set(key, push);
+    // A process starts to serve with its first table, so it must fetch one that takes several deltas.
+    if (sameVersion(base, noRouteVersion) && !sameVersion(push.version, this.#version)) return;
+    if (transport.send(address, "event", push.body) !== "queued") return;
+    subscriber.version = push.version;
+    subscriber.pushedAtMs = clock.nowMs();
   }
 
-  #send(
-    address: Address,
-    subscriber: Subscriber,
-    base: RouteVersion,
-    table: RouteTable,
-    removedShards: readonly GroupId[],
-  ): void {
-    if (address === String(this.#options.self)) return;
-    const body = encodeRouteDelta({ base, table, removedShards });
-    if (this.#options.transport.send(address, "event", body) !== "queued") return;
-    subscriber.version = table.version;
-    subscriber.pushedAtMs = this.#options.clock.nowMs();
+  #deltaAfter(base: RouteVersion, metadata: Metadata): RouteDelta {
+    const { routes, sequence } = this.#log.after(this.#sequenceOf(base));
+    const table = { ...metadata, version: { term: this.#options.term, sequence }, routes };
+    return { base, table, removedShards: sequence === this.#log.sequence ? this.#removed : [] };
+  }
+
+  /** The sequence number up to which a cache with this version has the log. */
+  #sequenceOf(version: RouteVersion): number {
+    if (version.term === this.#options.term) return version.sequence;
+    return this.#inherited !== undefined && sameVersion(version, this.#inherited.version)
+      ? this.#inherited.sequence
+      : 0;
+  }
+
+  get #version(): RouteVersion {
+    return { term: this.#options.term, sequence: this.#log.sequence };
   }
 }
 
+function pushOf(delta: RouteDelta): Push {
+  return { body: encodeRouteDelta(delta), version: delta.table.version };
+}
+
 function sameVersion(a: RouteVersion, b: RouteVersion): boolean {
-  return a.term === b.term && a.sequence === b.sequence;
+  return compareRouteVersions(a, b) === 0;
 }
 
 function routeNodes(model: Model): RouteNode[] {
@@ -179,24 +269,8 @@ function routeNodes(model: Model): RouteNode[] {
   }));
 }
 
-function routesOf(model: Model): Route[] {
-  return [...model.shards.values()].map(({ descriptor, leader }) => ({
-    shard: descriptor,
-    ...(leader === undefined ? {} : { leader: leader.nodeId }),
-  }));
-}
-
-function changedRoutes(before: RouteTable | undefined, next: RouteTable): Route[] {
-  const previous = new Map((before?.routes ?? []).map((route) => [route.shard.id, route]));
-  return next.routes.filter((route) => {
-    const old = previous.get(route.shard.id);
-    // Descriptors are immutable, so comparing their identity is enough.
-    return old === undefined || old.shard !== route.shard || old.leader !== route.leader;
-  });
-}
-
 /** Compares everything but the routes: the leader, members, nodes, keyspaces and standby state. */
-function sameMetadata(a: RouteTable, b: RouteTable): boolean {
+function sameMetadata(a: Metadata, b: Metadata): boolean {
   return (
     a.placementLeader === b.placementLeader &&
     a.isStandby === b.isStandby &&

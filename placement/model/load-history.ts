@@ -1,6 +1,7 @@
 import { type ApiType, compareBytes, hexOf } from "#proto";
 import { loadOf } from "./load.ts";
 import type { Model } from "./model.ts";
+import { type Steps, visitInSteps } from "./steps.ts";
 
 const intervalMs = 10_000;
 const keptMs = 15 * 60_000;
@@ -30,18 +31,18 @@ export class LoadHistory {
   #samples: Sample[] = [];
 
   /** Takes a sample, unless the last one is recent. */
-  record(model: Model): void {
+  *record(model: Model): Steps {
     const { nowMs } = model;
     if (!model.warm || nowMs - (this.#samples.at(-1)?.takenMs ?? -intervalMs) < intervalMs) return;
     const loaded = new Map<number, Range[]>();
-    for (const shard of model.shards.values()) {
+    yield* visitInSteps(model.shards.values(), (shard) => {
       const { readsPerSecond: reads = 0, writesPerSecond: writes = 0 } = loadOf(model, shard) ?? {};
-      if (reads + writes === 0) continue;
+      if (reads + writes === 0) return;
       const { keyspace, start, end } = shard.descriptor;
       const ranges = loaded.get(keyspace) ?? [];
       loaded.set(keyspace, ranges);
       ranges.push({ start, end, reads, writes });
-    }
+    });
     const ranges = new Map([...loaded].map(([keyspace, all]) => [keyspace, coarsen(all)]));
     this.#samples = this.#samples.filter(({ takenMs }) => nowMs - takenMs < keptMs);
     this.#samples.push({ takenMs: nowMs, wallMs: Math.floor(model.wallMicros / 1_000), ranges });

@@ -16,6 +16,7 @@ import {
   type NodeId,
   placementGroup,
   type ReplicaDescriptor,
+  type RouteDelta,
   type RouteTable,
   type RouteVersion,
   readDescriptor,
@@ -105,12 +106,7 @@ class Routes {
     return this.table?.version ?? { term: 0, sequence: 0 };
   }
 
-  take(table: RouteTable): void {
-    this.table = table;
-  }
-
-  onDelta(body: Uint8Array): void {
-    const { base, table, removedShards } = decodeRouteDelta(body);
+  take({ base, table, removedShards }: RouteDelta): void {
     const { term, sequence } = this.version();
     if (base.term !== term || base.sequence !== sequence) return;
     const changed = new Set([...removedShards, ...table.routes.map((route) => route.shard.id)]);
@@ -187,8 +183,8 @@ function ownPartsOf(name: string, shards: ReadonlyMap<GroupId, BareShard>, route
     routes: {
       version: () => routes.version(),
       placementLeader: () => routes.table?.placementLeader,
-      take: (table) => routes.take(table),
-      table: () => routes.table,
+      take: (delta) => routes.take(delta),
+      published: () => routes.table?.routes ?? [],
     },
   };
 }
@@ -254,7 +250,7 @@ export class PlacementHarness extends VirtualCluster<string> {
     const joins = new JoinExchange({ clusterName, self, wire, logger: silentLogger });
     const shards = new Map<GroupId, BareShard>();
     const routes = new Routes();
-    mesh.handle("event", (_from, body) => routes.onDelta(body));
+    mesh.handle("event", (_from, body) => routes.take(decodeRouteDelta(body)));
     const ref: { node?: TestNode } = {};
     const network = { transport: mesh, rpc, joins };
     const base = { clusterId, nodeId, boot, engine, clock, logger: silentLogger, ...network };

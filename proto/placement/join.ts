@@ -58,6 +58,7 @@ const records = {
         clusterId: "string",
         members: "uint[]",
         /** Absent if the responding node has no route table yet. */
+        /** Sent only by older builds, and never read. A large table exceeds the one packet of a response. */
         routes: "RouteTable?",
         settings: "VersionedSettings",
         clusterVersion: "ClusterVersion",

@@ -1,4 +1,4 @@
-import { decode, encode, FieldReader } from "../codec/msgpack.ts";
+import { encode, FieldReader } from "../codec/msgpack.ts";
 import type { ClusterId, GroupId, NodeId } from "../ids.ts";
 import {
   descriptorFields,
@@ -9,8 +9,16 @@ import {
   type ShardDescriptor,
 } from "../keys/shards.ts";
 
-/** The RPC method that fetches the whole route table from any node. The request is empty. */
+/**
+ * The RPC method that fetches the route table from any node: a `RouteRequest` returns a `RoutePage`. An older
+ * build sends an empty request and gets the whole table. It also responds to any request with one whole page.
+ */
 export const routesMethod = 11;
+
+/** A page or a delta ends after about this many bytes of routes, far below the smallest window (R28). */
+export const routePageBytes: number = 256 * 1024;
+/** A table with more routes is not sent again to a process that has its version. */
+export const smallTableRoutesMax = 2_000;
 
 /** Orders route tables by placement's term, then by the number of changes in that term. */
 export interface RouteVersion {
@@ -32,14 +40,18 @@ export interface Route {
 }
 
 /** Placement's latest view of the nodes, keyspaces and shards. */
-export interface RouteTable {
+export interface RouteTable extends RouteMetadata {
+  readonly routes: readonly Route[];
+}
+
+/** The part of a table that every delta and every page repeats. */
+export interface RouteMetadata {
   readonly clusterId: ClusterId;
   readonly version: RouteVersion;
   readonly placementMembers: readonly NodeId[];
   readonly placementLeader?: NodeId;
   readonly nodes: readonly RouteNode[];
   readonly keyspaces: readonly KeyspaceDescriptor[];
-  readonly routes: readonly Route[];
   /** The cluster is a standby (R82). A router needs routes for a write, so it always knows this too. */
   readonly isStandby?: true;
   /** The cluster is closed to clients (R95). */
@@ -57,7 +69,43 @@ export interface RouteDelta {
   readonly removedShards: readonly GroupId[];
 }
 
-function tableFields(t: RouteTable): unknown[] {
+/** A place in the order of keyspace ids and keys. */
+export interface RoutePosition {
+  readonly keyspace: number;
+  readonly key: Uint8Array;
+}
+
+export interface RouteRequest {
+  /** The version of which the caller has all routes. */
+  readonly known: RouteVersion;
+  readonly from: RoutePosition;
+}
+
+export interface RoutePage {
+  readonly table: RouteTable;
+  /** Undefined on the last page. */
+  readonly next: RoutePosition | undefined;
+}
+
+/** The version of a process that has no table yet. */
+export const noRouteVersion: RouteVersion = { term: 0, sequence: 0 };
+
+export function compareRouteVersions(a: RouteVersion, b: RouteVersion): number {
+  return a.term - b.term || a.sequence - b.sequence;
+}
+
+/** Estimates the size of an encoded route, erring on the large side. */
+export function routeBytes({ shard: { start, end, replicas } }: Route): number {
+  return 32 + start.length + end.length + 16 * replicas.length;
+}
+
+function tableFields(t: RouteTable, next?: RoutePosition): unknown[] {
+  const trailing = [
+    t.isStandby === true,
+    t.isClosed === true,
+    next !== undefined && [next.keyspace, next.key],
+  ];
+  while (trailing.at(-1) === false) trailing.pop();
   return [
     t.clusterId,
     t.version.term,
@@ -67,13 +115,11 @@ function tableFields(t: RouteTable): unknown[] {
     t.nodes.map((n) => [n.id, n.name, n.http]),
     t.keyspaces.map(keyspaceFields),
     t.routes.map((r) => [descriptorFields(r.shard), r.leader ?? null]),
-    ...(t.isStandby === true || t.isClosed === true ? [t.isStandby === true] : []),
-    ...(t.isClosed === true ? [true] : []),
+    ...trailing,
   ];
 }
 
-function readTable(value: unknown): RouteTable {
-  const f = new FieldReader(value, "route table");
+function readTable(f: FieldReader): RouteTable {
   const head = {
     clusterId: f.text(),
     version: { term: f.integer(), sequence: f.integer() },
@@ -105,7 +151,32 @@ export function encodeRouteTable(table: RouteTable): Uint8Array {
 
 /** @throws ProtocolError */
 export function decodeRouteTable(bytes: Uint8Array): RouteTable {
-  return readTable(decode(bytes));
+  return readTable(FieldReader.of(bytes, "route table"));
+}
+
+export function encodeRouteRequest({ known, from }: RouteRequest): Uint8Array {
+  return encode([known.term, known.sequence, [from.keyspace, from.key]]);
+}
+
+/** @throws ProtocolError */
+export function decodeRouteRequest(bytes: Uint8Array): RouteRequest {
+  const f = FieldReader.of(bytes, "route request");
+  return { known: { term: f.integer(), sequence: f.integer() }, from: readPosition(f) };
+}
+
+export function encodeRoutePage({ table, next }: RoutePage): Uint8Array {
+  return encode(tableFields(table, next));
+}
+
+/** @throws ProtocolError */
+export function decodeRoutePage(bytes: Uint8Array): RoutePage {
+  const f = FieldReader.of(bytes, "route table");
+  return { table: readTable(f), next: f.optional(readPosition) };
+}
+
+function readPosition(outer: FieldReader): RoutePosition {
+  const f = new FieldReader(outer.any(), "route position");
+  return { keyspace: f.integer(), key: f.bytes() };
 }
 
 export function encodeRouteDelta(delta: RouteDelta): Uint8Array {
@@ -117,7 +188,7 @@ export function decodeRouteDelta(bytes: Uint8Array): RouteDelta {
   const f = FieldReader.of(bytes, "route delta");
   return {
     base: { term: f.integer(), sequence: f.integer() },
-    table: readTable(f.any()),
+    table: readTable(new FieldReader(f.any(), "route table")),
     removedShards: f.list((id) => new FieldReader([id], "shard id").integer(1)),
   };
 }

@@ -92,6 +92,7 @@ export class ShardCalls {
 export class CallsByShard {
   readonly #shards = new Map<GroupId, ShardCalls>();
   readonly #random: Random;
+  #sizeAfterPruning = 0;
 
   constructor(random: Random) {
     this.#random = random;
@@ -114,9 +115,11 @@ export class CallsByShard {
     for (const call of calls.calls) call.advance();
   }
 
-  /** Drops the state of idle shards that no longer exist. */
+  /** Drops the state of idle shards that no longer exist, each time that the number of states has doubled. */
   prune(exists: (shard: GroupId) => boolean): void {
+    if (this.#shards.size < 2 * this.#sizeAfterPruning) return;
     for (const [id, { isIdle }] of this.#shards) if (isIdle && !exists(id)) this.#shards.delete(id);
+    this.#sizeAfterPruning = this.#shards.size;
   }
 
   all(): ShardCall[] {

@@ -10,7 +10,6 @@ import {
   type ShardDescriptor,
 } from "#proto";
 import { Fixture, keyspace, serveRoutes, shard, table } from "../../testing/fixture.ts";
-import { isWhole } from "./route-cache.ts";
 import { RouteMap } from "./route-map.ts";
 
 const from = { address: "1", boot: "0".repeat(12) };
@@ -216,13 +215,13 @@ describe("lookup", () => {
         map.setKeyspaces([keyspace]);
         map.learn(shards);
         const routes = map.keyspace("default")!;
-        expect(isWhole(routes)).toBe(true);
+        expect(routes.isWhole).toBe(true);
         const encoded = Uint8Array.of(0, ...key);
         const want = bounds.findLastIndex((slot) => slot <= (key[0] ?? 0)) + 1;
-        expect(map.lookup(routes, encoded)?.shard.id).toBe(want);
+        expect(routes.find(encoded)?.shard.id).toBe(want);
         map.forget(want);
-        expect(map.lookup(routes, encoded)).toBeUndefined();
-        expect(isWhole(routes)).toBe(false);
+        expect(routes.find(encoded)).toBeUndefined();
+        expect(routes.isWhole).toBe(false);
       }),
     );
   });

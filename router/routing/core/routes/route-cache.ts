@@ -1,18 +1,18 @@
 import {
   type Address,
   addressOf,
-  compareBytes,
+  compareRouteVersions,
   decodeRouteDelta,
-  decodeRouteTable,
-  encodeRouteTable,
   type GroupId,
   type NodeId,
+  noRouteVersion,
   ProtocolError,
+  type Route,
   type RouteDelta,
+  type RouteMetadata,
   type RouteNode,
   type RouteTable,
   type RouteVersion,
-  routesMethod,
   type ShardDescriptor,
 } from "#proto";
 import {
@@ -24,11 +24,10 @@ import {
   type Logger,
   type Random,
 } from "#runtime";
-import type { Rpc, RpcResult, Sender } from "#transport";
+import type { Rpc, Sender } from "#transport";
 import { hasReplicaOn, type KeyspaceRoutes, type RouteEntry, RouteMap } from "./route-map.ts";
+import { type Fetched, fetchRoutePages, pageOf, pageTimeoutMs, serveRoutePages } from "./route-pages.ts";
 
-/** Timeout of one fetch. */
-const fetchTimeoutMs = 1_000;
 /** The delay after a failed fetch. */
 const fetchBackoff: Backoff = { minMs: 50, maxMs: 1_000 };
 /** Deltas are sent once. If the last one before a quiet period is lost, only this periodic fetch notices. */
@@ -61,8 +60,6 @@ export interface RouteStats {
   healed: number;
 }
 
-const noVersion: RouteVersion = { term: 0, sequence: 0 };
-
 /**
  * This process's view of which nodes hold which shards. It combines placement's route table, its deltas, and
  * the descriptors in replicas' rejections. The cache may be stale: a replica rejects a request for another
@@ -82,7 +79,7 @@ export class RouteCache {
   readonly #map = new RouteMap();
   readonly #nodes = new Map<NodeId, RouteNode>();
   #clusterId = "";
-  #version: RouteVersion = noVersion;
+  #version: RouteVersion = noRouteVersion;
   #members: readonly NodeId[] = [];
   #placementLeader: NodeId | undefined;
   #isStandby = false;
@@ -94,7 +91,7 @@ export class RouteCache {
   #rotation = 0;
   #lastFetchedMs = Number.NEGATIVE_INFINITY;
   /** The highest version seen in a delta. An older table does not close the gap. */
-  #latestVersion: RouteVersion = noVersion;
+  #latestVersion: RouteVersion = noRouteVersion;
   #closed = false;
   #cancelFetch: Cancel = () => {};
   #cancelRefresh: Cancel = () => {};
@@ -121,7 +118,7 @@ export class RouteCache {
 
   /** Serves this cache's table to other processes. */
   serve(): void {
-    this.#options.rpc.serve(routesMethod, (_from, _body, reply) => reply(encodeRouteTable(this.table())));
+    serveRoutePages(this.#options.rpc, this.#map, () => this.#metadata());
   }
 
   /** True once a complete table has arrived. */
@@ -191,11 +188,20 @@ export class RouteCache {
 
   /** The shard of an encoded key. If none is known, the caller should `refresh`. */
   lookup(keyspace: KeyspaceRoutes, key: Uint8Array): RouteEntry | undefined {
-    return this.#map.lookup(keyspace, key);
+    return keyspace.find(key);
   }
 
   /** The cache's contents, in a deterministic order. */
   table(): RouteTable {
+    return pageOf(this.#map, this.#metadata()).table;
+  }
+
+  /** The routes of the cached version, without what replicas have said since. */
+  publishedRoutes(): Route[] {
+    return this.keyspaces().flatMap(({ sorted }) => sorted.flatMap(({ published }) => published ?? []));
+  }
+
+  #metadata(): RouteMetadata {
     const keyspaces = this.keyspaces().sort((a, b) => a.descriptor.id - b.descriptor.id);
     return {
       clusterId: this.#clusterId,
@@ -204,9 +210,6 @@ export class RouteCache {
       ...(this.#placementLeader === undefined ? {} : { placementLeader: this.#placementLeader }),
       nodes: this.nodes,
       keyspaces: keyspaces.map((keyspace) => keyspace.descriptor),
-      routes: keyspaces.flatMap((keyspace) =>
-        keyspace.sorted.map(({ shard, leader }) => (leader === undefined ? { shard } : { shard, leader })),
-      ),
       ...(this.#isStandby ? { isStandby: true } : {}),
       ...(this.#isClusterClosed ? { isClosed: true } : {}),
     };
@@ -233,10 +236,10 @@ export class RouteCache {
 
   applyDelta(delta: RouteDelta): void {
     if (!this.#isOurs(delta.table)) return;
-    if (compareVersions(delta.table.version, this.#version) <= 0) return;
-    if (compareVersions(delta.table.version, this.#latestVersion) > 0)
+    if (compareRouteVersions(delta.table.version, this.#version) <= 0) return;
+    if (compareRouteVersions(delta.table.version, this.#latestVersion) > 0)
       this.#latestVersion = delta.table.version;
-    if (compareVersions(delta.base, this.#version) !== 0) {
+    if (compareRouteVersions(delta.base, this.#version) !== 0) {
       this.stats.gaps++;
       this.refresh();
       return;
@@ -252,8 +255,9 @@ export class RouteCache {
    * @returns whether it was applied
    */
   applyTable(table: RouteTable): boolean {
-    const order = compareVersions(table.version, this.#version);
-    if (!this.#isOurs(table) || order < 0 || compareVersions(table.version, noVersion) === 0) return false;
+    const order = compareRouteVersions(table.version, this.#version);
+    if (!this.#isOurs(table) || order < 0 || compareRouteVersions(table.version, noRouteVersion) === 0)
+      return false;
     this.#lastFetchedMs = this.#options.clock.nowMs();
     this.stats.tablesApplied++;
     this.#applyMetadata(table);
@@ -314,7 +318,7 @@ export class RouteCache {
   }
 
   /** Calls `done` after the next fetch, whether or not it succeeds, and at the latest after `timeoutMs`. */
-  afterRefresh(done: () => void, timeoutMs: number = 2 * fetchTimeoutMs): void {
+  afterRefresh(done: () => void, timeoutMs: number = 2 * pageTimeoutMs): void {
     const release = (): void => {
       cancel();
       done();
@@ -329,8 +333,7 @@ export class RouteCache {
 
   #refreshLater(): void {
     const { clock, random } = this.#options;
-    const shards = this.keyspaces().reduce((sum, { sorted }) => sum + sorted.length, 0);
-    const everyMs = Math.max(refreshEveryMs, shards * refreshEveryMsPerShard);
+    const everyMs = Math.max(refreshEveryMs, this.#map.size * refreshEveryMsPerShard);
     this.#cancelRefresh = clock.after(everyMs + random.below(refreshEveryMs / 4), () => {
       this.refresh();
       this.#refreshLater();
@@ -347,9 +350,12 @@ export class RouteCache {
       return;
     }
     this.stats.fetches++;
-    this.#options.rpc.call(to, routesMethod, new Uint8Array(0), fetchTimeoutMs, (result) => {
+    const before = this.#version;
+    const known = (): RouteVersion =>
+      this.keyspaces().every(({ isWhole }) => isWhole) ? this.#version : noRouteVersion;
+    fetchRoutePages(this.#options.rpc, to, known, (fetched) => {
       if (this.#closed) return;
-      if (this.#applyFetched(to, result)) {
+      if (this.#applyFetched(to, fetched, before)) {
         this.#rotation = 0;
         this.#fetched();
         return;
@@ -371,18 +377,23 @@ export class RouteCache {
     this.#cancelFetch = clock.after(jittered(aboutMs, random), () => this.#fetch());
   }
 
-  #applyFetched(from: Address, result: RpcResult): boolean {
-    if (!result.ok) return false;
-    try {
-      const table = decodeRouteTable(result.body);
-      // A table older than the latest delta seen is applied, but fetching continues.
-      return this.applyTable(table) && compareVersions(table.version, this.#latestVersion) >= 0;
-    } catch (error) {
-      if (!(error instanceof ProtocolError)) throw error;
+  /** @param before - the cached version when the fetch began */
+  #applyFetched(from: Address, fetched: Fetched, before: RouteVersion): boolean {
+    if (fetched.kind === "malformed") {
       this.stats.malformed++;
-      this.#options.logger.warn({ from, err: error }, "dropped a malformed route table");
-      return false;
+      this.#options.logger.warn({ from, err: fetched.error }, "dropped a malformed route table");
     }
+    if (fetched.kind !== "table") return false;
+    const { table } = fetched;
+    const isOvertaken =
+      compareRouteVersions(before, table.version) <= 0 &&
+      compareRouteVersions(table.version, this.#version) < 0;
+    // Deltas may overtake every fetch of a large table. Its descriptors still fill the cache's gaps.
+    if (isOvertaken && this.#isOurs(table)) {
+      if (this.#map.learn(table.routes.map(({ shard }) => shard))) this.#changed([]);
+    } else if (!this.applyTable(table)) return false;
+    // Fetching continues until the cache has the version of the latest delta seen.
+    return compareRouteVersions(this.#version, this.#latestVersion) >= 0;
   }
 
   #fetched(): void {
@@ -434,19 +445,4 @@ export class RouteCache {
   #leaderChanged(shard: GroupId): void {
     for (const listener of this.#leaderListeners) listener(shard);
   }
-}
-
-function compareVersions(a: RouteVersion, b: RouteVersion): number {
-  return a.term - b.term || a.sequence - b.sequence;
-}
-
-/** Whether the known shards cover the keyspace without a gap. */
-export function isWhole(keyspace: KeyspaceRoutes): boolean {
-  let expected: Uint8Array = new Uint8Array(0);
-  for (const [i, { shard }] of keyspace.sorted.entries()) {
-    if (compareBytes(shard.start, expected) !== 0) return false;
-    if (shard.end.length === 0) return i === keyspace.sorted.length - 1;
-    expected = shard.end;
-  }
-  return false;
 }

@@ -1,37 +1,22 @@
 import {
-  compareBytes,
   encodeKey,
+  equalBytes,
   type GroupId,
   inRange,
   isNewerEpoch,
   type KeyspaceDescriptor,
   type NodeId,
   type Route,
-  rangesOverlap,
   type ShardDescriptor,
 } from "#proto";
+import { KeyspaceRoutes, type RouteEntry } from "./keyspace-routes.ts";
+
+export type { KeyspaceRoutes, RouteEntry };
 
 /** The half-open range [`start`, `end`). An empty `end` means unbounded. */
 export interface KeyRange {
   readonly start: Uint8Array;
   readonly end: Uint8Array;
-}
-
-/** The cached state of one shard. The object keeps its identity for as long as the shard exists. */
-export interface RouteEntry {
-  shard: ShardDescriptor;
-  /** The presumed leader's node. */
-  leader: NodeId | undefined;
-  /** The leader that placement last reported. Only a change of it overrides what replicas have said since. */
-  placementLeader: NodeId | undefined;
-  /** The highest shard clock seen in a response; 0 before the first (R23). */
-  clockMicros: number;
-}
-
-/** One keyspace and its shards in key order. */
-export interface KeyspaceRoutes {
-  descriptor: KeyspaceDescriptor;
-  sorted: RouteEntry[];
 }
 
 /** Encodes a user key into the form by which the keyspace's shards are ordered. */
@@ -49,6 +34,11 @@ export class RouteMap {
   readonly #byId = new Map<number, KeyspaceRoutes>();
   readonly #byName = new Map<string, KeyspaceRoutes>();
 
+  /** The number of shards. */
+  get size(): number {
+    return this.#shards.size;
+  }
+
   get keyspaces(): IterableIterator<KeyspaceRoutes> {
     return this.#byId.values();
   }
@@ -65,32 +55,17 @@ export class RouteMap {
     return this.#shards.get(id);
   }
 
-  /** The shard whose range holds `key` (encoded); undefined where none is known. */
-  lookup(keyspace: KeyspaceRoutes, key: Uint8Array): RouteEntry | undefined {
-    const { sorted } = keyspace;
-    let low = 0;
-    let high = sorted.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const entry = sorted[middle];
-      if (entry !== undefined && compareBytes(entry.shard.start, key) <= 0) low = middle + 1;
-      else high = middle;
-    }
-    const entry = sorted[low - 1];
-    return entry !== undefined && inRange(key, entry.shard.start, entry.shard.end) ? entry : undefined;
-  }
-
   /** Replaces the list of keyspaces, and drops the shards of those that no longer exist. */
   setKeyspaces(descriptors: readonly KeyspaceDescriptor[]): void {
     const kept = new Set(descriptors.map((k) => k.id));
-    for (const [id, { sorted }] of this.#byId) {
+    for (const [id, routes] of this.#byId) {
       if (kept.has(id)) continue;
-      for (const entry of sorted) this.#shards.delete(entry.shard.id);
+      for (const entry of routes.sorted) this.#shards.delete(entry.shard.id);
       this.#byId.delete(id);
     }
     this.#byName.clear();
     for (const descriptor of descriptors) {
-      const routes = this.#byId.get(descriptor.id) ?? { descriptor, sorted: [] };
+      const routes = this.#byId.get(descriptor.id) ?? new KeyspaceRoutes(descriptor);
       routes.descriptor = descriptor;
       this.#byId.set(descriptor.id, routes);
       this.#byName.set(descriptor.name, routes);
@@ -102,13 +77,13 @@ export class RouteMap {
    * @returns true if anything changed
    */
   learn(shards: readonly ShardDescriptor[]): boolean {
+    // All entries are found first, because a child evicts its parent, whose entry and clock must survive.
+    const updates = shards
+      .filter((shard) => this.#isNewer(shard))
+      .map((shard) => ({ shard, entry: this.#entryOf(shard) }));
     let changed = false;
-    for (const keyspace of this.#byId.values()) {
-      const updates = shards.filter(
-        (shard) => shard.keyspace === keyspace.descriptor.id && this.#isNewer(shard),
-      );
-      if (updates.length > 0 && this.#merge(keyspace, updates)) changed = true;
-    }
+    for (const { shard, entry } of updates)
+      if (this.#put(this.#shards.get(shard.id) ?? entry, shard)) changed = true;
     return changed;
   }
 
@@ -125,8 +100,7 @@ export class RouteMap {
     const entry = this.#shards.get(shard);
     if (entry === undefined) return;
     this.#shards.delete(shard);
-    const keyspace = this.#byId.get(entry.shard.keyspace);
-    if (keyspace !== undefined) keyspace.sorted = keyspace.sorted.filter((other) => other !== entry);
+    this.#byId.get(entry.shard.keyspace)?.remove(entry);
   }
 
   #isNewer(shard: ShardDescriptor): boolean {
@@ -134,37 +108,43 @@ export class RouteMap {
     return present === undefined || isNewerEpoch(shard.epoch, present.shard.epoch);
   }
 
-  #merge(keyspace: KeyspaceRoutes, updates: readonly ShardDescriptor[]): boolean {
-    const before = keyspace.sorted.map(({ shard, clockMicros }) => ({ shard, clockMicros }));
-    const newest = new Map(before.map(({ shard }) => [shard.id, shard]));
-    for (const shard of updates) newest.set(shard.id, shard);
-    const descriptors = withoutOverlaps([...newest.values()]);
-    const stay = new Set(descriptors.map((shard) => shard.id));
-    for (const { shard } of before) if (!stay.has(shard.id)) this.#shards.delete(shard.id);
-    keyspace.sorted = descriptors.map((shard) => this.#entryOf(shard, before));
-    return updates.some((shard) => stay.has(shard.id));
+  #entryOf(shard: ShardDescriptor): RouteEntry {
+    const known = this.#shards.get(shard.id);
+    if (known !== undefined) return known;
+    // A child inherits its parent's clock, and a merged shard the higher of the two clocks.
+    let clockMicros = 0;
+    for (const old of this.#byId.get(shard.keyspace)?.overlapping(shard.start, shard.end) ?? [])
+      clockMicros = Math.max(clockMicros, old.clockMicros);
+    return { shard, leader: undefined, published: undefined, clockMicros };
   }
 
-  #entryOf(shard: ShardDescriptor, before: readonly Pick<RouteEntry, "shard" | "clockMicros">[]): RouteEntry {
-    let entry = this.#shards.get(shard.id);
-    if (entry === undefined) {
-      // A child inherits its parent's clock, and a merged shard the higher of the two clocks.
-      const clockMicros = before.reduce(
-        (clock, old) => (overlap(old.shard, shard) ? Math.max(clock, old.clockMicros) : clock),
-        0,
-      );
-      entry = { shard, leader: undefined, placementLeader: undefined, clockMicros };
-      this.#shards.set(shard.id, entry);
-    }
-    entry.shard = shard;
+  /** @returns false if the descriptor is outdated or invalid, or its keyspace is unknown */
+  #put(entry: RouteEntry, shard: ShardDescriptor): boolean {
+    const keyspace = this.#byId.get(shard.keyspace);
+    // An empty range would break the order of the list.
+    if (keyspace === undefined || !this.#isNewer(shard) || !inRange(shard.start, shard.start, shard.end))
+      return false;
     if (entry.leader !== undefined && !hasReplicaOn(shard, entry.leader)) entry.leader = undefined;
-    return entry;
+    if (this.#shards.has(shard.id) && isSameRange(entry.shard, shard)) {
+      entry.shard = shard;
+      return true;
+    }
+    this.forget(shard.id);
+    const others = [...keyspace.overlapping(shard.start, shard.end)];
+    if (others.some((other) => other.shard.epoch.version > shard.epoch.version)) return false;
+    for (const other of others) this.forget(other.shard.id);
+    entry.shard = shard;
+    keyspace.insert(entry);
+    this.#shards.set(shard.id, entry);
+    return true;
   }
 
   #learnLeader(route: Route): boolean {
     const entry = this.#shards.get(route.shard.id);
-    if (entry === undefined || entry.placementLeader === route.leader) return false;
-    entry.placementLeader = route.leader;
+    if (entry === undefined) return false;
+    const before = entry.published;
+    entry.published = route;
+    if (before?.leader === route.leader) return false;
     if (route.leader === undefined || entry.leader === route.leader) return false;
     if (!hasReplicaOn(entry.shard, route.leader)) return false;
     entry.leader = route.leader;
@@ -172,26 +152,9 @@ export class RouteMap {
   }
 }
 
-/** Sorts shards by key. Of two that overlap, drops the one with the lower version. */
-function withoutOverlaps(shards: ShardDescriptor[]): ShardDescriptor[] {
-  const kept: ShardDescriptor[] = [];
-  shards.sort((a, b) => compareBytes(a.start, b.start));
-  for (const shard of shards) {
-    let wins = true;
-    for (let last = kept.at(-1); last !== undefined && overlap(last, shard); last = kept.at(-1)) {
-      if (last.epoch.version > shard.epoch.version) {
-        wins = false;
-        break;
-      }
-      kept.pop();
-    }
-    if (wins) kept.push(shard);
-  }
-  return kept;
-}
-
-function overlap(a: ShardDescriptor, b: ShardDescriptor): boolean {
-  return rangesOverlap(a.start, a.end, b.start, b.end);
+function isSameRange(a: ShardDescriptor, b: ShardDescriptor): boolean {
+  const isSameVersion = a.keyspace === b.keyspace && a.epoch.version === b.epoch.version;
+  return isSameVersion && equalBytes(a.start, b.start) && equalBytes(a.end, b.end);
 }
 
 export function hasReplicaOn(shard: ShardDescriptor, node: NodeId): boolean {

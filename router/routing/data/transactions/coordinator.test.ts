@@ -10,6 +10,7 @@ import {
 } from "#proto";
 import type { Responded } from "../../core/calls/write-call.ts";
 import type { Failure, TxnOutcome } from "../../core/outcome.ts";
+import { KeyspaceRoutes } from "../../core/routes/keyspace-routes.ts";
 import type { TxnRequest } from "../../core/txn-request.ts";
 import { Fixture, keyspace, respondToWrite, shard, table } from "../../testing/fixture.ts";
 import type { StepResult } from "./step-sender.ts";
@@ -188,7 +189,7 @@ describe("after the decision", () => {
 
   it("R50: forgets every record, also beyond one full batch", () => {
     const c = new Coordination();
-    const home = { keyspace: { descriptor: keyspace, sorted: [] }, key: noBytes };
+    const home = { keyspace: new KeyspaceRoutes(keyspace), key: noBytes };
     for (let i = 0; i < 501; i++) c.router.transactions.sender.forget(home, `t${i}`);
     c.clock.advance(500);
     expect(c.waiting).toMatchObject([{ txnIds: { length: 500 } }, { txnIds: ["t500"] }]);

@@ -11,7 +11,6 @@ import {
 import { invariant } from "#runtime";
 import type { Context } from "../../core/calls/call.ts";
 import { WheelTimer } from "../../core/calls/timer-wheel.ts";
-import { isWhole } from "../../core/routes/route-cache.ts";
 import type { KeyspaceRoutes } from "../../core/routes/route-map.ts";
 import { divided, isTiling, joined } from "./cursor-layout.ts";
 import type { Feeds } from "./feeds.ts";
@@ -121,7 +120,7 @@ export abstract class BaseWatch extends WheelTimer implements CursorOwner {
     const { cache } = this.context;
     if (cache.keyspace(this.routes.descriptor.name) !== this.routes)
       return this.fail("unavailable", "the keyspace was deleted");
-    if (!isWhole(this.routes)) {
+    if (!this.routes.isWhole) {
       for (const cursor of this.cursors.filter((cursor) => this.#isOutdated(cursor))) {
         cursor.discard();
         cursor.stop();
@@ -177,7 +176,7 @@ export abstract class BaseWatch extends WheelTimer implements CursorOwner {
 
   protected haveAllStarted(): boolean {
     return (
-      this.cursors.length > 0 && this.cursors.every((cursor) => cursor.hasStarted) && isWhole(this.routes)
+      this.cursors.length > 0 && this.cursors.every((cursor) => cursor.hasStarted) && this.routes.isWhole
     );
   }
 

@@ -17,7 +17,6 @@ import { Request, type RpcFailure } from "#transport";
 import type { Context } from "../../core/calls/call.ts";
 import { chooseReplica } from "../../core/calls/replica-choice.ts";
 import { WheelTimer } from "../../core/calls/timer-wheel.ts";
-import { isWhole } from "../../core/routes/route-cache.ts";
 import type { KeyspaceRoutes, RouteEntry } from "../../core/routes/route-map.ts";
 
 /** How long past the poll's wait time a response may arrive. */
@@ -108,7 +107,7 @@ export class ChangesPoll extends WheelTimer {
       this.#overdue.push(state.request);
       peers.recordTimeout(state.node, state.sentAtMs);
       this.#tryAnother(state.node, "the shard's replicas are not responding");
-    } else if (cache.shard(this.#shard) === undefined && isWhole(this.#routes))
+    } else if (cache.shard(this.#shard) === undefined && this.#routes.isWhole)
       this.#finish({ kind: "moved" });
     else this.#send();
   }

@@ -1,5 +1,4 @@
 import { type GroupId, inRange } from "#proto";
-import { isWhole } from "../../core/routes/route-cache.ts";
 import { ChangesPoll, type Poll, type PollParams, type PollResult, type PollScope } from "./changes-poll.ts";
 
 /** The search for a log asks at most this many shards on each side of the polled keys. */
@@ -29,7 +28,7 @@ export function pollEarlierLog(
         return done({ kind: "compacted", since: result.at });
       else if (result.kind !== "moved") return done(result);
       const next = nextShard();
-      if (next === undefined && isWhole(routes)) done({ kind: "compacted", since: 0 });
+      if (next === undefined && routes.isWhole) done({ kind: "compacted", since: 0 });
       // A poll of a shard without a route waits until the routes are complete.
       else poll = send(next ?? log);
     });

@@ -1,5 +1,5 @@
 import type { GroupId } from "#proto";
-import { isWhole } from "../../core/routes/route-cache.ts";
+import type { RouteEntry } from "../../core/routes/route-map.ts";
 import type { BaseWatch } from "./base-watch.ts";
 import type { PollScope } from "./changes-poll.ts";
 import { Feeds } from "./feeds.ts";
@@ -11,7 +11,7 @@ export class WatchedKeyspace {
   readonly #scope: PollScope;
   readonly #watches = new Set<BaseWatch>();
   /** The layout that the watches have followed. */
-  #layout: string | undefined;
+  #layout: readonly RouteEntry[] | undefined;
 
   constructor(scope: PollScope) {
     this.#scope = scope;
@@ -50,8 +50,8 @@ export class WatchedKeyspace {
   }
 }
 
-/** The shards' ids and epoch versions. Undefined if the keyspace is deleted, or its routes have a gap. */
-function layoutOf({ context, routes }: PollScope): string | undefined {
-  if (context.cache.keyspace(routes.descriptor.name) !== routes || !isWhole(routes)) return undefined;
-  return routes.sorted.map(({ shard }) => `${shard.id}:${shard.epoch.version}`).join();
+/** A new array after each split or merge. Undefined if the keyspace is deleted, or its routes have a gap. */
+function layoutOf({ context, routes }: PollScope): readonly RouteEntry[] | undefined {
+  if (context.cache.keyspace(routes.descriptor.name) !== routes || !routes.isWhole) return undefined;
+  return routes.sorted;
 }

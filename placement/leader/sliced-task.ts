@@ -1,15 +1,13 @@
 import type { Cancel, Clock } from "#runtime";
-import type { Command } from "../state/commands.ts";
 
-/** A plan yields to the event loop after this long. */
-const sliceMs = 20;
+/** A task yields to the event loop after this long. */
+const sliceMs = 10;
 
 /**
- * Runs one plan at a time, in slices (R13). With thousands of shards, a whole plan would stall the node's
- * groups for most of an election timeout. A plan reads the live state, so it must be cancelled before that
- * changes.
+ * Runs one task at a time, in slices (R13). With thousands of shards, a whole plan would stall the node's
+ * groups for most of an election timeout.
  */
-export class Planning {
+export class SlicedTask {
   readonly #clock: Pick<Clock, "nowMs" | "after">;
   #cancel: Cancel | undefined;
   #costMs = 0;
@@ -22,20 +20,16 @@ export class Planning {
     return this.#cancel !== undefined;
   }
 
-  /** The time that the latest plan has taken after its first slice, excluding its pauses. */
+  /** The time that the latest task has taken after its first slice, excluding its pauses. */
   get laterSlicesMs(): number {
     return this.#costMs;
   }
 
   /**
-   * Calls `done` at once if the plan fits the first slice.
+   * Calls `done` at once if the task fits the first slice.
    * @param sinceMs - when the caller began the work that counts towards that slice
    */
-  run(
-    steps: Iterator<undefined, readonly Command[]>,
-    sinceMs: number,
-    done: (commands: readonly Command[]) => void,
-  ): void {
+  run<T>(steps: Iterator<undefined, T>, sinceMs: number, done: (result: T) => void): void {
     this.#cancel = undefined;
     this.#costMs = 0;
     while (this.#clock.nowMs() - sinceMs < sliceMs) {

@@ -3,7 +3,7 @@ import { VirtualClock } from "#runtime";
 import type { Command } from "../state/commands.ts";
 import { PlacementHarness } from "../testing/harness.ts";
 import { Leader } from "./leader.ts";
-import { Planning } from "./planning.ts";
+import { SlicedTask } from "./sliced-task.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 
@@ -14,13 +14,13 @@ it("yields to the event loop between the slices of a long plan (R13)", () => {
     for (; steps < 10; steps++) yield;
     return [];
   }
-  const planning = new Planning({ nowMs: () => 15 * steps, after: (ms, run) => clock.after(ms, run) });
+  const planning = new SlicedTask({ nowMs: () => 7 * steps, after: (ms, run) => clock.after(ms, run) });
   const done = vi.fn();
   planning.run(slowPlan(), 0, done);
   expect([steps, planning.isRunning]).toEqual([2, true]);
   clock.advance(1);
   expect(done).toHaveBeenCalledExactlyOnceWith([]);
-  expect([planning.isRunning, planning.laterSlicesMs]).toEqual([false, 8 * 15]);
+  expect([planning.isRunning, planning.laterSlicesMs]).toEqual([false, 8 * 7]);
 });
 
 it("drops a sliced plan when a command is proposed, and then plans again (R13)", () => {
@@ -29,14 +29,16 @@ it("drops a sliced plan when a command is proposed, and then plans again (R13)",
   h.bootstrap("n1");
   h.run(5_000);
   const leader = starts.mock.contexts.at(-1) as Leader;
-  const { run } = Planning.prototype;
+  const { run } = SlicedTask.prototype;
   const done = vi.fn();
-  const runs = vi.spyOn(Planning.prototype, "run").mockImplementationOnce(function (this: Planning, steps) {
+  const runs = vi.spyOn(SlicedTask.prototype, "run");
+  // The first task of a pass publishes, and the second plans.
+  runs.mockImplementationOnce(run).mockImplementationOnce(function (this: SlicedTask, steps) {
     run.call(this, steps, Number.NEGATIVE_INFINITY, done);
     leader.command({ name: "node.delete", id: 9, force: false, reason: "" }, () => {});
   });
   leader.changed();
   h.run(500);
   expect(done).not.toHaveBeenCalled();
-  expect(runs.mock.calls.length).toBeGreaterThan(1);
+  expect(runs.mock.calls.length).toBeGreaterThan(3);
 });

@@ -1,0 +1,119 @@
+/** Transfers the route table between two processes, in pages of a limited size (R28). @module */
+import {
+  type Address,
+  compareRouteVersions,
+  decodeRoutePage,
+  decodeRouteRequest,
+  encodeRoutePage,
+  encodeRouteRequest,
+  noBytes,
+  ProtocolError,
+  type Route,
+  type RouteMetadata,
+  type RoutePage,
+  type RoutePosition,
+  type RouteTable,
+  type RouteVersion,
+  routeBytes,
+  routePageBytes,
+  routesMethod,
+  smallTableRoutesMax,
+} from "#proto";
+import type { Rpc } from "#transport";
+import type { RouteMap } from "./route-map.ts";
+
+export const pageTimeoutMs = 1_000;
+/** A fetch fails after this many pages, which hold millions of routes. */
+const pagesMax = 4_096;
+const firstPosition: RoutePosition = { keyspace: 0, key: noBytes };
+
+/** Returns the routes from a position on, with their presumed leaders. By default it returns all. */
+export function pageOf(
+  map: RouteMap,
+  metadata: RouteMetadata,
+  from: RoutePosition = firstPosition,
+  bytesMax: number = Number.POSITIVE_INFINITY,
+): RoutePage {
+  const routes: Route[] = [];
+  const table = { ...metadata, routes };
+  let bytes = 0;
+  for (const { id } of metadata.keyspaces) {
+    if (id < from.keyspace) continue;
+    const start = id === from.keyspace ? from.key : noBytes;
+    for (const { shard, leader } of map.keyspaceById(id)?.overlapping(start, noBytes) ?? []) {
+      if (bytes >= bytesMax) return { table, next: { keyspace: id, key: shard.start } };
+      const route = leader === undefined ? { shard } : { shard, leader };
+      routes.push(route);
+      bytes += routeBytes(route);
+    }
+  }
+  return { table, next: undefined };
+}
+
+/** @param metadataOf - returns the keyspaces in the order of their ids */
+export function serveRoutePages(
+  rpc: Pick<Rpc, "serve">,
+  map: RouteMap,
+  metadataOf: () => RouteMetadata,
+): void {
+  /** The last response to an older build. A large table is encoded once per version. */
+  let whole: { readonly version: RouteVersion; readonly body: Uint8Array } | undefined;
+  rpc.serve(routesMethod, (_from, body, reply) => {
+    const metadata = metadataOf();
+    const { version } = metadata;
+    // A small table is always sent, because it includes what replicas have said since its version.
+    const suffices = (known: RouteVersion): boolean =>
+      map.size > smallTableRoutesMax && compareRouteVersions(known, version) >= 0;
+    if (body.length === 0) {
+      if (whole === undefined || !suffices(whole.version))
+        whole = { version, body: encodeRoutePage(pageOf(map, metadata)) };
+      return reply(whole.body);
+    }
+    const { known, from } = decodeRouteRequest(body);
+    const page = suffices(known)
+      ? { table: { ...metadata, routes: [] }, next: undefined }
+      : pageOf(map, metadata, from, routePageBytes);
+    reply(encodeRoutePage(page));
+  });
+}
+
+export type Fetched =
+  | { readonly kind: "table"; readonly table: RouteTable }
+  | { readonly kind: "failed" }
+  | { readonly kind: "malformed"; readonly error: ProtocolError };
+
+/**
+ * Fetches all pages from one process. The table has the version of the first page. A cache only moves
+ * forward, so the later pages are at least as new, and the deltas after that version complete them.
+ * @param known - the version of which the caller has all routes. A table that is no newer may omit routes.
+ */
+export function fetchRoutePages(
+  rpc: Pick<Rpc, "call">,
+  to: Address,
+  known: () => RouteVersion,
+  done: (fetched: Fetched) => void,
+): void {
+  const tables: RouteTable[] = [];
+  const onPage = ({ table, next }: RoutePage): void => {
+    const [first = table] = tables;
+    tables.push(table);
+    const hasRestarted = compareRouteVersions(table.version, first.version) < 0;
+    if (hasRestarted || tables.length > pagesMax) done({ kind: "failed" });
+    else if (next !== undefined) request(next);
+    else done({ kind: "table", table: { ...first, routes: tables.flatMap(({ routes }) => routes) } });
+  };
+  const request = (from: RoutePosition): void => {
+    rpc.call(to, routesMethod, encodeRouteRequest({ known: known(), from }), pageTimeoutMs, (result) => {
+      if (!result.ok) return done({ kind: "failed" });
+      let page: RoutePage;
+      try {
+        page = decodeRoutePage(result.body);
+      } catch (error) {
+        if (!(error instanceof ProtocolError)) throw error;
+        return done({ kind: "malformed", error });
+      }
+      onPage(page);
+    });
+  };
+  request(firstPosition);
+}
