@@ -10,6 +10,7 @@ import { measureLarge } from "./scenarios/large/measure.ts";
 import { measureMemory, memoryReport, memoryValueBytes } from "./scenarios/memory.ts";
 import { measureOperations } from "./scenarios/operations/measure.ts";
 import { operationsReport } from "./scenarios/operations/report.ts";
+import { measurePlacement } from "./scenarios/placement/measure.ts";
 import { measureQueues, queueReport } from "./scenarios/queue/measure.ts";
 import { measureRedis, type RedisTarget, redisReport } from "./scenarios/redis.ts";
 import { measureReplace } from "./scenarios/replace/measure.ts";
@@ -153,6 +154,9 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<string>>> = 
   "full-node": measureFullNode,
 
   replace: measureReplace,
+
+  placement: async (run) =>
+    measurePlacement({ nodes: run.placementNodes, shards: run.placementShards }, run.log),
 };
 
 function timed(run: Run): Run & ThroughputOptions {

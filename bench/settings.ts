@@ -40,7 +40,7 @@ export const partNames = [
   "reshape",
 ] as const;
 /** These run only if `--only` names them, and only print their results. */
-const largePartNames = ["large", "opening", "full-node", "replace"] as const;
+const largePartNames = ["large", "opening", "full-node", "replace", "placement"] as const;
 export type PartName = (typeof partNames)[number] | (typeof largePartNames)[number];
 const allPartNames: readonly PartName[] = [...partNames, ...largePartNames];
 
@@ -101,6 +101,8 @@ export interface Settings {
   readonly tenantsSeconds: number;
   readonly reshapeMib: number;
   readonly reshapeQuietSeconds: number;
+  readonly placementNodes: number;
+  readonly placementShards: number;
   readonly largeStores: readonly StoreName[];
   readonly largeDisks: readonly DiskName[];
   readonly largeWorkloads: readonly LargeWorkload[];
@@ -221,6 +223,8 @@ function withLargeOptions(command: Command): Command {
     .option("--replace-rate <N>", "replace: the service's calls per second", count, 500)
     .option("--replace-warm-up-seconds <N>", "replace: warm-up of the service", positive, 20)
     .option("--replace-quiet-seconds <N>", "replace: the service alone, after the warm-up", positive, 10)
+    .option("--placement-nodes <N>", "placement: modelled nodes", count, 100)
+    .option("--placement-shards <N>", "placement: modelled shards", atMost(65_536), 50_000)
     .option("--rows-memory-mib <N>", `${filled}: the memory budget`, count, 1_024)
     .option("--keep-stores <DIR>", `${filled}: keep the filled stores here, and reuse them`)
     .option("--fill-only", `${filled}: fill the stores, and measure nothing`, false);

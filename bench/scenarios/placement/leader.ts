@@ -1,0 +1,132 @@
+/** Measures the placement leader of a modelled cluster. @module */
+import { addressOf, placementGroup, placementMethods } from "#proto";
+import { ModelledCluster } from "#sim";
+import { MeteredClock } from "./metered-clock.ts";
+
+export interface Size {
+  readonly nodes: number;
+  readonly shards: number;
+}
+
+export interface Phase {
+  readonly name: string;
+  readonly seconds: number;
+  readonly coreShare: number;
+  readonly longestPauseMs: number;
+  /** The mean over all reports. */
+  readonly reportUs: number;
+}
+
+export interface LeaderResult {
+  readonly phases: readonly Phase[];
+  readonly healthy: Phase;
+  readonly nodeDown: Phase;
+  readonly repair: Phase;
+  readonly lostReplicas: number;
+  readonly repairedReplicas: number;
+}
+
+const zones = 3;
+const downAfterMs = 5_000;
+const phaseMs = 15_000;
+const repairMs = 60_000;
+/** One shard in this many has requests. */
+const loadedEvery = 20;
+
+export function measureLeader(size: Size, log: (line: string) => void): LeaderResult {
+  const clock = new MeteredClock();
+  const cluster = startCluster(size, clock);
+  const phases: Phase[] = [];
+  const measure = (name: string, work: () => void): Phase => {
+    log(name);
+    const phase = { name, ...meterLeader(cluster, clock, work) };
+    phases.push(phase);
+    return phase;
+  };
+  const healthy = measure("all nodes up", () => cluster.run(phaseMs));
+  measure("status requests", () => {
+    for (const operation of ["cluster.get", "nodes.list", "keyspaces.list"]) request(cluster, operation);
+  });
+  measure("metrics", () => {
+    const placement = cluster.leader?.placement;
+    clock.meter(() => [placement?.tiers, placement?.keyspaces, placement?.scrubs]);
+    cluster.run(1_000);
+  });
+  measure("an election", () => {
+    const placement = cluster.group(placementGroup);
+    placement.elect(placement.on.find((node) => node !== cluster.leader?.id));
+    request(cluster, "config.get");
+    cluster.run(phaseMs);
+  });
+  // A drained node is down but not repaired, which separates the cost of its absence from that of a repair.
+  const victim = cluster.node(size.nodes);
+  const replicasOnVictim = (): number => cluster.shards.filter(({ on }) => on.includes(victim.id)).length;
+  measure("a drain, and the node's death", () => {
+    request(cluster, "nodes.drain", { name: victim.name, for: "1h" });
+    victim.kill();
+    cluster.run(3 * downAfterMs);
+  });
+  if (cluster.model?.nodes.get(victim.id)?.liveness !== "down") throw new Error(`${victim.name} is not down`);
+  const nodeDown = measure("one node down", () => cluster.run(phaseMs));
+  const lostReplicas = replicasOnVictim();
+  const repair = measure("its repair", () => {
+    request(cluster, "nodes.undrain", { name: victim.name });
+    for (let ms = 0; ms < repairMs && replicasOnVictim() > 0; ms += 2_000) cluster.run(2_000);
+  });
+  const repairedReplicas = lostReplicas - replicasOnVictim();
+  measure("all shards due for a scrub", () => {
+    request(cluster, "config.set", { changes: { scrub_interval_ms: 60_000 } });
+    cluster.run(phaseMs);
+  });
+  return { phases, healthy, nodeDown, repair, lostReplicas, repairedReplicas };
+}
+
+function startCluster({ nodes, shards }: Size, clock: MeteredClock): ModelledCluster {
+  const specs = Array.from({ length: nodes }, (_, at) => ({
+    labels: { zone: `z${at % zones}`, host: `h${at}` },
+  }));
+  const cluster = new ModelledCluster({
+    nodes: specs,
+    shards,
+    clock,
+    settings: { down_after_ms: downAfterMs },
+  });
+  for (const shard of cluster.shards.filter(({ id }) => id % loadedEvery === 0)) {
+    shard.load = { ...shard.load, writes: 10, reads: 40 };
+    shard.update();
+  }
+  meterLeader(cluster, clock, () => cluster.run(phaseMs));
+  return cluster;
+}
+
+function request(
+  cluster: ModelledCluster,
+  operation: string,
+  parameters: Record<string, unknown> = {},
+): void {
+  const response = cluster.admin(operation, parameters);
+  if (response.kind === "error") throw new Error(`${operation}: ${response.detail}`);
+}
+
+function meterLeader(cluster: ModelledCluster, clock: MeteredClock, work: () => void): Omit<Phase, "name"> {
+  let reports = 0;
+  let reportsMs = 0;
+  cluster.network.around = (at, cause, run) => {
+    if (at !== addressOf(cluster.leader?.id ?? 0)) return run();
+    const tookMs = clock.meter(run);
+    if (cause !== placementMethods.report) return;
+    reports += 1;
+    reportsMs += tookMs;
+  };
+  clock.busyMs = 0;
+  clock.longestPauseMs = 0;
+  const startMs = clock.nowMs();
+  work();
+  const elapsedMs = clock.nowMs() - startMs;
+  return {
+    seconds: elapsedMs / 1_000,
+    coreShare: clock.busyMs / elapsedMs,
+    longestPauseMs: clock.longestPauseMs,
+    reportUs: (1_000 * reportsMs) / reports,
+  };
+}
