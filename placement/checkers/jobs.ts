@@ -31,6 +31,8 @@ import { drawbackOf, replan, type StaleTask } from "./replan.ts";
 
 /** The maximum number of concurrent leader transfers or splits of a job. */
 export const transfersMax = 8;
+/** The most tasks that a pass ends without an operation. Each rewrites the row that holds all tasks. */
+const settlementsMax = 64;
 
 /** Advances every running job: starts the tasks that can start, and finishes the jobs that are complete. */
 export const checkJobs: Checker = (model) => {
@@ -143,11 +145,12 @@ export function transferableLeaders(model: Model, node: NodeId): number {
 
 function beginTasks(model: Model, job: JobRow, limiter: MoveLimiter): Command[] {
   const commands: Command[] = [];
+  const settlements: Command[] = [];
   const stale: StaleTask[] = [];
   let transfers = job.tasks.filter((t) => t.state === "running" && t.action !== "move").length;
   for (const [at, task] of nextTasks(job)) {
     const settled = settle(model, task);
-    if (settled !== undefined) commands.push({ name: "job.task", id: job.id, task: at, ...settled });
+    if (settled !== undefined) settlements.push({ name: "job.task", id: job.id, task: at, ...settled });
     const shard = model.shards.get(task.shard);
     if (settled !== undefined || shard === undefined) continue;
     commands.push(...preemptFor(model, job, at, task, limiter));
@@ -163,7 +166,8 @@ function beginTasks(model: Model, job: JobRow, limiter: MoveLimiter): Command[] 
     else transfers += 1;
   }
   // Stale tasks go last, which gives their targets time to recover.
-  return [...commands, ...replan(model, job, stale, limiter, commands.length > 0)];
+  const replanned = replan(model, job, stale, limiter, commands.length > 0);
+  return [...settlements.slice(0, settlementsMax), ...commands, ...replanned];
 }
 
 /** The tasks of one shard run in order. Tasks of different shards run concurrently. */

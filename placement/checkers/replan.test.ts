@@ -90,3 +90,10 @@ it("a rebalance takes no target that balancing would empty again", () => {
   const model = withFault(planned("rebalance"), { row: { weight: 0.1 } }, 5);
   expect(checkJobs(withFault(model, faults.silent))).toMatchObject([{ name: "job.task", state: "failed" }]);
 });
+
+it("a job skips the tasks of shards that no longer exist, a few in each pass", () => {
+  const model = planned("rebalance");
+  const tasks = Array.from({ length: 10_000 }, (_, i) => ({ ...task, shard: 100 + i }));
+  Object.assign(model.state.jobs.get(7)!, { tasks });
+  expect(checkJobs(model)).toMatchObject(new Array(64).fill({ name: "job.task", state: "done" }));
+});

@@ -101,7 +101,7 @@ function weightsFor(
   const shareMax = Math.max(evenShareMax, dataBytes / capacities.reduce((sum, { bytes }) => sum + bytes, 0));
   const sizes = capacities.map(({ bytes }) => bytes).sort((a, b) => a - b);
   let neededBytes = dataBytes / shareMax;
-  // The smallest disk that can hold a full share.
+  // The size from which a disk holds a full share.
   let enoughBytes = 0;
   for (const [at, bytes] of sizes.entries()) {
     enoughBytes = Math.min(bytes, Math.ceil(neededBytes / (sizes.length - at)));
