@@ -39,7 +39,7 @@ const evacuationCooldownMs = 30_000;
 /** A disk that other data has filled gains nothing from losing replicas below this share of its size. */
 const reliefShareMin = 0.01;
 
-/** Moves replicas off full disks, one at a time per node (R39). It also runs during jobs, which take hours. */
+/** Moves replicas off full disks, one at a time per node (R39). It does not wait for jobs. */
 export const evacuateFullDisks: Checker = (model) => {
   if (!model.settings.rebalance_enabled) return [];
   const nodes = [...model.nodes.values()].filter(
