@@ -33,12 +33,19 @@ export function describe(traced: Traced, showsKeys: boolean): Description {
 interface Target {
   readonly keyspace: string | undefined;
   readonly collection?: string | undefined;
+  readonly batchSize?: number | undefined;
 }
 
-function database(operation: string, { keyspace, collection }: Target, kind: SpanKind): Description {
+function database(
+  operation: string,
+  { keyspace, collection, batchSize }: Target,
+  kind: SpanKind,
+): Description {
   const attributes: Attributes = { "db.system.name": "kvorum", "db.operation.name": operation };
   if (keyspace === undefined) return { name: operation, kind, attributes };
   attributes["db.namespace"] = keyspace;
+  // By the conventions, a single operation is not a batch.
+  if (batchSize !== undefined && batchSize !== 1) attributes["db.operation.batch.size"] = batchSize;
   if (collection !== undefined) attributes["db.collection.name"] = collection;
   return { name: `${operation} ${collection ?? keyspace}`, kind, attributes };
 }
@@ -76,7 +83,8 @@ const operations: Readonly<Record<string, string>> = {
 function describeCall(call: Call, showsKeys: boolean): Description {
   const [, keyspace = "default", resource = "request"] = route.exec(call.path) ?? [];
   const namespace = clusterResource.test(resource) ? undefined : decodeURIComponent(keyspace);
-  const description = database(operationOf(call, resource), { keyspace: namespace }, SpanKind.CLIENT);
+  const target = { keyspace: namespace, batchSize: call.batchSize };
+  const description = database(operationOf(call, resource), target, SpanKind.CLIENT);
   if (showsKeys) description.attributes["db.query.text"] = `${call.method} ${call.path}`;
   return description;
 }

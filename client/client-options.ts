@@ -1,4 +1,4 @@
-import { boolean, callback, duration, name, value as unchecked } from "./arguments/arguments.ts";
+import { boolean, callback, duration, isFunction, name, value as unchecked } from "./arguments/arguments.ts";
 import {
   type Fields,
   fields,
@@ -16,15 +16,9 @@ import type { Tracer } from "./base/tracer.ts";
 import type { Duration } from "./base/types.ts";
 import { ObservedCaller } from "./callbacks/outside-writes.ts";
 import type { Caller } from "./calls/caller.ts";
-import {
-  defaultFetch,
-  defaultSeams,
-  defaultToken,
-  defaultUrls,
-  defaultWarn,
-  overFetch,
-} from "./transport/defaults.ts";
-import { withChannels } from "./transport/platform.ts";
+import { defaultFetch, defaultSeams, defaultUrls, defaultWarn, overFetch } from "./transport/defaults.ts";
+import { readVariable } from "./transport/environment.ts";
+import { cheapest } from "./transport/platform.ts";
 
 const timeoutMsDefault = 10_000;
 
@@ -53,8 +47,8 @@ export interface KvorumOptions {
   /** If false, a key is not sent to its shard's leader, and `putMany` is slower. Default: true. */
   readonly leaderRouting?: boolean | undefined;
   /**
-   * Replaces the built-in transport. In Node that is sockets and `node:http`; it is the global `fetch`
-   * elsewhere, or if the program has replaced or configured that.
+   * Replaces the built-in transport. In Node, Bun and Deno that is sockets and `node:http`; it is the global
+   * `fetch` elsewhere, or if the program has replaced or configured that.
    */
   readonly fetch?: Fetch | undefined;
   /** Traces calls, transactions and jobs: `openTelemetry()` of `kvorum/opentelemetry`. */
@@ -79,7 +73,7 @@ const seams: Table<Seams> = {
 const checkSeams = fields(seams, () => false);
 
 function isTracer(value: unknown): boolean {
-  return isObject(value) && typeof value["span"] === "function" && typeof value["untraced"] === "function";
+  return isObject(value) && isFunction(value["span"]) && isFunction(value["untraced"]);
 }
 
 const table: Table<KvorumOptions> = {
@@ -127,20 +121,19 @@ export function optionsOf(argument: Addresses | KvorumOptions, surplus: unknown)
 export function callerFor({
   url,
   urls = url ?? defaultUrls(),
-  token = defaultToken(),
+  token = readVariable("KVORUM_TOKEN"),
   ...options
 }: KvorumOptions): Caller {
   const seams = { ...defaultSeams, ...options.seams };
   const custom = options.fetch ?? seams.fetch;
   const { batching = true } = options;
-  const builtIn = batching ? withChannels(defaultFetch) : defaultFetch;
   return new ObservedCaller({
     urls: addressesOf(urls),
     token: typeof token === "function" ? token : () => token,
     timeoutMs: options.timeout === undefined ? timeoutMsDefault : msOf(options.timeout),
     retry: options.retry ?? true,
     seams,
-    fetch: custom === undefined ? builtIn : overFetch(custom),
+    fetch: custom === undefined ? cheapest(defaultFetch, batching, seams.nowMs) : overFetch(custom),
     batching,
     leaderRouting: options.leaderRouting ?? true,
     tracer: options.tracer,

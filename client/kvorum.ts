@@ -42,23 +42,19 @@ export type { Addresses, KvorumOptions };
 const callers = new WeakMap<object, Caller>();
 
 /**
- * A client of a Kvorum cluster, for Node and browsers. It connects on the first call.
+ * A client of a Kvorum cluster, for Node, Bun, Deno, workerd and browsers. It connects on the first call.
  *
  * A call fails over between addresses until it succeeds or times out. Writes carry an idempotency key, so a
  * retried write is applied at most once.
  */
 export class Kvorum extends TypedKeys<Value> {
-  readonly #options: KvorumOptions;
   readonly #space: Space;
   #admin: (Admin & ScrubAdmin) | undefined;
 
   static {
     addSpans(Kvorum.prototype, (kv) => kv.#space, "method", ["lock", "undo"]);
-    addChecks(Kvorum.prototype, "", (kv) => kv.#space.caller.seams.warn, clientMethods);
-    addChecks(Kvorum.prototype, "", (kv) => kv.#space.caller.seams.warn, queueMethods);
-    addChecks(Kvorum.prototype, "", (kv) => kv.#space.caller.seams.warn, {
-      throwing: { collection: collectionSignature },
-    });
+    for (const methods of [clientMethods, queueMethods, { throwing: { collection: collectionSignature } }])
+      addChecks(Kvorum.prototype, "", (kv) => kv.#space.caller.seams.warn, methods);
   }
 
   /**
@@ -73,7 +69,6 @@ export class Kvorum extends TypedKeys<Value> {
     const caller = shared ?? callerFor(all);
     const space = spaceOf(caller, keyspace);
     super(space, "", anyValue);
-    this.#options = all;
     this.#space = space;
     Object.defineProperty(this, warnings, { value: caller.seams.warn });
   }
@@ -86,7 +81,7 @@ export class Kvorum extends TypedKeys<Value> {
 
   /** Returns a client for another keyspace of the same cluster. */
   keyspace(name: string): Kvorum {
-    const options = { ...this.#options, keyspace: name };
+    const options = { keyspace: name };
     callers.set(options, this.#space.caller);
     return new Kvorum(options);
   }
@@ -101,8 +96,7 @@ export class Kvorum extends TypedKeys<Value> {
   ): Collection<T, I>;
   collection(name: string, options?: object): Collection<Value> {
     // The check has converted `indexes` to a map.
-    const { keyspace = "default" } = this.#options;
-    const { caller } = this.#space;
+    const { caller, keyspace } = this.#space;
     return openCollection({
       kv: this,
       caller,

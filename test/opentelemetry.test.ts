@@ -147,6 +147,22 @@ describe("over HTTP", () => {
     }
   });
 
+  it("gives a batch its size, unless it has one operation", async () => {
+    const kv = client();
+    const calls: (() => Promise<unknown>)[] = [
+      () => kv.batch([op.get("a"), op.put("b", 1)]),
+      () => kv.getMany(Array(1_001).fill("a")),
+      () => kv.putMany(new Map(keys.map((key) => [key, 1]))),
+      () => kv.deleteMany(keys.values()),
+      () => kv.collection("sized").getMany(keys),
+      () => kv.batch([op.get("a")]),
+      () => kv.count({}),
+    ];
+    for (const call of calls) await cluster.settled(call());
+    const sizes = spans().map(({ attributes }) => attributes["db.operation.batch.size"]);
+    expect(sizes).toEqual([2, 1_001, 8, 8, 8, undefined, undefined]);
+  });
+
   it("describes a server's error by its code, and leaves out its message", async () => {
     const kv = client();
     await cluster.settled(kv.put("private", "secret"));

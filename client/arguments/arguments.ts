@@ -37,7 +37,7 @@ import {
 import { parseDuration } from "./duration-grammar.ts";
 
 const isString = (value: unknown): value is string => typeof value === "string";
-const isFunction = (value: unknown): boolean => typeof value === "function";
+export const isFunction = (value: unknown): boolean => typeof value === "function";
 const isNumeric = (value: unknown): boolean => typeof value === "number" || typeof value === "bigint";
 const fieldOf = (value: unknown, field: string): unknown => (value as Fields | null | undefined)?.[field];
 const textOfNumber = (value: unknown): unknown =>
@@ -342,7 +342,8 @@ const entry: Check = (given, own, warn) =>
   Array.isArray(given) ? [key(given[0], `${own}[0]`, warn), given[1]] : mismatch(own, "[key, value]", given);
 
 /** One idempotency key cannot cover several requests. */
-const { idempotencyKey: _, ...callOfMany } = call;
+const { idempotencyKey: _, ...withoutKey } = call;
+export const callOfMany: Omit<typeof call, "idempotencyKey"> = withoutKey;
 
 const at = { prefix: string, codec };
 
@@ -432,7 +433,7 @@ export const snapshotMethods: Methods = {
 const undoFilters = { since: time, until: time, action, by: string, type: string };
 
 /** Unlike `flag`, it converts nothing. */
-const dryRun = is("a boolean", (given) => typeof given === "boolean");
+export const dryRun: Check = is("a boolean", (given) => typeof given === "boolean");
 
 /** Nothing is ignored, and an undefined filter is rejected: either would revert more. */
 const undoOptions = fields({ ...callOfMany, ...undoFilters, dryRun }, isSet, (known, given, own) => {

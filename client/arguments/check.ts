@@ -3,7 +3,9 @@
  * the mechanism; `arguments.ts` has the tables.
  * @module
  */
+
 import { badParameter } from "../base/errors.ts";
+import { getOrCreate } from "../base/maps.ts";
 
 /** Reports an argument that is accepted although it is probably a mistake. */
 export type Warn = (message: string, isEvent?: boolean) => void;
@@ -36,8 +38,7 @@ const reported = new WeakMap<Warn, Set<string>>();
  * job, is always passed on, and does not count towards the limit.
  */
 export function once(warn: Warn): Warn {
-  const seen = reported.get(warn) ?? new Set();
-  reported.set(warn, seen);
+  const seen = getOrCreate(reported, warn, () => new Set());
   return (message, isEvent) => {
     if (isEvent) return warn(message);
     if (seen.has(message) || seen.size >= warningsMax) return;

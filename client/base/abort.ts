@@ -1,3 +1,5 @@
+import { getOrCreate } from "./maps.ts";
+
 /** The callbacks that wait for one signal, as its only listener. */
 class Callbacks extends Set<() => void> {
   readonly runAll = (): void => {
@@ -15,11 +17,8 @@ const waiting = new WeakMap<AbortSignal, Callbacks>();
  */
 export function onAbort(signal: AbortSignal | undefined, run: () => void): () => void {
   if (!signal) return ignore;
-  const callbacks = waiting.get(signal) ?? new Callbacks();
-  if (callbacks.size === 0) {
-    waiting.set(signal, callbacks);
-    signal.addEventListener("abort", callbacks.runAll);
-  }
+  const callbacks = getOrCreate(waiting, signal, () => new Callbacks());
+  if (callbacks.size === 0) signal.addEventListener("abort", callbacks.runAll);
   callbacks.add(run);
   return () => {
     if (callbacks.delete(run) && callbacks.size === 0) signal.removeEventListener("abort", callbacks.runAll);

@@ -11,6 +11,8 @@ export type Traced =
       readonly method: string;
       readonly path: string;
       readonly query?: Readonly<Record<string, unknown>> | undefined;
+      /** The number of operations, if the request is a batch. */
+      readonly batchSize?: number | undefined;
     }
   /**
    * A method that can make several calls. They count as one, unless the method runs a user's callback.
@@ -21,6 +23,8 @@ export type Traced =
       readonly name: string;
       readonly keyspace: string;
       readonly collection?: string | undefined;
+      /** The number of keys that `getMany`, `putMany` or `deleteMany` was given. */
+      readonly batchSize?: number | undefined;
     }
   /** The addition of a job. In a transaction, the commit sends it later. */
   | {

@@ -1,7 +1,8 @@
 import { KvorumError } from "../base/errors.ts";
+import { toHex } from "../base/hex.ts";
 import type { Key } from "../base/types.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
-import type { Space } from "../calls/space.ts";
+import { jsonPost, type Space } from "../calls/space.ts";
 import { bodiesOf, type Condition, located, op, when } from "../operations/operations.ts";
 import type { Deadline } from "./deadline.ts";
 
@@ -172,13 +173,11 @@ export class CommitSlots {
           bodiesOf(parts.map((part) => located(this.#space, keyspace, part)));
         // Servers record only requests that may write. These conditions contradict each other, so this one
         // never does.
-        const body = JSON.stringify({
+        const request = jsonPost(`${path}/txn`, {
           if: await bodies(when.value(key, content), when.absent(key)),
           then: await bodies(op.increment(key, 0)),
         });
-        const headers = { "content-type": "application/json" };
-        const accepts = ["idempotency_conflict"] as const;
-        return caller.call({ method: "POST", path: `${path}/txn`, headers, body, accepts }, options);
+        return caller.call({ ...request, accepts: ["idempotency_conflict"] }, options);
       }),
     );
     return {
@@ -195,7 +194,7 @@ export class CommitSlots {
 function derived(id: string, name: string): string {
   let hash = 0x811c9dc5;
   for (const char of `${id} ${name}`) hash = Math.imul(hash ^ char.charCodeAt(0), 0x01000193);
-  const digits = (hash >>> 0).toString(16).padStart(8, "0");
+  const digits = toHex(hash >>> 0, 8);
   return /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i.test(id)
     ? id.slice(0, -digits.length) + digits
     : `${id.slice(0, 119)}~${digits}`;

@@ -20,6 +20,11 @@ export interface ReadSet {
   readonly ranges: readonly KeyspaceRange[];
 }
 
+const advice = {
+  update: "return the new value instead",
+  transaction: "write through tx, and do not nest transactions",
+} as const;
+
 const txnPath = /^\/v1(\/ks\/[^/]+)?\/txn$/;
 
 /** Holds the runs that the current code is part of, outermost first. */
@@ -121,10 +126,10 @@ export class OutsideWrites {
    * @param method - names the call in the error
    * @throws KvorumError `conflict` if the run has overwritten a key that it read
    */
-  checkRepeatable(method: string, advice: string): void {
+  checkRepeatable(method: keyof typeof advice): void {
     const key = this.overwritten;
     if (key === undefined) return;
-    const message = `${method}: the callback read ${JSON.stringify(key)} and then wrote it outside the ${method}. That write stands, and nothing else was applied. Another run would repeat it: ${advice}`;
+    const message = `${method}: the callback read ${JSON.stringify(key)} and then wrote it outside the ${method}. That write stands, and nothing else was applied. Another run would repeat it: ${advice[method]}`;
     // `not_applied` would invite the caller to repeat the write (R24).
     throw new KvorumError("conflict", message, { status: 409, outcome: "unknown" });
   }

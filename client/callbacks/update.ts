@@ -103,7 +103,7 @@ export async function update<T>(
     } finally {
       rewrite.end();
     }
-    outside.checkRepeatable("update", "return the new value instead");
+    outside.checkRepeatable("update");
     const pauseMs = backoffMs(conflictBackoff, conflicts);
     if (pauseMs >= deadline.leftMs)
       throw timeoutError("update: timed out, every attempt conflicted with another write", "not_applied");

@@ -69,6 +69,8 @@ export interface Request extends Routed {
    * would only move it to the end of another queue.
    */
   readonly hedging?: boolean;
+  /** The number of operations of a batch, for its span. */
+  readonly batchSize?: number;
   /** Error codes that are returned as responses instead of thrown. */
   readonly accepts?: readonly Code[];
 }
@@ -130,21 +132,17 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   readonly #session: ClientSession = new ClientSession(() => this.seams.hex(8));
   /** One for each address, if calls share requests. */
   readonly #multiplexers: readonly Multiplexer[];
-  #first: number;
-  /** When the idle connections to each address were last closed. */
-  readonly #closedIdleMs: number[] = [];
+  #first: number | undefined;
 
   constructor(options: CallerOptions<R>) {
     this.#options = options;
     this.seams = options.seams;
     this.tracer = options.tracer ?? noTracer;
     this.#ids = new WriteIds(options.seams);
-    // A random address, so that clients spread over the nodes.
-    this.#first = Number.parseInt(options.seams.hex(3), 16) % options.urls.length;
     const { urls, seams, batching, leaderRouting } = options;
     const shared: CallerOptions<R> = { ...options, fetch: (url, init) => this.#fetch(url, init) };
     this.#multiplexers = batching ? urls.map((url) => new Multiplexer(url, shared)) : [];
-    const get = (target: string, at = this.#first): Promise<Reply> =>
+    const get = (target: string, at = this.#firstAddress()): Promise<Reply> =>
       this.#sendAlone(
         at,
         { method: "GET", target, headers: {}, body: null },
@@ -202,6 +200,15 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     );
   }
 
+  /**
+   * The address that last succeeded. The first is random, so that clients spread over the nodes. The
+   * constructor cannot draw it, because workerd has no randomness at module scope.
+   */
+  #firstAddress(): number {
+    this.#first ??= Number.parseInt(this.seams.hex(3), 16) % this.#options.urls.length;
+    return this.#first;
+  }
+
   /** Notes the use of a snapshot, and chooses how servers recognise the call's retries. */
   #begin(request: Request, options: CallOptions, allowsSession: boolean): CallState {
     const { idempotencyKey } = options;
@@ -216,8 +223,8 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   /** Makes a call's attempts, in one span if the client has a tracer. */
   #run<T>(state: CallState, options: CallOptions, leader: number | undefined, send: Send<T>): Promise<T> {
     if (this.tracer === noTracer) return this.#retry(state, options, leader, send);
-    const { method, path, query } = state.request;
-    return this.tracer.span({ kind: "call", method, path, query }, (span) => {
+    const { method, path, query, batchSize } = state.request;
+    return this.tracer.span({ kind: "call", method, path, query, batchSize }, (span) => {
       state.span = span;
       return this.#retry(state, options, leader, send);
     });
@@ -230,7 +237,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     leader: number | undefined,
     send: Send<T>,
   ): Promise<T> {
-    const { urls, retry } = this.#options;
+    const { urls, retry, fetch } = this.#options;
     const { seams, goesOn } = state.policy ?? this.#options;
     const hedging = state.policy?.hedging ?? retry;
     const { nowMs } = seams;
@@ -238,7 +245,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     const endMs = nowMs() + timeoutMs;
     const isHedged = hedging && (urls.length === 1 || state.request.hedging);
     let stepMs = isHedged ? stepMsOf(state.request, timeoutMs) : Infinity;
-    const first = leader ?? this.#first;
+    const first = leader ?? this.#firstAddress();
     const retryAtMs: number[] = [];
     const { sequence } = state;
     try {
@@ -250,7 +257,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         const shares = retry && !isHedged ? Math.min(sharesMax, urls.length - (rotation % urls.length)) : 1;
         const shareMs = (endMs - startMs) / shares;
         const attempt = (limit: Limit, index: number): Promise<Tried<T>> => {
-          if (index > 0) this.#closeIdle(addressOf(0), stepMs);
+          if (index > 0) fetch.onSilence?.(urls[addressOf(0)] ?? "", stepMs);
           const serverMs = isExclusive(state.request) ? Math.min(limit.ms, stepMs) : limit.ms;
           const outgoing = this.#outgoing(state, options, serverMs);
           state.started += 1;
@@ -282,7 +289,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
           return tried.result;
         }
         const tookMs = nowMs() - startMs;
-        if (tried.cause === timedOut) this.#closeIdle(at, tookMs);
+        if (tried.cause === timedOut) fetch.onSilence?.(url, tookMs);
         // The server is alive, but needs more time.
         else if (tried.problem && tookMs > stepMs / 2) stepMs *= 2;
         // A node that is cut off from the cluster still responds, but only with errors.
@@ -318,18 +325,6 @@ export class Caller<R extends HttpResponse = HttpResponse> {
       state.rejectsId(code) &&
       (state.sequence > 0 || this.#ids.isSkewed(state.id))
     );
-  }
-
-  /**
-   * Closes an address's idle connections after a request has had no response for `silentMs`, because they may
-   * lead to the same hung node. Connections that have responded since the last closing are kept, unless that
-   * was early in the silence.
-   */
-  #closeIdle(at: number, silentMs: number): void {
-    const nowMs = this.seams.nowMs();
-    if (nowMs - (this.#closedIdleMs[at] ?? -Infinity) < silentMs / 2) return;
-    this.#closedIdleMs[at] = nowMs;
-    this.#options.fetch.closeIdle?.(this.#options.urls[at] ?? "");
   }
 
   /** The time limit of a whole call. */

@@ -12,6 +12,7 @@ it.each([
   ["not_applied", system("getaddrinfo", "ENOTFOUND")],
   ["not_applied", several(system("connect", "ETIMEDOUT"), system("connect", "ENETUNREACH"))],
   ["not_applied", Object.assign(new Error("Connect Timeout Error"), { code: "UND_ERR_CONNECT_TIMEOUT" })],
+  ["not_applied", Object.assign(new Error("Requires net access"), { name: "NotCapable" })],
   ["unknown", system("read", "EHOSTUNREACH")],
   ["unknown", system("write", "ENETUNREACH")],
   ["unknown", system("read", "ECONNREFUSED")],

@@ -2,7 +2,7 @@ import type { ApiType, Outcome } from "#proto";
 import { type Code, KvorumError } from "../base/errors.ts";
 import { timedOut } from "../base/within.ts";
 import { jsonOf } from "../transport/http.ts";
-import { isUnconnected, type NetworkError } from "../transport/platform.ts";
+import { ifUnsent, type NetworkError } from "../transport/platform.ts";
 
 /** Why one attempt failed. */
 export interface Failure {
@@ -67,29 +67,13 @@ function failureOfProblem(status: number, problem: Problem): Failure {
 export function failureOfError(error: unknown): Failure {
   if (error instanceof Unfinished)
     return { ...failureOfProblem(error.problem.status ?? 503, error.problem), isPartial: true };
-  const common = { retryable: true, retryAfterMs: 0, cause: error };
-  if (error === timedOut) {
-    return {
-      ...common,
-      code: "timeout",
-      label: "timeout",
-      detail: "the request timed out",
-      status: 504,
-      outcome: "unknown",
-    };
-  }
+  const common = { retryable: true, retryAfterMs: 0, cause: error, outcome: "unknown" } as const;
+  if (error === timedOut)
+    return { ...common, code: "timeout", label: "timeout", detail: "the request timed out", status: 504 };
   const { message, cause } = (error ?? {}) as { message?: string; cause?: NetworkError };
   const label = cause?.code ?? "unreachable";
   const detail = cause?.message || (message ?? String(error));
-  const isUnsent = isUnconnected(cause ?? {});
-  return {
-    ...common,
-    code: "unavailable",
-    detail: isUnsent ? `${detail}: is a node running there?` : detail,
-    label,
-    status: 503,
-    outcome: isUnsent ? "not_applied" : "unknown",
-  };
+  return { ...common, code: "unavailable", detail, label, status: 503, ...ifUnsent(cause, detail) };
 }
 
 /** The error of one operation of a batch, or of a watch stream. */

@@ -1,3 +1,4 @@
+import { toHex } from "../base/hex.ts";
 import type { Seams } from "../base/seams.ts";
 
 /** A rejected key is replaced if its timestamp is further than this from the servers' time. */
@@ -17,7 +18,7 @@ export class WriteIds {
   }
 
   next(): string {
-    const time = Math.floor(this.nowMs).toString(16).padStart(12, "0");
+    const time = toHex(Math.floor(this.nowMs), 12);
     const random = this.#seams.hex(9);
     return `${time.slice(0, 8)}-${time.slice(8)}-7${random.slice(0, 3)}-8${random.slice(3, 6)}-${random.slice(6)}`;
   }

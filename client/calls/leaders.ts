@@ -1,3 +1,5 @@
+import { getOrCreate } from "../base/maps.ts";
+import { keepInRequest } from "../base/sharing.ts";
 import { jsonOf, type Reply } from "../transport/http.ts";
 import { RouteTable } from "./route-table.ts";
 
@@ -24,6 +26,8 @@ interface Keyspace {
   fetchedCalls: number;
   isOutdated: boolean;
 }
+
+const unfetched = (): Keyspace => ({ fetchedMs: -Infinity, fetchedCalls: -Infinity, isOutdated: false });
 
 /** What selects the address of a request. */
 export interface Routed {
@@ -90,11 +94,7 @@ export class Leaders {
 
   /** Starts a refresh if one is due. */
   #keyspaceOf(space: string, nowMs: number): Keyspace {
-    let keyspace = this.#keyspaces.get(space);
-    if (keyspace === undefined) {
-      keyspace = { fetchedMs: -Infinity, fetchedCalls: -Infinity, isOutdated: false };
-      this.#keyspaces.set(space, keyspace);
-    }
+    const keyspace = getOrCreate(this.#keyspaces, space, unfetched);
     const { table, fetchedMs, fetchedCalls, isOutdated } = keyspace;
     const ages = (nowMs - fetchedMs) / (ageMsMin + (table?.size ?? 0));
     if (isOutdated ? ages > 1 : ages > freshFactor && this.#calls - fetchedCalls >= freshCallsMin)
@@ -134,6 +134,7 @@ export class Leaders {
       .catch(() => {
         keyspace.isOutdated = true;
       });
+    keepInRequest(() => delete keyspace.fetching);
   }
 
   #identify(at: number): void {

@@ -1,3 +1,5 @@
+import { isolatesRequests } from "../base/sharing.ts";
+
 /**
  * A client opens a session after this many writes within `busyMs`, so that short-lived clients take no place
  * in shards.
@@ -34,7 +36,8 @@ export class ClientSession {
       this.#sinceMs = nowMs;
     }
     this.#writes += 1;
-    if (this.#writes >= this.#writesMin) this.#isOpen = true;
+    // On workerd, a call of a cancelled request never ends, and would hold the watermark back permanently.
+    if (this.#writes >= this.#writesMin) this.#isOpen = !isolatesRequests();
   }
 
   /**

@@ -21,7 +21,10 @@ export interface Subject extends Pick<Space, "caller" | "keyspace"> {
   readonly collection?: string;
 }
 
-/** Makes each of these methods of an object or prototype run in one span. They must return promises. */
+/**
+ * Makes each of these methods of an object or prototype run in one span. They must return promises. One whose
+ * first argument is an array counts as a batch.
+ */
 export function addSpans<T extends object>(
   target: T,
   subjectOf: (self: T) => Subject,
@@ -33,9 +36,19 @@ export function addSpans<T extends object>(
     const run = methods[name];
     methods[name] = function (this: T, ...args) {
       const { caller, keyspace, collection } = subjectOf(this);
-      return caller.tracer.span({ kind, name, keyspace, collection }, () => run.apply(this, args));
+      const batchSize = Array.isArray(args[0]) ? args[0].length : undefined;
+      return caller.tracer.span({ kind, name, keyspace, collection, batchSize }, () => run.apply(this, args));
     };
   }
+}
+
+export function jsonPost(path: string, body: object): Request {
+  return {
+    method: "POST",
+    path,
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify(body),
+  };
 }
 
 export async function callJson<T>(caller: Caller, request: Request, options?: CallOptions): Promise<T> {

@@ -3,10 +3,11 @@
  * would advance together, and all reach their timeout before their commit.
  * @module
  */
+
 import { KvorumError, timeoutError } from "../base/errors.ts";
+import { sharedByCalls } from "../base/sharing.ts";
 import { timedOut, within } from "../base/within.ts";
 import { OutsideWrites } from "../callbacks/outside-writes.ts";
-import type { Caller } from "../calls/caller.ts";
 import type { Tx, TxOptions } from "../transactions/types.ts";
 import type { Declared } from "./layout.ts";
 
@@ -21,7 +22,7 @@ interface Admission {
   readonly waiting: (() => void)[];
 }
 
-const admissions = new WeakMap<Caller, Admission>();
+const admissionOf = sharedByCalls((): Admission => ({ started: 0, decided: 0, waiting: [] }));
 
 /**
  * Runs a write as a transaction, first come, first served. Its timeout starts when it has a permit.
@@ -34,8 +35,7 @@ export async function admit<T, R>(
 ): Promise<R> {
   // The write around a nested one may hold a permit, and would never release it.
   if (OutsideWrites.isInCallback(caller)) return await kv.transaction(write, options);
-  const own = admissions.get(caller) ?? { started: 0, decided: 0, waiting: [] };
-  admissions.set(caller, own);
+  const own = admissionOf(caller);
   own.started += 1;
   const mustWait = own.started > writesMax;
   const permit = mustWait ? new Promise<void>((resolve) => own.waiting.push(resolve)) : undefined;

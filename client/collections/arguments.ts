@@ -93,10 +93,10 @@ export const txChecks: Checks = checksOf(a.txMethods, a.writing({}));
  * Each step of these methods is a call of its own, so the steps cannot share an idempotency key. No undo
  * reverts them, so they have no action (R99).
  */
-const { idempotencyKey: _, action: _action, ...step } = a.call;
+const { action: _, ...step } = a.callOfMany;
 
 /** A doubtful value must not start a build. */
-const dryRun = a.boolean(() => undefined);
+const dryRun = a.dryRun;
 
 /** @param name - checks the name of a declared index */
 export function maintenanceMethods(name: Check): Readonly<Record<string, Signature>> {

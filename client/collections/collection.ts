@@ -3,8 +3,10 @@
  * keys.
  * @module
  */
+
 import type { Methods } from "../arguments/arguments.ts";
 import { addChecks, ignore, is } from "../arguments/check.ts";
+import { sharedByCalls } from "../base/sharing.ts";
 import type { Call, Range, Read, ScanOptions } from "../base/types.ts";
 import { Deadline } from "../callbacks/deadline.ts";
 import { addSpans } from "../calls/space.ts";
@@ -28,11 +30,14 @@ const txStep: Step = () => ({});
 export function openCollection<T>(own: Declared<T>): Collection<T> {
   const { kv } = own;
   const views = viewsOf(own);
-  let defined: Promise<void> | undefined;
+  let isDefined = false;
+  const definedFor = sharedByCalls(async () => {
+    if (!isDefined) await define(own);
+    isDefined = true;
+  });
   const write = <R>(work: (tx: Tx) => Promise<R>, options?: TxOptions): Promise<R> => {
-    const first = defined ?? define(own);
-    defined = first;
-    return admit(own, (tx) => first.then(() => work(tx)), options);
+    const defined = definedFor(kv);
+    return admit(own, (tx) => defined.then(() => work(tx)), options);
   };
   const start = (options: Read = {}): Step => {
     const deadline = new Deadline(own.caller, options);

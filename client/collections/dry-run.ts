@@ -2,7 +2,9 @@
  * Finds the records at which a build would stop, and writes nothing.
  * @module
  */
+
 import { KvorumError } from "../base/errors.ts";
+import { getOrCreate } from "../base/maps.ts";
 import type { Call } from "../base/types.ts";
 import { valuesOf, wantedOf } from "./index-values.ts";
 import { checkDeclared, type Declared, definitionKey, indexToBuild, isUnique, viewsOf } from "./layout.ts";
@@ -69,9 +71,7 @@ class Pass {
         if (this.#holders.size > this.#valuesMax) this.#halve();
         continue;
       }
-      const duplicate = this.duplicates.get(tuple) ?? { value, keys: [holder] };
-      duplicate.keys.push(key);
-      this.duplicates.set(tuple, duplicate);
+      getOrCreate(this.duplicates, tuple, () => ({ value, keys: [holder] })).keys.push(key);
     }
   }
 

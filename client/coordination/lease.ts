@@ -3,19 +3,13 @@ import { addChecks } from "../arguments/check.ts";
 import { spanOf } from "../arguments/duration.ts";
 import type { Call, Lease, LeaseOptions } from "../base/types.ts";
 import type { Caller } from "../calls/caller.ts";
-import { callJson } from "../calls/space.ts";
+import { callJson, jsonPost } from "../calls/space.ts";
 import { Renewal, renewableMs } from "./renewal.ts";
 
 export async function grantLease(caller: Caller, { ttl, ...call }: LeaseOptions): Promise<Lease> {
   const ttlMs = renewableMs(ttl, "lease");
   const startMs = caller.seams.nowMs();
-  const request = {
-    method: "POST",
-    path: "/v1/leases",
-    headers: { "content-type": "application/json" },
-    body: JSON.stringify({ ttl: spanOf(ttlMs) }),
-    once: true,
-  } as const;
+  const request = { ...jsonPost("/v1/leases", { ttl: spanOf(ttlMs) }), once: true };
   // A grant that took longer would leave no time for the first renewal.
   const timeout = Math.min(ttlMs / 2, caller.timeoutMs(call));
   const { id } = await callJson<{ id: string }>(caller, request, { ...call, timeout });

@@ -1,4 +1,5 @@
 import { msOf } from "../arguments/duration.ts";
+import { onAbort } from "../base/abort.ts";
 import type { Call, Key, Keys, Lock, LockOptions, Value } from "../base/types.ts";
 import { atMost, sleep } from "../base/within.ts";
 import type { Caller } from "../calls/caller.ts";
@@ -54,7 +55,7 @@ export async function acquireLock(
       // Not `AbortSignal.any`: it would pass on the reason `timedOut`, which `sleep` takes for a normal
       // wake-up.
       const stop = (): void => done.abort();
-      signal.addEventListener("abort", stop);
+      onAbort(signal, stop);
       const options = { ...call, signal: done.signal };
       const waits = [untilRemoved(keys, key, options), untilAbsent(caller, keys, key, options)];
       return Promise.race(waits).finally(stop);

@@ -23,8 +23,7 @@ export function options(table: Readonly<Record<string, Check>>): Check {
 }
 
 /** A repeated `add` writes another key, so it cannot share an idempotency key; `id` serves that purpose. */
-const { idempotencyKey: _, ...withoutKey } = a.call;
-export const call: Table<Call> = withoutKey;
+export const call: Table<Call> = a.callOfMany;
 export const callOptions: Check = options(call);
 
 export function integerUpTo(max: number): Check {

@@ -1,6 +1,7 @@
 import type { Cancel } from "#runtime";
 import { ignore } from "../arguments/check.ts";
 import { alarm, type Seams } from "../base/seams.ts";
+import { keepInRequest } from "../base/sharing.ts";
 import { formatTime } from "./layout.ts";
 
 /** A larger step back of the estimate is a correction, which the times of jobs follow. */
@@ -101,6 +102,7 @@ export class ServerClock {
       });
     };
     this.#timers.add(set);
+    keepInRequest(() => this.#timers.delete(set));
     set();
     return () => {
       this.#timers.delete(set);

@@ -6,6 +6,7 @@
  * their moves is stored inside the nonce's field.
  * @module
  */
+import { toHex } from "../base/hex.ts";
 import { escapeKey } from "../values/bytes.ts";
 
 export const partitionsMax = 64;
@@ -54,7 +55,7 @@ export function partitionPrefix(prefix: string, queue: string, partition: number
 
 /** @param random - 16 hex digits */
 export function formatNonce(random: string, { partition, time, priority }: Origin): string {
-  const origin = partition.toString(16).padStart(2, "0") + Number(time).toString(16).padStart(14, "0");
+  const origin = toHex(partition, 2) + toHex(Number(time), 14);
   return random + origin + (priority === 0 ? "" : `p${priority}`);
 }
 

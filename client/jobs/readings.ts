@@ -2,7 +2,9 @@
  * The request that reads the servers' time.
  * @module
  */
+
 import { ignore } from "../arguments/check.ts";
+import { keepInRequest } from "../base/sharing.ts";
 import type { Call } from "../base/types.ts";
 import { atMost } from "../base/within.ts";
 import { Deadline } from "../callbacks/deadline.ts";
@@ -52,10 +54,12 @@ export class Readings {
     }
     if (this.#succeeded > since) return;
     const sent = this.#send(deadline.call());
-    const ended: Promise<unknown> = sent.catch(ignore).then(() => {
+    const forget = (): void => {
       if (this.#inFlight === ended) this.#inFlight = undefined;
-    });
+    };
+    const ended = sent.catch(ignore).then(forget);
     this.#inFlight = ended;
+    keepInRequest(forget);
     await sent;
   }
 

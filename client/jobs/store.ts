@@ -1,5 +1,6 @@
 import { msOf } from "../arguments/duration.ts";
 import { badParameter } from "../base/errors.ts";
+import { getOrCreate } from "../base/maps.ts";
 import type { Span } from "../base/tracer.ts";
 import type { Call, Value } from "../base/types.ts";
 import type { Caller } from "../calls/caller.ts";
@@ -64,8 +65,6 @@ export class QueueStore<T> {
   declare readonly cron: CronFunction | undefined;
   /** The start of all keys of a partition. */
   declare readonly prefixOf: (partition: number) => string;
-  declare readonly clock: ServerClock;
-  readonly #announcements: Shared["announcements"];
   readonly #announcedKey: string;
 
   constructor(
@@ -80,14 +79,20 @@ export class QueueStore<T> {
     this.partitions = partitions;
     this.cron = cron;
     this.prefixOf = (partition) => partitionPrefix(prefix, name, partition);
-    const shared = sharedByCaller.get(space.caller) ?? {
-      clock: new ServerClock(space.caller.seams),
-      announcements: new Map(),
-    };
-    sharedByCaller.set(space.caller, shared);
-    this.clock = shared.clock;
-    this.#announcements = shared.announcements;
     this.#announcedKey = `${this.prefixOf(0)}partitions/${partitions}`;
+  }
+
+  /** Created on first use, because a queue may be opened at module scope, where workerd's clocks show 0. */
+  get #shared(): Shared {
+    const { caller } = this.space;
+    return getOrCreate(sharedByCaller, caller, () => ({
+      clock: new ServerClock(caller.seams),
+      announcements: new Map(),
+    }));
+  }
+
+  get clock(): ServerClock {
+    return this.#shared.clock;
   }
 
   /** Ids are in the first partition, so that they hold among processes with different numbers of them. */
@@ -98,13 +103,11 @@ export class QueueStore<T> {
   /** Readings that also record this process's number of partitions, so that every worker serves them. */
   get readings(): Readings {
     const id = this.space.path + this.#announcedKey;
-    let readings = this.#announcements.get(id);
-    if (readings === undefined) {
-      if (this.#announcements.size >= announcedMax) this.#announcements.clear();
-      readings = new Readings(this.space, this.clock, this.prefixOf(0), this.#announcedKey);
-      this.#announcements.set(id, readings);
-    }
-    return readings;
+    const { announcements } = this.#shared;
+    return getOrCreate(announcements, id, () => {
+      if (announcements.size >= announcedMax) announcements.clear();
+      return new Readings(this.space, this.clock, this.prefixOf(0), this.#announcedKey);
+    });
   }
 
   /** Ensures that the number of partitions is recorded, and that the clock is good enough to order jobs. */

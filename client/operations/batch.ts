@@ -81,6 +81,7 @@ export async function sendBatch(
     method: "POST",
     path: `${path}/batch`,
     routingKey,
+    batchSize: operations.length,
     query: { ...freshness(options), groups },
     headers: { "content-type": "application/json" },
     body,

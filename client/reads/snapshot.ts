@@ -2,6 +2,7 @@ import { snapshotMethods } from "../arguments/arguments.ts";
 import { addChecks } from "../arguments/check.ts";
 import { msOf, spanOf } from "../arguments/duration.ts";
 import { KvorumError } from "../base/errors.ts";
+import { isolatesRequests } from "../base/sharing.ts";
 import type {
   Call,
   Duration,
@@ -16,7 +17,7 @@ import type {
 } from "../base/types.ts";
 import { sleep } from "../base/within.ts";
 import type { Caller } from "../calls/caller.ts";
-import { callJson, type Space } from "../calls/space.ts";
+import { callJson, jsonPost, type Space } from "../calls/space.ts";
 import { boundsOf, isEmpty } from "../values/bounds.ts";
 import { toJson } from "../values/bytes.ts";
 import type { Codec } from "../values/codec.ts";
@@ -75,19 +76,15 @@ export async function openSnapshot(
   own: Keyspace,
   { keyspaces = [name], prefix, start, end, ttl = 60_000, ...call }: SnapshotOptions,
 ): Promise<Snapshot> {
-  const scope = { keyspaces, ...scopeOf(prefix, start, end) };
-  const body = JSON.stringify({ ...scope, ttl: spanOf(ttl) });
-  const headers = { "content-type": "application/json" };
-  const { id } = await callJson<{ id: string }>(
-    caller,
-    { method: "POST", path: "/v1/snapshots", headers, body },
-    call,
-  );
+  const request = jsonPost("/v1/snapshots", { keyspaces, ...scopeOf(prefix, start, end), ttl: spanOf(ttl) });
+  const { id } = await callJson<{ id: string }>(caller, request, call);
   // Every method and every scan refers to this object, so it is collected only after the program has dropped
   // them all.
   const held: Held = { snapshot: id };
   const control = new AbortController();
-  void caller.tracer.untraced(() => keepOpen(caller, id, new WeakRef(held), msOf(ttl), control.signal));
+  // On workerd, which may lack `WeakRef`, the renewals end with the request.
+  const weak = isolatesRequests() ? undefined : new WeakRef(held);
+  void caller.tracer.untraced(() => keepOpen(caller, id, weak, msOf(ttl), control.signal));
   const close = async (): Promise<void> => {
     control.abort();
     await caller.call({ method: "DELETE", path: `/v1/snapshots/${held.snapshot}` }).catch(() => {});
@@ -125,7 +122,7 @@ const heldByScans = new WeakMap<object, Held>();
 async function keepOpen(
   caller: Caller,
   id: string,
-  held: WeakRef<Held>,
+  held: WeakRef<Held> | undefined,
   ttlMs: number,
   signal: AbortSignal,
 ): Promise<void> {
@@ -138,7 +135,7 @@ async function keepOpen(
     for (let waitMs = ttlMs / 3; ; ) {
       await sleep(weakly, waitMs, signal);
       const startMs = seams.nowMs();
-      if (held.deref() === undefined && startMs - (snapshotReadMs.get(id) ?? 0) > ttlMs) return;
+      if (held && !held.deref() && startMs - (snapshotReadMs.get(id) ?? 0) > ttlMs) return;
       await caller.call(renew, { signal, timeout }).catch((error: unknown) => {
         if (signal.aborted || KvorumError.is(error, "snapshot_gone")) throw error;
       });

@@ -49,8 +49,8 @@ export class ClientFixture {
         wallMs: () => this.#startMs + this.nowMs,
         after: (delayMs, run) => this.after(delayMs, run),
         warn: (message) => this.warnings.push(message),
-        // The first random value selects the client's first address: n1.
-        hex: (bytes) => (this.#drawn++).toString(16).padStart(2 * bytes, "0"),
+        // Three random bytes select the client's first address: n1.
+        hex: (bytes) => (bytes === 3 ? 0 : ++this.#drawn).toString(16).padStart(2 * bytes, "0"),
       },
       ...options,
     });

@@ -1,4 +1,5 @@
 import { type Code, KvorumError } from "../base/errors.ts";
+import { getOrCreate } from "../base/maps.ts";
 import type { Key, Lock } from "../base/types.ts";
 import type { Located, Scope } from "../callbacks/commit-slots.ts";
 import type { ReadSet } from "../callbacks/outside-writes.ts";
@@ -296,12 +297,7 @@ export class TxBuffer {
   #stateOf(keyspace: string, key: Key): KeyState {
     this.gate.checkOpen();
     const id = idOf({ keyspace, key });
-    let state = this.#keys.get(id);
-    if (state === undefined) {
-      state = { keyspace, key, writes: [] };
-      this.#keys.set(id, state);
-    }
-    return state;
+    return getOrCreate(this.#keys, id, () => ({ keyspace, key, writes: [] }));
   }
 }
 

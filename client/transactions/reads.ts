@@ -1,4 +1,5 @@
 import { KvorumError } from "../base/errors.ts";
+import { sharedByCalls } from "../base/sharing.ts";
 import type { Entry, Keys, Read } from "../base/types.ts";
 import { atMost, timedOut, within } from "../base/within.ts";
 import type { Located } from "../callbacks/commit-slots.ts";
@@ -27,7 +28,7 @@ const fixShare = 0.5;
 /** A read times out just before the call, so that the call fails with its error, which names the cause. */
 const readShare = 0.99;
 
-const snapshotsByCaller = new WeakMap<Space["caller"], SharedSnapshots>();
+const snapshotsOf = sharedByCalls(() => new SharedSnapshots());
 
 /** A client in one keyspace. */
 export interface TxClient {
@@ -143,11 +144,9 @@ export class TxReads {
   #lastUnfit: number;
 
   constructor(client: TxClient, deadline: Deadline) {
-    const { caller } = client.space;
     this.#client = client;
     this.#deadline = deadline;
-    this.#snapshots = snapshotsByCaller.get(caller) ?? new SharedSnapshots();
-    snapshotsByCaller.set(caller, this.#snapshots);
+    this.#snapshots = snapshotsOf(client.space.caller);
     this.#lastUnfit = this.#snapshots.requests;
   }
 

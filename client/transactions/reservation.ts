@@ -2,7 +2,7 @@ import { KvorumError } from "../base/errors.ts";
 import type { Located } from "../callbacks/commit-slots.ts";
 import type { Deadline } from "../callbacks/deadline.ts";
 import type { CallOptions } from "../calls/caller.ts";
-import { callJson, type Space } from "../calls/space.ts";
+import { callJson, jsonPost, type Space } from "../calls/space.ts";
 import { toJson } from "../values/bytes.ts";
 import type { Item } from "../values/entry.ts";
 import type { KeyQueues } from "./queues.ts";
@@ -111,8 +111,6 @@ export class Reservation {
 
   #send(body: object, options: CallOptions): Promise<Reply> {
     const { caller, path } = this.#space;
-    const headers = { "content-type": "application/json" };
-    const request = { path: `${path}/reservations`, headers, body: JSON.stringify(body) };
-    return callJson(caller, { method: "POST", ...request }, options);
+    return callJson(caller, jsonPost(`${path}/reservations`, body), options);
   }
 }

@@ -1,11 +1,11 @@
 import { backoffMs } from "../base/backoff.ts";
 import { KvorumError } from "../base/errors.ts";
+import { sharedByCalls } from "../base/sharing.ts";
 import type { Span } from "../base/tracer.ts";
 import { atMost, pause } from "../base/within.ts";
 import { CommitSlots } from "../callbacks/commit-slots.ts";
 import { Deadline, type Settled } from "../callbacks/deadline.ts";
 import { OutsideWrites } from "../callbacks/outside-writes.ts";
-import type { Space } from "../calls/space.ts";
 import { bodiesOf, type Condition } from "../operations/operations.ts";
 import { sendTransaction } from "../operations/transaction.ts";
 import { TxBuffer } from "./buffer.ts";
@@ -31,7 +31,7 @@ const lastRunMsMax = 1_000;
 const holdRunsMax = 2;
 const holdMarginMs = 250;
 
-const queuesByCaller = new WeakMap<Space["caller"], KeyQueues>();
+const queuesOf = sharedByCalls(() => new KeyQueues());
 
 /**
  * Optimistic concurrency: runs the callback, and commits its writes if all that it read is unchanged. After a
@@ -97,8 +97,7 @@ class TxCall<R> {
     this.#deadline = new Deadline(caller, call);
     this.#reads = new TxReads(client, this.#deadline);
     this.#slots = new CommitSlots(client.space, this.#deadline, "transaction", idempotencyKey);
-    this.#queues = queuesByCaller.get(caller) ?? new KeyQueues();
-    queuesByCaller.set(caller, this.#queues);
+    this.#queues = queuesOf(caller);
     this.#reservation = new Reservation(client.space, this.#deadline, this.#queues);
   }
 
@@ -125,7 +124,7 @@ class TxCall<R> {
       if (verdict.kind === "valid") return run;
       if (verdict.kind === "guard-lost") return { ...run, result: { error: verdict.error } };
 
-      run.outside.checkRepeatable("transaction", "write through tx, and do not nest transactions");
+      run.outside.checkRepeatable("transaction");
       if (verdict.kind !== "yielded") this.#queues.hasRivalsUntilMs = seams.nowMs() + rivalsMs;
       this.#runMs = Math.max(1, seams.nowMs() - startMs);
       // A commit that the timeout cuts short would turn a certain `not_applied` into `unknown`.

@@ -1,6 +1,8 @@
+import { toHex } from "../base/hex.ts";
 import type { Fetch, Seams } from "../base/seams.ts";
+import { readVariable } from "./environment.ts";
 import type { HttpFetch } from "./http.ts";
-import { cheapest, soon } from "./platform.ts";
+import { soon } from "./platform.ts";
 
 /** 24.8 days. A timer with a longer delay would fire immediately. */
 const delayMsMax = 2 ** 31 - 1;
@@ -22,7 +24,7 @@ export const defaultSeams: Omit<Seams, "fetch"> = {
   hex(bytes) {
     while (digits.length < 2 * bytes) {
       const words = crypto.getRandomValues(new Uint32Array(256));
-      digits += Array.from(words, (word) => word.toString(16).padStart(8, "0")).join("");
+      digits += Array.from(words, (word) => toHex(word, 8)).join("");
     }
     const drawn = digits.slice(0, 2 * bytes);
     digits = digits.slice(2 * bytes);
@@ -42,23 +44,18 @@ export function overFetch(fetch: Fetch): HttpFetch {
   return (url, init) => fetch(url, { ...init, headers: new Headers(init.headers) } as RequestInit);
 }
 
-/** The cheapest transport that behaves like the global `fetch`. */
-export const defaultFetch: HttpFetch = cheapest(overFetch((url, init) => globalThis.fetch(url, init)));
+/** The transport over the global `fetch`, which a program may replace at any time. */
+export const defaultFetch: HttpFetch = overFetch((url, init) => globalThis.fetch(url, init));
 
 /** `KVORUM_URL`, which `kvorum dev -- CMD` sets; in a browser, the page's origin. */
 export function defaultUrls(): string {
-  const { location, process } = globalThis as Globals;
-  return process?.env?.["KVORUM_URL"] ?? location?.origin ?? "http://127.0.0.1:7401";
-}
-
-export function defaultToken(): string | undefined {
-  return (globalThis as Globals).process?.env?.["KVORUM_TOKEN"];
+  const { location } = globalThis as Globals;
+  return readVariable("KVORUM_URL") ?? location?.origin ?? "http://127.0.0.1:7401";
 }
 
 interface Globals {
   readonly location?: { readonly origin: string };
   readonly process?: {
-    readonly env?: Readonly<Record<string, string | undefined>>;
     readonly emitWarning?: (message: string, type: string) => void;
   };
 }

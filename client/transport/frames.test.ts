@@ -20,7 +20,7 @@ it("frames round-trip, however the stream is cut into chunks", () => {
           at = end;
         }
         expect(read).toEqual(frames.map(({ head, body }) => [head, Buffer.from(body)]));
-        expect(reader.isPartial).toBe(false);
+        expect(reader.partialBytes).toBe(0);
       },
     ),
     { seed: 1 },
@@ -30,5 +30,5 @@ it("frames round-trip, however the stream is cut into chunks", () => {
 it("an announced length of 4 GiB leaves the frame incomplete", () => {
   const reader = new FrameReader();
   reader.push(new Uint8Array(20).fill(0xff), () => expect.unreachable());
-  expect(reader.isPartial).toBe(true);
+  expect(reader.partialBytes).toBeGreaterThan(0);
 });

@@ -3,6 +3,7 @@
  * the lengths of its head and body as two big-endian 32-bit integers, then the head in UTF-8, then the body.
  * @module
  */
+import { joined } from "../base/chunks.ts";
 
 export const multiplexType = "application/vnd.kvorum.multiplex";
 /** The most requests in one multiplexed request. */
@@ -60,11 +61,6 @@ export class FrameReader {
   #bytes = 0;
   #wantedBytes = prefixBytes;
 
-  /** Whether the input so far ends in the middle of a frame. */
-  get isPartial(): boolean {
-    return this.#bytes > 0;
-  }
-
   /** The bytes that have arrived of an incomplete frame. */
   get partialBytes(): number {
     return this.#bytes;
@@ -91,19 +87,6 @@ export class FrameReader {
     this.#bytes = bytes.length - at;
     this.#chunks = this.#bytes > 0 ? [bytes.subarray(at)] : [];
   }
-}
-
-/** Concatenates chunks. A single chunk is not copied. */
-export function joined(chunks: readonly Uint8Array[]): Uint8Array {
-  const [first] = chunks;
-  if (first !== undefined && chunks.length === 1) return first;
-  const bytes = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0));
-  let at = 0;
-  for (const chunk of chunks) {
-    bytes.set(chunk, at);
-    at += chunk.length;
-  }
-  return bytes;
 }
 
 /** The `Upgrade` protocol of a watch channel, which carries frames in both directions (ADR 72). */

@@ -25,8 +25,8 @@ export interface HttpResponse {
 
 export interface HttpFetch<R = HttpResponse> {
   (url: string, init: HttpInit): Promise<R>;
-  /** Closes the idle connections to an address, so that the next request opens a new one. */
-  closeIdle?: (url: string) => void;
+  /** Reports that a request to this address has had no response for `silentMs`. */
+  onSilence?: (url: string, silentMs: number) => void;
 }
 
 /** A complete response. */

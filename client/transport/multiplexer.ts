@@ -1,5 +1,7 @@
 import { onAbort } from "../base/abort.ts";
+import { getOrCreate } from "../base/maps.ts";
 import type { Seams } from "../base/seams.ts";
+import { isolatesRequests } from "../base/sharing.ts";
 import { type Limit, timedOut } from "../base/within.ts";
 import { encodeFrames, type Frame, FrameReader, framesMax, multiplexType } from "./frames.ts";
 import {
@@ -100,6 +102,8 @@ export class Multiplexer {
   /** The address has served a multiplexed request. */
   #isProven = false;
   #plainUntilMs = -Infinity;
+  /** On workerd, an attempt that waited for a timer or a response could be sent by another Worker request. */
+  readonly #mayWait = !isolatesRequests();
 
   constructor(url: string, options: MultiplexerOptions) {
     this.#url = url;
@@ -138,17 +142,16 @@ export class Multiplexer {
 
   #enqueue(pending: Pending, token: string | undefined): void {
     const queues = this.#queues;
-    if (queues.size === 0 && this.#holds === 0) this.#scheduleFlush();
-    const queue = queues.get(token);
-    if (queue) queue.push(pending);
-    else queues.set(token, [pending]);
+    // A Worker that is stopped at its CPU limit can lose the flush that it has scheduled.
+    if (!this.#mayWait || (queues.size === 0 && this.#holds === 0)) this.#scheduleFlush();
+    getOrCreate(queues, token, () => []).push(pending);
   }
 
   #scheduleFlush(): void {
     const { soon } = this.#options.seams;
     // An idle client sends as soon as the running code has finished. A busy one also collects the calls that
     // the other callbacks of this iteration make.
-    if (this.#flights > 0 && soon) soon(this.#flush);
+    if (this.#mayWait && this.#flights > 0 && soon) soon(this.#flush);
     else void Promise.resolve().then(this.#flush);
   }
 
@@ -206,7 +209,7 @@ export class Multiplexer {
     const lone = attempts.length === 1 ? attempts[0] : undefined;
     this.#flights += 1;
     const holdMs = this.#holdMsOf(attempts.length);
-    if (holdMs > 0) this.#hold(flight, holdMs);
+    if (this.#mayWait && holdMs > 0) this.#hold(flight, holdMs);
     try {
       const { method, target, headers, body } = lone?.request ?? multiplexed(attempts);
       const response = await this.#options.fetch(this.#url + target, {

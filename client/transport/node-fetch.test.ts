@@ -3,6 +3,7 @@ import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, expect, it, onTestFinished, vi } from "vitest";
 import { Kvorum } from "../kvorum.ts";
+import { ClientFixture } from "../testing/fixture.ts";
 import { canBypassFetch, nodeFetch, pooled } from "./node-fetch.ts";
 
 afterEach(() => vi.unstubAllGlobals());
@@ -56,16 +57,17 @@ it("a replaced global fetch is used", async () => {
   expect(connections()).toBe(0);
 });
 
+async function loadsAndBypasses(url = "http://n1"): Promise<boolean> {
+  vi.resetModules();
+  return (await import(/* @vite-ignore */ `./node-fetch.ts?${loads++}`)).canBypassFetch(url);
+}
+
 it.each([
   ["a wrapper", (own: typeof fetch) => (url: string, init: RequestInit) => own(url, init)],
   ["a wrapper of the same name and length", lookalike],
   ["a proxy", (own: typeof fetch) => new Proxy(own, {})],
   ["a spy", (own: typeof fetch) => vi.fn(own)],
 ])("%s that replaced fetch before the client was loaded is used too", async (_, replace) => {
-  const loadsAndBypasses = async (): Promise<boolean> => {
-    vi.resetModules();
-    return (await import(/* @vite-ignore */ `./node-fetch.ts?${loads++}`)).canBypassFetch();
-  };
   expect(await loadsAndBypasses()).toBe(true);
   vi.stubGlobal("fetch", replace(fetch));
   expect(await loadsAndBypasses()).toBe(false);
@@ -93,9 +95,9 @@ it.each([1, 2])("a global dispatcher %i with options of its own keeps fetch in u
   onTestFinished(() => {
     globals[keyOf(version)] = original;
   });
-  expect(canBypassFetch()).toBe(true);
+  expect(canBypassFetch("http://n1")).toBe(true);
   globals[keyOf(version)] = Reflect.construct(Agent, [{ connect: { ca: "a private CA" } }]);
-  expect(canBypassFetch()).toBe(false);
+  expect(canBypassFetch("http://n1")).toBe(false);
 });
 
 it("a proxy's redirect is followed", async () => {
@@ -140,4 +142,46 @@ it("an abort rejects a request that has no response yet", async () => {
   await expect(nodeFetch(url, init, pooled(url, "GET"))).rejects.toMatchObject({
     cause: { message: "aborted" },
   });
+});
+
+it.each([
+  ["granted", "named", "Bearer secret"],
+  ["prompt", "127.0.0.1", null],
+  ["denied", "127.0.0.1", null],
+])("Deno's permission %s decides whether the environment is read", async (state, server, authorization) => {
+  onTestFinished(() => void vi.unstubAllEnvs());
+  vi.stubEnv("KVORUM_URL", "named").stubEnv("KVORUM_TOKEN", "secret");
+  vi.stubGlobal("Deno", { permissions: { querySync: () => ({ state }) } });
+  const { kv, received } = new ClientFixture({ urls: undefined });
+  await kv.put("key", 1);
+  expect([received[0]?.server, received[0]?.headers.get("authorization")]).toEqual([server, authorization]);
+});
+
+const denoSource = "function fetch(...e){return lazyFetch().fetch(...e)}";
+const bunSource = "function fetch() { [native code] }";
+
+it.each([
+  [false, "bun", "1.5.0", "function fetch() {}", ""],
+  [true, "deno", "2.10.0", denoSource, ""],
+  [false, "deno", "2.10.0", denoSource, "https_proxy"],
+  [false, "deno", "2.1.0", denoSource, ""],
+  [true, "bun", "1.5.0", bunSource, ""],
+  [false, "bun", "1.5.0", bunSource, "HTTP_PROXY"],
+  [false, "bun", "1.2.0", bunSource, ""],
+])("R24: the use of sockets is %s in %s %s with %s %s", async (bypasses, runtime, version, source, proxy) => {
+  const env = { [proxy]: "http://127.0.0.1" };
+  const standIn = Object.assign(() => {}, { preconnect() {} });
+  const sourceOf = vi.spyOn(Function.prototype, "toString").mockReturnValue(source);
+  onTestFinished(() => sourceOf.mockRestore());
+  vi.stubGlobal("fetch", standIn);
+  vi.stubGlobal(
+    "process",
+    Object.create(process, { versions: { value: { [runtime]: version } }, env: { value: env } }),
+  );
+  expect(await loadsAndBypasses()).toBe(bypasses);
+});
+
+it("TLS goes through fetch on Deno, whose sockets trust other authorities", async () => {
+  vi.stubGlobal("Deno", {});
+  expect([await loadsAndBypasses(), await loadsAndBypasses("https://n1")]).toEqual([true, false]);
 });

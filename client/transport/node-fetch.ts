@@ -1,12 +1,20 @@
 import type { Agent, IncomingMessage, RequestOptions } from "node:http";
-import { joined } from "./frames.ts";
+import { joined } from "../base/chunks.ts";
+import { readVariable } from "./environment.ts";
 import type { ChunkReader, HttpInit, HttpResponse } from "./http.ts";
 
 /** A connection is not reused after this idle time, or a shorter one from the server's `Keep-Alive`. */
 export const idleMs = 30_000;
 
+/** The oldest versions whose sockets and `node:http` are known to behave like Node's. */
+const bunVersionMin = "1.4";
+const denoVersionMin = "2.9";
+
 interface Globals {
-  readonly process?: { getBuiltinModule?(name: string): unknown };
+  readonly process?: {
+    getBuiltinModule?(name: string): unknown;
+    readonly versions?: Readonly<Record<string, string>>;
+  };
   readonly [dispatcher: symbol]: Readonly<Record<symbol, object>> | undefined;
 }
 
@@ -32,7 +40,32 @@ function ifOriginal(candidate: unknown, source: RegExp): unknown {
   return isOriginal ? candidate : undefined;
 }
 
-const originalFetch = builtin("http") && ifOriginal(globalThis.fetch, /internal\/deps\/undici/);
+/**
+ * The runtime's own `fetch`, if sockets can take its place. In Bun and Deno they are not only cheaper. There,
+ * `fetch` silently resends a request whose connection broke, so a refused connection would not prove that
+ * nothing was sent (R24). Bun's also queues every request after the 256th.
+ */
+function replaceableFetch(): unknown {
+  const { fetch } = globalThis;
+  const { bun, deno } = (globalThis as unknown as Globals).process?.versions ?? {};
+  if (!bun && !deno) return ifOriginal(fetch, /internal\/deps\/undici/);
+  // Unlike Node's, their `fetch` uses these proxies by default.
+  const proxies = ["HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"];
+  if (proxies.some((name) => readVariable(name) || readVariable(name.toLowerCase()))) return undefined;
+  if (isAtLeast(deno, denoVersionMin)) return ifOriginal(fetch, /\blazyFetch\b/);
+  if (!isAtLeast(bun, bunVersionMin)) return undefined;
+  // Bun's spies and bound functions are native code too.
+  const isWrapper = !("preconnect" in Object(fetch)) || "mock" in fetch;
+  return isWrapper ? undefined : ifOriginal(fetch, /^function fetch\(\) \{\s+\[native code\]/);
+}
+
+function isAtLeast(version: string | undefined, least: string): boolean {
+  return version !== undefined && version.localeCompare(least, "en", { numeric: true }) >= 0;
+}
+
+const originalFetch = builtin("http") && replaceableFetch();
+/** Unlike its `fetch`, Deno's `node:tls` ignores `--cert` and can need `--allow-sys`. */
+const canUseTls = !("Deno" in globalThis);
 
 let checkedDispatchers: readonly unknown[] = [];
 let isDefaultDispatcher = true;
@@ -42,7 +75,8 @@ let isDefaultDispatcher = true;
  * as tests and instrumentation do, or has given it a dispatcher with a proxy or TLS options. Both can happen
  * at any time.
  */
-export function canBypassFetch(): boolean {
+export function canBypassFetch(url: string): boolean {
+  if (!canUseTls && protocolOf(url) === "https") return false;
   if (originalFetch === undefined || globalThis.fetch !== originalFetch) return false;
   const first = (globalThis as unknown as Globals)[Symbol.for("undici.globalDispatcher.1")];
   const second = (globalThis as unknown as Globals)[Symbol.for("undici.globalDispatcher.2")];

@@ -8,7 +8,5 @@ export const soon: typeof platform.soon = undefined;
 
 export const cheapest: typeof platform.cheapest = (global) => global;
 
-export const withChannels: typeof platform.withChannels = (plain) => plain;
-
 /** A browser does not say why a request failed, so it may always have been sent (R24). */
-export const isUnconnected: typeof platform.isUnconnected = () => false;
+export const ifUnsent: typeof platform.ifUnsent = () => undefined;

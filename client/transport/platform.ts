@@ -3,6 +3,7 @@
  * `platform-browser.ts` in its place (ADR 21).
  * @module
  */
+
 import type { Seams } from "../base/seams.ts";
 import type { HttpFetch } from "./http.ts";
 import { builtin, canBypassFetch, closeIdle, nodeFetch, pooled } from "./node-fetch.ts";
@@ -11,10 +12,14 @@ import { channelFetch, retireChannels } from "./watch-channel.ts";
 
 export const soon: Seams["soon"] = builtin<{ setImmediate: Seams["soon"] }>("timers")?.setImmediate;
 
-/** Uses sockets or `node:http` whenever they behave like `global`, the transport over the global `fetch`. */
-export function cheapest(global: HttpFetch): HttpFetch {
-  const send: HttpFetch = async (url, init) => {
-    if (canBypassFetch()) {
+/**
+ * The transport of one client. It uses sockets or `node:http` whenever they behave like `global`, the
+ * transport over the global `fetch`.
+ * @param batching - lets watches share connections
+ */
+export function cheapest(global: HttpFetch, batching: boolean, nowMs: Seams["nowMs"]): HttpFetch {
+  const plain: HttpFetch = async (url, init) => {
+    if (canBypassFetch(url)) {
       const response = await (socketFetch(url, init) ?? nodeFetch(url, init, pooled(url, init.method)));
       // Only a proxy redirects. `fetch` knows the rules for following it.
       if (response.status < 301 || response.status > 308 || response.status === 304) return response;
@@ -22,28 +27,28 @@ export function cheapest(global: HttpFetch): HttpFetch {
     }
     return await global(url, init);
   };
-  send.closeIdle = (url) => {
-    closeIdle(url);
-    closeIdleSockets(url);
-  };
-  return send;
-}
-
-/** Lets watches share connections, if sockets behave like the global `fetch`. `plain` sends the rest. */
-export function withChannels(plain: HttpFetch): HttpFetch {
   const send: HttpFetch = (url, init) => {
-    const shared = url.includes("/watch?") && canBypassFetch() ? channelFetch(url, init) : undefined;
+    const mayShare = batching && url.includes("/watch?") && canBypassFetch(url);
+    const shared = mayShare ? channelFetch(url, init) : undefined;
     return shared?.then((response) => response ?? plain(url, init)) ?? plain(url, init);
   };
-  send.closeIdle = (url) => {
-    plain.closeIdle?.(url);
-    retireChannels(url);
+  /** When the idle connections to each address were last closed. */
+  const closedMs = new Map<string, number>();
+  // The idle connections may lead to the same hung node. Those that have responded since the last closing are
+  // kept, unless that was early in the silence.
+  send.onSilence = (url, silentMs) => {
+    if (nowMs() - (closedMs.get(url) ?? -Infinity) < silentMs / 2) return;
+    closedMs.set(url, nowMs());
+    closeIdle(url);
+    closeIdleSockets(url);
+    if (batching) retireChannels(url);
   };
   return send;
 }
 
 /** An error of Node's network stack. */
 export interface NetworkError {
+  readonly name?: string;
   readonly code?: string;
   readonly message?: string;
   readonly syscall?: string;
@@ -51,11 +56,22 @@ export interface NetworkError {
   readonly errors?: readonly NetworkError[];
 }
 
+/** @returns the outcome and the message of an attempt, if its error proves that nothing was sent */
+export function ifUnsent(
+  cause: NetworkError | undefined,
+  detail: string,
+): { readonly outcome: "not_applied"; readonly detail: string } | undefined {
+  // Deno has not permitted the connection, and its message names the missing flag.
+  if (cause?.name === "NotCapable") return { outcome: "not_applied", detail };
+  if (!isUnconnected(cause ?? {})) return undefined;
+  return { outcome: "not_applied", detail: `${detail}: is a node running there?` };
+}
+
 /**
  * Whether the error is a failure to connect, which alone proves that nothing was sent (R24). For most codes
  * only the system call shows that: an established socket also reports `EHOSTUNREACH`, from `read` or `write`.
  */
-export function isUnconnected({ code = "", message = "", syscall, errors }: NetworkError): boolean {
+function isUnconnected({ code = "", message = "", syscall, errors }: NetworkError): boolean {
   if (Array.isArray(errors) && errors.length > 0) return errors.every(isUnconnected);
   // A custom `fetch` may keep only the message, which starts with the system call.
   const call = syscall ?? /^(connect|read|write) E/.exec(message)?.[1];

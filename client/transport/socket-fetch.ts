@@ -5,7 +5,7 @@
  * @module
  */
 import type { Socket } from "node:net";
-import { joined } from "./frames.ts";
+import { joined } from "../base/chunks.ts";
 import type { ChunkReader, HeadFields, HttpInit, HttpResponse } from "./http.ts";
 import { builtin, idleMs, isObserved, poolOf } from "./node-fetch.ts";
 import { type ResponseHandler, ResponseReader } from "./response-reader.ts";

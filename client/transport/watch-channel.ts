@@ -3,7 +3,9 @@
  * response of its own, so retries, timeouts and resumption stay above this layer.
  * @module
  */
+
 import type { Socket } from "node:net";
+import { joined } from "../base/chunks.ts";
 import {
   acknowledgedBytesMin,
   channelFrameBytesMax,
@@ -12,7 +14,6 @@ import {
   encodeFrames,
   type Frame,
   FrameReader,
-  joined,
 } from "./frames.ts";
 import { type ChunkReader, HeadFields, type HttpInit, type HttpResponse } from "./http.ts";
 import { isObserved } from "./node-fetch.ts";

@@ -1,4 +1,5 @@
 import { badParameter } from "../base/errors.ts";
+import { toHex } from "../base/hex.ts";
 import type { Key } from "../base/types.ts";
 
 const encoder = new TextEncoder();
@@ -68,7 +69,7 @@ export function toBytes(key: Key): Uint8Array {
  */
 export function escapeKey(key: Key): string {
   if (typeof key === "string" && isWellFormed(key)) return encodeURIComponent(key);
-  return Array.from(toBytes(key), (byte) => `%${byte.toString(16).padStart(2, "0")}`).join("");
+  return Array.from(toBytes(key), (byte) => `%${toHex(byte, 2)}`).join("");
 }
 
 /** @throws KvorumError `bad_parameter` */

@@ -2,7 +2,9 @@
  * Finds where the data that a schema has hidden belongs in the value to write (R98).
  * @module
  */
+
 import { type Fields, isObject } from "../arguments/check.ts";
+import { getOrCreate } from "../base/maps.ts";
 import {
   type ArrayOrigin,
   type Element,
@@ -104,9 +106,7 @@ export class Patches {
       const candidates = new Map<string | undefined, Element[]>();
       for (const element of [...free].reverse()) {
         const key = keyOf(element.text);
-        const list = candidates.get(key) ?? [];
-        list.push(element);
-        candidates.set(key, list);
+        getOrCreate(candidates, key, () => []).push(element);
       }
       candidates.delete(undefined);
       for (const i of open) {

@@ -1,3 +1,4 @@
+import { joined } from "../base/chunks.ts";
 import { badParameter } from "../base/errors.ts";
 import type { Key, Range } from "../base/types.ts";
 import { type Bounds, boundsOf, holds, isEmpty } from "./bounds.ts";
@@ -29,12 +30,7 @@ export class KeyPrefix {
 
   /** The key with the prefix, for a batch. */
   wholeKey(key: Key): Key {
-    if (typeof key === "string") return this.text + key;
-    const start = toBytes(this.text);
-    const whole = new Uint8Array(start.length + key.length);
-    whole.set(start);
-    whole.set(key, start.length);
-    return whole;
+    return typeof key === "string" ? this.text + key : joined([toBytes(this.text), key]);
   }
 
   /** Strips the prefix from a key in a response. */

@@ -2,7 +2,9 @@
  * Keeps the stored data that a schema hides through a read-modify-write (R98, ADR 79).
  * @module
  */
+
 import { ignore, type Warn } from "../arguments/check.ts";
+import { getOrCreate } from "../base/maps.ts";
 import type { Key } from "../base/types.ts";
 import { textOf } from "./bytes.ts";
 import {
@@ -129,10 +131,9 @@ export class Rewrite {
     for (const [value, from] of parts) this.#traced.set(value, { origin: from, place });
     for (const [value, from] of elements) this.#mark(value, { origin: from, place });
     const id = idOf(place);
-    const reads = this.#reads.get(id) ?? new Map<object, Reading>();
+    const reads = getOrCreate(this.#reads, id, () => new Map());
     reads.delete(schema);
     reads.set(schema, { output, origin });
-    this.#reads.set(id, reads);
     this.#hasHidden ||= origin?.hides === true;
     const integers = largeIntegersIn(encoded);
     if (integers.length > 0) this.#integers.set(id, integers);
@@ -273,9 +274,7 @@ function byField(patches: readonly Patch[]): Patch[][] {
   const fields = new Map<string, Patch[]>();
   for (const patch of patches) {
     const field = `${patch.path.length} ${patch.path.findLast((part) => typeof part === "string")}`;
-    const list = fields.get(field) ?? [];
-    list.push(patch);
-    fields.set(field, list);
+    getOrCreate(fields, field, () => []).push(patch);
   }
   return [...fields.values()];
 }

@@ -3,7 +3,9 @@
  * contract, and the client cannot tell whether it stems from the read.
  * @module
  */
+
 import type { Warn } from "../arguments/check.ts";
+import { getOrCreate } from "../base/maps.ts";
 
 /** The most recent keys that are remembered for one schema. Only a warning depends on them. */
 const keysMax = 1_000;
@@ -15,8 +17,7 @@ const stripped = new WeakMap<object, Map<string, string>>();
 export function noteRead(schema: object, key: string, field: string | undefined): void {
   stripped.get(schema)?.delete(key);
   if (field === undefined) return;
-  const keys = stripped.get(schema) ?? new Map<string, string>();
-  stripped.set(schema, keys);
+  const keys = getOrCreate(stripped, schema, () => new Map());
   keys.set(key, field);
   const [oldest = key] = keys.keys();
   if (keys.size > keysMax) keys.delete(oldest);

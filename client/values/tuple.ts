@@ -4,8 +4,10 @@
  * (docs/guides/collections.md).
  * @module
  */
+
 import { string } from "../arguments/arguments.ts";
 import { classOf, ignore, mismatch } from "../arguments/check.ts";
+import { toHex } from "../base/hex.ts";
 import { isWellFormed } from "./bytes.ts";
 
 /** Types sort in this order, and the values of one type in their own. Strings sort by code point. */
@@ -57,7 +59,7 @@ function encode(part: unknown, name: string): string {
   if (typeof part === "string" && isWellFormed(part))
     return `s${part.replace(/[^&-\uffff]/g, (char) => `%${hexOf([char.charCodeAt(0)])}`)}`;
   if (typeof part === "bigint" && BigInt.asIntN(128, part) === part)
-    return `i${(part + bigintBias).toString(16).padStart(32, "0")}`;
+    return `i${toHex(part + bigintBias, 32)}`;
   const kind = classOf(part);
   if (kind === "Uint8Array") return `x${hexOf(part as Uint8Array)}`;
   const number = kind === "Date" ? Number(part) : part;
@@ -86,7 +88,7 @@ function flipped(bytes: Uint8Array, isNegative: boolean): Uint8Array {
 }
 
 function hexOf(bytes: Iterable<number>): string {
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  return Array.from(bytes, (byte) => toHex(byte, 2)).join("");
 }
 
 function bytesOf(hex: string): Uint8Array {

@@ -84,7 +84,7 @@ function readRequests(body: Uint8Array): readonly InnerRequest[] {
       throw new Problem("bad_request", `a multiplexed request can have at most ${framesMax} frames`);
     requests.push(readRequest(head, content, requests.length));
   });
-  if (reader.isPartial) throw badFrame(requests.length, "it is incomplete");
+  if (reader.partialBytes > 0) throw badFrame(requests.length, "it is incomplete");
   if (requests.length === 0)
     throw new Problem("bad_request", "a multiplexed request needs at least one frame");
   return requests;
