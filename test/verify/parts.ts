@@ -19,6 +19,13 @@ export function releaseParts(minutes: number): readonly Part[] {
     installPart("tarball", "a tarball", []),
     installPart("git", "a git URL", [probes.repository]),
     {
+      name: "runtimes",
+      summary: "Run the client in Node, Bun, Deno, workerd and Chromium",
+      needs: [probes.isolatedFolder, probes.npmRegistry, natsServer, programs.browser],
+      commands: [[node, "dist/test/runtimes/main.js"]],
+      limitMinutes: 15,
+    },
+    {
       name: "clients",
       summary: "Run redis-py, consul lock, OpenTofu and Patroni",
       needs: [natsServer, programs.clientPrograms],

@@ -41,6 +41,23 @@ export class Scope {
   }
 }
 
+/**
+ * Runs the main function of a script in a scope, which a signal ends too.
+ * @param name - the report folder for the logs of a failure
+ */
+export async function runScript(name: string, main: (scope: Scope) => Promise<void>): Promise<void> {
+  const scope = new Scope();
+  for (const signal of ["SIGINT", "SIGTERM"] as const)
+    process.once(signal, () => void scope.end().finally(() => process.exit(130)));
+  let hasPassed = false;
+  try {
+    await main(scope);
+    hasPassed = true;
+  } finally {
+    await scope.end(hasPassed ? undefined : name);
+  }
+}
+
 function saveLogs(folder: string, name: string): void {
   const target = join(reportFolder, name, basename(folder));
   const logs = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter(
