@@ -51,6 +51,11 @@ export interface Admin {
   splitShard(shard: number, fields?: Fields<"Split">, options?: Call): Returns<"Begun">;
   mergeShards(shard: number, fields: Fields<"Merge">, options?: Call): Returns<"Begun">;
   transferLeader(shard: number, fields: Fields<"LeaderTransfer">, options?: Call): Returns<"Begun">;
+  moveReplica(
+    shard: number,
+    fields: Fields<"Move"> & { readonly dry_run: true },
+    options?: Call,
+  ): Returns<"Preview">;
   moveReplica(shard: number, fields: Fields<"Move">, options?: Call): Returns<"Begun">;
   scatterShard(shard: number, fields?: None, options?: Call): Returns<"Begun">;
   locateKey(
@@ -70,6 +75,7 @@ export interface Admin {
   getOperation(operation: string, fields?: None, options?: Call): Returns<"Operation">;
   cancelOperation(operation: string, fields?: None, options?: Call): Returns<"Operation">;
   getSettings(fields?: None, options?: Call): Returns<"Settings">;
+  changeSettings(fields: Fields<"Settings"> & { readonly dry_run: true }, options?: Call): Returns<"Preview">;
   changeSettings(fields: Fields<"Settings">, options?: Call): Returns<"Settings">;
   listKeyspaces(fields?: None, options?: Call): List<"Keyspace">;
   createKeyspace(fields: Fields<"NewKeyspace">, options?: Call): Returns<"Keyspace">;
@@ -157,7 +163,7 @@ const routes: Readonly<Record<keyof RoutedMethods, string>> = {
   splitShard: "POST shards/*/split",
   mergeShards: "POST shards/*/merge",
   transferLeader: "POST shards/*/transfer-leader",
-  moveReplica: "POST shards/*/move",
+  moveReplica: "POST shards/*/move?dry_run",
   scatterShard: "POST shards/*/scatter",
   locateKey: "GET locate",
   explainKey: "GET why",
@@ -169,7 +175,7 @@ const routes: Readonly<Record<keyof RoutedMethods, string>> = {
   getOperation: "GET operations/*",
   cancelOperation: "DELETE operations/*",
   getSettings: "GET config",
-  changeSettings: "PATCH config",
+  changeSettings: "PATCH config?dry_run",
   listKeyspaces: "GET keyspaces",
   createKeyspace: "POST keyspaces",
   changeKeyspace: "PATCH keyspaces/*",

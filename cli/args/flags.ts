@@ -888,6 +888,7 @@ export const shardActionSettings: readonly Setting<unknown>[] = [
   mergeWith,
   from,
   to,
+  dryRun,
   wait,
   keyspace,
   onNode,

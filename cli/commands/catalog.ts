@@ -254,7 +254,8 @@ export const commands: readonly Command[] = [
       "kvorum config set split_bytes=64MiB down_after_ms=5m",
     ],
     actions: ["get", "set"],
-    ...client,
+    passes: false,
+    settings: [set.dryRun, ...set.clientSettings],
     load: async () => (await import("./admin/settings.ts")).liveSettings,
   },
   {

@@ -33,15 +33,21 @@ export function planText(plan: Received<"Plan">, isOffered: boolean): string {
   }
   if (!hasWork) lines.push(`${emptyPlanText(show(plan.reason), blockers.length > 0)}\n`);
   if (blockers.length > 0) lines.push("blocked by:\n", ...blockers.map((each) => `  ${blockerText(each)}\n`));
-  for (const { node, reason } of plan.empty_nodes ?? []) lines.push(`${node} stays empty: ${show(reason)}\n`);
+  for (const { nodes = [], reason } of plan.empty_nodes ?? [])
+    lines.push(`no data for ${nodes.join(", ")}: ${show(reason)}\n`);
   if (before !== undefined) lines.push(`imbalance ${percent(before)} → ${percent(after)}\n`);
   if (hasWork && typeof plan.reason === "string" && plan.reason !== "") {
     lines.push(`${plan.reason}\n`);
   }
+  lines.push(warningsText(plan));
   if (isOffered && hasWork && typeof plan.plan === "string") {
     lines.push(`nothing was changed; to apply this plan, repeat the command with --plan ${plan.plan}\n`);
   }
   return lines.join("");
+}
+
+export function warningsText({ warnings = [] }: Received<"Preview">): string {
+  return warnings.map((warning) => `warning: ${show(warning)}\n`).join("");
 }
 
 /** The suffix of an estimate that no measurement supports. */

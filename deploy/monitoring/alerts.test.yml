@@ -135,6 +135,25 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: kvorum_cluster_survives_loss{job="kvorum", instance="a", domain="zone"}
+        values: 1x10 0x50
+      - series: kvorum_cluster_survives_loss{job="kvorum", instance="a", domain="host"}
+        values: 1x60
+      - series: kvorum_cluster_can_lose_nodes{job="kvorum", instance="a"}
+        values: 1x50 0x10
+    alert_rule_test:
+      - { alertname: KvorumDependsOnOneDomain, eval_time: 39m }
+      - alertname: KvorumDependsOnOneDomain
+        eval_time: 42m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, domain: zone }
+            exp_annotations:
+              summary: The loss of one zone would cost a shard or placement its quorum.
+              runbook: docs/guides/monitoring.md#kvorumdependsononedomain
+      - { alertname: KvorumDependsOnOneDomain, eval_time: 55m }
+
+  - interval: 1m
+    input_series:
       - series: kvorum_cluster_nodes{job="kvorum", instance="a", state="draining"}
         values: 0x10 1x130
     alert_rule_test:

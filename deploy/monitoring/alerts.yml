@@ -67,6 +67,15 @@ groups:
         annotations:
           summary: "The failure of one more node would make data unavailable."
           runbook: docs/guides/monitoring.md#kvorumnofaulttolerance
+      - alert: KvorumDependsOnOneDomain
+        expr: >-
+          max by (job, namespace, domain) (kvorum_cluster_survives_loss{job=~".*kvorum.*"}) == 0
+          unless on (job, namespace) kvorum_cluster_can_lose_nodes{job=~".*kvorum.*"} == 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The loss of one {{ $labels.domain }} would cost a shard or placement its quorum."
+          runbook: docs/guides/monitoring.md#kvorumdependsononedomain
       - alert: KvorumNodeLeftDrained
         expr: max by (job, namespace) (kvorum_cluster_nodes{job=~".*kvorum.*", state="draining"}) > 0
         for: 2h

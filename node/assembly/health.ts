@@ -14,8 +14,15 @@ export function healthValues(node: AssembledNode): MetricValues {
     kvorum_storage_resets_total: node.resets,
   };
   if (model === undefined)
-    return { ...own, kvorum_cluster_nodes: {}, kvorum_cluster_shards: {}, kvorum_cluster_can_lose_nodes: {} };
-  const { nodes, shards, can_lose: canLose } = clusterView(model);
+    return {
+      ...own,
+      kvorum_cluster_nodes: {},
+      kvorum_cluster_shards: {},
+      kvorum_cluster_can_lose_nodes: {},
+      kvorum_cluster_survives_loss: {},
+    };
+  const { nodes, shards, can_lose: canLose, survival } = clusterView(model);
+  const judged = Object.entries(survival ?? {}).filter(([, { survives }]) => survives !== null);
   const { total: _, ...byHealth } = shards;
   return {
     ...own,
@@ -27,5 +34,8 @@ export function healthValues(node: AssembledNode): MetricValues {
     },
     kvorum_cluster_shards: byHealth,
     kvorum_cluster_can_lose_nodes: canLose.nodes,
+    kvorum_cluster_survives_loss: Object.fromEntries(
+      judged.map(([domain, { survives }]) => [domain, Number(survives)]),
+    ),
   };
 }

@@ -2,6 +2,7 @@ import { changeSettings } from "#proto";
 import { plural } from "#runtime";
 import { type AdminContext, type PendingCheck, type RawParameters, type Respond, submit } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
+import { settingsWarnings } from "./warnings.ts";
 
 /**
  * Delays the response until all live nodes have the new settings, so that a client that raised a limit can
@@ -28,9 +29,10 @@ export function awaitSettingsDelivered(
   };
 }
 
-/** `{changes}`: applies all changes or none. */
+/** `{changes, dry_run?}`: applies all changes or none. */
 export function setConfig(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const changes = parameters.take("changes");
+  const dryRun = parameters.boolean("dry_run") ?? false;
   parameters.end();
   if (typeof changes !== "object" || changes === null || Array.isArray(changes)) {
     throw new AdminError("bad_request", "the settings must be a JSON object");
@@ -38,6 +40,12 @@ export function setConfig(context: AdminContext, parameters: Parameters, respond
   const wanted = changes as Readonly<Record<string, unknown>>;
   const settings = changeSettings(context.model.settings, wanted);
   if (typeof settings === "string") throw new AdminError("bad_parameter", settings);
+  if (dryRun)
+    return respond({
+      kind: "ok",
+      status: 200,
+      body: { warnings: settingsWarnings(context.model, settings) },
+    });
   if (Object.keys(wanted).length === 0) return respond({ kind: "ok", status: 200, body: settings });
   const command = { name: "config.set", changes: wanted } as const;
   submit(context, { command, status: 200, body: { ...settings }, isOperation: false }, respond);

@@ -7,6 +7,7 @@ import { groupsOn } from "../state/state.ts";
 import { type AdminContext, type Respond, submit, takeNode } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 import { blockersView, planView, respondWithPlan, takePlan } from "./rebalance.ts";
+import { drainWarnings, warningsField } from "./warnings.ts";
 
 const labelsMax = 32;
 const labelTextMax = 128;
@@ -95,7 +96,8 @@ export function drainNode(context: AdminContext, parameters: Parameters, respond
     ...(forMs === undefined ? {} : { untilMicros: model.wallMicros + forMs * 1_000 }),
     job: { kind: "drain", reason, node: id, shards: [], total, ...planned },
   } as const;
-  submit(context, { command, status: 202, body: {}, isOperation: true }, respond);
+  const body = warningsField(drainWarnings(model, id));
+  submit(context, { command, status: 202, body, isOperation: true }, respond);
 }
 
 /** Reports the groups that would have no quorum without this node and the nodes that are draining or down. */

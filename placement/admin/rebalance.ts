@@ -9,6 +9,7 @@ import { type AdminContext, type Respond, submit } from "./context.ts";
 import { distributionOf } from "./distribution.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 import { etaView } from "./views.ts";
+import { planWarnings, warningsField } from "./warnings.ts";
 
 /** The cluster version from which a job's task can be a split (R11). */
 const splitTasksSince = 8;
@@ -80,6 +81,7 @@ export function planView(model: Model, id: string, plan: Plan): ApiType<"Plan"> 
       eta_ms: etaMs,
     })),
     blockers: blockersView(model, plan.blockers),
+    ...warningsField(planWarnings(model, plan)),
     ...(plan.emptyNodes === undefined ? {} : { empty_nodes: plan.emptyNodes }),
     ...(plan.needsSplits === true ? { needs_splits: true } : {}),
     imbalance: plan.imbalance,

@@ -10,6 +10,7 @@ import { waysMax } from "../schedulers/rebalance-splits.ts";
 import type { Step } from "../state/records.ts";
 import { type AdminContext, type Respond, submit, takeNode, takeShard } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
+import { moveWarnings, warningsField } from "./warnings.ts";
 
 /** A shard runs one operation at a time. A background operation is no obstacle, because it is preempted. */
 function requireNoOperation({ id, operation, creation }: GroupModel): void {
@@ -22,12 +23,13 @@ function requireNoOperation({ id, operation, creation }: GroupModel): void {
   if (creation !== undefined) throw new AdminError("conflict", `shard ${id} is being created`);
 }
 
-/** `{id, from, to}` */
+/** `{id, from, to, dry_run?}` */
 export function moveReplica(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
   const shard = takeShard(model, parameters);
   const from = takeNode(model, parameters, "from");
   const to = takeNode(model, parameters, "to");
+  const dryRun = parameters.boolean("dry_run") ?? false;
   parameters.end();
   const held = shard.descriptor.replicas;
   if (!held.some((r) => r.nodeId === from.row.id && isVoter(r))) {
@@ -40,8 +42,10 @@ export function moveReplica(context: AdminContext, parameters: Parameters, respo
   requireMoveTarget(model, shard, from.row.id, to);
   const reason = `operator request: move shard ${shard.id} from ${from.row.name} to ${to.row.name}`;
   const move = { from: from.row.id, to: to.row.id };
+  const warnings = moveWarnings(model, shard, move);
+  if (dryRun) return respond({ kind: "ok", status: 200, body: { warnings } });
   const command = beginMove(shard, move, { kind: "move_replica", reason, waitForLimiter: true });
-  submit(context, { command, status: 202, body: {}, isOperation: true }, respond);
+  submit(context, { command, status: 202, body: warningsField(warnings), isOperation: true }, respond);
 }
 
 function requireMoveTarget(

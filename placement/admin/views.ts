@@ -28,6 +28,7 @@ import { canLose } from "./can-lose.ts";
 import { conditionsView } from "./condition-views.ts";
 import { isoOf } from "./iso.ts";
 import { hasScrubs, scrubSummary, shardScrub } from "./scrub-views.ts";
+import { placementWarning, survivalView } from "./survival.ts";
 import { isListed } from "./system-keyspace.ts";
 import { shardTemperature, shardTierView, tiersView } from "./tier-views.ts";
 
@@ -38,6 +39,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
   const live = (liveness: string): number => nodes.filter((node) => node.liveness === liveness).length;
   const damaged = nodes.filter((node) => node.damage !== undefined).length;
   const health = (kind: string): number => shards.filter((shard) => shard.health === kind).length;
+  const warning = placementWarning(model);
   return {
     cluster: state.cluster?.name ?? null,
     cluster_id: state.cluster?.id ?? null,
@@ -47,6 +49,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
         placement.leader === undefined ? nameOf(model, model.self) : nameOf(model, placement.leader.nodeId),
       term: placement.leader?.term ?? null,
       members: placement.descriptor.replicas.map((r) => nameOf(model, r.nodeId)),
+      ...(warning === undefined ? {} : { warning }),
     },
     nodes: {
       up: live("up"),
@@ -65,6 +68,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
     shard_conditions: conditionsView(model),
     keyspaces_created: serialOf(model, state.counters.keyspace) - 1,
     can_lose: canLose(model),
+    survival: survivalView(model),
     empty_nodes: emptyNodes(model),
     config: { ...state.settings },
     tiers: tiersView(model),
@@ -294,7 +298,7 @@ export function jobView(
     steps_done: done,
     steps_total: total,
     ...endingView(row, blockedBy),
-    ...(options.steps === true ? { steps: row.tasks.map((task) => taskView(model, task)) } : {}),
+    ...(options.steps === true ? { steps: row.tasks.flatMap((task) => taskView(model, task) ?? []) } : {}),
   };
 }
 
@@ -327,7 +331,9 @@ function decommissionBlockedOn(model: Model, { node }: JobRow): string | undefin
   return blockers[0]?.reason;
 }
 
-function taskView(model: Model, task: Task): ApiType<"Task"> {
+/** A split has no view, because programs rely on a step being a move or a transfer. */
+function taskView(model: Model, task: Task): ApiType<"Task"> | undefined {
+  if (task.action === "split") return undefined;
   return {
     shard: task.shard,
     action: task.action,

@@ -85,11 +85,11 @@ export const checkPlacementVoters: Checker = (model) => {
   return [{ name: "operation.begin", kind: "placement_voters", group: 0, reason, steps }];
 };
 
-/** Whether the placement group can keep its size without this node. */
-export function canReplacePlacementVoter(model: Model, without: NodeId): boolean {
+/** The voters that placement would choose, or undefined if it cannot keep its size. */
+export function placementVotersFor(model: Model, without?: NodeId): Set<NodeId> | undefined {
   const { placement } = model;
   const voters = placement.descriptor.replicas.filter(isVoter).map((r) => r.nodeId);
-  return chooseVoters(model, placement, voters, without) !== undefined;
+  return chooseVoters(model, placement, voters, without);
 }
 
 function chooseVoters(

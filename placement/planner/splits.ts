@@ -1,6 +1,7 @@
 /** Chooses the splits without which moves cannot balance the nodes. @module */
-import type { GroupId } from "#proto";
-import { Layout, type LayoutShard } from "./layout.ts";
+import type { GroupId, NodeId } from "#proto";
+import { Layout, type LayoutShard, spread } from "./layout.ts";
+import { type Leadership, leaderMoves } from "./leader-moves.ts";
 import { lowest } from "./rank.ts";
 import { planRegrouping } from "./regroup.ts";
 import { planReplicaBalance, planSeparation } from "./replica-moves.ts";
@@ -35,10 +36,8 @@ export function planSplits(tier: Layout, { waysMax, isInternal }: Divisibility):
   if (nodes < 2 || tier.shards.size === 0 || tier.shards.size > shardsMax) return best;
   const internal = [...tier.shards.keys()].filter(isInternal).length;
   const scoreOf = (layout: Layout): number => {
-    const count = layout.shards.size;
-    const leaderSpread = count % nodes === 0 ? 0 : nodes / count;
-    const idleNodes = Math.max(0, nodes - (count - internal));
-    return Math.max(layout.imbalance(), leaderSpread) + idleNodes;
+    const idleNodes = Math.max(0, nodes - (layout.shards.size - internal));
+    return Math.max(layout.imbalance(), bestLeaderSpread(layout)) + idleNodes;
   };
   let bestScore = scoreOf(tier);
   for (let round = 1; round <= partsPerNodeMax && bestScore > imbalanceMax; round++) {
@@ -87,4 +86,25 @@ function balancedAfter(tier: Layout, splits: Splits): Layout {
   planRegrouping(layout);
   planReplicaBalance(layout, 0, Number.POSITIVE_INFINITY);
   return layout;
+}
+
+/** The spread of the leader counts after they are balanced. Copysets with unequal shards keep some. */
+function bestLeaderSpread(layout: Layout): number {
+  const nodes = [...layout.nodes.values()].filter((node) => node.acceptsReplicas).map((node) => node.id);
+  const counts = new Map(nodes.map((node) => [node, 0]));
+  const add = (node: NodeId, leaders: number): void =>
+    void counts.set(node, (counts.get(node) ?? 0) + leaders);
+  const leaderships: Leadership[] = [];
+  for (const group of layout.shards.keys()) {
+    const voters = layout.on(group).filter((node) => counts.has(node));
+    const leader = lowest(voters, (node) => [counts.get(node) ?? 0]);
+    if (leader === undefined) continue;
+    add(leader, 1);
+    leaderships.push({ group, leader, candidates: voters.filter((node) => node !== leader) });
+  }
+  for (const { from, to } of leaderMoves(nodes, leaderships, Number.POSITIVE_INFINITY)) {
+    add(from, -1);
+    add(to, 1);
+  }
+  return spread([...counts.values()]);
 }

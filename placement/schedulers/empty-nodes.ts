@@ -12,16 +12,17 @@ import { isUseful } from "../planner/replica-moves.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
 import { waysMaxOf } from "./rebalance-splits.ts";
 
-type Explanation = Omit<ApiType<"EmptyNode">, "node">;
+type Explanation = Omit<ApiType<"EmptyNodes">, "nodes">;
 
 /** Moves are tried for an even sample of this many shards, because dashboards poll the status. */
 const sampleShardsMax = 2_000;
 
 /**
- * Explains each node that is a voter of no user shard, unless it is leaving the cluster.
+ * Explains each node that is a voter of no user shard, unless it is leaving the cluster. Nodes with the same
+ * explanation share an entry.
  * @param planned - the layout after a plan; by default the present one is explained
  */
-export function emptyNodes(model: Model, planned?: Layout): ApiType<"EmptyNode">[] {
+export function emptyNodes(model: Model, planned?: Layout): ApiType<"EmptyNodes">[] {
   const shards = [...model.shards.values()].filter((shard) => !isInternal(shard));
   const empty = new Map([...model.nodes].filter(([, { row }]) => isStaying(row.membership)));
   for (const { id, descriptor } of shards) {
@@ -36,15 +37,18 @@ export function emptyNodes(model: Model, planned?: Layout): ApiType<"EmptyNode">
   const sample = { warm: sampleOf(byTier.warm), cold: sampleOf(byTier.cold) };
   const layout = planned ?? layoutOf(model, [...sample.warm, ...sample.cold]);
   const arrivals = planned === undefined ? arrivalsOf(model) : undefined;
-  return [...empty].map(([id, node]) => {
+  const byReason = new Map<string, ApiType<"EmptyNodes">>();
+  for (const [id, node] of empty) {
     const candidates = sample[tierOfNode(model.state, id)];
     const explanation =
       byCondition(model, node) ??
-      byArrival(node, arrivals?.get(id)) ??
+      byArrival(arrivals?.get(id)) ??
       byLayout(model, layout, node, candidates) ??
       byScheduling(model, node);
-    return { node: node.row.name, ...explanation };
-  });
+    const earlier = byReason.get(explanation.reason)?.nodes ?? [];
+    byReason.set(explanation.reason, { nodes: [...earlier, node.row.name], ...explanation });
+  }
+  return [...byReason.values()];
 }
 
 function layoutOf(model: Model, sample: readonly GroupModel[]): Layout {
@@ -54,16 +58,14 @@ function layoutOf(model: Model, sample: readonly GroupModel[]): Layout {
 }
 
 function byCondition(model: Model, node: NodeModel): Explanation | undefined {
-  const { name } = node.row;
   if (isJoining(model, node))
-    return { cause: "pending", reason: `${name} has just joined, and is considered after its first report` };
+    return { cause: "pending", reason: "placement awaits the first report after the join" };
   if (node.damage !== undefined)
-    return { cause: "unusable", reason: `${name} receives replicas after its damaged store is replaced` };
-  if (!node.usable)
-    return { cause: "unusable", reason: `${name} receives no replicas while ${obstacleText([node])}` };
+    return { cause: "unusable", reason: "replicas arrive after the damaged store is replaced" };
+  if (!node.usable) return { cause: "unusable", reason: obstacleText([node]) };
   const ailment = node.reported?.ailment;
   if (ailment === undefined) return undefined;
-  return { cause: "disk", reason: `${name} receives replicas after its disk has recovered from ${ailment}` };
+  return { cause: "disk", reason: `replicas arrive after the disk has recovered from ${ailment}` };
 }
 
 /** Maps each node to an operation or job that moves a user shard to it. */
@@ -83,9 +85,9 @@ function arrivalsOf({ state, shards }: Model): Map<NodeId, number> {
   return arrivals;
 }
 
-function byArrival({ row }: NodeModel, operation: number | undefined): Explanation | undefined {
+function byArrival(operation: number | undefined): Explanation | undefined {
   if (operation === undefined) return undefined;
-  return { cause: "pending", reason: `${row.name} is receiving replicas from operation ${operation}` };
+  return { cause: "pending", reason: `operation ${operation} is moving replicas there` };
 }
 
 /** Whether a move keeps the shard's replicas in as many zones and hosts. */
@@ -131,28 +133,35 @@ function byLayout(
   node: NodeModel,
   candidates: readonly GroupModel[],
 ): Explanation | undefined {
-  const { id, name } = node.row;
+  const { id } = node.row;
   if (candidates.length === 0) {
     const tier = tierOfNode(model.state, id);
-    const reason = `${name} is a ${tier} node, and receives replicas once a keyspace has ${tier} shards`;
+    const reason = `no shard belongs on ${tier} nodes: replicas arrive once a keyspace has ${tier} shards`;
     return { cause: "no_shards", reason };
   }
   switch (failingStage(layout, id, candidates)) {
     case "source":
     case "movable": {
-      const reason = `${name} receives replicas once the shards are on healthy nodes, with a quorum and without a scrub mismatch`;
+      const reason =
+        "replicas arrive once the shards are on healthy nodes, with a quorum and without a scrub mismatch";
       return { cause: "unhealthy_shards", reason };
     }
     case "domains": {
-      const reason = `a replica on ${name} would share its zone or host with another: correct the labels, or restore the other nodes there`;
+      const reason =
+        "a replica there would share its zone or host with another: correct the labels, or restore the other nodes of that zone";
       return { cause: "failure_domains", reason };
     }
     case "space":
       return {
         cause: "disk",
-        reason: `a replica would leave the disk of ${name} nearly full: free some space`,
+        reason: "a replica would leave the disk nearly full: free some space",
       };
     case "gain":
+      if (layout.nodes.get(id)?.weight !== node.row.weight)
+        return {
+          cause: "disk",
+          reason: "the disk's share of the data is less than one replica: enlarge the disk",
+        };
       return byGain(model, node, candidates);
     case undefined:
       return undefined;
@@ -161,18 +170,18 @@ function byLayout(
 
 /** One replica would load the node more than it relieves any other. */
 function byGain(model: Model, { row }: NodeModel, candidates: readonly GroupModel[]): Explanation {
-  const { name, weight } = row;
+  const { weight } = row;
   const tier = tierOfNode(model.state, row.id);
   const peers = [...model.nodes.values()].filter(
     (n) => n.usable && tierOfNode(model.state, n.row.id) === tier,
   );
   if (candidates.length >= peers.length && peers.some((peer) => peer.row.weight > weight)) {
-    const reason = `the weight ${weight} gives ${name} a share of less than one replica: raise it with kvorum nodes set`;
+    const reason = `the weight ${weight} gives a share of less than one replica: raise it with kvorum nodes set`;
     return { cause: "weight", reason };
   }
   const { split_bytes: bytes, split_qps: rate } = model.settings;
   const cause = `${plural(candidates.length, "shard is", "shards are")} too few for ${plural(peers.length, "node")}`;
-  const when = `${name} receives replicas after a shard splits at split_bytes (${bytes}) or split_qps (${rate})`;
+  const when = `replicas arrive after a shard splits at split_bytes (${bytes}) or split_qps (${rate})`;
   const sooner = candidates.some((shard) => waysMaxOf(shard) > 1)
     ? ", or now with kvorum rebalance --split"
     : "; no shard has enough keys or slots to be split now";
@@ -180,13 +189,14 @@ function byGain(model: Model, { row }: NodeModel, candidates: readonly GroupMode
 }
 
 /** A move to the node would be useful, but has not begun. */
-function byScheduling(model: Model, { row: { id, name } }: NodeModel): Explanation {
+function byScheduling(model: Model, { row: { id } }: NodeModel): Explanation {
   const after = (event: string): Explanation => ({
     cause: "pending",
-    reason: `${name} receives replicas after ${event}`,
+    reason: `replicas arrive after ${event}`,
   });
   if (!model.settings.rebalance_enabled) {
-    const reason = `rebalance_enabled is off: ${name} receives replicas after it is turned on, or with kvorum rebalance`;
+    const reason =
+      "rebalance_enabled is off: replicas arrive after it is turned on, or with kvorum rebalance";
     return { cause: "balancing_off", reason };
   }
   if (isRepairRunning(model)) return after("the running repairs");
@@ -197,7 +207,7 @@ function byScheduling(model: Model, { row: { id, name } }: NodeModel): Explanati
   if (suspect !== undefined) return after(`${suspect.row.name}, which is suspect, is up or counts as down`);
   const latest = [...model.state.operations.values()].findLast(({ move }) => move?.to === id);
   if (latest?.state === "failed") {
-    const reason = `the latest move to ${name} failed, and is retried after a pause: ${latest.detail}`;
+    const reason = `the latest move there failed, and is retried after a pause: ${latest.detail}`;
     return { cause: "move_failed", reason };
   }
   return after("any more urgent moves, or now with kvorum rebalance");

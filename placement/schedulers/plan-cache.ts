@@ -39,7 +39,7 @@ export interface Plan extends Estimate {
   /** Splits, or further ones, would improve the result. */
   readonly needsSplits?: boolean;
   /** The nodes that a rebalance leaves empty. */
-  readonly emptyNodes?: readonly ApiType<"EmptyNode">[];
+  readonly emptyNodes?: readonly ApiType<"EmptyNodes">[];
   readonly steps: readonly PlannedStep[];
   readonly blockers: readonly Blocker[];
   readonly imbalance: { readonly before: number; readonly after: number };

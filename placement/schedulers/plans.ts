@@ -1,7 +1,7 @@
 import { type NodeId, tiers } from "#proto";
 import { plural, rounded } from "#runtime";
 import { hostConflict, newTask } from "../checkers/jobs.ts";
-import { canReplacePlacementVoter } from "../checkers/membership.ts";
+import { placementVotersFor } from "../checkers/membership.ts";
 import { tooFewNodes } from "../checkers/replica-count.ts";
 import {
   canHaveLeader,
@@ -13,7 +13,7 @@ import {
   nameOf,
 } from "../model/model.ts";
 import { obstacleText, unusableNodes } from "../model/obstacles.ts";
-import { buildLayout } from "../planner/build-layout.ts";
+import { applyWaitingMoves, buildLayout } from "../planner/build-layout.ts";
 import { Layout, type ReplicaMove, spread } from "../planner/layout.ts";
 import type { Leadership } from "../planner/leader-moves.ts";
 import { leaderMovesByTier } from "../planner/leaders-by-tier.ts";
@@ -60,7 +60,7 @@ export function planRebalance(
   return {
     kind: "rebalance",
     steps,
-    blockers: [...rebalanceBlockers(model), ...tierBlockers(model, layout)],
+    blockers: [...rebalanceBlockers(model), ...diskBlockers(model, layout), ...tierBlockers(model, layout)],
     imbalance: { before: rounded(before), after: rounded(after) },
     ...estimatePlan(model, steps),
     reason:
@@ -157,6 +157,13 @@ function rebalanceBlockers(model: Model): Blocker[] {
   return [...blockers, ...leaderless(model, [...model.shards.values()])];
 }
 
+function diskBlockers(model: Model, layout: Layout): Blocker[] {
+  const nodes = [...layout.nodes.values()].filter((node) => node.acceptsReplicas).map((node) => node.id);
+  return nodes
+    .filter((to) => nodes.some((from) => !layout.hasRoom(from, to)))
+    .map((node) => ({ node, reason: `the disk of ${nameOf(model, node)} is too full for further replicas` }));
+}
+
 /** Reports the shards that a plan leaves outside their tier, with one blocker for each cause. */
 function tierBlockers(model: Model, layout: Layout): Blocker[] {
   const counts = new Map<string, number>();
@@ -187,6 +194,11 @@ export function planDecommission(model: Model, node: NodeId): Plan {
   const full = buildLayout(model, { background: false, leaving });
   const nodes = [...full.nodes.values()].map((n) => (n.id === node ? { ...n, acceptsReplicas: false } : n));
   const layout = new Layout(nodes, [...full.shards.values()]);
+  // Concurrent decommissions would otherwise choose the same targets.
+  for (const job of model.state.jobs.values()) {
+    if (job.kind === "decommission" && job.state === "running" && job.node !== node)
+      applyWaitingMoves(layout, job);
+  }
   const evacuation = evacuate(layout, leaving);
   const name = nameOf(model, node);
   const steps = evacuation.moves.map((move) =>
@@ -243,7 +255,7 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
     }
   }
   const isPlacementVoter = model.placement.descriptor.replicas.some((r) => isVoter(r) && r.nodeId === node);
-  if (isPlacementVoter && !canReplacePlacementVoter(model, node)) {
+  if (isPlacementVoter && placementVotersFor(model, node) === undefined) {
     const voters = model.placement.descriptor.replicas.filter(isVoter).map(({ nodeId }) => nodeId);
     const awaited = unusable.filter(({ row, liveness }) => liveness === "down" || !voters.includes(row.id));
     const role =
@@ -286,6 +298,7 @@ export function planScatter(model: Model, shard: GroupModel): PlannedStep[] {
   for (const from of [...layout.on(shard.id)].sort((a, b) => layout.load(b) - layout.load(a) || a - b)) {
     const to = layout.bestFor(layoutShard, from);
     if (to === undefined) continue;
+    if (!layout.allowsMove(layoutShard, from, to) && !layout.separates(layoutShard, from, to)) continue;
     const lighter = layout.load(to) + layout.share(layoutShard, to) < layout.load(from);
     const safer = layout.conflictsAfter(shard.id, from, to) - layout.conflicts(layout.on(shard.id));
     const astray = Number(layout.isInTier(layoutShard, from)) - Number(layout.isInTier(layoutShard, to));

@@ -40,7 +40,7 @@ function explainedPlan(model: Model): { plan: Plan; splits: NonNullable<Plan["sp
 
 /** What stays unbalanced after the plan, and why. Undefined if nothing does. */
 function remainderText(plan: Plan, layout: Layout, needsSplits: boolean): string | undefined {
-  const empty = plan.emptyNodes?.length ?? 0;
+  const empty = plan.emptyNodes?.flatMap(({ nodes }) => nodes).length ?? 0;
   const emptyText = empty === 0 ? undefined : `${plural(empty, "node stays", "nodes stay")} empty`;
   if (needsSplits) {
     const cause = "the shards are too few or too unequal to spread further";

@@ -18,6 +18,10 @@ export const adminSchemas = {
           leader: { type: "string" },
           term: { type: ["integer", "null"] },
           members: { type: "array", items: { type: "string" } },
+          warning: {
+            description: "Present if placement tolerates fewer failures than the data, with a remedy",
+            type: "string",
+          },
         },
       },
       nodes: {
@@ -67,10 +71,18 @@ export const adminSchemas = {
           },
         },
       },
+      survival: {
+        type: "object",
+        required: ["host", "zone"],
+        properties: {
+          host: { $ref: "#/components/schemas/Survival" },
+          zone: { $ref: "#/components/schemas/Survival" },
+        },
+      },
       empty_nodes: {
         description: "The nodes without data, except those that are leaving the cluster",
         type: "array",
-        items: { $ref: "#/components/schemas/EmptyNode" },
+        items: { $ref: "#/components/schemas/EmptyNodes" },
       },
       config: { $ref: "#/components/schemas/Settings" },
       tiers: { $ref: "#/components/schemas/Tiers" },
@@ -92,12 +104,22 @@ export const adminSchemas = {
       },
     },
   },
-  EmptyNode: {
-    description: "A node without a voting replica of any user shard",
+  Survival: {
+    description:
+      "Whether placement and all shards would keep a quorum of healthy voters after the loss of any one host, or any one zone",
     type: "object",
-    required: ["node", "cause", "reason"],
+    required: ["survives", "reason"],
     properties: {
-      node: { type: "string" },
+      survives: { description: "Null unless the nodes' labels name at least two", type: ["boolean", "null"] },
+      reason: { type: "string" },
+    },
+  },
+  EmptyNodes: {
+    description: "Nodes that have no voting replica of any user shard, for one reason",
+    type: "object",
+    required: ["nodes", "cause", "reason"],
+    properties: {
+      nodes: { type: "array", items: { type: "string" } },
       cause: {
         description: "`pending` ends by itself. Later releases may add causes",
         type: "string",
@@ -114,7 +136,7 @@ export const adminSchemas = {
           "move_failed",
         ],
       },
-      reason: { description: "Why it is empty, and when that changes", type: "string" },
+      reason: { description: "Why they are empty, and when that changes", type: "string" },
     },
   },
   Tiers: {
@@ -511,9 +533,14 @@ export const adminSchemas = {
       empty_nodes: {
         description: "The nodes that a rebalance leaves without data",
         type: "array",
-        items: { $ref: "#/components/schemas/EmptyNode" },
+        items: { $ref: "#/components/schemas/EmptyNodes" },
       },
       blockers: { type: "array", items: { $ref: "#/components/schemas/Blocker" } },
+      warnings: {
+        description: "Present if the change reduces the failures that some group survives",
+        type: "array",
+        items: { type: "string" },
+      },
       distribution: {
         description: "The expected result for each node. Only in a dry run",
         type: "array",
@@ -532,11 +559,30 @@ export const adminSchemas = {
       reason: { type: "string" },
     },
   },
+  Preview: {
+    description: "The change of a dry run is valid, and was not made",
+    type: "object",
+    required: ["warnings"],
+    properties: {
+      warnings: {
+        description: "How the change would reduce fault tolerance",
+        type: "array",
+        items: { type: "string" },
+      },
+    },
+  },
   Begun: {
     description: "The operation has started or, with `wait`, was still running at the timeout",
     type: "object",
     required: ["operation"],
-    properties: { operation: { description: "The id of an operation", type: "string" } },
+    properties: {
+      operation: { description: "The id of an operation", type: "string" },
+      warnings: {
+        description: "Present if the change reduces the failures that some group survives",
+        type: "array",
+        items: { type: "string" },
+      },
+    },
     examples: [{ operation: "12" }],
   },
   Operation: {
@@ -578,7 +624,8 @@ export const adminSchemas = {
       started_at: { type: "string" },
       finished_at: { type: "string" },
       steps: {
-        description: "The steps of an operation that spans several shards",
+        description:
+          "The moves and transfers of an operation that spans several shards. Its splits are listed as operations with `part_of`",
         type: "array",
         items: { $ref: "#/components/schemas/Task" },
       },
@@ -589,8 +636,8 @@ export const adminSchemas = {
     required: ["shard", "action", "from", "to", "state", "reason", "bytes"],
     properties: {
       shard: { type: "integer" },
-      action: { type: "string", enum: ["move", "transfer_leader", "split"] },
-      from: { description: "In a split, the leader's node at planning time, like `to`", type: "string" },
+      action: { type: "string", enum: ["move", "transfer_leader"] },
+      from: { type: "string" },
       to: { type: "string" },
       state: { type: "string", enum: ["waiting", "running", "done", "failed"] },
       reason: { type: "string" },

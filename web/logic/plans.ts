@@ -1,4 +1,4 @@
-import type { NodeShare, Operation, Status, Task, Tone } from "../api/types.ts";
+import type { NodeShare, Operation, Status, Step, Tone } from "../api/types.ts";
 import { capital, duration, plural, words } from "./format.ts";
 
 export const planKinds = ["rebalance", "drain", "decommission"] as const;
@@ -7,7 +7,7 @@ export type PlanKind = (typeof planKinds)[number];
 /** How long a drain suspends repair, so that a restart does not move the data of the node. */
 export const drainMinutes = 30;
 
-type Counted = Pick<Task, "action" | "from" | "to" | "bytes">;
+type Counted = Pick<Step, "action" | "from" | "to" | "bytes">;
 
 export interface Totals {
   readonly moves: number;
@@ -17,8 +17,7 @@ export interface Totals {
 
 export function totalsOf(steps: readonly Counted[]): Totals {
   const moves = steps.filter(({ action }) => action === "move").length;
-  const transfers = steps.filter(({ action }) => action === "transfer_leader").length;
-  return { moves, transfers, bytes: steps.reduce((sum, step) => sum + step.bytes, 0) };
+  return { moves, transfers: steps.length - moves, bytes: steps.reduce((sum, step) => sum + step.bytes, 0) };
 }
 
 /** The steps by pair of nodes, largest first. */
@@ -27,7 +26,6 @@ export function flowsOf(
 ): (Totals & { readonly from: string; readonly to: string })[] {
   const pairs = new Map<string, { from: string; to: string; steps: Counted[] }>();
   for (const step of steps) {
-    if (step.action === "split") continue;
     const { from, to } = step;
     const pair = pairs.get(`${from} ${to}`) ?? { from, to, steps: [] };
     pairs.set(`${from} ${to}`, pair);

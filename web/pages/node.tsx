@@ -9,6 +9,7 @@ import { useActivity, useWithoutNats } from "../state/use-activity.ts";
 import { pauseMsFor } from "../state/use-cluster.ts";
 import { usePoll } from "../state/use-poll.ts";
 import { Badge, Card, Empty, Loaded, Notice, PageHead, Select, ShardLink, Stats } from "../ui/basics.tsx";
+import { EmptyNodes } from "../ui/empty-nodes.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { Charts, requestSpecs, type Spec } from "./overview/charts.tsx";
 import { NodeState, uptimeMs } from "./overview/nodes.tsx";
@@ -64,6 +65,7 @@ export function NodePage({ parameters }: Route) {
   if (name === undefined) return <Loaded from={cluster}>{() => <Empty>No node has joined.</Empty>}</Loaded>;
   // Without a quorum the status is out of date, but the charts are not.
   const node = views === undefined ? status?.nodes.find((one) => one.name === name) : undefined;
+  const emptiness = node && status?.cluster.empty_nodes?.filter(({ nodes }) => nodes.includes(name));
   const title = (
     <>
       Node {visible(name)} {node !== undefined && <NodeState node={node} />}
@@ -80,6 +82,7 @@ export function NodePage({ parameters }: Route) {
           onChange={(next) => navigate(hrefOf("nodes", { name: next }))}
         />
       </PageHead>
+      <EmptyNodes title="No data on" groups={emptiness} />
       {node !== undefined && <Facts node={node} atMs={status?.atMs ?? 0} />}
       <NodeCharts key={name} name={name} />
       {node !== undefined && <Replicas key={`replicas ${name}`} name={name} />}

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { SettingDescription } from "../api/types.ts";
-import { errorText } from "../logic/format.ts";
+import { capital, errorText } from "../logic/format.ts";
 import { parseSetting, type SettingValue, withUnits } from "../logic/settings.ts";
 import { useDashboard } from "../state/dashboard.ts";
 import { useAction } from "../state/use-action.ts";
@@ -84,6 +84,15 @@ function Meaning({ text }: { readonly text: string }) {
   return <>{text.split("`").map((part, i) => (i % 2 === 0 ? part : <code key={part}>{part}</code>))}</>;
 }
 
+/** How a number of replicas would reduce fault tolerance. An earlier release rejects the dry run. */
+function Warnings({ name, value }: Pick<Setting, "name" | "value">) {
+  const { api } = useDashboard();
+  const preview = usePoll(`${name} ${value}`, () =>
+    api.kv.admin.changeSettings({ [name]: value, dry_run: true }),
+  );
+  return <strong>{preview.data?.warnings.map((warning) => ` ${capital(warning)}.`)}</strong>;
+}
+
 function Editor({ setting, onEnd }: { readonly setting: Setting; readonly onEnd: () => void }) {
   const { api, cluster } = useDashboard();
   const { name, value, valid } = setting;
@@ -120,6 +129,7 @@ function Editor({ setting, onEnd }: { readonly setting: Setting; readonly onEnd:
           This changes <code>{name}</code> from {withUnits(name, value)} to{" "}
           <strong>{withUnits(name, next)}</strong> for the whole cluster.{" "}
           <Meaning text={setting.meaning ?? ""} />
+          {name.endsWith("replicas") && typeof next === "number" && <Warnings name={name} value={next} />}
         </ConfirmButton>
         <button type="button" onClick={onEnd}>
           Cancel

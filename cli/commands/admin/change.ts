@@ -2,7 +2,7 @@ import { asDocument, type Document, documentsOf, print } from "../../api/documen
 import { dryRun, json, plan as planId, wait } from "../../args/flags.ts";
 import type { Context } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
-import { planText } from "../../output/plan.ts";
+import { planText, warningsText } from "../../output/plan.ts";
 import { follow } from "../../output/progress.ts";
 
 /**
@@ -13,8 +13,21 @@ import { follow } from "../../output/progress.ts";
 export async function followChange(context: Context, response: object, done: string): Promise<number> {
   const started = asDocument(response);
   const { operation } = started;
+  warn(context, started);
   if (typeof operation !== "string") return print(context, started, () => `${done}\n`);
   return await followOrPrint(context, operation, started, done);
+}
+
+/** Prints a response's warnings to stderr, which leaves the output for scripts as it is. */
+export function warn({ io }: Context, response: object): void {
+  const text = warningsText(response);
+  if (text !== "") io.err(text);
+}
+
+/** Prints the response to the dry run of a change that has no plan. */
+export function printPreview(context: Context, response: object): number {
+  const text = warningsText(response) || "the change would not reduce fault tolerance\n";
+  return print(context, asDocument(response), () => `${text}nothing was changed\n`);
 }
 
 /** The fields for `--plan` and `--dry-run`. */
@@ -37,7 +50,8 @@ export async function followPlan(
   const { operation } = plan;
   const canRun = runsIfBlocked || documentsOf(plan["blockers"]).length === 0;
   if (dry || typeof operation !== "string") return print(context, plan, () => planText(plan, dry && canRun));
-  if (!context.values.get(json, false)) context.io.err(planText(plan, false));
+  if (context.values.get(json, false)) warn(context, plan);
+  else context.io.err(planText(plan, false));
   return await followOrPrint(context, operation, plan, done);
 }
 

@@ -14,14 +14,9 @@ import { bytesText } from "../../output/table.ts";
 import { environmentOf } from "../backup/environment.ts";
 import { type Archive, archiveText } from "./archives.ts";
 import { certificateVerdicts } from "./doctor-certificates.ts";
+import { emptyShardFindings, type Finding, placementFindings } from "./doctor-placement.ts";
 import { scrubText } from "./scrub.ts";
 import { localViews, report } from "./without-quorum.ts";
-
-interface Finding {
-  readonly check: string;
-  readonly verdict: "ok" | "warning" | "failed";
-  readonly detail: string;
-}
 
 /** Warn below this much free space, before the node starts to reject writes (R36). */
 const lowDiskBytes = 4 * 2 ** 30;
@@ -89,6 +84,8 @@ async function cluster(context: Context): Promise<readonly Finding[]> {
     return [
       { check: "cluster", verdict: "ok", detail: `reachable at ${where}` },
       shardHealth(found),
+      ...placementFindings(found),
+      ...(await emptyShardFindings(openAdmin(context), found)),
       ...(found.nodes?.damaged === undefined ? [] : await damagedNodes(context)),
       ...scrubHealth(found),
       ...closure(found),

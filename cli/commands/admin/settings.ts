@@ -2,10 +2,12 @@ import { parseTypedDurationMs } from "#client/duration";
 import { openAdmin } from "../../api/admin.ts";
 import { print, printFields } from "../../api/documents.ts";
 import { type Action, withActions } from "../../args/actions.ts";
+import { dryRun } from "../../args/flags.ts";
 import { byteUnits, UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { facts } from "../../output/table.ts";
+import { printPreview, warn } from "./change.ts";
 
 const list: Action = {
   flags: [],
@@ -26,14 +28,26 @@ const get: Action = {
 const set: Action = {
   names: "K=V",
   many: true,
-  flags: [],
+  flags: [dryRun],
   run: async (context) => {
     const changes = Object.fromEntries(context.args.slice(1).map(readChange));
+    if ("dry_run" in changes) throw new UsageError("config set: dry_run is no setting; use --dry-run");
+    const preview = (): Promise<object> => openAdmin(context).changeSettings({ ...changes, dry_run: true });
+    if (context.values.get(dryRun, false)) return printPreview(context, await preview());
+    if ("replicas" in changes || "placement_replicas" in changes)
+      warn(context, await preview().catch(ignoreRejection));
     const after = await openAdmin(context).changeSettings(changes);
     const changed = Object.keys(changes).map((name) => [name, after[name]] as const);
     return print(context, after, () => facts(changed));
   },
 };
+
+/** An earlier release rejects a dry run. Any other rejection is repeated for the change itself. */
+function ignoreRejection(error: unknown): object {
+  const rejections: readonly number[] = [exitCodes.failed, exitCodes.usage];
+  if (error instanceof CommandError && rejections.includes(error.exitCode)) return {};
+  throw error;
+}
 
 /**
  * `split_bytes=64MiB`, `down_after_ms=30s`, `merge_enabled=true`.
@@ -59,4 +73,4 @@ function readChange(text: string): readonly [string, number | boolean] {
 }
 
 /** `kvorum config [get K | set K=V…]` */
-export const liveSettings: Run = withActions("config", [], list, { get, set });
+export const liveSettings: Run = withActions("config", [dryRun], list, { get, set });

@@ -7,7 +7,7 @@ import * as set from "../../args/flags.ts";
 import { type Setting, UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { bytesText, type Column } from "../../output/table.ts";
-import { followChange } from "./change.ts";
+import { followChange, printPreview } from "./change.ts";
 
 const columns: readonly Column<Received<"Shard">>[] = [
   { title: "ID", cell: (shard) => shard.id, right: true },
@@ -89,11 +89,13 @@ const merge: Action = {
 
 const move: Action = {
   names: "shard",
-  flags: [set.from, set.to, set.wait],
+  flags: [set.from, set.to, set.dryRun, set.wait],
   run: async (context, id) => {
     const from = required(context, set.from, "shards move");
     const to = required(context, set.to, "shards move");
-    const started = await openAdmin(context).moveReplica(id, { from, to });
+    const fields = { from, to, dry_run: context.values.get(set.dryRun, false) || undefined };
+    const started = await openAdmin(context).moveReplica(id, fields);
+    if (fields.dry_run) return printPreview(context, started);
     return followChange(context, started, `moved the replica of shard ${id} from ${from} to ${to}`);
   },
 };

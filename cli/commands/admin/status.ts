@@ -39,6 +39,7 @@ export const status: Run = orWithoutQuorum(async (context) => {
         "can lose",
         `${canLose.nodes ?? "-"} ${canLose.nodes === 1 ? "node" : "nodes"}: ${canLose.reason ?? "-"}`,
       ],
+      ...survivalFacts(cluster),
       ...scrubFacts(cluster),
       ...archiveFacts(cluster.archives as readonly Archive[] | undefined),
       ...tierFacts(cluster.tiers),
@@ -75,6 +76,14 @@ function conditionFacts({
 async function damageFacts(context: Context): Promise<[string, unknown][]> {
   const damaged = (await openAdmin(context).listNodes()).filter(({ damage }) => damage !== undefined);
   return damaged.map(({ name, damage }) => ["damaged", `${name}: ${damage}`]);
+}
+
+/** An earlier release does not say. */
+function survivalFacts({ survival = {} }: Received<"Cluster">): [string, unknown][] {
+  return Object.entries(survival).map(([kind, { survives, reason } = {}]) => {
+    const verdict = survives === true ? "tolerated" : survives === false ? "not tolerated" : "not checked";
+    return [`${kind} loss`, `${verdict}: ${reason}`];
+  });
 }
 
 function scrubFacts({ scrub, config }: Received<"Cluster">): [string, unknown][] {

@@ -166,9 +166,9 @@ export const adminResources = {
       id: "moveReplica",
       summary: "Move a replica to another node",
       placementOperation: "shards.move",
-      query: ["wait"],
+      query: ["dry_run", "wait"],
       body: "Move",
-      responses: { 202: "Begun", 200: "Operation" },
+      responses: { 202: "Begun", 200: ["Operation", "Preview"] },
     },
   },
   shardScatter: {
@@ -294,8 +294,9 @@ export const adminResources = {
       id: "changeSettings",
       summary: "Change cluster settings atomically",
       placementOperation: "config.set",
+      query: ["dry_run"],
       body: "Settings",
-      responses: { 200: "Settings" },
+      responses: { 200: ["Settings", "Preview"] },
     },
   },
   keyspaces: {

@@ -497,6 +497,11 @@ export const nodeMetrics = {
     type: "gauge",
     help: "Nodes that can fail while every group keeps its quorum. Only placement's leader exports it.",
   },
+  kvorum_cluster_survives_loss: {
+    type: "gauge",
+    help: "1 if every group would keep its quorum after the loss of any one host or zone, otherwise 0. Absent unless the labels name at least two. Only placement's leader exports it.",
+    labels: ["domain"],
+  },
   kvorum_shards_led: { type: "gauge", help: "Shards that this node leads." },
   kvorum_tier_reads_total: {
     type: "counter",

@@ -6,12 +6,14 @@ import { conditionsOf, unhealthyOf } from "../../logic/conditions.ts";
 import { eventsKept, groupEvents } from "../../logic/events.ts";
 import { count, duration, names, time } from "../../logic/format.ts";
 import { scrubProblems, scrubText } from "../../logic/scrub.ts";
+import { survivalProblems, survivalStats } from "../../logic/survival.ts";
 import { lostNodes, type Verdict, verdictOf } from "../../logic/verdict.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { useActivity, useWithoutNats } from "../../state/use-activity.ts";
 import { type ClusterState, pauseMsFor } from "../../state/use-cluster.ts";
 import { type Polled, usePoll } from "../../state/use-poll.ts";
 import { Card, Loaded, Notice, Segments, Stats } from "../../ui/basics.tsx";
+import { EmptyNodes } from "../../ui/empty-nodes.tsx";
 import { EventList } from "../../ui/event-list.tsx";
 import { RunningJobs } from "../plans/jobs.tsx";
 import { Archives } from "./archives.tsx";
@@ -38,6 +40,11 @@ function Overview({
   const withoutNats = useWithoutNats(current === undefined ? [] : lostNodes(current).map(({ name }) => name));
   const verdict = current === undefined ? state.verdict : verdictOf(current, events.data, withoutNats);
   const missing = activity.data?.missing ?? [];
+  const { cluster } = current ?? {};
+  const problems =
+    cluster === undefined
+      ? []
+      : [...survivalProblems(cluster), ...archiveProblems(cluster.archives), ...scrubProblems(cluster.scrub)];
   const options = [
     ["notable", "Without routine moves"],
     ["all", "All"],
@@ -51,13 +58,12 @@ function Overview({
         <VerdictText verdict={verdict} noticedMs={noticedMs} />
         {current !== undefined && <Counts status={current} />}
       </section>
-      {[...archiveProblems(current?.cluster.archives), ...scrubProblems(current?.cluster.scrub)].map(
-        (text) => (
-          <Notice key={text} tone="warning">
-            {text}
-          </Notice>
-        ),
-      )}
+      {problems.map((text) => (
+        <Notice key={text} tone="warning">
+          {text}
+        </Notice>
+      ))}
+      <EmptyNodes title="No data on" groups={cluster?.empty_nodes} />
       {views !== undefined && <ViewTable views={views} />}
       {current !== undefined && <RunningJobs running={current.running} />}
       <Charts specs={requestSpecs} activity={activity} />
@@ -114,6 +120,7 @@ function Counts({ status: { cluster, nodes } }: { readonly status: Status }) {
       items={[
         ["Nodes up", `${up} / ${members.length}`],
         ["Healthy shards", `${count(user.total - unhealthyOf(user))} / ${count(user.total)}`],
+        ...survivalStats(cluster),
         ...(cluster.scrub === undefined ? [] : [["Scrubbed", scrubText(cluster.scrub)] as const]),
         ["Placement leader", cluster.placement.leader],
       ]}

@@ -1,3 +1,4 @@
+import { useState } from "preact/hooks";
 import { KvorumError } from "#client";
 import { type Api, hasListings } from "../../api/api.ts";
 import type { Plan, Status } from "../../api/types.ts";
@@ -10,6 +11,7 @@ import { useAction } from "../../state/use-action.ts";
 import { usePoll } from "../../state/use-poll.ts";
 import { Badge, Card, Empty, Failure, Loaded, Notice, Select, Stats } from "../../ui/basics.tsx";
 import { ConfirmButton } from "../../ui/confirm.tsx";
+import { EmptyNodes } from "../../ui/empty-nodes.tsx";
 import { Distribution } from "./distribution.tsx";
 import { Steps } from "./steps.tsx";
 
@@ -28,9 +30,9 @@ interface PreviewProps {
   readonly onApplied: (plan: Plan, operation: string) => void;
 }
 
-function requestPlan({ kv: { admin } }: Api, { kind, node }: Subject): Promise<Plan> {
+function requestPlan({ kv: { admin } }: Api, { kind, node }: Subject, split: boolean): Promise<Plan> {
   const fields = { dry_run: true } as const;
-  if (kind === "rebalance") return admin.rebalance(fields);
+  if (kind === "rebalance") return admin.rebalance(split ? { ...fields, split } : fields);
   return kind === "drain" ? admin.drainNode(node, fields) : admin.decommissionNode(node, fields);
 }
 
@@ -50,8 +52,8 @@ function applyPlan(
 }
 
 /** A rebalance does what it can in spite of its blockers. */
-function canRun(kind: PlanKind, { steps, blockers }: Plan): boolean {
-  return kind === "rebalance" ? steps.length > 0 : blockers.length === 0;
+function canRun(kind: PlanKind, { steps, splits = [], blockers }: Plan): boolean {
+  return kind === "rebalance" ? steps.length + splits.length > 0 : blockers.length === 0;
 }
 
 /** A preview never updates by itself: what the user has read is what Apply runs. */
@@ -60,8 +62,9 @@ export function Preview({ kind, node = "", status, onApplied }: PreviewProps) {
   const subject = { kind, node: kind === "rebalance" ? "" : node };
   const isTooOld = kind === "drain" && !hasListings(status);
   const isChosen = (kind === "rebalance" || node !== "") && !isTooOld;
-  const preview = usePoll(isChosen ? kind : undefined, async () => ({
-    plan: await requestPlan(api, subject),
+  const [split, setSplit] = useState(false);
+  const preview = usePoll(isChosen ? `${kind} ${split}` : undefined, async () => ({
+    plan: await requestPlan(api, subject, split),
     atMs: Date.now(),
   }));
   const candidates = status.nodes.filter(
@@ -76,6 +79,11 @@ export function Preview({ kind, node = "", status, onApplied }: PreviewProps) {
           options={[["", "choose…"], ...candidates.map(({ name }) => [name, name] as const)]}
           onChange={(next) => navigate(hrefOf("plans", { kind, node: next }))}
         />
+      )}
+      {(split || preview.data?.plan.needs_splits === true) && (
+        <button type="button" onClick={() => setSplit(!split)}>
+          Preview {split ? "without" : "with"} splits
+        </button>
       )}
       <button type="button" disabled={!isChosen} onClick={preview.refresh}>
         Preview again
@@ -136,7 +144,7 @@ function Summary({ subject, plan, previewAgain, onApplied }: SummaryProps) {
   const { api } = useDashboard();
   const apply = useAction();
   const { kind, node } = subject;
-  const { steps, blockers, imbalance } = plan;
+  const { steps, splits = [], blockers, warnings = [], imbalance } = plan;
   const totals = totalsOf(steps);
   const isBlocked = !canRun(kind, plan);
   const isStale = KvorumError.is(apply.error, "conflict");
@@ -153,6 +161,7 @@ function Summary({ subject, plan, previewAgain, onApplied }: SummaryProps) {
       {!isBlocked && (
         <Stats
           items={[
+            ...(splits.length === 0 ? [] : [["Shards to split", count(splits.length)] as const]),
             ["Replica moves", count(totals.moves)],
             ["Leader transfers", count(totals.transfers)],
             ["Data to copy", bytes(totals.bytes)],
@@ -161,6 +170,12 @@ function Summary({ subject, plan, previewAgain, onApplied }: SummaryProps) {
           ]}
         />
       )}
+      {warnings.map((warning) => (
+        <Notice key={warning} tone="warning">
+          <strong>Less fault tolerance:</strong> {warning}.
+        </Notice>
+      ))}
+      <EmptyNodes title="No data for" groups={plan.empty_nodes} />
       {blockers.slice(0, blockersShown).map(({ reason }) => (
         <Notice key={reason} tone={kind === "rebalance" ? "warning" : "critical"}>
           <strong>{kind === "rebalance" ? "Limited:" : "Blocked:"}</strong> {reason}.
@@ -178,7 +193,9 @@ function Summary({ subject, plan, previewAgain, onApplied }: SummaryProps) {
       )}
       <footer>
         <span class="note">
-          Apply runs exactly these steps, or none if the cluster has changed since the preview.
+          {splits.length === 0
+            ? "Apply runs exactly these steps, or none if the cluster has changed since the preview."
+            : "The steps are a forecast for equal parts. Apply splits first, and then plans them from the actual parts."}
         </span>
         <div class="controls">
           <ConfirmButton
@@ -190,8 +207,12 @@ function Summary({ subject, plan, previewAgain, onApplied }: SummaryProps) {
             disabled={isBlocked || isStale || apply.isBusy}
             onConfirm={run}
           >
-            This runs {plural(steps.length, "step")} and copies {bytes(totals.bytes)}, in about{" "}
-            {etaText(plan)}. The cluster keeps serving requests.{" "}
+            {warnings.map((warning) => (
+              <strong key={warning}>{capital(warning)}. </strong>
+            ))}
+            This {splits.length > 0 && `splits ${plural(splits.length, "shard")}, `}runs{" "}
+            {plural(steps.length, "step")} and copies {bytes(totals.bytes)}, in about {etaText(plan)}. The
+            cluster keeps serving requests.{" "}
             {kind !== "rebalance" &&
               `${node} ${kind === "drain" ? "leads no shard" : "holds no data"} until you return it to service. `}
             {kind === "drain" &&

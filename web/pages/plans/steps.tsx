@@ -16,9 +16,7 @@ const columns: readonly Column<Row>[] = [
   {
     title: "Step",
     cell: ({ action, from, to }) =>
-      action === "split"
-        ? "Split"
-        : `${action === "move" ? "Move replica" : "Transfer leader"} ${from} → ${to}`,
+      `${action === "move" ? "Move replica" : "Transfer leader"} ${from} → ${to}`,
   },
   {
     title: "Reason",
