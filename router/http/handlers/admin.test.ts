@@ -394,11 +394,11 @@ describe("invalid changes", () => {
     },
     {
       name: "a parameter of another route",
-      url: `${move}?dry_run=true`,
+      url: `${move}?force=true`,
       body: { from: "n1", to: "n2" },
       status: 400,
       code: "bad_parameter",
-      detail: "dry_run",
+      detail: "force",
     },
     {
       name: "a flag that is not a boolean",
