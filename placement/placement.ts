@@ -183,13 +183,13 @@ export class Placement {
 
   /** The cluster's data and reads by tier. Undefined unless this node is the placement leader. */
   get tiers(): ApiType<"Tiers"> | undefined {
-    const { model } = this;
+    const model = this.#recentModel();
     return model === undefined ? undefined : tiersView(model);
   }
 
   /** The keyspaces with their sizes. Empty unless this node is the placement leader. */
   get keyspaces(): readonly ApiType<"Keyspace">[] {
-    const { model } = this;
+    const model = this.#recentModel();
     return model === undefined
       ? []
       : [...model.state.keyspaces.values()].map((one) => keyspaceView(model, one));
@@ -249,6 +249,10 @@ export class Placement {
   /** Subscribes to the events of this process. A log entry's event occurs on every member of group 0. */
   onEvent(listener: (event: PlacementEvent) => void): () => void {
     return this.#ring.listen(listener);
+  }
+
+  #recentModel(): Model | undefined {
+    return this.leads ? this.#leader?.recentModel() : undefined;
   }
 
   #members(): readonly NodeId[] {

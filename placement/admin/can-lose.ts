@@ -1,4 +1,5 @@
 import { plural } from "#runtime";
+import { selectSample } from "../model/cohorts.ts";
 import { type GroupModel, type Model, nameOf, type Quorum, quorumsOf } from "../model/model.ts";
 
 export interface CanLose {
@@ -13,7 +14,7 @@ type GroupQuorum = Quorum & { readonly group: GroupModel };
 /** Computes the cluster's fault tolerance. The placement group counts too, because every repair needs it. */
 export function canLose(model: Model): CanLose {
   let worst: GroupQuorum | undefined;
-  for (const group of [model.placement, ...model.shards.values()]) {
+  for (const group of [model.placement, ...selectSample(model).shards]) {
     for (const quorum of quorumsOf(model, group)) {
       if (worst === undefined || quorum.margin < worst.margin) worst = { ...quorum, group };
     }

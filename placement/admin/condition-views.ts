@@ -1,4 +1,5 @@
 import type { ApiType } from "#proto";
+import { cohortsOf } from "../model/cohorts.ts";
 import { conditionOf, isInternal } from "../model/conditions.ts";
 import type { Model } from "../model/model.ts";
 import { isoOf } from "./iso.ts";
@@ -6,10 +7,10 @@ import { isoOf } from "./iso.ts";
 export function conditionsView(model: Model): ApiType<"ShardConditions"> {
   const none = { total: 0, healthy: 0, changing: 0, degraded: 0, unavailable: 0 };
   const counts = { user: { ...none }, internal: { ...none } };
-  for (const shard of model.shards.values()) {
+  for (const { shard, count } of cohortsOf(model)) {
     const own = isInternal(shard) ? counts.internal : counts.user;
-    own.total += 1;
-    own[conditionOf(model, shard)] += 1;
+    own.total += count;
+    own[conditionOf(model, shard)] += count;
   }
   const [first] = [...model.troubles.values()]
     .flatMap(({ condition, leaderless }) => (condition === "unavailable" ? (leaderless ?? []) : []))

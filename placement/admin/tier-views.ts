@@ -5,8 +5,9 @@
 import { type ApiType, temperatureOf } from "#proto";
 import { plural } from "#runtime";
 import { tierProgress, tierReason } from "../checkers/temperatures.ts";
+import { cohortsOf } from "../model/cohorts.ts";
 import { loadOf, loadsByNode } from "../model/load.ts";
-import { bytesOf, type GroupModel, isVoter, type Model } from "../model/model.ts";
+import { type GroupModel, isVoter, type Model } from "../model/model.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { planTierMoves } from "../planner/tier-moves.ts";
 import { misplacedReplicas, tierObstacle } from "../schedulers/tiers.ts";
@@ -24,10 +25,17 @@ export function tiersView(model: Model): ApiType<"Tiers"> {
     sums.hot.bytes += reported?.cachedBytes ?? 0;
   }
   let misplaced = 0;
-  for (const shard of model.shards.values()) {
-    misplaced += misplacedReplicas(model, shard);
+  for (const { shard, count, bytes } of cohortsOf(model)) {
+    misplaced += count * misplacedReplicas(model, shard);
     for (const { nodeId } of shard.descriptor.replicas.filter(isVoter))
-      sums[tierOfNode(state, nodeId)].bytes += bytesOf(shard);
+      sums[tierOfNode(state, nodeId)].bytes += bytes;
+  }
+  for (const shard of model.shards.values()) {
+    const load = loadOf(model, shard);
+    if ((load?.missesPerSecond ?? 0) === 0) {
+      sums.hot.reads += load?.readsPerSecond ?? 0;
+      continue;
+    }
     for (const [node, { readsPerSecond, missesPerSecond = 0 }] of loadsByNode(model, shard)) {
       sums.hot.reads += Math.max(0, readsPerSecond - missesPerSecond);
       sums[tierOfNode(state, node)].reads += missesPerSecond;

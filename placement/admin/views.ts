@@ -9,6 +9,7 @@ import {
 import { whyStoreIsNeeded } from "../checkers/damage.ts";
 import { awaitsMoves, remainingWork, taskBlocker } from "../checkers/jobs.ts";
 import { keyspaceSize } from "../checkers/size-limits.ts";
+import { countShards } from "../model/cohorts.ts";
 import { conditionOf, isInternal, isJoining } from "../model/conditions.ts";
 import { loadOf } from "../model/load.ts";
 import { type GroupModel, type Model, type NodeModel, nameOf } from "../model/model.ts";
@@ -35,11 +36,11 @@ import { shardTemperature, shardTierView, tiersView } from "./tier-views.ts";
 export function clusterView(model: Model): ApiType<"Cluster"> {
   const { state, placement } = model;
   const nodes = [...model.nodes.values()];
-  const shards = [...model.shards.values()].filter(isListed);
   const live = (liveness: string): number => nodes.filter((node) => node.liveness === liveness).length;
   const damaged = nodes.filter((node) => node.damage !== undefined).length;
-  const health = (kind: string): number => shards.filter((shard) => shard.health === kind).length;
   const warning = placementWarning(model);
+  const health = (kind: string): number =>
+    countShards(model, (shard) => isListed(shard) && shard.health === kind);
   return {
     cluster: state.cluster?.name ?? null,
     cluster_id: state.cluster?.id ?? null,
@@ -60,7 +61,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
       sick: nodes.filter((node) => node.reported?.ailment !== undefined).length,
     },
     shards: {
-      total: shards.length,
+      total: countShards(model, isListed),
       healthy: health("healthy"),
       under_replicated: health("under_replicated"),
       leaderless: health("leaderless"),
@@ -83,12 +84,11 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
 
 export function nodeView(model: Model, node: NodeModel): ApiType<"Node"> {
   const { row, reported, liveness } = node;
-  const groups = [...model.shards.values()].filter(isListed);
-  const held = (some: readonly GroupModel[]): { replicas: number; leaders: number } => ({
-    replicas: some.filter((g) => g.descriptor.replicas.some((r) => r.nodeId === row.id)).length,
-    leaders: some.filter((g) => g.leader?.nodeId === row.id).length,
+  const held = (counts: (shard: GroupModel) => boolean): { replicas: number; leaders: number } => ({
+    replicas: countShards(model, (g) => counts(g) && g.descriptor.replicas.some((r) => r.nodeId === row.id)),
+    leaders: countShards(model, (g) => g.leader?.nodeId === row.id && counts(g)),
   });
-  const internal = held(groups.filter(isInternal));
+  const internal = held((shard) => isInternal(shard) && isListed(shard));
   return {
     name: row.name,
     id: row.id,
@@ -102,7 +102,7 @@ export function nodeView(model: Model, node: NodeModel): ApiType<"Node"> {
     weight: row.weight,
     ...buildOf(reported?.info.version ?? row.version),
     supports: reported?.info.supports ?? row.supports,
-    ...held(groups),
+    ...held(isListed),
     ...(internal.replicas === 0 ? {} : { internal }),
     ...(isJoining(model, node) ? { joining: true } : {}),
     bytes: reported?.bytes ?? null,
@@ -191,7 +191,7 @@ export function keyspaceView(model: Model, keyspace: KeyspaceDescriptor): ApiTyp
     serial: serialOf(model, keyspace.id),
     partition: keyspace.partition,
     ...(keyspace.partition === "hash" ? { slots: keyspace.slots } : {}),
-    shards: [...model.shards.values()].filter((s) => s.descriptor.keyspace === keyspace.id).length,
+    shards: countShards(model, (shard) => shard.descriptor.keyspace === keyspace.id),
     replicas: keyspace.replicas,
     tier: keyspace.tier ?? "warm",
     history_ms: keyspace.history?.keepMs ?? 0,

@@ -1,6 +1,7 @@
 import type { NodeId } from "#proto";
 import { plural } from "#runtime";
 import { whyNoQuorum, whyNoTarget } from "../model/absence.ts";
+import { countShards } from "../model/cohorts.ts";
 import {
   type Checker,
   type GroupModel,
@@ -133,14 +134,14 @@ export function remainingWork(model: Model, job: JobRow): number {
 
 /** Counts the groups led by `node` that another voter could lead. */
 export function transferableLeaders(model: Model, node: NodeId): number {
-  const led = [model.placement, ...model.shards.values()].filter((group) => group.leader?.nodeId === node);
-  return led.filter(({ descriptor }) =>
+  const isTransferable = ({ descriptor, leader }: GroupModel): boolean =>
+    leader?.nodeId === node &&
     descriptor.replicas.some((r) => {
       if (r.nodeId === node || !isVoter(r)) return false;
       const there = model.nodes.get(r.nodeId);
       return there?.liveness === "up" && there.row.membership !== "draining";
-    }),
-  ).length;
+    });
+  return Number(isTransferable(model.placement)) + countShards(model, isTransferable);
 }
 
 function beginTasks(model: Model, job: JobRow, limiter: MoveLimiter): Command[] {

@@ -1,6 +1,13 @@
 import { defaultSlots, evenBoundaries, firstVacancy, type KeyspaceTier, type Partition } from "#proto";
 import { plural } from "#runtime";
-import { type Checker, isStaying, type Model, missingInitialReplicas, nameOf } from "../model/model.ts";
+import {
+  type Checker,
+  isStaying,
+  type Model,
+  missingInitialReplicas,
+  nameOf,
+  unsteadyShards,
+} from "../model/model.ts";
 import { obstacleText, unusableNodes } from "../model/obstacles.ts";
 import { isNearlyFull } from "../planner/disks.ts";
 import { countHosts, type Located, needsDistinctHosts } from "../planner/failure-domains.ts";
@@ -154,7 +161,7 @@ function usableSites(model: Model, replicas: number): Site[] {
 /** Marks a shard as created once it has a leader and all its remaining initial replicas are reported. */
 export const recordCreatedShards: Checker = (model) => {
   const ids: number[] = [];
-  for (const shard of model.shards.values()) {
+  for (const shard of unsteadyShards(model)) {
     if (
       shard.creation !== undefined &&
       shard.leader !== undefined &&

@@ -9,6 +9,7 @@ import {
   isVoter,
   type Model,
   nameOf,
+  unsteadyShards,
 } from "../model/model.ts";
 import { goneSteps, leave, stepsToAnyNodes } from "../operators/create.ts";
 import {
@@ -26,7 +27,7 @@ import { tierOfNode } from "../state/tiers.ts";
 /** Takes a group without an operation out of its joint configuration, in which it needs two quorums. */
 export const checkJoint: Checker = (model) => {
   const commands: Command[] = [];
-  for (const group of [model.placement, ...model.shards.values()]) {
+  for (const group of [model.placement, ...unsteadyShards(model)]) {
     if (group.operation !== undefined || group.leader === undefined || !isJoint(group.descriptor)) continue;
     commands.push({
       name: "operation.begin",
@@ -42,7 +43,7 @@ export const checkJoint: Checker = (model) => {
 /** Removes learners that no operation is going to promote. A failed or cancelled move leaves them behind. */
 export const checkLearners: Checker = (model) => {
   const commands: Command[] = [];
-  for (const group of [model.placement, ...model.shards.values()]) {
+  for (const group of [model.placement, ...unsteadyShards(model)]) {
     if (group.operation !== undefined || group.leader === undefined || isJoint(group.descriptor)) continue;
     const learners = group.descriptor.replicas.filter((r) => r.role === "learner");
     if (learners.length === 0) continue;

@@ -1,4 +1,5 @@
 import { isVacancy } from "#proto";
+import { selectUnsteady } from "../model/cohorts.ts";
 import { type Checker, deadNodes, nameOf } from "../model/model.ts";
 import { beginMoves } from "../operators/create.ts";
 import { buildLayout } from "../planner/build-layout.ts";
@@ -11,7 +12,7 @@ const repairCooldownMs = 5_000;
 export const checkRepair: Checker = (model) => {
   const dead = deadNodes(model);
   if (dead.size === 0) return [];
-  const options = { background: true, cooldownMs: repairCooldownMs, leaving: dead };
+  const options = { background: true, cooldownMs: repairCooldownMs, leaving: dead, select: selectUnsteady };
   const healthy = evacuate(buildLayout(model, options), dead);
   const { moves } =
     healthy.moves.length > 0 || healthy.stuck.length === 0

@@ -1,5 +1,6 @@
 import type { NodeId } from "#proto";
 import { plural } from "#runtime";
+import { selectUnsteady } from "../model/cohorts.ts";
 import {
   type Checker,
   type GroupModel,
@@ -8,6 +9,7 @@ import {
   isVoter,
   type Model,
   nameOf,
+  unsteadyShards,
 } from "../model/model.ts";
 import { beginMove, stepsTo } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
@@ -24,15 +26,18 @@ import { tierOfShard } from "../state/tiers.ts";
  * cost writes.
  */
 export const checkReplicaCount: Checker = (model) => {
-  const wrong = [...model.shards.values()].filter(
-    ({ keyspace, descriptor }) => keyspace !== undefined && descriptor.replicas.length !== keyspace.replicas,
-  );
+  const wrong = unsteadyShards(model)
+    .filter(isIdle)
+    .filter(
+      ({ keyspace, descriptor }) =>
+        keyspace !== undefined && descriptor.replicas.length !== keyspace.replicas,
+    );
   if (wrong.length === 0) return [];
-  const layout = buildLayout(model, { background: true });
+  const layout = buildLayout(model, { background: true, select: selectUnsteady });
   const limiter = new MoveLimiter(model);
   const commands: Command[] = [];
   for (const shard of wrong) {
-    if (!isIdle(shard) || layout.shards.get(shard.id)?.movable !== true) continue;
+    if (layout.shards.get(shard.id)?.movable !== true) continue;
     const wanted = shard.keyspace?.replicas ?? 0;
     const held = layout.on(shard.id);
     if ((wanted - held.length) % 2 !== 0) continue;

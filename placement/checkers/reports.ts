@@ -1,4 +1,4 @@
-import type { Checker } from "../model/model.ts";
+import { type Checker, unsteadyShards } from "../model/model.ts";
 import { sameLabels } from "../state/apply/nodes.ts";
 import { isNewerDescriptor } from "../state/apply/shards.ts";
 import type { Command } from "../state/commands.ts";
@@ -6,7 +6,7 @@ import type { Command } from "../state/commands.ts";
 /** Records the newer epochs that shard leaders report (R32). */
 export const recordEpochs: Checker = (model) => {
   const descriptors = [];
-  for (const { descriptor, lead } of model.shards.values()) {
+  for (const { descriptor, lead } of unsteadyShards(model)) {
     if (lead === undefined) continue;
     if (isNewerDescriptor(lead.descriptor, descriptor)) descriptors.push(lead.descriptor);
   }

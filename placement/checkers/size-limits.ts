@@ -1,3 +1,4 @@
+import { cohortsOf } from "../model/cohorts.ts";
 import type { Checker, Model } from "../model/model.ts";
 import type { Command } from "../state/commands.ts";
 
@@ -13,13 +14,14 @@ export interface KeyspaceSize {
 export function keyspaceSize({ shards }: Model, keyspace: number): KeyspaceSize {
   let bytes = 0;
   let isComplete = true;
-  for (const { descriptor, lead } of shards.values()) {
+  for (const cohort of cohortsOf({ shards })) {
+    const { descriptor, lead } = cohort.shard;
     if (descriptor.keyspace !== keyspace) continue;
     // After a split that is not recorded yet, the report lacks the children.
     if (lead?.descriptor.epoch.version !== descriptor.epoch.version) isComplete = false;
-    bytes += (lead?.bytes ?? 0) - (lead?.versionBytes ?? 0);
+    bytes += cohort.bytes - cohort.versionBytes;
   }
-  return { bytes: Math.round(bytes), isComplete };
+  return { bytes, isComplete };
 }
 
 /**

@@ -1,6 +1,6 @@
 import { consulKeyspace, equalBytes, isSameEpoch, type ShardDescriptor, slotsOf } from "#proto";
 import { loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
-import { ageOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
+import { ageOf, type Checker, type GroupModel, isIdle, type Model, unsteadyShards } from "../model/model.ts";
 import { beginSplit } from "../operators/create.ts";
 import type { Command } from "../state/commands.ts";
 import type { OperationRow, Step } from "../state/records.ts";
@@ -23,7 +23,7 @@ const loadWaysMax = 4;
 /** Records a split after the shard's leader reports the range that results from it. */
 export const recordSplits: Checker = (model) => {
   const commands: Command[] = [];
-  for (const { id, descriptor, lead } of model.shards.values()) {
+  for (const { id, descriptor, lead } of unsteadyShards(model)) {
     if (lead === undefined || lead.descriptor.epoch.version <= descriptor.epoch.version) continue;
     // A failed or cancelled operation counts too, because its split may already have been in the shard's log.
     const candidates = [...model.state.operations.values()].filter(
@@ -73,9 +73,10 @@ export const checkSplits: Checker = (model) => {
   const busy: GroupModel[] = [];
   for (const shard of model.shards.values()) {
     const { lead } = shard;
-    if (lead === undefined || !isIdle(shard)) continue;
+    if (lead === undefined) continue;
     const isLarge = lead.bytes > bytesMax && lead.isOneKey !== true;
     if (!isLarge && sustainedRate(model, shard) <= rateMax) continue;
+    if (!isIdle(shard)) continue;
     if (isUnsplittable(shard) || splits.some((row) => postpones(model, row, shard, isLarge))) continue;
     if (isLarge) {
       const reason = `shard ${shard.id} has ${lead.bytes} bytes, more than split_bytes (${bytesMax})`;

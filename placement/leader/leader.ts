@@ -175,11 +175,11 @@ export class Leader {
 
   /** The current model, or the last one if too many shards have changed to build it without a pause. */
   recentModel(): Model | undefined {
-    return this.#tryModel() ?? this.#observer.lastModel;
+    return this.tryModel() ?? this.#observer.lastModel;
   }
 
   /** If the model needs more work, a pass continues it in the next turn of the event loop (R13). */
-  #tryModel(): Model | undefined {
+  tryModel(): Model | undefined {
     const model = this.#observer.tryModel();
     if (model === undefined) this.#timer.passAfter(0);
     return model;
@@ -192,7 +192,7 @@ export class Leader {
 
   #pass(): void {
     const startMs = this.#parts.clock.nowMs();
-    const model = this.#tryModel();
+    const model = this.tryModel();
     if (model === undefined) return;
     this.#timer.observed(model);
     if (this.#publishing.isRunning) this.changed();
@@ -380,7 +380,7 @@ export class Leader {
   whenCurrent(done: (model: Model | undefined) => void): void {
     const find = (): Model | undefined => {
       // An earlier waiter may have proposed a command from its callback.
-      return this.#active && this.#proposer.isIdle && this.#observer.isWarm ? this.#tryModel() : undefined;
+      return this.#active && this.#proposer.isIdle && this.#observer.isWarm ? this.tryModel() : undefined;
     };
     this.#parts.host().read(placementGroup, { lease: false, timeoutMs: readTimeoutMs }, (outcome) => {
       if (outcome.kind === "ready") this.#waiters.until(find, warmWaitMs, done);

@@ -1,13 +1,14 @@
-import { isSameEpoch, type NodeId, type ReplicaId } from "#proto";
-import { type GroupModel, isVoter } from "./model.ts";
+import { isSameEpoch, type LoadReport, type NodeId, type ReplicaId } from "#proto";
+import { replicaLoads, sumOfLoads } from "./load.ts";
+import { type GroupModel, isCaughtUp, isVoter } from "./model.ts";
 import type { ReportedReplica } from "./reports.ts";
 
 /** The part of a group's model that comes from the replicated state. */
-export type GroupRows = Pick<GroupModel, "descriptor" | "creation" | "keyspace" | "operation">;
+export type GroupRows = Pick<GroupModel, "descriptor" | "creation" | "keyspace" | "operation" | "isCold">;
 
 /** Combines a group's rows with its reports. Only the reports of the nodes that are `up` count. */
 export function buildGroup(
-  { descriptor, creation, keyspace, operation }: GroupRows,
+  { descriptor, creation, keyspace, operation, isCold = false }: GroupRows,
   reports: readonly ReportedReplica[],
   up: ReadonlySet<NodeId>,
 ): GroupModel {
@@ -24,6 +25,8 @@ export function buildGroup(
   };
   const lead = leading?.report.lead;
   const working = workingOf(present, live, lead);
+  const loadOn = (id: NodeId): LoadReport | undefined => live.find(({ node }) => node === id)?.report.load;
+  const load = lead && sumOfLoads(replicaLoads({ descriptor, leader, lead, present }, loadOn).values());
   const voters = descriptor.replicas.filter(isVoter);
   const isUnderReplicated =
     creation !== undefined ||
@@ -41,6 +44,8 @@ export function buildGroup(
     present,
     working,
     health,
+    isCold,
+    load,
   };
 }
 
@@ -64,11 +69,13 @@ function workingOf(
   return new Set([...present].filter((id) => !inactive.some((peer) => peer.replicaId === id)));
 }
 
-/** See `Model.unsteady`. */
-export function isSteady({ health, operation, descriptor, keyspace, lead }: GroupModel): boolean {
+/** See `Shards`. */
+export function isSteady(shard: GroupModel): boolean {
+  const { health, operation, descriptor, keyspace, lead } = shard;
   if (health !== "healthy" || operation !== undefined || lead === undefined) return false;
   const { replicas, epoch } = descriptor;
   const hasItsVoters =
-    replicas.length === keyspace?.replicas && replicas.every(({ role }) => role === "voter");
+    replicas.length === keyspace?.replicas &&
+    replicas.every(({ role, replicaId }) => role === "voter" && isCaughtUp(shard, replicaId));
   return hasItsVoters && isSameEpoch(lead.descriptor.epoch, epoch);
 }

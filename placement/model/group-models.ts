@@ -3,10 +3,11 @@ import type { OperationRow } from "../state/records.ts";
 import { descriptorOf } from "../state/scrubs.ts";
 import type { PlacementState } from "../state/state.ts";
 import { buildGroup, type GroupRows, isSteady } from "./build-group.ts";
+import { CohortIndex } from "./cohorts.ts";
 import type { GroupModel, Model } from "./model.ts";
 import type { ReportedReplica, ReportStore } from "./reports.ts";
 
-export type Groups = Required<Pick<Model, "shards" | "unsteady" | "unlisted" | "placement">>;
+export type Groups = Pick<Model, "shards" | "unlisted" | "placement">;
 
 /**
  * Maintains the group part of the model. A shard is rebuilt only after a change of its rows, of its reports,
@@ -18,6 +19,7 @@ export class GroupModels {
   /** Whether a model refers to `#shards`, which must then be copied before a change. */
   #isShared = false;
   readonly #unsteady = new Map<GroupId, GroupModel>();
+  readonly #steady = new CohortIndex();
   readonly #unlisted = new Map<GroupId, readonly ReportedReplica[]>();
   #up: ReadonlySet<NodeId> = new Set();
 
@@ -33,16 +35,17 @@ export class GroupModels {
     this.#up = up;
     const operations = runningOperations(state);
     let rebuilds = 0;
-    for (const { descriptor, creation } of state.shards.values()) {
+    for (const { descriptor, creation, cold } of state.shards.values()) {
       const { id } = descriptor;
       const keyspace = state.keyspaces.get(descriptor.keyspace);
       const operation = operations.get(id);
       const old = this.#shards.get(id);
-      const isSameRow = old?.descriptor === descriptor && old.creation === creation;
+      const isCold = cold === true;
+      const isSameRow = old?.descriptor === descriptor && old.creation === creation && old.isCold === isCold;
       if (isSameRow && old.keyspace === keyspace && old.operation === operation && !changed.has(id)) continue;
       if (rebuilds === rebuildsMax) return undefined;
       rebuilds += 1;
-      this.#rebuild({ descriptor, creation, keyspace, operation });
+      this.#rebuild({ descriptor, creation, keyspace, operation, isCold });
       this.#findUnlisted(state, id);
       changed.delete(id);
     }
@@ -50,11 +53,9 @@ export class GroupModels {
     // The remaining changes are those of groups without the row of a shard.
     for (const id of [placementGroup, ...changed]) this.#findUnlisted(state, id);
     changed.clear();
-    this.#isShared = true;
     const own = { descriptor: state.own, operation: operations.get(placementGroup) };
     return {
-      shards: this.#shards,
-      unsteady: [...this.#unsteady.values()].sort((a, b) => a.id - b.id),
+      shards: this.#sharedShards(),
       unlisted: [...this.#unlisted.values()].flat(),
       placement: buildGroup(own, this.#reports.replicasOf(placementGroup), up),
     };
@@ -62,8 +63,9 @@ export class GroupModels {
 
   #rebuild(rows: GroupRows): void {
     const shard = buildGroup(rows, this.#reports.replicasOf(rows.descriptor.id), this.#up);
+    this.#unindex(shard.id);
     this.#writableShards().set(shard.id, shard);
-    if (isSteady(shard)) this.#unsteady.delete(shard.id);
+    if (isSteady(shard)) this.#steady.add(shard);
     else this.#unsteady.set(shard.id, shard);
   }
 
@@ -71,8 +73,8 @@ export class GroupModels {
     const shards = this.#writableShards();
     for (const id of shards.keys()) {
       if (state.shards.has(id)) continue;
+      this.#unindex(id);
       shards.delete(id);
-      this.#unsteady.delete(id);
       this.#findUnlisted(state, id);
     }
   }
@@ -84,6 +86,19 @@ export class GroupModels {
       .filter(({ report }) => !members.some(({ replicaId }) => replicaId === report.replicaId));
     if (unlisted.length === 0) this.#unlisted.delete(group);
     else this.#unlisted.set(group, unlisted);
+  }
+
+  #unindex(id: GroupId): void {
+    const shard = this.#shards.get(id);
+    if (this.#unsteady.has(id)) this.#unsteady.delete(id);
+    else if (shard !== undefined) this.#steady.delete(shard);
+  }
+
+  #sharedShards(): Model["shards"] {
+    if (this.#isShared) return this.#shards;
+    this.#isShared = true;
+    const unsteady = [...this.#unsteady.values()].sort((a, b) => a.id - b.id);
+    return Object.assign(this.#shards, { unsteady, steady: this.#steady.cohorts() });
   }
 
   #writableShards(): Map<GroupId, GroupModel> {

@@ -1,22 +1,30 @@
 import type { LoadReport, NodeId, SplitHint } from "#proto";
-import type { GroupModel, Model } from "./model.ts";
+import type { GroupModel, Load, Model } from "./model.ts";
 
 /**
  * A shard's load is the sum over its replicas, because followers serve reads too (R18, R19).
  * @module
  */
 
-/** Requests per second. */
-export type Load = Omit<LoadReport, "version" | "splitHint" | "leaderReadsPerSecond">;
-
 /** Undefined while no leader reports on the shard. */
 export function loadOf(model: Pick<Model, "nodes">, shard: GroupModel): Load | undefined {
   if (shard.lead === undefined) return undefined;
-  const sum = { writesPerSecond: 0, readsPerSecond: 0, sustainedPerSecond: 0, missesPerSecond: 0 };
-  for (const load of loadsByNode(model, shard).values()) {
+  return shard.load ?? sumOfLoads(loadsByNode(model, shard).values());
+}
+
+export function sumOfLoads(loads: Iterable<LoadReport>): Load {
+  const sum = {
+    writesPerSecond: 0,
+    readsPerSecond: 0,
+    sustainedPerSecond: 0,
+    missesPerSecond: 0,
+    leaderReadsPerSecond: 0,
+  };
+  for (const load of loads) {
     sum.writesPerSecond += load.writesPerSecond;
     sum.readsPerSecond += load.readsPerSecond;
     sum.missesPerSecond += load.missesPerSecond ?? 0;
+    sum.leaderReadsPerSecond += load.leaderReadsPerSecond ?? 0;
     sum.sustainedPerSecond += load.sustainedPerSecond;
   }
   return sum;
@@ -31,10 +39,8 @@ const leaderReadsSince = 8;
  */
 export function leaderLoadOf(model: Pick<Model, "nodes" | "state">, shard: GroupModel): number {
   const countsReads = (model.state.cluster?.version ?? 1) >= leaderReadsSince;
-  let sum = 0;
-  for (const { writesPerSecond, leaderReadsPerSecond = 0 } of loadsByNode(model, shard).values())
-    sum += writesPerSecond + (countsReads ? leaderReadsPerSecond : 0);
-  return sum;
+  const { writesPerSecond = 0, leaderReadsPerSecond = 0 } = loadOf(model, shard) ?? {};
+  return writesPerSecond + (countsReads ? leaderReadsPerSecond : 0);
 }
 
 export function requestsPerSecond(load: Load | undefined): number {
@@ -65,6 +71,14 @@ export function samplingReplica(
  * differs.
  */
 export function loadsByNode({ nodes }: Pick<Model, "nodes">, shard: GroupModel): Map<NodeId, LoadReport> {
+  return replicaLoads(shard, (node) => nodes.get(node)?.reported?.replicas.get(shard.id)?.load);
+}
+
+/** Like `loadsByNode`, for a shard whose model is being built. */
+export function replicaLoads(
+  shard: Pick<GroupModel, "descriptor" | "leader" | "lead" | "present">,
+  loadOn: (node: NodeId) => LoadReport | undefined,
+): Map<NodeId, LoadReport> {
   const loads = new Map<NodeId, LoadReport>();
   const { lead, leader, descriptor } = shard;
   if (lead === undefined || leader === undefined) return loads;
@@ -75,7 +89,7 @@ export function loadsByNode({ nodes }: Pick<Model, "nodes">, shard: GroupModel):
   const sustainedPerSecond = writesPerSecond + readsPerSecond;
   loads.set(leader.nodeId, { version, writesPerSecond, readsPerSecond, sustainedPerSecond, ...hint });
   for (const { nodeId, replicaId } of descriptor.replicas) {
-    const load = nodes.get(nodeId)?.reported?.replicas.get(shard.id)?.load;
+    const load = loadOn(nodeId);
     if (load?.version === version && shard.present.has(replicaId)) loads.set(nodeId, load);
   }
   return loads;

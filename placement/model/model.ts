@@ -3,6 +3,7 @@ import {
   isVacancy,
   type KeyspaceDescriptor,
   type LeadReport,
+  type LoadReport,
   type Membership,
   type NodeId,
   type ReplicaDescriptor,
@@ -63,6 +64,36 @@ export interface GroupModel {
   readonly working: ReadonlySet<ReplicaId>;
   readonly health: Health;
   readonly operation?: OperationRow | undefined;
+  /** Whether its temperature has put it on the cold tier. */
+  readonly isCold?: boolean;
+  /** The result of `loadOf`, if it has been computed with the model. */
+  readonly load?: Load | undefined;
+}
+
+/** Requests per second. */
+export type Load = Omit<LoadReport, "version" | "splitHint">;
+
+/** Shards that have the same keyspace, tier, nodes, leader's node and health. */
+export interface Cohort {
+  /** Any of them. */
+  readonly shard: GroupModel;
+  /** Some of them, including `shard`. */
+  readonly sample: readonly GroupModel[];
+  readonly count: number;
+  /** The size of one replica of each, and the part of that which is key history. */
+  readonly bytes: number;
+  readonly versionBytes: number;
+}
+
+/**
+ * The shards by id, with a summary that spares most readers a visit of each. A shard is steady if it is
+ * healthy, runs no operation, has exactly the voters that its keyspace requires, all caught up, and its
+ * leader reports the recorded epoch. In a plain map, every shard counts as unsteady.
+ */
+export interface Shards extends ReadonlyMap<GroupId, GroupModel> {
+  /** In the order of their ids. */
+  readonly unsteady?: readonly GroupModel[];
+  readonly steady?: readonly Cohort[];
 }
 
 /**
@@ -85,12 +116,7 @@ export interface Model {
   readonly routersSupport?: number;
   readonly nodes: ReadonlyMap<NodeId, NodeModel>;
   /** All groups except the placement group. */
-  readonly shards: ReadonlyMap<GroupId, GroupModel>;
-  /**
-   * The shards that are not steady, by id. A steady shard is healthy, runs no operation, has exactly the
-   * voters that its keyspace requires, and its leader reports the recorded epoch. Absent: any shard.
-   */
-  readonly unsteady?: readonly GroupModel[];
+  readonly shards: Shards;
   /** The reported replicas that no recorded descriptor lists. Only they can be orphans (R34). */
   readonly unlisted: readonly ReportedReplica[];
   readonly placement: GroupModel;
@@ -100,12 +126,9 @@ export interface Model {
   readonly timings: Timings;
 }
 
-/** The shards that may need a checker. Every other shard is steady: see `Model.unsteady`. */
-export function unsteadyShards({
-  unsteady,
-  shards,
-}: Pick<Model, "unsteady" | "shards">): readonly GroupModel[] {
-  return unsteady ?? [...shards.values()];
+/** The shards that may need a checker. Every other shard is steady: see `Shards`. */
+export function unsteadyShards({ shards }: Pick<Model, "shards">): readonly GroupModel[] {
+  return shards.unsteady ?? [...shards.values()];
 }
 
 /** Time since an operation started its current step or finished, in ms. */

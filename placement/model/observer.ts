@@ -4,8 +4,8 @@ import type { PlacementState } from "../state/state.ts";
 import { AgeTracker } from "./ages.ts";
 import { buildNodes, type NodesInput } from "./build-nodes.ts";
 import { troublesOf } from "./conditions.ts";
-import { GroupModels, type Groups } from "./group-models.ts";
-import type { Model } from "./model.ts";
+import { GroupModels } from "./group-models.ts";
+import { type GroupModel, type Model, unsteadyShards } from "./model.ts";
 import { isClockSkewed, ReportStore } from "./reports.ts";
 import { RouterVersions } from "./routers.ts";
 import { TemperatureTracker } from "./temperatures.ts";
@@ -76,7 +76,7 @@ export class Observer {
    * model, so the result may start a pass but must decide nothing (R32).
    */
   estimateNodes(): Model["nodes"] {
-    return nodesOf(this.#input(), this.#lastModel?.unsteady ?? []);
+    return nodesOf(this.#input(), this.#lastModel?.shards.unsteady ?? []);
   }
 
   /** Whether the next model will be warm. */
@@ -109,7 +109,7 @@ export class Observer {
     const groups = this.#groups.update(state, new Set(up.map(({ row }) => row.id)), limit);
     if (groups === undefined) return undefined;
     this.#attempts = 0;
-    const nodes = nodesOf(input, groups.unsteady);
+    const nodes = nodesOf(input, unsteadyShards(groups));
     const model: Model = {
       nowMs,
       wallMicros: this.#options.clock.wallMicros(),
@@ -166,7 +166,7 @@ export class Observer {
 }
 
 /** A shard with a replica on a node that is not up is unsteady, so the others provide no witnesses. */
-function nodesOf(input: NodesInput, unsteady: Groups["unsteady"]): Model["nodes"] {
+function nodesOf(input: NodesInput, unsteady: readonly GroupModel[]): Model["nodes"] {
   return buildNodes(input, [input.state.own, ...unsteady.map(({ descriptor }) => descriptor)]);
 }
 

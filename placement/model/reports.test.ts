@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { decodeNodeReport, encodeNodeReport, type NodeReport, type ReplicaReport } from "#proto";
 import { canLose } from "../admin/can-lose.ts";
-import { modelOf } from "../testing/model-fixture.ts";
+import { modelOf, reportOf } from "../testing/model-fixture.ts";
 import { GroupModels } from "./group-models.ts";
 import { livenessOf } from "./liveness.ts";
 import { canHaveLeader } from "./model.ts";
@@ -21,33 +21,14 @@ function replica(group: number, state: ReplicaReport["state"] = "follower"): Rep
   return { group, replicaId: group * 10, term: 6, state, confVersion: 1 };
 }
 
-function report(parts: Partial<NodeReport>): NodeReport {
-  return {
-    sequence: 1,
-    baseTerm: 0,
-    baseSequence: 0,
-    wallMicros: 0,
-    diskFreeBytes: 1,
-    diskTotalBytes: 2,
-    bytes: 3,
-    fsyncP99Ms: 0.5,
-    routes: { term: 0, sequence: 0 },
-    settingsVersion: 0,
-    absent: [],
-    replicas: [],
-    removed: [],
-    ...parts,
-  };
-}
-
 const term = 9;
 const gapMs = 2_000;
 
 describe("reports (R33)", () => {
   it("applies deltas on top of a full report", () => {
     const reports = new ReportStore(term);
-    reports.take(2, "b", report({ info, replicas: [replica(1), replica(2)] }), 0, gapMs);
-    const delta = report({
+    reports.take(2, "b", reportOf({ info, replicas: [replica(1), replica(2)] }), 0, gapMs);
+    const delta = reportOf({
       sequence: 2,
       baseTerm: term,
       baseSequence: 1,
@@ -56,15 +37,15 @@ describe("reports (R33)", () => {
     });
     expect(reports.take(2, "b", delta, 500, gapMs)).toEqual({ wantFull: false, changed: true });
     expect([...(reports.get(2)?.replicas.keys() ?? [])].sort()).toEqual([2, 3]);
-    const quiet = report({ sequence: 3, baseTerm: term, baseSequence: 2 });
+    const quiet = reportOf({ sequence: 3, baseTerm: term, baseSequence: 2 });
     expect(reports.take(2, "b", quiet, 1_000, gapMs)).toEqual({ wantFull: false, changed: false });
   });
 
   it("tells a change of rates alone from one that placement must act on at once", () => {
     const reports = new ReportStore(term);
-    reports.take(2, "b", report({ info, replicas: [replica(1), replica(2)] }), 0, gapMs);
+    reports.take(2, "b", reportOf({ info, replicas: [replica(1), replica(2)] }), 0, gapMs);
     const take = (sequence: number, ...replicas: ReplicaReport[]) =>
-      reports.take(2, "b", report({ sequence, baseTerm: term, baseSequence: 1, replicas }), 0, gapMs);
+      reports.take(2, "b", reportOf({ sequence, baseTerm: term, baseSequence: 1, replicas }), 0, gapMs);
     const load = { version: 1, writesPerSecond: 0, readsPerSecond: 50, sustainedPerSecond: 0 };
     expect(take(2, { ...replica(1), load }).isOnlyTraffic).toBe(true);
     expect(take(3, replica(1), replica(2, "leaderless"))).toEqual({ wantFull: false, changed: true });
@@ -73,12 +54,12 @@ describe("reports (R33)", () => {
 
   it("accepts a node's reports again after a forged sequence number has aged (R40)", () => {
     const reports = new ReportStore(term);
-    const first = report({ sequence: Number.MAX_SAFE_INTEGER, info, replicas: [replica(1)] });
+    const first = reportOf({ sequence: Number.MAX_SAFE_INTEGER, info, replicas: [replica(1)] });
     reports.take(2, "b", first, 0, gapMs);
-    const delta = report({ sequence: 2, baseTerm: term, baseSequence: 1 });
+    const delta = reportOf({ sequence: 2, baseTerm: term, baseSequence: 1 });
     expect(reports.take(2, "b", delta, gapMs, gapMs)).toEqual({ wantFull: false, changed: false });
     expect(reports.take(2, "b", delta, gapMs + 1, gapMs)).toEqual({ wantFull: true, changed: false });
-    reports.take(2, "b", report({ sequence: 3, info, replicas: [replica(2)] }), gapMs + 2, gapMs);
+    reports.take(2, "b", reportOf({ sequence: 3, info, replicas: [replica(2)] }), gapMs + 2, gapMs);
     expect([...(reports.get(2)?.replicas.keys() ?? [])]).toEqual([2]);
   });
 
@@ -88,23 +69,23 @@ describe("reports (R33)", () => {
     { name: "of another process", boot: "c", delta: { baseTerm: term, baseSequence: 1 } },
   ])("a delta $name triggers a full report", ({ boot, delta }) => {
     const reports = new ReportStore(term);
-    reports.take(2, "b", report({ info, replicas: [replica(1)] }), 0, gapMs);
-    const late = report({ sequence: 7, replicas: [replica(4)], ...delta });
+    reports.take(2, "b", reportOf({ info, replicas: [replica(1)] }), 0, gapMs);
+    const late = reportOf({ sequence: 7, replicas: [replica(4)], ...delta });
     expect(reports.take(2, boot, late, 500, gapMs)).toEqual({ wantFull: true, changed: false });
     expect(reports.get(2)?.replicas.has(4)).toBe(false);
   });
 
   it("ignores a report that arrives out of order", () => {
     const reports = new ReportStore(term);
-    reports.take(2, "b", report({ sequence: 4, info, replicas: [replica(1)] }), 0, gapMs);
-    reports.take(2, "b", report({ sequence: 3, info }), 10, gapMs);
+    reports.take(2, "b", reportOf({ sequence: 4, info, replicas: [replica(1)] }), 0, gapMs);
+    reports.take(2, "b", reportOf({ sequence: 3, info }), 10, gapMs);
     expect(reports.get(2)?.replicas.has(1)).toBe(true);
   });
 
   it("tracks since when a node has reported without a gap", () => {
     const reports = new ReportStore(term);
     const at = (sequence: number, nowMs: number): void =>
-      void reports.take(2, "b", report({ sequence, info }), nowMs, gapMs);
+      void reports.take(2, "b", reportOf({ sequence, info }), nowMs, gapMs);
     at(1, 100);
     at(2, 1_000);
     expect(reports.get(2)?.sinceMs).toBe(100);
@@ -130,7 +111,7 @@ describe("reports (R33)", () => {
       rooted: true,
     };
     const load = { version: 1, writesPerSecond: 1.5, readsPerSecond: 0, sustainedPerSecond: 0.5 };
-    const sent = report({
+    const sent = reportOf({
       info,
       absent: [3],
       removed: [8],
@@ -154,7 +135,7 @@ it.each([
   for (const [i, { nodeId, replicaId }] of descriptor.replicas.slice(1).entries()) {
     const own = { ...replica(0), replicaId: state.own.replicas[0]!.replicaId };
     const shard = { ...replica(2, "leaderless"), replicaId, confVersion: confVersions[i]! };
-    reports.take(nodeId, "b", report({ info, replicas: [own, shard] }), 1e6, gapMs);
+    reports.take(nodeId, "b", reportOf({ info, replicas: [own, shard] }), 1e6, gapMs);
   }
   const model = { ...fixture, ...new GroupModels(reports).update(state, new Set([2, 3]), 1) };
   expect(canHaveLeader(model, model.shards.get(2)!)).toBe(canElect);
@@ -177,8 +158,8 @@ describe("clocks (R25)", () => {
 
   it("one delayed report does not make a clock look slow", () => {
     const reports = new ReportStore(term);
-    reports.take(2, "b", report({ info, wallMicros: 1_000_000 }), 1_000, gapMs);
-    reports.take(2, "b", report({ sequence: 2, info, wallMicros: 1_500_000 }), 9_000, gapMs);
+    reports.take(2, "b", reportOf({ info, wallMicros: 1_000_000 }), 1_000, gapMs);
+    reports.take(2, "b", reportOf({ sequence: 2, info, wallMicros: 1_500_000 }), 9_000, gapMs);
     const reported = reports.get(2);
     expect(reported === undefined ? undefined : clockOffset(reported)).toBe(0);
   });

@@ -4,6 +4,7 @@
  */
 import { type GroupId, type KeyspaceDescriptor, temperatureOf } from "#proto";
 import { tierOfShard } from "../state/tiers.ts";
+import { countShards } from "./cohorts.ts";
 import { loadOf } from "./load.ts";
 import type { GroupModel, Model } from "./model.ts";
 import type { TierUnit, TierUnits } from "./tier-unit.ts";
@@ -49,6 +50,7 @@ export class TemperatureTracker {
 }
 
 function groupIntoUnits({ shards }: Observed): GroupModel[][] {
+  if (countShards({ shards }, ({ keyspace }) => keyspace?.tier === "auto") === 0) return [];
   const units = new Map<GroupModel | KeyspaceDescriptor, GroupModel[]>();
   for (const shard of shards.values()) {
     if (shard.keyspace?.tier !== "auto") continue;

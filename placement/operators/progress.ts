@@ -1,4 +1,5 @@
 import { equalBytes, type NodeId, type Order, type ReplicaId } from "#proto";
+import { countShards } from "../model/cohorts.ts";
 import { samplingReplica } from "../model/load.ts";
 import {
   ageOf,
@@ -332,8 +333,7 @@ function chooseSuccessor(
   group: GroupModel,
   without: ReadonlySet<ReplicaId>,
 ): ReplicaId | undefined {
-  const leaders = (node: NodeId): number =>
-    [...model.shards.values()].filter((shard) => shard.leader?.nodeId === node).length;
+  const leaders = (node: NodeId): number => countShards(model, (shard) => shard.leader?.nodeId === node);
   const fit = group.descriptor.replicas
     .filter((r) => (r.role === "voter" || r.role === "incoming") && !without.has(r.replicaId))
     .filter((r) => isCaughtUp(group, r.replicaId) && model.nodes.get(r.nodeId)?.liveness === "up");

@@ -1,5 +1,6 @@
 import type { GroupId, NodeId } from "#proto";
 import { lowSpaceThresholdBytes } from "#storage";
+import { type Selection, selectAll } from "../model/cohorts.ts";
 import {
   ageOf,
   bytesOf,
@@ -16,7 +17,7 @@ import type { JobRow, MoveInfo, OperationRow } from "../state/records.ts";
 import { isMismatched } from "../state/scrubs.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
 import { disksOf, weightsOfSmallDisks } from "./disks.ts";
-import { Layout, type LayoutNode, type LayoutShard } from "./layout.ts";
+import { Layout, type LayoutNode, type LayoutShard, type Placed } from "./layout.ts";
 
 /** Background work leaves a shard alone for this long after a failed move. */
 const failureCooldownMs = 60_000;
@@ -29,6 +30,7 @@ const failureCooldownMs = 60_000;
  * - `allowSlowDisks`: accepts nodes with a slow disk as targets.
  * - `usesSpareSpace`: with `background`, fills disks as far as a requested plan does.
  * - `leaving`: the nodes to empty. Running moves that must give way to that count as cancelled (R107).
+ * - `select`: the shards that plans may move, by default all. The others still count for loads and copysets.
  */
 export function buildLayout(
   model: Model,
@@ -38,6 +40,7 @@ export function buildLayout(
     readonly pinMismatched?: boolean;
     readonly allowSlowDisks?: boolean;
     readonly usesSpareSpace?: boolean;
+    readonly select?: (model: Model) => Selection;
     readonly leaving?: ReadonlySet<NodeId>;
   },
 ): Layout {
@@ -55,7 +58,13 @@ export function buildLayout(
     const tier = tierOfNode(model.state, node.row.id);
     return { ...layoutNode(node, keepsSpare), acceptsReplicas, tier };
   });
-  const shards = [...model.shards.values()].map((shard): LayoutShard => {
+  const selection = (options.select ?? selectAll)(model);
+  const omitted = selection.omitted.map(({ shard, count, bytes }) => ({
+    on: nodesAfter(shard, undefined),
+    count,
+    bytes,
+  }));
+  const shards = selection.shards.map((shard): LayoutShard => {
     const isPreempted = options.leaving !== undefined && givesWay(model, shard, options.leaving);
     const move = shard.operation?.move;
     const free = options.background
@@ -65,17 +74,17 @@ export function buildLayout(
       id: shard.id,
       on: nodesAfter(shard, isPreempted ? undefined : move),
       receiver: isPreempted ? move?.to : undefined,
-      ...(shard.leader === undefined ? {} : { leader: shard.leader.nodeId }),
+      leader: shard.leader?.nodeId,
       bytes: bytesOf(shard),
       tier: tierOfShard(model.state, shard.id),
       movable: free && !(options.pinMismatched === true && isMismatched(model.state, shard.id)),
       isMoving: options.background && shard.operation?.kind === "move_replica",
     };
   });
-  return new Layout(withDisks(model, nodes, shards), shards);
+  return new Layout(withDisks(model, nodes, [...shards, ...omitted]), shards, omitted);
 }
 
-function withDisks(model: Model, nodes: readonly LayoutNode[], shards: readonly LayoutShard[]): LayoutNode[] {
+function withDisks(model: Model, nodes: readonly LayoutNode[], shards: readonly Placed[]): LayoutNode[] {
   const heldBytes = new Map<NodeId, number>();
   for (const { on, bytes } of shards)
     for (const node of on) heldBytes.set(node, (heldBytes.get(node) ?? 0) + bytes);
@@ -122,12 +131,13 @@ function givesWay(model: Model, shard: GroupModel, leaving: ReadonlySet<NodeId>)
 /** Returns the nodes of the voters as they will be after the move. */
 function nodesAfter({ descriptor }: GroupModel, move: MoveInfo | undefined): NodeId[] {
   const { from, to } = move ?? {};
-  const now = descriptor.replicas
-    .filter((r) => isVoter(r) && r.role !== "outgoing")
-    .map((r) => r.nodeId)
-    .filter((node) => node !== from);
-  // A descriptor comes from a report, which must not be able to fail the assertions of `Layout`.
-  return [...new Set(to === undefined ? now : [...now, to])];
+  const nodes: NodeId[] = [];
+  for (const replica of descriptor.replicas) {
+    const stays = isVoter(replica) && replica.role !== "outgoing" && replica.nodeId !== from;
+    // A descriptor comes from a report, which must not be able to fail the assertions of `Layout`.
+    if (stays && !nodes.includes(replica.nodeId)) nodes.push(replica.nodeId);
+  }
+  return to === undefined || nodes.includes(to) ? nodes : [...nodes, to];
 }
 
 /** Only moves count. A failed leader transfer to a dying node must not delay the repair of its replica. */

@@ -14,12 +14,15 @@ export class Peers {
 
   /** @param placements - the nodes of each shard */
   constructor(placements: Iterable<readonly NodeId[]>) {
-    for (const on of placements) {
-      for (const node of on) {
-        const row = this.#shared.get(node) ?? new Map<NodeId, number>();
-        this.#shared.set(node, row);
-        for (const other of on) if (other !== node) row.set(other, (row.get(other) ?? 0) + 1);
-      }
+    for (const on of placements) this.add(on, 1);
+  }
+
+  /** Counts this many further shards on these nodes. */
+  add(on: readonly NodeId[], count: number): void {
+    for (const node of on) {
+      const row = this.#shared.get(node) ?? new Map<NodeId, number>();
+      this.#shared.set(node, row);
+      for (const other of on) if (other !== node) row.set(other, (row.get(other) ?? 0) + count);
     }
   }
 

@@ -13,17 +13,20 @@ export interface Located {
 /** A pair in one zone outweighs any number of pairs on one host. */
 const sameZoneScore = 1_000;
 
-function shares(a: Located, b: Located, label: "zone" | "host"): boolean {
-  const value = a.labels[label];
-  return value !== undefined && value === b.labels[label];
+function isSameZone({ labels: { zone } }: Located, other: Located): boolean {
+  return zone !== undefined && zone === other.labels["zone"];
+}
+
+function isSameHost({ labels: { host } }: Located, other: Located): boolean {
+  return host !== undefined && host === other.labels["host"];
 }
 
 /** Scores how much `node` shares failure domains with `others`. 0 means not at all. */
 export function conflictsWith(node: Located, others: readonly Located[]): number {
   let sum = 0;
   for (const other of others) {
-    if (shares(node, other, "zone")) sum += sameZoneScore;
-    if (shares(node, other, "host")) sum += 1;
+    if (isSameZone(node, other)) sum += sameZoneScore;
+    if (isSameHost(node, other)) sum += 1;
   }
   return sum;
 }
@@ -34,11 +37,11 @@ export function conflictsAmong(nodes: readonly Located[]): number {
 }
 
 export function sharesHost(node: Located, others: readonly Located[]): boolean {
-  return others.some((other) => shares(node, other, "host"));
+  return others.some((other) => isSameHost(node, other));
 }
 
 export function sharesZone(node: Located, others: readonly Located[]): boolean {
-  return others.some((other) => shares(node, other, "zone"));
+  return others.some((other) => isSameZone(node, other));
 }
 
 /** Counts the hosts. A node without a `host` label counts as a host of its own. */

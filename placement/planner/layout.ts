@@ -3,7 +3,8 @@ import { invariant } from "#runtime";
 import { formCopysets, Peers } from "./copysets.ts";
 import { type Disk, fullness, fullnessOf, isSameDisk } from "./disks.ts";
 import { conflictsAmong, type Located, needsDistinctHosts, sharesHost } from "./failure-domains.ts";
-import { lowest } from "./rank.ts";
+import { compareRanks } from "./rank.ts";
+import { type Target, Targets } from "./targets.ts";
 
 export interface LayoutNode {
   readonly id: NodeId;
@@ -23,7 +24,7 @@ export interface LayoutShard {
   readonly id: GroupId;
   /** The distinct nodes of its voters, as they will be after the running operation. */
   readonly on: readonly NodeId[];
-  readonly leader?: NodeId;
+  readonly leader?: NodeId | undefined;
   readonly bytes: number;
   /** False if the shard is busy or cannot have a leader. Plans do not move it. */
   readonly movable: boolean;
@@ -33,6 +34,14 @@ export interface LayoutShard {
   readonly receiver?: NodeId | undefined;
   /** The tier on which its replicas belong. Absent means warm. */
   readonly tier?: Tier;
+}
+
+/** Shards on the same nodes, with their total size. */
+export interface Placed {
+  readonly on: readonly NodeId[];
+  readonly bytes: number;
+  /** Absent means 1. */
+  readonly count?: number;
 }
 
 type Sized = Pick<LayoutShard, "bytes">;
@@ -46,6 +55,8 @@ export interface ReplicaMove {
 
 /** The lower bound of the size unit. Much smaller shards are balanced by count alone. */
 const sizeUnitMinBytes = 1024 * 1024;
+/** In the choice of a target, a replica counts this much on a node in the copyset of the other replicas. */
+const nearShares = 0.5;
 
 /**
  * A mutable copy of the replica layout, on which the planner simulates moves. A replica costs 1, plus 1 for
@@ -55,30 +66,39 @@ export class Layout {
   readonly nodes: ReadonlyMap<NodeId, LayoutNode>;
   readonly shards: ReadonlyMap<GroupId, LayoutShard>;
   readonly hasBothTiers: boolean;
+  readonly #omitted: readonly Placed[];
+  /** The nodes of the shards that have been moved. */
   readonly #on = new Map<GroupId, NodeId[]>();
-  readonly #cost = new Map<NodeId, number>();
+  readonly #totals = new Map<NodeId, { count: number; bytes: number }>();
+  readonly #targets: Targets;
   /** The bytes that the simulated moves bring to each disk. A source frees its space only much later. */
   #addedBytes = new Map<Disk["id"], number>();
-  readonly #held = new Map<NodeId, Set<GroupId>>();
+  #held: Map<NodeId, Set<GroupId>> | undefined;
+  readonly #reach = new Map<NodeId, ReadonlySet<NodeId>>();
   readonly #unit: number;
   readonly #distinctHosts = new Map<number, boolean>();
   #copysets: readonly (readonly NodeId[])[] | undefined;
   #copysetOf: ReadonlyMap<NodeId, readonly NodeId[]> | undefined;
 
-  constructor(nodes: readonly LayoutNode[], shards: readonly LayoutShard[]) {
+  /** @param omitted - further shards, which count for loads and copysets but are never moved */
+  constructor(nodes: readonly LayoutNode[], shards: readonly LayoutShard[], omitted: readonly Placed[] = []) {
     this.nodes = new Map(nodes.map((node) => [node.id, node]));
     this.shards = new Map(shards.map((shard) => [shard.id, shard]));
     this.hasBothTiers = new Set(nodes.map(({ id }) => this.tierOf(id))).size > 1;
-    const bytes = shards.reduce((sum, shard) => sum + shard.bytes, 0);
-    this.#unit = Math.max(sizeUnitMinBytes, bytes / Math.max(1, shards.length));
-    for (const node of nodes) {
-      this.#cost.set(node.id, 0);
-      this.#held.set(node.id, new Set());
+    this.#omitted = omitted;
+    this.#targets = new Targets(nodes.filter((node) => node.acceptsReplicas));
+    const all = { count: 0, bytes: 0 };
+    for (const { on, bytes, count = 1 } of this.#placed()) {
+      all.count += count;
+      all.bytes += bytes;
+      for (const node of on) this.#account(node, count, bytes);
     }
-    for (const shard of shards) {
-      this.#on.set(shard.id, [...shard.on]);
-      for (const node of shard.on) this.#put(shard, node);
-    }
+    this.#unit = Math.max(sizeUnitMinBytes, all.bytes / Math.max(1, all.count));
+  }
+
+  /** All shards, as they were before the simulated moves. */
+  #placed(): Placed[] {
+    return [...this.shards.values(), ...this.#omitted];
   }
 
   /** Returns an independent layout in the current state, with the same copysets. */
@@ -110,6 +130,7 @@ export class Layout {
     const copy = new Layout(
       nodes,
       shards.filter(({ on }) => on.some(isKept)),
+      this.#omitted.filter(({ on }) => on.some(isKept)),
     );
     copy.#addedBytes = new Map(this.#addedBytes);
     copy.#copysets = this.copysets.filter((copyset) => copyset.every(isKept));
@@ -130,7 +151,13 @@ export class Layout {
   }
 
   peers(): Peers {
-    return new Peers(this.#on.values());
+    return this.#peersWith([...this.shards.keys()].map((id) => this.on(id)));
+  }
+
+  #peersWith(placements: readonly (readonly NodeId[])[]): Peers {
+    const peers = new Peers(placements);
+    for (const { on, count = 1 } of this.#omitted) peers.add(on, count);
+    return peers;
   }
 
   /** The copysets of the nodes that accept replicas, each within one tier. Simulated moves keep them. */
@@ -138,8 +165,8 @@ export class Layout {
     if (this.#copysets !== undefined) return this.#copysets;
     const nodes = [...this.nodes.values()].filter((node) => node.acceptsReplicas);
     const placements = [...this.shards.values()].map(({ on }) => on);
-    const size = placements.reduce((most, on) => Math.max(most, on.length), 0);
-    const peers = new Peers(placements);
+    const size = this.#placed().reduce((most, { on }) => Math.max(most, on.length), 0);
+    const peers = this.#peersWith(placements);
     const copysets = tiers
       .map((tier) => nodes.filter(({ id }) => this.tierOf(id) === tier))
       .flatMap((members) => (members.length === 0 ? [] : formCopysets(members, peers, size)));
@@ -161,10 +188,14 @@ export class Layout {
     return this.on(shard).filter((other) => other !== except && copyset.includes(other)).length;
   }
 
-  #put(shard: LayoutShard, node: NodeId): void {
-    this.#cost.set(node, (this.#cost.get(node) ?? 0) + this.costOf(shard));
-    const held = this.#held.get(node) ?? new Set();
-    this.#held.set(node, held.add(shard.id));
+  #account(node: NodeId, count: number, bytes: number): void {
+    const total = this.#totals.get(node);
+    if (total === undefined) {
+      this.#totals.set(node, { count, bytes });
+      return;
+    }
+    total.count += count;
+    total.bytes += bytes;
   }
 
   costOf(shard: LayoutShard): number {
@@ -172,16 +203,21 @@ export class Layout {
   }
 
   on(shard: GroupId): readonly NodeId[] {
-    return this.#on.get(shard) ?? [];
+    return this.#on.get(shard) ?? this.shards.get(shard)?.on ?? [];
   }
 
   /** Returns the shards that have a replica on the node. */
   held(node: NodeId): ReadonlySet<GroupId> {
+    if (this.#held === undefined) {
+      this.#held = new Map([...this.nodes.keys(), ...this.#totals.keys()].map((id) => [id, new Set()]));
+      for (const id of this.shards.keys()) for (const holder of this.on(id)) this.#held.get(holder)?.add(id);
+    }
     return this.#held.get(node) ?? new Set();
   }
 
   load(node: NodeId): number {
-    return (this.#cost.get(node) ?? 0) / (this.nodes.get(node)?.weight ?? 1);
+    const { count = 0, bytes = 0 } = this.#totals.get(node) ?? {};
+    return (count + bytes / this.#unit) / (this.nodes.get(node)?.weight ?? 1);
   }
 
   /** Returns the load that one replica of the shard adds to a node. */
@@ -281,11 +317,13 @@ export class Layout {
     invariant(!on.includes(to), "a node holds at most one replica of a shard");
     invariant(this.nodes.get(to)?.acceptsReplicas === true, "a planned move ends at a node that accepts it");
     this.#on.set(id, on.with(on.indexOf(from), to));
-    this.#cost.set(from, (this.#cost.get(from) ?? 0) - this.costOf(shard));
-    this.#held.get(from)?.delete(id);
+    for (const node of [...on, to]) this.#reach.delete(node);
+    this.#account(from, -1, -shard.bytes);
+    this.#account(to, 1, shard.bytes);
+    this.#held?.get(from)?.delete(id);
+    this.#held?.get(to)?.add(id);
     if (this.#diskOf(to) !== this.#diskOf(from))
       this.#addedBytes.set(this.#diskOf(to), this.#addedWith(shard, to));
-    this.#put(shard, to);
     return { shard: id, from, to, bytes: shard.bytes };
   }
 
@@ -315,16 +353,43 @@ export class Layout {
    * higher by less than half a replica.
    */
   bestFor(shard: LayoutShard, from: NodeId): NodeId | undefined {
-    const targets = [...this.nodes.keys()].filter((node) => this.fits(shard, node, from));
-    return lowest(targets, (node) => {
-      const shares = this.replicasNear(shard.id, node, from) > 0 ? 0.5 : 1;
+    let best: (Target & { rank: number[]; load: number; isIdeal: boolean }) | undefined;
+    for (const { node, conflicts } of this.targetsFor(shard.id, from)) {
+      if (best?.isIdeal === true) {
+        if (conflicts > best.conflicts) break;
+        if (node !== shard.receiver && this.load(node) + nearShares * this.share(shard, node) >= best.load)
+          continue;
+      }
+      if (!this.fits(shard, node, from)) continue;
+      const shares = this.replicasNear(shard.id, node, from) > 0 ? nearShares : 1;
       const load = this.load(node) + shares * this.share(shard, node);
-      return [
-        ...this.rankOf(shard, node, this.conflictsAfter(shard.id, from, node)),
-        Number(node !== shard.receiver),
-        load,
-      ];
-    });
+      const rank = [...this.rankOf(shard, node, conflicts), Number(node !== shard.receiver), load];
+      if (best !== undefined && compareRanks(rank, best.rank) >= 0) continue;
+      // No later target can beat an ideal one by its disk or tier, so most of them need no rank.
+      const isIdeal = this.rankOf(shard, node, 0).every((value) => value === 0);
+      best = { node, conflicts, rank, load, isIdeal };
+    }
+    return best?.node;
+  }
+
+  /** The nodes that could hold the replica on `from`, whether or not it fits, with the fewest conflicts first. */
+  targetsFor(shard: GroupId, from: NodeId): readonly Target[] {
+    const others = this.on(shard).filter((node) => node !== from);
+    return this.#targets.beside(others.map((node) => this.#located(node)));
+  }
+
+  /** The nodes to which any replica on `from` could move without a further zone or host conflict. */
+  reachOf(from: NodeId): ReadonlySet<NodeId> {
+    const known = this.#reach.get(from);
+    if (known !== undefined) return known;
+    const reach = new Set<NodeId>();
+    const distinct = new Map([...this.held(from)].map((id) => [this.on(id).join(), id]));
+    for (const id of distinct.values()) {
+      const before = this.conflicts(this.on(id));
+      for (const { node, conflicts } of this.targetsFor(id, from)) if (conflicts <= before) reach.add(node);
+    }
+    this.#reach.set(from, reach);
+    return reach;
   }
 
   /** The `spread` of the loads of the nodes that accept replicas, in the worse tier. 0 is perfect balance. */

@@ -7,6 +7,8 @@ export interface Leadership {
   readonly leader: NodeId;
   /** The nodes of the other voters that are caught up and can lead. */
   readonly candidates: readonly NodeId[];
+  /** An entry without candidates may stand for this many groups. Absent means 1. */
+  readonly count?: number;
 }
 
 export interface LeaderMove {
@@ -33,8 +35,8 @@ export function leaderMoves(
   const led = new Map<NodeId, Map<GroupId, Leadership>>(nodes.map((node) => [node, new Map()]));
   for (const leadership of leaderships) {
     if (!counts.has(leadership.leader)) continue;
-    counts.set(leadership.leader, (counts.get(leadership.leader) ?? 0) + 1);
-    led.get(leadership.leader)?.set(leadership.group, leadership);
+    counts.set(leadership.leader, (counts.get(leadership.leader) ?? 0) + (leadership.count ?? 1));
+    if (leadership.candidates.length > 0) led.get(leadership.leader)?.set(leadership.group, leadership);
   }
   const moves = new Map<GroupId, LeaderMove>();
   for (;;) {

@@ -18,7 +18,8 @@ export function leaderMovesByTier(
   const nodesIn = (tier: Tier): NodeId[] => nodes.filter((node) => tierOf(node) === tier);
   const counts = new Map(nodesIn("warm").map((node) => [node, 0]));
   const countOf = (node: NodeId): number => counts.get(node) ?? 0;
-  for (const { leader } of leaderships) if (counts.has(leader)) counts.set(leader, countOf(leader) + 1);
+  for (const { leader, count = 1 } of leaderships)
+    if (counts.has(leader)) counts.set(leader, countOf(leader) + count);
   const warming: LeaderMove[] = [];
   const after = leaderships.map((leadership): Leadership => {
     const { group, leader: from, candidates } = leadership;

@@ -46,6 +46,7 @@ function nextMove(layout: Layout, tolerance: number, arrived: Arrived): Move | u
     for (const to of [...byLoad].reverse()) {
       const difference = layout.load(from) - layout.load(to);
       if (difference <= 0 || difference < differenceMin) break;
+      if (!layout.reachOf(from).has(to)) continue;
       const shard = layout.hasRoom(from, to) ? pick(layout, from, to, arrived) : undefined;
       if (shard === undefined) continue;
       return gatheringMove(layout, differenceMin, arrived) ?? { shard: shard.id, from, to };
@@ -129,7 +130,10 @@ export function planSeparation(layout: Layout, limit: number): ReplicaMove[] {
 
 function bestSeparation(layout: Layout, shard: LayoutShard): Move | undefined {
   let best: { move: Move; conflicts: number } | undefined;
+  const before = layout.conflicts(layout.on(shard.id));
   for (const from of layout.on(shard.id)) {
+    const [leastShared] = layout.targetsFor(shard.id, from);
+    if (leastShared === undefined || leastShared.conflicts >= before) continue;
     const to = layout.bestFor(shard, from);
     if (to === undefined || !layout.separates(shard, from, to)) continue;
     const conflicts = layout.conflictsAfter(shard.id, from, to);

@@ -1,4 +1,5 @@
 import type { NodeId } from "#proto";
+import { selectSample } from "../model/cohorts.ts";
 import {
   type Checker,
   isCaughtUp,
@@ -7,6 +8,7 @@ import {
   type Model,
   nameOf,
   settledAfterMs,
+  unsteadyShards,
 } from "../model/model.ts";
 import type { LeaderMove, Leadership } from "../planner/leader-moves.ts";
 import { leaderMovesByTier } from "../planner/leaders-by-tier.ts";
@@ -42,8 +44,11 @@ export const balanceLeaders: Checker = (model) => {
   const nodes = [...model.nodes.values()]
     .filter((node) => node.settled && !targets.has(node.row.id))
     .map((node) => node.row.id);
-  const leaderships: Leadership[] = [];
-  for (const shard of model.shards.values()) {
+  const { shards, omitted } = selectSample(model);
+  const leaderships = omitted.flatMap(({ shard: { id, leader }, count }): Leadership[] =>
+    leader === undefined ? [] : [{ group: id, leader: leader.nodeId, candidates: [], count }],
+  );
+  for (const shard of shards) {
     if (shard.leader === undefined) continue;
     const leader = shard.leader.nodeId;
     const isPinned =
@@ -87,27 +92,31 @@ function roomOfStartedNodes(
   nodes: number,
 ): Map<NodeId, number> {
   const room = new Map<NodeId, number>();
+  const behind = nodesBehind(model);
+  const sumOf = (some: readonly Leadership[]): number => some.reduce((sum, { count = 1 }) => sum + count, 0);
+  const total = sumOf(leaderships);
   for (const [id, { reported }] of model.nodes) {
     if (reported === undefined) continue;
     const upMs = model.nowMs - reported.sinceMs;
     if (upMs >= catchUpMsMax) continue;
     const warmShare = (upMs - settledAfterMs) / warmUpMs;
-    if (isBehind(model, id)) room.set(id, 0);
+    if (behind.has(id)) room.set(id, 0);
     else if (warmShare < 1) {
-      const led = leaderships.filter(({ leader }) => leader === id).length;
-      room.set(id, Math.ceil((warmShare * leaderships.length) / nodes) - led);
+      const led = sumOf(leaderships.filter(({ leader }) => leader === id));
+      room.set(id, Math.ceil((warmShare * total) / nodes) - led);
     }
   }
   return room;
 }
 
-/** Whether the leader of any shard reports that this node's voter has not caught up. */
-function isBehind(model: Model, node: NodeId): boolean {
-  for (const shard of model.shards.values()) {
-    const own = shard.descriptor.replicas.find((r) => r.nodeId === node && r.role === "voter");
-    if (own !== undefined && shard.lead !== undefined && !isCaughtUp(shard, own.replicaId)) return true;
+/** The nodes with a voter that has not caught up, according to its shard's leader. */
+function nodesBehind(model: Model): Set<NodeId> {
+  const behind = new Set<NodeId>();
+  for (const shard of unsteadyShards(model)) {
+    for (const { role, replicaId, nodeId } of shard.descriptor.replicas)
+      if (role === "voter" && shard.lead !== undefined && !isCaughtUp(shard, replicaId)) behind.add(nodeId);
   }
-  return false;
+  return behind;
 }
 
 export function leaderBalanceReason(model: Model, { from, to, most, fewest }: LeaderMove): string {

@@ -1,4 +1,5 @@
 import { isBalancingPaused } from "../checkers/jobs.ts";
+import { selectSample } from "../model/cohorts.ts";
 import { ageOf, type Checker, isStaying, type Model, type NodeModel, nameOf } from "../model/model.ts";
 import { beginMoves } from "../operators/create.ts";
 import { buildLayout } from "../planner/build-layout.ts";
@@ -22,7 +23,10 @@ const movesPerPass = 32;
 /** Separates replicas that share a zone or host, if a better node exists. */
 export const separateReplicas: Checker = (model) => {
   if (isBalancingPaused(model) || !anyLabels(model)) return [];
-  const moves = planSeparation(buildLayout(model, { background: true, pinMismatched: true }), movesPerPass);
+  const moves = planSeparation(
+    buildLayout(model, { background: true, pinMismatched: true, select: selectSample }),
+    movesPerPass,
+  );
   return beginMoves(model, moves, "move_replica", (move) => separationReason(model, move));
 };
 
@@ -81,7 +85,7 @@ export const balanceReplicas: Checker = (model) => {
   if (staying.some((node) => node.liveness === "suspect")) return [];
   // Balancing could move a replica that is about to leave its tier, and would delay that move.
   if (dueTierMoves(model).length > 0) return [];
-  const layout = buildLayout(model, { background: true, pinMismatched: true });
+  const layout = buildLayout(model, { background: true, pinMismatched: true, select: selectSample });
   const before = loadsOf(layout);
   const hasNewNode = layout.eachTier().some(hasEmptyNode);
   const moves = layout.planEachTier((tier) => planReplicaBalance(tier, backgroundTolerance, movesPerPass));

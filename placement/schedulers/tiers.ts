@@ -1,6 +1,7 @@
 import { plural } from "#runtime";
 import { isBalancingPaused } from "../checkers/jobs.ts";
 import { tierReason } from "../checkers/temperatures.ts";
+import { selectSample } from "../model/cohorts.ts";
 import { type Checker, type GroupModel, isStaying, isVoter, type Model, nameOf } from "../model/model.ts";
 import { beginMoves } from "../operators/create.ts";
 import { buildLayout } from "../planner/build-layout.ts";
@@ -21,7 +22,7 @@ export const moveToTiers: Checker = (model) => {
 export function dueTierMoves(model: Model): ReplicaMove[] {
   if (!hasColdNodes(model.state)) return [];
   const only = ({ id }: LayoutShard): boolean => model.shards.get(id)?.health === "healthy";
-  const layout = buildLayout(model, { background: true, pinMismatched: true });
+  const layout = buildLayout(model, { background: true, pinMismatched: true, select: selectSample });
   return planTierMoves(layout, { perShard: 1, limit: movesPerPass, only });
 }
 

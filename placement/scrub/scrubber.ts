@@ -22,13 +22,15 @@ const attemptsMax = 5;
 const attemptPauseMs = 1_000;
 /** The search for idle nodes follows every check of a run, so it passes over only this many groups. */
 const waitingMax = 1_000;
+/** Only a few background checks start before the next list. */
+const backgroundQueueMax = 1_000;
 const skipsListedMax = 100;
 
 /** What the scrubber needs of the placement leader. */
 export interface ScrubLeader {
   readonly term: number;
   readonly active: boolean;
-  model(): Model;
+  tryModel(): Model | undefined;
   record(command: Command, done: (result: ProposalOutcome) => void): void;
 }
 
@@ -119,8 +121,9 @@ export class Scrubber {
       const failure = this.#failures.get(id);
       return failure !== undefined && nowMs - failure.atMs < pauseMs;
     };
-    this.#queue = new Set(wanted.map(({ id }) => id).filter((id) => !this.#running.has(id) && !isPaused(id)));
-    const model = this.#queue.size === 0 ? undefined : this.#leader.model();
+    const ready = wanted.map(({ id }) => id).filter((id) => !this.#running.has(id) && !isPaused(id));
+    this.#queue = new Set(run === undefined ? ready.slice(0, backgroundQueueMax) : ready);
+    const model = this.#queue.size === 0 ? undefined : this.#leader.tryModel();
     this.#model = model?.warm === true ? model : undefined;
     if (this.#model === undefined) this.#queue.clear();
     if (run !== undefined && wanted.length === 0) this.#endRun(run);

@@ -25,8 +25,8 @@ export function isMismatched({ scrubs }: PlacementState, group: GroupId): boolea
 
 /** The rows of all groups, or the row of `only`. */
 export function scrubRowsOf(state: PlacementState, only?: GroupId): ScrubRow[] {
-  const groups = only === undefined ? [placementGroup, ...state.shards.keys()] : [only];
-  return groups.filter((id) => descriptorOf(state, id) !== undefined).map((id) => scrubRowOf(state, id));
+  if (only !== undefined) return descriptorOf(state, only) === undefined ? [] : [scrubRowOf(state, only)];
+  return [placementGroup, ...state.shards.keys()].map((id) => scrubRowOf(state, id));
 }
 
 /** A time in the future comes from a wrong clock, and must not postpone the next check until then. */

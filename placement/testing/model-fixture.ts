@@ -1,4 +1,4 @@
-import { defaultSettings, type GroupId, type LeadReport, type NodeId, noBytes, type Settings } from "#proto";
+import { defaultSettings, type GroupId, type LeadReport, type NodeId, noBytes, type Settings, type NodeReport } from "#proto";
 import { changedMicros } from "../model/ages.ts";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
 import { noTimings } from "../model/timings.ts";
@@ -72,6 +72,26 @@ export function operationOf(parts: Pick<OperationRow, "kind"> & Partial<Operatio
     stepStartedMicros: 0,
     state: "running",
     startedMicros: 0,
+    ...parts,
+  };
+}
+
+/** Builds the first report of a node without replicas. */
+export function reportOf(parts: Partial<NodeReport>): NodeReport {
+  return {
+    sequence: 1,
+    baseTerm: 0,
+    baseSequence: 0,
+    wallMicros: 0,
+    diskFreeBytes: 1,
+    diskTotalBytes: 2,
+    bytes: 3,
+    fsyncP99Ms: 0.5,
+    routes: { term: 0, sequence: 0 },
+    settingsVersion: 0,
+    absent: [],
+    replicas: [],
+    removed: [],
     ...parts,
   };
 }

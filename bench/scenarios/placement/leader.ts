@@ -27,6 +27,8 @@ export interface LeaderResult {
 }
 
 const zones = 3;
+/** The shards are small, so that placement limits the speed of a repair, and copying does not. */
+const shardBytes = 2 ** 20;
 const downAfterMs = 5_000;
 const phaseMs = 15_000;
 const repairMs = 60_000;
@@ -59,7 +61,7 @@ export function measureLeader(size: Size, log: (line: string) => void): LeaderRe
     cluster.run(phaseMs);
   });
   // A drained node is down but not repaired, which separates the cost of its absence from that of a repair.
-  const victim = cluster.node(size.nodes);
+  const victim = cluster.node(Math.ceil(size.nodes / 2));
   const replicasOnVictim = (): number => cluster.shards.filter(({ on }) => on.includes(victim.id)).length;
   measure("a drain, and the node's death", () => {
     request(cluster, "nodes.drain", { name: victim.name, for: "1h" });
@@ -89,6 +91,7 @@ function startCluster({ nodes, shards }: Size, clock: MeteredClock): ModelledClu
     nodes: specs,
     shards,
     clock,
+    bytesOf: () => shardBytes,
     settings: { down_after_ms: downAfterMs },
   });
   for (const shard of cluster.shards.filter(({ id }) => id % loadedEvery === 0)) {

@@ -1,5 +1,8 @@
 import { type Cancel, VirtualClock } from "#runtime";
 
+/** Reading the CPU time would distort work that is shorter than this. */
+const shortMs = 0.25;
+
 /**
  * Returns a function that reads the milliseconds of work since this call. Elapsed time includes other
  * processes, and CPU time includes other threads, so the smaller one counts.
@@ -9,8 +12,9 @@ export function startStopwatch(): () => number {
   const startMs = performance.now();
   return () => {
     const elapsedMs = performance.now() - startMs;
+    if (elapsedMs < shortMs) return elapsedMs;
     const { user, system } = process.cpuUsage(cpu);
-    return Math.min(elapsedMs, (user + system) / 1_000);
+    return Math.max(shortMs, Math.min(elapsedMs, (user + system) / 1_000));
   };
 }
 
