@@ -2,7 +2,7 @@
 #   docker build -f deploy/Dockerfile -t kvorum .
 ARG NODE_VERSION=24
 
-# The package is JavaScript, so it is built once, on the builder's own platform.
+# The package runs on every platform, so it is built once, on the builder's own platform.
 FROM --platform=$BUILDPLATFORM node:${NODE_VERSION}-bookworm-slim AS build
 WORKDIR /src
 COPY . .
@@ -11,8 +11,7 @@ RUN --mount=type=cache,target=/root/.npm \
     npm ci \
     && npm pack \
     && mkdir /package \
-    && tar -xzf kvorum-*.tgz -C /package --strip-components=1 \
-    && cp package-lock.json /package
+    && tar -xzf kvorum-*.tgz -C /package --strip-components=1
 
 FROM node:${NODE_VERSION}-bookworm-slim
 LABEL org.opencontainers.image.title=Kvorum org.opencontainers.image.licenses=Apache-2.0
@@ -22,9 +21,7 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /opt/kvorum
 COPY --from=build /package .
-# npm chooses the RocksDB library of the target platform.
-RUN --mount=type=cache,target=/root/.npm \
-    npm ci --omit=dev \
+RUN node dist/cli/commands/server/write-code-cache.js \
     && ln -s /opt/kvorum/dist/node/main.js /usr/local/bin/kvorum \
     && install -d -o 1000 -g 1000 /var/lib/kvorum \
     && kvorum --version

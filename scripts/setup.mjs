@@ -5,23 +5,25 @@
 //   node scripts/setup.mjs packages  only the npm packages
 //   node scripts/setup.mjs build     the packages and the build (the simulator needs no nats-server)
 //   node scripts/setup.mjs prepare   the same, as npm's hook: makes the checkout installable
+//   node scripts/setup.mjs pack      the same, and RocksDB for all platforms, before npm packs
 //   node scripts/setup.mjs apt NAME...  only these Debian packages
 //   node scripts/setup.mjs conda SPEC   only this package of conda-forge; prints the folder of its programs
-import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { build } from "./setup/build.mjs";
 import { correctLockFile } from "./setup/lock-file.mjs";
 import {
   checkNode,
+  checkServerPlatform,
   installBrowser,
   installCompiler,
   installFromConda,
   installFromDebian,
   installPackages,
-  installServer,
   mustPrepare,
   SetupError,
 } from "./setup/machine.mjs";
+import { installServer } from "./setup/nats-server.mjs";
+import { copyInstalledLibrary, downloadOtherLibraries, librariesOf } from "./setup/rocksdb.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const [, , mode, ...names] = process.argv;
@@ -32,9 +34,11 @@ try {
     for (const spec of names) process.stdout.write(`${installFromConda(root, spec)}\n`);
   else if (mode !== "prepare" || mustPrepare(root)) {
     checkNode();
+    // What depends on the machine comes first, so that a failure precedes the long steps.
+    if (mode === undefined) checkServerPlatform(librariesOf(root).map(({ platform }) => platform));
+    if (mode === undefined || mode === "test") await installServer(root);
     correctLockFile(root);
     installPackages(root);
-    if (mode === undefined || mode === "test") await installServer();
     if (mode !== "packages" && !build(root))
       throw new SetupError("the build failed: see the compiler's errors above");
     // After the build, so that the other tests can run if this fails.
@@ -42,16 +46,13 @@ try {
       await installCompiler();
       await installBrowser();
     }
-    // npm skips RocksDB's package when it installs a tarball on Node 20, so the tarball carries this
-    // platform's library.
-    if (mode === "prepare")
-      spawnSync(process.execPath, ["dist/storage/rocks/rocks-install.js", "--copy"], {
-        cwd: root,
-        stdio: "inherit",
-      });
+    if (mode === "prepare" || mode === "pack") copyInstalledLibrary(root);
+    if (mode === "pack") downloadOtherLibraries(root);
   }
 } catch (error) {
-  if (!(error instanceof SetupError)) throw error;
-  process.stderr.write(`kvorum: ${error.message}\n`);
+  const { code, message } = /** @type {NodeJS.ErrnoException} */ (error);
+  const isReadOnly = code === "EACCES" || code === "EROFS";
+  if (!isReadOnly && !(error instanceof SetupError)) throw error;
+  process.stderr.write(`kvorum: ${isReadOnly ? "the set-up must write to the checkout: " : ""}${message}\n`);
   process.exitCode = 1;
 }

@@ -2,7 +2,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { commitFile, commitOf } from "./commit.mjs";
-import { clientPackage, codeCacheWriter, dashboardFolder, distribute } from "./distribution.mjs";
+import { clientPackage, codeCacheWriter, compilerScript, dashboardFolder } from "./layout.mjs";
 import { planBuild } from "./plan.mjs";
 
 /** Stored with the output that it describes, so that removing dist/ removes both. */
@@ -35,11 +35,9 @@ function bundleDashboard(root) {
   if (!planBuild(readStamp(stamp), sources).compile) return true;
   // The page must be the same under every NODE_ENV, such as that of a test runner.
   const env = { ...process.env, NODE_ENV: "production" };
-  const vite = join(root, "node_modules/.bin/vite");
-  const result = spawnSync(vite, ["build", "web"], { cwd: root, env, stdio: ["ignore", 2, 2] });
-  if (result.error !== undefined) throw result.error;
-  if (result.status === 0) writeFileSync(stamp, JSON.stringify(sources));
-  return result.status === 0;
+  if (!runNode(root, ["node_modules/vite/bin/vite.js", "build", "web"], env)) return false;
+  writeFileSync(stamp, JSON.stringify(sources));
+  return true;
 }
 
 /** @param {string} root */
@@ -48,26 +46,32 @@ function compileSources(root) {
   const stamp = join(root, stampName);
   const { compile, stale } = planBuild(readStamp(stamp), sources);
   if (!compile && existsSync(join(root, clientPackage, "dist"))) return true;
-  // Not to stdout, where `npm pack` prints the name of the tarball.
   process.stderr.write("building\n");
   for (const output of stale) rmSync(join(root, output), { force: true });
   // The compiler writes its output even when it finds errors, and that output matches no known state of the
   // sources.
   rmSync(stamp, { force: true });
-  const tsc = join(root, "node_modules/.bin/tsc");
   const steps = [
-    ...projects.map((project) => ({ program: tsc, args: ["-p", project] })),
-    { program: process.execPath, args: ["scripts/setup/bundle.mjs"] },
-    { program: process.execPath, args: [codeCacheWriter] },
+    ...projects.map((project) => [compilerScript, "-p", project]),
+    ["scripts/setup/distribution.mjs"],
+    [codeCacheWriter],
   ];
-  for (const { program, args } of steps) {
-    const result = spawnSync(program, args, { cwd: root, stdio: "inherit" });
-    if (result.error !== undefined) throw result.error;
-    if (result.status !== 0) return false;
-  }
-  distribute(root);
+  if (!steps.every((args) => runNode(root, args))) return false;
   writeFileSync(stamp, JSON.stringify(sources));
   return true;
+}
+
+/**
+ * Runs a script with Node, because Windows cannot spawn the files of `node_modules/.bin`. All output goes to
+ * stderr, because `npm pack` prints the name of the tarball to stdout.
+ * @param {string} root
+ * @param {string[]} args
+ * @returns {boolean} whether it succeeded
+ */
+function runNode(root, args, env = process.env) {
+  const result = spawnSync(process.execPath, args, { cwd: root, env, stdio: ["ignore", 2, 2] });
+  if (result.error !== undefined) throw result.error;
+  return result.status === 0;
 }
 
 /**
@@ -92,7 +96,8 @@ function listSources(root) {
   const sources = {};
   for (const path of ["package.json", "package-lock.json", "tsconfig.json", ...projects])
     note(root, path, sources);
-  for (const name of ["bundle.mjs", "distribution.mjs", "modules.mjs"])
+  note(root, `${clientPackage}/package.json`, sources);
+  for (const name of ["bundle.mjs", "distribution.mjs", "layout.mjs", "modules.mjs", "vendor.mjs"])
     note(root, `scripts/setup/${name}`, sources);
   for (const pattern of config.include) {
     const folder = pattern.replace(/\/\*.*$/, "");

@@ -1,99 +1,99 @@
-// Turns the compiler's output into what the two packages ship (ADR 21).
+// Turns the compiler's output into what the two packages ship (docs/internals/build.md). The build runs this
+// file as a program in the repository, because vite is not installed yet when the set-up loads its modules.
 import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname } from "node:path";
+import { bundleServer, bundleTesting } from "./bundle.mjs";
 import { commitFile } from "./commit.mjs";
-import { reachableFrom, withRelativeImports } from "./modules.mjs";
+import { clientPackage, dashboardFolder } from "./layout.mjs";
+import { importGraph, redirectImports, resolveImport } from "./modules.mjs";
+import { isVendored, vendorFolder, vendorPackages } from "./vendor.mjs";
 
-/** The package `kvorum-client`. */
-export const clientPackage = "packages/client";
+/** Programs that cli/commands/dev/bench-program.ts starts by path, so that no import leads to them. */
+const programs = ["dist/bench/demo/main.js", "dist/bench/load/once.js"];
 
-/** What vite builds from web/. All of it is shipped. */
-export const dashboardFolder = "dist/web";
-
-/** The server as one script, and the program that writes its code cache, which is not shipped (ADR 69). */
-const serverBundle = "dist/node/server/bundle.cjs";
-export const codeCacheWriter = "dist/cli/commands/server/write-code-cache.js";
-
-/**
- * Programs that are started by path (cli/commands/dev/bench-program.ts, `postinstall`), so that no import
- * leads to them.
- */
-const programs = [
-  "dist/bench/demo/main.js",
-  "dist/bench/load/once.js",
-  "dist/storage/rocks/rocks-install.js",
-  codeCacheWriter,
-];
+/** Users' service units and copies of install.sh name these paths, so they must not move. */
+const launchers = {
+  "dist/node/main.js": "../cli/main.js",
+  "dist/storage/rocks/rocks-install.js": "../../cli/commands/server/write-code-cache.js",
+};
 
 /** The scripts that `kvorum init` writes. The compiler does not copy them. */
 const shellScripts = ["cli/deployment/scripts/deploy.sh", "cli/deployment/scripts/install.sh"];
 
 /**
- * The package's `bin`. It only loads the command line, but service units name this path, so it must not move.
- */
-const launcher = "dist/node/main.js";
-
-/** @typedef {{ types: string, default: string }} Target */
-
-/**
  * @typedef {object} Manifest
- * @property {Record<string, Target & { require?: Target }>} exports
- * @property {Record<string, string>} bin
+ * @property {Record<string, { types: string, default: string }>} exports
  * @property {Record<string, string>} browser - the files that bundlers for browsers replace
- * @property {import("./modules.mjs").Imports} imports
+ * @property {Record<string, string>} [dependencies]
+ * @property {Record<string, string>} peerDependencies
  */
+
+/** @type {Manifest} */
+const manifest = JSON.parse(read("package.json"));
+/** @type {Manifest} */
+const clientManifest = JSON.parse(read(`${clientPackage}/package.json`));
+
+for (const [file, target] of Object.entries(launchers)) {
+  write(file, `#!/usr/bin/env node\nimport "${target}";\n`);
+  chmodSync(file, 0o755);
+}
+for (const script of shellScripts) write(`dist/${script}`, read(script));
+
+const modules = importGraph([...entriesOf(manifest), ...Object.keys(launchers), ...programs], isVendored);
+await vendorPackages(modules, Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies }));
+const bundles = [await bundleServer(), await bundleTesting()];
+const commonJs = assembleClient();
+const testingTypes = importGraph(["dist/sim/kit/mod.d.ts"], (file) => !file.startsWith("dist/sim/"));
+for (const file of testingTypes.keys()) commonJs.push(completeCommonJs(file));
+const assets = [commitFile, ...shellScripts.map((script) => `dist/${script}`)];
+ignoreOthers("dist", new Set([...modules.keys(), ...bundles, ...commonJs, ...assets]));
 
 /**
- * Writes the launcher, copies the shell scripts, completes `dist/cjs/`, fills the client package, and hides
- * from `npm pack` what `kvorum` never loads.
- * @param {string} root - the repository, with the output of both compiler runs
+ * @param {Manifest} manifest
+ * @returns {string[]} the ES modules and declarations that a user's import can lead to
  */
-export function distribute(root) {
-  /** @param {string} file */
-  const read = (file) => readFileSync(join(root, file), "utf8");
-  /** @type {(file: string, content: string) => void} */
-  const write = (file, content) => {
-    mkdirSync(dirname(join(root, file)), { recursive: true });
-    writeFileSync(join(root, file), content);
-  };
-  /** @type {Manifest} */
-  const { exports, bin, browser, imports } = JSON.parse(read("package.json"));
-  /** @param {Manifest["exports"][string][]} targets */
-  const filesOf = (targets) => targets.flatMap((target) => [target.types, target.default]);
+function entriesOf({ exports, browser }) {
+  const forBrowsers = Object.values(browser).filter((file) => file.startsWith("./dist/"));
+  return [...Object.values(exports).flatMap((target) => [target.types, target.default]), ...forBrowsers];
+}
 
-  write(launcher, '#!/usr/bin/env node\nimport "../cli/main.js";\n');
-  chmodSync(join(root, launcher), 0o755);
-  for (const script of shellScripts) write(`dist/${script}`, read(script));
-
-  const dual = Object.values(exports).filter((target) => target.require !== undefined);
-  const replaced = Object.entries(browser).filter(([file]) => file.startsWith("./dist/"));
-  const forBrowsers = replaced.map(([, file]) => file);
+/**
+ * Completes the CommonJS form of the client and the adapters, and copies both forms into `kvorum-client`.
+ * @returns {string[]} the files of the CommonJS form
+ */
+function assembleClient() {
   // A bundler reads the field `browser` of the manifest that is nearest to a file.
-  const manifest = JSON.stringify({ type: "commonjs", browser: Object.fromEntries(replaced) });
-  const commonJs = new Map([["dist/cjs/package.json", `${manifest.replaceAll("./dist/", "./")}\n`]]);
-  rmSync(join(root, clientPackage, "dist"), { recursive: true, force: true });
-  for (const file of reachableFrom(root, [...filesOf(dual), ...forBrowsers], imports)) {
-    const isTypes = file.endsWith(".d.ts");
-    if (isTypes) write(file, structural(read(file)));
-    write(`${clientPackage}/${file}`, withRelativeImports(file, read(file), imports));
-    const twin = file.replace("dist/", "dist/cjs/");
-    commonJs.set(twin, withRelativeImports(file, read(isTypes ? file : twin), imports));
+  const nearest = JSON.stringify({ type: "commonjs", browser: clientManifest.browser });
+  write("dist/cjs/package.json", `${nearest.replaceAll("./dist/", "./")}\n`);
+  const files = ["dist/cjs/package.json"];
+  rmSync(`${clientPackage}/dist`, { recursive: true, force: true });
+  for (const file of importGraph(entriesOf(clientManifest)).keys()) {
+    if (file.endsWith(".d.ts")) write(file, structural(read(file)));
+    write(`${clientPackage}/${file}`, withoutAliases(file, read(file)));
+    files.push(completeCommonJs(file));
   }
-  for (const [file, content] of commonJs) {
-    write(file, content);
-    write(`${clientPackage}/${file}`, content);
-  }
-  write(`${clientPackage}/LICENSE`, read("LICENSE"));
+  for (const file of [...files, "LICENSE"]) write(`${clientPackage}/${file}`, read(file));
+  return files;
+}
 
-  const entries = [...filesOf(Object.values(exports)), ...Object.values(bin), ...programs, ...forBrowsers];
-  const others = [
-    ...commonJs.keys(),
-    serverBundle,
-    commitFile,
-    ...shellScripts.map((script) => `dist/${script}`),
-  ];
-  const shipped = new Set([...reachableFrom(root, entries, imports), ...others]);
-  ignoreOthers(root, "dist", shipped);
+/**
+ * Writes the counterpart of a file in dist/cjs/, where the compiler has put code but no declarations.
+ * @param {string} file
+ * @returns {string} its path
+ */
+function completeCommonJs(file) {
+  const counterpart = file.replace("dist/", "dist/cjs/");
+  write(counterpart, withoutAliases(file, read(file.endsWith(".d.ts") ? file : counterpart)));
+  return counterpart;
+}
+
+/**
+ * Older resolvers, such as TypeScript's `moduleResolution: node`, do not know the field `imports`.
+ * @param {string} file
+ * @param {string} code
+ */
+function withoutAliases(file, code) {
+  return redirectImports(file, code, (specifier) => resolveImport(file, specifier));
 }
 
 /**
@@ -108,18 +108,31 @@ function structural(types) {
 /**
  * Writes an `.npmignore` into the folder and those below it. npm matches each rule against each file in the
  * rule's scope, so a single file for all folders would make packing take seconds.
- * @param {string} root
  * @param {string} folder
  * @param {ReadonlySet<string>} shipped
  */
-function ignoreOthers(root, folder, shipped) {
+function ignoreOthers(folder, shipped) {
   const rules = [".*"];
-  for (const entry of readdirSync(join(root, folder), { withFileTypes: true })) {
+  for (const entry of readdirSync(folder, { withFileTypes: true })) {
     const path = `${folder}/${entry.name}`;
-    if (path === dashboardFolder) continue;
-    if (entry.isDirectory()) ignoreOthers(root, path, shipped);
-    // `prepare` copies the RocksDB library into the build, before or after this runs.
+    if (path === dashboardFolder || path === vendorFolder) continue;
+    if (entry.isDirectory()) ignoreOthers(path, shipped);
+    // rocksdb.mjs copies the native libraries into the build, before or after this runs.
     else if (!shipped.has(path) && !path.endsWith(".node")) rules.push(`/${entry.name}`);
   }
-  writeFileSync(join(root, folder, ".npmignore"), `${rules.join("\n")}\n`);
+  write(`${folder}/.npmignore`, `${rules.join("\n")}\n`);
+}
+
+/** @param {string} file */
+function read(file) {
+  return readFileSync(file, "utf8");
+}
+
+/**
+ * @param {string} file
+ * @param {string} content
+ */
+function write(file, content) {
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, content);
 }

@@ -11,10 +11,10 @@ const runOnNode20 = /(^|\/)node_modules\/(@harperfast\/rocksdb-js-[\w-]+|@nats-i
  * @returns {string} the text without the `engines` of those dependencies
  */
 export function withoutEngines(text) {
-  /** @type {{ packages: Record<string, { dev?: boolean, engines?: unknown }> }} */
+  /** @type {{ packages: Record<string, { engines?: { node?: string } }> }} */
   const lock = JSON.parse(text);
   const entries = Object.entries(lock.packages).filter(
-    ([path, { dev, engines }]) => runOnNode20.test(path) && dev !== true && engines !== undefined,
+    ([path, { engines }]) => runOnNode20.test(path) && engines?.node?.includes("22"),
   );
   for (const [, entry] of entries) delete entry.engines;
   return entries.length === 0 ? text : `${JSON.stringify(lock, undefined, 2)}\n`;

@@ -1,25 +1,26 @@
 import { spawnSync } from "node:child_process";
 import { accessSync, constants, existsSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { createInterface } from "node:readline/promises";
+import { compilerScript } from "./layout.mjs";
 import {
   chromium,
   compiler,
   debianPackages,
   isYes,
-  natsServer,
   needsPreparing,
   nodeProblem,
   packagesAreStale,
+  pathFolders,
   planInstall,
-  serverCandidates,
+  serverProblem,
 } from "./plan.mjs";
 
 /** A failed step. Its one-line message says what to install and how. */
 export class SetupError extends Error {}
 
 /** @param {string} text */
-const say = (text) => process.stdout.write(`${text}\n`);
+export const say = (text) => process.stdout.write(`${text}\n`);
 
 /** Set for the `npm ci` that the set-up itself runs. */
 const nestedVariable = "KVORUM_SETUP_INSTALLS";
@@ -37,12 +38,20 @@ export function mustPrepare(root) {
       process.env["npm_config_global"] !== "true" &&
       project !== undefined &&
       resolve(project) === resolve(root),
-    hasCompiler: existsSync(join(root, "node_modules/.bin/tsc")),
+    hasCompiler: existsSync(join(root, compilerScript)),
   });
 }
 
 export function checkNode() {
   const problem = nodeProblem(process.versions.node);
+  if (problem !== undefined) throw new SetupError(problem);
+}
+
+/** @param {string[]} supported - the platforms that have a RocksDB library */
+export function checkServerPlatform(supported) {
+  const { header } = /** @type {{ header: { glibcVersionRuntime?: string } }} */ (process.report.getReport());
+  const machine = { os: process.platform, arch: process.arch, glibc: header.glibcVersionRuntime };
+  const problem = serverProblem(machine, supported);
   if (problem !== undefined) throw new SetupError(problem);
 }
 
@@ -55,34 +64,46 @@ export function installPackages(root) {
   const installedMs = existsSync(installed) ? statSync(installed).mtimeMs : undefined;
   if (!packagesAreStale(installedMs, statSync(join(root, "package-lock.json")).mtimeMs)) return;
   say("installing npm packages: npm ci");
-  // Use the npm that started this script. NODE_ENV=production must not omit the compiler.
-  const npm = process.env["npm_execpath"];
-  // An npm that installs or packs this checkout passes its own flags on through the environment.
-  const inherited = [
-    "--global=false",
-    "--location=project",
-    "--dry-run=false",
-    "--package-lock",
-    "--prefix",
-    root,
-  ];
-  const args = ["ci", "--include=dev", "--no-fund", "--no-audit", "--loglevel=error", ...inherited];
-  const env = { [nestedVariable]: "1" };
-  const inNpm = npm !== undefined && /npm-cli\.js$/.test(npm);
-  const result = inNpm ? run(process.execPath, [npm, ...args], root, env) : run("npm", args, root, env);
-  if (!result) {
+  // NODE_ENV=production must not omit the compiler.
+  if (!npmCi(root, ["--include=dev"])) {
     throw new SetupError(
       "the npm packages could not be installed: run npm ci to see why (it needs a registry)",
     );
   }
 }
 
-/** Installs a nats-server through the system's package manager, when there is none. */
-export function installServer() {
-  return install(natsServer, findServer);
+/**
+ * Runs `npm ci`. Its output goes to stderr, because `npm pack` prints the name of the tarball to stdout.
+ * @param {string} project
+ * @param {string[]} flags
+ * @returns {boolean} whether it succeeded
+ */
+export function npmCi(project, flags) {
+  // An npm that installs or packs this checkout passes its own flags on through the environment.
+  const overrides = ["--global=false", "--location=project", "--dry-run=false", "--package-lock"];
+  const quiet = ["--no-fund", "--no-audit", "--loglevel=error"];
+  const [program = "", ...args] = [
+    ...npmCommand(),
+    "ci",
+    ...flags,
+    ...quiet,
+    ...overrides,
+    "--prefix",
+    project,
+  ];
+  const env = { ...process.env, [nestedVariable]: "1" };
+  return spawnSync(program, args, { cwd: project, env, stdio: ["ignore", 2, 2] }).status === 0;
 }
 
-/** Installs Chromium likewise. test/support/launcher/chromium.ts looks in the same places. */
+/** Prefers the npm that started this script. On Windows, `npm` is a batch file, which cannot be spawned. */
+function npmCommand() {
+  const starter = process.env["npm_execpath"];
+  if (starter?.endsWith("npm-cli.js")) return [process.execPath, starter];
+  if (process.platform !== "win32") return ["npm"];
+  return [process.execPath, join(dirname(process.execPath), "node_modules/npm/bin/npm-cli.js")];
+}
+
+/** Installs Chromium if there is none. test/support/launcher/chromium.ts looks in the same places. */
 export function installBrowser() {
   const names = ["chromium", "chromium-browser", "google-chrome"];
   return install(chromium, () => process.env["KVORUM_TEST_CHROMIUM"] ?? names.map(findProgram).find(Boolean));
@@ -124,7 +145,7 @@ export function installFromConda(root, spec) {
  * @param {import("./plan.mjs").Program} wanted
  * @param {() => string | undefined} find - returns its path, if it is installed
  */
-async function install(wanted, find) {
+export async function install(wanted, find) {
   if (find() !== undefined) return;
   await runPackageManager(wanted);
   if (find() === undefined)
@@ -156,19 +177,15 @@ async function runPackageManager(wanted) {
   }
 }
 
-/** @returns {string | undefined} the nats-server to use */
-export function findServer() {
-  return serverCandidates(process.env["PATH"]).find(isExecutable);
-}
-
 /** @param {string} program */
-function findProgram(program) {
-  const folders = (process.env["PATH"] ?? "").split(":").filter((folder) => folder !== "");
-  return folders.map((folder) => join(folder, program)).find(isExecutable);
+export function findProgram(program) {
+  return pathFolders(process.env["PATH"])
+    .map((folder) => join(folder, program))
+    .find(isExecutable);
 }
 
 /** @param {string} path */
-function isExecutable(path) {
+export function isExecutable(path) {
   try {
     accessSync(path, constants.X_OK);
     return statSync(path).isFile();
@@ -194,7 +211,7 @@ async function confirm(question) {
  * @param {Record<string, string>} [env]
  * @returns {boolean} whether it succeeded
  */
-function run(program, args, cwd, env) {
+export function run(program, args, cwd, env) {
   const result = spawnSync(program, args, { stdio: "inherit", cwd, env: { ...process.env, ...env } });
   return result.error === undefined && result.status === 0;
 }

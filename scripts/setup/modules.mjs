@@ -1,67 +1,87 @@
-// The import graph of the compiler's output. That output has one import per line, so patterns suffice to find
-// them.
-import { existsSync, readFileSync } from "node:fs";
-import { join, posix } from "node:path";
+// Reads and redirects the imports of the compiler's output. Paths are relative to the repository, which is
+// the working directory.
+import { readFileSync } from "node:fs";
+import { posix } from "node:path";
+import { parseSync, Visitor } from "vite";
 
-/** A static import or export, a dynamic import or import type, or a `require`. Group 2 is the specifier. */
-const importPattern = /(^(?:import|export) [^"\n]*from |^import |\b(?:import|require)\()"([^"\n]+)"/gm;
+/** @typedef {{ specifier: string, start: number, end: number }} Import - the range includes the quotes */
 
-/** @typedef {Readonly<Record<string, { default: string }>>} Imports - the field `imports` of package.json */
+/** @type {Readonly<Record<string, { default: string }>>} */
+const aliases = JSON.parse(readFileSync("package.json", "utf8")).imports;
 
 /**
+ * @param {string} file - a `.js` or `.d.ts` file
  * @param {string} code
- * @returns {string[]} the specifiers that it imports
+ * @returns {Import[]} its imports, re-exports and `require` calls that have a literal specifier, in order
  */
-export function specifiersOf(code) {
-  return [...code.matchAll(importPattern)].map((match) => match[2] ?? "");
+export function importsOf(file, code) {
+  /** @type {Import[]} */
+  const found = [];
+  /** @param {import("vite").ESTree.Node | null | undefined} node */
+  const add = (node) => {
+    if (node?.type === "Literal" && typeof node.value === "string")
+      found.push({ specifier: node.value, start: node.start, end: node.end });
+  };
+  const { program, errors } = parseSync(file, code);
+  if (errors[0] !== undefined) throw new Error(`${file}: ${errors[0].message}`);
+  new Visitor({
+    ImportDeclaration: (node) => add(node.source),
+    ImportExpression: (node) => add(node.source),
+    TSImportType: (node) => add(node.source),
+    ExportNamedDeclaration: (node) => add(node.source),
+    ExportAllDeclaration: (node) => add(node.source),
+    CallExpression(node) {
+      if (node.callee.type === "Identifier" && node.callee.name === "require") add(node.arguments[0]);
+    },
+  }).visit(program);
+  return found;
 }
 
 /**
- * @param {string} file - the importer, relative to the repository
+ * @param {string} file - the importer
  * @param {string} specifier
- * @param {Imports} imports
- * @returns {string | undefined} the imported file without its extension; undefined for a module of another
- *   package
+ * @returns {string | undefined} the `.js` file of a path or an alias; undefined for another package
  */
-function stemOf(file, specifier, imports) {
-  const path = specifier.startsWith(".")
-    ? posix.join(posix.dirname(file), specifier)
-    : imports[specifier]?.default;
-  return path === undefined ? undefined : posix.normalize(path).replace(/\.[jt]s$/, "");
+export function resolveImport(file, specifier) {
+  const path = specifier.startsWith(".") ? posix.join(file, "..", specifier) : aliases[specifier]?.default;
+  return path === undefined ? undefined : posix.normalize(path).replace(/\.ts$/, ".js");
 }
 
 /**
- * @param {string} root - the repository
- * @param {readonly string[]} entries - `.js` and `.d.ts` files, relative to `root`
- * @param {Imports} imports
- * @returns {Set<string>} the entries and all files that they import, directly or not
+ * @param {readonly string[]} entries - `.js` and `.d.ts` files
+ * @param {(file: string) => boolean} [isLeftOut]
+ * @returns {Map<string, string[]>} the entries and all files that they reach, each with its specifiers
  */
-export function reachableFrom(root, entries, imports) {
+export function importGraph(entries, isLeftOut = () => false) {
+  const graph = new Map();
   const files = new Set(entries.map((entry) => posix.normalize(entry)));
   for (const file of files) {
-    for (const specifier of specifiersOf(readFileSync(join(root, file), "utf8"))) {
-      const stem = stemOf(file, specifier, imports);
-      const imported = stem + (file.endsWith(".d.ts") ? ".d.ts" : ".js");
-      // The compiler has checked the real imports. A match that names no file is in a comment or a string.
-      if (stem !== undefined && existsSync(join(root, imported))) files.add(imported);
+    const specifiers = importsOf(file, readFileSync(file, "utf8")).map(({ specifier }) => specifier);
+    graph.set(file, specifiers);
+    for (const specifier of specifiers) {
+      const imported = resolveImport(file, specifier);
+      if (imported === undefined || isLeftOut(imported)) continue;
+      files.add(file.endsWith(".d.ts") ? imported.replace(/\.js$/, ".d.ts") : imported);
     }
   }
-  return files;
+  return graph;
 }
 
 /**
- * Rewrites imports within the package to relative `.js` paths. Older resolvers, such as TypeScript's
- * `moduleResolution: node`, do not know the field `imports`.
+ * Replaces specifiers by relative paths.
  * @param {string} file - where the code is in `dist/`
  * @param {string} code
- * @param {Imports} imports
+ * @param {(specifier: string) => string | undefined} targetOf - the file to import; undefined keeps an import
  * @returns {string}
  */
-export function withRelativeImports(file, code, imports) {
-  return code.replace(importPattern, (whole, before, specifier) => {
-    const stem = stemOf(file, specifier, imports);
-    if (stem === undefined) return whole;
-    const path = posix.relative(posix.dirname(file), stem);
-    return `${before}"${path.startsWith("../") ? "" : "./"}${path}.js"`;
-  });
+export function redirectImports(file, code, targetOf) {
+  let redirected = code;
+  for (const { specifier, start, end } of importsOf(file, code).reverse()) {
+    const target = targetOf(specifier);
+    if (target === undefined) continue;
+    const path = posix.relative(posix.dirname(file), target);
+    const literal = JSON.stringify(path.startsWith("../") ? path : `./${path}`);
+    redirected = redirected.slice(0, start) + literal + redirected.slice(end);
+  }
+  return redirected;
 }

@@ -1,4 +1,5 @@
 // The decisions of the set-up as pure functions, so that they can be tested.
+import { delimiter } from "node:path";
 
 /** Oldest Node that Kvorum supports, as in package.json's "engines". */
 export const oldestNode = Object.freeze([20, 19]);
@@ -12,6 +13,27 @@ export function nodeProblem(version) {
   const [oldestMajor = 0, oldestMinor = 0] = oldestNode;
   if (major > oldestMajor || (major === oldestMajor && minor >= oldestMinor)) return undefined;
   return `Kvorum needs Node ${oldestMajor}.${oldestMinor} or newer and this is ${version}: install one from https://nodejs.org or with your version manager (nvm install 20)`;
+}
+
+/** RocksDB's library needs glibc 2.34. */
+const oldestGlibcMinor = 34;
+
+/**
+ * @param {{ os: string, arch: string, glibc: string | undefined }} machine - `glibc` is its version
+ * @param {readonly string[]} supported - the platforms that have a RocksDB library
+ * @returns {string | undefined} why a storage node cannot run there, in one line
+ */
+export function serverProblem({ os, arch, glibc }, supported) {
+  const clientOnly = "npm run build builds the client here";
+  if (os === "win32") return `servers need WSL on Windows: run this command there; ${clientOnly}`;
+  const advice = `use a container such as node:24-bookworm-slim; ${clientOnly}`;
+  const libc = glibc === undefined ? "musl" : "glibc";
+  const platform = os === "linux" ? `${os}-${arch}-${libc}` : `${os}-${arch}`;
+  if (!supported.includes(platform))
+    return `servers run on ${supported.join(", ")}, not on ${platform}: ${advice}`;
+  if (glibc !== undefined && Number(glibc.split(".")[1]) < oldestGlibcMinor)
+    return `servers need glibc 2.${oldestGlibcMinor} or newer and this is ${glibc}: ${advice}`;
+  return undefined;
 }
 
 /**
@@ -36,6 +58,11 @@ export function needsPreparing({ isNested, isOwnInstall, hasCompiler }) {
   return !isNested && (hasCompiler || !isOwnInstall);
 }
 
+/** @param {string | undefined} path - the PATH variable */
+export function pathFolders(path) {
+  return (path ?? "").split(delimiter).filter((folder) => folder !== "");
+}
+
 /** Searched after the PATH, which often lacks these folders for users other than root. */
 const serverFolders = ["/usr/sbin", "/usr/local/sbin", "/usr/local/bin", "/opt/homebrew/bin"];
 
@@ -44,8 +71,7 @@ const serverFolders = ["/usr/sbin", "/usr/local/sbin", "/usr/local/bin", "/opt/h
  * @returns {string[]} where a nats-server may be, in the order of preference
  */
 export function serverCandidates(path) {
-  const folders = (path ?? "").split(":").filter((folder) => folder !== "");
-  return [...new Set([...folders, ...serverFolders])].map((folder) => `${folder}/nats-server`);
+  return [...new Set([...pathFolders(path), ...serverFolders])].map((folder) => `${folder}/nats-server`);
 }
 
 /**
@@ -131,13 +157,13 @@ export function planInstall(machine, { name, byHand, args = [name], notFrom = []
   const asOther = manager.needsRoot && !machine.root;
   const install = [program, ...manager.install, ...args];
   if (asOther && !machine.has("sudo"))
-    return { kind: "cannot", message: `${name} was not found; run as root: ${line(install)}` };
+    return { kind: "cannot", message: `${name} was not found; ${byHand}, or run as root: ${line(install)}` };
   const prefix = asOther ? ["sudo"] : [];
   const last = { command: [...prefix, ...install], optional: false };
   if (!machine.terminal && !machine.root) {
     return {
       kind: "cannot",
-      message: `${name} was not found, and there is no terminal to confirm its installation; run: ${line(last.command)}`,
+      message: `${name} was not found, and there is no terminal to confirm its installation; ${byHand}, or run: ${line(last.command)}`,
     };
   }
   const before = update === undefined ? [] : [{ command: [...prefix, program, ...update], optional: true }];

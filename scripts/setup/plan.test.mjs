@@ -10,6 +10,7 @@ import {
   planBuild,
   planInstall,
   serverCandidates,
+  serverProblem,
 } from "./plan.mjs";
 
 /** @param {...string} programs */
@@ -27,6 +28,16 @@ describe("the version of Node", () => {
     expect(nodeProblem(version)).toContain(version);
     expect(nodeProblem(version)).not.toContain("\n");
   });
+});
+
+it.each([
+  { os: "linux", glibc: "2.34", want: undefined },
+  { os: "darwin", glibc: undefined, want: undefined },
+  { os: "win32", glibc: undefined, want: expect.stringContaining("need WSL") },
+  { os: "linux", glibc: undefined, want: expect.stringContaining("not on linux-x64-musl") },
+  { os: "linux", glibc: "2.31", want: expect.stringContaining("glibc 2.34 or newer and this is 2.31") },
+])("the set-up knows whether servers run on $os with glibc $glibc", ({ want, ...machine }) => {
+  expect(serverProblem({ ...machine, arch: "x64" }, ["darwin-x64", "linux-x64-glibc"])).toEqual(want);
 });
 
 it("packages are installed when missing or older than the lock file", () => {

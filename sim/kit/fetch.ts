@@ -51,7 +51,8 @@ function responseOf(
       (end) => send().then(end, (error: Error) => end(error)),
       (response) => {
         if (response === undefined) reject(fetchError("ECONNRESET", `${machine.name} was killed`));
-        else if (response instanceof Error) reject(fetchError("ECONNRESET", response.message));
+        // In Jest, an error of Node's own modules is no instance of the test's `Error`.
+        else if ("message" in response) reject(fetchError("ECONNRESET", response.message));
         else resolve(response);
       },
     );

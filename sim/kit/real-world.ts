@@ -28,9 +28,10 @@ export const realWorld: RealWorld = {
 /** @throws Error if a test has faked `setImmediate`, without which the HTTP server would never respond */
 export function requireRealSetImmediate(): void {
   if (globalThis.setImmediate === setImmediate) return;
-  const way = 'vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"] })';
+  const inVitest = 'vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"] })';
+  const inJest = 'jest.useFakeTimers({ doNotFake: ["setImmediate", "nextTick"] })';
   throw new Error(
-    `the test cluster needs the real setImmediate; fake only other timers, for example: ${way}`,
+    `the test cluster needs the real setImmediate; fake only other timers, for example: ${inVitest} or ${inJest}`,
   );
 }
 

@@ -47,7 +47,7 @@ describe("the native library", () => {
 
   it("names the missing package and the command that installs it", () => {
     expect(() => loadLibrary("linux-arm64-glibc", undefined)).toThrow(
-      /rocksdb-js-linux-arm64-glibc@2.* run: node .*rocks-install\.js$/,
+      /rocksdb-js-linux-arm64-glibc@2.* run npm ci .* tarball/,
     );
   });
 

@@ -4,7 +4,6 @@
  * @module
  */
 import { createRequire } from "node:module";
-import { fileURLToPath } from "node:url";
 import { StorageError } from "../errors.ts";
 import { currentPlatform, findLibrary, libraryVersion, packageOf, platforms } from "./rocks-platform.ts";
 
@@ -131,10 +130,10 @@ export function loadLibrary(platform: string, path: string | undefined): Binding
     );
   }
   if (path === undefined) {
-    const installer = fileURLToPath(new URL("rocks-install.js", import.meta.url));
     throw new StorageError(
       "open_failed",
-      `RocksDB is missing: npm has not installed ${packageOf(platform)}@${libraryVersion}; to install it, run: node ${installer}`,
+      `RocksDB is missing: ${packageOf(platform)}@${libraryVersion} is not installed; in a checkout, run ` +
+        "npm ci --include=optional; elsewhere, install a tarball that npm pack made without --ignore-scripts",
     );
   }
   try {

@@ -36,8 +36,8 @@ export function packageOf(platform: string): string {
   return `@harperfast/rocksdb-js-${platform}`;
 }
 
-/** Where rocks-install.ts puts the library if npm has not installed its package. */
-export function copyPathOf(platform: string): string {
+/** Where the tarball has the library (scripts/setup/rocksdb.mjs). */
+function copyPathOf(platform: string): string {
   return fileURLToPath(new URL(`rocksdb-js-${libraryVersion}-${platform}.node`, import.meta.url));
 }
 

@@ -51,7 +51,7 @@ function untilHealthy(up: number): Promise<unknown> {
 beforeAll(async () => {
   requireTools("curl", "ssh", "ssh-keygen", "sshd", "sudo", "nats-server", "systemd-analyze", "shellcheck");
   const shared = scope.folder();
-  await tool(["npm", "pack", "--pack-destination", shared]);
+  await tool(["npm", "pack", "--pack-destination", shared], inheritedEnvironment());
   const [tarball = ""] = readdirSync(shared);
   // The hosts have no registry. This install puts the dependencies in the cache, of which each host gets a
   // copy.

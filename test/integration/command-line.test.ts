@@ -161,7 +161,7 @@ async function loadedBy(...args: readonly string[]): Promise<readonly string[]> 
 }
 
 it("a plain backup, like the server, loads no library for encryption or S3", async () => {
-  const libraries = /node_modules\/(age-encryption|@aws-sdk|minio)\//;
+  const libraries = /\/vendor\/(age-encryption|@aws-sdk|minio)\b/;
   const files = await loadedBy("backup", "plain-backup");
   expect(files.filter((file) => file.includes("/backup/encryption/"))).not.toEqual([]);
   expect(files.filter((file) => libraries.test(file))).toEqual([]);

@@ -29,7 +29,7 @@ const tsc = join(root, "node_modules/typescript/bin/tsc");
 const stores = ["express-rate-limit", "express-session", "keyv", "unstorage"];
 const adapters = [...stores, "opentelemetry"];
 /**
- * An optional peer of `kvorum-client` only. `kvorum` bundles it, as prom-client needs it, and with a peer
+ * An optional peer of `kvorum-client` only. `kvorum` bundles it, and with a peer
  * that is also bundled, `npm ci` of npm 10 rejects a project that has another version (ADR 81).
  */
 const tracingApi = "@opentelemetry/api";
@@ -48,9 +48,11 @@ function manifestOf(name: string): Record<string, Record<string, unknown> | unde
   return JSON.parse(readFileSync(join(app, "node_modules", name, "package.json"), "utf8"));
 }
 
+/** The package's own modules and declarations, without the bundles. */
 function filesOf(name: string): readonly string[] {
   const paths = readdirSync(join(app, "node_modules", name), { recursive: true, encoding: "utf8" });
-  return paths.filter((path) => /\.[jt]s$/.test(path) && !path.startsWith("node_modules/"));
+  const bundled = /^(node_modules\/|dist\/vendor\/|dist\/cjs\/sim\/kit\/mod\.js)/;
+  return paths.filter((path) => /\.[jt]s$/.test(path) && !bundled.test(path));
 }
 
 /** The other packages that a package's code and types import. */
@@ -120,21 +122,17 @@ describe("the package as it is packed", () => {
     expect(filesOf("kvorum")).toContain("dist/sim/kit/mod.js");
   });
 
-  it("has the programs of its postinstall hook, which install RocksDB and write the code cache", async () => {
-    const cache = join(installed, "dist/node/server/bundle.cjs.cache");
-    rmSync(cache, { force: true });
-    const hook = String(manifestOf("kvorum")["scripts"]?.["postinstall"]);
-    for (const [, program = ""] of hook.matchAll(/node ([^\s;]+)/g))
-      expect(await run(process.execPath, [join(installed, program)])).toBe("");
-    expect(readFileSync(cache).length).toBeGreaterThan(0);
+  it("writes the code cache by the program that the install.sh of each release runs", async () => {
+    expect(await run(process.execPath, [join(installed, "dist/storage/rocks/rocks-install.js")])).toBe("");
+    expect(readFileSync(join(installed, "dist/node/server/bundle.cjs.cache")).length).toBeGreaterThan(0);
   });
 
-  it("has a postinstall hook that prints nothing in a checkout that is not built yet", async () => {
-    const hook = String(manifestOf("kvorum")["scripts"]?.["postinstall"]);
-    const checkout = join(folder, "unbuilt");
-    mkdirSync(checkout);
-    const result = await runCommand("sh", ["-c", hook], { folder: checkout });
-    expect(result).toMatchObject({ code: 0, out: "", err: "" });
+  it("runs a test cluster where require cannot load an ES module, as in Jest", async () => {
+    const code = `require("kvorum/testing").startTestCluster({ nodes: 1, shards: 1 }).then(async (cluster) => {
+      const kv = cluster.client();
+      console.log(kv instanceof require("kvorum").Kvorum, (await kv.increment("a")).value);
+    })`;
+    expect(await run(process.execPath, ["--no-experimental-require-module", "-e", code])).toBe("true 1\n");
   });
 
   it("holds the built dashboard with the licences of its libraries, and no screenshot", () => {
@@ -148,33 +146,13 @@ describe("the package as it is packed", () => {
     const { dependencies, peerDependencies } = manifestOf("kvorum");
     // Served as a file by /docs.
     const used = [...importedBy("kvorum"), "rapidoc"];
-    // npm bundles a peer dependency only if the package lists it itself.
-    const peers = bundledPaths().flatMap(requiredPeersOf);
-    expect(Object.keys({ ...dependencies, ...peerDependencies }).sort()).toEqual(
-      [...new Set([...used, ...peers])].sort(),
-    );
+    expect(Object.keys({ ...dependencies, ...peerDependencies }).sort()).toEqual(used.sort());
   });
 
-  /** The folders of the bundled packages, relative to the installed one. */
-  const bundledPaths = (): string[] =>
-    readdirSync(installed, { recursive: true, encoding: "utf8" }).flatMap(
-      (path) => /^((?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+)\/package\.json$/.exec(path)?.[1] ?? [],
-    );
-
-  const requiredPeersOf = (path: string): string[] => {
-    const { peerDependencies = {}, peerDependenciesMeta = {} } = manifestOf(join("kvorum", path));
-    return Object.keys(peerDependencies).filter((name) => !(name in peerDependenciesMeta));
-  };
-
-  it("carries its direct and indirect dependencies, so that an install chooses no untested version", () => {
-    const bundled = bundledPaths();
-    const missing = ["", ...bundled].flatMap((path) =>
-      [
-        ...Object.keys(manifestOf(join("kvorum", path))["dependencies"] ?? {}),
-        ...requiredPeersOf(path),
-      ].filter((name) => !bundled.some((found) => found.endsWith(`node_modules/${name}`))),
-    );
-    expect(missing).toEqual([]);
+  it("has the version and licence of each package that is compiled into it", () => {
+    const licences = readFileSync(join(installed, "dist/vendor/LICENSES.md"), "utf8");
+    for (const name of ["fastify", "cookie", "minio"])
+      expect(licences).toMatch(new RegExp(`## ${name} - \\d`));
   });
 
   it("has a prepare hook that succeeds without the build scripts, as npm install in the unpacked tarball needs", async () => {
@@ -421,6 +399,8 @@ describe("the client and the adapters", () => {
     const use = `import { Kvorum } from "kvorum"; import { KeyvKvorum } from "kvorum-client/keyv";
       new KeyvKvorum({ client: new Kvorum() });
       void import("kvorum").then((esm) => new KeyvKvorum({ client: new esm.Kvorum() }));
+      import { startTestCluster } from "kvorum/testing";
+      void startTestCluster().then((cluster) => new KeyvKvorum({ client: cluster.client() }));
       // @ts-expect-error: the types are not \`any\`
       void new Kvorum().admin.getShard("one");`;
     writeFileSync(join(project, "use.cts"), [...imports, use].join("\n"));

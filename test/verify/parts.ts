@@ -16,8 +16,17 @@ const { natsServer } = programs;
 export function releaseParts(minutes: number): readonly Part[] {
   return [
     ...releases.map(upgradePart),
-    installPart("tarball", "a tarball", []),
-    installPart("git", "a git URL", [probes.repository]),
+    installPart("tarball", "Install the tarballs with npm, pnpm, Yarn and Bun, and run a server", [
+      natsServer,
+    ]),
+    installPart("git", "Install from a git URL, and run a server", [probes.repository, natsServer]),
+    installPart("runners", "Use kvorum/testing in Jest, node:test, Mocha, Vitest and Bun", []),
+    installPart("no-root", "Run npm start without root and without nats-server", [
+      root,
+      probes.debianWithNode,
+      probes.machines,
+      probes.repository,
+    ]),
     {
       name: "runtimes",
       summary: "Run the client in Node, Bun, Deno, workerd and Chromium",
@@ -174,12 +183,12 @@ function upgradePart(release: string): Part {
   };
 }
 
-function installPart(source: string, what: string, needs: readonly Need[]): Part {
+function installPart(check: string, summary: string, needs: readonly Need[]): Part {
   return {
-    name: `install-${source}`,
-    summary: `Install from ${what} into an empty project, and use the package`,
-    needs: [...needs, probes.isolatedFolder, probes.npmRegistry, natsServer],
-    commands: [[node, "dist/test/verify/install.js", source]],
+    name: `install-${check}`,
+    summary,
+    needs: [probes.isolatedFolder, probes.npmRegistry, ...needs],
+    commands: [[node, "dist/test/verify/install.js", check]],
     limitMinutes: 15,
   };
 }

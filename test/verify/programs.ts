@@ -14,7 +14,8 @@ const pythonModule = (name: string): Program => ({
 export const natsServer: Need = need({
   ...apt("nats-server"),
   // The folders that the product searches besides the PATH.
-  check: "PATH=$PATH:/usr/sbin:/usr/local/sbin:/usr/local/bin:/opt/homebrew/bin; command -v nats-server",
+  check:
+    "PATH=$PATH:/usr/sbin:/usr/local/sbin:/usr/local/bin:/opt/homebrew/bin:.cache/bin; command -v nats-server",
 });
 
 export const browser: Need = need({

@@ -4,6 +4,7 @@ import { connect, createServer, Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 
 export interface NatsServerOptions {
   /** TCP port on the loopback interface. Defaults to a free port. */
@@ -34,10 +35,19 @@ export interface NatsServer {
   stop(): Promise<void>;
 }
 
+/** Searched after the PATH, which often lacks these folders for users other than root. */
+const systemFolders = ["/usr/sbin", "/usr/local/bin", "/usr/local/sbin", "/opt/homebrew/bin"];
+
+/** The folder into which the set-up of a checkout unpacks a nats-server for a user without root. */
+function checkoutFolder(): string {
+  const isSource = import.meta.url.endsWith(".ts");
+  return fileURLToPath(new URL(isSource ? "../../.cache/bin" : "../../../.cache/bin", import.meta.url));
+}
+
 /** Returns the path of the nats-server executable, or undefined if it is not installed. */
 export function findNatsServer(): string | undefined {
   const folders = (process.env["PATH"] ?? "").split(delimiter);
-  for (const folder of [...folders, "/usr/sbin", "/usr/local/bin", "/usr/local/sbin"]) {
+  for (const folder of [...folders, ...systemFolders, checkoutFolder()]) {
     if (folder === "") continue;
     const path = join(folder, "nats-server");
     try {

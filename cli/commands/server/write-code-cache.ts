@@ -1,4 +1,4 @@
-/** A program that writes the code cache of the server's bundle. The build and npm's `postinstall` run it. */
+/** A program that writes the server's code cache. The build, install.sh and the Dockerfile run it. */
 import { serverBundle, writeCodeCache } from "./bundle.ts";
 
 writeCodeCache(serverBundle);

@@ -107,7 +107,7 @@ if ! has nats-server; then
   systemctl disable --now nats-server
 fi
 [ $# = 0 ] || npm install --global --prefix /usr/local --no-fund --no-audit --loglevel error "$(realpath "$1")"
-# npm may skip this hook, and ignores its failure. It has nothing to do if the library of this platform is in place.
+# Writes the server's code cache. In releases up to 0.7.0, this program installs RocksDB instead.
 node /usr/local/lib/node_modules/kvorum/dist/storage/rocks/rocks-install.js
 
 # Each program has its own user, so that it cannot read the others' secrets.

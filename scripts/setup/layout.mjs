@@ -1,0 +1,12 @@
+// The paths that several steps of the build share, relative to the repository.
+
+/** The package `kvorum-client`. */
+export const clientPackage = "packages/client";
+
+/** What vite builds from web/. All of it is shipped. */
+export const dashboardFolder = "dist/web";
+
+/** The program that writes the server's code cache. The cache itself is not shipped (ADR 69). */
+export const codeCacheWriter = "dist/cli/commands/server/write-code-cache.js";
+
+export const compilerScript = "node_modules/typescript/bin/tsc";
