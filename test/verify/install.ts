@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import process from "node:process";
-import { Scope } from "../support/launcher/scope.ts";
+import { runScript, type Scope } from "../support/launcher/scope.ts";
 import { installFromGit, installFromTarball } from "./install/managers.ts";
 import { startWithoutRoot } from "./install/no-root.ts";
 import { testInRunners } from "./install/runners.ts";
@@ -21,13 +21,6 @@ const checks: Readonly<Record<string, (scope: Scope) => AsyncIterable<string>>> 
 const [, , name = ""] = process.argv;
 const check = checks[name];
 assert.ok(check, `usage: node dist/test/verify/install.js ${Object.keys(checks).join("|")}`);
-const scope = new Scope();
-for (const signal of ["SIGINT", "SIGTERM"] as const)
-  process.once(signal, () => void scope.end().finally(() => process.exit(130)));
-let hasPassed = false;
-try {
+await runScript(`install-${name}`, async (scope) => {
   for await (const line of check(scope)) process.stdout.write(`passed: ${line}\n`);
-  hasPassed = true;
-} finally {
-  await scope.end(hasPassed ? undefined : `install-${name}`);
-}
+});
