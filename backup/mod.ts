@@ -12,7 +12,7 @@ export { serveMetrics } from "./archiver/metrics-server.ts";
 export { clusterSource } from "./archiver/source.ts";
 export type { Api, Cluster } from "./base/cluster.ts";
 export type { Environment, Timers } from "./base/environment.ts";
-export { BackupError, ClusterError } from "./base/errors.ts";
+export { BackupError, ClusterError, hasCode } from "./base/errors.ts";
 export { interruptible } from "./base/interruption.ts";
 export { Spool } from "./base/spool.ts";
 export type { Store } from "./base/store.ts";
@@ -24,6 +24,7 @@ export {
   exceedsTtlLimit,
   isExpired,
   type JsonBytes,
+  jsonBytesOf,
   parseRow,
   type Row,
   rowFields,

@@ -54,6 +54,7 @@ export {
   systemKeyspace,
   systemKeyspaceSince,
 } from "./ids.ts";
+export { consulContentType, consulFlagsMax } from "./keys/consul-flags.ts";
 export {
   dataKey,
   decodeKey,

@@ -18,6 +18,14 @@ export { pushed } from "./pushed.ts";
 export { cryptoRandom, type Random, seededRandom } from "./random.ts";
 export { rounded } from "./rounded.ts";
 export { parseSavedJson } from "./saved-json.ts";
-export { decodeLines, decodePem, decodeText, TextError, type TextLine } from "./saved-text.ts";
+export {
+  decodeChunks,
+  decodeLines,
+  decodePem,
+  decodeText,
+  encodingOf,
+  TextError,
+  type TextLine,
+} from "./saved-text.ts";
 export { VirtualClock } from "./virtual-clock.ts";
 export { type Job, type Permit, WorkQueue } from "./work-queue.ts";

@@ -87,6 +87,60 @@ const carriageReturn = 13;
 /** Bytes that identify the encoding. */
 const signatureBytes = 4;
 const advice = "save the file as UTF-8";
+const nulCause = `a NUL character, as in binary data or a mix of UTF-8 and UTF-16: ${advice}`;
+
+/**
+ * Without a byte order mark, UTF-16 shows in the zero byte of the first character, which is ASCII in all our
+ * formats.
+ * @throws TextError if these first bytes of a file are not text
+ */
+export function encodingOf(file: string, [first, second, third, fourth]: Uint8Array): Encoding {
+  if (first === 0x1f && second === 0x8b)
+    throw new TextError(file, undefined, "is compressed with gzip: decompress it first");
+  const isLittle = (first === 0xff && second === 0xfe) || (first !== 0 && second === 0);
+  const isBig = (first === 0xfe && second === 0xff) || (first === 0 && second !== undefined);
+  if ((isLittle && third === 0 && fourth === 0) || (first === 0 && second === 0))
+    throw new TextError(file, 1, `UTF-32 or binary data: ${advice}`);
+  return isLittle ? "utf-16le" : isBig ? "utf-16be" : "utf-8";
+}
+
+function undecodable(encoding: string, where = ""): string {
+  return encoding === "utf-8"
+    ? `not UTF-8${where}, perhaps Windows-1252 ("ANSI"): ${advice}`
+    : `not UTF-16${where}, although the file starts as UTF-16: ${advice}`;
+}
+
+/**
+ * Decodes a stream for a parser that finds the ends of records itself. Line endings stay as they are, and a
+ * line may have any length.
+ * @throws TextError
+ */
+export async function* decodeChunks(
+  file: string,
+  chunks: AsyncIterable<Uint8Array>,
+  encoding: Encoding,
+): AsyncIterable<string> {
+  const decoder = new TextDecoder(encoding, { fatal: true });
+  let line = 1;
+  const lineAt = (text: string, at: number): number => line + text.slice(0, at).split("\n").length - 1;
+  const decode = (chunk?: Uint8Array): string => {
+    try {
+      return decoder.decode(chunk, { stream: chunk !== undefined });
+    } catch {
+      // The chunk may start inside a valid character.
+      const text = new TextDecoder(encoding).decode(chunk).replace(/^\ufffd+/, "");
+      const at = Math.max(0, text.indexOf("\ufffd"));
+      throw new TextError(file, lineAt(text, at), undecodable(encoding));
+    }
+  };
+  for await (const chunk of chunks) {
+    const text = decode(chunk);
+    if (text.includes("\0")) throw new TextError(file, lineAt(text, text.indexOf("\0")), nulCause);
+    line = lineAt(text, text.length);
+    yield text;
+  }
+  yield decode();
+}
 
 class LineDecoder {
   readonly #file: string;
@@ -145,18 +199,8 @@ class LineDecoder {
     this.#unscanned = bytes.subarray(end);
   }
 
-  /**
-   * Without a byte order mark, UTF-16 shows in the zero byte of the first character, which is ASCII in all
-   * our formats.
-   */
-  #detect([first, second, third, fourth]: Uint8Array): Encoding {
-    if (first === 0x1f && second === 0x8b)
-      throw new TextError(this.#file, undefined, "is compressed with gzip: decompress it first");
-    const isLittle = (first === 0xff && second === 0xfe) || (first !== 0 && second === 0);
-    const isBig = (first === 0xfe && second === 0xff) || (first === 0 && second !== undefined);
-    if ((isLittle && third === 0 && fourth === 0) || (first === 0 && second === 0))
-      throw this.#error(`UTF-32 or binary data: ${advice}`);
-    this.#encoding = isLittle ? "utf-16le" : isBig ? "utf-16be" : "utf-8";
+  #detect(start: Uint8Array): Encoding {
+    this.#encoding = encodingOf(this.#file, start);
     this.#decoder = new TextDecoder(this.#encoding, { fatal: true });
     return this.#encoding;
   }
@@ -170,8 +214,7 @@ class LineDecoder {
 
   #takeLine(): TextLine {
     const text = this.#decode(joined(this.#pieces));
-    if (text.includes("\0"))
-      throw this.#error(`a NUL character, as in binary data or a mix of UTF-8 and UTF-16: ${advice}`);
+    if (text.includes("\0")) throw this.#error(nulCause);
     this.#pieces = [];
     this.#lineBytes = 0;
     return { number: this.#number++, text };
@@ -184,11 +227,7 @@ class LineDecoder {
       const text = new TextDecoder(this.#encoding).decode(bytes);
       const at = text.indexOf("\ufffd");
       if (this.#comment?.test(text.slice(0, at)) === true) return text;
-      const cause =
-        this.#encoding === "utf-8"
-          ? `not UTF-8 at column ${at + 1}, perhaps Windows-1252 ("ANSI")`
-          : `not UTF-16 at column ${at + 1}, although the file starts as UTF-16`;
-      throw this.#error(`${cause}: ${advice}`);
+      throw this.#error(undecodable(this.#decoder.encoding, ` at column ${at + 1}`));
     }
   }
 

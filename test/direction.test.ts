@@ -52,7 +52,7 @@ const modules: Readonly<Record<string, Module>> = {
   backup: { imports: [], packages: ["minio", "age-encryption", "@aws-sdk/credential-provider-node"] },
   cli: {
     imports: [...adapters, "client", "node", "backup"],
-    packages: ["pino", "@peculiar/x509", "reflect-metadata"],
+    packages: ["pino", "@peculiar/x509", "reflect-metadata", "csv-parse", "@streamparser/json", "ioredis"],
   },
   sim: { imports: [...product, "client", "node", "backup"] },
   web: { imports: ["client"], packages: ["preact", "uplot", "vite"] },

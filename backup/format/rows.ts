@@ -2,6 +2,7 @@
  * The rows of exports and backups, validated as the cluster would validate them.
  * @module
  */
+import { isUtf8 } from "node:buffer";
 import { contentTypeBytesMax, keyBytesMax, parseDurationMs, ttlMsMax } from "#proto";
 import type { Document } from "#proto/responses";
 import { type Timers, wallMs } from "../base/environment.ts";
@@ -61,6 +62,11 @@ export function isExpired({ expiresMs }: Row, clock: Timers): boolean {
 /** Whether the row expires later than any TTL allows. Writing it shortens its life to that limit. */
 export function exceedsTtlLimit({ expiresMs }: Row, clock: Timers): boolean {
   return expiresMs !== undefined && expiresMs - wallMs(clock) > ttlMsMax + skewMsMax;
+}
+
+export function jsonBytesOf(bytes: Uint8Array): JsonBytes {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  return isUtf8(buffer) ? buffer.toString() : { base64: buffer.toString("base64") };
 }
 
 export function byteLength(bytes: JsonBytes): number {

@@ -1,5 +1,5 @@
 import { tlsCa, tlsCert, tlsKey } from "../args/flags.ts";
-import { pair, UsageError } from "../args/setting.ts";
+import { pair, type Setting, UsageError } from "../args/setting.ts";
 import type { Context } from "../command.ts";
 
 /** TLS material for `https:` URLs, in PEM. */
@@ -11,14 +11,21 @@ export interface ClientTls {
   readonly key?: Buffer;
 }
 
-/** Returns a function that reads the TLS files once. An unreadable file makes it reject with a UsageError. */
-export function tlsReader(values: Context["values"], io: Context["io"]): () => Promise<ClientTls> {
-  const certificate = pair(values, tlsCert, tlsKey);
-  const files = { ca: values.get(tlsCa), cert: certificate?.[0], key: certificate?.[1] };
+/**
+ * Returns a function that reads the TLS files once. An unreadable file makes it reject with a UsageError.
+ * @param flags - by default those of the connection to the cluster
+ */
+export function tlsReader(
+  values: Context["values"],
+  io: Context["io"],
+  flags: Readonly<Record<keyof ClientTls, Setting<string>>> = { ca: tlsCa, cert: tlsCert, key: tlsKey },
+): () => Promise<ClientTls> {
+  pair(values, flags.cert, flags.key);
   let reading: Promise<ClientTls> | undefined;
   const read = async (): Promise<ClientTls> => {
     const found: Record<string, Buffer> = {};
-    for (const [name, path] of Object.entries(files)) {
+    for (const [name, setting] of Object.entries(flags)) {
+      const path = values.get(setting);
       if (path === undefined) continue;
       const { decodePem, TextError } = await import("#runtime");
       try {
@@ -26,7 +33,7 @@ export function tlsReader(values: Context["values"], io: Context["io"]): () => P
       } catch (error) {
         const why = error instanceof Error ? error.message : error;
         throw new UsageError(
-          `--tls-${name}: ${error instanceof TextError ? "" : `${path} cannot be read: `}${why}`,
+          `--${setting.flag}: ${error instanceof TextError ? "" : `${path} cannot be read: `}${why}`,
         );
       }
     }

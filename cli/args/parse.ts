@@ -45,6 +45,11 @@ export function parseArguments(argv: readonly string[], commands: readonly Comma
   return { kind: "run", command, args, flags, passed };
 }
 
+/** Masks the credentials of a URL in a word that an error repeats. */
+function withoutPassword(word: string): string {
+  return word.replace(/:\/\/.*@/s, "://***@");
+}
+
 function isHelp(word: string): boolean {
   return word === "--help" || word === "-h";
 }
@@ -59,7 +64,7 @@ function readFlag(
   const [, no, flag, joined] = /^--(no-)?([^=]+)(?:=(.*))?$/s.exec(word) ?? [];
   const setting = settings.find((each) => each.flag === flag);
   if (setting === undefined || (no !== undefined && (setting.value !== undefined || joined !== undefined)))
-    throw new UsageError(`${name}: unknown flag ${word}: see kvorum ${name} --help`);
+    throw new UsageError(`${name}: unknown flag ${withoutPassword(word)}: see kvorum ${name} --help`);
   // In `--id $UNSET --if-absent`, the shell drops the value, and the next flag would be lost in its place.
   const next = /^--(?:no-)?([^=]+)/.exec(words[0] ?? "")?.[1];
   if (joined === undefined && setting.value !== undefined && settings.some((each) => each.flag === next))
@@ -76,7 +81,9 @@ function checkArguments(command: Command, args: readonly string[]): void {
   if (missing?.startsWith("<")) throw new UsageError(`${command.name}: ${missing} is missing`);
   const isOpen = command.args.at(-1)?.includes("...") === true;
   if (args.length > command.args.length && !isOpen) {
-    throw new UsageError(`${command.name}: too many arguments: ${args.slice(command.args.length).join(" ")}`);
+    throw new UsageError(
+      `${command.name}: too many arguments: ${args.slice(command.args.length).map(withoutPassword).join(" ")}`,
+    );
   }
   for (const [at, arg] of args.entries()) {
     const declared = command.args[at] ?? command.args.at(-1);

@@ -30,6 +30,8 @@ export interface Outcome {
 export interface Given {
   readonly environment?: Readonly<Record<string, string>>;
   readonly input?: string | Uint8Array;
+  /** Divides `input` into chunks of this size. */
+  readonly chunkBytes?: number;
   readonly files?: Readonly<Record<string, string | Uint8Array>>;
   readonly terminal?: boolean;
   /** The user's reply to a prompt. */
@@ -94,7 +96,7 @@ export class CliFixture {
           return Promise.resolve();
         },
         input: (path) => {
-          if (path === undefined) return Readable.from([bytes(given.input ?? "")]);
+          if (path === undefined) return Readable.from(chunksOf(bytes(given.input ?? ""), given.chunkBytes));
           const content = given.files?.[path];
           return content === undefined ? createReadStream(path) : Readable.from([bytes(content)]);
         },
@@ -136,6 +138,10 @@ export class CliFixture {
     if (answer.afterBody === undefined) response.end(answer.body);
     else response.write(answer.body, () => answer.afterBody === "hang up" && request.socket.destroy());
   }
+}
+
+function* chunksOf(bytes: Uint8Array, chunkBytes: number = bytes.length): Iterable<Uint8Array> {
+  for (let at = 0; at < bytes.length; at += chunkBytes) yield bytes.subarray(at, at + chunkBytes);
 }
 
 /** The URL of a server that has just closed, so that connections to it are refused. */

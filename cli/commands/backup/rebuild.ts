@@ -5,10 +5,10 @@ import { print } from "../../api/documents.ts";
 import { type Setting, UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { KeyProgress } from "../../output/key-progress.ts";
 import { environmentOf, withProgress } from "./environment.ts";
 import { encryptionKeyFile, rebuildAt, replaceRebuild, whileUnfinished } from "./flags.ts";
 import { sectionsOf } from "./restore.ts";
-import { RestoreProgress } from "./restore-progress.ts";
 import { historyCommand } from "./restore-report.ts";
 
 /** `kvorum rebuild SOURCE` */
@@ -19,7 +19,7 @@ export const rebuild: Run = async (context) => {
   const environment = environmentOf(context);
   const sections = await sectionsOf(context, environment, {}, { command: "rebuild", at: rebuildAt });
   const options = { overwrite: values.get(replaceRebuild, false) };
-  const job = new Rebuild(environment, options, { progress: new RestoreProgress(io), historyCommand });
+  const job = new Rebuild(environment, options, { progress: new KeyProgress(io), historyCommand });
   const result = await job.run(withoutUnaskedLoss(sections)).catch((error: unknown) => {
     throw job.hasBegun
       ? withProgress(error, "the rebuild has not finished: repeat the command to resume it")

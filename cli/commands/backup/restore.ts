@@ -19,11 +19,11 @@ import { type Setting, type TimeArgument, UsageError } from "../../args/setting.
 import { timeResolver } from "../../args/times.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { KeyProgress } from "../../output/key-progress.ts";
 import { followArchive, reload, withConfiguration } from "../standby/flags.ts";
 import { environmentOf, withProgress } from "./environment.ts";
 import { runArchiveService } from "./permanent.ts";
 import { restoreOptionsOf } from "./restore-options.ts";
-import { RestoreProgress } from "./restore-progress.ts";
 import {
   failureText,
   historyCommand,
@@ -52,7 +52,7 @@ export const restore: Run = async (context) => {
   const environment = environmentOf(context);
   const sections = await sectionsOf(context, environment, options, { command: "restore", at: restoreAt });
   const restorer = new Restorer(environment, options, {
-    progress: new RestoreProgress(io),
+    progress: new KeyProgress(io),
     confirm: (plan) => confirmOverwrite(context, plan),
     historyCommand,
   });

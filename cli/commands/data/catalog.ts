@@ -2,6 +2,7 @@ import * as set from "../../args/flags.ts";
 import type { Setting } from "../../args/setting.ts";
 import type { Command } from "../../command.ts";
 import { followSettings, storeSettings } from "../backup/flags.ts";
+import { importSettings } from "../import/flags.ts";
 import { followArchive, reload, withConfiguration } from "../standby/flags.ts";
 
 const range = [set.prefix, set.start, set.end];
@@ -217,12 +218,19 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "import",
-    summary: "Import keys from the NDJSON of kvorum export; reads stdin or --file",
-    args: [],
-    examples: ["kvorum import < backup.ndjson", "kvorum export --url $OLD | kvorum import --url $NEW"],
+    summary: "Import keys from an export of Kvorum, Consul or etcd, from CSV, or from a running Redis",
+    args: ["[source]"],
+    examples: [
+      "kvorum import < backup.ndjson",
+      "kvorum export --url $OLD | kvorum import --url $NEW",
+      "consul kv export | kvorum import --keyspace consul",
+      "etcdctl get --prefix app/ -w json | kvorum import",
+      "kvorum import users.csv --key-column id --dry-run",
+      "kvorum import redis://127.0.0.1:6379",
+    ],
     passes: false,
-    ...writing([set.file, set.stream]),
-    load: async () => (await import("./import.ts")).importRows,
+    ...writing([set.file, set.stream, set.dryRun, ...importSettings]),
+    load: async () => (await import("../import/import.ts")).importRows,
   },
   {
     name: "snapshots",

@@ -1,6 +1,6 @@
-import { isUtf8 } from "node:buffer";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { jsonBytesOf } from "#backup";
 import { type Survey, surveyOf } from "#node/recovery";
 import {
   dataKey,
@@ -116,7 +116,7 @@ function linesOf(rows: readonly Uint8Array[], partition: Partition): string[] {
     if (lease !== undefined && outlivesLease !== true) continue;
     const row = {
       key: keyOf(rows[at] as Uint8Array, partition),
-      value: jsonOf(value),
+      value: jsonBytesOf(value),
       revision,
       content_type: contentType === "" ? undefined : contentType,
       expires: expiresMs === undefined ? undefined : new Date(expiresMs).toISOString(),
@@ -127,10 +127,5 @@ function linesOf(rows: readonly Uint8Array[], partition: Partition): string[] {
 }
 
 function keyOf(row: Uint8Array, partition: Partition): unknown {
-  return jsonOf(decodeKey(encodedKeyOf(row), partition));
-}
-
-function jsonOf(bytes: Uint8Array): unknown {
-  const buffer = Buffer.from(bytes);
-  return isUtf8(buffer) ? buffer.toString() : { base64: buffer.toString("base64") };
+  return jsonBytesOf(decodeKey(encodedKeyOf(row), partition));
 }

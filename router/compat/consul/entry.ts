@@ -1,4 +1,4 @@
-import type { StoredValue } from "#proto";
+import { consulContentType, type StoredValue } from "#proto";
 import { base64OfBytes, bufferOf } from "#router/http";
 
 /** A key-value pair with Consul's metadata. */
@@ -33,7 +33,7 @@ export function contentTypeOf({
 }): string {
   const created = createIndex === undefined ? "" : `; created=${createIndex}`;
   const locks = lockIndex === 0 ? "" : `; locks=${lockIndex}`;
-  return `application/octet-stream${flags === 0n ? "" : `; flags=${flags}`}${locks}${created}`;
+  return `${consulContentType(flags)}${locks}${created}`;
 }
 
 export function entryOf(
@@ -54,8 +54,6 @@ export function entryOf(
     lockIndex: Number(locks ?? (lease === undefined ? 0 : 1)),
   };
 }
-
-export const flagsMax: bigint = 2n ** 64n - 1n;
 
 /**
  * Serialises an entry by hand, because flags can exceed the range of a JavaScript number.

@@ -1,6 +1,6 @@
+import { consulFlagsMax } from "#proto";
 import { badParameter, bufferOf, bytesIn, checkKey, Problem, parseJson } from "#router/http";
 import type { Parameters } from "../parameters.ts";
-import { flagsMax } from "./entry.ts";
 import type { ConsulOperation } from "./txn-builder.ts";
 
 /** Consul's limit. */
@@ -123,7 +123,7 @@ export function indexParameter(parameters: Parameters, name: string): number | u
 }
 
 function uint64Of(digits: string): bigint | undefined {
-  return /^\d{1,20}$/.test(digits) && BigInt(digits) <= flagsMax ? BigInt(digits) : undefined;
+  return /^\d{1,20}$/.test(digits) && BigInt(digits) <= consulFlagsMax ? BigInt(digits) : undefined;
 }
 
 /** No revision reaches 2⁵³ − 1, so that number stands for every larger index. */

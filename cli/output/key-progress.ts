@@ -1,13 +1,13 @@
 import { plural } from "#runtime";
-import type { Io } from "../../command.ts";
-import { durationText } from "../../output/plan.ts";
-import { type ProgressDisplay, progressDisplay } from "../../output/progress.ts";
+import type { Io } from "../command.ts";
+import { durationText } from "./plan.ts";
+import { type ProgressDisplay, progressDisplay } from "./progress.ts";
 
-/** The time between two lines without a terminal. A shorter restore prints none. */
+/** The time between two lines without a terminal. A shorter command prints none. */
 const lineMs = 10_000;
 
-/** Shows on stderr how far each phase of a restore is. */
-export class RestoreProgress {
+/** Shows on stderr how far each phase of a restore or an import is. */
+export class KeyProgress {
   readonly #io: Io;
   readonly #display: ProgressDisplay;
   #shownMs: number;

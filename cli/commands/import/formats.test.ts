@@ -1,0 +1,184 @@
+import { readFileSync } from "node:fs";
+import { gzipSync } from "node:zlib";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { CliFixture, type Given, ndjson } from "../../testing/fixture.ts";
+import { StoreFixture } from "../../testing/store-fixture.ts";
+
+/** The output of Consul 1.7.3 and etcdctl 3.4.16. `test/migration/` runs the programs themselves. */
+const recorded = (name: string): string =>
+  readFileSync(new URL(`testing/${name}.json`, import.meta.url), "utf8");
+const consul = recorded("consul");
+const etcd = recorded("etcd");
+const binary = { base64: "/wAB" };
+const unlocked = { "app/": "", "app/colour": "blue", "app/josé": "añil", "app/logo": binary };
+const consulValues = { ...unlocked, "app/leader": "n1" };
+const etcdValues = { "app/colour": "blue", "app/empty": "", "app/josé": "añil", "6170702fff": binary };
+const consulLine = '{"key":"app/colour","flags":0,"value":"Ymx1ZQ=="}\n';
+const etcdLines = ndjson(...JSON.parse(etcd).kvs);
+const pairs = "--key-column id --value-column name";
+const latin1 = (text: string): Buffer => Buffer.from(text, "latin1");
+
+let fixture: CliFixture;
+beforeAll(async () => {
+  fixture = await CliFixture.open();
+});
+afterAll(() => fixture.close());
+
+async function importing(input: NonNullable<Given["input"]>, flags = "", given: Given = {}) {
+  const store = new StoreFixture();
+  fixture.respond = store.respond;
+  const outcome = await fixture.kvorum(["import", ...flags.split(" ").filter(Boolean)], { input, ...given });
+  return { ...outcome, values: store.values() };
+}
+
+describe.each([
+  ["Consul", consul, "", consulValues],
+  ["Consul's HTTP API", recorded("consul-api"), "", unlocked],
+  ["etcd", etcd, "", etcdValues],
+  ["CSV", 'id,name\n007,"a, ""b"""\njosé,\n', pairs, { "007": 'a, "b"', josé: "" }],
+  ["NDJSON", ndjson({ key: "é", value: binary }), "", { é: binary }],
+])("an export of %s", (_, text, flags, expected) => {
+  it.each([
+    ["as it is", text],
+    ["twice", text + text],
+    ["with a byte order mark and CRLF", `\ufeff${text.replaceAll("\n", "\r\n")}`],
+    ["in UTF-16", Buffer.from(`\ufeff${text}`, "utf16le")],
+    ["in gzip", gzipSync(text)],
+  ])("is decoded %s", async (_, input) => {
+    expect((await importing(input, flags)).values).toEqual(expected);
+  });
+
+  it("is decoded byte by byte", async () => {
+    expect((await importing(text, flags, { chunkBytes: 1 })).values).toEqual(expected);
+  });
+});
+
+it.each([
+  ["Consul's lines", consulLine, "--format consul", { "app/colour": "blue" }],
+  ["etcd's lines", etcdLines, "--format etcd", etcdValues],
+  ["an indented response", JSON.stringify(JSON.parse(etcd), null, 2), "", etcdValues],
+  ["etcd's gateway, which quotes integers", etcd.replaceAll(/:(\d+)/g, ':"$1"'), "", etcdValues],
+  [
+    "an empty value before the first other",
+    '{"kvs":[{"key":"YQ=="},{"key":"Yg==","value":"MQ=="}]}',
+    "--format etcd",
+    { a: "", b: "1" },
+  ],
+  ["U+FEFF in a key", '[{"key":"a\ufeff","flags":0,"value":""}]', "", { "a\ufeff": "" }],
+  ["lines that are declared as plain", consulLine, "--format kvorum", { "app/colour": "Ymx1ZQ==" }],
+  [
+    "plain lines with a field flags",
+    ndjson({ key: "a", flags: 0, value: "red" }, { key: "b", flags: 0, value: "blue" }),
+    "",
+    { a: "red", b: "blue" },
+  ],
+  [
+    "rows as objects",
+    "id,__proto__,\n1,2.50,\n\n,,\n",
+    "--key-column id",
+    { 1: '{"id":"1","__proto__":"2.50"}' },
+  ],
+  ["semicolons", '"id";"name"\r\n1,5;"a\r\nb"', pairs, { "1,5": "a\r\nb" }],
+  ["Excel's declaration", "sep=:\nid:name\n1:a", pairs, { 1: "a" }],
+  ["TSV with bare quotes", 'id\tname\n1\t{"a":1,"b":2}', pairs, { 1: '{"a":1,"b":2}' }],
+  ["a table without a header", "1|a", `${pairs} --columns id,name`, { 1: "a" }],
+])("reads %s", async (_, input, flags, expected) => {
+  expect((await importing(input, flags)).values).toEqual(expected);
+});
+
+const keysOnly = etcd.replaceAll(/,"value":"[^"]*"/g, "");
+const manyRows = `id,name\n${Array.from({ length: 1_500 }, (_, i) => `${i},a\n`).join("")}`;
+
+it.each([
+  ["pass --format consul to decode it", consulLine, ""],
+  ["pass --format etcd to decode it", etcdLines, ""],
+  ["cannot tell whether this JSON is in base64", '[{"key":"a","value":"MQ=="}]', ""],
+  ["has the fields of --format etcd", etcd, "--format consul"],
+  ['record 2: "value" is not base64', consul.replace("Ymx1ZQ==", "red"), ""],
+  ['"flags" must be an integer', consul.replace("551615", "552000"), ""],
+  ["second Consul namespace", consul.replace('"flags"', '"namespace":"a","flags"'), ""],
+  ["the export is incomplete", consul.trimEnd().slice(0, -1), ""],
+  ["record 2: not JSON", consul.replace("},", "}"), ""],
+  ["nested deeper", "[".repeat(100), ""],
+  ["without --limit", etcd.replace('"count"', '"more":true,"count"'), ""],
+  ["without --keys-only", keysOnly, ""],
+  ["without --keys-only", keysOnly.repeat(300), "--stream"],
+  ["line 13: not UTF-8, perhaps Windows-1252", latin1(consul), ""],
+  ["gzip data is damaged", gzipSync(etcd).subarray(0, -4), ""],
+  ["Redis RDB file: start redis-server", "REDIS0011", ""],
+  ["etcd snapshot", latin1(`${"\0".repeat(16)}\xed\xda\x0c\xed`), ""],
+  ["Consul snapshot", gzipSync("meta.json\0"), ""],
+  ["save it as CSV", "PK\x03\x04\x14\0", pairs],
+  ["zstd -dc", latin1("(\xb5/\xfd"), ""],
+  ["pass --key-column", "id,name\n1,a", ""],
+  ['no column "id" among "ID", "name"', "ID;name\n1;a", pairs],
+  ['two columns are named "a"', "id,a,a\n1,2,3", "--key-column id"],
+  ["column 2 has a value, but no name", "id,\n1,2", "--key-column id"],
+  ["the delimiter could be", "1,5;a", `${pairs} --columns id,name`],
+  ["row 1502: has 3 cells", `${manyRows}x,y,z`, pairs],
+  ["row 2: a quote is never closed", 'id,name\n1,"a\n2,b', pairs],
+  ['row 2: the key column "id" is empty', "id,name\n,a", pairs],
+])("writes nothing, and says: %s", async (cause, input, flags) => {
+  const { code, err, values } = await importing(input, flags);
+  expect(err).toContain(cause);
+  expect({ code, values }).toEqual({ code: 1, values: {} });
+});
+
+it.each([
+  ["JSON", '[{"key":"', ""],
+  ["CSV", 'id,name\n1,"', pairs],
+])("limits a record of %s", { tags: ["slow"] }, async (_, start, flags) => {
+  const { err } = await importing(start.padEnd(27 * 2 ** 20, "x"), flags, { chunkBytes: 2 ** 16 });
+  expect(err).toContain("longer than the limit of 24 MiB");
+});
+
+it("--stream names the rows that it wrote before a bad one", async () => {
+  const { err, values } = await importing(`${manyRows}x`, `${pairs} --stream`);
+  expect(err).toContain("imported 1000 keys from rows 1-1001; no other row was written");
+  expect(Object.keys(values)).toHaveLength(1_000);
+});
+
+it("keeps all 64 bits of Consul's flags, and names the keyspace of its API", async () => {
+  expect((await importing(consul)).err).toContain("pass --keyspace consul");
+  expect(fixture.requests.at(-1)?.body).toContain("; flags=18446744073709551615");
+});
+
+it("counts what it leaves out", async () => {
+  const { out, err } = await importing(etcd, "--json");
+  expect(JSON.parse(out)).toEqual({ imported: 4, expired: 0, left_out: { leased: 1 } });
+  expect(err).toBe("kvorum: left out 1 key (leased: 1)\n");
+});
+
+it("warns of a key column that is not unique", async () => {
+  const { err, values } = await importing("id,name\n1,a\n1,b\n1,c", pairs);
+  expect(err).toMatch(/row 3: the key "1" is repeated.* 2 rows/);
+  expect(values).toEqual({ 1: "c" });
+});
+
+it("a dry run shows decoded rows, writes none, and notices a missing keyspace", async () => {
+  const { out, values } = await importing("", "f --dry-run", { files: { f: etcd } });
+  expect(out).toContain("would import 4 keys, starting with\n  app/colour blue\n");
+  expect(values).toEqual({});
+  expect((await importing(etcd, "--dry-run --keyspace other")).err).toContain("no_such_keyspace");
+});
+
+it("shows progress on a terminal, and erases it before other text", async () => {
+  const { err } = await importing(etcd, "", { terminal: true });
+  expect(err).toContain("checked 1 key");
+  expect(err).toContain("\r\u001b[Kkvorum: left out");
+});
+
+it.each([
+  "--format csv",
+  "--format etcd --key-column id",
+  "a --file b",
+  "redis://:secret@HOST/1",
+  "redis://:secret#@HOST",
+  "redis://:secret%@HOST",
+  "redis://:secret@HOST --source-tls-ca f",
+  "--redis=redis://:secret@HOST",
+  "from redis://:secret@HOST",
+])("rejects the arguments %s, and prints no password", async (flags) => {
+  const own = flags.replace("HOST", new URL(fixture.url).host);
+  expect(await importing("", own)).toMatchObject({ code: 2, err: expect.not.stringContaining("secret") });
+});

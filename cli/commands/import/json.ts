@@ -1,0 +1,88 @@
+import { Tokenizer, TokenizerError, TokenParser, TokenParserError, TokenType } from "@streamparser/json";
+import { TextError } from "#runtime";
+import { asDocument } from "../../api/documents.ts";
+import { type Notes, type NumberedRow, Position, type Source, type TextInput } from "./source.ts";
+import { RecordDecoder, type RecordOptions } from "./store-records.ts";
+
+/** Limit of nesting. The parser needs memory for each level, and an export has three. */
+const depthMax = 32;
+
+/** Keeps strings exact, and integers of 64 bits, such as the flags that mark a key of `consul lock`. */
+class ExactTokenizer extends Tokenizer {
+  constructor() {
+    super();
+    // Its own decoder drops U+FEFF from strings, which would merge keys, and no option prevents that.
+    this["bufferedString"].decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+  }
+
+  protected override parseNumber(text: string): number {
+    // The parser only passes the result on, so it may have any type.
+    return /^\d{16,20}$/.test(text) ? (BigInt(text) as unknown as number) : Number(text);
+  }
+}
+
+/**
+ * Reads a sequence of JSON documents, each of which is an array of records, a response of etcd, or one
+ * record. Memory holds only the records of one chunk, however the file is divided into lines.
+ */
+export function jsonSource(input: TextInput, options: RecordOptions, notes: Notes): Source {
+  return { name: input.name, unit: "record", rows: rowsOf(input, options, notes) };
+}
+
+async function* rowsOf(
+  { name, chunks }: TextInput,
+  options: RecordOptions,
+  notes: Notes,
+): AsyncIterable<NumberedRow> {
+  const position = new Position(name, "record");
+  const decoder = new RecordDecoder(position, options, notes);
+  const ready: NumberedRow[] = [];
+  const parser = recordParser(name, (record) => {
+    ready.push(...decoder.decode(asDocument(record)));
+    position.advance();
+  });
+  const tokenizer = new ExactTokenizer();
+  let depth = 0;
+  tokenizer.onToken = (info) => {
+    const { token } = info;
+    if (token === TokenType.LEFT_BRACE || token === TokenType.LEFT_BRACKET) depth += 1;
+    if (token === TokenType.RIGHT_BRACE || token === TokenType.RIGHT_BRACKET) depth -= 1;
+    if (depth > depthMax) throw position.error(`nested deeper than the limit of ${depthMax} levels`);
+    parser.write(info);
+  };
+  try {
+    for await (const chunk of position.limit(chunks)) {
+      tokenizer.write(chunk);
+      yield* ready.splice(0);
+    }
+    if (depth > 0) throw position.error("the JSON ends here, so the export is incomplete");
+    tokenizer.end();
+  } catch (error) {
+    // The parser's own message quotes the text, which may be a secret.
+    const isSyntax = error instanceof TokenizerError || error instanceof TokenParserError;
+    throw isSyntax
+      ? position.error("not JSON: check its quotes, commas and brackets, or export it again")
+      : error;
+  }
+  decoder.end();
+}
+
+/** A parser that hands each record over, and removes it from its document. */
+function recordParser(name: string, onRecord: (record: unknown) => void): TokenParser {
+  const parser = new TokenParser({ separator: "" });
+  parser.onValue = ({ value, parent, stack }) => {
+    const isListed = stack.length === 1 || (stack.length === 2 && stack[1]?.key === "kvs");
+    if (isListed && Array.isArray(parent)) return onRecord(parent.pop());
+    if (stack.length > 0 || Array.isArray(value)) return;
+    const { header, kvs, more, key } = asDocument(value);
+    const isResponse = kvs === undefined ? header !== undefined && key === undefined : Array.isArray(kvs);
+    if (!isResponse) return onRecord(value);
+    if (more === true)
+      throw new TextError(
+        name,
+        undefined,
+        `etcd has more keys than this export ("more": true): run etcdctl get without --limit, or confirm a part with jq 'del(.more)'`,
+      );
+  };
+  return parser;
+}

@@ -1,0 +1,67 @@
+import { exceedsTtlLimit, type Input, parseRow, rowFields, type Timers } from "#backup";
+import { decodeLines, parseSavedJson, TextError, type TextLine } from "#runtime";
+import { asDocument, type Document } from "../../api/documents.ts";
+import { excerpt, type Notes, type NumberedRow, type Source } from "./source.ts";
+import { decodeBase64, storeOf } from "./store-records.ts";
+
+/** Distinct unknown fields that get a warning. */
+const warningsMax = 20;
+
+/**
+ * Reads the lines of `kvorum export`.
+ * @param isDeclared - the user has named this format, so no line is taken for another store's
+ */
+export function ndjsonSource(
+  { name, chunks }: Input,
+  isDeclared: boolean,
+  clock: Timers,
+  notes: Notes,
+): Source {
+  const warned = new Set<string>();
+  let isPlain = isDeclared;
+
+  /** `jq -c` turns another store's export into lines that are valid here too, but mean other bytes. */
+  function rejectAmbiguous(item: Document, number: number): void {
+    const store = storeOf(item);
+    if (store === undefined) return;
+    const value = item["value"] ?? item["Value"] ?? "";
+    const encoded = store === "etcd" ? [item["key"], value] : [value];
+    // One field that is not base64 shows that the file was decoded, or never came from that store.
+    isPlain = encoded.some((field) => decodeBase64(field) === undefined);
+    const readsTheSame = store === "consul" && item["value"] === "";
+    if (isPlain || readsTheSame) return;
+    throw new TextError(
+      name,
+      number,
+      `looks like an export of ${store === "consul" ? "Consul" : store}, which is in base64: pass --format ${store} to decode it, or --format kvorum to store the text as it is`,
+    );
+  }
+
+  function warnOfFields(item: Document, number: number): void {
+    for (const field of Object.keys(item)) {
+      if (rowFields.includes(field) || warned.has(field) || warned.size >= warningsMax) continue;
+      warned.add(field);
+      notes.warn(
+        `${name}, line ${number}: ignoring the unknown field "${excerpt(field)}" (known: ${rowFields.join(", ")})`,
+      );
+    }
+  }
+
+  function parse({ number, text }: TextLine): NumberedRow {
+    if (/^\s*[[{]\s*$/.test(text))
+      throw new TextError(name, number, "expected one complete object per line: convert the file with jq -c");
+    const item = parseSavedJson(name, text, number);
+    if (!isPlain) rejectAmbiguous(asDocument(item), number);
+    const row = parseRow(item);
+    if (typeof row === "string") throw new TextError(name, number, row);
+    if (exceedsTtlLimit(row, clock))
+      throw new TextError(name, number, '"expires" is more than 3650 days ahead');
+    warnOfFields(asDocument(item), number);
+    return { number, row };
+  }
+
+  async function* rows(): AsyncIterable<NumberedRow> {
+    for await (const lines of decodeLines(name, chunks)) for (const line of lines) yield parse(line);
+  }
+  return { name, unit: "line", rows: rows() };
+}

@@ -1,0 +1,54 @@
+/** Chooses the reader. Each third-party parser or client is loaded only for its own format. @module */
+import type { Timers } from "#backup";
+import { decodeChunks, encodingOf, TextError } from "#runtime";
+import { file, keyspace } from "../../args/flags.ts";
+import { UsageError, type Values } from "../../args/setting.ts";
+import type { Context } from "../../command.ts";
+import { openInput } from "../data/input.ts";
+import { format, redisTlsSettings, tableSettings } from "./flags.ts";
+import { ndjsonSource } from "./ndjson.ts";
+import { type Notes, rejectFlags, type Source, type TextInput } from "./source.ts";
+import { unpack } from "./unpack.ts";
+
+/** @throws UsageError, TextError */
+export async function openSource(context: Context, clock: Timers, notes: Notes): Promise<Source> {
+  const { values, args } = context;
+  if (args.length > 0 && values.source(file) === "flag")
+    throw new UsageError("give the source as an argument or with --file, not both");
+  const path = args[0] === "-" ? undefined : (args[0] ?? values.get(file));
+  if (path?.includes("://")) {
+    rejectFlags(values, [format, ...tableSettings], "Redis");
+    return (await import("./redis.ts")).redisSource(context, path, clock, notes);
+  }
+  rejectFlags(values, redisTlsSettings, "a file");
+  const input = await unpack(openInput(context, path));
+  const { name } = input;
+  const encoding = encodingOf(name, input.head);
+  const head = new TextDecoder(encoding).decode(input.head);
+  const text = { name, head, chunks: decodeChunks(name, input.chunks, encoding) };
+  const given = values.get(format);
+  const syntax = syntaxOf(values, text);
+  if (syntax === "table") return (await import("./csv.ts")).csvSource(text, values, notes);
+  rejectFlags(values, tableSettings, `--format ${given}`);
+  if (syntax === "lines") return ndjsonSource(input, given === "kvorum", clock, notes);
+  const hasKeyspace = values.get(keyspace) !== undefined;
+  return (await import("./json.ts")).jsonSource(text, { format: given, hasKeyspace }, notes);
+}
+
+function syntaxOf(values: Values, { name, head }: TextInput): "lines" | "documents" | "table" {
+  const given = values.get(format);
+  if (given === "kvorum") return "lines";
+  if (given === "consul" || given === "etcd") return "documents";
+  if (given !== undefined || tableSettings.some((setting) => values.get(setting) !== undefined))
+    return "table";
+  const [line = ""] = head.trimStart().split(/[\r\n]/, 1);
+  const [beforeKey = ""] = line.split('"key"', 1);
+  const isEtcdResponse = /"kvs"\s*:\s*\[|"header"\s*:\s*\{\s*"cluster_id"/.test(beforeKey);
+  if (isEtcdResponse || line.startsWith("[") || line.trim() === "{") return "documents";
+  if (line === "" || line.startsWith("{")) return "lines";
+  throw new TextError(
+    name,
+    undefined,
+    "not JSON: for CSV or TSV, pass --key-column NAME; from etcdctl get, export with -w json",
+  );
+}

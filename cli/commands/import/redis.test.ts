@@ -1,0 +1,97 @@
+/** Races and failures, which need a scripted server. `test/migration/` copies from redis-server. @module */
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
+import { createInterface } from "node:readline";
+import { expect, it, onTestFinished } from "vitest";
+import { CliFixture } from "../../testing/fixture.ts";
+import { StoreFixture } from "../../testing/store-fixture.ts";
+
+/** Replies by the command with its first argument, or by the command alone. */
+type Script = Readonly<Record<string, string | ((port: number) => string)>>;
+
+const bulk = (text: string): string => `$${text.length}\r\n${text}`;
+const list = (...items: string[]): string => [`*${items.length}`, ...items].join("\r\n");
+const page = (cursor: string, ...keys: string[]): string => list(bulk(cursor), list(...keys.map(bulk)));
+const usual: Script = {
+  auth: "+OK",
+  info: bulk(""),
+  scan: page("0", "a"),
+  strlen: ":1",
+  get: bulk("v"),
+  pttl: ":-1",
+};
+
+async function copy(changes: Script) {
+  const script = { ...usual, ...changes };
+  const server = createServer((socket) => {
+    const lines: string[] = [];
+    const reader = createInterface(socket).on("error", () => {});
+    reader.on("line", (line) => {
+      lines.push(line);
+      if (lines.length <= 2 * Number(lines[0]?.slice(1))) return;
+      const [, , command = "", , argument] = lines.splice(0);
+      const reply = script[`${command} ${argument}`] ?? script[command];
+      if (reply === "hang up") socket.end();
+      else socket.write(`${typeof reply === "function" ? reply(port) : reply}\r\n`);
+    });
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address() as AddressInfo;
+  const fixture = await CliFixture.open();
+  onTestFinished(() => {
+    fixture.close();
+    server.close();
+  });
+  const store = new StoreFixture();
+  fixture.respond = store.respond;
+  const outcome = await fixture.kvorum(["import", `redis://:secret@127.0.0.1:${port}`, "--json"]);
+  return { ...outcome, keys: store.written };
+}
+
+it("counts the keys that expire or change their type during the copy", async () => {
+  const { out, keys } = await copy({
+    "scan 0": page("7", "deleted", "expired", "expiring", "retyped"),
+    "get deleted": "$-1",
+    "pttl expired": ":-2",
+    "pttl expiring": ":0",
+    "get retyped": "-WRONGTYPE",
+    "type retyped": "+list",
+  });
+  expect(JSON.parse(out)).toEqual({ imported: 1, expired: 1, left_out: { gone: 2, list: 1 } });
+  expect(keys).toEqual(["a"]);
+});
+
+it("never requests a value that no cluster accepts", async () => {
+  expect((await copy({ strlen: `:${2 ** 29}`, get: "hang up" })).err).toContain("too large: 1");
+});
+
+it("writes nothing if the source dies", async () => {
+  expect(await copy({ "scan 0": page("7", "a"), "scan 7": "hang up" })).toMatchObject({
+    code: 5,
+    err: expect.stringMatching(/Redis at .*\n {2}nothing was imported/),
+    keys: [],
+  });
+});
+
+it("fails if a slot moves", async () => {
+  let lastSlot = 100;
+  const cluster = (port: number): string =>
+    list(list(":0", `:${lastSlot++}`, list(bulk(""), `:${port}`, bulk("id"))));
+  expect(await copy({ info: bulk("cluster_enabled:1"), cluster })).toMatchObject({
+    code: 1,
+    err: expect.stringContaining("moved slots"),
+    keys: [],
+  });
+});
+
+it("says what it cannot know without INFO", async () => {
+  expect(await copy({ info: "-NOPERM" })).toMatchObject({
+    err: expect.stringContaining("rejects INFO"),
+    keys: ["a"],
+  });
+});
+
+it("prints no password that the server repeats", async () => {
+  const auth = "-ERR unknown command 'auth', with args beginning with: 'secret'";
+  expect(await copy({ auth })).toMatchObject({ code: 1, err: expect.not.stringContaining("secret") });
+});

@@ -1,0 +1,200 @@
+/** Copies the strings of a running Redis. It sends only commands that read. @module */
+import type { Redis } from "ioredis";
+import { jsonBytesOf, type Row, type Timers } from "#backup";
+import { keyBytesMax, ttlMsMax, valueBytesMax } from "#proto";
+import { keyspace } from "../../args/flags.ts";
+import { UsageError } from "../../args/setting.ts";
+import type { Context } from "../../command.ts";
+import { CommandError, exitCodes } from "../../exit-codes.ts";
+import {
+  isRejection,
+  overConnection,
+  type RedisAddress,
+  type RedisServer,
+  redisName,
+  redisServerOf,
+} from "./redis-connection.ts";
+import { excerpt, type Notes, type NumberedRow, type Source } from "./source.ts";
+
+const scanKeys = 500;
+/** The bytes of values that are requested together. */
+const groupBytesMax = valueBytesMax;
+/** Redis stores a HyperLogLog as a string with this header, in an encoding that only it can read. */
+const hyperLogLog = /^HYLL.\0{3}/s;
+/** Replies of PTTL. */
+const noExpiry = -1;
+const noKey = -2;
+
+interface Topology {
+  readonly primaries: readonly RedisAddress[];
+  /** The ranges of slots with the ids of their primaries, for comparison. */
+  readonly owners: string;
+}
+
+/** @throws UsageError */
+export async function redisSource(
+  context: Context,
+  url: string,
+  clock: Timers,
+  notes: Notes,
+): Promise<Source> {
+  const server = await redisServerOf(context, url);
+  const { database } = server;
+  if (database !== 0 && context.values.get(keyspace) === undefined)
+    throw new UsageError(
+      `choose the keyspace for database ${database}, such as --keyspace redis-${database}`,
+    );
+  const reader = new RedisReader(server, clock, notes);
+  return { name: redisName(server), rows: overConnection(server, server, (redis) => reader.rows(redis)) };
+}
+
+class RedisReader {
+  readonly #server: RedisServer;
+  readonly #clock: Timers;
+  readonly #notes: Notes;
+  #count = 0;
+  #hasLongTtl = false;
+
+  constructor(server: RedisServer, clock: Timers, notes: Notes) {
+    this.#server = server;
+    this.#clock = clock;
+    this.#notes = notes;
+  }
+
+  async *rows(redis: Redis): AsyncIterable<NumberedRow> {
+    const info = await this.#info(redis);
+    if (/^cluster_enabled:1/m.test(info)) return yield* this.#scanCluster(redis);
+    if (/^master_link_status:down/m.test(info))
+      this.#notes.warn("this replica has no link to its primary, so it may lack keys");
+    for (const [, database, keys] of info.matchAll(/^db(\d+):keys=([1-9]\d*)/gm))
+      if (Number(database) !== this.#server.database)
+        this.#notes.leaveOut(`database_${database}`, Number(keys));
+    yield* this.#scan(redis);
+  }
+
+  async #info(redis: Redis): Promise<string> {
+    try {
+      return await redis.info();
+    } catch (error) {
+      if (!isRejection(error) || !/^(?:NOPERM|ERR)/.test(error.message)) throw error;
+      this.#notes.warn(
+        "Redis rejects INFO, so the keys of other databases and cluster nodes are neither copied nor counted",
+      );
+      return "";
+    }
+  }
+
+  async *#scanCluster(seed: Redis): AsyncIterable<NumberedRow> {
+    const { primaries, owners } = await this.#topology(seed);
+    for (const primary of primaries)
+      yield* overConnection(this.#server, primary, (redis) => this.#scanPrimary(redis, owners));
+  }
+
+  async *#scanPrimary(redis: Redis, owners: string): AsyncIterable<NumberedRow> {
+    yield* this.#scan(redis);
+    // No scan finds the keys of a slot that has moved to a node that was scanned earlier.
+    if ((await this.#topology(redis)).owners !== owners)
+      throw new CommandError(
+        exitCodes.failed,
+        "the Redis cluster moved slots during the copy: repeat the import",
+      );
+  }
+
+  async #topology(redis: Redis): Promise<Topology> {
+    const primaries = new Map<unknown, RedisAddress>();
+    const ranges: string[] = [];
+    for (const [first, last, primary] of await redis.cluster("SLOTS")) {
+      const [host, port, id] = primary ?? [];
+      // A node without an announced host is reached at the host of the URL.
+      primaries.set(id, { host: host || this.#server.host, port: Number(port) });
+      ranges.push(`${first}-${last} ${id}`);
+    }
+    return { primaries: [...primaries.values()], owners: ranges.sort().join() };
+  }
+
+  async *#scan(redis: Redis): AsyncIterable<NumberedRow> {
+    let cursor = "0";
+    do {
+      const [next, keys] = await redis.scanBuffer(cursor, "COUNT", scanKeys);
+      cursor = next.toString();
+      for (const group of await this.#groupsOf(redis, keys)) {
+        for (const row of await forAll(redis, group, (key) => this.#read(redis, key)))
+          if (row !== undefined) yield { number: ++this.#count, row };
+      }
+    } while (cursor !== "0");
+  }
+
+  /** Groups the strings by their sizes before any is read, because one can have 512 MiB. */
+  async #groupsOf(redis: Redis, keys: readonly Buffer[]): Promise<readonly Buffer[][]> {
+    const sizes = await forAll(redis, keys, (key) => this.#sizeOf(redis, key));
+    const groups: Buffer[][] = [];
+    let freeBytes = -1;
+    for (const [i, key] of keys.entries()) {
+      const bytes = sizes[i];
+      if (bytes === undefined) continue;
+      if (bytes > freeBytes) {
+        groups.push([]);
+        freeBytes = groupBytesMax;
+      }
+      groups.at(-1)?.push(key);
+      freeBytes -= bytes;
+    }
+    return groups;
+  }
+
+  /** @returns undefined if the key is left out */
+  async #sizeOf(redis: Redis, key: Buffer): Promise<number | undefined> {
+    if (key.length === 0) return this.#leaveOut("empty_key");
+    const bytes = await redis.strlen(key).catch((error) => this.#leaveOutOtherType(redis, key, error));
+    if (bytes === undefined) return undefined;
+    return key.length > keyBytesMax || bytes > valueBytesMax ? this.#leaveOut("too_large") : bytes;
+  }
+
+  /** @returns undefined if the key is left out */
+  async #read(redis: Redis, key: Buffer): Promise<Row | undefined> {
+    // The TTL counts from before the request and on this machine's clock, so no delay or skew extends it.
+    const nowMs = Math.floor(this.#clock.wallMicros() / 1_000);
+    const [value, ttlMs] = await Promise.all([
+      redis.getBuffer(key).catch((error) => this.#leaveOutOtherType(redis, key, error)),
+      redis.pttl(key),
+    ]);
+    if (value === undefined) return undefined;
+    if (value === null || ttlMs === noKey) return this.#leaveOut("gone");
+    if (hyperLogLog.test(value.toString("latin1", 0, 8))) return this.#leaveOut("hyperloglog");
+    if (ttlMs > ttlMsMax && !this.#hasLongTtl) {
+      this.#hasLongTtl = true;
+      this.#notes.warn(
+        `TTLs are shortened to the limit of 3650 days, first that of "${excerpt(jsonBytesOf(key))}"`,
+      );
+    }
+    return {
+      key: jsonBytesOf(key),
+      value: jsonBytesOf(value),
+      expiresMs: ttlMs === noExpiry ? undefined : nowMs + ttlMs,
+    };
+  }
+
+  /** @throws `error` unless it says that the key is not a string */
+  async #leaveOutOtherType(redis: Redis, key: Buffer, error: unknown): Promise<undefined> {
+    if (!isRejection(error) || !error.message.startsWith("WRONGTYPE")) throw error;
+    const type = await redis.type(key);
+    // The key may have been deleted or replaced once more.
+    return this.#leaveOut(type === "none" || type === "string" ? "gone" : excerpt(type));
+  }
+
+  #leaveOut(reason: string): undefined {
+    this.#notes.leaveOut(reason);
+  }
+}
+
+/** Runs `request` for all keys at once, and sends their first commands in one write to the socket. */
+function forAll<Result>(
+  redis: Redis,
+  keys: readonly Buffer[],
+  request: (key: Buffer) => Promise<Result>,
+): Promise<Result[]> {
+  redis.stream.cork();
+  const results = keys.map(request);
+  redis.stream.uncork();
+  return Promise.all(results);
+}

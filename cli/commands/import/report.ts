@@ -1,0 +1,66 @@
+import { plural } from "#runtime";
+import { print } from "../../api/documents.ts";
+import type { Context } from "../../command.ts";
+import { KeyProgress } from "../../output/key-progress.ts";
+import type { Checked } from "./check.ts";
+import { excerpt, type Notes, type Source } from "./source.ts";
+
+interface Counts {
+  readonly imported: number;
+  readonly expired: number;
+}
+
+/** The output of an import: the result on stdout, and progress, warnings and omissions on stderr. */
+export class Report implements Notes {
+  readonly progress: KeyProgress;
+  readonly #context: Context;
+  readonly #leftOut = new Map<string, number>();
+
+  constructor(context: Context) {
+    this.#context = context;
+    this.progress = new KeyProgress(context.io);
+  }
+
+  log(text: string): void {
+    this.progress.hide();
+    this.#context.io.err(`kvorum: ${text}\n`);
+  }
+
+  warn(text: string): void {
+    this.log(`warning: ${text}`);
+  }
+
+  leaveOut(reason: string, count = 1): void {
+    this.#leftOut.set(reason, (this.#leftOut.get(reason) ?? 0) + count);
+  }
+
+  /** @returns the exit code */
+  printImport(source: Source, { imported, expired }: Counts): number {
+    return this.#print(source, { imported, expired }, `imported ${plural(imported, "key")}\n`);
+  }
+
+  /** @returns the exit code */
+  printDryRun(source: Source, { live, expired, samples }: Checked): number {
+    const result = { imported: live, expired, dry_run: true };
+    const lines = samples.map(({ key, value }) => `  ${excerpt(key)} ${excerpt(value)}\n`);
+    return this.#print(
+      source,
+      result,
+      `would import ${plural(live, "key")}${live > 0 ? ", starting with" : ""}\n${lines.join("")}`,
+    );
+  }
+
+  #print({ name }: Source, result: Counts, text: string): number {
+    this.progress.hide();
+    const { imported, expired } = result;
+    const reasons = [...this.#leftOut].sort();
+    const leftOut = reasons.reduce((sum, [, count]) => sum + count, 0);
+    // A failed export in a pipeline looks like this.
+    if (imported + expired + leftOut === 0) this.warn(`${name} has no rows`);
+    if (expired > 0) this.log(`skipped ${plural(expired, "key")} that had expired`);
+    if (leftOut === 0) return print(this.#context, result, () => text);
+    const counts = reasons.map(([reason, count]) => `${reason.replaceAll("_", " ")}: ${count}`);
+    this.log(`left out ${plural(leftOut, "key")} (${counts.join(", ")})`);
+    return print(this.#context, { ...result, left_out: Object.fromEntries(reasons) }, () => text);
+  }
+}

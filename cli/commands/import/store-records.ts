@@ -1,0 +1,139 @@
+/** Decodes the records that the commands and the HTTP APIs of Consul and etcd print. @module */
+import { type JsonBytes, jsonBytesOf } from "#backup";
+import { consulContentType, consulFlagsMax, consulKeyspace } from "#proto";
+import type { Document } from "../../api/documents.ts";
+import type { Format } from "./flags.ts";
+import type { Notes, NumberedRow, Position } from "./source.ts";
+
+/** The keys without a value that an export of etcd may start with. */
+const valuelessMax = 10_000;
+
+/** The store whose metadata a record has. */
+export function storeOf(record: Document): "consul" | "etcd" | undefined {
+  if ("mod_revision" in record || "create_revision" in record) return "etcd";
+  const flags = record["flags"] ?? record["Flags"];
+  return typeof flags === "number" || typeof flags === "bigint" ? "consul" : undefined;
+}
+
+/** @returns undefined unless `text` is base64 as both stores write it; Node alone would decode any text */
+export function decodeBase64(text: unknown): Buffer | undefined {
+  if (typeof text !== "string") return undefined;
+  const bytes = Buffer.from(text, "base64");
+  return bytes.toString("base64") === text ? bytes : undefined;
+}
+
+export interface RecordOptions {
+  /** Undefined: each record shows its store. */
+  readonly format: Format | undefined;
+  /** Whether the user has chosen a keyspace. */
+  readonly hasKeyspace: boolean;
+}
+
+/**
+ * Turns records into rows. A key that belongs to a lease or a session is left out: its owner cannot renew or
+ * end it here, so a lock or a registration would stay forever. Every method throws TextError.
+ */
+export class RecordDecoder {
+  readonly #position: Position;
+  readonly #options: RecordOptions;
+  readonly #notes: Notes;
+  /** The partition and the namespace of the first Consul record. */
+  #namespace: string | undefined;
+  /**
+   * etcd omits an empty value, and `--keys-only` omits all values. Rows wait here until a value rules out
+   * the latter, so that `--stream` erases no value either. Undefined from then on.
+   */
+  #valueless: NumberedRow[] | undefined = [];
+
+  constructor(position: Position, options: RecordOptions, notes: Notes) {
+    this.#position = position;
+    this.#options = options;
+    this.#notes = notes;
+  }
+
+  /** @returns the rows that can be written now */
+  decode(record: Document): readonly NumberedRow[] {
+    const shown = storeOf(record);
+    const store = this.#options.format ?? shown;
+    if (store === undefined)
+      throw this.#position.error(
+        "cannot tell whether this JSON is in base64: for an export of Consul or etcd, pass --format consul or --format etcd; " +
+          `otherwise convert it with jq -c to one object per line, such as {"key":"a","value":"1"}`,
+      );
+    if (shown !== undefined && shown !== store)
+      throw this.#position.error(`has the fields of --format ${shown}, not of --format ${store}`);
+    return store === "consul" ? this.#consul(record) : this.#etcd(record);
+  }
+
+  /** Checks the end of the file. */
+  end(): void {
+    if (this.#valueless?.length) throw this.#keysOnly();
+  }
+
+  #consul(record: Document): readonly NumberedRow[] {
+    const field = (name: string): unknown => (name in record ? record[name] : record[name.toLowerCase()]);
+    this.#enterNamespace(
+      JSON.stringify(
+        [field("Partition"), field("Namespace")].map((name) => (typeof name === "string" ? name : "default")),
+      ),
+    );
+    const flags = field("Flags") ?? 0;
+    const isInteger = typeof flags === "bigint" || (typeof flags === "number" && Number.isSafeInteger(flags));
+    if (!isInteger || flags < 0 || flags > consulFlagsMax)
+      throw this.#position.error(`"flags" must be an integer from 0 to ${consulFlagsMax}`);
+    if (field("Session")) {
+      this.#notes.leaveOut("locked");
+      return [];
+    }
+    const encoded = field("Value");
+    const value = encoded === null ? "" : this.#bytes("value", encoded);
+    return [this.#position.row({ key: field("Key"), value, content_type: consulContentType(BigInt(flags)) })];
+  }
+
+  #enterNamespace(namespace: string): void {
+    if (this.#namespace === undefined && !this.#options.hasKeyspace)
+      this.#notes.warn(
+        `the keys go to the keyspace default; for Consul's clients to see them, pass --keyspace ${consulKeyspace}`,
+      );
+    this.#namespace ??= namespace;
+    if (namespace !== this.#namespace)
+      throw this.#position.error(
+        "starts a second Consul namespace or partition, whose keys could collide: export each one separately",
+      );
+  }
+
+  #etcd({ key, value, lease = 0 }: Document): readonly NumberedRow[] {
+    const row = this.#position.row({
+      key: this.#bytes("key", key),
+      value: this.#bytes("value", value ?? ""),
+    });
+    // The HTTP gateway quotes its integers.
+    const isLeased = lease !== 0 && lease !== "0" && lease !== null;
+    if (isLeased) this.#notes.leaveOut("leased");
+    const rows = isLeased ? [] : [row];
+    const waiting = this.#valueless;
+    if (waiting === undefined) return rows;
+    waiting.push(...rows);
+    if (typeof value === "string") {
+      this.#valueless = undefined;
+      return waiting;
+    }
+    if (waiting.length > valuelessMax) throw this.#keysOnly();
+    return [];
+  }
+
+  #keysOnly(): Error {
+    return this.#position.error(
+      `this key and those after it have no value: run etcdctl get without --keys-only, or confirm empty values with jq '.kvs[].value //= ""'`,
+      1,
+    );
+  }
+
+  #bytes(name: string, text: unknown): JsonBytes {
+    const bytes = decodeBase64(text);
+    if (bytes !== undefined) return jsonBytesOf(bytes);
+    throw this.#position.error(
+      `"${name}" is ${text === undefined ? "missing" : "not base64"}: import the export unchanged`,
+    );
+  }
+}
