@@ -27,6 +27,7 @@ interface Parameter {
 interface Body {
   readonly $ref?: string;
   readonly content?: Readonly<Record<string, { readonly schema?: Schema }>>;
+  readonly "x-streams"?: Body["content"];
 }
 
 interface Operation {
@@ -70,6 +71,10 @@ export function httpPage(): string {
       "examples and the errors of each operation. A running node serves it at `/openapi.json`, and an interactive version at `/docs`.",
     "See also [error codes](errors.md), [consistency](consistency.md), [limits](limits.md) and " +
       "[authentication](../guides/security.md#http).",
+    "## Generated clients",
+    "`openapi-typescript` with `openapi-fetch` is tested. That client sends and parses JSON, so a value of text or " +
+      "bytes needs `bodySerializer: (body) => body` with a `Content-Type`, and `parseAs` when it is read. A watch needs " +
+      '`parseAs: "stream"`. The document lists a stream that `Accept` selects in place of JSON under `x-streams`.',
     "## Operations",
     "The tables omit `HEAD`, which returns the headers of the corresponding `GET`.",
     ...api.tags.flatMap(({ name, description }) => [
@@ -134,7 +139,8 @@ function parameterName({ name, $ref = "" }: Parameter): string {
 }
 
 function bodyTypes(body: Body | undefined): string {
-  const content = (body?.$ref === undefined ? body : components.responses[nameOf(body.$ref)])?.content ?? {};
+  const found = body?.$ref === undefined ? body : components.responses[nameOf(body.$ref)];
+  const content = { ...found?.content, ...found?.["x-streams"] };
   const types = Object.entries(content).map(([mediaType, { schema }]) =>
     JSON.stringify(schema ?? {}).includes("$ref") ? shapeOf(schema ?? {}) : code(mediaType),
   );

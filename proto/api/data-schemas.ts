@@ -1,8 +1,7 @@
 /** Responses to single-key requests, non-JSON bodies, and the error format. */
 export const dataSchemas = {
   Value: {
-    description: "The value, with the Content-Type that it was written with",
-    type: "string",
+    description: "Any JSON, text or bytes. A read returns them with the Content-Type of the write",
     contentMediaType: "*/*",
   },
   Written: {
@@ -111,7 +110,7 @@ export const dataSchemas = {
     properties: { status: { type: "string", enum: ["ok", "ready"] } },
     examples: [{ status: "ok" }],
   },
-  OpenApi: { description: "An OpenAPI 3.1 document", type: "object" },
+  OpenApi: { description: "An OpenAPI 3.1 document", type: "object", additionalProperties: true },
   Text: { description: "Plain text", type: "string", contentMediaType: "text/plain" },
   Script: { description: "JavaScript", type: "string", contentMediaType: "text/javascript" },
   Page: { description: "An HTML page", type: "string", contentMediaType: "text/html" },

@@ -99,18 +99,20 @@ function example(operation: DocumentedOperation, changed: Readonly<Record<string
   const { method, parameters } = operation;
   let { path } = operation;
   const query = new URLSearchParams();
+  const headers: Record<string, string> = {};
   for (const { name, in: place, required, example } of parameters) {
     if (name === "prefix" && "key" in changed) continue;
     const value = changed[name] ?? (required === true ? String(example) : oneOfSeveral[name]);
     if (value === undefined) continue;
     if (place === "path") path = path.replace(`{${name}}`, encodeURIComponent(value));
     else if (place === "query") query.set(name, value);
+    else headers[name.toLowerCase()] = value;
   }
   const [type, body] = exampleBody(operation);
   return {
     method,
     path: query.size === 0 ? path : `${path}?${query}`,
-    ...(body === undefined ? {} : { headers: { "content-type": type }, body }),
+    ...(body === undefined ? { headers } : { headers: { ...headers, "content-type": type }, body }),
   };
 }
 

@@ -19,6 +19,7 @@ export function components(): Json {
     securitySchemes: { token: { type: "http", scheme: "bearer" } },
     parameters: {
       ...mapped(queryKinds, queryParameter),
+      Accept: acceptEvents,
       ...mapped(requestHeaders, (description, name) => ({ name, in: "header", description, schema: text })),
       ...Object.fromEntries(
         Object.entries(pathKinds).map(([name, { type, ...more }]) => [
@@ -33,6 +34,16 @@ export function components(): Json {
 }
 
 const text: Json = { type: "string" };
+
+/** Marked as required, because a generated client would otherwise wait for the JSON of an endless stream. */
+const acceptEvents: Json = {
+  name: "Accept",
+  in: "header",
+  required: true,
+  description: "Selects a page or a stream of events. A request without it gets the stream",
+  example: "application/json",
+  schema: { type: "string", enum: ["application/json", "text/event-stream"] },
+};
 
 function queryParameter(spec: QueryKind, name: string): Json {
   const { description, example } = spec;
@@ -62,11 +73,14 @@ function schemaOfKind(spec: QueryKind): Json {
   }
 }
 
-/** The schema of this build's cluster settings, with their defaults. */
+/**
+ * The schema of this build's cluster settings. It avoids the keyword `default`, with which a generated client
+ * would require or send every setting in a change of one.
+ */
 function settings(): Json {
   const properties = mapped(defaultSettings, (value: number | boolean) => ({
     type: typeof value === "boolean" ? "boolean" : "integer",
-    default: value,
+    description: `Default: ${value}`,
   }));
   return { ...apiSchemas.Settings, properties };
 }
@@ -89,8 +103,8 @@ export function contentOf(
 ): Json {
   const found: Record<string, { schema: Json }> = {};
   for (const body of bodies) {
-    const schema = apiSchemas[itemOf(body)];
-    for (const type of "contentMediaType" in schema ? typesOf(schema.contentMediaType) : formats) {
+    const own = mediaTypeOf(body);
+    for (const type of own === undefined ? formats : [own]) {
       const other = found[type];
       found[type] = {
         schema: other === undefined ? schemaOf(body) : { anyOf: [other.schema, schemaOf(body)] },
@@ -100,9 +114,17 @@ export function contentOf(
   return found;
 }
 
-/** Interactive documentation offers a text field for the body only if `text/plain` is listed explicitly. */
-function typesOf(type: string): readonly string[] {
-  return type === "*/*" ? ["text/plain", type] : [type];
+/** A value may have any type, but interactive documentation and generators offer only the listed ones. */
+export function requestContentOf(body: SchemaName, formats: readonly string[] | undefined): Json {
+  const content = contentOf([body], formats);
+  if (body !== "Value") return content;
+  return { "text/plain": { schema: text }, "application/json": { schema: schemaOf(body) }, ...content };
+}
+
+/** @returns undefined for a structured body */
+export function mediaTypeOf(body: ResponseBody): string | undefined {
+  const schema = apiSchemas[itemOf(body)];
+  return "contentMediaType" in schema ? schema.contentMediaType : undefined;
 }
 
 function schemaOf(body: ResponseBody): Json {

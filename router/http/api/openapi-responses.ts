@@ -1,6 +1,6 @@
 import { apiSchemas, type Code, errorCodes, type SchemaName } from "#proto";
 import { commonCodes } from "./codes.ts";
-import { contentOf, isList, itemOf, type Json, ref } from "./openapi-parts.ts";
+import { contentOf, isList, itemOf, type Json, mediaTypeOf, ref } from "./openapi-parts.ts";
 import type { ResponseBody } from "./operation.ts";
 import type { ResponseHeader } from "./parameters.ts";
 
@@ -33,10 +33,16 @@ export class Responses {
     formats: readonly string[] | undefined,
   ): Json {
     const bodies = success === null ? [] : [success].flat();
+    const streams = streamsBesideJson(bodies);
+    const listed = bodies.filter((body) => !streams.includes(body));
+    const descriptions = [
+      ...listed.map(describe),
+      ...streams.map((body) => `with \`Accept: ${mediaTypeOf(body)}\`: ${describe(body)}`),
+    ];
     const [first] = bodies;
     const headers = first === undefined ? (["ETag"] as const) : (headersOf[itemOf(first)] ?? []);
     return this.#add(bodies.map((body) => body.replace("[]", ".page")).join(".") || "Unchanged", {
-      description: bodies.map(describe).join("; or ") || "The key's revision matches If-None-Match",
+      description: descriptions.join("; or ") || "The key's revision matches If-None-Match",
       headers: headerRefs(
         "Kvorum-Request-Id",
         "Kvorum-Served-By",
@@ -44,7 +50,8 @@ export class Responses {
         "Server-Timing",
         ...headers,
       ),
-      ...(first === undefined ? {} : { content: contentOf(bodies, formats) }),
+      ...(first === undefined ? {} : { content: contentOf(listed, formats) }),
+      ...(streams.length === 0 ? {} : { "x-streams": contentOf(streams) }),
     });
   }
 
@@ -71,6 +78,15 @@ export class Responses {
     this.#found[name] = response;
     return ref("responses", name);
   }
+}
+
+/**
+ * The streams that `Accept` selects in place of JSON. A response names them under `x-streams`, because
+ * generators merge all of `content` into one union, in which no field of the JSON would be accessible.
+ */
+function streamsBesideJson(bodies: readonly ResponseBody[]): readonly ResponseBody[] {
+  const streams = bodies.filter((body) => mediaTypeOf(body) !== undefined);
+  return streams.length < bodies.length ? streams : [];
 }
 
 function describe(body: ResponseBody): string {

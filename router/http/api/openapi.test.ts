@@ -34,8 +34,20 @@ describe("the OpenAPI document", () => {
     expect(schemas.Problem.properties.code).toMatchObject({ enum: codes });
   });
 
-  it("is smaller than 340 kB", () => {
-    expect(text.length).toBeLessThan(340_000);
+  // test/migration/openapi.check.ts compiles and runs a generated client.
+  it("avoids the forms from which generators derive unusable types", () => {
+    type Named = Record<string, { content?: object }>;
+    const { schemas, responses } = document["components"] as { schemas: Named; responses: Named };
+    expect(schemas["Value"]).not.toHaveProperty("type");
+    expect(JSON.stringify(schemas)).not.toMatch(/"default":[^{]/);
+    for (const [name, { content = {} }] of Object.entries(responses)) {
+      const shapes = new Set(Object.values(content).map((media) => JSON.stringify(media)));
+      if ("application/json" in content) expect(shapes.size, name).toBe(1);
+    }
+  });
+
+  it("is smaller than 350 kB", () => {
+    expect(text.length).toBeLessThan(350_000);
     expect(document["info"]).toMatchObject({ version: "1.2.3" });
   });
 });

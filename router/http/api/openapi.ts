@@ -1,6 +1,6 @@
 import { apiSchemas } from "#proto";
 import { codesOf } from "./codes.ts";
-import { components, contentOf, type Json, ref, repeatedParameter } from "./openapi-parts.ts";
+import { components, type Json, ref, repeatedParameter, requestContentOf } from "./openapi-parts.ts";
 import { Responses } from "./openapi-responses.ts";
 import type { Operation } from "./operation.ts";
 import { operationOf, resources, type Variant, variantsOf } from "./resources.ts";
@@ -64,6 +64,7 @@ function describe(variant: Variant, method: string, operation: Operation, respon
   const single = query.filter((name) => !repeats.includes(name));
   const idempotency =
     variant.kind === "admin" && !["GET", "HEAD"].includes(method) ? ["Idempotency-Key"] : [];
+  const accept = [operation.responses[200]].flat().includes("EventStream") ? ["Accept"] : [];
   const successes = Object.entries(operation.responses).map(([status, bodies]) => [
     status,
     responses.success(bodies, formats),
@@ -79,11 +80,13 @@ function describe(variant: Variant, method: string, operation: Operation, respon
     ...(variant.isOpen === true ? { security: [] } : {}),
     parameters: [
       ...repeats.map(repeatedParameter),
-      ...[...single, ...headers, ...idempotency].map((name) => ref("parameters", name)),
+      ...[...single, ...accept, ...headers, ...idempotency].map((name) => ref("parameters", name)),
     ],
     ...(body === undefined
       ? {}
-      : { requestBody: { required: "required" in apiSchemas[body], content: contentOf([body], formats) } }),
+      : {
+          requestBody: { required: "required" in apiSchemas[body], content: requestContentOf(body, formats) },
+        }),
     responses: { ...Object.fromEntries(successes), ...responses.errors(codesOf(variant, method, operation)) },
   };
 }
