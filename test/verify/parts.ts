@@ -51,6 +51,14 @@ export function releaseParts(minutes: number): readonly Part[] {
       judge: byVitestSummary,
     },
     {
+      name: "migration",
+      summary: "Import from Consul, etcd and Redis, and run a generated OpenAPI client",
+      needs: [probes.isolatedFolder, probes.npmRegistry, natsServer, programs.importSources],
+      commands: [[...vitest, "test/migration/vitest.config.ts"]],
+      limitMinutes: 15,
+      judge: byVitestSummary,
+    },
+    {
       name: "nodes",
       summary: "Run integration tests under the other versions of Node",
       needs: [probes.otherNodes, natsServer, programs.browser],

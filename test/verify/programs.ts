@@ -42,6 +42,14 @@ export const clientPrograms: Need = need(
   { ...apt("PostgreSQL", "postgresql"), check: "ls /usr/lib/postgresql/*/bin/initdb" },
 );
 
+export const importSources: Need = need(
+  conda("consul"),
+  conda("etcd"),
+  conda("etcdctl", "etcd"),
+  conda("redis-server"),
+  apt("openssl"),
+);
+
 const deployFromApt = {
   curl: "curl",
   git: "git",
