@@ -5,7 +5,7 @@ import { parse as parseAll } from "csv-parse/sync";
 import { UsageError, type Values } from "../../args/setting.ts";
 import { columns, format, keyColumn, valueColumn } from "./flags.ts";
 import { type Notes, type NumberedRow, Position, type Source, type TextInput } from "./source.ts";
-import { type Layout, Table } from "./table.ts";
+import { findColumn, type Layout, Table } from "./table.ts";
 
 const delimiters = [",", ";", "\t", "|"];
 /** The first line with which Excel is told a file's delimiter. */
@@ -66,7 +66,7 @@ function detectDelimiter(head: string, { key, names }: Layout, position: Positio
     .map((delimiter) => ({ delimiter, cells: firstRow(head, delimiter) }))
     .filter(({ cells }) => cells.length > 1);
   const fitting = splits.filter(({ cells }) =>
-    names === undefined ? cells.some((cell) => cell.trim() === key) : cells.length === names.length,
+    names === undefined ? findColumn(cells, key) >= 0 : cells.length === names.length,
   );
   if (fitting.length > 1) {
     const choices = fitting.map(({ delimiter }) => JSON.stringify(delimiter)).join(" or ");

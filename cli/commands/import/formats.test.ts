@@ -81,6 +81,7 @@ it.each([
   ["semicolons", '"id";"name"\r\n1,5;"a\r\nb"', pairs, { "1,5": "a\r\nb" }],
   ["Excel's declaration", "sep=:\nid:name\n1:a", pairs, { 1: "a" }],
   ["TSV with bare quotes", 'id\tname\n1\t{"a":1,"b":2}', pairs, { 1: '{"a":1,"b":2}' }],
+  ["a header in another case", "ID;Name\n1;a", pairs, { 1: "a" }],
   ["a table without a header", "1|a", `${pairs} --columns id,name`, { 1: "a" }],
 ])("reads %s", async (_, input, flags, expected) => {
   expect((await importing(input, flags)).values).toEqual(expected);
@@ -111,7 +112,7 @@ it.each([
   ["save it as CSV", "PK\x03\x04\x14\0", pairs],
   ["zstd -dc", latin1("(\xb5/\xfd"), ""],
   ["pass --key-column", "id,name\n1,a", ""],
-  ['no column "id" among "ID", "name"', "ID;name\n1;a", pairs],
+  ['no column "id" among "no", "name"', "no;name\n1;a", pairs],
   ['two columns are named "a"', "id,a,a\n1,2,3", "--key-column id"],
   ["column 2 has a value, but no name", "id,\n1,2", "--key-column id"],
   ["the delimiter could be", "1,5;a", `${pairs} --columns id,name`],
@@ -153,6 +154,12 @@ it("warns of a key column that is not unique", async () => {
   const { err, values } = await importing("id,name\n1,a\n1,b\n1,c", pairs);
   expect(err).toMatch(/row 3: the key "1" is repeated.* 2 rows/);
   expect(values).toEqual({ 1: "c" });
+});
+
+it("warns of the white space that it stores", async () => {
+  const { err, values } = await importing("id, name\n1, a", pairs);
+  expect(err).toContain("row 2: white space");
+  expect(values).toEqual({ 1: " a" });
 });
 
 it("a dry run shows decoded rows, writes none, and notices a missing keyspace", async () => {

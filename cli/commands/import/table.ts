@@ -16,17 +16,32 @@ export interface Layout {
   readonly names: readonly string[] | undefined;
 }
 
+/** @returns the index of the column with this name, or else of the only one that differs in case; or -1 */
+export function findColumn(header: readonly string[], name: string): number {
+  const names = header.map((cell) => cell.trim());
+  if (names.includes(name)) return names.indexOf(name);
+  const folded = names.map((each) => each.toLowerCase());
+  const first = folded.indexOf(name.toLowerCase());
+  return first === folded.lastIndexOf(name.toLowerCase()) ? first : -1;
+}
+
+interface Header {
+  readonly names: readonly string[];
+  readonly keyAt: number;
+  readonly valueAt: number | undefined;
+}
+
 /** Turns the cells of a table into rows. A cell stays text, so that no number or date is misread. */
 export class Table {
   readonly #layout: Layout;
   readonly #position: Position;
   readonly #notes: Notes;
-  #names: readonly string[] | undefined;
+  #header: Header | undefined;
   readonly #seen = new Set<string>();
   #seenLength = 0;
   #hasForgotten = false;
   #repeats: { count: number; readonly first: string } | undefined;
-  #hasPaddedKey = false;
+  #hasPadding = false;
 
   /** @throws TextError if the given names lack a chosen column */
   constructor(layout: Layout, position: Position, notes: Notes) {
@@ -42,11 +57,11 @@ export class Table {
    */
   decode(cells: readonly string[]): NumberedRow | undefined {
     if (cells.every((cell) => cell.trim() === "")) return undefined;
-    const names = this.#names;
-    if (names === undefined) {
+    if (this.#header === undefined) {
       this.#setHeader(cells.map((cell) => cell.trim()));
       return undefined;
     }
+    const { names, keyAt, valueAt } = this.#header;
     if (cells.length !== names.length)
       throw this.#position.error(
         `has ${plural(cells.length, "cell")}, but the table has ${plural(names.length, "column")}`,
@@ -56,13 +71,13 @@ export class Table {
       this.#notes.leaveOut("repeated_header");
       return undefined;
     }
-    const { key: keyName, value: valueName } = this.#layout;
-    const key = cells[names.indexOf(keyName)] ?? "";
+    const key = cells[keyAt] ?? "";
+    this.#checkPadding(valueAt === undefined ? cells : [key, cells[valueAt] ?? ""]);
     this.#checkKey(key);
     return this.#position.row(
-      valueName === undefined
+      valueAt === undefined
         ? { key, value: this.#objectOf(names, cells), content_type: "application/json" }
-        : { key, value: cells[names.indexOf(valueName)], content_type: "text/plain; charset=utf-8" },
+        : { key, value: cells[valueAt], content_type: "text/plain; charset=utf-8" },
     );
   }
 
@@ -76,23 +91,23 @@ export class Table {
 
   #setHeader(names: readonly string[]): void {
     const { key, value } = this.#layout;
-    const chosen = value === undefined ? [key] : [key, value];
-    const missing = chosen.find((name) => !names.includes(name));
-    if (missing !== undefined) {
-      const listed = names
-        .slice(0, listedMax)
-        .map((name) => `"${excerpt(name)}"`)
-        .join(", ");
-      throw this.#position.error(
-        `no column "${missing}" among ${listed}: the first row must be the header, unless --columns gives the names`,
-      );
-    }
+    const keyAt = this.#column(names, key);
+    const valueAt = value === undefined ? undefined : this.#column(names, value);
     const used = new Set<string>();
-    for (const name of names) {
+    for (const [i, name] of names.entries()) {
       if (used.has(name)) throw this.#position.error(`two columns are named "${excerpt(name)}": rename one`);
-      if (value === undefined ? name !== "" : chosen.includes(name)) used.add(name);
+      if (value === undefined ? name !== "" : i === keyAt || i === valueAt) used.add(name);
     }
-    this.#names = names;
+    this.#header = { names, keyAt, valueAt };
+  }
+
+  #column(names: readonly string[], name: string): number {
+    const at = findColumn(names, name);
+    if (at >= 0) return at;
+    const listed = names.slice(0, listedMax).map((each) => `"${excerpt(each)}"`);
+    throw this.#position.error(
+      `no column "${name}" among ${listed.join(", ")}: the first row must be the header, unless --columns gives the names`,
+    );
   }
 
   #objectOf(names: readonly string[], cells: readonly string[]): string {
@@ -105,15 +120,19 @@ export class Table {
     return `{${fields.join(",")}}`;
   }
 
+  #checkPadding(cells: readonly string[]): void {
+    if (this.#hasPadding || cells.every((cell) => cell === cell.trim())) return;
+    this.#hasPadding = true;
+    this.#notes.warn(`${this.#position.describe()}: white space around a cell is stored with it`);
+  }
+
   #checkKey(key: string): void {
     if (key === "") throw this.#position.error(`the key column "${this.#layout.key}" is empty`);
-    const describe = (): string => `${this.#position.describe()}: the key "${excerpt(key)}"`;
-    if (!this.#hasPaddedKey && key !== key.trim()) {
-      this.#hasPaddedKey = true;
-      this.#notes.warn(`${describe()} keeps the white space around it, as every cell does`);
-    }
     if (this.#seen.has(key)) {
-      this.#repeats ??= { count: 0, first: `${describe()} is repeated` };
+      this.#repeats ??= {
+        count: 0,
+        first: `${this.#position.describe()}: the key "${excerpt(key)}" is repeated`,
+      };
       this.#repeats.count += 1;
     } else if (this.#seen.size < seenKeysMax && this.#seenLength < seenLengthMax) {
       this.#seen.add(key);
