@@ -183,13 +183,13 @@ export class Placement {
 
   /** The cluster's data and reads by tier. Undefined unless this node is the placement leader. */
   get tiers(): ApiType<"Tiers"> | undefined {
-    const model = this.#recentModel();
+    const model = this.recentModel;
     return model === undefined ? undefined : tiersView(model);
   }
 
   /** The keyspaces with their sizes. Empty unless this node is the placement leader. */
   get keyspaces(): readonly ApiType<"Keyspace">[] {
-    const model = this.#recentModel();
+    const model = this.recentModel;
     return model === undefined
       ? []
       : [...model.state.keyspaces.values()].map((one) => keyspaceView(model, one));
@@ -246,13 +246,14 @@ export class Placement {
     return this.#leader?.active === true ? this.#leader.model() : undefined;
   }
 
+  /** Like `model`, but never pauses for long. In a large cluster it can be older, or missing in a new term. */
+  get recentModel(): Model | undefined {
+    return this.leads ? this.#leader?.recentModel() : undefined;
+  }
+
   /** Subscribes to the events of this process. A log entry's event occurs on every member of group 0. */
   onEvent(listener: (event: PlacementEvent) => void): () => void {
     return this.#ring.listen(listener);
-  }
-
-  #recentModel(): Model | undefined {
-    return this.leads ? this.#leader?.recentModel() : undefined;
   }
 
   #members(): readonly NodeId[] {

@@ -7,7 +7,7 @@ import type { AssembledNode } from "./node.ts";
  * sample of it.
  */
 export function healthValues(node: AssembledNode): MetricValues {
-  const { model } = node.placement;
+  const model = node.placement.recentModel;
   const own = {
     kvorum_node_ready: node.ready() ? 1 : 0,
     kvorum_storage_damaged: node.isDamaged ? 1 : 0,

@@ -2,6 +2,7 @@
 import type { ApiType, NodeId } from "#proto";
 import { plural } from "#runtime";
 import { placementVotersFor } from "../checkers/membership.ts";
+import { cohortsOf } from "../model/cohorts.ts";
 import { conditionOf } from "../model/conditions.ts";
 import { type GroupModel, halves, type Model } from "../model/model.ts";
 
@@ -70,39 +71,40 @@ export function neededDomains(voters: Voters, domains: Domains): string[] {
 
 /** Collects the groups that depend on single domains, for one sentence about them. */
 export class Exposure {
-  readonly #groups = new Set<number>();
+  /** The number of groups that each of these stands for. */
+  readonly #groups = new Map<number, number>();
   readonly #losses = new Set<string>();
 
   /** @param losses - what the group cannot lose; without any, the group is not counted */
-  add(group: GroupModel, losses: readonly string[]): void {
-    if (losses.length > 0) this.#groups.add(group.id);
+  add(group: GroupModel, losses: readonly string[], count = 1): void {
+    if (losses.length > 0) this.#groups.set(group.id, count);
     for (const loss of losses) this.#losses.add(loss);
   }
 
   /** Undefined if no group is exposed. */
   get text(): string | undefined {
     if (this.#groups.size === 0) return undefined;
-    const shards = [...this.#groups].filter((id) => id !== 0);
+    const shards = [...this.#groups.keys()].filter((id) => id !== 0);
+    const count = shards.reduce((sum, id) => sum + (this.#groups.get(id) ?? 0), 0);
     const groups = this.#groups.has(0) ? ["placement"] : [];
-    if (shards.length > 0)
-      groups.push(shards.length === 1 ? `shard ${shards[0]}` : `${shards.length} shards`);
+    if (count > 0) groups.push(count === 1 ? `shard ${shards[0]}` : `${count} shards`);
     const losses = [...this.#losses].sort().slice(0, namesMax);
     if (this.#losses.size > namesMax) losses.push(`one of ${this.#losses.size - namesMax} more`);
     return `${groups.join(" and ")} would not survive the loss of ${losses.join(" or ")}`;
   }
 }
 
-/** Visits each group once. */
+/** Visits each cohort once. */
 export function survivalView(model: Model): Record<DomainKind, ApiType<"Survival">> {
   const checks = domainKinds.flatMap((kind) => {
     const domains = domainsOf(model, kind);
     return domains === undefined ? [] : [{ kind, domains, exposure: new Exposure(), lacksVoters: false }];
   });
-  for (const group of checks.length === 0 ? [] : [model.placement, ...model.shards.values()]) {
-    for (const voters of votersOf(model, group)) {
+  for (const { shard: group, count } of [{ shard: model.placement, count: 1 }, ...cohortsOf(model)]) {
+    for (const voters of checks.length === 0 ? [] : votersOf(model, group)) {
       for (const check of checks) {
         const needed = marginOf(voters) < 0 ? [`any ${check.kind}`] : neededDomains(voters, check.domains);
-        check.exposure.add(group, needed);
+        check.exposure.add(group, needed, count);
         check.lacksVoters ||= needed.length > 0 && voters.live.length < voters.all.length;
       }
     }

@@ -91,7 +91,11 @@ export function moveWarnings(model: Model, shard: GroupModel, move: Move): strin
 /** A drained node still votes, but it is drained in order to be stopped, like those drained before it. */
 export function drainWarnings(model: Model, node: NodeId): string[] {
   const stays = (id: NodeId): boolean => id !== node && model.nodes.get(id)?.row.membership !== "draining";
-  return warningsOf(model, `once ${nameOf(model, node)} stops`, (_group, { all, live }) =>
+  const held = [...model.shards.values()].filter(({ descriptor }) =>
+    descriptor.replicas.some((r) => r.nodeId === node),
+  );
+  const shards = new Map(held.map((shard) => [shard.id, shard]));
+  return warningsOf({ ...model, shards }, `once ${nameOf(model, node)} stops`, (_group, { all, live }) =>
     live.includes(node) ? { all, live: live.filter(stays) } : undefined,
   );
 }

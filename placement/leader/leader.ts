@@ -180,6 +180,11 @@ export class Leader {
 
   /** If the model needs more work, a pass continues it in the next turn of the event loop (R13). */
   tryModel(): Model | undefined {
+    if (this.#timer.isLarge && !this.#observer.isWarm) {
+      // The missing reports would change most shards again.
+      this.changed();
+      return undefined;
+    }
     const model = this.#observer.tryModel();
     if (model === undefined) this.#timer.passAfter(0);
     return model;

@@ -69,7 +69,7 @@ export class PassTimer {
 
   /** Like `changed`, for a change of rates and lags alone. */
   trafficChanged(): void {
-    if (this.#isLarge) this.#hasNewTraffic = true;
+    if (this.isLarge) this.#hasNewTraffic = true;
     else this.changed();
   }
 
@@ -125,7 +125,7 @@ export class PassTimer {
 
   get #coalesceMs(): number {
     const { state, costMs } = this.#options;
-    const waitMs = this.#isLarge
+    const waitMs = this.isLarge
       ? Math.min(Math.max(coalesceMsMax, pauseFactor * costMs()), pauseMsMax)
       : Math.max(coalesceMs, coalesceMsPerShard * state().shards.size);
     if (waitMs <= frozenCoalesceMsMax) return waitMs;
@@ -134,7 +134,7 @@ export class PassTimer {
       : waitMs;
   }
 
-  get #isLarge(): boolean {
+  get isLarge(): boolean {
     return coalesceMsPerShard * this.#options.state().shards.size >= coalesceMsMax;
   }
 }

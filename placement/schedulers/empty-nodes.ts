@@ -2,6 +2,7 @@
 import type { ApiType, GroupId, NodeId } from "#proto";
 import { plural } from "#runtime";
 import { isBalancingPaused, isFinished } from "../checkers/jobs.ts";
+import { selectAll, selectSample } from "../model/cohorts.ts";
 import { isInternal, isJoining } from "../model/conditions.ts";
 import { type GroupModel, isStaying, isVoter, type Model, type NodeModel } from "../model/model.ts";
 import { obstacleText } from "../model/obstacles.ts";
@@ -23,13 +24,14 @@ const sampleShardsMax = 2_000;
  * @param planned - the layout after a plan; by default the present one is explained
  */
 export function emptyNodes(model: Model, planned?: Layout): ApiType<"EmptyNodes">[] {
-  const shards = [...model.shards.values()].filter((shard) => !isInternal(shard));
   const empty = new Map([...model.nodes].filter(([, { row }]) => isStaying(row.membership)));
-  for (const { id, descriptor } of shards) {
+  const holders = (planned === undefined ? selectSample : selectAll)(model).shards;
+  for (const { id, descriptor } of holders.filter((shard) => !isInternal(shard))) {
     const voters = planned?.on(id) ?? descriptor.replicas.filter(isVoter).map((r) => r.nodeId);
     for (const node of voters) empty.delete(node);
     if (empty.size === 0) return [];
   }
+  const shards = [...model.shards.values()].filter((shard) => !isInternal(shard));
   const stride = Math.ceil(shards.length / sampleShardsMax);
   const byTier = { warm: [] as GroupModel[], cold: [] as GroupModel[] };
   for (const shard of shards) byTier[tierOfShard(model.state, shard.id)].push(shard);

@@ -1,4 +1,6 @@
 /** Measures the placement leader of a modelled cluster. @module */
+
+import { clusterView } from "#placement";
 import { addressOf, placementGroup, placementMethods } from "#proto";
 import { ModelledCluster } from "#sim";
 import { MeteredClock } from "./metered-clock.ts";
@@ -30,28 +32,30 @@ const zones = 3;
 /** The shards are small, so that placement limits the speed of a repair, and copying does not. */
 const shardBytes = 2 ** 20;
 const downAfterMs = 5_000;
-const phaseMs = 15_000;
-const repairMs = 60_000;
+const phaseMs = 10_000;
+const repairMs = 30_000;
 /** One shard in this many has requests. */
-const loadedEvery = 20;
+const loadedEvery = 50;
 
 export function measureLeader(size: Size, log: (line: string) => void): LeaderResult {
   const clock = new MeteredClock();
   const cluster = startCluster(size, clock);
   const phases: Phase[] = [];
   const measure = (name: string, work: () => void): Phase => {
-    log(name);
     const phase = { name, ...meterLeader(cluster, clock, work) };
+    log(`${name}: the longest pause was ${Math.round(phase.longestPauseMs)} ms`);
     phases.push(phase);
     return phase;
   };
-  const healthy = measure("all nodes up", () => cluster.run(phaseMs));
   measure("status requests", () => {
     for (const operation of ["cluster.get", "nodes.list", "keyspaces.list"]) request(cluster, operation);
   });
   measure("metrics", () => {
     const placement = cluster.leader?.placement;
-    clock.meter(() => [placement?.tiers, placement?.keyspaces, placement?.scrubs]);
+    clock.meter(() => {
+      const model = placement?.recentModel;
+      return [model && clusterView(model), placement?.tiers, placement?.keyspaces, placement?.scrubs];
+    });
     cluster.run(1_000);
   });
   measure("an election", () => {
@@ -60,13 +64,14 @@ export function measureLeader(size: Size, log: (line: string) => void): LeaderRe
     request(cluster, "config.get");
     cluster.run(phaseMs);
   });
+  const healthy = measure("all nodes up", () => cluster.run(phaseMs));
   // A drained node is down but not repaired, which separates the cost of its absence from that of a repair.
   const victim = cluster.node(Math.ceil(size.nodes / 2));
   const replicasOnVictim = (): number => cluster.shards.filter(({ on }) => on.includes(victim.id)).length;
   measure("a drain, and the node's death", () => {
     request(cluster, "nodes.drain", { name: victim.name, for: "1h" });
     victim.kill();
-    cluster.run(3 * downAfterMs);
+    cluster.run(2 * downAfterMs);
   });
   if (cluster.model?.nodes.get(victim.id)?.liveness !== "down") throw new Error(`${victim.name} is not down`);
   const nodeDown = measure("one node down", () => cluster.run(phaseMs));

@@ -7,7 +7,7 @@ import { startStopwatch } from "./metered-clock.ts";
 
 const splitsMax = 200;
 
-/** @returns the microseconds of each of some splits across the keyspace, from the delta's bytes to a lookup */
+/** @returns the microseconds of each split, from the delta's bytes to a lookup */
 export function measureSplits(size: Size): number[] {
   const cache = new RouteCache({
     clock: new VirtualClock(),

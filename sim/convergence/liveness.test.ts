@@ -1,0 +1,44 @@
+import { expect, it, vi } from "vitest";
+import { placementMethods } from "#proto";
+import { ModelledCluster } from "./model/cluster.ts";
+
+it.each([1_500, 20_000])(
+  "R32: a node that joins %i ms into a term is down only after its own silence",
+  (ms) => {
+    const cluster = new ModelledCluster({ nodes: 3, shards: 1, settings: { down_after_ms: 15_000 } });
+    cluster.run(ms);
+    const events: string[] = [];
+    cluster.leader!.placement!.onEvent(
+      ({ kind, node }) => kind.startsWith("node_") && events.push(`${kind} ${node}`),
+    );
+    const slow = cluster.join();
+    slow.kill();
+    cluster.join().kill();
+    // Their first reports are already in flight, and are lost.
+    const lostUntilMs = cluster.clock.nowMs() + 1;
+    cluster.network.around = (_at, cause, run) => {
+      if (cause !== placementMethods.report || cluster.clock.nowMs() > lostUntilMs) run();
+    };
+    cluster.run(3_000);
+    slow.start();
+    cluster.run(3_000);
+    expect(events).toEqual(["node_joined 4", "node_joined 5"]);
+    cluster.run(10_000);
+    expect(events.slice(2)).toEqual(["node_suspect 5", "node_down 5"]);
+  },
+);
+
+it("R13: a report visits no shard while a node is down", () => {
+  const cluster = new ModelledCluster({ nodes: 3, shards: 8, settings: { down_after_ms: 5_000 } });
+  cluster.node(3).kill();
+  cluster.until("n3 is down", () => cluster.model?.nodes.get(3)?.liveness === "down");
+  const walks = vi.spyOn(cluster.log.state.shards, "values");
+  const walksPerReport = new Set<number>();
+  cluster.network.around = (_at, cause, run) => {
+    walks.mockClear();
+    run();
+    if (cause === placementMethods.report) walksPerReport.add(walks.mock.calls.length);
+  };
+  cluster.run(2_000);
+  expect([...walksPerReport]).toEqual([0]);
+});
