@@ -18,7 +18,10 @@ export {
 export type { PlacementDependencies } from "./dependencies.ts";
 export { Placement } from "./placement.ts";
 export { spreadShards } from "./planner/initial-placement.ts";
-export { encodeCommand as encodePlacementCommand } from "./state/commands.ts";
+export {
+  decodeCommand as decodePlacementCommand,
+  encodeCommand as encodePlacementCommand,
+} from "./state/commands.ts";
 export { bootstrapReplica, founderReplica } from "./state/first-replica.ts";
 export type { Counters } from "./state/records.ts";
 export {

@@ -94,7 +94,11 @@ function isMovingJobRunning(model: Model): boolean {
 
 /** Balancing also waits for repairs, which need the bandwidth of the same leaders (R107). */
 export function isBalancingPaused(model: Model): boolean {
-  return !model.settings.rebalance_enabled || isMovingJobRunning(model) || isRepairRunning(model);
+  if (!model.settings.rebalance_enabled || isMovingJobRunning(model) || isRepairRunning(model)) return true;
+  // A change of the replica count could add a replica on the node that balancing has just relieved of it.
+  return [...model.state.operations.values()].some(
+    ({ kind, state }) => kind === "replica_count" && state === "running",
+  );
 }
 
 /** Like all background balancing, an automatic rebalance gives way to the operator and to R106. */

@@ -15,6 +15,7 @@ import type { Command } from "../state/commands.ts";
 import type { NodeRow, OperationRow, ShardCreation } from "../state/records.ts";
 import type { PlacementState } from "../state/state.ts";
 import type { Ages } from "./ages.ts";
+import type { Departures } from "./departures.ts";
 import type { Liveness } from "./liveness.ts";
 import type { ReportedNode, ReportedReplica } from "./reports.ts";
 import type { TierUnits } from "./tier-unit.ts";
@@ -124,6 +125,7 @@ export interface Model {
   readonly tierUnits: TierUnits;
   readonly troubles: Troubles;
   readonly timings: Timings;
+  readonly departures?: Departures;
 }
 
 /** The shards that may need a checker. Every other shard is steady: see `Shards`. */

@@ -4,6 +4,7 @@ import type { PlacementState } from "../state/state.ts";
 import { AgeTracker } from "./ages.ts";
 import { buildNodes, type NodesInput } from "./build-nodes.ts";
 import { troublesOf } from "./conditions.ts";
+import { DepartureTracker } from "./departures.ts";
 import { GroupModels } from "./group-models.ts";
 import { type GroupModel, type Model, unsteadyShards } from "./model.ts";
 import { isClockSkewed, ReportStore } from "./reports.ts";
@@ -34,6 +35,7 @@ export class Observer {
   readonly #options: ObserverOptions;
   readonly #groups: GroupModels;
   readonly #ages = new AgeTracker();
+  readonly #departures = new DepartureTracker();
   readonly #timings = new TimingTracker();
   readonly #temperatures = new TemperatureTracker();
   /** When the leader first noticed that the Raft host suspects each node. */
@@ -129,6 +131,7 @@ export class Observer {
       ...model,
       tierUnits: this.#temperatures.update(model),
       troubles: troublesOf(model, this.#lastModel?.troubles),
+      departures: this.#departures.update(model),
       timings: this.#timings.update(model),
     };
     return this.#lastModel;

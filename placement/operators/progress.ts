@@ -316,7 +316,8 @@ export function orderOf(
 /** Whether a node can lead now or soon. */
 function mayLead({ nodes }: Model, id: NodeId): boolean {
   const node = nodes.get(id);
-  return node !== undefined && node.liveness !== "down" && node.reported?.ailment === undefined;
+  if (node === undefined || node.liveness === "down" || node.reported?.ailment !== undefined) return false;
+  return node.row.membership !== "draining" && !node.clockBad;
 }
 
 function isUp(model: Model, group: GroupModel, id: ReplicaId): boolean {
@@ -338,6 +339,7 @@ function chooseSuccessor(
     .filter((r) => (r.role === "voter" || r.role === "incoming") && !without.has(r.replicaId))
     .filter((r) => isCaughtUp(group, r.replicaId) && model.nodes.get(r.nodeId)?.liveness === "up");
   return lowest(fit, ({ nodeId, replicaId }) => [
+    Number(!mayLead(model, nodeId)),
     Number(model.nodes.get(nodeId)?.settled !== true),
     Number(tierOfNode(model.state, nodeId) === "cold"),
     leaders(nodeId),

@@ -15,6 +15,8 @@ export interface LeaderMove {
   readonly group: GroupId;
   readonly from: NodeId;
   readonly to: NodeId;
+  /** The last node of the chain, which gains a leader. */
+  readonly gainer: NodeId;
   /** The leader counts of the first and last node of the chain, at planning time. */
   readonly most: number;
   readonly fewest: number;
@@ -43,7 +45,8 @@ export function leaderMoves(
     const chain = findChain(counts, led);
     if (chain === undefined || moves.size + chain.length > limit) return [...moves.values()];
     const most = counts.get(chain[0]?.from ?? 0) ?? 0;
-    const fewest = counts.get(chain.at(-1)?.to ?? 0) ?? 0;
+    const gainer = chain.at(-1)?.to ?? 0;
+    const fewest = counts.get(gainer) ?? 0;
     invariant(most - fewest >= 2, "each chain evens out the leader counts, so that planning ends");
     for (const { leadership, from, to } of chain) {
       counts.set(from, (counts.get(from) ?? 0) - 1);
@@ -54,7 +57,7 @@ export function leaderMoves(
       const earlier = moves.get(leadership.group);
       const origin = earlier?.from ?? from;
       if (origin === to) moves.delete(leadership.group);
-      else moves.set(leadership.group, { group: leadership.group, from: origin, to, most, fewest });
+      else moves.set(leadership.group, { group: leadership.group, from: origin, to, gainer, most, fewest });
     }
   }
 }

@@ -26,7 +26,7 @@ export function leaderMovesByTier(
     const warm = tierOf(from) === "cold" ? candidates.filter((node) => counts.has(node)) : [];
     const to = lowest(warm, (node) => [countOf(node)]);
     if (to === undefined) return leadership;
-    if (warming.length < limit) warming.push({ group, from, to, most: 0, fewest: countOf(to) });
+    if (warming.length < limit) warming.push({ group, from, to, gainer: to, most: 0, fewest: countOf(to) });
     counts.set(to, countOf(to) + 1);
     return { group, leader: to, candidates: [] };
   });

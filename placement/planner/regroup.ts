@@ -15,15 +15,16 @@ const pairsFractionMax = 0.8;
 /** The moves that even out what regrouping leaves. Each is slow to find; later balancing does the rest. */
 const correctionsMax = 32;
 
-/** Estimates the replicas that the empty nodes receive in any balanced layout. */
+/** Estimates the replicas that the empty nodes with room receive in any balanced layout. */
 export function replicasForEmptyNodes(layout: Layout): number {
   const nodes = [...layout.nodes.values()].filter((node) => node.acceptsReplicas);
   const replicas = nodes.reduce((sum, { id }) => sum + layout.held(id).size, 0);
   const perWeight = replicas / nodes.reduce((sum, { weight }) => sum + weight, 0);
-  return nodes.reduce(
-    (sum, { id, weight }) => sum + (layout.held(id).size === 0 ? Math.floor(perWeight * weight) : 0),
-    0,
+  const holders = nodes.filter(({ id }) => layout.held(id).size > 0);
+  const empty = nodes.filter(
+    ({ id }) => layout.held(id).size === 0 && holders.some((holder) => layout.hasRoom(holder.id, id)),
   );
+  return empty.reduce((sum, { weight }) => sum + Math.floor(perWeight * weight), 0);
 }
 
 /**

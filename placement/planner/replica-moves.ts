@@ -47,12 +47,31 @@ function nextMove(layout: Layout, tolerance: number, arrived: Arrived): Move | u
       const difference = layout.load(from) - layout.load(to);
       if (difference <= 0 || difference < differenceMin) break;
       if (!layout.reachOf(from).has(to)) continue;
-      const shard = layout.hasRoom(from, to) ? pick(layout, from, to, arrived) : undefined;
+      const shard = layout.hasRoom(from, to) ? pick(layout, from, to, mean, arrived) : undefined;
       if (shard === undefined) continue;
-      return gatheringMove(layout, differenceMin, arrived) ?? { shard: shard.id, from, to };
+      const direct = { shard: shard.id, from, to };
+      const isAsGood = (other: LayoutShard, move: Move): boolean =>
+        layout.load(move.from) - layout.load(move.to) >= differenceMin &&
+        !overshoots(layout, other, move, direct, mean);
+      return gatheringMove(layout, isAsGood, arrived) ?? direct;
     }
   }
   return undefined;
+}
+
+/** Whether a move takes a node beyond the mean before its turn. A further move would have to correct that. */
+function overshoots(
+  layout: Layout,
+  shard: LayoutShard,
+  { from, to }: Move,
+  next: Move,
+  mean: number,
+): boolean {
+  const given = layout.share(shard, from);
+  const taken = layout.share(shard, to);
+  const canGive = layout.load(from) >= Math.min(mean + given, layout.load(next.from)) - given / 4;
+  const canTake = layout.load(to) <= Math.max(mean - taken, layout.load(next.to)) + taken / 4;
+  return !canGive || !canTake;
 }
 
 /** Whether the move is allowed, and lowers the sum of squared loads. */
@@ -73,7 +92,11 @@ export function isUseful(
  * then passes between copysets in whole shards. A shard that is still moving counts too: its next move cannot
  * start yet, but planning it keeps a second shard from leaving its copyset instead.
  */
-function gatheringMove(layout: Layout, differenceMin: number, arrived: Arrived): Move | undefined {
+function gatheringMove(
+  layout: Layout,
+  isAsGood: (shard: LayoutShard, move: Move) => boolean,
+  arrived: Arrived,
+): Move | undefined {
   if (layout.copysets.length < 2) return undefined;
   const moves: Move[] = [];
   for (const shard of layout.shards.values()) {
@@ -84,8 +107,8 @@ function gatheringMove(layout: Layout, differenceMin: number, arrived: Arrived):
     const copysets = new Set(on.map((node) => layout.copysetOf(node)));
     for (const from of on.filter((node) => layout.nodes.get(node)?.acceptsReplicas)) {
       for (const to of [...copysets].flatMap((copyset) => (copyset.includes(from) ? [] : copyset))) {
-        const isNeeded = layout.load(from) - layout.load(to) >= differenceMin;
-        if (isNeeded && isUseful(layout, shard, from, to, arrived)) moves.push({ shard: shard.id, from, to });
+        const move = { shard: shard.id, from, to };
+        if (isAsGood(shard, move) && isUseful(layout, shard, from, to, arrived)) moves.push(move);
       }
     }
   }
@@ -96,16 +119,24 @@ function gatheringMove(layout: Layout, differenceMin: number, arrived: Arrived):
 }
 
 /**
- * Picks the replica to move from `from` to `to`: a follower if possible, then the one that best balances the
- * two nodes.
+ * Picks the replica to move from `from` to `to`: a follower if possible, then the one that brings either node
+ * closest to the mean. A larger one would have to be compensated by a further move.
  */
-function pick(layout: Layout, from: NodeId, to: NodeId, arrived: Arrived): LayoutShard | undefined {
-  const difference = layout.load(from) - layout.load(to);
+function pick(
+  layout: Layout,
+  from: NodeId,
+  to: NodeId,
+  mean: number,
+  arrived: Arrived,
+): LayoutShard | undefined {
   let best: { shard: LayoutShard; rank: readonly number[] } | undefined;
   for (const id of layout.held(from)) {
     const shard = layout.shards.get(id);
     if (shard?.movable !== true) continue;
-    const rest = difference - layout.share(shard, from) - layout.share(shard, to);
+    const rest = Math.min(
+      layout.load(from) - layout.share(shard, from) - mean,
+      mean - layout.load(to) - layout.share(shard, to),
+    );
     const rank = [Number(shard.leader === from), Math.abs(rest), id];
     // The rank comes first because it is far cheaper.
     if (best !== undefined && compareRanks(rank, best.rank) >= 0) continue;

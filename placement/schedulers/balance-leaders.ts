@@ -2,6 +2,7 @@ import type { NodeId } from "#proto";
 import { selectSample } from "../model/cohorts.ts";
 import {
   type Checker,
+  type GroupModel,
   isCaughtUp,
   isJoint,
   isSendingSnapshot,
@@ -14,7 +15,7 @@ import type { LeaderMove, Leadership } from "../planner/leader-moves.ts";
 import { leaderMovesByTier } from "../planner/leaders-by-tier.ts";
 import type { Command } from "../state/commands.ts";
 import { tierOfNode } from "../state/tiers.ts";
-import { groupsInCooldown, targetsInCooldown } from "./transfer-cooldowns.ts";
+import { groupsInCooldown, hasJustLeft, targetsInCooldown } from "./transfer-cooldowns.ts";
 
 /** The maximum number of concurrent leader transfers. Each one pauses its shard briefly. */
 const transfersMax = 8;
@@ -48,14 +49,14 @@ export const balanceLeaders: Checker = (model) => {
   const leaderships = omitted.flatMap(({ shard: { id, leader }, count }): Leadership[] =>
     leader === undefined ? [] : [{ group: id, leader: leader.nodeId, candidates: [], count }],
   );
-  for (const shard of shards) {
+  for (const shard of quietFirst(shards)) {
     if (shard.leader === undefined) continue;
     const leader = shard.leader.nodeId;
     const isPinned =
       shard.operation !== undefined || coolingDown.has(shard.id) || shard.creation !== undefined;
     const candidates = shard.descriptor.replicas
       .filter((r) => r.role === "voter" && r.nodeId !== leader && shard.present.has(r.replicaId))
-      .filter((r) => isCaughtUp(shard, r.replicaId))
+      .filter((r) => isCaughtUp(shard, r.replicaId) && !hasJustLeft(model, shard.id, r.nodeId))
       .map((r) => r.nodeId);
     leaderships.push({
       group: shard.id,
@@ -73,17 +74,26 @@ export const balanceLeaders: Checker = (model) => {
   if (moves.length === 0) return [];
   const room = roomOfStartedNodes(model, leaderships, nodes.length);
   return moves.flatMap((move): Command[] => {
-    const { group, to } = move;
+    const { group, to, gainer } = move;
     const target = model.shards.get(group)?.descriptor.replicas.find((r) => r.nodeId === to);
     const left = room.get(to) ?? Number.POSITIVE_INFINITY;
-    if (target === undefined || left <= 0) return [];
-    room.set(to, left - 1);
+    // The first transfers of a chain would only shift the surplus if its last one had to wait.
+    if (target === undefined || left <= 0 || (room.get(gainer) ?? 1) <= 0) return [];
+    if (to === gainer) room.set(to, left - 1);
     const reason = leaderBalanceReason(model, move);
     const steps = [{ kind: "transfer", to: target.replicaId } as const];
     const background = true;
     return [{ name: "operation.begin", kind: "transfer_leader", group, reason, steps, background }];
   });
 };
+
+/** A plan prefers the first shards. The transfer of a busy one would undo the work of `balanceHotShards`. */
+function quietFirst(shards: readonly GroupModel[]): GroupModel[] {
+  const rateOf = ({ lead }: GroupModel): number => (lead?.writesPerSecond ?? 0) + (lead?.readsPerSecond ?? 0);
+  const mean = shards.reduce((sum, shard) => sum + rateOf(shard), 0) / shards.length;
+  const isBusy = (shard: GroupModel): boolean => rateOf(shard) > mean;
+  return [...shards.filter((shard) => !isBusy(shard)), ...shards.filter(isBusy)];
+}
 
 /** How many more leaders each recently started node can serve now. Other nodes have no limit. */
 function roomOfStartedNodes(

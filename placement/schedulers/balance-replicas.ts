@@ -94,8 +94,20 @@ export const balanceReplicas: Checker = (model) => {
     const job = regroupForNewNodes(model);
     if (job.length > 0) return job;
   }
-  return beginMoves(model, moves, "move_replica", (move) => replicaBalanceReason(model, move, before));
+  return beginMoves(model, independentMoves(moves), "move_replica", (move) =>
+    replicaBalanceReason(model, move, before),
+  );
 };
+
+/**
+ * Omits the moves that rely on an earlier one: those from a node that it fills, or to a node that it relieves.
+ * The earlier move may have to wait, and the next plan would then undo the later one.
+ */
+function independentMoves(moves: readonly ReplicaMove[]): ReplicaMove[] {
+  return moves.filter(
+    (move, at) => !moves.slice(0, at).some(({ from, to }) => to === move.from || from === move.to),
+  );
+}
 
 /** The load of each node that accepts replicas, in the units of its own tier. */
 export function loadsOf(layout: Layout): Map<number, number> {

@@ -12,7 +12,7 @@ import {
 import { beginTransfer } from "../operators/create.ts";
 import type { Command } from "../state/commands.ts";
 import { tierOfNode } from "../state/tiers.ts";
-import { groupsInCooldown, targetsInCooldown } from "./transfer-cooldowns.ts";
+import { groupsInCooldown, hasJustLeft, targetsInCooldown } from "./transfer-cooldowns.ts";
 
 /** A node is hot if its leaders serve at least this many requests per second, or half of `split_qps`, … */
 const hotPerSecond = 500;
@@ -77,13 +77,14 @@ function relieveHottest(model: Model, nodes: readonly NodeId[]): Command[] {
   const rateMin = Math.min(hotPerSecond, model.settings.split_qps / 2);
   if (load(from) < rateMin || load(from) < hotFactor * mean) return [];
   for (const to of byLoad.slice(1).reverse()) {
-    const swap = bestSwap(led, from, to, load(from) - load(to));
+    const swap = bestSwap(model, led, from, to, load(from) - load(to));
     if (swap !== undefined) return commandsOf(model, swap, load(from), load(to));
   }
   return [];
 }
 
 function bestSwap(
+  model: Model,
   led: ReadonlyMap<NodeId, readonly Led[]>,
   from: NodeId,
   to: NodeId,
@@ -96,10 +97,10 @@ function bestSwap(
   );
   const needsSwap = Math.max(...numbers) - Math.min(...numbers) > 1;
   const hot = mine
-    .filter((shard) => canLead(shard, to))
+    .filter((shard) => canLead(model, shard, to))
     .sort((a, b) => b.load - a.load || a.shard.id - b.shard.id);
   const quiet = theirs
-    .filter((shard) => canLead(shard, from))
+    .filter((shard) => canLead(model, shard, from))
     .sort((a, b) => a.load - b.load || a.shard.id - b.shard.id);
   const [cold] = quiet;
   if (needsSwap && cold === undefined) return undefined;
@@ -112,8 +113,8 @@ function bestSwap(
   return undefined;
 }
 
-function canLead({ shard, isCoolingDown }: Led, node: NodeId): boolean {
-  if (isCoolingDown || isSendingSnapshot(shard)) return false;
+function canLead(model: Model, { shard, isCoolingDown }: Led, node: NodeId): boolean {
+  if (isCoolingDown || hasJustLeft(model, shard.id, node) || isSendingSnapshot(shard)) return false;
   const replica = shard.descriptor.replicas.find((r) => r.nodeId === node && r.role === "voter");
   return replica !== undefined && isIdle(shard) && isCaughtUp(shard, replica.replicaId);
 }

@@ -1,3 +1,4 @@
+import type { NodeId } from "#proto";
 import { plural } from "#runtime";
 import { newTask } from "../checkers/jobs.ts";
 import { type Checker, isStaying, type Model, nameOf } from "../model/model.ts";
@@ -8,6 +9,10 @@ import type { Task } from "../state/records.ts";
 
 /** Regrouping starts by itself only if it needs at most this multiple of the moves that balancing needs. */
 const movesFactorMax = 4;
+/** It copies at most this share more than the new nodes receive. Later balancing may add a little. */
+const extraShareMax = 0.15;
+/** This much is always worth copying, so that a cluster without data forms copysets in any order of joins. */
+const negligibleBytes = 1024 * 1024;
 /** A job's row holds all its tasks, and is written again for each. */
 const tasksMax = 4_000;
 /** A failed or cancelled rebalance is not followed by another for this long. */
@@ -24,21 +29,33 @@ export function hasEmptyNode(layout: Layout): boolean {
 /**
  * Fills new nodes with one rebalance job that keeps the shards in copysets. Single moves would take replicas
  * from all nodes, and make the new node a peer of each. A cluster without a new node is regrouped only on
- * request.
+ * request, and so is one in which that would copy much more (ADR 98).
  */
 export const regroupForNewNodes: Checker = (model) => {
   if (hasAbandonedRebalance(model)) return [];
   const layout = buildLayout(model, { background: false, pinMismatched: true });
   const needed = layout.eachTier().reduce((sum, tier) => sum + replicasForEmptyNodes(tier), 0);
+  const empty = new Set([...layout.nodes.keys()].filter((node) => layout.held(node).size === 0));
   const movesMax = Math.min(tasksMax, movesFactorMax * needed);
   const moves = layout.planEachTier((tier) => (hasEmptyNode(tier) ? planRegrouping(tier) : []));
-  if (moves.length === 0 || moves.length > movesMax) return [];
+  if (moves.length === 0 || moves.length > movesMax || !isCheap(empty, moves)) return [];
   const tasks = moves.map(
     (move): Task => ({ ...move, ...newTask, action: "move", reason: regroupReason(model, layout, move) }),
   );
   const reason = `nodes have joined: move ${plural(tasks.length, "replica")} to balance them in ${plural(layout.copysets.length, "copyset")}`;
   return [{ name: "job.begin", job: { kind: "rebalance", reason, shards: [], total: tasks.length, tasks } }];
 };
+
+/** Whether the moves between the old nodes are few beside those that fill the new ones. */
+function isCheap(empty: ReadonlySet<NodeId>, moves: readonly ReplicaMove[]): boolean {
+  let neededBytes = 0;
+  let extraBytes = 0;
+  for (const { to, bytes } of moves) {
+    if (empty.has(to)) neededBytes += bytes;
+    else extraBytes += bytes;
+  }
+  return extraBytes <= Math.max(negligibleBytes, extraShareMax * neededBytes);
+}
 
 /** Whether a node has started so recently that the others of its host or batch may still follow. */
 export function areNodesStarting(model: Model): boolean {

@@ -28,3 +28,9 @@ export function groupsInCooldown(model: Model, cooldownMs: number): Set<GroupId>
   }
   return coolingDown;
 }
+
+/** Whether balancing has just taken the shard's leadership from the node, and the node has run since. */
+export function hasJustLeft({ departures, nodes }: Model, shard: GroupId, node: NodeId): boolean {
+  const leftMs = departures?.get(shard)?.get(node);
+  return leftMs !== undefined && leftMs > (nodes.get(node)?.reported?.sinceMs ?? 0);
+}
