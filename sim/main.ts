@@ -8,6 +8,8 @@ import { setImmediate } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { cryptoRandom, realClock } from "#runtime";
 import { productAssembly } from "./cluster/product-assembly.ts";
+import { planConvergence, planFullSize } from "./convergence/plan.ts";
+import { type ConvergenceResult, describeDivergence, runConvergence } from "./convergence/run.ts";
 import { focuses } from "./focused/mod.ts";
 import { type Focus, runFocused } from "./focused/run.ts";
 import { foundingExperiments } from "./founding/mutants.ts";
@@ -21,11 +23,13 @@ import { planMixedRun, planStoreRun } from "./store-plan.ts";
 
 /** A normal run takes seconds. */
 const hangsAfterMs = 240_000;
+const fullSizeHangsAfterMs = 3_600_000;
 /** The default of `--seeds` with `--rate`. */
 const rateSeeds = 40;
 
 const usage = `usage: npm run sim -- [--transactions] [--seeds N] [--from S] [--minutes M] [--fresh N] [--verbose]
        npm run sim -- --focus NAME [--seeds N] [--from S] [--minutes M] [--fresh N]
+       npm run sim -- --convergence [--full-size] [--seeds N] [--from S] [--minutes M] [--fresh N] [--verbose]
        npm run sim -- --mutants [--only NAME,...] [--seeds N] [--from S] [--rate] [--workers N] [--verbose]
        npm run sim -- --founding [--mutants] [--seeds N] [--from S]`;
 
@@ -39,6 +43,8 @@ function main(): Promise<number> {
       transactions: { type: "boolean" },
       focus: { type: "string" },
       founding: { type: "boolean" },
+      convergence: { type: "boolean" },
+      "full-size": { type: "boolean" },
       mutants: { type: "boolean" },
       only: { type: "string" },
       rate: { type: "boolean" },
@@ -49,6 +55,8 @@ function main(): Promise<number> {
   const from = positiveInteger(values.from ?? "1", "--from");
   const seeds = values.seeds === undefined ? undefined : positiveInteger(values.seeds, "--seeds");
   const { founding = false, rate = false, transactions = false, verbose = false } = values;
+  const { convergence = false, "full-size": isFullSize = false } = values;
+  if (isFullSize && !convergence) throw new Error("--full-size: needs --convergence");
   if (values.mutants === true) {
     const hunt = { from, seedsMax: seeds ?? (rate ? rateSeeds : huntSeedsMax), triesAll: rate };
     const workers = positiveInteger(values.workers ?? String(availableParallelism()), "--workers");
@@ -66,6 +74,8 @@ function main(): Promise<number> {
     minutes,
     transactions,
     focus,
+    convergence,
+    isFullSize,
     verbose,
   });
 }
@@ -83,20 +93,26 @@ interface SearchOptions {
   /** Every seed has transactions across shards, snapshots and leases. */
   readonly transactions: boolean;
   readonly focus: Focus | undefined;
+  readonly convergence: boolean;
+  readonly isFullSize: boolean;
   readonly verbose: boolean;
 }
 
 async function search(seeds: Iterable<number>, options: SearchOptions): Promise<number> {
-  const { hashing, minutes, transactions, focus, verbose } = options;
+  const { hashing, minutes, transactions, focus, convergence, isFullSize, verbose } = options;
   const planOf = transactions ? planStoreRun : planMixedRun;
   const clock = realClock();
   const endMs = minutes === undefined ? Number.POSITIVE_INFINITY : clock.nowMs() + minutes * 60_000;
   const total = new Totals();
-  const onRunStart = watchRuns(hangsAfterMs);
+  const onRunStart = watchRuns(isFullSize ? fullSizeHangsAfterMs : hangsAfterMs);
   for (const seed of seeds) {
     if (clock.nowMs() >= endMs) break;
     await releaseFinishedRuns();
     onRunStart(seed);
+    if (convergence) {
+      total.add(checkConvergence(seed, options));
+      continue;
+    }
     if (focus !== undefined) {
       const result = await runFocused(focus, seed, { hashing });
       total.add(result);
@@ -116,10 +132,18 @@ async function search(seeds: Iterable<number>, options: SearchOptions): Promise<
     if (result.trace !== undefined) print(`trace ${result.trace}`);
   }
   if (verbose) print(`faults: ${JSON.stringify(total.faults)}`);
-  if (transactions || focus !== undefined || verbose) print(total.describeExercised());
+  if (transactions || convergence || focus !== undefined || verbose) print(total.describeExercised());
   if (total.failed > 0) print(`${total.failed} seeds failed`);
   print(total.describe());
   return total.failed === 0 ? 0 : 1;
+}
+
+function checkConvergence(seed: number, { isFullSize, verbose }: SearchOptions): ConvergenceResult {
+  const result = runConvergence(isFullSize ? planFullSize(seed) : planConvergence(seed));
+  if (verbose) print(result.events.join("\n"));
+  if (result.violation !== undefined)
+    print(describeDivergence(result, isFullSize ? "--convergence --full-size" : "--convergence"));
+  return result;
 }
 
 class Totals {

@@ -2,6 +2,7 @@
  * Mutants, which are deliberate bugs, and the search that shows that the checks catch them.
  * @module
  */
+import { convergenceExperiments } from "../convergence/mutants.ts";
 import { focusedExperiments } from "../focused/mod.ts";
 import { foundingExperiments } from "../founding/mutants.ts";
 import { commitMutants } from "./commit-mutants.ts";
@@ -55,9 +56,10 @@ export const mutants: readonly Mutant[] = [
   ...lineageMutants,
 ];
 
-/** Every mutant, including those of focused runs and of the first start. */
+/** Every mutant, including those of focused runs, of the first start and of the convergence check. */
 export const experiments: readonly Experiment[] = [
   ...mutants.map(experimentOf),
   ...focusedExperiments,
   ...foundingExperiments,
+  ...convergenceExperiments,
 ];

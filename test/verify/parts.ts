@@ -100,6 +100,7 @@ const simulations = [
   ["mixed", "all features", [sim]],
   ["transactions", "transactions", [sim, "--transactions"]],
   ["founding", "a cluster's founding", [sim, "--founding"]],
+  ["convergence", "placement on modelled nodes", [sim, "--convergence"]],
   ["recovery", "a recovery under transactions", [sim, "--focus", "recovery"]],
   ["old-routers", "an upgrade beside an old router", [sim, "--focus", "old-routers"]],
   ["lock-delay", "Consul's lock delay", [sim, "--focus", "lock-delay"]],

@@ -127,20 +127,32 @@ export class ModelledCluster implements World {
 
   /** Runs until a placement leader has responded. The operations are those of `placement/admin/admin.ts`. */
   admin(operation: string, parameters: Record<string, unknown> = {}): AdminResponse {
-    const body = encodeAdminRequest({ operation, parameters });
     let response: AdminResponse = { kind: "not_leader" };
     let isInFlight = false;
     this.until(`the response to ${operation}`, () => {
+      if (isInFlight) return false;
       if (response.kind !== "not_leader") return true;
-      if (isInFlight || this.leader === undefined) return false;
       isInFlight = true;
-      this.#operator.call(addressOf(this.leader.id), adminMethod, body, adminTimeoutMs, (result) => {
+      this.send(operation, parameters, (result) => {
         isInFlight = false;
-        if (result.ok) response = decodeAdminResponse(result.body);
+        response = result;
       });
       return false;
     });
     return response;
+  }
+
+  /** Sends an admin request once. Without a response, `done` receives `not_leader`. */
+  send(
+    operation: string,
+    parameters: Record<string, unknown>,
+    done: (response: AdminResponse) => void,
+  ): void {
+    if (this.leader === undefined) return done({ kind: "not_leader" });
+    const body = encodeAdminRequest({ operation, parameters });
+    this.#operator.call(addressOf(this.leader.id), adminMethod, body, adminTimeoutMs, (result) =>
+      done(result.ok ? decodeAdminResponse(result.body) : { kind: "not_leader" }),
+    );
   }
 
   #add(spec: NodeSpec): ModelledNode {

@@ -17,7 +17,7 @@ import type { Change } from "./change.ts";
 import type { Copies } from "./copies.ts";
 import type { Network } from "./network.ts";
 import type { PlacementLog } from "./placement-log.ts";
-import { ModelledReplica, type Replicated, type Site } from "./replica.ts";
+import { leaderPenalties, ModelledReplica, type Replicated, type Requests, type Site } from "./replica.ts";
 import type { RouteSinks } from "./route-sink.ts";
 
 /** What the parts of a modelled cluster share. */
@@ -40,6 +40,9 @@ export interface Load {
   /** The only address of the readers. That node serves the reads if it has a voter, whichever node leads. */
   readonly readsAt?: NodeId | undefined;
 }
+
+/** How often a Raft host looks for leaderships to give up. */
+const housekeepingMs = 1_000;
 
 export const noLoad: Load = { writes: 0, reads: 0 };
 
@@ -103,14 +106,15 @@ export class ModelledGroup implements Replicated {
       new ModelledReplica(this, node, member.replicaId).catchUp();
   }
 
-  requestsAt(replica: ModelledReplica): Load {
-    if (this.load === noLoad || this.leader === undefined) return noLoad;
+  requestsAt(replica: ModelledReplica): Requests {
+    if (this.load === noLoad || this.leader === undefined) return { writes: 0, reads: 0, leaderReads: 0 };
     const { writes, reads, readsAt } = this.load;
     const local =
       readsAt === undefined ? undefined : this.#liveVoters().find(({ node }) => node.id === readsAt);
     return {
       writes: replica === this.leader ? writes : 0,
       reads: replica === (local ?? this.leader) ? reads : 0,
+      leaderReads: local === undefined && replica === this.leader ? reads : 0,
     };
   }
 
@@ -120,11 +124,7 @@ export class ModelledGroup implements Replicated {
     const { leader } = this;
     if (leader === undefined) return this.#scheduleElection();
     this.#replicate(leader);
-    if (leader.node.leaderPenalty === 0) return;
-    // A draining or unhealthy node gives up leadership without an order (R35, R39).
-    const successor = this.#bestOf(this.#liveVoters());
-    if (successor !== undefined && successor.node.leaderPenalty < leader.node.leaderPenalty)
-      this.#handOver(successor, false);
+    if (leader.node.leaderPenalty > 0) this.#scheduleHandOver(leader);
   }
 
   /** Commits an entry that results in this descriptor. */
@@ -146,7 +146,7 @@ export class ModelledGroup implements Replicated {
   transfer(to: ReplicaId): void {
     const target = this.#liveVoters().find(({ id }) => id === to);
     const limit = Math.max(1, this.leader?.node.leaderPenalty ?? 0);
-    if (target !== undefined && target.node.leaderPenalty < limit) this.#handOver(target, true);
+    if (target !== undefined && target.node.leaderPenalty < limit) this.#handOver(target);
   }
 
   /** Applies a change of members, unless the Raft host or the state machine would reject it (R6, R10). */
@@ -161,7 +161,8 @@ export class ModelledGroup implements Replicated {
     if (replicas === undefined || conf.voters.length % 2 === 0 || !this.hasQuorum(conf)) return;
     if (!conf.voters.includes(leader.id) && conf.outgoing.length !== 1) {
       const successor = this.#bestOf(this.#liveVoters().filter(({ id }) => conf.voters.includes(id)));
-      if (successor !== undefined) this.#handOver(successor, false);
+      if (successor !== undefined && successor.node.leaderPenalty < leaderPenalties.draining)
+        this.#handOver(successor);
       return;
     }
     this.conf = conf;
@@ -210,6 +211,16 @@ export class ModelledGroup implements Replicated {
     }
   }
 
+  /** A draining or unhealthy node gives up leadership without an order (R35, R39). */
+  #scheduleHandOver(leader: ModelledReplica): void {
+    const { clock } = this.#world;
+    clock.after(housekeepingMs - (clock.nowMs() % housekeepingMs), () => {
+      const successor = this.leader === leader ? this.#bestOf(this.#liveVoters()) : undefined;
+      if (successor !== undefined && successor.node.leaderPenalty < leader.node.leaderPenalty)
+        this.#handOver(successor);
+    });
+  }
+
   #scheduleElection(): void {
     if (this.#isElecting || !this.hasQuorum()) return;
     this.#isElecting = true;
@@ -221,14 +232,13 @@ export class ModelledGroup implements Replicated {
     });
   }
 
-  #handOver(to: ModelledReplica, isOrdered: boolean): void {
+  #handOver(to: ModelledReplica): void {
     if (this.leader === undefined || this.leader === to) return;
     this.#world.record({
       kind: "transfer",
       group: this.id,
       from: this.leader.node.id,
       to: to.node.id,
-      isOrdered,
     });
     this.#setLeader(to);
     this.update();

@@ -13,7 +13,7 @@ import { type FreeSpaceLevel, freeSpaceLevelOf } from "#storage";
 import type { World } from "./group.ts";
 import { ModelledHost } from "./host.ts";
 import type { Endpoint } from "./network.ts";
-import type { ModelledReplica, Site } from "./replica.ts";
+import { leaderPenalties, type ModelledReplica, type Site } from "./replica.ts";
 import { applyMergeStep, applySplit, splitKeys } from "./reshape.ts";
 
 export interface NodeSpec {
@@ -88,8 +88,7 @@ export class ModelledNode implements Site {
   }
 
   get leaderPenalty(): number {
-    if (this.placement?.status.membership === "draining") return 2;
-    return this.#space === "enough" ? 0 : 1;
+    return leaderPenalties[this.placement?.status.membership === "draining" ? "draining" : this.#space];
   }
 
   /** Starts a process, unless one is running. */

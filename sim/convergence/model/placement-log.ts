@@ -7,12 +7,17 @@ import { type Engine, OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 
 type Machine = ReturnType<Placement["createStateMachine"]>;
+export type Operation = NonNullable<ReturnType<Machine["state"]["operations"]["get"]>>;
+export type Job = NonNullable<ReturnType<Machine["state"]["jobs"]["get"]>>;
 
 /** The committed rows of group 0. Only its leader runs the state machine, which it loads from these rows. */
 export class PlacementLog {
   readonly engine: Engine = openMemory(new MemoryDisk());
   /** Called after each entry of commands. */
   onApplied: () => void = () => {};
+  /** The running operations and jobs. */
+  operations: readonly Operation[] = [];
+  jobs: readonly Job[] = [];
   #machine: Machine | undefined;
   #index = firstLogIndex;
 
@@ -38,6 +43,8 @@ export class PlacementLog {
   apply(commands: readonly Uint8Array[]): ReturnType<Machine["apply"]> {
     const entry = this.#nextEntry(this.#current.encodeEntry(commands));
     const results = this.write((tx) => this.#current.apply(entry, tx));
+    this.operations = [...this.state.operations.values()].filter(({ state }) => state === "running");
+    this.jobs = [...this.state.jobs.values()].filter(({ state }) => state === "running");
     this.onApplied();
     return results;
   }

@@ -1,6 +1,9 @@
 import type { Frozen, GroupId, NodeId, ReplicaId, ShardDescriptor, ShardRates } from "#proto";
 import type { ConfState } from "#raft/core";
 
+/** The penalty of each level of free space, and of a drain. */
+export const leaderPenalties = { enough: 0, low: 1, none: 2, draining: 3 } as const;
+
 /** A node, as its replicas and their groups see it. */
 export interface Site {
   readonly id: NodeId;
@@ -18,6 +21,9 @@ export interface Site {
   leadershipChanged(group: GroupId): void;
 }
 
+/** The requests per second that one replica serves. `leaderReads` is the part of `reads` for its leader. */
+export type Requests = Readonly<Record<"writes" | "reads" | "leaderReads", number>>;
+
 /** A group, as its replicas see it. */
 export interface Replicated {
   readonly id: GroupId;
@@ -29,12 +35,12 @@ export interface Replicated {
   readonly frozen: Frozen | undefined;
   readonly leader: ModelledReplica | undefined;
   readonly members: readonly ModelledReplica[];
-  requestsAt(replica: ModelledReplica): { readonly writes: number; readonly reads: number };
+  requestsAt(replica: ModelledReplica): Requests;
   update(): void;
 }
 
-/** The time constant with which a replica's reported rates follow its requests. */
-const averagedMs = 10_000;
+/** The time constant with which a replica's reported rates follow its requests. A real one takes 10 s. */
+const averagedMs = 4_000;
 /** A replica with fewer requests a second reports no load. */
 const rateMin = 0.5;
 
@@ -84,16 +90,17 @@ export class ModelledReplica {
 
   /** Moving averages of the requests that the replica serves. A split or a merge resets them. */
   rates(nowMs: number): ShardRates | undefined {
-    const { writes, reads } = this.group.requestsAt(this);
+    const { writes, reads, leaderReads } = this.group.requestsAt(this);
     if (writes + reads === 0 && this.#measured === undefined) return undefined;
     const { version } = this.group.descriptor.epoch;
     const before = this.#measured?.rates.version === version ? this.#measured : undefined;
-    const kept = Math.exp(((before?.atMs ?? nowMs) - nowMs) / averagedMs);
+    const kept = averagedMs / (averagedMs + nowMs - (before?.atMs ?? nowMs));
     const writesPerSecond = kept * (before?.rates.writesPerSecond ?? 0) + (1 - kept) * writes;
     const readsPerSecond = kept * (before?.rates.readsPerSecond ?? 0) + (1 - kept) * reads;
+    const leaderReadsPerSecond = kept * (before?.rates.leaderReadsPerSecond ?? 0) + (1 - kept) * leaderReads;
     const average = writesPerSecond + readsPerSecond;
     const sustainedPerSecond = Math.min(average, writes + reads);
-    const rates = { version, writesPerSecond, readsPerSecond, sustainedPerSecond };
+    const rates = { version, writesPerSecond, readsPerSecond, leaderReadsPerSecond, sustainedPerSecond };
     this.#measured = Math.max(average, writes + reads) < rateMin ? undefined : { atMs: nowMs, rates };
     return this.#measured?.rates;
   }

@@ -1,0 +1,83 @@
+import type { NodeId } from "#proto";
+import { Violation } from "../../checker/violation.ts";
+import type { ModelledCluster } from "../model/cluster.ts";
+import { FlowNetwork } from "./max-flow.ts";
+import { sharing, zoneCost } from "./truth.ts";
+
+const factorMax = 1.25;
+
+interface Placed {
+  readonly on: readonly NodeId[];
+  readonly bytes: number;
+}
+
+/** Bounds all bytes that are copied between two states of rest, including abandoned and repeated copies. */
+export class MovedBytesCheck {
+  readonly #cluster: ModelledCluster;
+  #before: readonly Placed[] = [];
+  #copiedBytes = 0;
+
+  constructor(cluster: ModelledCluster) {
+    this.#cluster = cluster;
+    cluster.listeners.push((change) => {
+      if (change.kind === "copied") this.#copiedBytes += change.bytes;
+    });
+  }
+
+  begin(): void {
+    this.#before = this.#cluster.shards.map(({ on, bytes }) => ({ on, bytes }));
+    this.#copiedBytes = 0;
+  }
+
+  /** @throws Violation */
+  check(): { readonly copiedMib: number; readonly neededMib: number } {
+    const needed = neededBytes(this.#cluster, this.#before, this.#cluster.shards);
+    // The minimum divides replicas at will, which no plan can.
+    const roundingBytes = this.#before.reduce((most, { bytes }) => Math.max(most, bytes), 0);
+    const copiedMib = Math.round(this.#copiedBytes / 2 ** 20);
+    const neededMib = Math.round(needed / 2 ** 20);
+    if (this.#copiedBytes <= factorMax * needed + roundingBytes) return { copiedMib, neededMib };
+    throw new Violation("few bytes move", `${copiedMib} MiB were copied, and ${neededMib} MiB had to be`);
+  }
+}
+
+/**
+ * The bytes that must be copied to give each node the amount that it has in `after`. A byte that a node gains
+ * is copied once if a node that loses bytes can send it directly, and twice if zones or hosts forbid that.
+ */
+export function neededBytes(
+  cluster: ModelledCluster,
+  before: readonly Placed[],
+  after: readonly Placed[],
+): number {
+  const gains = new Map<NodeId, number>();
+  const gainOf = (node: NodeId): number => gains.get(node) ?? 0;
+  for (const { on, bytes } of after) for (const node of on) gains.set(node, gainOf(node) + bytes);
+  for (const { on, bytes } of before) for (const node of on) gains.set(node, gainOf(node) - bytes);
+  const gainers = [...gains.keys()].filter((node) => gainOf(node) > 0);
+  const direct = new FlowNetwork();
+  for (const [node, gain] of gains) {
+    if (gain > 0) direct.add(`n${node}`, "gained", gain);
+    else direct.add("lost", `n${node}`, -gain);
+  }
+  for (const shard of before) {
+    for (const from of shard.on.filter((node) => gainOf(node) < 0)) {
+      const replicas = `replicas of ${shard.on} on ${from}`;
+      direct.add(`n${from}`, replicas, shard.bytes);
+      for (const to of gainers)
+        if (mayMove(cluster, shard, from, to)) direct.add(replicas, `n${to}`, shard.bytes);
+    }
+  }
+  const gainedBytes = gainers.reduce((sum, node) => sum + gainOf(node), 0);
+  return 2 * gainedBytes - direct.maxFlow("lost", "gained");
+}
+
+/** A move may add a shared zone only if every other move of that replica would. */
+function mayMove(cluster: ModelledCluster, shard: Placed, from: NodeId, to: NodeId): boolean {
+  const fits = (node: NodeId): boolean =>
+    !shard.on.includes(node) && sharing(cluster, shard, "host", node, from) === 0;
+  const keepsZones = (node: NodeId): boolean => zoneCost(cluster, shard, from, node) <= 0;
+  return (
+    fits(to) && (keepsZones(to) || ![...cluster.nodes.keys()].some((node) => fits(node) && keepsZones(node)))
+  );
+}

@@ -1,0 +1,62 @@
+import { Violation } from "../../checker/violation.ts";
+import type { Change } from "../model/change.ts";
+import type { Operation } from "../model/placement-log.ts";
+import type { Scenario } from "../scenario.ts";
+
+/** Placement decides on reports that can be this much older than an outside change. */
+const reactionMs = 5_000;
+
+const leaderAwayMsMin = 60_000;
+
+/**
+ * Without an outside change, no replica returns to a node that it has left. A leader may return once, after a
+ * minute, because the moves of replicas change the best choice of leaders.
+ */
+export class ReturnCheck {
+  readonly #scenario: Scenario;
+  /** When placement decided on each departure, by its description. */
+  readonly #leftMs = new Map<string, number>();
+
+  /** The time of each return of a leader. */
+  readonly #returnedMs = new Map<string, number>();
+
+  constructor(scenario: Scenario) {
+    this.#scenario = scenario;
+    scenario.cluster.listeners.push((change) => this.#onChange(change));
+  }
+
+  #onChange(change: Change): void {
+    const { cluster } = this.#scenario;
+    if (change.kind === "copied") return;
+    const operation = cluster.log.operations.find(({ group }) => group === change.group);
+    if (operation === undefined) return;
+    // A split or a merge makes another shard of it.
+    const shard = `group ${change.group} (version ${cluster.group(change.group).descriptor.epoch.version})`;
+    if (change.kind === "transfer" && operation.kind === "transfer_leader") {
+      this.#arrive(`the leader of ${shard}`, change.to, operation);
+      this.#leave(`the leader of ${shard}`, change.from, operation);
+    }
+    if (operation.kind === "merge" || operation.kind === "remove_learner") return;
+    if (change.kind === "added") this.#arrive(`a replica of ${shard}`, change.node, operation);
+    if (change.kind === "removed") this.#leave(`a replica of ${shard}`, change.node, operation);
+  }
+
+  #leave(what: string, node: number, operation: Operation): void {
+    const { clock, log } = this.#scenario.cluster;
+    const { startedMicros } = log.state.jobs.get(operation.job ?? 0) ?? operation;
+    this.#leftMs.set(`${what} ${node}`, clock.nowMs() - (clock.wallMicros() - startedMicros) / 1000);
+  }
+
+  #arrive(what: string, node: number, { kind, reason }: Operation): void {
+    const leftMs = this.#leftMs.get(`${what} ${node}`);
+    if (leftMs === undefined || leftMs <= this.#scenario.disturbedMs + reactionMs) return;
+    const { nowMs, disturbedMs } = this.#scenario;
+    const isFirst = (this.#returnedMs.get(`${what} ${node}`) ?? 0) <= disturbedMs;
+    this.#returnedMs.set(`${what} ${node}`, nowMs);
+    if (kind === "transfer_leader" && isFirst && nowMs - leftMs >= leaderAwayMsMin) return;
+    throw new Violation(
+      "nothing returns",
+      `${what} returns to n${node}, which it left at ${leftMs / 1000} s: ${reason}`,
+    );
+  }
+}

@@ -1,0 +1,82 @@
+import { describe, expect, it } from "vitest";
+import { neededBytes } from "./checks/moved-bytes.ts";
+import { remainingWork } from "./checks/rest.ts";
+import { ModelledCluster } from "./model/cluster.ts";
+import { type ConvergencePlan, calmPlan, planConvergence } from "./plan.ts";
+import { describeDivergence, runConvergence } from "./run.ts";
+
+function expectConvergence(plan: ConvergencePlan): ReturnType<typeof runConvergence> {
+  const result = runConvergence(plan);
+  expect(result.violation, describeDivergence(result, "--convergence")).toBeUndefined();
+  return result;
+}
+
+describe("placement converges", { tags: ["slow"] }, () => {
+  it.each([2, 3, 5])("in seed %i", (seed) => {
+    expectConvergence(planConvergence(seed));
+  });
+
+  it("with the same events in a replay", () => {
+    expect(runConvergence(planConvergence(6)).events).toEqual(runConvergence(planConvergence(6)).events);
+  });
+
+  it("after one node joins three copysets, with no copy between the old nodes", () => {
+    const cluster = new ModelledCluster({ nodes: 9, shards: 30 });
+    const targets: number[] = [];
+    cluster.listeners.push((change) => change.kind === "added" && targets.push(change.node));
+    cluster.join();
+    cluster.run(40_000);
+    expect(targets).toEqual(Array(9).fill(10));
+  });
+
+  it("from unequal shards, without moving a replica back and forth", () => {
+    const shardBytes = { min: 2 ** 20, max: 200 * 2 ** 20 };
+    const { operations } = expectConvergence({
+      ...calmPlan(20),
+      nodes: 7,
+      shards: 32,
+      nodesPerHost: 1,
+      disks: [1.5, 3, 6],
+      shardBytes,
+    });
+    expect(operations).toBeGreaterThan(0);
+  });
+});
+
+it("R39: a leader that must leave passes over a full disk, although the other voter is leaving too", () => {
+  const cluster = new ModelledCluster({
+    nodes: 5,
+    shards: [[1, 2, 3]],
+    settings: { rebalance_enabled: false },
+  });
+  cluster.node(2).foreignBytes = cluster.node(2).freeBytes;
+  cluster.run(1_000);
+  for (const name of ["n1", "n3"]) cluster.admin("nodes.decommission", { name });
+  cluster.run(10_000);
+  expect(cluster.group(1).on.sort()).toEqual([2, 4, 5]);
+});
+
+describe("the checks", () => {
+  it("count a byte twice only if zones forbid its direct move", () => {
+    const before = [
+      [1, 2, 3],
+      [2, 3, 4],
+    ].map((on) => ({ on, bytes: 10 }));
+    const after = [
+      [4, 2, 3],
+      [2, 3, 5],
+    ].map((on) => ({ on, bytes: 10 }));
+    const neededIn = (zones: string): number => {
+      const nodes = [...zones].map((zone) => ({ labels: { zone } }));
+      return neededBytes(new ModelledCluster({ nodes, shards: 1 }), before, after);
+    };
+    expect(["abcaa", "abcab"].map(neededIn)).toEqual([10, 20]);
+  });
+
+  it("do not accept an empty node as a state of rest", () => {
+    const cluster = new ModelledCluster({ nodes: 3, shards: 6 });
+    expect([...remainingWork(cluster)]).toEqual([]);
+    cluster.join();
+    expect([...remainingWork(cluster)]).toContain("n1 has 6 replicas, and n4 with 0 can take shard 1");
+  });
+});
