@@ -1,28 +1,15 @@
 /**
- * Decrypts files of the age format (https://age-encryption.org/v1) that have an X25519 recipient. The library
- * that encrypts them has its ciphers in JavaScript, which would slow a restore, and its errors do not tell a
- * wrong key from damage (ADR 77).
+ * Decrypts age files (https://age-encryption.org/v1) through `age-encryption`. The library throws plain
+ * errors, so this module separates three causes by where they arise: another key, damage, and an input that
+ * cannot be read (R96). The library is loaded on first use.
  * @module
  */
-import {
-  createDecipheriv,
-  createHmac,
-  createPrivateKey,
-  createPublicKey,
-  diffieHellman,
-  type KeyObject,
-  timingSafeEqual,
-} from "node:crypto";
+import type { Decrypter, Identity, Stanza } from "age-encryption";
+import { type Chunks, readableOf } from "./chunks.ts";
 
 export const versionLine: Buffer = Buffer.from("age-encryption.org/v1\n");
-const headerBytesMax = 2 ** 16;
-const keyBytes = 32;
-const fileKeyBytes = 16;
-const nonceBytes = 16;
-const tagBytes = 16;
-const sealedChunkBytes = 2 ** 16 + tagBytes;
-/** The DER encoding of an X25519 private key, up to the key's own bytes. */
-const pkcs8Prefix = Buffer.from("302e020100300506032b656e04220420", "hex");
+/** A longer header counts as damage. The library itself has no limit. */
+export const headerBytesMax: number = 2 ** 16;
 
 /** The bytes are not what was encrypted. */
 export class CiphertextError extends Error {
@@ -31,137 +18,76 @@ export class CiphertextError extends Error {
   }
 }
 
-/** One entry of a header: the file's key for one recipient, or anything that a reader may ignore. */
-export interface Stanza {
-  readonly args: readonly string[];
-  readonly body: Buffer;
+/** The header is well-formed, but none of its stanzas is for the keys that were tried. */
+class NoMatch extends Error {
+  readonly stanzas: readonly Stanza[];
+
+  constructor(stanzas: readonly Stanza[]) {
+    super("no key matches");
+    this.stanzas = stanzas;
+  }
 }
 
+/** The library tries identities in order, so it reaches this last one only if no key matches. */
+const lastIdentity: Identity = {
+  unwrapFileKey: (stanzas) => Promise.reject(new NoMatch(stanzas)),
+};
+
+/** The key of a file's payload, or else the stanzas of a header that is for other keys. */
+type Unwrapped = { readonly fileKey: Uint8Array } | { readonly stanzas: readonly Stanza[] };
+
 /** An X25519 private key. */
-export class Identity {
-  readonly #privateKey: KeyObject;
-  readonly #publicKey: Buffer;
+export class PrivateKey {
+  readonly #secret: string;
+  #decrypter: Promise<Decrypter> | undefined;
 
-  constructor(secret: Uint8Array) {
-    const key = Buffer.concat([pkcs8Prefix, secret]);
-    this.#privateKey = createPrivateKey({ key, format: "der", type: "pkcs8" });
-    const { x = "" } = createPublicKey(this.#privateKey).export({ format: "jwk" });
-    this.#publicKey = Buffer.from(x, "base64url");
+  /** @param secret - a valid `AGE-SECRET-KEY-1…` */
+  constructor(secret: string) {
+    this.#secret = secret;
   }
 
-  /** @returns the file's key, or undefined if no stanza is for this identity */
-  unwrap(stanzas: readonly Stanza[]): Buffer | undefined {
-    for (const { args, body } of stanzas) {
-      const [type, shareText = ""] = args;
-      if (type !== "X25519") continue;
-      const share = Buffer.from(shareText, "base64");
-      if (args.length !== 2 || share.length !== keyBytes || body.length !== fileKeyBytes + tagBytes)
-        throw new CiphertextError();
-      const salt = Buffer.concat([share, this.#publicKey]);
-      const key = hkdf(this.#sharedSecret(share), salt, "age-encryption.org/v1/X25519");
-      const fileKey = open(key, Buffer.alloc(12), body);
-      if (fileKey !== undefined) return fileKey;
-    }
-    return undefined;
-  }
-
-  #sharedSecret(share: Buffer): Buffer {
-    const key = { kty: "OKP", crv: "X25519", x: share.toString("base64url") };
+  /**
+   * @param start - the start of a file, with its whole header
+   * @throws CiphertextError
+   */
+  async unwrap(start: Uint8Array): Promise<Unwrapped> {
+    this.#decrypter ??= decrypterOf(this.#secret, lastIdentity);
+    const decrypter = await this.#decrypter;
     try {
-      const publicKey = createPublicKey({ key, format: "jwk" });
-      return diffieHellman({ privateKey: this.#privateKey, publicKey });
-    } catch {
-      // OpenSSL rejects a point of low order, as the format requires.
+      return { fileKey: await decrypter.decryptHeader(start.subarray(0, headerBytesMax)) };
+    } catch (error) {
+      // The format requires a stanza, so a header without any is not one for another key.
+      if (error instanceof NoMatch && error.stanzas.length > 0) return { stanzas: error.stanzas };
       throw new CiphertextError();
     }
   }
 }
 
-/** Decrypts one file, and returns only bytes that are authenticated. Its methods throw CiphertextError. */
-export class Decryption {
-  readonly #fileKeyOf: (stanzas: readonly Stanza[]) => Buffer;
-  #pending: Buffer = Buffer.alloc(0);
-  #payloadKey: Buffer | undefined;
-  #chunks = 0;
-
-  constructor(fileKeyOf: (stanzas: readonly Stanza[]) => Buffer) {
-    this.#fileKeyOf = fileKeyOf;
+/**
+ * Decrypts a whole file, and yields only bytes that are authenticated.
+ * @throws CiphertextError, or the error of `file`
+ */
+export async function* decryptFile(fileKey: Uint8Array, file: Chunks | readonly Uint8Array[]): Chunks {
+  const decrypter = await decrypterOf({ unwrapFileKey: () => fileKey });
+  let inputError: unknown;
+  async function* input(): Chunks {
+    try {
+      yield* file;
+    } catch (error) {
+      inputError = error;
+      throw error;
+    }
   }
-
-  push(bytes: Uint8Array): readonly Buffer[] {
-    this.#pending = Buffer.concat([this.#pending, bytes]);
-    if (this.#payloadKey === undefined && this.#pending.length < headerBytesMax) return [];
-    this.#payloadKey ??= this.#takeHeader();
-    const chunks: Buffer[] = [];
-    // A full chunk may be the last one, which is known only after the next byte or the end.
-    while (this.#pending.length > sealedChunkBytes) chunks.push(this.#takeChunk(this.#payloadKey, false));
-    return chunks;
-  }
-
-  end(): Buffer {
-    this.#payloadKey ??= this.#takeHeader();
-    return this.#takeChunk(this.#payloadKey, true);
-  }
-
-  /** @returns the key of the payload */
-  #takeHeader(): Buffer {
-    const bytes = this.#pending;
-    const macLine = bytes.subarray(0, headerBytesMax).indexOf("\n--- ") + 1;
-    const end = bytes.indexOf("\n", macLine) + 1;
-    if (macLine === 0 || end === 0) throw new CiphertextError();
-    const fileKey = this.#fileKeyOf(stanzasOf(bytes.toString("latin1", versionLine.length, macLine)));
-    const macKey = hkdf(fileKey, Buffer.alloc(0), "header");
-    const covered = bytes.subarray(0, macLine + "---".length);
-    const mac = createHmac("sha256", macKey).update(covered).digest("base64");
-    const expected = Buffer.from(`--- ${mac.replace("=", "")}\n`);
-    const found = bytes.subarray(macLine, end);
-    if (found.length !== expected.length || !timingSafeEqual(found, expected)) throw new CiphertextError();
-    this.#pending = bytes.subarray(end + nonceBytes);
-    return hkdf(fileKey, bytes.subarray(end, end + nonceBytes), "payload");
-  }
-
-  /** The nonce has the chunk's number and marks the last one, so that no chunk can be moved or dropped. */
-  #takeChunk(key: Buffer, isLast: boolean): Buffer {
-    const nonce = Buffer.alloc(12);
-    nonce.writeUIntBE(this.#chunks, 5, 6);
-    nonce.writeUInt8(Number(isLast), 11);
-    const chunk = open(key, nonce, this.#pending.subarray(0, sealedChunkBytes));
-    if (chunk === undefined || (chunk.length === 0 && this.#chunks > 0)) throw new CiphertextError();
-    this.#pending = this.#pending.subarray(sealedChunkBytes);
-    this.#chunks += 1;
-    return chunk;
-  }
-}
-
-/** `->` with the arguments, and base64 in lines of 64 characters, of which the last is shorter. */
-const stanzaPattern = /-> ([!-~]+(?: [!-~]+)*)\n((?:[\dA-Za-z+/]{64}\n)*[\dA-Za-z+/]{0,63}\n)/gy;
-
-function stanzasOf(text: string): readonly Stanza[] {
-  const matches = [...text.matchAll(stanzaPattern)];
-  const matchedLength = matches.reduce((sum, [whole]) => sum + whole.length, 0);
-  if (matches.length === 0 || matchedLength !== text.length) throw new CiphertextError();
-  return matches.map(([, args = "", body = ""]) => ({
-    args: args.split(" "),
-    body: Buffer.from(body, "base64"),
-  }));
-}
-
-/** HKDF-SHA-256 (RFC 5869) for one block of output. */
-function hkdf(secret: Buffer, salt: Buffer, label: string): Buffer {
-  const extracted = createHmac("sha256", salt).update(secret).digest();
-  return createHmac("sha256", extracted).update(`${label}\x01`).digest();
-}
-
-/** @returns undefined if the tag does not match */
-function open(key: Buffer, nonce: Buffer, sealed: Buffer): Buffer | undefined {
-  if (sealed.length < tagBytes) return undefined;
-  const decipher = createDecipheriv("chacha20-poly1305", key, nonce, { authTagLength: tagBytes });
-  decipher.setAuthTag(sealed.subarray(-tagBytes));
-  const plain = decipher.update(sealed.subarray(0, -tagBytes));
   try {
-    decipher.final();
-    return plain;
+    yield* await decrypter.decrypt(readableOf(input()));
   } catch {
-    return undefined;
+    throw inputError ?? new CiphertextError();
   }
+}
+
+async function decrypterOf(...identities: readonly (string | Identity)[]): Promise<Decrypter> {
+  const age = await import("age-encryption");
+  const decrypter = new age.Decrypter();
+  for (const identity of identities) decrypter.addIdentity(identity);
+  return decrypter;
 }

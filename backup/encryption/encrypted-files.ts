@@ -5,9 +5,9 @@
 import { BackupError, KeyError } from "../base/errors.ts";
 import type { Files } from "../base/files.ts";
 import { CiphertextError, versionLine } from "./age.ts";
+import { type Chunks, withStart } from "./chunks.ts";
 import { isEncrypted, type Keyring, missingKeyError } from "./keyring.ts";
 
-type Chunks = AsyncIterable<Uint8Array>;
 type Write = (chunk: Uint8Array) => Promise<void>;
 
 /**
@@ -21,39 +21,22 @@ export async function* decrypted(
   keyring: Keyring | undefined,
   onPlain: () => void,
 ): Chunks {
-  const iterator = input[Symbol.asyncIterator]();
-  try {
-    const start = await readAtLeast(iterator, versionLine.length);
-    async function* whole(): Chunks {
-      yield start;
-      for (let next = await iterator.next(); next.done !== true; next = await iterator.next())
-        yield next.value;
-    }
+  const contentOf = (start: Buffer, whole: Chunks): Chunks => {
     if (start.toString("latin1", 0, versionLine.length).startsWith("-----BEGIN AGE"))
       throw new BackupError("failed", `${name} is an armored age file: pipe it through age -d`);
     if (!isEncrypted(start)) {
       if (start.length > 0) onPlain();
-      return yield* whole();
+      return whole;
     }
     if (keyring === undefined) throw missingKeyError(name);
-    yield* keyring.decryptStream(name, whole());
+    return keyring.decryptStream(name, whole);
+  };
+  try {
+    yield* withStart(input, versionLine.length, contentOf);
   } catch (error) {
     if (!(error instanceof CiphertextError)) throw error;
     throw new BackupError("failed", `${name}: the backup is damaged: ${error.message}`);
-  } finally {
-    await iterator.return?.();
   }
-}
-
-/** @returns fewer bytes only at the end of the input */
-async function readAtLeast(iterator: AsyncIterator<Uint8Array>, bytes: number): Promise<Buffer> {
-  let start = Buffer.alloc(0);
-  while (start.length < bytes) {
-    const next = await iterator.next();
-    if (next.done === true) break;
-    start = Buffer.concat([start, next.value]);
-  }
-  return start;
 }
 
 /**

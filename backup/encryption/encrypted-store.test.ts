@@ -42,7 +42,7 @@ class Fixture {
 
   /** Replaces an object by its decrypted content, which is valid in every other way. */
   async decrypt(name: string): Promise<void> {
-    this.raw.objects.set(name, (await keyringOf(oldKey)).decrypt(name, this.raw.objects.get(name)!));
+    this.raw.objects.set(name, await (await keyringOf(oldKey)).decrypt(name, this.raw.objects.get(name)!));
   }
 }
 

@@ -112,10 +112,10 @@ export class EncryptedStore implements Store {
     this.#fromSegment = Math.min(this.#fromSegment, segmentNumberOf(name) ?? Number.POSITIVE_INFINITY);
   }
 
-  #decrypt(name: string, bytes: Uint8Array): Uint8Array {
+  async #decrypt(name: string, bytes: Uint8Array): Promise<Uint8Array> {
     if (this.#keyring === undefined) throw missingKeyError(`the archive ${this.location}`);
     try {
-      const plain = this.#keyring.decrypt(`${name} of the archive ${this.location}`, bytes);
+      const plain = await this.#keyring.decrypt(`${name} of the archive ${this.location}`, bytes);
       this.#noteEncrypted(name);
       return plain;
     } catch (error) {

@@ -3,13 +3,11 @@
  * @module
  */
 import { decodeText, TextError } from "#runtime";
-import { Identity } from "./age.ts";
+import { PrivateKey } from "./age.ts";
 import { isEncrypted, type Key, Keyring } from "./keyring.ts";
 
 export const keysMax = 100;
 const keyPrefix = "AGE-SECRET-KEY-1";
-const bech32Alphabet = "QPZRY9X8GF2TVDW0S3JN54KHCE6MUA7L";
-const keyBytes = 32;
 const howToCreate = "create one with age-keygen -o FILE";
 
 /** What people pass in place of a key, by the start of its line. */
@@ -46,14 +44,7 @@ async function keyOf(text: string): Promise<Key | undefined> {
   const { identityToRecipient } = await import("age-encryption");
   // The library verifies the checksum. Its errors quote the key.
   const recipient = await identityToRecipient(text).catch(() => undefined);
-  return recipient === undefined ? undefined : { recipient, identity: new Identity(secretOf(text)) };
-}
-
-/** Each character of Bech32 has five bits. Padding and the checksum follow those of the key. */
-function secretOf(text: string): Uint8Array {
-  const characters = [...text.slice(keyPrefix.length)];
-  const bits = characters.map((one) => bech32Alphabet.indexOf(one).toString(2).padStart(5, "0")).join("");
-  return Uint8Array.from({ length: keyBytes }, (_, i) => Number.parseInt(bits.slice(8 * i, 8 * i + 8), 2));
+  return recipient === undefined ? undefined : { recipient, privateKey: new PrivateKey(text) };
 }
 
 function whyInvalid(text: string): string {

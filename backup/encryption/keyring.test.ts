@@ -1,5 +1,4 @@
 import { Readable } from "node:stream";
-import { Decrypter } from "age-encryption";
 import { describe, expect, it } from "vitest";
 import { KeyError } from "../base/errors.ts";
 import { keyFileOf, keyringOf, newKey, oldKey } from "../testing/keys.ts";
@@ -34,23 +33,22 @@ async function joined(chunks: AsyncIterable<Uint8Array>): Promise<Buffer> {
 describe("a keyring (R96)", () => {
   it("decrypts a file of the age program", async () => {
     const keyring = await keyringOf(newKey, oldKey);
-    expect(String(keyring.decrypt("f", stockFile))).toBe("made by age 1.1.1\n");
+    expect(String(await keyring.decrypt("f", stockFile))).toBe("made by age 1.1.1\n");
     expect([...keyring.used]).toEqual([oldKey.recipient]);
     const other = await keyringOf(newKey);
-    expect(() => other.decrypt("f", stockFile)).toThrow("no key in backup.key decrypts f: add its key");
+    await expect(other.decrypt("f", stockFile)).rejects.toThrow(
+      "no key in backup.key decrypts f: add its key",
+    );
   });
 
   it.each([0, 1, chunkBytes - 300, chunkBytes, chunkBytes + 1, 2 * chunkBytes, 3 * chunkBytes + 5])(
-    "agrees with the library on %i bytes, whole and as a stream",
+    "encrypts and decrypts %i bytes, whole and as a stream",
     async (length) => {
       const keyring = await keyringOf(oldKey);
-      const library = new Decrypter();
-      library.addIdentity(oldKey.secret);
       const plain = sample(length);
       const streamed = await joined(keyring.encryptStream(pieces(plain, 10_000)));
       for (const file of [await keyring.encrypt(plain), streamed]) {
-        expect(plain.equals(await library.decrypt(file))).toBe(true);
-        expect(plain.equals(keyring.decrypt("f", file))).toBe(true);
+        expect(plain.equals(await keyring.decrypt("f", file))).toBe(true);
         expect(plain.equals(await joined(keyring.decryptStream("f", pieces(file, 7_001))))).toBe(true);
       }
     },
@@ -58,10 +56,10 @@ describe("a keyring (R96)", () => {
 
   it("encrypts with its last key, and names a missing key without revealing all of it", async () => {
     const file = await (await keyringOf(oldKey, newKey)).encrypt(sample(5));
-    expect((await keyringOf(newKey)).decrypt("f", file)).toEqual(sample(5));
+    expect(await (await keyringOf(newKey)).decrypt("f", file)).toEqual(sample(5));
     const old = await keyringOf(oldKey);
-    expect(() => old.decrypt("f", file)).toThrow(KeyError);
-    expect(() => old.decrypt("f", file)).toThrow(`starts with ${newKey.recipient.slice(0, 16)}`);
+    await expect(old.decrypt("f", file)).rejects.toThrow(KeyError);
+    await expect(old.decrypt("f", file)).rejects.toThrow(`starts with ${newKey.recipient.slice(0, 16)}`);
     expect(Buffer.from(file).includes(newKey.recipient.slice(0, 17))).toBe(false);
   });
 
@@ -70,9 +68,40 @@ describe("a keyring (R96)", () => {
     const file = await keyring.encrypt(sample(5));
     for (let at = 0; at < file.length; at++) {
       const changed = file.map((byte, i) => (i === at ? byte ^ (1 << (at % 8)) : byte));
-      expect(() => keyring.decrypt("f", changed), `byte ${at}`).toThrow(CiphertextError);
-      expect(() => keyring.decrypt("f", file.subarray(0, at)), `length ${at}`).toThrow(CiphertextError);
+      await expect(keyring.decrypt("f", changed), `byte ${at}`).rejects.toThrow(CiphertextError);
+      await expect(keyring.decrypt("f", file.subarray(0, at)), `length ${at}`).rejects.toThrow(
+        CiphertextError,
+      );
     }
+  });
+
+  it.each([100, 3 * chunkBytes])("does not take a read error after %i bytes for damage", async (length) => {
+    const keyring = await keyringOf(oldKey);
+    const file = await keyring.encrypt(sample(4 * chunkBytes));
+    async function* failing(): AsyncIterable<Uint8Array> {
+      yield* pieces(file.subarray(0, length), chunkBytes);
+      throw new Error("EIO");
+    }
+    await expect(joined(keyring.decryptStream("f", failing()))).rejects.toThrow("EIO");
+  });
+
+  it("reads a stream only a little ahead of its consumer, and closes it", async () => {
+    const keyring = await keyringOf(oldKey);
+    const file = await keyring.encrypt(sample(20 * chunkBytes));
+    const input = { readBytes: 0, isClosed: false };
+    async function* counted(): AsyncIterable<Uint8Array> {
+      try {
+        for await (const piece of pieces(file, chunkBytes)) {
+          input.readBytes += piece.length;
+          yield piece;
+        }
+      } finally {
+        input.isClosed = true;
+      }
+    }
+    for await (const _ of keyring.decryptStream("f", counted())) break;
+    expect(input.readBytes).toBeLessThan(10 * chunkBytes);
+    expect(input.isClosed).toBe(true);
   });
 
   it("rejects chunks that are dropped, swapped or added", async () => {
@@ -82,9 +111,9 @@ describe("a keyring (R96)", () => {
     const chunk = (i: number): Uint8Array =>
       file.subarray(start.length + i * sealedChunkBytes, start.length + (i + 1) * sealedChunkBytes);
     const fileOf = (...order: number[]): Buffer => Buffer.concat([start, ...order.map(chunk)]);
-    expect(keyring.decrypt("f", fileOf(0, 1, 2))).toHaveLength(3 * chunkBytes);
+    expect(await keyring.decrypt("f", fileOf(0, 1, 2))).toHaveLength(3 * chunkBytes);
     for (const wrong of [fileOf(0, 1), fileOf(0, 2), fileOf(1, 0, 2), fileOf(0, 1, 2, 2)])
-      expect(() => keyring.decrypt("f", wrong)).toThrow(CiphertextError);
+      await expect(keyring.decrypt("f", wrong)).rejects.toThrow(CiphertextError);
   });
 });
 
@@ -100,7 +129,7 @@ describe("a key file", () => {
   ])("may have %s", async (_, bytes) => {
     const keyring = await parseKeyFile("k", bytes);
     expect(keyring.recipient).toBe(newKey.recipient);
-    expect(keyring.decrypt("f", stockFile)).toHaveLength(18);
+    expect(await keyring.decrypt("f", stockFile)).toHaveLength(18);
   });
 
   it.each<[string, string | Buffer]>([

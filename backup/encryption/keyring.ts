@@ -1,6 +1,7 @@
 import type { Encrypter } from "age-encryption";
 import { KeyError } from "../base/errors.ts";
-import { CiphertextError, Decryption, type Identity, type Stanza, versionLine } from "./age.ts";
+import { CiphertextError, decryptFile, headerBytesMax, type PrivateKey, versionLine } from "./age.ts";
+import { type Chunks, readableOf, withStart } from "./chunks.ts";
 
 /**
  * A stanza of this type, which other programs ignore, names the key by the start of its public key. The whole
@@ -12,7 +13,7 @@ const labelLength = 16;
 export interface Key {
   /** The public key, `age1…`. */
   readonly recipient: string;
-  readonly identity: Identity;
+  readonly privateKey: PrivateKey;
 }
 
 export function isEncrypted(start: Uint8Array): boolean {
@@ -50,7 +51,7 @@ export class Keyring {
   }
 
   /** If `chunks` throws, the output lacks its last chunk, so that no reader takes it for complete. */
-  async *encryptStream(chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+  async *encryptStream(chunks: Chunks): Chunks {
     this.#encrypter ??= encrypterTo(this.recipient);
     yield* await (await this.#encrypter).encrypt(readableOf(chunks));
   }
@@ -59,27 +60,35 @@ export class Keyring {
    * @param name - for messages
    * @throws KeyError or CiphertextError
    */
-  decrypt(name: string, bytes: Uint8Array): Uint8Array {
-    const decryption = new Decryption((stanzas) => this.#fileKeyOf(name, stanzas));
-    return Buffer.concat([...decryption.push(bytes), decryption.end()]);
+  async decrypt(name: string, bytes: Uint8Array): Promise<Uint8Array> {
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of decryptFile(await this.#fileKeyOf(name, bytes), [bytes])) chunks.push(chunk);
+    return Buffer.concat(chunks);
   }
 
-  /** @throws as `decrypt` does */
-  async *decryptStream(name: string, chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
-    const decryption = new Decryption((stanzas) => this.#fileKeyOf(name, stanzas));
-    for await (const chunk of chunks) yield* decryption.push(chunk);
-    yield decryption.end();
+  /** @throws as `decrypt` does, or the error of `chunks` */
+  decryptStream(name: string, chunks: Chunks): Chunks {
+    return withStart(chunks, headerBytesMax, async (start, whole) =>
+      decryptFile(await this.#fileKeyOf(name, start), whole),
+    );
   }
 
-  /** To X25519, a damaged stanza looks like one for another key. The label tells them apart (R96). */
-  #fileKeyOf(name: string, stanzas: readonly Stanza[]): Buffer {
-    const label = stanzas.find(({ args }) => args[0] === labelType)?.args[1];
-    const named = this.#keys.filter(({ recipient }) => labelOf(recipient) === label);
-    for (const { recipient, identity } of named.length > 0 ? named : this.#keys) {
-      const fileKey = identity.unwrap(stanzas);
-      if (fileKey === undefined) continue;
-      this.used.add(recipient);
-      return fileKey;
+  /**
+   * Tries the newest key first. To X25519, a damaged stanza looks like one for another key, so a file is
+   * damaged if the key that its label names does not open it (R96).
+   */
+  async #fileKeyOf(name: string, start: Uint8Array): Promise<Uint8Array> {
+    let label: string | undefined;
+    let named: readonly Key[] = [];
+    for (const key of this.#keys.toReversed()) {
+      if (named.length > 0 && !named.includes(key)) continue;
+      const unwrapped = await key.privateKey.unwrap(start);
+      if ("fileKey" in unwrapped) {
+        this.used.add(key.recipient);
+        return unwrapped.fileKey;
+      }
+      label = unwrapped.stanzas.find(({ args }) => args[0] === labelType)?.args[1];
+      named = this.#keys.filter(({ recipient }) => labelOf(recipient) === label);
     }
     if (named.length > 0) throw new CiphertextError();
     const needed = label === undefined ? "its key" : `the key whose public key starts with ${labelOf(label)}`;
@@ -98,18 +107,4 @@ async function encrypterTo(recipient: string): Promise<Encrypter> {
   const label = new age.Stanza([labelType, labelOf(recipient)], new Uint8Array(0));
   encrypter.addRecipient({ wrapFileKey: () => [label] });
   return encrypter;
-}
-
-function readableOf(chunks: AsyncIterable<Uint8Array>): ReadableStream<Uint8Array> {
-  const iterator = chunks[Symbol.asyncIterator]();
-  return new ReadableStream({
-    async pull(controller) {
-      const next = await iterator.next();
-      if (next.done === true) controller.close();
-      else controller.enqueue(next.value);
-    },
-    async cancel() {
-      await iterator.return?.();
-    },
-  });
 }

@@ -86,7 +86,7 @@ describe("an encrypted directory (R96)", () => {
     await kvorum(`backup ${folder}`, "old");
     const path = join(folder, "default", "000002.ndjson");
     const bytes = readFileSync(path);
-    writeFileSync(path, (await keyringOf(oldKey)).decrypt(path, bytes));
+    writeFileSync(path, await (await keyringOf(oldKey)).decrypt(path, bytes));
     expect(await kvorum(`restore ${folder}`, "old")).toMatchObject(failure(1, `${path} is not encrypted`));
     writeFileSync(path, bytes.subarray(0, -1));
     expect(await kvorum(`restore ${folder}`, "old")).toMatchObject(
@@ -132,7 +132,7 @@ describe("an encrypted stream (R96)", () => {
   it.each(["restore -", "restore - --stream"])("is one age file of the plain stream: %s", async (line) => {
     const { input } = await stream("old");
     expectEncrypted([input.toString("latin1")]);
-    expect(String((await keyringOf(oldKey)).decrypt("f", input))).toBe((await stream()).out);
+    expect(String(await (await keyringOf(oldKey)).decrypt("f", input))).toBe((await stream()).out);
     expect(await kvorum(line, undefined, { input })).toMatchObject(missingKey);
     expect(await kvorum(line, "new", { input })).toMatchObject(wrongKey);
     expect(cluster.written).toEqual([]);
