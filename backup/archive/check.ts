@@ -2,7 +2,7 @@ import type { ArchiveIndex, Base, Gap, Span, TimeRange } from "./archive-index.t
 import { liveSpans } from "./index-changes.ts";
 import { needsSegment } from "./losses.ts";
 import { DamageError, segmentNumberOf } from "./objects.ts";
-import { type Archive, openArchive } from "./reader.ts";
+import { Archive } from "./reader.ts";
 
 const damageListedMax = 20;
 
@@ -32,7 +32,8 @@ export async function checkArchive(first: Archive): Promise<Checked> {
   for (let archive = first; ; ) {
     const checked = await checkOnce(archive);
     if (checked.damaged === 0) return checked;
-    const later = await openArchive(archive.store);
+    const later = new Archive(archive.store, archive.marker);
+    await later.refresh();
     if (later.index.startMicros <= archive.index.startMicros || archive !== first) return checked;
     archive = later;
   }

@@ -18,6 +18,7 @@ import {
   type TimeRange,
 } from "./archive-index.ts";
 import { readManifest, readParts, type StoredPart } from "./bases.ts";
+import { findLostMarker } from "./lost-marker.ts";
 import { DamageError, type Marker, markerName, readAhead, readMarker, segmentName } from "./objects.ts";
 import {
   type ArchivedTransaction,
@@ -58,14 +59,26 @@ export interface Plan {
   readonly only: string | undefined;
 }
 
-/** @throws BackupError if the store holds no archive, or fails */
-export async function openArchive(store: Store): Promise<Archive> {
-  const marker = await readMarker(store);
-  if (marker === undefined)
-    throw new BackupError("failed", `${store.location} holds no archive: ${markerName} is missing`);
+/**
+ * @param onLostMarker - if given, an archive opens without its marker where the other objects determine it.
+ *   The callback receives the description of the loss and its repair.
+ * @throws BackupError if the store holds no archive, or fails
+ */
+export async function openArchive(store: Store, onLostMarker?: (text: string) => void): Promise<Archive> {
+  const marker = (await readMarker(store)) ?? (await deriveMarker(store, onLostMarker));
   const archive = new Archive(store, marker);
   await archive.refresh();
   return archive;
+}
+
+async function deriveMarker(store: Store, onLostMarker?: (text: string) => void): Promise<Marker> {
+  const lost = await findLostMarker(store);
+  if (lost === undefined)
+    throw new BackupError("failed", `${store.location} holds no archive: ${markerName} is missing`);
+  if (lost.marker === undefined || onLostMarker === undefined)
+    throw new BackupError("failed", `the archive ${store.location} is damaged: ${lost.text}`);
+  onLostMarker(lost.text);
+  return lost.marker;
 }
 
 /**

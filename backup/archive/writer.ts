@@ -2,6 +2,7 @@ import { invariant } from "#runtime";
 import { BackupError } from "../base/errors.ts";
 import type { Store } from "../base/store.ts";
 import { type ArchiveIndex, emptyIndex } from "./archive-index.ts";
+import { findLostMarker } from "./lost-marker.ts";
 import {
   encodeMarker,
   formatVersion,
@@ -26,8 +27,11 @@ export async function ensureArchive(store: Store, wanted: Omit<Marker, "archive"
   const names = await store.list("");
   if (names.length === 0) await store.create(markerName, encodeMarker({ archive: formatVersion, ...wanted }));
   const marker = await readMarker(store);
-  if (marker === undefined)
+  if (marker === undefined) {
+    const lost = await findLostMarker(store);
+    if (lost !== undefined) throw reject(`is a damaged archive: ${lost.text}`);
     throw reject(`is not empty and holds no archive (${markerName} is missing): use another destination`);
+  }
   if (marker.keyspace !== wanted.keyspace) {
     const fix = marker.keyspace === undefined ? "omit --keyspace" : `pass --keyspace ${marker.keyspace}`;
     const content = marker.keyspace === undefined ? "all keyspaces" : `only keyspace ${marker.keyspace}`;

@@ -359,7 +359,7 @@ describe("an archiver (R80)", () => {
 
   it.each<[string, (fixture: Fixture) => unknown, Partial<ArchiverOptions>?]>([
     ["is the archive of the cluster", ({ cluster }) => Object.assign(cluster, { cluster: "other" })],
-    ["is not empty", ({ store }) => store.objects.delete(markerName)],
+    ["create it with the content", ({ store }) => store.objects.delete(markerName)],
     ["is an archive of all keyspaces", () => {}, { keyspace: "default" }],
     ["ignores If-None-Match", ({ store }) => Object.assign(store, { create: () => Promise.resolve(true) })],
     ["upgrade kvorum", ({ store }) => store.objects.set(markerName, Buffer.from('{"archive":2}'))],

@@ -5,15 +5,8 @@
  */
 import { emptyIndex } from "../archive/archive-index.ts";
 import { bridgeLostIndex, type Loss } from "../archive/losses.ts";
-import {
-  asDamage,
-  documentOf,
-  encodeMarker,
-  formatVersion,
-  markerName,
-  segmentName,
-  unseal,
-} from "../archive/objects.ts";
+import { archiveIdOf } from "../archive/lost-marker.ts";
+import { asDamage, encodeMarker, formatVersion, markerName, segmentName } from "../archive/objects.ts";
 import type { Archive } from "../archive/reader.ts";
 import { decodeSegment, segmentNumbers, type Tail } from "../archive/segments.ts";
 import type { Store } from "../base/store.ts";
@@ -23,17 +16,10 @@ import type { Store } from "../base/store.ts";
  * segments without a marker. With a base beside them the archive may be repairable, so nothing is changed.
  */
 export async function restoreMarker(store: Store, keyspace: string | undefined): Promise<void> {
-  const last = await lastSegment(store);
-  if (last === undefined || (await hasBases(store))) return;
-  const name = segmentName(last);
-  const bytes = await store.read(name);
-  try {
-    const { archive: id } = documentOf(unseal(store, name, bytes).lines[0]);
-    if (typeof id === "string")
-      await store.create(markerName, encodeMarker({ archive: formatVersion, id, keyspace }));
-  } catch (error) {
-    asDamage(error);
-  }
+  if (await hasBases(store)) return;
+  const id = await archiveIdOf(store);
+  if (id !== undefined)
+    await store.create(markerName, encodeMarker({ archive: formatVersion, id, keyspace }));
 }
 
 /**

@@ -8,6 +8,7 @@ import { openArchive } from "../archive/reader.ts";
 import { transactionLine } from "../archive/segments.ts";
 import { ensureArchive, SegmentWriter } from "../archive/writer.ts";
 import type { Store } from "../base/store.ts";
+import type { Configuration } from "../format/configuration.ts";
 import { copyParts } from "../format/part-copy.ts";
 import type { PartHead } from "../format/parts.ts";
 
@@ -94,6 +95,10 @@ export class ArchiveFixture {
     const fork = new ArchiveFixture(this.store, new SegmentWriter(this.store, id, tail, "fork"));
     fork.#index = index;
     return fork;
+  }
+
+  configure(configuration: Configuration): void {
+    this.#index = { ...this.#index, configuration };
   }
 
   /** Creates a keyspace at the end of the archive. If it exists, a gap starts, which its next base ends. */

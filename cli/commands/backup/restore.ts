@@ -98,7 +98,7 @@ export async function sectionsOf(
   if (values.source(stream) === "flag")
     throw new UsageError("restore: --stream does not apply to an archive");
   const { store } = await openArchiveStore(context, source);
-  const archive = await openArchive(store);
+  const archive = await openArchive(store, (text) => environment.log(`warning: ${text}`));
   const given = values.get(at);
   // No archive reaches the present, so `now` can only mean its latest state.
   const isNow = given !== undefined && "agoMs" in given && given.agoMs === 0;

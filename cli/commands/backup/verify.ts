@@ -20,8 +20,14 @@ import { openArchiveStore } from "./store.ts";
 export async function verify(context: Context, source: string): Promise<number> {
   if (!isArchive(source)) return verifyBackup(context, source);
   const { store, keyring } = await openArchiveStore(context, source);
-  const archive = await openArchive(store);
-  const checked = await checkArchive(archive);
+  const markerDamage: string[] = [];
+  const archive = await openArchive(store, (text) => markerDamage.push(text));
+  const found = await checkArchive(archive);
+  const checked = {
+    ...found,
+    damage: [...markerDamage, ...found.damage],
+    damaged: markerDamage.length + found.damaged,
+  };
   const used = keyring && [...keyring.used].sort();
   const { ranges, gaps, keyspaces, damage, damaged, bases, segments, transactions } = checked;
   const times = ({ fromMicros, toMicros }: TimeRange): object => ({ from: fromMicros, to: toMicros });
