@@ -1,10 +1,10 @@
 /**
- * The 32-bit FNV-1a hash. Its output must never change, because key slots, size samples, RPC tags and seeded
- * random streams depend on it.
+ * The 32-bit FNV-1a hash. Its output must never change, because key slots, size samples, RPC tags, prefix
+ * filters, session records and seeded random streams depend on it.
  * @module
  */
 
-const offsetBasis = 0x811c9dc5;
+export const fnvBasis = 0x811c9dc5;
 const prime = 0x01000193;
 
 /**
@@ -15,7 +15,7 @@ export function fnv1a(
   bytes: Uint8Array,
   start = 0,
   end: number = bytes.length,
-  basis: number = offsetBasis,
+  basis: number = fnvBasis,
 ): number {
   let hash = basis | 0;
   for (let i = start; i < end; i++) hash = Math.imul(hash ^ (bytes[i] ?? 0), prime);
@@ -23,7 +23,7 @@ export function fnv1a(
 }
 
 /** Hashes the UTF-16 code units of `text`. Returns an unsigned 32-bit integer. */
-export function fnv1aText(text: string, basis: number = offsetBasis): number {
+export function fnv1aText(text: string, basis: number = fnvBasis): number {
   let hash = basis;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), prime);
   return hash >>> 0;

@@ -8,7 +8,7 @@ export { type Backoff, backoffMs, jittered } from "./backoff.ts";
 export { type Cancel, type Clock, realClock } from "./clock.ts";
 export { EarliestTimer } from "./earliest-timer.ts";
 export { caughtExceptions, reportException } from "./exceptions.ts";
-export { fnv1a, fnv1aText } from "./fnv.ts";
+export { fnv1a, fnv1aText, fnvBasis } from "./fnv.ts";
 export { IdleSampler } from "./idle-sampler.ts";
 export { InvariantError, invariant, setViolationHandler, unreachable } from "./invariant.ts";
 export { type Logger, silentLogger } from "./logger.ts";

@@ -34,6 +34,7 @@ function errorOffset(text: string): number {
   return good;
 }
 
+/** A SyntaxError has its position only in its text. The result shapes a message, never what is accepted. */
 function failure(text: string): "incomplete" | "invalid" | undefined {
   try {
     JSON.parse(text);

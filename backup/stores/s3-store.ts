@@ -35,8 +35,11 @@ const hints: Readonly<Record<string, string>> = {
 const staleCodes = ["ExpiredToken", "InvalidToken", "InvalidAccessKeyId", "TokenRefreshRequired"];
 /** The errors of a busy store that have no status of that meaning. */
 const busyCodes = ["SlowDown", "RequestTimeout", "KMSThrottlingException", "ConditionalRequestConflict"];
-/** For these statuses the library throws without reading the body. */
+/** The statuses of a busy store. The library would report them only in the text of an error. */
 const busyStatuses = [408, 429, 499, 500, 502, 503, 504, 520];
+
+/** A response had one of `busyStatuses`. */
+class BusyStatus extends Error {}
 
 export interface S3Options extends S3Location {
   /** The trusted certificates in PEM, if not the default ones. */
@@ -143,9 +146,11 @@ function clientOptionsOf({ endpoint, region, isVirtualHosted, ca }: S3Options): 
   const protocol = useSSL ? https : http;
   const request = (options: http.RequestOptions, received: (response: http.IncomingMessage) => void) => {
     const sent = protocol.request({ ...options, timeout: silenceMsMax }, (response) => {
+      const { statusCode = 0 } = response;
+      if (!busyStatuses.includes(statusCode)) return received(response);
       // An unread body would occupy its connection until the time limit.
-      if (busyStatuses.includes(response.statusCode ?? 0)) response.resume();
-      received(response);
+      response.resume();
+      sent.emit("error", new BusyStatus(`the store is busy or failing (status ${statusCode})`));
     });
     return sent.on("timeout", () => sent.destroy(new Error("timed out")));
   };
@@ -165,9 +170,8 @@ function clientOptionsOf({ endpoint, region, isVirtualHosted, ca }: S3Options): 
 
 /** For a request that has failed without an S3 error code. */
 function requestError(what: string, error: unknown): StoreError {
+  if (error instanceof BusyStatus) return new BusyError(`${what}: ${error.message}`);
   const code = errorCode(error);
-  const [, status] = /Retryable HTTP status: (\d+)/.exec(code) ?? [];
-  if (status !== undefined) return new BusyError(`${what}: the store is busy or failing (status ${status})`);
   const isUntrusted = /SELF_SIGNED|UNABLE_TO_(?:GET_ISSUER|VERIFY)/.test(code);
   const hint = isUntrusted ? ": set AWS_CA_BUNDLE to the certificate of the store's authority" : "";
   return new StoreError(`${what}: ${code}${hint}`, true);

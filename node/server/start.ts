@@ -62,9 +62,10 @@ export { isDamage, readCredentials, setViolationHandler };
  */
 export async function startNode(requested: NodeOptions, onDamaged?: () => void): Promise<RunningNode> {
   const { logger, dataDir } = requested;
-  // Each run reads them again, because they may have changed.
-  const credentials = (): Promise<Credentials> => readCredentials(requested).catch(throwAsPermanent);
-  await credentials();
+  // Bad credentials end the start before it has any effect. Later runs read them again, as they may change.
+  const read = (): Promise<Credentials> => readCredentials(requested).catch(throwAsPermanent);
+  const unused = [await read()];
+  const credentials = async (): Promise<Credentials> => unused.pop() ?? (await read());
   const options = { ...requested, http: await reservePort(requested) };
   const servedMax = connectionBudget("node", openFilesLimit(), logger);
   const connections = new ConnectionLimit({ clock: realClock(), logger, servedMax });

@@ -126,7 +126,8 @@ it.each(holders)("every route of the HTTP API rejects the %s token", async (hold
     }
   }
   expect([...passed].filter((id) => !allowed[holder].includes(id))).toEqual([]);
-  expect([count > 90, passed.has("getMetrics")]).toEqual([true, holder === "metrics"]);
+  expect(count).toBeGreaterThan(90);
+  expect(passed.has("getMetrics")).toBe(holder === "metrics");
 });
 
 /** The methods and paths that a service registers. */

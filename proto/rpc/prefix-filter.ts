@@ -3,6 +3,7 @@
  * matches every key that has one of the prefixes, and about 1.4 % of the others for each prefix length.
  * @module
  */
+import { fnv1a, fnvBasis } from "#runtime";
 import { FieldReader, ProtocolError } from "../codec/msgpack.ts";
 
 export interface PrefixFilter {
@@ -18,8 +19,6 @@ const filterBytesMax = 8 * 1024;
 const bytesPerPrefix = 2;
 /** Longer prefixes are cut, which bounds the work for each change. */
 const prefixBytesMax = 64;
-const fnvBasis = 0x811c9dc5;
-const fnvPrime = 0x01000193;
 
 /** @param prefixes - of user keys */
 export function prefixFilterOf(prefixes: readonly Uint8Array[], offset: number): PrefixFilter {
@@ -28,7 +27,7 @@ export function prefixFilterOf(prefixes: readonly Uint8Array[], offset: number):
   for (const prefix of prefixes) {
     const length = Math.min(prefix.length, prefixBytesMax);
     lengths.add(length);
-    for (const bit of bitsOf(extend(fnvBasis, prefix, 0, length), bits))
+    for (const bit of bitsOf(fnv1a(prefix, 0, length), bits))
       bits[bit >>> 3] = (bits[bit >>> 3] ?? 0) | (1 << (bit & 7));
   }
   return { offset, lengths: [...lengths].sort((a, b) => a - b), bits };
@@ -41,18 +40,11 @@ export function matchesFilter({ offset, lengths, bits }: PrefixFilter, key: Uint
   let at = offset;
   for (const length of lengths) {
     if (offset + length > key.length) return false;
-    hash = extend(hash, key, at, offset + length);
+    hash = fnv1a(key, at, offset + length, hash);
     at = offset + length;
     if (bitsOf(hash, bits).every(isSet)) return true;
   }
   return false;
-}
-
-/** Continues an FNV-1a hash. Routers and shards of all builds must compute the same. */
-function extend(hash: number, bytes: Uint8Array, start: number, end: number): number {
-  let extended = hash;
-  for (let at = start; at < end; at++) extended = Math.imul(extended ^ (bytes[at] ?? 0), fnvPrime);
-  return extended;
 }
 
 /** The two bits of a prefix. The multiplications spread the last byte, which FNV mixes poorly. */

@@ -20,7 +20,7 @@ import { seededRandom } from "#runtime";
 import { clientLimits } from "../dedup/clients/clients.ts";
 import { idempotencyRange } from "../store/owned-rows.ts";
 import { allRows } from "../store/ranges.ts";
-import { stateRange } from "../store/state-rows.ts";
+import { stateParts, stateRange, stateRow } from "../store/state-rows.ts";
 import { ReplicaFixture, testCommand, testDescriptor, writeRows } from "../testing/replica-fixture.ts";
 
 const k = Buffer.from("k");
@@ -95,8 +95,10 @@ describe("a write of a client session (R59)", () => {
     for (let sequence = 1; sequence <= 300; sequence++)
       add(replica, write(1, sequence, Math.max(1, sequence - 9)));
     expect(replica.machine.clients.size).toEqual({ sessions: 1, records: 10 });
-    const pages = [...allRows(replica.engine, stateRange(replica.group))].filter(([row]) => row[9] === 13);
-    expect([pages.length, rowsOf(replica).length]).toEqual([1, 0]);
+    const start = stateRow(replica.group, stateParts.clients);
+    const end = stateRow(replica.group, stateParts.clients + 1);
+    expect([...allRows(replica.engine, { ...stateRange(replica.group), start, end })]).toHaveLength(1);
+    expect(rowsOf(replica)).toEqual([]);
     expect(add(replica, write(1, 7))).toEqual(rejected("expired"));
     expect(counter(replica)).toBe(300);
   });

@@ -10,7 +10,7 @@ import { isDamage } from "../errors.ts";
 import type { JournalFiles } from "../journal/files.ts";
 import { openJournalFiles } from "../journal/node-files.ts";
 import { recoverJournal } from "../journal/recovery.ts";
-import { familyOf, isDeletion, keyBytesAt, kindAt, rowEnd, rowHeaderBytes } from "../journal/rows.ts";
+import { addRowTo, familyOf, kindAt } from "../journal/rows.ts";
 import { openRocks, type RocksOptions } from "../rocks/rocks.ts";
 import { OverlayBatch } from "../rows/overlay.ts";
 import { checkFormat } from "./data-directory.ts";
@@ -57,13 +57,7 @@ export async function withDamagedStore<T>(
 /** Log entries stay in the journal after the other rows of their file have reached the base. */
 function replayInto(batch: OverlayBatch, files: JournalFiles): void {
   recoverJournal(files, (page, at, _position, inBase) => {
-    const kind = kindAt(page, at);
-    const family = familyOf(kind);
-    if (inBase && family !== "raft") return;
-    const valueAt = at + rowHeaderBytes + keyBytesAt(page, at);
-    const key = page.bytes.subarray(at + rowHeaderBytes, valueAt);
-    if (isDeletion(kind)) batch.delete(family, key);
-    else batch.put(family, key, page.bytes.subarray(valueAt, rowEnd(page, at)));
+    if (!inBase || familyOf(kindAt(page, at)) === "raft") addRowTo(batch, page, at);
   });
 }
 

@@ -30,6 +30,15 @@ interface SupplyUser {
   readonly onError: (error: Error) => void;
 }
 
+/** The state of the journal's next file. */
+type Next =
+  | { readonly state: "absent" }
+  /** Its preparation has failed, typically on a full disk. It is retried only when the file is needed. */
+  | { readonly state: "failed" }
+  /** A record waits for it, so a failed preparation is an error. */
+  | { readonly state: "needed" }
+  | { readonly state: "ready"; readonly ready: ReadyFile };
+
 /** The first file is smaller than a full one by this factor. Each later file is four times larger. */
 const firstFileShare = 16;
 
@@ -38,14 +47,9 @@ export class FileSupply {
   readonly #options: SupplyOptions;
   readonly #free: FreeFile[];
   readonly #user: SupplyUser;
-  #next: ReadyFile | undefined;
-  #preparing = false;
-  /** The calls that wait for the preparation in flight. */
-  readonly #waiting: (() => void)[] = [];
-  /** Preparing the next file failed, typically on a full disk. It is retried only when the file is needed. */
-  #prepareFailed = false;
-  /** True while a record waits for `#next`. */
-  #isNeeded = false;
+  #next: Next = { state: "absent" };
+  /** The preparation in flight, with the calls that wait for it. A small file may replace a ready one. */
+  #preparation: { readonly waiting: (() => void)[] } | undefined;
   #filesStarted = 0;
   #stopped = false;
 
@@ -61,24 +65,24 @@ export class FileSupply {
 
   /** Returns the next file, or undefined if it is not ready yet. Failing to prepare it is then an error. */
   take(): ReadyFile | undefined {
-    this.#isNeeded = true;
+    if (this.#next.state !== "ready") this.#next = { state: "needed" };
     this.prepare();
     const next = this.#next;
-    if (next === undefined) return undefined;
-    this.#isNeeded = false;
-    this.#next = undefined;
-    return next;
+    if (next.state !== "ready") return undefined;
+    this.#next = { state: "absent" };
+    return next.ready;
   }
 
   prepare(): void {
-    if (this.#preparing || this.#next !== undefined || (this.#prepareFailed && !this.#isNeeded)) return;
+    const { state } = this.#next;
+if (this.#preparation !== undefined || state === "ready" || state === "failed") return;
     const { files, limits } = this.#options;
     const bytes = this.#bytesOfFile(this.#filesStarted);
     const id = this.#begin();
     const ready = (file: JournalFile | undefined, error?: Error): void => {
-      this.#prepareFailed = file === undefined;
-      if (file !== undefined) this.#next = { id, file };
-      if (error !== undefined && this.#isNeeded) this.#user.onError(error);
+      if (file !== undefined) this.#next = { state: "ready", ready: { id, file } };
+      else if (this.#next.state !== "needed") this.#next = { state: "failed" };
+      else if (error !== undefined) this.#user.onError(error);
       this.#end();
     };
     this.#filesStarted += 1;
@@ -100,8 +104,8 @@ export class FileSupply {
   whenPrepared(number: number, done: (exists: boolean) => void): void {
     if (number < this.#user.nextNumber()) return done(true);
     this.prepare();
-    if (this.#preparing) this.#waiting.push(() => this.whenPrepared(number, done));
-    else done(this.#next !== undefined);
+    if (this.#preparation !== undefined) this.#preparation.waiting.push(() => this.whenPrepared(number, done));
+    else done(this.#next.state === "ready");
   }
 
   /**
@@ -110,18 +114,19 @@ export class FileSupply {
    * either.
    */
   prepareSmall(done: (isReady: boolean) => void): void {
-    if (this.#preparing) {
-      this.#waiting.push(() => this.prepareSmall(done));
+    if (this.#preparation !== undefined) {
+      this.#preparation.waiting.push(() => this.prepareSmall(done));
       return;
     }
     const id = this.#begin();
     this.#options.files.create(fileName(id), this.#bytesOfFile(0), (file) => {
       // The journal may have taken the prepared file meanwhile, which has the same number.
       const isReady = file !== undefined && id.number === this.#user.nextNumber();
-      const unused = isReady ? this.#next : file && { id, file };
+      const replaced = this.#next.state === "ready" ? this.#next.ready : undefined;
+const unused = isReady ? replaced : file && { id, file };
       if (unused !== undefined) this.add({ name: fileName(unused.id), file: unused.file });
       if (isReady) {
-        this.#next = { id, file };
+        this.#next = { state: "ready", ready: { id, file } };
         this.#filesStarted = 1;
       }
       if (!this.#stopped) done(isReady);
@@ -148,14 +153,15 @@ export class FileSupply {
   }
 
   #begin(): FileId {
-    this.#preparing = true;
+    this.#preparation = { waiting: [] };
     return { number: this.#user.nextNumber(), salt: this.#options.random.below(2 ** 32) };
   }
 
   #end(): void {
-    this.#preparing = false;
+    const waiting = this.#preparation?.waiting ?? [];
+this.#preparation = undefined;
     if (this.#stopped) return;
     this.#user.onPrepared();
-    for (const run of this.#waiting.splice(0)) run();
+    for (const run of waiting) run();
   }
 }

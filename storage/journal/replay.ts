@@ -4,7 +4,7 @@ import type { JournalFiles } from "./files.ts";
 import type { Recovered } from "./journal.ts";
 import { type LogRows, readLogKey } from "./log-rows.ts";
 import { recoverJournal } from "./recovery.ts";
-import { familyOf, isDeletion, keyBytesAt, kindAt, rowEnd, rowHeaderBytes } from "./rows.ts";
+import { addRowTo, familyOf, isDeletion, keyBytesAt, kindAt, rowHeaderBytes } from "./rows.ts";
 
 const batchBytesMax = 2 ** 20;
 
@@ -34,9 +34,7 @@ export function replay(base: Engine, files: JournalFiles, logs: LogRows): Recove
       // that one.
       if (!logs.delete(log)) return;
     } else if (inBase) return;
-    const key = page.bytes.subarray(keyAt, keyAt + keyBytes);
-    if (isDeletion(kind)) batch.delete(family, key);
-    else batch.put(family, key, page.bytes.subarray(keyAt + keyBytes, rowEnd(page, at)));
+    addRowTo(batch, page, at);
     if (batch.bytes >= batchBytesMax) write();
   });
   write();

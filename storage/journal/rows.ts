@@ -1,5 +1,5 @@
 import { invariant } from "#runtime";
-import { type Family, families } from "../engine.ts";
+import { type Batch, type Family, families } from "../engine.ts";
 import type { Page } from "./records.ts";
 
 /**
@@ -61,6 +61,15 @@ export function keyBytesAt({ view }: Page, at: number): number {
 /** The row's key, as `keyText` returns it. */
 export function keyTextAt(page: Page, at: number): string {
   return page.bytes.toString("latin1", at + rowHeaderBytes, at + rowHeaderBytes + keyBytesAt(page, at));
+}
+
+/** Adds the row's put or delete to `batch`. */
+export function addRowTo(batch: Pick<Batch, "put" | "delete">, page: Page, at: number): void {
+  const kind = kindAt(page, at);
+  const valueAt = at + rowHeaderBytes + keyBytesAt(page, at);
+  const key = page.bytes.subarray(at + rowHeaderBytes, valueAt);
+  if (isDeletion(kind)) batch.delete(familyOf(kind), key);
+  else batch.put(familyOf(kind), key, page.bytes.subarray(valueAt, rowEnd(page, at)));
 }
 
 function valueBytesAt({ view }: Page, at: number): number {

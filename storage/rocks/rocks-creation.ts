@@ -1,4 +1,4 @@
-import { closeSync, fsyncSync, openSync, readdirSync, renameSync, statSync, writeFileSync } from "node:fs";
+import { readdirSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 /** The options of a database that has only its default column family, which Kvorum does not use. */
@@ -23,13 +23,7 @@ export function completeCreation(path: string): boolean {
     /\.(sst|blob)$/.test(name) || (name.endsWith(".log") && statSync(join(path, name)).size > 0);
   if (names.some(holdsRows)) return false;
   const options = join(path, "OPTIONS-000001");
-  const file = openSync(`${options}.dbtmp`, "w");
-  try {
-    writeFileSync(file, defaultOptions);
-    fsyncSync(file);
-  } finally {
-    closeSync(file);
-  }
+  writeFileSync(`${options}.dbtmp`, defaultOptions, { flush: true });
   renameSync(`${options}.dbtmp`, options);
   return true;
 }

@@ -113,6 +113,7 @@ async function connectToAny(client: ConnectionOptions, options: NatsOptions): Pr
 function permanentFailureOf(error: unknown, { login }: NatsAccess): string | undefined {
   if (!(error instanceof Error)) return undefined;
   // An authentication timeout is also an `AuthorizationError`, but on a busy machine it is transient.
+  // The NATS protocol has no error codes: its `-ERR` texts are the only way to distinguish the two.
   if (error instanceof errors.AuthorizationError && /violation/i.test(error.message)) {
     return login === undefined
       ? "the server requires authentication"

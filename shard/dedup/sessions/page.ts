@@ -1,5 +1,5 @@
 import { ByteReader, ByteWriter, type GroupId, hexOf, ProtocolError } from "#proto";
-import { invariant } from "#runtime";
+import { fnv1a, fnvBasis, invariant } from "#runtime";
 import { stateParts, stateRow } from "../../store/state-rows.ts";
 import { appendRecorded, effectOf, kindOf, type RecordedWrite, readRecorded } from "./effect.ts";
 
@@ -141,7 +141,5 @@ export function decodePage(
 
 /** FNV-1a hash of a key. It detects a faulty router that uses one sequence number for two keys. */
 export function hashOfKey(keyspace: number, key: Uint8Array): number {
-  let hash = 0x811c9dc5 ^ keyspace;
-  for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ (key[i] as number), 0x01000193);
-  return hash >>> 0;
+  return fnv1a(key, 0, key.length, fnvBasis ^ keyspace) >>> 0;
 }
