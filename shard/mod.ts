@@ -11,7 +11,7 @@ export { snapshotSettingsOf } from "./service/cut-handler.ts";
 export { ShardService } from "./service/service.ts";
 export type { ShardSettings } from "./service/write-handler.ts";
 export { KeyOrder, keyOrderBytes } from "./store/key-order.ts";
-export { keyedRanges } from "./store/owned-rows.ts";
+export { dataRange, keyedRanges } from "./store/owned-rows.ts";
 export { initialRows, putDescriptor, routerSessionsRange } from "./store/state-rows.ts";
 export { allVersionBytes } from "./store/stored-sizes.ts";
 export { readExpiryRow } from "./store/ttl-index.ts";

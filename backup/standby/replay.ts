@@ -18,7 +18,7 @@ import { checkValueSize } from "../restore/bulk-put.ts";
 import { RowSummary } from "../restore/saved-keyspace.ts";
 import { isAfter, type Place, placeAfter } from "./position.ts";
 import type { Position } from "./state.ts";
-import { type Change, type Progress, putOf, type Target } from "./target.ts";
+import { type Change, type Progress, putOf, type StandbyTarget } from "./target.ts";
 
 type Load = NonNullable<Position["load"]>;
 
@@ -51,7 +51,7 @@ export class GapError extends BackupError {
 export interface Replay {
   readonly context: Environment;
   readonly archive: Archive;
-  readonly target: Target;
+  readonly target: StandbyTarget;
   /** Throws `Stopped` after a signal. */
   readonly checkStop: () => void;
 }

@@ -10,7 +10,7 @@ import { ConfigurationReplayer } from "./configuration-replayer.ts";
 import { Contact } from "./contact.ts";
 import { advance, GapError, planLoad } from "./replay.ts";
 import { fetchStatus, type Position, type Status, standbyPath } from "./state.ts";
-import { keysOf, Stopped, Target } from "./target.ts";
+import { keysOf, StandbyTarget, Stopped } from "./target.ts";
 
 /** The pause after the archive had nothing new. */
 const pollMs = 200;
@@ -134,7 +134,7 @@ export class Replayer {
   };
 
   /** Makes the position this process's own. */
-  async #attach(archive: Archive, status: Status): Promise<Target> {
+  async #attach(archive: Archive, status: Status): Promise<StandbyTarget> {
     const { position, revision } = status;
     const isOwn = position?.follower === this.#id;
     if (!isOwn && this.#hasTakenOver)
@@ -145,7 +145,7 @@ export class Replayer {
       throw withReload(what, position);
     }
     const ownPosition = isNew ? await this.#begin(archive, status) : { ...position, follower: this.#id };
-    const target = new Target(
+    const target = new StandbyTarget(
       this.#context.cluster,
       ownPosition,
       revision,

@@ -30,7 +30,7 @@ export class Stopped extends Error {}
  * The standby as its replayer writes it. It collects whole transactions, and sends them with the position
  * after them as one transaction (R82). After any failure it must be replaced, from a fresh status.
  */
-export class Target {
+export class StandbyTarget {
   readonly #cluster: Cluster;
   readonly #checkStop: () => void;
   readonly #changesMax: number;

@@ -9,7 +9,7 @@ export { fetchAll, type Request, sendJson } from "../base/cluster.ts";
 export { StoreError } from "../base/store.ts";
 export { EncryptedStore } from "../encryption/encrypted-store.ts";
 export type { RestoreOperator } from "../restore/restorer.ts";
-export { Target as StandbyTarget } from "../standby/target.ts";
+export { StandbyTarget } from "../standby/target.ts";
 export {
   ArchiveFixture,
   type GivenRow,

@@ -22,7 +22,7 @@ const stopLimitMs = 11_000;
  * A node that exits is restarted, and the others keep serving. The host gives up only if it can do nothing
  * useful: every node fails at start-up or permanently, or the node that is to create the cluster does.
  */
-export class Host {
+export class HostSupervisor {
   readonly #nodes: readonly SupervisedNode[];
   readonly #deps: HostDependencies;
   readonly #supervisor: Supervisor;

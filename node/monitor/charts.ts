@@ -17,7 +17,7 @@ import { type ActivityQuery, latencyBoundsMs } from "#router/http";
 import { rounded } from "#runtime";
 import { ActivityLog, sampleIntervalMs, sumSamples, windowMs } from "./activity.ts";
 import { KeptSamples } from "./kept-samples.ts";
-import { type Peer, type Peers, type PeersOptions, type Question, routerName } from "./peers.ts";
+import { type MonitorPeers, type Peer, type PeersOptions, type Question, routerName } from "./peers.ts";
 
 /** The nodes that keep a copy of a process's samples, and how many are tried to find them. */
 const keepers = 2;
@@ -35,12 +35,12 @@ export class Charts {
   readonly log: ActivityLog;
   readonly kept: KeptSamples;
   readonly #options: PeersOptions;
-  readonly #peers: Peers;
+  readonly #peers: MonitorPeers;
   readonly #name: string;
   /** This process's name in the other processes' lists. It differs from `#name` for a stateless router. */
   readonly #listedName: string;
 
-  constructor(options: PeersOptions & { readonly name: string }, peers: Peers) {
+  constructor(options: PeersOptions & { readonly name: string }, peers: MonitorPeers) {
     const { self } = options.service.mesh;
     this.#options = options;
     this.#peers = peers;

@@ -19,7 +19,7 @@ import type { ActivityQuery, ClusterMonitor, ClusterTop, SlowLog } from "#router
 import type { Cancel } from "#runtime";
 import type { ActivityTotals } from "./activity.ts";
 import { Charts, diagnosisQuestion } from "./charts.ts";
-import { Peers, type PeersOptions, type Question } from "./peers.ts";
+import { MonitorPeers, type PeersOptions, type Question } from "./peers.ts";
 import { ResourceMeter, type Usage } from "./resources.ts";
 import { SharedTop } from "./top.ts";
 import { TopLog } from "./top-log.ts";
@@ -46,13 +46,13 @@ export interface MonitorOptions extends PeersOptions {
 export class Monitor implements ClusterMonitor {
   readonly #options: MonitorOptions;
   readonly #charts: Charts;
-  readonly #peers: Peers;
+  readonly #peers: MonitorPeers;
   readonly #topLog: TopLog;
   readonly #top: SharedTop;
 
   constructor(options: MonitorOptions) {
     this.#options = options;
-    this.#peers = new Peers(options);
+    this.#peers = new MonitorPeers(options);
     const { router, services } = options.service;
     this.#topLog = new TopLog(router.traffic, services.accounts, options.clock);
     const topQuestion = { ...questionOf({ kind: "top" }, topReportCodec.decode), since: topSince };

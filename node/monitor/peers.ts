@@ -35,7 +35,7 @@ export interface Gathered<T> {
 }
 
 /** The processes of the cluster, and requests to many of them. It needs no quorum. */
-export class Peers {
+export class MonitorPeers {
   readonly #options: PeersOptions;
   #routers: readonly Peer[] = [];
   #routersAtMs = Number.NEGATIVE_INFINITY;

@@ -24,6 +24,7 @@ export type { ActivityQuery, ClusterMonitor } from "./handlers/dashboard.ts";
 export { type NodeName, nodeNames, problemOf, servedHead } from "./handlers/failures.ts";
 export { sandboxHead } from "./handlers/key.ts";
 export { deletableBy, leaseOwnerOf } from "./handlers/leases.ts";
+export { headFields } from "./handlers/results.ts";
 export { KeyScheduler, readsMaxOf, type Task } from "./handlers/sequence.ts";
 export type { ClusterTop, HotKey } from "./handlers/top.ts";
 export { readAttribution } from "./request/attribution.ts";

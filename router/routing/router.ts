@@ -24,7 +24,7 @@ import {
   inFlightFullText,
   type RouterLimits,
 } from "./core/calls/in-flight.ts";
-import { Peers } from "./core/calls/peers.ts";
+import { PeerHints } from "./core/calls/peers.ts";
 import { ReadCall } from "./core/calls/read-call.ts";
 import { Relay } from "./core/calls/relay.ts";
 import type { ReadSpec } from "./core/calls/replica-read-call.ts";
@@ -143,7 +143,7 @@ export class Router {
       logger,
       rpc,
       cache,
-      peers: new Peers(clock, options.lastSeenMs),
+      peers: new PeerHints(clock, options.lastSeenMs),
       wheel: new TimerWheel(clock),
       stats: this.stats,
       traffic: this.traffic,

@@ -15,8 +15,8 @@ import { hashOfKey } from "../dedup/sessions/page.ts";
 import { accessOf } from "../transactions/access.ts";
 import type { Footprint } from "../transactions/footprint.ts";
 import { holderOf } from "./holder.ts";
+import { type Contender, LockQueue, type Ruling } from "./lock-queue.ts";
 import type { LockStats } from "./stats.ts";
-import { type Contender, type Ruling, WriteQueue } from "./write-queue.ts";
 
 /** Limits of the commands that wait for locks: in one shard, and on the node. */
 const waitersMax = 4_096;
@@ -52,8 +52,8 @@ export class WriteWaits {
   readonly #clock: Clock;
   readonly #rows: Pick<Engine, "get" | "fetches">;
   readonly #stats: LockStats;
-  readonly #queues = new Map<ShardStateMachine, WriteQueue<Waiter>>();
-  readonly #changed = new Set<WriteQueue<Waiter>>();
+  readonly #queues = new Map<ShardStateMachine, LockQueue<Waiter>>();
+  readonly #changed = new Set<LockQueue<Waiter>>();
   readonly #isLed: (machine: ShardStateMachine) => boolean;
   #waitingBytes = 0;
 
@@ -187,11 +187,11 @@ export class WriteWaits {
   }
 
   /** A queue that was dropped earlier may have a successor, which stays. */
-  #dropIfIdle(queue: WriteQueue<Waiter>): void {
+  #dropIfIdle(queue: LockQueue<Waiter>): void {
     if (queue.isIdle && this.#queues.get(queue.machine) === queue) this.#queues.delete(queue.machine);
   }
 
-  #wait(queue: WriteQueue<Waiter>, waiter: Waiter): void {
+  #wait(queue: LockQueue<Waiter>, waiter: Waiter): void {
     const { write } = waiter;
     if (write.timeoutMs <= 0) return this.#act(queue, waiter, "die");
     if (queue.waiting.size >= waitersMax || this.#waitingBytes >= waitingBytesMax)
@@ -215,7 +215,7 @@ export class WriteWaits {
    * prepare is rejected here instead, because it would overtake the waiters. A duplicate of it can only leave
    * a part that is resolved as aborted (R49).
    */
-  #act(queue: WriteQueue<Waiter>, waiter: Waiter, ruling: Exclude<Ruling, "wait">): void {
+  #act(queue: LockQueue<Waiter>, waiter: Waiter, ruling: Exclude<Ruling, "wait">): void {
     const { write, wait, isPrepare } = waiter;
     if (wait !== undefined) {
       wait.cancel();
@@ -237,8 +237,8 @@ export class WriteWaits {
     });
   }
 
-  #queueOf(machine: ShardStateMachine): WriteQueue<Waiter> {
-    const queue = this.#queues.get(machine) ?? new WriteQueue<Waiter>(machine, this.#rows);
+  #queueOf(machine: ShardStateMachine): LockQueue<Waiter> {
+    const queue = this.#queues.get(machine) ?? new LockQueue<Waiter>(machine, this.#rows);
     this.#queues.set(machine, queue);
     return queue;
   }

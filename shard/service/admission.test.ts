@@ -1,12 +1,12 @@
 import { expect, it } from "vitest";
 import { type Permit, VirtualClock } from "#runtime";
-import { WriteAdmission, type WriteQueue } from "./admission.ts";
+import { WriteAdmission, type AdmissionQueue } from "./admission.ts";
 
 const mebibyte = 2 ** 20;
 const maxBytes = 64 * mebibyte;
 
 /** Admits as many 1 MiB writes as possible and completes them after a delay. @rewrites their number */
-function fill(queue: WriteQueue, clock: VirtualClock, tookMs: number): number {
+function fill(queue: AdmissionQueue, clock: VirtualClock, tookMs: number): number {
   const entered: [Permit, number | undefined][] = [];
   while (queue.isOpen(maxBytes)) entered.push([queue.occupy(mebibyte), queue.startTimer()]);
   clock.advance(tookMs);
@@ -15,7 +15,7 @@ function fill(queue: WriteQueue, clock: VirtualClock, tookMs: number): number {
 }
 
 /** A queue whose limit has fallen to 4 MiB. */
-function narrowed(clock: VirtualClock): WriteQueue {
+function narrowed(clock: VirtualClock): AdmissionQueue {
   const queue = new WriteAdmission(clock, { writeLimit: () => undefined }).queueOf(mebibyte);
   for (let i = 0; i < 8; i++) fill(queue, clock, 3_000);
   return queue;
@@ -31,7 +31,7 @@ interface Write {
  * @rewrites their outcomes, in order
  */
 function enqueue(
-  queue: WriteQueue,
+  queue: AdmissionQueue,
   writes: readonly Write[],
   permits: Permit[],
   timeoutMs = 5_000,

@@ -15,23 +15,23 @@ const largeShare = 3 / 4;
 
 /** Admission control for a node's writes. Large and small ones have a queue each, so as not to interfere. */
 export class WriteAdmission {
-  readonly #small: WriteQueue;
-  readonly #large: WriteQueue;
+  readonly #small: AdmissionQueue;
+  readonly #large: AdmissionQueue;
   readonly #pacedSmall: PacedWrites;
   readonly #pacedLarge: PacedWrites;
 
   constructor(clock: Clock, host: Pick<GroupHost, "writeLimit">) {
     this.#pacedSmall = new PacedWrites(clock, host);
     this.#pacedLarge = new PacedWrites(clock, host);
-    this.#small = new WriteQueue(clock, 1 - largeShare);
-    this.#large = new WriteQueue(clock, largeShare);
+    this.#small = new AdmissionQueue(clock, 1 - largeShare);
+    this.#large = new AdmissionQueue(clock, largeShare);
   }
 
   pacedOf(bytes: number): PacedWrites {
     return bytes < largeBytesMin ? this.#pacedSmall : this.#pacedLarge;
   }
 
-  queueOf(bytes: number): WriteQueue {
+  queueOf(bytes: number): AdmissionQueue {
     return bytes < largeBytesMin ? this.#small : this.#large;
   }
 }
@@ -43,7 +43,7 @@ export class WriteAdmission {
  *
  * The limits are soft: one write of any size may exceed them, so small writes cannot starve a large one.
  */
-export class WriteQueue {
+export class AdmissionQueue {
   readonly #clock: Clock;
   readonly #share: number;
   /** Its capacity is the adjusted limit. */

@@ -23,7 +23,7 @@ const rowCostBytes = 512;
 const othersBytesMax = 1024 * 1024;
 
 /** Serves scans and counts, one page per shard and request. */
-export class ScanHandler extends ReadHandler<ScanRequest> {
+export class ShardScanHandler extends ReadHandler<ScanRequest> {
   protected override readonly kind = "scan";
   /** Present if the engine has a cache of key order. */
   readAhead: KeyReadAhead | undefined;

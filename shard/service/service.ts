@@ -63,7 +63,7 @@ import {
 } from "./proposer.ts";
 import { PurgeHandler } from "./purge-handler.ts";
 import { pageLimits, ReadThrottle } from "./read-throttle.ts";
-import { ScanHandler } from "./scan-handler.ts";
+import { ShardScanHandler } from "./scan-handler.ts";
 import { VersionKeeper } from "./version-keeper.ts";
 import { VersionsHandler } from "./versions-handler.ts";
 import { type ShardSettings, type WriteGate, WriteHandler } from "./write-handler.ts";
@@ -185,7 +185,7 @@ export class ShardService implements StateMachineFactory {
     const delays = { clock, overdue, locks: this.locking.reads, past: this.pastReads };
     const versions = new VersionsHandler(host, engine, this.#shards, versionThrottle, delays);
     const reads = new GetHandler(host, engine, this.#shards, readThrottle, delays);
-    const scans = new ScanHandler(host, engine, this.#shards, scanThrottle, delays);
+    const scans = new ShardScanHandler(host, engine, this.#shards, scanThrottle, delays);
     const { keyOrder } = this.#options;
     this.#readAhead = keyOrder && new KeyReadAhead(keyOrder, engine, clock);
     scans.readAhead = this.#readAhead;

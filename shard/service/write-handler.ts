@@ -32,7 +32,7 @@ import type { Clock } from "#runtime";
 import type { Responder } from "#transport";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import type { Locking } from "../locking/locking.ts";
-import { WriteAdmission, type WriteQueue } from "./admission.ts";
+import { WriteAdmission, type AdmissionQueue } from "./admission.ts";
 import type { SnapshotSettings } from "./cut-handler.ts";
 import type { LocalShard, LocalShards } from "./local-shards.ts";
 import { notLeader } from "./not-leader.ts";
@@ -157,7 +157,7 @@ export class WriteHandler {
   }
 
   /** Queues the write, within the configured limit, so that the router need not send it again. */
-  #enqueue(write: PendingWrite, queue: WriteQueue): void {
+  #enqueue(write: PendingWrite, queue: AdmissionQueue): void {
     const endWait = this.#beginWait(write, "queueMs");
     const timeOut = (): void =>
       this.#reject(write, {

@@ -1,7 +1,7 @@
 import type { Random } from "#runtime";
 import type { JournalLimits } from "../limits/journal.ts";
 import type { JournalFile, JournalFiles } from "./files.ts";
-import { InFlight } from "./in-flight.ts";
+import { InFlightCounter } from "./in-flight.ts";
 import { type FileId, fileName } from "./records.ts";
 
 /** A file that is no longer needed and can be reused. */
@@ -75,7 +75,7 @@ export class FileSupply {
 
   prepare(): void {
     const { state } = this.#next;
-if (this.#preparation !== undefined || state === "ready" || state === "failed") return;
+    if (this.#preparation !== undefined || state === "ready" || state === "failed") return;
     const { files, limits } = this.#options;
     const bytes = this.#bytesOfFile(this.#filesStarted);
     const id = this.#begin();
@@ -104,7 +104,8 @@ if (this.#preparation !== undefined || state === "ready" || state === "failed") 
   whenPrepared(number: number, done: (exists: boolean) => void): void {
     if (number < this.#user.nextNumber()) return done(true);
     this.prepare();
-    if (this.#preparation !== undefined) this.#preparation.waiting.push(() => this.whenPrepared(number, done));
+    if (this.#preparation !== undefined)
+      this.#preparation.waiting.push(() => this.whenPrepared(number, done));
     else done(this.#next.state === "ready");
   }
 
@@ -123,7 +124,7 @@ if (this.#preparation !== undefined || state === "ready" || state === "failed") 
       // The journal may have taken the prepared file meanwhile, which has the same number.
       const isReady = file !== undefined && id.number === this.#user.nextNumber();
       const replaced = this.#next.state === "ready" ? this.#next.ready : undefined;
-const unused = isReady ? replaced : file && { id, file };
+      const unused = isReady ? replaced : file && { id, file };
       if (unused !== undefined) this.add({ name: fileName(unused.id), file: unused.file });
       if (isReady) {
         this.#next = { state: "ready", ready: { id, file } };
@@ -135,7 +136,7 @@ const unused = isReady ? replaced : file && { id, file };
   }
 
   removeFree(done: () => void): void {
-    const removals = new InFlight();
+    const removals = new InFlightCounter();
     for (const { name } of this.#free.splice(0)) {
       const removed = removals.track((error?: Error) => error && this.#user.onError(error));
       this.#options.files.remove(name, removed);
@@ -159,7 +160,7 @@ const unused = isReady ? replaced : file && { id, file };
 
   #end(): void {
     const waiting = this.#preparation?.waiting ?? [];
-this.#preparation = undefined;
+    this.#preparation = undefined;
     if (this.#stopped) return;
     this.#user.onPrepared();
     for (const run of waiting) run();

@@ -1,5 +1,5 @@
 /** Counts operations in flight, so that a caller can wait until there are none. */
-export class InFlight {
+export class InFlightCounter {
   #count = 0;
   #onIdle: (() => void) | undefined;
 

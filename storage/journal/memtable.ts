@@ -7,7 +7,7 @@ import type { Page } from "./records.ts";
 import { RowReader } from "./row-reader.ts";
 import { RowTable } from "./row-table.ts";
 import { familyCode, familyOf, isDeletion, keyBytesAt, keyTextAt, kindAt, rowHeaderBytes } from "./rows.ts";
-import { SortedRows } from "./sorted-rows.ts";
+import { SortedRowIndex } from "./sorted-rows.ts";
 import { isStateKey, mayHaveStates } from "./state-keys.ts";
 
 /** This many deletes expedite write-behind: until then, scans of the base walk over the deleted rows. */
@@ -26,8 +26,8 @@ export class Memtable {
   /** Group state rows stay longer, so they have their own table, which scans of other rows skip. */
   readonly states: RowTable;
   readonly reader: RowReader;
-  readonly #sortedRows: SortedRows;
-  readonly #sortedStates: SortedRows;
+  readonly #sortedRows: SortedRowIndex;
+  readonly #sortedStates: SortedRowIndex;
   /** The end of each run of `deletionsMax` deletes that has not reached the base, ascending. */
   readonly #runEnds: number[] = [];
   #deletions = 0;
@@ -36,8 +36,8 @@ export class Memtable {
     this.logs = logs;
     this.rows = new RowTable(journal.tail, hashBasis);
     this.states = new RowTable(journal.tail, hashBasis);
-    this.#sortedRows = new SortedRows(this.rows, journal.tail);
-    this.#sortedStates = new SortedRows(this.states, journal.tail);
+    this.#sortedRows = new SortedRowIndex(this.rows, journal.tail);
+    this.#sortedStates = new SortedRowIndex(this.states, journal.tail);
     this.reader = new RowReader(journal);
   }
 
@@ -114,7 +114,7 @@ export class Memtable {
     return mayHaveStates(range) ? rows.concat(this.#changesIn(this.#sortedStates, range)) : rows;
   }
 
-  #changesIn(rows: SortedRows, range: Range): Change[] {
+  #changesIn(rows: SortedRowIndex, range: Range): Change[] {
     return rows.positions(range).map((position) => {
       const { page, at } = this.reader.find(position);
       return new StoredChange(keyTextAt(page, at), () => this.#value(position));

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { syncPath } from "../disk/file-system.ts";
 import type { Done } from "../engine.ts";
 import type { JournalFile, JournalFiles } from "./files.ts";
-import { InFlight } from "./in-flight.ts";
+import { InFlightCounter } from "./in-flight.ts";
 
 /** The suffix of a file that is being created. The file is renamed once it is complete. */
 const tempSuffix = ".new";
@@ -43,7 +43,7 @@ export async function openJournalFiles(dir: string): Promise<JournalFiles> {
 class NodeFiles implements JournalFiles {
   readonly #dir: string;
   readonly #names: readonly string[];
-  readonly #inFlight: InFlight = new InFlight();
+  readonly #inFlight: InFlightCounter = new InFlightCounter();
   readonly #files: Map<string, NodeFile> = new Map();
 
   constructor(dir: string, names: readonly string[]) {
@@ -91,7 +91,7 @@ class NodeFiles implements JournalFiles {
   close(done: () => void): void {
     // Wait for I/O in flight: descriptor numbers are reused, so it could otherwise reach another file.
     this.#inFlight.whenIdle(() => {
-      const all = new InFlight();
+      const all = new InFlightCounter();
       for (const file of this.#files.values()) file.close(all.track(() => {}));
       all.whenIdle(done);
     });
@@ -131,9 +131,9 @@ class NodeFiles implements JournalFiles {
 class NodeFile implements JournalFile {
   #bytes: number;
   readonly #descriptor: number;
-  readonly #inFlight: InFlight;
+  readonly #inFlight: InFlightCounter;
 
-  constructor(descriptor: number, inFlight: InFlight) {
+  constructor(descriptor: number, inFlight: InFlightCounter) {
     this.#bytes = fstatSync(descriptor).size;
     this.#descriptor = descriptor;
     this.#inFlight = inFlight;

@@ -15,7 +15,7 @@ const surplusKeysMax = 1024;
  * thousands of groups quadratic. While scans are frequent compared with writes, a sorted index is therefore
  * kept. It is brought up to date by the next scan, so a write only notes its position.
  */
-export class SortedRows {
+export class SortedRowIndex {
   readonly #table: RowTable;
   readonly #tail: Tail;
   /** The latest position of each key, prefixed with its family. Also has rows that have left the table. */

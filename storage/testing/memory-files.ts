@@ -1,7 +1,7 @@
 import { type Clock, invariant } from "#runtime";
 import type { Done } from "../engine.ts";
 import type { JournalFile, JournalFiles } from "../journal/files.ts";
-import { InFlight } from "../journal/in-flight.ts";
+import { InFlightCounter } from "../journal/in-flight.ts";
 import type { MemoryDisk } from "./memory-disk.ts";
 import { MemoryFile } from "./memory-folder.ts";
 
@@ -13,7 +13,7 @@ export class MemoryFiles implements JournalFiles {
   readonly #disk: MemoryDisk;
   readonly #clock: Clock | undefined;
   readonly #crashesAtOpen: number;
-  readonly #inFlight: InFlight = new InFlight();
+  readonly #inFlight: InFlightCounter = new InFlightCounter();
 
   /** @param clock - required if the disk's `syncDelayMs` can be above 0 */
   constructor(disk: MemoryDisk, clock?: Clock) {

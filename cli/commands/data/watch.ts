@@ -8,7 +8,7 @@ import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { plainText } from "../../output/values.ts";
-import { WatchHandler } from "./watch-handler.ts";
+import { WatchProgram } from "./watch-program.ts";
 
 /** The delay before each reconnect. */
 const pauseMs = 500;
@@ -16,7 +16,7 @@ const pauseMs = 500;
 /** `kvorum watch [KEY] [--prefix PREFIX] [-- CMD…]`, until it is interrupted. */
 export const watch: Run = (context) => {
   const { io, passed } = context;
-  const handler = passed.length === 0 ? undefined : new WatchHandler(context);
+  const handler = passed.length === 0 ? undefined : new WatchProgram(context);
   const stop = new AbortController();
   const stopped = new Promise<number>((resolve) => {
     io.onStop(() => {
@@ -30,7 +30,7 @@ export const watch: Run = (context) => {
 
 async function follow(
   context: Context,
-  handler: WatchHandler | undefined,
+  handler: WatchProgram | undefined,
   signal: AbortSignal,
 ): Promise<number> {
   const { io } = context;

@@ -7,7 +7,7 @@ import type { Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { memoryFlags } from "../../machine/memory.ts";
 import { portsInUse } from "../../machine/ports.ts";
-import { Host } from "../../supervisor/host.ts";
+import { HostSupervisor } from "../../supervisor/host.ts";
 import { stderrLogger } from "../server/logger.ts";
 import { type HostNode, planHost } from "./plan.ts";
 
@@ -27,7 +27,7 @@ export const host: Run = async ({ values, environment, io }) => {
   });
   const kvorum = [process.execPath, ...process.execArgv, process.argv[1] ?? ""];
   const permanentExitCode = values.get(set.permanentExitCode);
-  const running = new Host(nodes, {
+  const running = new HostSupervisor(nodes, {
     kvorum,
     environment,
     signals: process,

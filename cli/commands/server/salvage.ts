@@ -1,18 +1,9 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { jsonBytesOf } from "#backup";
-import { type Survey, surveyOf } from "#node/recovery";
-import {
-  dataKey,
-  decodeKey,
-  decodeValueRow,
-  encodedKeyOf,
-  type KeyspaceDescriptor,
-  type Partition,
-  type ShardDescriptor,
-} from "#proto";
+import { type Survey, salvageRows, surveyOf } from "#node/recovery";
+import type { KeyspaceDescriptor } from "#proto";
 import { plural, realClock, silentLogger } from "#runtime";
-import { type Engine, StorageError, salvageRange, withDamagedStore } from "#storage";
+import { type Engine, StorageError, withDamagedStore } from "#storage";
 import { keyspace as keyspaceSetting } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
@@ -52,16 +43,18 @@ async function print(context: Context, engine: Engine): Promise<number> {
         `shard ${descriptor.id}: writes after revision ${keptMicros} are not applied, and are left out\n`,
       );
     let position = "at its start";
-    for (const part of salvageRange(engine, rangeOf(descriptor))) {
-      if ("gap" in part) {
+    for (const rows of salvageRows(engine, descriptor, partition)) {
+      if (rows === "gap") {
         total.gaps += 1;
         io.err(`shard ${descriptor.id}: skipped unreadable keys ${position}\n`);
         continue;
       }
-      const lines = linesOf(part.rows, partition);
+      const lines = rows
+        .filter(({ isLeased }) => !isLeased)
+        .map(({ fields }) => `${JSON.stringify(fields)}\n`);
       total.keys += lines.length;
-      total.leased += part.rows.length / 2 - lines.length;
-      position = `after ${JSON.stringify(keyOf(part.rows.at(-2) as Uint8Array, partition))}`;
+      total.leased += rows.length - lines.length;
+      position = `after ${JSON.stringify(rows.at(-1)?.fields["key"])}`;
       io.out(lines.join(""));
       await io.flushed();
     }
@@ -96,36 +89,4 @@ function keyspaceOf(
   if (found !== undefined) return found;
   const names = keyspaces.map((keyspace) => keyspace.name).join(", ");
   throw new CommandError(exitCodes.notFound, `keyspace ${name} does not exist; there are ${names}`);
-}
-
-function rangeOf({ keyspace, start, end }: ShardDescriptor): Parameters<typeof salvageRange>[1] {
-  return {
-    family: "data",
-    start: dataKey(keyspace, start),
-    end: dataKey(end.length === 0 ? keyspace + 1 : keyspace, end),
-  };
-}
-
-/** Like an export, it omits the keys that would end with their lease. */
-function linesOf(rows: readonly Uint8Array[], partition: Partition): string[] {
-  const lines: string[] = [];
-  for (let at = 0; at < rows.length; at += 2) {
-    const { value, revision, contentType, expiresMs, lease, outlivesLease } = decodeValueRow(
-      rows[at + 1] as Uint8Array,
-    );
-    if (lease !== undefined && outlivesLease !== true) continue;
-    const row = {
-      key: keyOf(rows[at] as Uint8Array, partition),
-      value: jsonBytesOf(value),
-      revision,
-      content_type: contentType === "" ? undefined : contentType,
-      expires: expiresMs === undefined ? undefined : new Date(expiresMs).toISOString(),
-    };
-    lines.push(`${JSON.stringify(row)}\n`);
-  }
-  return lines;
-}
-
-function keyOf(row: Uint8Array, partition: Partition): unknown {
-  return jsonBytesOf(decodeKey(encodedKeyOf(row), partition));
 }

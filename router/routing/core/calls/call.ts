@@ -17,7 +17,7 @@ import type { RouteCache } from "../routes/route-cache.ts";
 import type { KeyspaceRoutes, RouteEntry } from "../routes/route-map.ts";
 import type { KeyTraffic } from "../traffic/key-traffic.ts";
 import type { InFlight, InFlightPermit } from "./in-flight.ts";
-import type { Peers } from "./peers.ts";
+import type { PeerHints } from "./peers.ts";
 import type { RetryBudget } from "./retry-budget.ts";
 import { type CallsByShard, ShardCall, type ShardCalls } from "./shard-calls.ts";
 import type { TimerWheel } from "./timer-wheel.ts";
@@ -47,7 +47,7 @@ export interface Context {
   readonly logger: Logger;
   readonly rpc: Pick<Rpc, "call" | "send" | "forget">;
   readonly cache: RouteCache;
-  readonly peers: Peers;
+  readonly peers: PeerHints;
   readonly wheel: TimerWheel;
   readonly stats: RouterStats;
   readonly traffic: KeyTraffic;

@@ -1,11 +1,11 @@
 import { describe, expect, it } from "vitest";
 import { VirtualClock } from "#runtime";
-import { Peers } from "./peers.ts";
+import { PeerHints } from "./peers.ts";
 
 describe("suspicion", () => {
   it("starts when a node is unreachable, and ends on its response or on expiry", () => {
     const clock = new VirtualClock();
-    const peers = new Peers(clock, () => undefined);
+    const peers = new PeerHints(clock, () => undefined);
     clock.advance(10);
     expect(peers.isSuspect(1)).toBe(false);
     peers.recordUnreachable(1);
@@ -19,7 +19,7 @@ describe("suspicion", () => {
 
   it("a timeout counts only if the node has sent no response since", () => {
     const clock = new VirtualClock();
-    const peers = new Peers(clock, () => undefined);
+    const peers = new PeerHints(clock, () => undefined);
     clock.advance(100);
     peers.recordResponse(1);
     peers.recordTimeout(1, 50);
@@ -31,7 +31,7 @@ describe("suspicion", () => {
   it("ends as soon as any packet arrives from the node", () => {
     const clock = new VirtualClock();
     let lastSeenAtMs: number | undefined;
-    const peers = new Peers(clock, () => lastSeenAtMs);
+    const peers = new PeerHints(clock, () => lastSeenAtMs);
     clock.advance(100);
     lastSeenAtMs = 100;
     peers.recordUnreachable(1);
@@ -44,7 +44,7 @@ describe("suspicion", () => {
 
 it("the round trip is smoothed, and forgotten after a while", () => {
   const clock = new VirtualClock();
-  const peers = new Peers(clock, () => undefined);
+  const peers = new PeerHints(clock, () => undefined);
   clock.advance(20);
   peers.recordRoundTrip(1, 10);
   peers.recordRoundTrip(1, 0);

@@ -31,7 +31,7 @@ interface Peer {
  * Tracks which nodes are unresponsive and which are near. These are routing hints: correctness never depends
  * on them.
  */
-export class Peers {
+export class PeerHints {
   readonly #clock: Clock;
   readonly #lastSeenMs: (node: NodeId) => number | undefined;
   readonly #peers = new Map<NodeId, Peer>();

@@ -46,7 +46,7 @@ export interface OpenerOptions {
  * The snapshot shows the instant between the last response to a hold and the first release, so a caller may
  * join until then. A failed barrier is repeated while callers remain.
  */
-export class Opener {
+export class SnapshotOpener {
   readonly #context: Context;
   readonly #options: OpenerOptions;
   /** In order of arrival. */

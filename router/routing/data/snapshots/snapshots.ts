@@ -21,7 +21,7 @@ import { cutNameOf, decodeSnapshotId, type SnapshotId, scopeError } from "../../
 import { unlessStale } from "../../core/routes/staleness.ts";
 import { type FanOutOutcome, fanOut, type SpanResult, spansOf } from "./fan-out.ts";
 import { type ListedSnapshot, snapshotsIn } from "./listing.ts";
-import { Opener, type OpenOutcome } from "./opener.ts";
+import { type OpenOutcome, SnapshotOpener } from "./opener.ts";
 
 export interface OpenIntent {
   readonly keyspaces: readonly string[];
@@ -67,7 +67,7 @@ export class Snapshots {
   readonly #context: Context;
   readonly #options: SnapshotsOptions;
   /** By scope. */
-  readonly #openers = new Map<string, Opener>();
+  readonly #openers = new Map<string, SnapshotOpener>();
 
   constructor(context: Context, options: SnapshotsOptions) {
     this.#context = context;
@@ -188,7 +188,7 @@ export class Snapshots {
     return found;
   }
 
-  #openerOf(unsorted: readonly KeyspaceRoutes[], range: KeyRange, ownership: CutOwnership): Opener {
+  #openerOf(unsorted: readonly KeyspaceRoutes[], range: KeyRange, ownership: CutOwnership): SnapshotOpener {
     const keyspaces = [...unsorted].sort((a, b) => a.descriptor.id - b.descriptor.id);
     const scope = `${keyspaces.map(({ descriptor }) => descriptor.id)} ${hexOf(range.start)} ${hexOf(range.end)} ${ownership.backupOf} ${ownership.owner}`;
     let opener = this.#openers.get(scope);
@@ -196,7 +196,14 @@ export class Snapshots {
       const onIdle = (): void => void this.#openers.delete(scope);
       const { isClosed } = this.#options;
       const hasLabels = this.#hasLabels;
-      opener = new Opener(this.#context, { keyspaces, range, ownership, hasLabels, isClosed, onIdle });
+      opener = new SnapshotOpener(this.#context, {
+        keyspaces,
+        range,
+        ownership,
+        hasLabels,
+        isClosed,
+        onIdle,
+      });
       this.#openers.set(scope, opener);
     }
     return opener;

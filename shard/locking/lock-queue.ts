@@ -26,7 +26,7 @@ export type Ruling = "run" | "fail" | "wait" | "die";
  * oldest transaction never dies. A prepare does not overtake an older waiter, so shared locks cannot starve a
  * write, nor a stream of transactions a scan.
  */
-export class WriteQueue<Waiter extends Contender> {
+export class LockQueue<Waiter extends Contender> {
   readonly machine: ShardStateMachine;
   readonly waiting: LockTable<Waiter> = new LockTable();
   /** Prepares that are proposed but not applied. A command proposed after them would meet their locks. */

@@ -10,7 +10,7 @@ import { bytesOf, plainText } from "../../output/values.ts";
  * value on stdin (with `--json`, the event), and the type, key and revision in its environment. For a
  * transaction, it gets the event on stdin, and its time and id in the environment.
  */
-export class WatchHandler {
+export class WatchProgram {
   readonly #context: Context;
   #child: ChildProcess | undefined;
   #isStopped = false;
