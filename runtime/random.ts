@@ -34,7 +34,7 @@ abstract class BaseRandom implements Random {
 const drawBytes = 6;
 
 class CryptoRandom extends BaseRandom {
-  /** Filled in bulk, because a call into the operating system per draw is slow, and every election draws. */
+  /** Random bytes, filled in bulk: a system call for each draw is slow, and every election draws. */
   readonly #pool = Buffer.alloc(256 * drawBytes);
   #left = 0;
 

@@ -23,7 +23,7 @@ export class TextError extends Error {
 
 /** A line without its ending. */
 export interface TextLine {
-  /** Counted from 1, as in an editor. */
+  /** The line's number, counted from 1 as in an editor. */
   readonly number: number;
   readonly text: string;
 }

@@ -16,7 +16,7 @@ const silenceMsMax = 1_600;
 export interface Job {
   /** The job continues started work, so it precedes the jobs that do not. */
   readonly isUrgent?: boolean;
-  /** In the unit of the queue's capacity. Evaluated each time that the job could start. */
+  /** The job's size, in the unit of the queue's capacity. It is evaluated whenever the job could start. */
   size(): number;
   /** The job must release the permit when it ends. */
   start(permit: Permit): void;
@@ -37,17 +37,20 @@ export interface WorkQueueOptions {
  * exceeds the capacity runs alone. The owner bounds the number of jobs that wait.
  */
 export class WorkQueue {
-  /** A higher capacity takes effect at the next release or `dispatch`. */
+  /** Limit of the started jobs' total size. A higher one takes effect at the next release or `dispatch`. */
   capacity: number;
   readonly #clock: Clock;
   readonly #discountsStuck: boolean;
-  /** In arrival order, each with the timer of its deadline. */
+  /** The waiting jobs in arrival order, each with the timer of its deadline. */
   readonly #waiting = new Map<Job, Cancel | undefined>();
-  /** The started jobs that count. A silence replaces it, so the permits of the stuck jobs no longer do. */
+  /**
+   * The started jobs that count against the capacity. After a period without progress, an empty object
+   * replaces this one. The permits of the stuck jobs refer to the old object, and so no longer count.
+   */
   #occupancy: Occupancy = { jobs: 0, size: 0 };
   #progressMs = 0;
   #silenceMs = silenceMsMin;
-  /** The length of the last silence that has emptied the queue. */
+  /** The length of the last period without progress after which the started jobs stopped counting. */
   #lastSilenceMs = 0;
   #isDispatching = false;
   #isWatching = false;
@@ -198,7 +201,7 @@ export class Permit {
     if (this.#occupancy !== undefined) this.#moveTo(this.#queue.noteProgress(this.#occupancy));
   }
 
-  /** Starts the next jobs before it returns. */
+  /** Frees the job's part of the capacity, and starts the next jobs before it returns. */
   release(): void {
     invariant(!this.isReleased, "a permit is released once");
     this.#moveTo(undefined);

@@ -10,16 +10,16 @@ import { isCount, segmentOfBase } from "./objects.ts";
 
 /** A dump of one keyspace. With the changes above `afterMicros` it gives any state from `timeMicros` on. */
 export interface Base {
-  /** Its folder in `bases/`. */
+  /** The base's folder in `bases/`. */
   readonly name: string;
   /** No earlier segment has a change above `afterMicros`. */
   readonly segment: number;
   readonly afterMicros: number;
   readonly timeMicros: number;
   readonly keys: number;
-  /** Stored bytes. */
+  /** The stored size of the base's objects. */
   readonly bytes: number;
-  /** Of its manifest. */
+  /** The checksum of the base's manifest. */
   readonly sha256: string;
   /** Present after an archiver has found an object missing that the base needs. */
   readonly cut?: Cut;
@@ -30,21 +30,23 @@ export interface Base {
  * has no other, and so can use an object that was put back.
  */
 export interface Cut {
-  /** The last time that it restores; 0 if one of its own objects is missing. */
+  /** The last time that the base restores; 0 if one of its own objects is missing. */
   readonly untilMicros: number;
-  /** The first segment that it no longer needs. */
+  /** The first segment that the base no longer needs. */
   readonly segment: number;
 }
 
 /** What the cluster reports about a keyspace. The parts of a base have the rest of its shape. */
 export interface KeyspaceFacts {
   readonly name: string;
-  /** The cluster never reuses it, so it tells a re-created keyspace from its predecessor. */
+  /**
+   * The keyspace's id. It is never reused, so it distinguishes a re-created keyspace from its predecessor.
+   */
   readonly id: number;
   readonly partition: Partition;
-  /** Absent for `warm`. */
+  /** The keyspace's tier; absent for `warm`. */
   readonly tier?: "cold" | "auto" | undefined;
-  /** 0 if history is off. */
+  /** The length of the key history; 0 if it is off. */
   readonly historyMs: number;
 }
 
@@ -57,7 +59,7 @@ const causes = {
 
 /** A period in which the segments have every change of one keyspace. */
 export interface Span {
-  /** Unique in the archive. */
+  /** The span's id, which is unique in the archive. */
   readonly id: number;
   readonly keyspace: KeyspaceFacts;
   readonly cause: keyof typeof causes;
@@ -69,11 +71,11 @@ export interface Span {
     /** After this time the keyspace is deleted, or belongs to another span. */
     readonly goneMicros: number;
   };
-  /** Oldest first. */
+  /** The span's bases, oldest first. */
   readonly bases: readonly Base[];
 }
 
-/** Both ends are inclusive. */
+/** A period that includes both its ends. */
 export interface TimeRange {
   readonly fromMicros: number;
   readonly toMicros: number;
@@ -98,7 +100,7 @@ export interface ArchiveIndex {
   readonly unseen: readonly TimeRange[];
   /** The latest object that was found missing, and the time at which the archive ended then. */
   readonly loss?: { readonly timeMicros: number; readonly detail: string };
-  /** The latest one, for any time. Earlier releases do not write it. */
+  /** The cluster's latest configuration, which a rebuild to any time uses. Earlier releases omit it. */
   readonly configuration?: Configuration;
 }
 

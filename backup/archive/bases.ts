@@ -31,7 +31,7 @@ export interface StoredPart {
   /** The part is in `chunks` objects with consecutive numbers, the first of which is `chunk`. */
   readonly chunk: number;
   readonly chunks: number;
-  /** Of the checksums of its chunks. */
+  /** The digest of the checksums of this part's chunks. */
   readonly sha256: string;
 }
 

@@ -15,11 +15,11 @@ export interface Checked {
   readonly segments: number;
   readonly transactions: number;
   readonly damaged: number;
-  /** Describes the first of the damaged objects. */
+  /** The descriptions of the first `damageListedMax` damaged objects. */
   readonly damage: readonly string[];
   /** The damaged objects that an archiver has recorded, and made up for with new bases. */
   readonly lost: number;
-  /** Set if the archive holds only this keyspace. */
+  /** The only keyspace of a partial archive. */
   readonly keyspace: string | undefined;
 }
 

@@ -147,7 +147,7 @@ export async function reconcile(
     : withConfiguration(next, limitedTo(only, survey.configuration));
 }
 
-/** Every archived transaction from before a deletion that the survey shows has at most this time. */
+/** An upper bound of the commit times before any keyspace deletion that the survey shows. */
 async function timeAfterDeletion({ clockErrorMs = 0 }: Survey, findings: Findings): Promise<number> {
   const { untilMicros } = findings;
   const errorMicros = 1_000 * clockErrorMs;

@@ -5,7 +5,7 @@
 import type { ArchiveIndex, Base, Cut } from "./archive-index.ts";
 import { changeSpan, liveSpans, startSpan } from "./index-changes.ts";
 
-/** `detail` names the object and what is wrong with it. */
+/** A missing object. `detail` names it and says what is wrong with it. */
 export type Loss = { readonly detail: string } & (
   | { readonly kind: "marker" }
   | { readonly kind: "base"; readonly base: string }

@@ -20,7 +20,7 @@ const lineFeed = 10;
 /** The content of `archive.json`, which never changes. */
 export interface Marker {
   readonly archive: typeof formatVersion;
-  /** Random. Every other object repeats it. */
+  /** The archive's random id, which every segment repeats. */
   readonly id: string;
   /** Set if the archive holds only this keyspace. */
   readonly keyspace?: string | undefined;

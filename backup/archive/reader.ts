@@ -93,7 +93,7 @@ export class Archive {
   /** The time of the latest transaction that a stream has yielded; 0 if there was none. */
   lastWriteMicros = 0;
   #tail: Tail | undefined;
-  /** Hides the segments after the tail. */
+  /** The damage that hides the segments after the tail. */
   #tailDamage: DamageError | undefined;
   #refreshesUntilList = 0;
   /** The position at which the last stream of transactions ended. */

@@ -20,7 +20,7 @@ export interface SegmentHead {
   readonly untilMicros: number;
   /** The number of the latest segment that has an index; possibly this one. */
   readonly index: number;
-  /** Random for each process, so that an archiver can tell its own segment from that of another. */
+  /** The writer's random id, by which an archiver distinguishes its own segment from that of another. */
   readonly writer: string;
   /** The longest time for which the writer means to write no further segment; 0 if it has stopped. */
   readonly pauseMs: number;
@@ -40,7 +40,7 @@ export type ArchivedChange = { readonly span: number; readonly revision: number 
   | { readonly type: "delete"; readonly key: JsonBytes }
 );
 
-/** Has the changes of all archived keyspaces. Two changes of one key are in their true order. */
+/** A transaction with its changes in all archived keyspaces. Two changes of one key keep their order. */
 export interface ArchivedTransaction {
   readonly timeMicros: number;
   readonly id: string;

@@ -46,7 +46,7 @@ export interface SegmentContent {
   readonly untilMicros: number;
   /** The lines of all transactions since the previous segment, in order. */
   readonly lines: readonly string[];
-  /** Every base that it names must be durable. */
+  /** The index after this segment. Every base that it names must be durable. */
   readonly index: ArchiveIndex;
   readonly pauseMs: number;
 }

@@ -27,7 +27,7 @@ export class Alignment {
   }
 
   /**
-   * To be called after each round.
+   * Raises the clocks of the keyspaces whose feeds lag. Called after each round.
    * @param untilMicros - the end of the archive
    */
   async run(feeds: readonly FeedBuffer[], index: ArchiveIndex, untilMicros: number): Promise<void> {

@@ -25,7 +25,7 @@ const bufferedSizeMax = 8 * 2 ** 20;
 const smallFeedSize = 128 * 2 ** 10;
 /** Without changes, the pause between two segments doubles up to this. */
 const idlePauseMsMax = 30_000;
-/** A periodic base waits for all others. A first base ends a gap, so several may run. */
+/** Limit of concurrent first bases, each of which ends a gap. A periodic base waits for all others. */
 const firstBasesMax = 3;
 /** After a longer time without a segment, another archiver may have gone on and pruned the next number. */
 const absentMsMax = 2 * idlePauseMsMax;
@@ -35,7 +35,7 @@ export interface ArchiverOptions {
   /** The time between two segments while there are changes. */
   readonly intervalMs: number;
   readonly baseEveryMs: number;
-  /** Undefined: nothing is pruned. */
+  /** How long past times stay restorable. If it is undefined, nothing is pruned. */
   readonly keepMs: number | undefined;
   readonly keyspace: string | undefined;
 }
@@ -71,12 +71,12 @@ export class Appender {
   isDamaged = false;
   /** Whether the stored segments make any time restorable. */
   isRestorable = false;
-  /** The latest request for bases that is served. */
+  /** The id of the latest request for bases that has been served. */
   servedRequest: number | undefined;
   readonly #parts: AppenderParts;
   readonly #writer: SegmentWriter;
   readonly #alignment: Alignment;
-  /** By span. */
+  /** The feed of each span, by the span's id. */
   readonly #feeds = new Map<number, FeedBuffer>();
   readonly #jobs = new Map<number, BaseJob>();
   /** Up to this time the index is right, and every transaction is in a segment or on its way into one. */
@@ -117,7 +117,7 @@ export class Appender {
     };
   }
 
-  /** Takes effect on the health at once, and on the archive with the next segment. */
+  /** Notes a missing object. The health reflects it at once, and the next segment records it. */
   noteLoss(loss: Loss): void {
     const { log, store, wake } = this.#parts;
     this.#losses.push({ loss, untilMicros: this.#writer.untilMicros });
@@ -270,7 +270,10 @@ export class Appender {
     return this.#losses.reduce((next, { loss, untilMicros }) => recordLoss(next, loss, untilMicros), index);
   }
 
-  /** Ages count from the end of the archive, so that a wrong clock of this machine prunes nothing. */
+  /**
+   * Prunes the index. Ages count from the end of the archive, so that a wrong clock of this machine prunes
+   * nothing.
+   */
   #pruned(index: ArchiveIndex): ArchiveIndex {
     const { keepMs } = this.#parts;
     if (keepMs === undefined) return index;
@@ -341,7 +344,10 @@ export class Appender {
     if (this.#jobs.delete(span)) this.#hasGarbage = true;
   }
 
-  /** A feed that holds up the next segment always reads on. Any other can wait for that segment. */
+  /**
+   * Whether a feed may buffer more. One that holds up the next segment always may; any other can wait for
+   * that segment.
+   */
   #hasRoom(feed: FeedBuffer): boolean {
     if (feed.size < smallFeedSize || feed.resolvedMicros <= this.#takenMicros) return true;
     if ([...this.#feeds.values()].reduce((sum, { size }) => sum + size, 0) < bufferedSizeMax) return true;
@@ -369,7 +375,10 @@ export class Appender {
     }
   }
 
-  /** Only right after an append, which proves that no other archiver can finish an earlier base. */
+  /**
+   * Starts a sweep of unneeded objects. It is safe only right after an append, which proves that no other
+   * archiver can finish an earlier base.
+   */
   #sweepIf(isNeeded: boolean): void {
     if (!isNeeded) return;
     this.#hasGarbage = false;

@@ -113,7 +113,10 @@ export class Archiver {
     );
   }
 
-  /** The wall clock alone would hide any lag while it is behind the commit times, as after a floor (R95). */
+  /**
+   * The age of the latest restorable state. The wall clock alone would hide any lag while it is behind the
+   * commit times, as after a revision floor (R95).
+   */
   get #lagMs(): number {
     const { clock } = this.#parts;
     const ageMs = (clock.wallMicros() - (this.#safeMicros || this.#startMicros)) / 1_000;
@@ -121,7 +124,10 @@ export class Archiver {
     return Math.max(ageMs, waitedMs);
   }
 
-  /** A waiting archiver checks nothing, and relies on the losses that the other one records. */
+  /**
+   * Why the archive cannot be relied on. A waiting archiver checks nothing, and relies on the losses that the
+   * active one records.
+   */
   get #problem(): string | undefined {
     if (this.#appender?.isDamaged === true)
       return "the archive is damaged, and a new base is not complete yet";
@@ -200,7 +206,10 @@ export class Archiver {
     throw new BackupError("failed", `${tailDamage.message}\n  ${fix}`);
   }
 
-  /** The cluster is checked first, so that a wrong argument leaves no archive behind. */
+  /**
+   * Opens or creates the archive. The cluster is checked first, so that a wrong argument leaves no archive
+   * behind.
+   */
   async #open(): Promise<Archive> {
     const { store, source, retries, keyspace, random } = this.#parts;
     const names = await retries.run("the archive", () => store.list(""));

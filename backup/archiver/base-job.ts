@@ -9,21 +9,24 @@ import type { Source } from "./source.ts";
 
 export type BaseStart = Pick<Base, "name" | "segment" | "afterMicros">;
 
-/** Three first bases may run together, and a node keeps 8 dumps open. */
+/**
+ * The parts that one base copies at once. Three first bases may run together, and a node keeps at most 8
+ * dumps open.
+ */
 const partsAtOnce = 2;
 
 export interface BaseEnvironment {
   readonly store: Store;
   readonly source: Source;
   readonly retries: Retries;
-  /** Default: on the thread of the feeds. */
+  /** Compresses the chunks. By default, that happens on the thread that reads the feeds. */
   readonly compress?: Compress;
 }
 
 /** Dumps the shards of one keyspace, without a snapshot, while its feed is being archived. */
 export class BaseJob {
   readonly start: BaseStart;
-  /** Set when every object is durable. */
+  /** The finished base, once all its objects are durable. */
   base: Base | undefined;
   readonly #keyspace: string;
   #isCancelled = false;

@@ -27,7 +27,7 @@ const segmentsPerFolder = 1_000;
 
 /** What the archive should hold at present. */
 export interface Expected {
-  /** Includes the losses that were reported. */
+  /** The index, including the losses that were reported. */
   readonly index: ArchiveIndex;
   readonly lastSegment: number;
   /** The segment that holds the index; undefined if the next one will. */
@@ -59,7 +59,7 @@ export class Checker {
   /** The start of the last pass that has covered the latest state. */
   checkedMs: number | undefined;
   readonly #parts: CheckerParts;
-  /** What remains of the round through the earlier times. */
+  /** The bases and folders of earlier times that the current cycle has not checked yet. */
   #earlier: Unit[] = [];
   #requestsOfPass = 0;
   #requestedMs = 0;
@@ -106,7 +106,10 @@ export class Checker {
     return typeof unit === "number" ? this.#checkFolder(unit) : this.#checkBase(unit);
   }
 
-  /** The marker never changes, so it is the one object that can be put back. */
+  /**
+   * Creates the marker again if it is missing. It never changes, so it is the one object that can be put
+   * back.
+   */
   async #checkMarker(): Promise<void> {
     const { store, marker, onLoss } = this.#parts;
     const found = await this.#request(() => readMarker(store));
@@ -159,7 +162,7 @@ export class Checker {
     }
   }
 
-  /** @returns 0 if the segment is damaged too */
+  /** The time at which a segment ends; 0 if the segment is damaged. */
   async #endOf(segment: number): Promise<number> {
     const { store, marker } = this.#parts;
     const bytes = await this.#request(() => store.read(segmentName(segment)));
@@ -186,7 +189,7 @@ export class Checker {
   }
 
   /**
-   * Retries without end.
+   * Sends a paced request to the store, and retries it without end.
    * @throws Closed
    */
   async #request<T>(send: () => Promise<T>): Promise<T> {

@@ -27,7 +27,7 @@ export interface Buffered {
   readonly timeMicros: number;
   readonly id: string;
   readonly changes: string;
-  /** In monotonic ms. */
+  /** When the changes arrived, on the monotonic clock. */
   readonly receivedMs: number;
 }
 
@@ -53,7 +53,7 @@ export class FeedBuffer {
   readonly keyspace: string;
   /** Every transaction up to this time is buffered or taken. 0 until the cluster has responded. */
   resolvedMicros = 0;
-  /** Of the buffered transactions, in characters. */
+  /** The size of the buffered transactions, in characters. */
   size = 0;
   /** The cluster no longer has the changes after `resolvedMicros`. */
   isCompacted = false;
@@ -202,7 +202,10 @@ export class FeedBuffer {
     this.#afterMicros = this.resolvedMicros;
   }
 
-  /** Leases are not restored, so a key that would end with its lease counts as deleted. */
+  /**
+   * A change as the archive stores it. Leases are not restored, so a key that would end with its lease counts
+   * as deleted.
+   */
   #archived({
     type,
     key,

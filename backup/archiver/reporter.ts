@@ -31,7 +31,7 @@ export class Reporter {
   #sentMs = Number.NEGATIVE_INFINITY;
   #cancel = (): void => {};
   #sending: Promise<void> = Promise.resolve();
-  /** Logged once, until the next success. */
+  /** The kind of the last failure, which is not logged again before a report succeeds. */
   #failure: string | undefined;
 
   constructor(parts: ReporterParts) {

@@ -8,7 +8,7 @@ import { StoreError } from "../base/store.ts";
 const backoff: Backoff = { minMs: 100, maxMs: 5_000 };
 /** A failure that goes on is logged again after this long, or when the cluster reports another code. */
 const repeatLogMs = 60_000;
-/** After this many failures in a row, that of a task is lasting. */
+/** A task's failure counts as lasting after this many consecutive ones. */
 const lastingFailures = 4;
 
 /** An error that no retry can fix, and that ends the archiver. */
@@ -60,7 +60,8 @@ export class Retries {
   }
 
   /**
-   * @param failures - consecutive ones before this
+   * Counts and logs a failure, and waits before the retry.
+   * @param failures - the number of consecutive failures before this one
    * @throws `error` if it must not be retried
    */
   async backOff(what: string, error: unknown, failures: number): Promise<void> {

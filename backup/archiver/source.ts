@@ -13,7 +13,7 @@ type Lines = AsyncIterable<readonly string[]>;
 
 /** The cluster that an archiver archives. Every failure is a BackupError. */
 export interface Source {
-  /** Reflects every creation and deletion of a keyspace before the call. */
+  /** Lists the keyspaces. The result reflects every creation and deletion before the call. */
   survey(): Promise<Survey>;
   /** The wall clock of a node. */
   nowMicros(): Promise<number>;

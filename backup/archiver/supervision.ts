@@ -41,7 +41,7 @@ export class Supervision {
     });
   }
 
-  /** Undefined until the first check is complete. */
+  /** The age of the last complete check; undefined before the first. */
   get checkAgeMs(): number | undefined {
     const { checkedMs } = this.#checker;
     return checkedMs === undefined ? undefined : Math.round(this.#parts.clock.nowMs() - checkedMs);
@@ -51,7 +51,10 @@ export class Supervision {
     return this.#reporter.reportedMicros;
   }
 
-  /** The first call starts the work, because a round proves that the archive is this cluster's. */
+  /**
+   * Reports a change of the archive's health. The first call also starts the checker, because a round proves
+   * that the archive is this cluster's.
+   */
   afterRound(): void {
     if (this.#summary === undefined) this.#checker.run().catch(this.#parts.fail);
     const { isDamaged, isRestorable, servedRequest } = this.#appender;

@@ -10,7 +10,7 @@ const removalsInFlight = 8;
 export interface SweepScope {
   readonly segment: number;
   readonly index: ArchiveIndex;
-  /** The names of its bases in progress. */
+  /** The names of the archiver's bases in progress. */
   readonly started: readonly string[];
 }
 

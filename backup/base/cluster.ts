@@ -21,7 +21,7 @@ export type { Api, Query, Request };
  */
 export const longRequestMsMax = 60_000;
 
-/** Every expected failure is a BackupError, and that of a request a ClusterError. */
+/** The client of a cluster. Every expected failure is a BackupError; a failed request is a ClusterError. */
 export interface Cluster {
   /** @param rotation - selects the address that is tried first, modulo their number */
   open(rotation?: number): Api;

@@ -12,7 +12,7 @@ export class BackupError extends Error {
 
 /** A request to the cluster has failed. */
 export class ClusterError extends BackupError {
-  /** Empty if there was no response. */
+  /** The problem document of the response; empty if there was no response. */
   readonly problem: Problem;
 
   constructor(kind: Failure, message: string, problem: Problem = {}) {

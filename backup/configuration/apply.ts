@@ -11,7 +11,7 @@ import { hashesPath, optionsOf } from "./reader.ts";
 
 const settingsPath = "/v1/admin/config";
 const keyspacesPath = "/v1/admin/keyspaces";
-/** These describe the nodes, which need not be as many as the source had. */
+/** The settings that are not copied, because this cluster need not have as many nodes as the source. */
 const localSettings = ["replicas", "placement_replicas"];
 
 /** @param valueBytesMin - `max_value_bytes` is set to at least this */
@@ -45,7 +45,7 @@ export async function applySettings(
   return missed;
 }
 
-/** Skips the keyspaces that the cluster lacks. */
+/** Sets the options of keyspaces, and skips those keyspaces that the cluster lacks. */
 export async function applyKeyspaceOptions(
   cluster: Cluster,
   wanted: readonly (Pick<KeyspaceOptions, "name"> & Partial<KeyspaceOptions>)[],

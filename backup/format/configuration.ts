@@ -19,11 +19,14 @@ export interface Configuration {
   /** The only keyspace of a partial source, which has neither settings nor tokens. */
   readonly only?: string;
   readonly settings?: Readonly<Record<string, unknown>>;
-  /** Absent unless the writer could read them. The cluster that imports them validates them. */
+  /** The hashes of the stored tokens, if the writer could read them. The importing cluster validates them. */
   readonly tokens?: readonly ApiType<"TokenHash">[];
 }
 
-/** A copy of one keyspace may be given to its owner, who must not learn the other tenants' tokens. */
+/**
+ * Limits a configuration to one keyspace. A copy of that keyspace may be given to its owner, who must not
+ * learn the other tenants' tokens.
+ */
 export function limitedTo(only: string | undefined, configuration: Configuration): Configuration {
   if (only === undefined) return configuration;
   return { keyspaces: configuration.keyspaces.filter(({ name }) => name === only), only };

@@ -14,7 +14,7 @@ export interface CheckedPart {
   readonly keys: number;
 }
 
-/** Makes a stored part count. Parts are committed in order, and none after one that has failed. */
+/** Adds a stored part to its backup. Parts are committed in order, and none after one that has failed. */
 export type CommitPart = (part: CheckedPart) => Promise<void> | void;
 
 export interface PartCopy {
@@ -56,7 +56,7 @@ export async function copyParts(copy: PartCopy): Promise<void> {
 
 /** One attempt at one part. */
 class Transfer {
-  /** Undefined if the part is the last, or has failed before its header. */
+  /** The start of the next part; undefined if this one is the last, or has failed before its header. */
   readonly nextStart: Promise<string | undefined>;
   readonly #stored: Promise<CommitPart>;
   #resolveNextStart: (start: string | undefined) => void = () => {};
@@ -84,13 +84,16 @@ class Transfer {
     await commit({ head: this.#head, keys: this.#keys });
   }
 
-  /** Settles when the transfer has ended, which is at its next lines. */
+  /** Cancels the transfer, and settles when it has ended, which is when its next lines arrive. */
   async cancel(): Promise<void> {
     this.#isCancelled = true;
     await this.#stored;
   }
 
-  /** The request waits for the first read, so that a store that cannot start leaves no response open. */
+  /**
+   * Yields the part's bytes, and validates them. The request is sent at the first read, so that a store that
+   * cannot start leaves no response open.
+   */
   async *#checked(open: () => Promise<Lines>): AsyncIterable<Uint8Array> {
     const reader = new PartReader("the cluster's response");
     let number = 0;

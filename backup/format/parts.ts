@@ -24,14 +24,17 @@ export interface PartHead {
   readonly slots?: number;
   readonly shards?: number;
   readonly replicas?: number;
-  /** Absent for `warm`. */
+  /** The keyspace's tier; absent for `warm`. */
   readonly tier?: "cold" | "auto";
   /** The length of the key history; absent if there is none. */
   readonly history_ms?: number;
   readonly start: string;
   /** The start of the next part; empty in the keyspace's last part. */
   readonly end: string;
-  /** Changes with a recovery, another cluster or a re-created keyspace. Earlier releases omit it. */
+  /**
+   * Identifies the keyspace's history. It changes with a recovery, another cluster or a re-created keyspace.
+   * Earlier releases omit it.
+   */
   readonly origin?: number;
   readonly revision: number;
   readonly at: string;
@@ -48,7 +51,7 @@ export type PartLine =
       readonly parts: number;
       /** All parts show one point in time. */
       readonly isConsistent: boolean;
-      /** Earlier releases omit it. */
+      /** The cluster's configuration, which earlier releases omit. */
       readonly configuration: Configuration | undefined;
     };
 

@@ -5,7 +5,7 @@
 import type { Received } from "#proto/responses";
 import type { Section } from "../restore/section.ts";
 
-/** What no source has. */
+/** The state that no backup or archive contains. */
 export const neverRestored = "leases and the keys that end with them, key history, and the audit log";
 
 const emptyDefault = "the keys of keyspace default: the source lacks it, so clients find it empty";

@@ -202,7 +202,7 @@ class Survey {
   #times: readonly string[] = [];
   #lastRevision = 0;
   #unreportedKeys = 0;
-  /** Set while the last line that was added ends the backup. */
+  /** The backup's closing line, if it is the last line that was added. */
   #complete: Extract<PartLine, { kind: "complete" }> | undefined;
 
   constructor(clock: Timers, selection: Selection, onKeys: (keys: number) => void) {

@@ -50,7 +50,7 @@ export type PutOutcome =
   | { readonly kind: "conflict"; readonly revision: number };
 
 export interface PutResult {
-  /** One for each row. Without an error, each is "written" or "conflict". */
+  /** The outcome of each row. Without an error, each is "written" or "conflict". */
   readonly outcomes: readonly PutOutcome[];
   readonly error?: BackupError;
 }
@@ -183,7 +183,7 @@ export async function putAll(
 
 /**
  * Waits before the next try of an operation that failed.
- * @throws BackupError if there is to be none
+ * @throws BackupError if the operation must not be retried
  */
 export async function pauseOrThrow(
   { clock, sleep }: Pacing,
@@ -304,7 +304,7 @@ async function heldAmong(api: Api, base: string, writes: readonly Write[]): Prom
   return held;
 }
 
-/** @param found - null for an absent key */
+/** Whether the write would leave its key with the value `found`, which is null for an absent key. */
 function leaves({ value }: Write, found: JsonBytes | null): boolean {
   if (value === undefined || found === null) return value === undefined && found === null;
   return Buffer.compare(bytesOf(value), bytesOf(found)) === 0;

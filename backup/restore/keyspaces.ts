@@ -15,7 +15,7 @@ const splitPollsMax = 600;
 export interface KeyspaceState {
   /** Whether the cluster had the keyspace, lacks it, or has it from this restore. */
   readonly state: "found" | "missing" | "created";
-  /** Whether it kept key history before the restore. */
+  /** Whether the keyspace kept key history before the restore. */
   readonly hasHistory: boolean;
 }
 
@@ -23,7 +23,7 @@ export interface KeyspaceState {
 export class KeyspaceRestorer {
   readonly #context: Environment;
   readonly #into: string | undefined;
-  /** By the name in the cluster. */
+  /** The state of each keyspace, by its name in the cluster. */
   readonly #states = new Map<string, KeyspaceState>();
   /** Range keyspaces that were created with one shard and get their boundaries by splits. */
   readonly #toSplit = new Set<string>();
@@ -100,7 +100,10 @@ export class KeyspaceRestorer {
     }
   }
 
-  /** To be called after the last write, so that the load saves no versions. A failure is a warning. */
+  /**
+   * Enables key history in the created keyspaces. Call it after the last write, so that the load saves no
+   * versions. A failure is a warning.
+   */
   async startHistory(historyCommand: (name: string, ms: number) => string): Promise<void> {
     for (const [name, ms] of this.#histories) {
       try {

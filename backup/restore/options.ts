@@ -4,7 +4,7 @@ import type { JsonBytes } from "../format/rows.ts";
 /** The part of a source that is restored. */
 export interface Selection {
   readonly keyspace?: string | undefined;
-  /** Never empty. */
+  /** The prefix of the selected keys; never the empty string. */
   readonly prefix?: string | undefined;
 }
 

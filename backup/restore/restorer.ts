@@ -35,7 +35,7 @@ export interface RestoreProgress {
   /** @param total - the keys of the phase; 0 if their number is unknown */
   start(verb: string, total?: number): void;
   advance(keys: number): void;
-  /** Other output may follow. */
+  /** Removes the progress line, so that other output can follow. */
   hide(): void;
 }
 
@@ -58,7 +58,7 @@ export class Restorer {
   readonly #floor: RevisionFloor;
   readonly #progress: RestoreProgress;
   readonly #untilInterrupted: UntilInterrupted;
-  /** By the keyspace's name in the source. */
+  /** The target of each keyspace, by the keyspace's name in the source. */
   readonly #targets = new Map<string, { readonly source: SourceKeyspace; readonly target: Target }>();
   /** The selected keyspaces of the source, also those without a selected key. */
   readonly #found = new Set<string>();
@@ -282,7 +282,10 @@ export class Restorer {
     await this.#operator.confirm(result);
   }
 
-  /** After a failure it starts no job, and waits for those in flight, whose writes must be counted (R81). */
+  /**
+   * Runs jobs concurrently. After a failure it starts no more, and waits for those in flight, whose writes
+   * must be counted (R81).
+   */
   async #runAll(jobs: AsyncIterable<Job>): Promise<void> {
     const running = new Set<Promise<void>>();
     const errors: unknown[] = [];

@@ -5,18 +5,18 @@ import type { Section } from "./section.ts";
 import { Counts } from "./target.ts";
 
 export interface RestoredKeyspace extends KeyspaceState {
-  /** Its name in the cluster. */
+  /** The keyspace's name in the cluster. */
   readonly name: string;
   readonly source: SourceKeyspace;
   readonly counts: Counts;
-  /** About the collections and queues that it may have left inconsistent. */
+  /** Warnings about the collections and queues that the restore may have left inconsistent. */
   readonly warnings: readonly string[];
 }
 
 /** What a restore has done so far. */
 export interface Restored extends Pick<Section, "time" | "asOf"> {
   readonly options: RestoreOptions;
-  /** The `Kvorum-Action` of its writes. */
+  /** The `Kvorum-Action` of the restore's writes. */
   readonly action: string;
   readonly keyspaces: readonly RestoredKeyspace[];
   /** The keyspaces of the source that have no key with the prefix. */

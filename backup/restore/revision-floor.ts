@@ -4,7 +4,10 @@ import { fetchOne, longRequestMsMax } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
 
-/** A lead up to this is waited out, which needs no admin token. Clocks and their readings differ by that. */
+/**
+ * If the source is at most this far ahead, the restore waits for the cluster's clock, which needs no admin
+ * token. Clocks and their readings can differ by that much.
+ */
 const waitedMsMax = 2_000;
 /** How far after the end of a source its lost cluster may have issued revisions, which clients still hold. */
 const lostWritesMicros = 60_000_000;
@@ -17,7 +20,7 @@ export class RevisionFloor {
   readonly #context: Environment;
   /** The cluster's clock has passed this time. */
   #passedMicros = 0;
-  /** 0 while no floor is needed. */
+  /** The revision that later writes must exceed; 0 while no floor is needed. */
   #revision = 0;
   /** Why a restore goes on without the floor. */
   #obstacle: string | undefined;
@@ -104,7 +107,10 @@ export class RevisionFloor {
     log(`warning: ${what}\n  ${risk}\n  ${fix}`);
   }
 
-  /** A proxy may replace the `Date` header, so that is only the fallback for other tokens and releases. */
+  /**
+   * Reads the cluster's clock. A proxy may replace the `Date` header, so the header is used only if the token
+   * or the release cannot read the standby status.
+   */
   async #clusterMicros(): Promise<number> {
     const { cluster } = this.#context;
     const status = await fetchOne<"Standby">(cluster, "/v1/admin/standby").catch((error: unknown) => {

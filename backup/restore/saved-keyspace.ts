@@ -18,7 +18,7 @@ export interface Shape {
 
 /** What a restore must know about the selected rows of a keyspace before it writes one. */
 export class RowSummary {
-  /** Includes the expired ones. */
+  /** The number of keys, including the expired ones. */
   keys = 0;
   /** The largest value that has not expired. */
   largest: { readonly bytes: number; readonly key: JsonBytes } = { bytes: 0, key: "" };
@@ -121,7 +121,7 @@ export class SavedKeyspace implements SourceKeyspace {
  * then by key.
  */
 class SlotCandidates {
-  /** Ascending. */
+  /** The slot counts that fit all keys so far, in ascending order. */
   remaining: readonly number[] = Array.from({ length: slotBitsMax + 1 }, (_, i) => 2 ** i);
   #endSlot = slotsMax;
   #startSlot = 0;

@@ -36,7 +36,7 @@ export interface Section {
   readonly archive?: string;
   /** The latest state was requested, but a gap keeps later writes of some keyspaces out of it. */
   readonly lacksLaterWrites?: boolean;
-  /** No revision that the source has, at any of its times, is higher. */
+  /** An upper bound of the source's revisions, at any of its times. */
   readonly lastRevision: number;
   /** Whether the content is the state at one time. */
   readonly isConsistent: boolean;
@@ -44,7 +44,7 @@ export interface Section {
   readonly keyspaces: readonly SourceKeyspace[];
   /** Whether the rows come in the order of the keyspaces' names, and then of their keys. */
   readonly isSorted: boolean;
-  /** Each key once, including the expired ones. A batch of writes ends at each `undefined`. */
+  /** Yields each key's row once, including the expired ones. A batch of writes ends at each `undefined`. */
   rows(): AsyncIterable<SavedRows | undefined>;
   /** The same rows by shard, if the source can read those independently. */
   readonly shards?: readonly Section["rows"][];

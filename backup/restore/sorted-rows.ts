@@ -51,13 +51,15 @@ export function orderOf(key: JsonBytes): string {
     .replace(/[^"-}]/g, (one) => (one < '"' ? "!" : "~") + one.charCodeAt(0).toString(16).padStart(2, "0"));
 }
 
-/** Its files are unlinked from the start, so none outlasts the process. */
+/**
+ * Sorts rows through temporary files. The files are unlinked from the start, so none outlasts the process.
+ */
 export class SortedRows {
   readonly #files: TemporaryFiles;
   readonly #limits: SortLimits;
   #recent: Entry[] = [];
   #recentLength = 0;
-  /** The oldest first, so levels never rise along the list. */
+  /** The stored runs, oldest first, so levels never rise along the list. */
   readonly #runs: { readonly level: number; readonly spool: Spool }[] = [];
 
   constructor(files: TemporaryFiles, limits: SortLimits = defaultLimits) {
@@ -65,7 +67,7 @@ export class SortedRows {
     this.#limits = limits;
   }
 
-  /** Replaces the key's row, or deletes it. Call `spill` after every few. */
+  /** Replaces the key's row, or deletes it. Call `spill` after every few rows. */
   set(keyspace: string, key: JsonBytes, row: SavedRow | undefined): void {
     // The separator sorts before every character of a name.
     const place = `${keyspace}!${orderOf(key)}`;

@@ -27,7 +27,7 @@ export interface ScannedRow extends StoredRow {
   readonly key: JsonBytes;
 }
 
-/** Backups and archives omit such a key. */
+/** Whether the key is deleted when its lease ends. Backups and archives omit such a key. */
 export function endsWithLease({ lease, outlives_lease: outlives }: StoredRow): boolean {
   return lease !== undefined && outlives !== true;
 }
@@ -56,7 +56,10 @@ export class StoredRows {
     this.#base = base;
   }
 
-  /** False also if that is unknown: a token for a prefix may write its keys, but not scan all. */
+  /**
+   * Whether no key has the prefix. It is false if the scan fails: a token for a prefix may write its keys,
+   * but not scan all.
+   */
   async isEmpty(prefix = ""): Promise<boolean> {
     const query = { prefix, limit: "1", keys_only: "true" };
     try {
@@ -69,7 +72,7 @@ export class StoredRows {
     }
   }
 
-  /** False also if that is unknown, like `isEmpty`. */
+  /** Whether more than `keys` keys have the prefix. It is false if the count fails. */
   async hasMoreThan(keys: number, prefix = ""): Promise<boolean> {
     const path = `${this.#base}/count`;
     let total = 0;

@@ -6,7 +6,7 @@
 import { plainText } from "#proto/responses";
 import type { JsonBytes } from "../format/rows.ts";
 
-/** A warning names this many of each kind. */
+/** A warning names at most this many collections, or queues. */
 const namesMax = 10;
 
 /** Each pattern matches the start that all keys of one structure share, and captures its name. */
@@ -26,7 +26,7 @@ const kinds = [
 ] as const;
 
 export class WrittenStructures {
-  /** One more than `namesMax` shows that there are others. */
+  /** The names of the written structures, by kind. One more than `namesMax` shows that there are others. */
   readonly #names = new Map(kinds.map(({ kind }) => [kind, new Set<string>()]));
 
   /** @param isExact - whether the keys with this start all become what they were at one time */

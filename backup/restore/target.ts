@@ -7,7 +7,7 @@ import { orderOf } from "./sorted-rows.ts";
 import { endsWithLease, isSameRow, type ScannedRow, type StoredRow, StoredRows } from "./stored-rows.ts";
 import { WrittenStructures } from "./structures.ts";
 
-/** Numbers of keys. */
+/** The numbers of keys that a restore has planned, skipped and written. */
 export class Counts {
   /** Planned writes: the cluster lacks the key, has another row, or has a key that the source lacks. */
   missing = 0;
@@ -65,7 +65,7 @@ export class Target {
     this.#stored = new StoredRows(context, api, basePath(name));
   }
 
-  /** To be called first, if the keyspace exists. */
+  /** Checks whether the selection is empty. Call it first, if the keyspace exists. */
   async inspect(prefix: string | undefined): Promise<void> {
     this.#wasEmpty = await this.#stored.isEmpty(prefix);
   }

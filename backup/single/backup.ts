@@ -20,7 +20,7 @@ import {
 import { completeName, partsIn } from "./part-files.ts";
 
 export interface BackupOptions {
-  /** Undefined: all keyspaces. */
+  /** The only keyspace to back up; undefined for all. */
   readonly keyspace: string | undefined;
   /** Resolves the past time to back up, in µs since 1970; undefined for the present. */
   readonly pastMicros: () => Promise<number | undefined>;
@@ -50,7 +50,10 @@ export async function backUpToFolder(
   return done;
 }
 
-/** Buffers each part in a file, because a partial one could not be taken back from the stream. */
+/**
+ * Writes a backup to a stream. Each part is buffered in a file, because a partial one could not be taken back
+ * from the stream.
+ */
 export async function backUpToStream(
   context: BackupEnvironment,
   output: (chunk: Uint8Array) => Promise<void>,
@@ -78,7 +81,7 @@ export function completeLine(keyspaces: readonly BackedUp[], configuration?: Con
   return `${JSON.stringify({ complete: true, parts, keyspaces, ...checked })}\n`;
 }
 
-/** The keys matter more, so a failure is a warning. */
+/** Reads the cluster's configuration. A failure is only a warning, because the keys matter more. */
 async function readConfiguration(
   { cluster, log }: Environment,
   { keyspace }: BackupOptions,
@@ -159,7 +162,7 @@ async function checkReadable(api: Api, name: string, micros: number): Promise<vo
   });
 }
 
-/** The parts of an unfinished run show another time than the backup. */
+/** Deletes the parts of an unfinished run, which show another time than this backup. */
 async function discardParts({ files, log }: BackupEnvironment, folder: string): Promise<void> {
   const parts = (await files.kindOf(folder)) === undefined ? [] : await partsIn(files, folder);
   if (parts.length > 0)

@@ -8,7 +8,10 @@ import { type CheckedPart, copyParts } from "../format/part-copy.ts";
 import { type PartHead, PartOrder } from "../format/parts.ts";
 import { checkPart, partPath, partsIn, removeUnfinishedParts, unfinishedPath } from "./part-files.ts";
 
-/** A node keeps 8 dumps open, which is enough for two backups and the base of an archive. */
+/**
+ * The parts that a backup copies at once. A node keeps 8 dumps open, which is enough for two backups and the
+ * base of an archive.
+ */
 export const partsAtOnce = 3;
 /** Back-off before each retry of a part. A retry reads the whole part again. */
 const partBackoff: Backoff = { minMs: 200, maxMs: 5_000, growth: 5 };
@@ -48,7 +51,10 @@ export class KeyspaceBackup {
   readonly #order = new PartOrder();
   readonly #sum = { parts: 0, keys: 0, from: "", to: "" };
   #last: PartHead | undefined;
-  /** Stays set if a complete part is rejected or cannot be passed on, which no retry would change. */
+  /**
+   * Whether a complete part is being added. It stays set if the part is rejected or cannot be passed on,
+   * which no retry would change.
+   */
   #isAdding = false;
 
   constructor(context: BackupEnvironment, job: KeyspaceJob) {

@@ -31,7 +31,7 @@ export interface CaughtUp {
   readonly warnings: readonly string[];
 }
 
-/** What a look at the archive has found. */
+/** The standby's position compared with the end of its archive. */
 type Finding =
   | { readonly kind: "reached"; readonly endMicros: number; readonly restorableMicros: number }
   | { readonly kind: "behind"; readonly restorableMicros: number }
@@ -69,7 +69,7 @@ export async function catchUp(
 }
 
 /**
- * Only a look for the end that began after `first` counts, because the replayer may have died since an
+ * Only a poll of the archive that began after `first` counts, because the replayer may have died since an
  * earlier one. The goal is then fixed, so that the wait also ends while the source writes.
  * @returns no finding if the replayer is silent, or makes no progress
  */
@@ -118,7 +118,10 @@ async function readEnd({ clock }: Environment, status: Status, options: CatchUpO
   }
 }
 
-/** An idle archive's time advances too, so only a transaction or a change of keyspaces counts as later. */
+/**
+ * Compares the standby's position with the archive's end. An idle archive's time advances too, so only a
+ * transaction or a change of keyspaces counts as later.
+ */
 async function compare(archive: Archive, { position }: Status): Promise<Finding> {
   const { time = 0, archive: followed } = position ?? {};
   const { id, store, index, tail, tailDamage } = archive;

@@ -8,8 +8,8 @@ import { standbyPath } from "./state.ts";
 /** A standby of an earlier version is tried again this rarely, in case it has been upgraded. */
 const unsupportedPauseMs = 30_000;
 
-/** The last look that has found the end of an archive, with the time of its start. */
-interface Look {
+/** A poll that reached the end of the archive, with the time at which it began. */
+interface Poll {
   readonly archive: Archive;
   readonly atMs: number;
 }
@@ -24,7 +24,7 @@ export class Contact {
   readonly #context: Environment;
   readonly #replayerId: string;
   readonly #location: string;
-  #seen: Look | undefined;
+  #seen: Poll | undefined;
   #state: "idle" | "running" | "closed" = "idle";
   #isUnsupported = false;
   #cancel = (): void => {};
@@ -35,7 +35,7 @@ export class Contact {
     this.#location = location;
   }
 
-  /** Looks for the end. The result covers every segment that was stored before the call. */
+  /** Polls the archive for its end. The result covers every segment that was stored before the call. */
   async refresh(archive: Archive): Promise<void> {
     const atMs = this.#context.clock.nowMs();
     // After an absence the next segment may be pruned or lost, which looks like the end without a list.
@@ -46,7 +46,7 @@ export class Contact {
     if (hasEnd) this.#seen = { archive, atMs };
   }
 
-  /** Call it once the position names this replayer. */
+  /** Starts the periodic reports. Call it once the position names this replayer. */
   start(): void {
     if (this.#state !== "idle") return;
     this.#state = "running";
@@ -65,12 +65,12 @@ export class Contact {
     this.#cancel = this.#context.clock.after(pauseMs, () => void this.#run());
   }
 
-  async #send(look: Look): Promise<void> {
+  async #send(poll: Poll): Promise<void> {
     const { cluster, log } = this.#context;
     try {
       await sendJson(cluster, "PUT", `${standbyPath}/contact`, {
         follower: this.#replayerId,
-        archive: this.#report(look),
+        archive: this.#report(poll),
       });
       this.#isUnsupported = false;
     } catch (error) {
@@ -83,7 +83,7 @@ export class Contact {
     }
   }
 
-  #report({ archive, atMs }: Look): ApiType<"FollowedArchive"> {
+  #report({ archive, atMs }: Poll): ApiType<"FollowedArchive"> {
     const { keyspace } = archive.marker;
     return {
       location: reportText(this.#location),

@@ -9,7 +9,10 @@ import { BackupError, isTransient } from "../base/errors.ts";
 import { fetchStatus, type Status, standbyPath } from "./state.ts";
 
 const pollMs = 250;
-/** A change waits up to five seconds for a router that has just stopped, which outlasts one request. */
+/**
+ * Limit of the tries of a change of state. The change waits up to five seconds for a router that has just
+ * stopped, which outlasts one request.
+ */
 const triesMax = 4;
 const snapshotKeyspacesMax = 256;
 

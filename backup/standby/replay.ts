@@ -25,7 +25,7 @@ type Load = NonNullable<Position["load"]>;
 /** A load whose objects have been verified. */
 interface PlannedLoad {
   readonly plan: Plan;
-  /** The progress before its first part. */
+  /** The load's progress before its first part. */
   readonly start: Load;
 }
 
@@ -34,7 +34,7 @@ type Selection = ReadonlyMap<number, { readonly name: string; readonly afterMicr
 
 /** The keyspaces of a load. */
 interface Division {
-  /** Those that are loaded from their bases. */
+  /** The keyspaces that are loaded from their bases. */
   readonly fresh: readonly PlannedKeyspace[];
   readonly selection: Selection;
   /** The load needs the transactions after this time. */
@@ -191,7 +191,10 @@ async function verify(replay: Omit<Replay, "target">, plan: Plan, fromMicros?: n
   await checkValueSize(context.cluster, rows.largest.bytes, "a value of the archive");
 }
 
-/** A first load starts again, with the latest state, if its own has been pruned meanwhile. */
+/**
+ * Resumes an interrupted load. A first load starts again with the latest state if the state that it was
+ * loading has been pruned.
+ */
 async function resumeLoad(replay: Replay, progress: Load | undefined): Promise<void> {
   const { archive } = replay;
   const { from, to = 0, bases } = progress ?? {};
@@ -228,7 +231,10 @@ async function load(replay: Replay, { plan, start }: PlannedLoad): Promise<void>
   await applyTransactions(replay, selection, plan.timeMicros, afterBases);
 }
 
-/** Leaves the keyspaces of the plan, of which the `fresh` ones are empty. A first load keeps their shapes. */
+/**
+ * Deletes the keyspaces that the plan lacks, and creates the `fresh` ones empty. `default` is cleared instead
+ * of deleted. So are the existing fresh keyspaces of a first load, which thus keep their shapes.
+ */
 async function prepareKeyspaces(
   { context, target }: Replay,
   plan: Plan,

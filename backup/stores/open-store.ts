@@ -7,9 +7,9 @@ import { RetryingStore, type RetryOptions } from "./retrying-store.ts";
 import { type S3Settings, s3LocationOf, type Variables } from "./s3-location.ts";
 
 export interface StoreOptions extends RetryOptions {
-  /** Undefined: nothing is encrypted, and an encrypted archive is rejected. */
+  /** The encryption keys. Without them nothing is encrypted, and an encrypted archive is rejected. */
   readonly keyring: Keyring | undefined;
-  /** Has the `AWS_*` variables. */
+  /** The process's environment, for its `AWS_*` variables. */
   readonly variables: Variables;
   readonly s3: S3Settings;
   readonly readPem: (path: string) => Promise<string>;

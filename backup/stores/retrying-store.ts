@@ -4,10 +4,10 @@ import type { Environment } from "../base/environment.ts";
 import { isTransient } from "../base/errors.ts";
 import { type Store, StoreError } from "../base/store.ts";
 
-/** These retries are silent, and cover a lost connection. */
+/** The number of first retries, which cover a lost connection and are not logged. */
 const quickRetries = 2;
 const backoff: Backoff = { minMs: 100, maxMs: 20_000, growth: 3 };
-/** Of the requests that back off, one is logged in this time. */
+/** The least time between two log lines about requests that back off. */
 const repeatLogMs = 30_000;
 
 /** The store has responded that it is overloaded or failing, as with `503 SlowDown`. */
@@ -20,7 +20,7 @@ export class BusyError extends StoreError {
 export interface RetryOptions extends Pick<Environment, "clock" | "random" | "sleep" | "log"> {
   /** How long one request is retried. With 0 it gets only the quick retries. */
   readonly retryMs: number;
-  /** Only for a command that handles signals. Any other ends at a signal anyway. */
+  /** Lets a signal end the retries. Only a command that handles signals needs it; any other exits. */
   readonly onStop?: Environment["onStop"] | undefined;
 }
 
@@ -36,7 +36,7 @@ export class RetryingStore implements Store {
   readonly location: string;
   readonly #store: Store;
   readonly #options: RetryOptions;
-  /** Each ends the pause of one request. */
+  /** The functions that each end the pause of one request. */
   readonly #pauses = new Set<() => void>();
   #hasResponded = false;
   #isStopped = false;

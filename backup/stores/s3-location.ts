@@ -12,7 +12,7 @@ export interface Credentials {
   readonly sessionToken?: string | undefined;
 }
 
-/** What has no standard variable. */
+/** The S3 settings that have no standard `AWS_*` variable. */
 export interface S3Settings {
   /** The algorithm of server-side encryption. */
   readonly sse?: string | undefined;
@@ -23,13 +23,13 @@ export interface S3Settings {
 export interface S3Location {
   readonly url: string;
   readonly bucket: string;
-  /** Empty, or ends with a slash. */
+  /** The prefix of the objects' keys. It is empty, or ends with a slash. */
   readonly prefix: string;
   readonly region: string;
   readonly endpoint: URL;
   /** Whether the bucket is a part of the host's name, and not of the path. */
   readonly isVirtualHosted: boolean;
-  /** Undefined: the variables have none, so the standard chain applies. */
+  /** The credentials from the variables. Without them, the standard chain applies. */
   readonly credentials: Credentials | undefined;
   /** The file of the trusted certificates. */
   readonly caPath: string | undefined;
@@ -96,7 +96,10 @@ export function s3LocationOf(url: string, environment: Variables, settings: S3Se
   };
 }
 
-/** These variables take precedence even over `AWS_PROFILE`, which the library would prefer. */
+/**
+ * Reads the credentials in the variables. They take precedence even over `AWS_PROFILE`, which the library
+ * would prefer.
+ */
 function credentialsOf(variable: (name: string) => string | undefined): Credentials | undefined {
   const accessKeyId = variable("ACCESS_KEY_ID");
   const secretAccessKey = variable("SECRET_ACCESS_KEY");

@@ -21,10 +21,13 @@ export function dueMsOf(key: string): number {
 
 /** Tells a consumer when it may be able to claim a job, without polling. */
 export class Alarm<T> {
-  /** First set once the rivals are known. The consumer clears it before it reads the head of the queue. */
+  /**
+   * Whether a job may be ready to claim. It is first set once the other workers are known. The consumer
+   * clears it before it reads the head of the queue.
+   */
   isDue = false;
   isPaused = false;
-  /** The other workers of the partition. */
+  /** The number of other workers of the partition. */
   rivals = 0;
   readonly #worker: Worker<T>;
   readonly #partition: Partition;

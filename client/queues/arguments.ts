@@ -57,7 +57,7 @@ const scheduleOptions: Check = fields(
   },
 );
 
-/** It leaves room for a time in the ids of the schedule's jobs. */
+/** Checks a schedule's name. Its limit leaves room for a time in the ids of the schedule's jobs. */
 const scheduleName = textUpTo(100);
 const plain = { options: callOptions };
 const byId = { id: shortText, options: callOptions };

@@ -35,10 +35,10 @@ export class Attempt<T> {
   readonly #stored: StoredJob;
   readonly #name: JobName;
   readonly #control = new AbortController();
-  /** The calls of `complete` before the handler's end. It need not await them. */
+  /** The calls of `complete` before the handler's end. The handler need not await them. */
   readonly #completions: Promise<unknown>[] = [];
   readonly #completionErrors: unknown[] = [];
-  /** Undefined if the codec rejects the payload. */
+  /** The job as the handler receives it; undefined if the codec rejects the payload. */
   #job: Job<T> | undefined;
   #outcome: Outcome = { kind: "returned" };
   /** The handler has ended or timed out. */

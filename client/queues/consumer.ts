@@ -47,7 +47,7 @@ export class Consumer<T> {
   readonly #call: Call;
   readonly #reservations = new KeyQueues();
   readonly #pace = new Pace();
-  /** The slots that it has taken for jobs that have not started. */
+  /** The slots that the consumer has taken for jobs that have not started. */
   #reserved = 0;
   #running = 0;
 
@@ -59,7 +59,7 @@ export class Consumer<T> {
     this.#head = new HeadReader(holder.partition, worker.store.clock, this.#call);
   }
 
-  /** @throws the reason for its end */
+  /** Claims and starts jobs until the consumer ends, and throws the reason for that end. */
   async run(): Promise<void> {
     const worker = this.#worker;
     const holder = this.#holder;
@@ -249,7 +249,7 @@ export class Consumer<T> {
 
   /**
    * Moves a held suspect to its own key when the rate allows.
-   * @returns false if it is not to start here
+   * @returns false if this worker must not start the job
    */
   async #beginAlone(job: StoredJob, heldKey: string): Promise<boolean> {
     const { clock, space } = this.#worker.store;
@@ -264,7 +264,10 @@ export class Consumer<T> {
     return false;
   }
 
-  /** Never rejects. It resolves when the outcome is stored, or the consumer has ended for lack of that. */
+  /**
+   * Runs one attempt, and never rejects. It resolves when the outcome is stored, or when the consumer has
+   * ended because the outcome could not be stored.
+   */
   async #attempt(job: StoredJob, onEnd: () => void): Promise<void> {
     const { slots } = this.#worker;
     this.#running += 1;
@@ -277,7 +280,7 @@ export class Consumer<T> {
 
   /**
    * Returns a job that has not started.
-   * @param key - where it is now
+   * @param key - the job's present key
    */
   #giveBack(key: string, job: StoredJob): void {
     this.#holder.enqueue({ ...job, key, to: waitingKey(parseName(job.key)) }).catch(this.#end);
@@ -295,19 +298,21 @@ export class Consumer<T> {
     cancel();
   }
 
-  /** Reading `lost` checks the clock, and can thereby end the consumer. */
+  /**
+   * Whether the consumer may start jobs. Reading `lost` checks the clock, and can thereby end the consumer.
+   */
   get #isOpen(): boolean {
     return !this.#holder.lost.aborted && !this.#ended.signal.aborted;
   }
 
-  /** A claimed job without a slot is not to get one. */
+  /** Whether claimed jobs must stop waiting for slots, and return to the queue. */
   get #isHalted(): boolean {
     return this.#ended.signal.aborted || this.#alarm.isPaused;
   }
 
   /**
    * Reserves up to `count` more slots.
-   * @returns how many
+   * @returns the number of slots that it has added
    */
   #reserve(count: number): number {
     const { slots } = this.#worker;

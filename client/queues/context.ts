@@ -21,7 +21,7 @@ export interface Worker<T> extends OpenQueue<T> {
   /** Aborted when the worker is to start no more jobs. */
   readonly stop: AbortSignal;
   /**
-   * Never throws.
+   * Passes an error to `onError`, or else logs a warning. It never throws.
    * @param failure - describes the attempt that the error has ended, if any
    */
   readonly report: (error: unknown, job?: Job<T>, failure?: string) => void;

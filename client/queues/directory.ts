@@ -20,7 +20,7 @@ const sampleKeys = 100;
 
 export interface DirectoryPage<Item> {
   readonly items: readonly Item[];
-  /** Null after the last page, which may be empty. */
+  /** The cursor of the next page; null after the last page, which may be empty. */
   readonly cursor: string | null;
 }
 
@@ -33,7 +33,7 @@ export type FoundJob = JobInfo<unknown> & Payload;
 
 export interface QueueStatus {
   readonly isPaused: boolean;
-  /** The number of its schedules. */
+  /** The number of the queue's schedules. */
   readonly schedules: number;
 }
 
@@ -49,7 +49,7 @@ interface Client extends Pick<Keys<unknown>, "at"> {
   queue<T>(name: string, codec: Codec<T>, options?: QueueOptions): Queue<T>;
 }
 
-/** Keeps the content type, which `bytes` drops. */
+/** A codec of raw payloads that keeps the content type, which `bytes` drops. */
 const payload: Codec<Payload> = {
   contentType: bytes.contentType,
   encode: ({ value }) => value,
@@ -89,7 +89,7 @@ export class QueueDirectory {
     return (await this.#partitions(name)) > 0;
   }
 
-  /** Unlike the counts of jobs, this costs the same for a queue of any size. */
+  /** Reads whether a queue is paused, and counts its schedules. The cost does not depend on its jobs. */
   async status(name: string): Promise<QueueStatus> {
     const keys = this.#client.at(partitionPrefix(this.#prefix, name, 0), bytes);
     const [isPaused, schedules] = await Promise.all([
@@ -177,7 +177,7 @@ export class QueueDirectory {
     return { items: [], cursor: null };
   }
 
-  /** @returns 0 if the queue does not exist */
+  /** The number of a queue's partitions; 0 if the queue does not exist. */
   async #partitions(name: string): Promise<number> {
     shortText(name, "queue", ignore);
     const keys = this.#client.at(partitionPrefix(this.#prefix, name, 0), bytes);

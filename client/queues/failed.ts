@@ -56,7 +56,10 @@ export function removeFailed<T>(queue: OpenQueue<T>, id: string, call?: Call): P
   });
 }
 
-/** An id can fail again after its `idTtl`, so several jobs may have it. */
+/**
+ * Applies `change` to each failed job with this id. There may be several, because an id can be used again
+ * after its `idTtl`.
+ */
 async function changeFailed<T>(
   queue: OpenQueue<T>,
   id: string,

@@ -9,7 +9,7 @@ const readingAgeMsMax = 500;
 
 /** The jobs that are to start next. */
 export interface Head {
-  /** By falling priority, and then by time. */
+  /** The due jobs, by descending priority and then by time. */
   readonly jobs: readonly StoredJob[];
   /** When the first delayed job is due, if there is one. */
   readonly delayedMs: number | undefined;
@@ -41,7 +41,7 @@ export class HeadReader {
     if (delayedMs > clock.estimateMs) return { jobs: waiting, delayedMs };
     const candidates = await this.#read({ prefix: "delayed/", end: endAt(clock.estimateMs) }, limit);
     const isComplete = candidates.length < limit && candidates.every(batchLimit());
-    // Only a reading proves that a job is due (R97).
+    // Only a reading of the servers' clock proves that a job is due (R97).
     const isDue = ({ key }: StoredJob): boolean => dueMsOf(key) <= clock.reachedMs;
     const mayHideJobs = !isComplete && clock.estimateMs - clock.reachedMs > readingAgeMsMax;
     if (mayHideJobs || !candidates.every(isDue)) await this.#partition.readings.take(this.#call);

@@ -27,7 +27,7 @@ export function jobLost(): Error {
 export class Holder implements Renewed {
   declare readonly partition: Partition;
   declare readonly id: string;
-  /** The options of its requests. They are retried for as long as the key can outlast an outage. */
+  /** The options of the holder's requests, which are retried for as long as its key can outlast an outage. */
   declare readonly call: Call;
   /** Settles after the moves that were queued so far. */
   flushed: Promise<void> = Promise.resolve();
@@ -66,7 +66,9 @@ export class Holder implements Renewed {
     yielding.holders.add(this);
   }
 
-  /** Aborted as soon as other workers may take its jobs. Reading it checks the clock. */
+  /**
+   * A signal that aborts as soon as other workers may take the holder's jobs. Reading it checks the clock.
+   */
   get lost(): AbortSignal {
     return this.#renewal.lost;
   }
@@ -82,7 +84,7 @@ export class Holder implements Renewed {
     await this.#renew(this.call).catch(ignore);
   }
 
-  /** Never throws: if no server responds, the key expires. */
+  /** Deletes the holder's key. It never throws: if no server responds, the key expires. */
   async release(): Promise<void> {
     this.#renewal.stop("the worker's key was deleted");
     this.#worker.yielding.holders.delete(this);
@@ -108,7 +110,10 @@ export class Holder implements Renewed {
     return this.flushed;
   }
 
-  /** Like `touch`, but the new expiry is also a reading, which corrects the timers of an idle worker. */
+  /**
+   * Renews the key's TTL. The new expiry is also a reading of the servers' clock, which corrects the timers
+   * of an idle worker.
+   */
   async #renew(call: Call): Promise<void> {
     const { store } = this.#worker;
     const ttlMs = this.#worker.ttlMs + this.#extraMs;

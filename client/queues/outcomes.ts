@@ -1,6 +1,6 @@
 /**
  * The moves that end an attempt without completing its job. Each computes a time, so its caller must take a
- * reading first (R97).
+ * reading of the servers' clock first (R97).
  * @module
  */
 import { backoffMs } from "../base/backoff.ts";
@@ -19,7 +19,7 @@ import type { Worker } from "./context.ts";
 import type { Move, StoredJob } from "./partition.ts";
 
 const backoffMsMax = 3_600_000;
-/** A first attempt that is lost makes no suspect if the job has at least this many left. */
+/** A job whose first attempt is lost becomes no suspect if it has at least this many attempts left. */
 const spareAttempts = 3;
 
 /** Delays a job without using an attempt. */

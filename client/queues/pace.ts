@@ -1,13 +1,16 @@
-/** Beyond the free slots, a claim takes the jobs that would end within this time, at the pace of the last. */
+/**
+ * Beyond the free slots, a claim takes the jobs that would end within this time, at the pace of the previous
+ * claim's jobs.
+ */
 const aheadMs = 100;
-/** That is at most this many times the square of the number of jobs that have shown the pace. */
+/** The jobs claimed ahead are at most this factor times the square of the number of quick jobs. */
 const growthMax = 16;
 
 /** Decides how many jobs a consumer claims ahead of its free slots. */
 export class Pace {
   /** The jobs that have ended within `aheadMs` of their claim, since the last claim. */
   #quick = 0;
-  /** How long after its claim the last of them ended. */
+  /** The time from the claim of the last quick job to its end. */
   #quickMs = 0;
 
   /** @param tookMs - from a job's claim to its end */
@@ -17,7 +20,7 @@ export class Pace {
     this.#quickMs = tookMs;
   }
 
-  /** The number for the next claim. Each job's end counts towards one claim. */
+  /** The number of jobs that the next claim takes ahead. Each job's end counts towards one claim. */
   takeAhead(): number {
     const quick = this.#quick;
     this.#quick = 0;

@@ -9,9 +9,12 @@ import { sendTransaction } from "../operations/transaction.ts";
 import { bytes } from "../values/codec.ts";
 import type { OpenQueue } from "./context.ts";
 
-/** A move takes up to four of a transaction's 1,000 conditions and operations. */
+/** Limit of the jobs in one transaction. A move takes up to four of its 1,000 conditions and operations. */
 export const batchJobsMax = 240;
-/** A key occurs up to four times in a transaction, and escapes lengthen it. */
+/**
+ * The weight of a key's character in a transaction's size. A key occurs up to four times, and escapes
+ * lengthen it.
+ */
 const keyWeight = 16;
 /** A character of an error takes up to 6 bytes in JSON, and a byte of a payload about 2. */
 const errorWeight = 3;
@@ -23,17 +26,17 @@ export type StoredJob = Pick<Entry<Uint8Array>, "key" | "value" | "contentType">
 export interface Move extends StoredJob {
   /** The job's new key. Without one, the job is deleted. */
   readonly to?: string | undefined;
-  /** Stored beside a job that moves to `failed/`. */
+  /** The error that is stored beside a job that moves to `failed/`. */
   readonly error?: string;
   /** An empty key that is stored beside a job that moves far into the future, until it is due. */
   readonly hint?: { readonly key: string; readonly ttl: number };
 }
 
-/** What a transaction has besides its moves. Its keys are complete. */
+/** A transaction's conditions and writes besides its moves. Their keys include the partition's prefix. */
 export interface Terms {
   readonly if?: readonly Condition[];
   readonly then?: readonly Operation<unknown>[];
-  /** Is released by the transaction. */
+  /** The id of a reservation that the transaction releases. */
   readonly reservation?: string | undefined;
 }
 
@@ -56,7 +59,7 @@ export async function partitionsOf<T>(queue: OpenQueue<T>, call?: Call): Promise
 export class Partition {
   declare readonly prefix: string;
   declare readonly keys: Keys<Uint8Array>;
-  /** They depend on no other partition's shard. */
+  /** Readings of the servers' clock, which depend on no other partition's shard. */
   declare readonly readings: Readings;
   readonly #space: Space;
 

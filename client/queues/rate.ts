@@ -7,7 +7,10 @@ import type { OpenQueue } from "./context.ts";
 import type { Partition, Terms } from "./partition.ts";
 import type { Rate } from "./types.ts";
 
-/** Claims within the same such part of a period share an item of the log, which has the time of the last. */
+/**
+ * A period has this many parts. The claims within one part share an item of the log, which has the time of
+ * the last of them.
+ */
 const partsPerPeriod = 100;
 
 /** A number of claimed jobs, and when they were claimed in ms since 1970. */
@@ -22,7 +25,7 @@ interface RateLog {
 /** What the rate allows, as long as no other worker claims jobs first. */
 export interface Allowance {
   readonly jobs: number;
-  /** The time at which it next allows more. */
+  /** The time at which the rate next allows more jobs. */
   readonly growsAtMs: number;
   /** The condition and the write with which a claim records this many jobs. */
   terms(jobs: number): Terms;
@@ -34,7 +37,7 @@ export const unlimited: Allowance = { jobs: Infinity, growsAtMs: 0, terms: () =>
  * Reads the log of the claims within the last period, which is one key in the first partition. A claim
  * extends it in its own transaction, on the condition that it is unchanged. All times are the servers', so no
  * window of that length has more claims than the rate allows (R97).
- * @param partition - takes a reading if one is needed
+ * @param partition - reads the servers' clock if that is needed
  */
 export async function readAllowance<T>(
   { client, store }: OpenQueue<T>,

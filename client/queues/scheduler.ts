@@ -37,7 +37,7 @@ export class Scheduler<T> {
   readonly #alarm: Alarm<T>;
   readonly #call: Call;
   readonly #fail: (error: unknown) => void;
-  /** By name. */
+  /** The schedules that have a next time, by name. */
   readonly #pending = new Map<string, Pending>();
   #isAdding = false;
   #cancel: Cancel = ignore;
@@ -111,7 +111,7 @@ export class Scheduler<T> {
     this.plan();
   }
 
-  /** The periods that have passed without a worker get one job together. */
+  /** Adds the due job of a schedule. All periods that have passed without a worker share one job. */
   async #add(name: string, pending: Pending, nowMs: number): Promise<void> {
     const { record, revision, nextMs: dueMs } = pending;
     const { store } = this.#worker;

@@ -19,7 +19,7 @@ import type { OpenQueue } from "./context.ts";
 import { decodeIfValid } from "./inspect.ts";
 import type { Schedule, ScheduleOptions } from "./types.ts";
 
-/** Every worker keeps all records in memory, and receives each change of one. */
+/** Limit of a queue's schedules. Every worker keeps all their records in memory, and receives each change. */
 export const schedulesMax = 1_000;
 export const recordPrefix = "schedules/";
 export const templatePrefix = "templates/";
@@ -66,7 +66,10 @@ export function nextTimeMs(
   throw badParameter(`${what}: the cron function must return ${expected}, not ${result}`);
 }
 
-/** A declaration with the stored timing keeps the next time, so it neither skips nor repeats a period. */
+/**
+ * Creates or replaces a schedule. If its timing is unchanged, it keeps its next time, so that it neither
+ * skips nor repeats a period.
+ */
 export async function declareSchedule<T>(
   { client, store }: OpenQueue<T>,
   name: string,

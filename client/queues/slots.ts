@@ -1,7 +1,7 @@
 /** The concurrency that the partitions of one worker share, and the waits that depend on it. */
 export class Slots {
   declare readonly total: number;
-  /** Neither running a job nor reserved for a claim. */
+  /** The slots that neither run a job nor are reserved for a claim. */
   declare free: number;
   /** The consumers whose claimed jobs wait for slots. Those jobs go before any new claim. */
   starting = 0;
@@ -14,7 +14,7 @@ export class Slots {
     this.free = total;
   }
 
-  /** The death of the worker would cost no job an attempt for which it has run. */
+  /** Whether all slots are free and all outcomes stored, so that the worker's death would lose no attempt. */
   get isIdle(): boolean {
     return this.free === this.total && this.unsettled === 0;
   }

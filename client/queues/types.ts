@@ -13,7 +13,7 @@ export interface Added {
 export interface Job<T> {
   readonly id: string;
   readonly value: T;
-  /** Counts from 1 up to `attempts`. */
+  /** The number of this attempt, from 1 up to `attempts`. */
   readonly attempt: number;
   readonly attempts: number;
   readonly priority: number;
@@ -75,11 +75,11 @@ export interface WorkOptions<T> {
 }
 
 export interface QueueCounts {
-  /** Due, and not yet claimed. */
+  /** The jobs that are due, and not yet claimed. */
   readonly waiting: number;
-  /** Not yet due, because of a delay or a backoff. */
+  /** The jobs that are not yet due, because of a delay or a backoff. */
   readonly delayed: number;
-  /** Claimed by a worker. */
+  /** The jobs that a worker has claimed. */
   readonly active: number;
   readonly failed: number;
 }
@@ -87,13 +87,13 @@ export interface QueueCounts {
 /** A job that was set aside. It stays until it is retried or removed. */
 export interface FailedJob<T> {
   readonly id: string;
-  /** Undefined if the codec rejects the payload. */
+  /** The job's value; undefined if the codec rejects the payload. */
   readonly value: T | undefined;
-  /** The attempts that it has had. */
+  /** The number of attempts that the job has had. */
   readonly attempts: number;
   /** The first 1,000 characters of its last error and that error's causes. */
   readonly error: string;
-  /** The first 4,000 characters of their stack traces. Empty if they have none. */
+  /** The first 4,000 characters of the stack traces of that error and its causes; empty without any. */
   readonly stack: string;
   readonly failedAt: Date;
 }
@@ -103,7 +103,7 @@ export type JobState = keyof QueueCounts;
 /** A job that is not completed, as `get` has found it. */
 export type JobInfo<T> = {
   readonly id: string;
-  /** Undefined if the codec rejects the payload. */
+  /** The job's value; undefined if the codec rejects the payload. */
   readonly value: T | undefined;
   /** The attempt that is running or comes next, from 1. For a failed job, its last. */
   readonly attempt: number;
@@ -118,7 +118,7 @@ export type JobInfo<T> = {
 export type ScheduleOptions = Pick<AddOptions, "priority" | "attempts"> &
   (
     | {
-        /** At least 1 s. Periods count from 1970, so `"1d"` means each midnight in UTC. */
+        /** The period, of at least 1 s. Periods count from 1970, so `"1d"` means each midnight in UTC. */
         readonly every: Duration;
         readonly cron?: undefined;
         readonly timezone?: undefined;
@@ -126,7 +126,7 @@ export type ScheduleOptions = Pick<AddOptions, "priority" | "attempts"> &
     | {
         /** An expression for the queue's `cron` function. */
         readonly cron: string;
-        /** Passed to that function. Default: `"UTC"`. */
+        /** The time zone that is passed to the `cron` function. Default: `"UTC"`. */
         readonly timezone?: string | undefined;
         readonly every?: undefined;
       }
@@ -135,14 +135,17 @@ export type ScheduleOptions = Pick<AddOptions, "priority" | "attempts"> &
 /** A stored schedule. It has either `everyMs`, or `cron` and `timezone`. */
 export interface Schedule<T> {
   readonly name: string;
-  /** Undefined if the codec rejects the payload. */
+  /** The job's value; undefined if the codec rejects the payload. */
   readonly value: T | undefined;
   readonly everyMs?: number;
   readonly cron?: string;
   readonly timezone?: string;
   readonly priority: number;
   readonly attempts: number;
-  /** In the past while no worker adds the job. Null after the last time that a cron expression matches. */
+  /**
+   * The time of the next job. It is in the past while no worker adds that job, and null after the last time
+   * that a cron expression matches.
+   */
   readonly nextAt: Date | null;
 }
 

@@ -89,7 +89,10 @@ export async function work<T>(
   if (errors.length > 0) throw errors[0];
 }
 
-/** The message of a failed request names random keys, so its warning would be new each time. */
+/**
+ * The cause to name in a warning. The message of a failed request names random keys, so each such warning
+ * would count as a new one.
+ */
 function causeOf(error: unknown): unknown {
   if (KvorumError.is(error, "keyspace_full")) return "keyspace_full: delete keys, or raise the size limit";
   return KvorumError.is(error) && error.status > 0 && error.code !== "conflict" ? error.code : error;

@@ -6,11 +6,11 @@ const busyMsMax = 100;
 /** The longest wait for a late renewal. Its shard may be down, which must not stop the other partitions. */
 const renewalWaitMsMax = 1_000;
 
-/** Something that must be renewed on time. */
+/** A key with a TTL that must be renewed on time. */
 export interface Renewed {
   /** If a renewal is overdue, a promise for its success. It is the same until then, and never rejects. */
   readonly lateRenewal: Promise<unknown> | undefined;
-  /** Renews it now, and lengthens its TTL by `extraMs` from now on. Never rejects. */
+  /** Renews the key now, and lengthens its TTL by `extraMs` from now on. Never rejects. */
   keep(extraMs: number): Promise<void>;
 }
 

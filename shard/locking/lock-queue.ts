@@ -7,12 +7,13 @@ import { type Holder, LockTable } from "../transactions/lock-table.ts";
 export interface Contender extends Access, Holder {
   /** A prepare keeps its locks. Every other command needs its keys only while it is applied. */
   readonly isPrepare: boolean;
-  /** Its transaction may hold locks in other shards, so its waiting could close a cycle. */
+  /** Whether the command's transaction may hold locks in other shards, so that a wait could deadlock. */
   readonly holdsLocks: boolean;
 }
 
 /**
- * - `run`: nothing is in the way.
+ * The queue's decision on a command:
+ * - `run`: no lock conflicts with it.
  * - `fail`: its conditions certainly fail, so it takes no lock and need not wait.
  * - `die`: waiting could deadlock.
  */

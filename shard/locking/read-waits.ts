@@ -17,28 +17,33 @@ const rejectionMarginMs = 100;
 export interface LockWait {
   /** The shard's clock when the read met its first lock. Later parts have a higher one. */
   readonly sinceMicros: number;
-  /** On the monotonic clock. */
+  /** The deadline of the read's waits, on the monotonic clock. */
   readonly untilMs: number;
 }
 
 /** A read that has met an exclusive lock. */
 export interface BlockedRead {
   readonly machine: ShardStateMachine;
-  /** The keys that it would report. */
+  /** The keys that the read would return. */
   readonly footprint: Footprint;
-  /** Set if it must wait for later parts too: the range to reserve, on the leader (R68). */
+  /**
+   * The range to reserve on the leader, if the read must also wait for parts that are prepared later (R68).
+   */
   readonly reserves: Footprint | undefined;
   readonly timeoutMs: number;
   readonly earlier: LockWait | undefined;
-  /** Parts that were prepared after it are not in its way. Default: the shard's clock. */
+  /**
+   * The shard's clock at the read's first check; by default, its present clock. Parts that were prepared
+   * after that time do not block the read.
+   */
   readonly checkedMicros?: number | undefined;
-  /** The read must be checked again, and then call `release`. */
+  /** Called after the wait. The caller checks the read again, and then calls `release`. */
   resume(wait: LockWait, release: Cancel): void;
   reject(result: ReadRejection): void;
 }
 
 interface Waiter {
-  /** Ends the wait if nothing is in its way any more. */
+  /** Ends the wait if no part blocks the read any more. */
   check(): void;
   close(): void;
 }
@@ -82,8 +87,8 @@ export class ReadWaits {
   }
 
   /**
-   * Waits until no part is in the read's way.
-   * @param first - one that is
+   * Waits until no part blocks the read.
+   * @param first - a part that blocks the read now
    */
   wait(read: BlockedRead, first: Part): void {
     if (this.#count >= waitersMax)

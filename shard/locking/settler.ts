@@ -31,11 +31,14 @@ export class Settler {
   readonly #active = new Set<ShardStateMachine>();
   /** When each part or record is due, on the monotonic clock. Infinite while it is being settled. */
   readonly #dueMs = new WeakMap<Part | StoredCommit, number>();
-  /** Counted apart, so that records with an unavailable participant cannot delay the release of locks. */
+  /**
+   * The settlements in flight. The two kinds are counted apart, so that commit records with an unavailable
+   * participant cannot delay the release of locks.
+   */
   readonly #inFlight = { parts: 0, commits: 0 };
   #timer: Cancel | undefined;
   #isClosed = false;
-  /** Nothing is settled until the node has set it. */
+  /** Sends the settler's requests to other shards. Nothing is settled until the node has set it. */
   resolver: TxnResolver | undefined;
 
   constructor(

@@ -31,7 +31,7 @@ const stalledMicros = 3_000_000;
 /** A validated command at the leader. Exactly one of its methods is called, once. */
 export interface ContendingWrite {
   readonly command: Uint8Array;
-  /** How long it may wait. */
+  /** How long the command may wait for locks. */
   readonly timeoutMs: number;
   /**
    * Proposes the command; after a wait, it is validated again first.
@@ -43,7 +43,7 @@ export interface ContendingWrite {
 
 interface Waiter extends Contender {
   readonly write: ContendingWrite;
-  /** Set while it waits. */
+  /** The start and the timer of the command's wait, if it had to wait. */
   wait?: { readonly sinceMs: number; readonly cancel: Cancel };
 }
 
@@ -186,7 +186,7 @@ export class WriteWaits {
     }
   }
 
-  /** A queue that was dropped earlier may have a successor, which stays. */
+  /** Drops an idle queue. If it was dropped earlier, its shard may have a new queue, which stays. */
   #dropIfIdle(queue: LockQueue<Waiter>): void {
     if (queue.isIdle && this.#queues.get(queue.machine) === queue) this.#queues.delete(queue.machine);
   }
