@@ -37,8 +37,12 @@ class Shards {
     this.#draw = draw;
   }
 
+  endOf(key: Uint8Array): Uint8Array | undefined {
+    return this.boundaries.find((boundary) => compareBytes(boundary, key) > 0);
+  }
+
   page({ start, end, keys, limit, maxBytes, strict }: PageParams, reverse: boolean): ScanPage {
-    const next = this.boundaries.find((boundary) => compareBytes(boundary, start) > 0);
+    const next = this.endOf(start);
     const upTo = next !== undefined && inRange(next, start, end) ? next : undefined;
     const sorted = (key: Uint8Array): Uint8Array => (this.#isHashed ? decodeKey(key, "hash") : key);
     const found = this.#keys
@@ -76,7 +80,9 @@ function walk({ shards, keyspace, range, reverse, size, change }: KeyIterator): 
   const pages: ScannedItem[][] = [];
   let { start, end } = range;
   for (;;) {
-    const merge = new ScanMerge(keyspace, { start, end }, reverse, shards.boundaries);
+    const merge = new ScanMerge(keyspace, { start, end }, reverse, shards.boundaries, (key) =>
+      shards.endOf(key),
+    );
     let page = merge.page(size);
     for (let rounds = 0; !page.isFull; page = merge.page(size)) {
       rounds += 1;
@@ -107,7 +113,7 @@ describe("merged pages contain each key of the range once, in order", () => {
     const keyspace: KeyspaceDescriptor = { id: 1, name: "k", partition, slots, replicas: 3 };
     const boundary = partition === "hash" ? fc.integer({ min: 1, max: slots - 1 }).map(slotBoundary) : key;
     const boundaries = fc
-      .uniqueArray(boundary, { maxLength: 5, selector: hex })
+      .uniqueArray(boundary, { maxLength: 12, selector: hex })
       .map((list) => [noBytes, ...list.sort(compareBytes)]);
     fc.assert(
       fc.property(
@@ -148,17 +154,22 @@ describe("requests to shards", () => {
   const keyspace: KeyspaceDescriptor = { id: 1, name: "k", partition: "hash", slots: 256, replicas: 3 };
   const boundaries = [noBytes, ...[64, 128, 192].map(slotBoundary)];
   const size = { limit: 100, maxBytes: 2 ** 22 };
+  const unknown = (): undefined => undefined;
   const whole = { start: noBytes, end: noBytes };
 
   it("go to all at once if each holds some of the keys", () => {
-    const requests = [...new ScanMerge(keyspace, whole, false, boundaries).nextRequests(size).values()];
+    const requests = [
+      ...new ScanMerge(keyspace, whole, false, boundaries, unknown).nextRequests(size).values(),
+    ];
     expect(requests.map(({ limit }) => limit)).toEqual([41, 41, 41, 41]);
     expect(requests.map(({ strict }) => strict)).toEqual([false, true, true, true]);
   });
 
   it("go to a single one for keys that share a {tag}", () => {
     const range = { start: Buffer.from("{user7}:"), end: Buffer.from("{user7};") };
-    const requests = [...new ScanMerge(keyspace, range, false, boundaries).nextRequests(size).values()];
+    const requests = [
+      ...new ScanMerge(keyspace, range, false, boundaries, unknown).nextRequests(size).values(),
+    ];
     expect(requests).toHaveLength(1);
     expect(requests[0]?.start).toEqual(encodeKey(range.start, "hash", 256).subarray(0, 2));
   });
@@ -166,9 +177,41 @@ describe("requests to shards", () => {
   it("go to one at a time if their ranges are consecutive", () => {
     const ranged = { ...keyspace, partition: "range" } as const;
     for (const reverse of [false, true]) {
-      const merge = new ScanMerge(ranged, whole, reverse, [noBytes, Buffer.from("m")]);
+      const merge = new ScanMerge(ranged, whole, reverse, [noBytes, Buffer.from("m")], unknown);
       const requests = [...merge.nextRequests(size).values()];
       expect(requests).toMatchObject([{ limit: 101, start: reverse ? Buffer.from("m") : noBytes }]);
     }
+  });
+});
+
+describe.each([false, true])("a scan of 200 range shards (reverse: %s)", (reverse) => {
+  const keyspace: KeyspaceDescriptor = { id: 1, name: "k", partition: "range", slots: 0, replicas: 3 };
+  const numbers = Array.from({ length: 200 }, (_, i) => i);
+  const size = { limit: 1, maxBytes: 2 ** 22 };
+
+  /** Finds the first key behind this many empty shards, and returns the number of requests in each round. */
+  function roundsPast(empty: number): number[] {
+    const filled = (reverse ? numbers.toReversed() : numbers).slice(empty);
+    const keys = filled.flatMap((i) => [Uint8Array.of(i, 1), Uint8Array.of(i, 2)]);
+    const boundaries = numbers.slice(1).map((i) => Uint8Array.of(i));
+    const shards = new Shards(keys, keyspace, boundaries, () => 0);
+    const whole = { start: noBytes, end: noBytes };
+    const merge = new ScanMerge(keyspace, whole, reverse, boundaries, (key) => shards.endOf(key));
+    const rounds: number[] = [];
+    while (!merge.page(size).isFull) {
+      const requests = [...merge.nextRequests(size)];
+      rounds.push(requests.length);
+      merge.take(new Map(requests.map(([part, params]) => [part, shards.page(params, reverse)])));
+    }
+    expect(merge.page(size).items.map((item) => item.key[0])).toEqual([filled[0]]);
+    return rounds;
+  }
+
+  it("passes empty shards in parallel", () => {
+    expect(roundsPast(184)).toEqual([1, 1, 8, 40, 64, 64, 22, 1]);
+  });
+
+  it("reads no shard beyond its page if at most one is empty", () => {
+    expect([roundsPast(0), roundsPast(1)]).toEqual([[1], [1, 1]]);
   });
 });

@@ -43,6 +43,15 @@ export interface PageSize {
 const shareBytesMin = 16 * 1024;
 /** Per-item size in addition to the key and value. */
 const itemOverheadBytes = 64;
+/** A scan probes ahead after this many empty shards in a row. An ordinary range may start with one. */
+const emptyRunMin = 2;
+/** A round then covers this multiple of the empty shards so far, which bounds the wasted probes. */
+const probeGrowth = 4;
+const probesMax = 64;
+/** No row fits into this size, so the response only says whether the part has one. */
+const probeSize = { limit: 1, maxBytes: 1, strict: true };
+
+type PartPage = Pick<ScanPage, "rows" | "rest" | "upTo">;
 
 /**
  * K-way merge of shards' pages into user-key order. In a range keyspace, shards are consecutive; in a hash
@@ -56,14 +65,24 @@ export class ScanMerge {
   #parts: Part[];
   /** Sorted in scan order. */
   readonly #found: ScannedItem[] = [];
+  readonly #endOf: (key: Uint8Array) => Uint8Array | undefined;
+  /** In a range keyspace: the number of empty parts since the last one with a row. */
+  #emptyRun = 0;
+  /** The parts that the current round only tests for rows. */
+  #probed: readonly Part[] = [];
 
-  /** @param boundaries - the known shard boundaries, ascending */
+  /**
+   * @param boundaries - the known shard boundaries, ascending
+   * @param endOf - returns the end of the shard that holds a key, if that is known
+   */
   constructor(
     keyspace: KeyspaceDescriptor,
     range: KeyRange,
     reverse: boolean,
     boundaries: readonly Uint8Array[],
+    endOf: (key: Uint8Array) => Uint8Array | undefined,
   ) {
+    this.#endOf = endOf;
     this.#keyspace = keyspace;
     this.#reverse = reverse;
     const isEmpty = range.end.length > 0 && compareBytes(range.start, range.end) >= 0;
@@ -73,6 +92,7 @@ export class ScanMerge {
 
   /** The requests needed to complete a page of this size, in scan order. */
   nextRequests(size: PageSize): Map<Part, PageParams> {
+    this.#probed = this.#partsToProbe();
     const fitting = this.#fitting(size);
     const last = fitting < this.#found.length ? this.#found[fitting - 1] : undefined;
     const blocking = this.#parts.filter((part) => last === undefined || !this.#isBefore(last.key, part));
@@ -85,21 +105,52 @@ export class ScanMerge {
     const spare = selected.length === 1 ? 0 : 3 * Math.sqrt(share);
     const growth = ({ pages }: Part): number => (isHashed ? 2 ** Math.min(pages, 10) : 1);
     const maxBytes = Math.max(shareBytesMin, Math.ceil(size.maxBytes / selected.length));
-    return new Map(
+    const requests = new Map<Part, PageParams>(
       selected.map((part, i) => {
         const limit = Math.ceil(share + spare) * growth(part);
         // For all but the first part, learning the next key may be enough.
         return [part, { limit, maxBytes, strict: i > 0, ...this.#boundsOf(part) }];
       }),
     );
+    for (const part of this.#probed) requests.set(part, { ...probeSize, ...part.keys });
+    return requests;
+  }
+
+  /** After a run of empty shards, returns one part for each of the shards that follow the next. */
+  #partsToProbe(): readonly Part[] {
+    if (this.#emptyRun < emptyRunMin) return [];
+    const width = Math.min(probeGrowth * this.#emptyRun, probesMax);
+    // The last part of a forward scan spans all remaining shards.
+    for (let at = 0; !this.#reverse && at < width; at++) {
+      const part = this.#parts[at];
+      const end = part && this.#endOf(part.keys.start);
+      if (part === undefined || end === undefined) break;
+      this.#parts.splice(at, 1, ...split(part, [end]));
+    }
+    return this.#parts.slice(1, width);
+  }
+
+  /** Whether a round of probes has found the next row. A shard beyond that must not delay the scan. */
+  hasFoundNext(pages: ReadonlyMap<Part, PartPage>): boolean {
+    if (this.#probed.length === 0) return false;
+    const next = this.#parts.find((part) => !isEmptyPage(pages.get(part)));
+    return next !== undefined && pages.has(next);
   }
 
   /** Merges the pages of one round. */
-  take(pages: ReadonlyMap<Part, Pick<ScanPage, "rows" | "rest" | "upTo">>): void {
+  take(pages: ReadonlyMap<Part, PartPage>): void {
     const { partition } = this.#keyspace;
+    const areEmpty = partition === "range" && [...pages.values()].every(isEmptyPage);
+    this.#emptyRun = areEmpty ? this.#emptyRun + pages.size : 0;
     const wasEmpty = this.#found.length === 0;
     const parts = this.#parts.filter((part) => !pages.has(part));
-    for (const [part, { rows, rest, upTo }] of pages) {
+    for (const [part, page] of pages) {
+      // The part is read from its start, so that its rows show one state of the shard.
+      if (this.#probed.includes(part) && !isEmptyPage(page)) {
+        parts.push(part);
+        continue;
+      }
+      const { rows, rest, upTo } = page;
       for (const { key, stored } of rows) this.#found.push({ key: decodeKey(key, partition), stored });
       const [before, beyond] = upTo === undefined ? [part] : cut(part, upTo);
       if (beyond !== undefined) parts.push({ ...beyond, ...fresh });
@@ -165,6 +216,10 @@ export class ScanMerge {
 }
 
 const fresh = { pages: 0, isLarge: false };
+
+function isEmptyPage(page: PartPage | undefined): boolean {
+  return page?.rows.length === 0 && page.rest === undefined;
+}
 
 function partsOf(
   { partition, slots }: KeyspaceDescriptor,

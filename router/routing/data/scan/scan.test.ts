@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { encodeKey, encodeValueRow, noBytes } from "#proto";
 import type { ScanOutcome } from "../../core/outcome.ts";
 import type { ScanIntent } from "../../router.ts";
-import { Fixture, respondToScan, scanOf, shard } from "../../testing/fixture.ts";
+import { Fixture, keyspace, respondToScan, scanOf, shard, table } from "../../testing/fixture.ts";
 
 const two = [
   { shard: shard(7, 0, 128), leader: 1 },
@@ -75,6 +75,23 @@ describe("a scan", () => {
     respondToScan(fixture.scans[0], { rows: row("a") });
     fixture.clock.advance(1_100);
     expect(outcomes).toMatchObject([{ kind: "failed", code: "timeout" }]);
+    expect([fixture.router.inFlight, fixture.router.inFlightBytes]).toEqual([0, 0]);
+  });
+
+  it("does not wait for a probed shard that its page does not need", () => {
+    const routes = [0, 1, 2, 3, 4].map((i) => ({ shard: shard(1 + i, i, i === 4 ? 256 : i + 1), leader: 1 }));
+    const fixture = new Fixture([]);
+    const keyspaces = [{ ...keyspace, partition: "range", slots: 0 } as const];
+    fixture.cache.applyTable(table(1, routes, { keyspaces }));
+    const outcomes = scan(fixture, { limit: 1 });
+    for (const i of [0, 1]) respondToScan(fixture.scans[i], { rows: [], upTo: routes[i]!.shard.end });
+    expect(fixture.scans.map((call) => scanOf(call).shard)).toEqual([1, 2, 3, 4, 5]);
+    respondToScan(fixture.scans[3], { rows: [], rest: Uint8Array.of(0, 3, 1) });
+    respondToScan(fixture.scans[2], { rows: [] });
+    expect(scanOf(fixture.scans[5]!)).toMatchObject({ shard: 4, start: Uint8Array.of(0, 3) });
+    const rows = [1, 2].flatMap((last) => row("k").with(0, Uint8Array.of(0, 3, last)));
+    respondToScan(fixture.scans[5], { rows });
+    expect(keysOf(outcomes[0])).toEqual(["\x00\x03\x01"]);
     expect([fixture.router.inFlight, fixture.router.inFlightBytes]).toEqual([0, 0]);
   });
 

@@ -58,7 +58,8 @@ export class Scan {
     // A forward scan of consecutive shards needs no boundaries, of which there may be thousands.
     const needsBoundaries = params.reverse || keyspace.descriptor.partition === "hash";
     const boundaries = needsBoundaries ? keyspace.sorted.map(({ shard }) => shard.start) : [];
-    this.#merge = new ScanMerge(keyspace.descriptor, params.range, params.reverse, boundaries);
+    const endOf = (key: Uint8Array) => context.cache.lookup(keyspace, key)?.shard.end;
+    this.#merge = new ScanMerge(keyspace.descriptor, params.range, params.reverse, boundaries, endOf);
   }
 
   /** Starts the next round. */
@@ -78,6 +79,7 @@ export class Scan {
   }
 
   #endRound(): void {
+    this.#round?.cancel();
     this.#merge.take(this.#pages);
     this.#pages.clear();
     const page = this.#merge.page(this.#params);
@@ -101,6 +103,7 @@ export class Scan {
       return this.#fail(tooBusy(stats, "router_in_flight", detail));
     }
     this.#pages.set(part, page);
+    if (this.#merge.hasFoundNext(this.#pages)) this.#endRound();
   }
 
   /** Returns the rows that are already final as a short page, if the caller makes progress with it. */
