@@ -40,6 +40,7 @@ export interface Settings {
   readonly max_leases_per_token: number;
   readonly max_leases_per_file_token: number;
   readonly scrub_interval_ms: number;
+  readonly merge_empty: boolean;
 }
 
 /** The cluster version from which an overloaded process is shared, and `sharing_enabled` can change (R11). */
@@ -98,6 +99,8 @@ const rules: Readonly<Record<SettingName, Rule>> = {
   split_qps: integer(3_000, 1, 10_000_000),
   merge_bytes: integer(16 * mib, 0, 2 ** 40),
   merge_enabled: flag(false),
+  // The default is that of upgraded clusters. A new cluster stores `true`.
+  merge_empty: flag(false),
   rebalance_enabled: flag(true),
   max_concurrent_moves: integer(2, 1, 1_000),
   move_bytes_per_s: integer(32 * mib, 64 * kib, 2 ** 40),

@@ -178,6 +178,9 @@ it("R106: balancing and merging leave mismatched shards in place until a check h
   const { rows } = cluster.node("n2").engine.scan({ family: "data", start: noBytes }, { limit: 100 });
   for (const key of rows.filter((_, at) => at % 2 === 0)) alter(cluster, "data", key, flipLastBit);
   expect(scrub(cluster).shards.mismatch).toBe(4);
+  // Initial shards are pinned, which alone would prevent their merge.
+  const { shards } = cluster.model!.state;
+  for (const [id, { descriptor }] of shards) shards.set(id, { descriptor });
   change(cluster, "config.set", { changes: { merge_enabled: true } });
   cluster.clock.advance(3_000);
   expect(cluster.shards()).toHaveLength(4);

@@ -343,7 +343,7 @@ export class Agent {
         this.#parts.orders.merge(order.group, order.step, (outcome) => {
           const { group, step } = order;
           this.#parts.logger.info({ group, step: step.kind, outcome }, "proposed a merge step");
-          if (step.kind === "freeze") this.#reporter.reportSnapshots(group);
+          if (step.kind === "freeze" || step.kind === "merge") this.#reporter.reportSnapshots(group);
           this.#reportFreeze(group, 0);
         });
         return;

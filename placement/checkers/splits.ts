@@ -1,7 +1,7 @@
 import { consulKeyspace, equalBytes, isSameEpoch, type ShardDescriptor, slotsOf } from "#proto";
 import { loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
 import { ageOf, type Checker, type GroupModel, isIdle, type Model, unsteadyShards } from "../model/model.ts";
-import { beginSplit } from "../operators/create.ts";
+import { automatic, beginSplit } from "../operators/create.ts";
 import type { Command } from "../state/commands.ts";
 import type { OperationRow, Step } from "../state/records.ts";
 
@@ -80,7 +80,8 @@ export const checkSplits: Checker = (model) => {
     if (isUnsplittable(shard) || splits.some((row) => postpones(model, row, shard, isLarge))) continue;
     if (isLarge) {
       const reason = `shard ${shard.id} has ${lead.bytes} bytes, more than split_bytes (${bytesMax})`;
-      commands.push(beginSplit(shard, reason, { kind: "suggest", by: "size", ways: 2 }));
+      const split = beginSplit(shard, reason, { kind: "suggest", by: "size", ways: 2 });
+      commands.push(automatic(model, split, "size"));
     } else busy.push(shard);
   }
   if (busy.length > 0 && !splits.some((row) => hasResetRates(model, row)))
@@ -102,7 +103,7 @@ function splitsByLoad(model: Model, busy: readonly GroupModel[]): Command[] {
     const ways = Math.min(Math.max(2, Math.round(nodeShares)), loadWaysMax);
     const rate = Math.round(sustainedRate(model, shard));
     const reason = `shard ${shard.id} serves ${rate} requests/s, more than split_qps (${model.settings.split_qps})`;
-    return beginSplit(shard, reason, { kind: "suggest", by: "load", ways });
+    return automatic(model, beginSplit(shard, reason, { kind: "suggest", by: "load", ways }), "load");
   });
 }
 

@@ -12,7 +12,8 @@ import { preemptibleMove } from "../model/priority.ts";
 import { conflictsAmong, type Located, sharesHost } from "../planner/failure-domains.ts";
 import type { ReplicaMove } from "../planner/layout.ts";
 import { lowest } from "../planner/rank.ts";
-import type { Command } from "../state/commands.ts";
+import { emptyMergesSince } from "../state/command-versions.ts";
+import type { Command, CommandOf } from "../state/commands.ts";
 import type { MemberStep, MoveInfo, OperationKind, Step, Task } from "../state/records.ts";
 import { MoveLimiter } from "./move-limiter.ts";
 
@@ -183,7 +184,12 @@ function isVoterAt(replica: ReplicaDescriptor | undefined): boolean {
  * Builds the operation that merges `source` into `target`. It moves the source's replicas to the target's
  * nodes and then freezes the source.
  */
-export function beginMerge(model: Model, source: GroupModel, target: GroupModel, reason: string): Command {
+export function beginMerge(
+  model: Model,
+  source: GroupModel,
+  target: GroupModel,
+  reason: string,
+): CommandOf<"operation.begin"> {
   const nodes = new Set<NodeId>(target.descriptor.replicas.filter(isVoter).map((r) => r.nodeId));
   const held = new Map(source.descriptor.replicas.map((r) => [r.nodeId, r.replicaId]));
   const moves = stepsToAnyNodes(model, source, nodes);
@@ -213,12 +219,17 @@ export function beginMerge(model: Model, source: GroupModel, target: GroupModel,
   };
 }
 
-export function beginSplit(
-  shard: GroupModel,
-  reason: string,
-  step: Step,
-): Extract<Command, { name: "operation.begin" }> {
+export function beginSplit(shard: GroupModel, reason: string, step: Step): CommandOf<"operation.begin"> {
   return { name: "operation.begin", kind: "split", group: shard.id, reason, steps: [step] };
+}
+
+/** Marks a split or merge as a checker's. Such a split pins no shard, and such a merge ends no snapshot. */
+export function automatic(
+  { state }: Model,
+  command: CommandOf<"operation.begin">,
+  trigger: "size" | "load",
+): Command {
+  return (state.cluster?.version ?? 1) >= emptyMergesSince ? { ...command, trigger } : command;
 }
 
 /** Returns the step that splits a shard at known boundaries. */

@@ -7,7 +7,7 @@ import type { Command, CommandResult } from "../state/commands.ts";
 import type { OperationRow, Step } from "../state/records.ts";
 import { loadState } from "../state/tables.ts";
 import { MachineFixture } from "../testing/machine-fixture.ts";
-import { modelOf, type ShardSpec } from "../testing/model-fixture.ts";
+import { modelOf, operationOf, type ShardSpec } from "../testing/model-fixture.ts";
 import { beginMerge } from "./create.ts";
 import { mergeOf, mergeOrder, recordMerges } from "./merge.ts";
 import { planOrders } from "./orders.ts";
@@ -255,6 +255,32 @@ describe("automatic merges", () => {
   });
 });
 
+describe("merges of empty shards", () => {
+  const full = { bytes: 1 };
+  const empty = (count: number) => Array.from({ length: count }, () => ({}));
+  const modelWith = (specs: readonly Partial<ShardSpec>[]) =>
+    row(specs, { merge_enabled: false, merge_empty: true });
+  const sources = (model: Model) => checkMerges(model).map((c) => c.name === "operation.begin" && c.group);
+
+  it.each([
+    { what: "run four at a time", specs: empty(20), want: [2, 4, 6, 8] },
+    { what: "leave a shard for each node", specs: empty(4), want: [2] },
+    { what: "involve no shard with rows", specs: [{}, full, {}, full, {}], want: [] },
+    { what: "involve no shard that is being written", specs: [{}, { rate: 50 }, {}, full], want: [] },
+  ])("$what", ({ specs, want }) => {
+    expect(sources(modelWith(specs))).toEqual(want);
+  });
+
+  it.each([
+    { trigger: "size", want: [2] },
+    { trigger: "load", want: [] },
+  ] as const)("follow a split by $trigger at once: $want", ({ trigger, want }) => {
+    const model = modelWith([{}, {}, full, full]);
+    model.state.operations.set(5, operationOf({ kind: "split", state: "done", trigger }));
+    expect(sources(model)).toEqual(want);
+  });
+});
+
 describe("merge steps", () => {
   const frozen = { operation: 5, target: 2, index: 20, term: 6, clockMicros: 9, everywhere: true };
   const base = {
@@ -313,7 +339,7 @@ describe("merge steps", () => {
     expect(detailAfter(() => {})).toContain("an open snapshot");
     expect(detailAfter((m) => Object.assign(groupIn(m, 2), { present: new Set([21, 22]) }))).toBe(plain);
     const partly = { frozen: { ...frozen, everywhere: false } };
-    expect(detailAfter((m) => Object.assign(groupIn(m, 1).lead ?? {}, partly))).toBe(plain);
+    expect(detailAfter((m) => Object.assign(groupIn(m, 1).lead ?? {}, partly))).toContain("within 2 s");
   });
 
   it("a merge completes when the target reports both ranges, even during a rollback, and is not mistaken for a split", () => {

@@ -67,7 +67,7 @@ export function mergeOrder(
 }
 
 function contentOf(
-  { id: operation, target }: OperationRow,
+  { id: operation, target, trigger }: OperationRow,
   source: GroupModel,
   step: StepOf<"freeze" | "merge" | "seal" | "thaw">,
 ): MergeStep | undefined {
@@ -79,7 +79,8 @@ function contentOf(
     case "merge": {
       const { expected, source: ended, frozen } = step;
       const { index, term, clockMicros } = frozen;
-      return { kind: "merge", operation, expected, source: ended, index, term, clockMicros };
+      const merge = { kind: "merge", operation, expected, source: ended, index, term, clockMicros } as const;
+      return trigger === undefined ? merge : { ...merge, keepsSnapshots: true };
     }
     default:
       return { kind: step.kind, operation, version: step.version };
@@ -129,6 +130,21 @@ export function snapshotObstacle({ id, lead }: GroupModel): string | undefined {
   const { oldest, count } = lead.snapshots;
   const subject = count === 1 ? `snapshot ${oldest} is` : `snapshot ${oldest} and ${count - 1} more are`;
   return `${subject} open in shard ${id}; wait, or delete it with kvorum snapshots rm ${oldest}`;
+}
+
+/** Cancels an automatic merge that has met a snapshot in either shard. A later one waits for its end. */
+export function yieldToSnapshot(
+  model: Model,
+  operation: OperationRow,
+  source: GroupModel,
+): Command | undefined {
+  const target = targetOf(model, operation);
+  if (operation.trigger === undefined || operation.rollback !== undefined || target === undefined)
+    return undefined;
+  const detail = snapshotObstacle(source) ?? snapshotObstacle(target);
+  return detail === undefined
+    ? undefined
+    : { name: "operation.end", id: operation.id, state: "cancelled", detail };
 }
 
 /**

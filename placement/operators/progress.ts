@@ -17,7 +17,15 @@ import { lowest } from "../planner/rank.ts";
 import type { Command } from "../state/commands.ts";
 import type { OperationRow, Step } from "../state/records.ts";
 import { tierOfNode } from "../state/tiers.ts";
-import { freezeObstacle, isSealed, isThawed, mergeOf, mergeOrder, whyFreezeMustEnd } from "./merge.ts";
+import {
+  freezeObstacle,
+  isSealed,
+  isThawed,
+  mergeOf,
+  mergeOrder,
+  whyFreezeMustEnd,
+  yieldToSnapshot,
+} from "./merge.ts";
 import { MoveLimiter } from "./move-limiter.ts";
 import { awaitsLearner, whyAbandoned } from "./participants.ts";
 import { whyVotersMustStay } from "./split-children.ts";
@@ -88,6 +96,8 @@ function progress(model: Model, operation: OperationRow, limiter: MoveLimiter): 
     }
     if (hint !== undefined) return { name: "operation.end", id, state: "failed", detail: hint.blocked };
   }
+  const yielded = yieldToSnapshot(model, operation, group);
+  if (yielded !== undefined) return yielded;
   if (step.kind === "freeze") {
     const ready = mergeOf(model, operation, group);
     if (ready !== undefined) return ready;

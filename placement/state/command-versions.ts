@@ -18,6 +18,8 @@ import type { Command } from "./commands.ts";
 
 /** The cluster version from which a new shard can have vacancies (R31). */
 export const initialVacanciesSince = 8;
+/** The cluster version of `merge_empty`, of pinned shards, and of an operation's `trigger`. */
+export const emptyMergesSince = 8;
 
 /**
  * The cluster version from which each command may be proposed. Below it, some member could not apply the
@@ -92,6 +94,7 @@ const settingsSince: ReadonlyMap<string, number> = new Map<keyof Settings, numbe
   ["max_leases_per_token", leaseOwnersSince],
   ["max_leases_per_file_token", leaseOwnersSince],
   ["scrub_interval_ms", scrubSince],
+  ["merge_empty", emptyMergesSince],
 ]);
 
 /** Names what a command uses, each with the version that it needs. */

@@ -122,6 +122,7 @@ const records = {
         task: "uint?",
         background: "flag",
         target: "positive?",
+        trigger: "SplitBy?",
       },
       /** Records the split keys that a replica suggested. Apply assigns the children's ids. */
       "operation.split": { id: "positive", boundaries: "bytes[]" },

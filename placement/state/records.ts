@@ -155,6 +155,8 @@ const records = {
     cold: "flag",
     /** Under the tier `auto`: a warm shard has been quiet for at least this long. */
     quietMs: "uint?",
+    /** The shard starts at a boundary that an operator has chosen. */
+    isPinned: "flag",
   },
 
   // In a command, a new replica has the negated id of its node as a placeholder. Apply assigns the real id.
@@ -243,6 +245,8 @@ const records = {
     target: "positive?",
     /** Present while a merge is rolled back: its final state, and the reason. */
     rollback: "Rollback?",
+    /** What made a checker start this split or merge. Absent if it was requested. */
+    trigger: "SplitBy?",
   },
 
   /** One planned step of a job. It becomes an operation when it can start. */

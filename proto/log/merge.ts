@@ -41,6 +41,8 @@ export type MergeStep =
       readonly index: number;
       readonly term: number;
       readonly clockMicros: number;
+      /** The merge is void while the target has an open snapshot (R55). From cluster version 8. */
+      readonly keepsSnapshots?: true;
     }
   /** Prevents any later merge that expects the target at `version` or lower. */
   | { readonly kind: "seal"; readonly operation: number; readonly version: number }
@@ -55,7 +57,15 @@ export function encodeMergeStep(step: MergeStep): Uint8Array {
     case "merge": {
       const { expected, source, index, term, clockMicros } = step;
       const at = [index, term, clockMicros];
-      return encode([...head, expected.version, expected.confVersion, descriptorFields(source), ...at]);
+      const flags = step.keepsSnapshots === true ? [true] : [];
+      return encode([
+        ...head,
+        expected.version,
+        expected.confVersion,
+        descriptorFields(source),
+        ...at,
+        ...flags,
+      ]);
     }
     default:
       return encode([...head, step.version]);
@@ -82,6 +92,7 @@ export function decodeMergeStep(bytes: Uint8Array): MergeStep {
         index: f.integer(1),
         term: f.integer(1),
         clockMicros: f.integer(),
+        ...(f.optional((r) => r.boolean()) === true ? { keepsSnapshots: true } : {}),
       };
     case mergeTags.seal:
       return { kind: "seal", operation: f.integer(), version: f.integer() };

@@ -75,7 +75,8 @@ function applyStep(shard: ShardState, step: MergeStep, at: ApplyContext): MergeR
     (step.kind === "freeze" ? lockedReason(shard) : undefined);
   if (reason !== undefined) return { kind: "void", reason };
   // The merge would drop the cuts (R55). Placement repeats the order.
-  if (step.kind === "freeze" && shard.cuts.count > 0) return { kind: "void", reason: "a snapshot is open" };
+  const keepsCuts = step.kind === "freeze" || (step.kind === "merge" && step.keepsSnapshots === true);
+  if (keepsCuts && shard.cuts.count > 0) return { kind: "void", reason: "a snapshot is open" };
   if (step.kind === "merge") return mergeSource(shard, step, at);
   if (step.kind === "freeze") {
     const { operation, target } = step;

@@ -72,6 +72,7 @@ export interface PlacementView {
   /** The number of running operations and jobs. */
   readonly running: number;
   readonly runningSplits: number;
+  readonly runningMerges: number;
   /** A shard is being created, and accepts no operation yet. */
   readonly isCreating: boolean;
 }

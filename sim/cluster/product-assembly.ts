@@ -110,6 +110,8 @@ export const productAssembly: Assembly = {
 function viewOf(model: AssembledNode["placement"]["model"]): PlacementView | undefined {
   if (model === undefined) return undefined;
   const { nodes, operations, jobs, own, keyspaces, decisions } = model.state;
+  const countRunning = (kind: "split" | "merge"): number =>
+    [...operations.values()].filter((row) => row.state === "running" && row.kind === kind).length;
   return {
     shards: [...model.shards.values()].map((shard) => shard.descriptor),
     nodes: [...nodes.values()].map(({ name, membership }) => ({ name, membership })),
@@ -121,9 +123,8 @@ function viewOf(model: AssembledNode["placement"]["model"]): PlacementView | und
       return [...decisions.values()].flat().map(({ reason }) => reason);
     },
     running: [...operations.values(), ...jobs.values()].filter(({ state }) => state === "running").length,
-    runningSplits: [...operations.values()].filter(
-      ({ state, kind }) => state === "running" && kind === "split",
-    ).length,
+    runningSplits: countRunning("split"),
+    runningMerges: countRunning("merge"),
     isCreating: [...model.shards.values()].some(({ creation }) => creation !== undefined),
   };
 }

@@ -6,6 +6,7 @@ import type { Experiment } from "../mutants/hunt.ts";
 import { archive } from "./archive/mod.ts";
 import { catchUp } from "./catch-up.ts";
 import { damage } from "./damage.ts";
+import { emptyShards } from "./empty-shards.ts";
 import { largeRanges } from "./large-ranges.ts";
 import { lockDelay } from "./lock-delay.ts";
 import { oldRouters } from "./old-routers.ts";
@@ -30,6 +31,7 @@ export const focuses: readonly Focus[] = [
   catchUp,
   archive,
   damage,
+  emptyShards,
 ];
 
 export const focusedExperiments: readonly Experiment[] = focuses.flatMap((focus) =>

@@ -110,6 +110,11 @@ const simulations = [
   ["large-ranges", "large scans and range deletes", [sim, "--focus", "large-ranges"]],
   ["tenants", "rates and sharing", [sim, "--focus", "tenants"]],
   ["catch-up", "followers that catch up under load", [sim, "--focus", "catch-up"]],
+  [
+    "empty-shards",
+    "automatic merges, and a keyspace that starts on a quorum",
+    [sim, "--focus", "empty-shards"],
+  ],
   ["split-quorum", "splits that followers pass by a snapshot", [sim, "--focus", "split-quorum"]],
   ["archive", "an archive, a standby and a restore", [sim, "--focus", "archive"]],
   ["damage", "damaged stores", [sim, "--focus", "damage"]],

@@ -56,6 +56,7 @@ export function beginOperation(
     reason: c.reason,
     steps,
     ...(c.target === undefined ? {} : { target: c.target }),
+    ...(c.trigger === undefined ? {} : { trigger: c.trigger }),
     ...(c.move === undefined ? {} : { move: c.move }),
     ...(c.job === undefined ? {} : { job: c.job }),
     ...(c.background === true ? { background: true } : {}),

@@ -19,6 +19,7 @@ import type { Tables } from "../tables.ts";
 import { beginJob } from "./jobs.ts";
 import { withHistory } from "./key-history.ts";
 import { finish } from "./operations.ts";
+import { newPin, pinOf } from "./pins.ts";
 import { type Applied, done, nameRule, rejected } from "./result.ts";
 import { mergeScrubs, splitScrub } from "./scrubs.ts";
 import { mergedRow, obeyTierLabels, tierFieldsOf, withTier } from "./tiers.ts";
@@ -68,7 +69,7 @@ export function createKeyspace(
       epoch: { version: 1, confVersion: 1 },
       replicas,
     };
-    tables.putShard({ descriptor, creation: { descriptor, leader: replica } });
+    tables.putShard({ descriptor, creation: { descriptor, leader: replica }, ...newPin(state) });
     const names = nodes.flatMap((node) => state.nodes.get(node)?.name ?? []).join(", ");
     const reason = `shard ${shard} was created on ${names}, the nodes with the fewest replicas`;
     tables.recordDecision(shard, { atMicros: stampMicros, kind: "shard_created", reason });
@@ -176,7 +177,8 @@ export function isNewerDescriptor(reported: ShardDescriptor, known: ShardDescrip
 export function markShardsCreated(tables: Tables, c: CommandOf<"shards.born">): Applied {
   for (const id of c.ids) {
     const row = tables.state.shards.get(id);
-    if (row?.creation !== undefined) tables.putShard({ descriptor: row.descriptor, ...tierFieldsOf(row) });
+    if (row?.creation !== undefined)
+      tables.putShard({ descriptor: row.descriptor, ...tierFieldsOf(row), ...pinOf(row) });
   }
   return done();
 }
@@ -208,8 +210,9 @@ export function splitShard(tables: Tables, c: CommandOf<"shards.split">, stampMi
   const split = splitDescriptors(step, parent);
   tables.putShard({ ...row, descriptor: split.parent });
   const events: NewEvent[] = [];
+  const pin = operation.trigger === undefined ? newPin(state) : {};
   for (const descriptor of split.children) {
-    tables.putShard({ descriptor, ...tierFieldsOf(row) });
+    tables.putShard({ descriptor, ...tierFieldsOf(row), ...pin });
     splitScrub(tables, parent.id, descriptor.id);
     const reason = `split from shard ${parent.id}: ${operation.reason}`;
     tables.recordDecision(descriptor.id, { atMicros: stampMicros, kind: "shard_created", reason });
@@ -235,7 +238,9 @@ export function mergeShards(tables: Tables, c: CommandOf<"shards.merge">, stampM
     { ...source.descriptor, epoch: step.source.epoch },
     { ...target.descriptor, epoch: { ...target.descriptor.epoch, version: step.expected.version } },
   );
-  tables.putShard({ ...mergedRow(target, source), descriptor });
+  const { isPinned: _, ...merged } = mergedRow(target, source);
+  const first = compareBytes(source.descriptor.start, target.descriptor.start) < 0 ? source : target;
+  tables.putShard({ ...merged, ...pinOf(first), descriptor });
   mergeScrubs(tables, row.group, descriptor.id);
   tables.retireShard(row.group, { group: descriptor.id, version: descriptor.epoch.version });
   const reason = `shard ${row.group} was merged into shard ${descriptor.id}: ${row.reason}`;

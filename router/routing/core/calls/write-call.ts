@@ -4,6 +4,7 @@ import {
   type Code,
   type CommitResponse,
   decodeCommitResponse,
+  isVacancy,
   type KvOperation,
   kvMethods,
   type LockHolder,
@@ -185,7 +186,9 @@ export class WriteCall extends Call {
 
   #probeTarget(route: RouteEntry, rotation: number, nowMs: number): NodeId | undefined {
     const { peers, self } = this.context;
-    const voters = route.shard.replicas.filter((r) => r.role !== "learner").map((r) => r.nodeId);
+    const voters = route.shard.replicas
+      .filter((r) => r.role !== "learner" && !isVacancy(r.nodeId))
+      .map((r) => r.nodeId);
     const free = voters.filter((node) => {
       const latest = this.latestTo(node, route);
       return latest === undefined || nowMs - latest.sentAtMs >= resendMs;
