@@ -234,5 +234,24 @@ export function deleteKeyspace(context: AdminContext, parameters: Parameters, re
   const total = shards.reduce((sum, shard) => sum + shard.present.size, 0);
   const reason = `delete keyspace ${name} and its ${plural(shards.length, "shard")}`;
   const command = { name: "keyspace.delete", id, total, reason } as const;
-  submit(context, { command, status: 202, body: {}, isOperation: true }, respond);
+  // Apply rejects a deletion during a merge, and the caller cannot foresee an automatic one.
+  context.waitFor(
+    (now) => automaticMergeIn(now, id),
+    (detail) => {
+      if (detail === undefined)
+        submit(context, { command, status: 202, body: {}, isOperation: true }, respond);
+      else respond({ kind: "pending", detail });
+    },
+  );
+}
+
+function automaticMergeIn({ state }: Model, keyspace: number): string | undefined {
+  const merge = [...state.operations.values()].find(
+    (row) =>
+      row.kind === "merge" &&
+      row.state === "running" &&
+      row.trigger !== undefined &&
+      state.shards.get(row.group)?.descriptor.keyspace === keyspace,
+  );
+  return merge && `operation ${merge.id} is merging shards of this keyspace`;
 }

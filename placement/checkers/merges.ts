@@ -1,5 +1,5 @@
 /**
- * Chooses the automatic merges (ADR @@).
+ * Chooses the automatic merges (ADR 96).
  * @module
  */
 import { type GroupId, keepsHistory, latin1Of } from "#proto";
@@ -34,8 +34,8 @@ interface Policy {
 
 const emptyShards: Policy = {
   adjective: "empty",
-  // As many as there are concurrent splits.
-  concurrentMax: 4,
+  // Twice the limit of splits, so that merges catch up with them.
+  concurrentMax: 8,
   // The bytes include key history.
   accepts: (_, shard) => shard.lead?.keys === 0 && bytesOf(shard) === 0,
   cooldownMs({ kind, state, trigger }) {
@@ -151,14 +151,19 @@ function adjacentPairs(
   });
 }
 
-/** Counts the shards of each keyspace beyond one for each usable node, without those being merged away. */
+/**
+ * Counts the shards that each keyspace may lose now: those beyond one for each usable node. A keyspace with a
+ * running merge has none, because its deletion needs a moment without one.
+ */
 function surplusShards(model: Model): Map<number, number> {
   const kept = Math.max(1, usableNodes(model));
   const surplus = new Map<number, number>();
-  for (const { id, descriptor, operation } of model.shards.values()) {
-    if (operation?.kind === "merge" && operation.group === id) continue;
+  const merging = new Set<number>();
+  for (const { descriptor, operation } of model.shards.values()) {
+    if (operation?.kind === "merge") merging.add(descriptor.keyspace);
     surplus.set(descriptor.keyspace, (surplus.get(descriptor.keyspace) ?? -kept) + 1);
   }
+  for (const keyspace of merging) surplus.delete(keyspace);
   return surplus;
 }
 

@@ -263,7 +263,7 @@ describe("merges of empty shards", () => {
   const sources = (model: Model) => checkMerges(model).map((c) => c.name === "operation.begin" && c.group);
 
   it.each([
-    { what: "run four at a time", specs: empty(20), want: [2, 4, 6, 8] },
+    { what: "run eight at a time", specs: empty(20), want: [2, 4, 6, 8, 10, 12, 14, 16] },
     { what: "leave a shard for each node", specs: empty(4), want: [2] },
     { what: "involve no shard with rows", specs: [{}, full, {}, full, {}], want: [] },
     { what: "involve no shard that is being written", specs: [{}, { rate: 50 }, {}, full], want: [] },

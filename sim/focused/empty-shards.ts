@@ -105,7 +105,7 @@ class Load {
     this.#follow(run.world.random.fork("feed"));
     await run.until("the feed starts", 20_000, () => (this.#token === undefined ? "no event" : undefined));
     run.startClients("writer", 1, 300, async (random) => {
-      await this.#put(random, eventKey(++this.#written), 16_000, 3_000);
+      await this.#put(random, eventKey(++this.#written), 10_000, 3_000);
     });
     run.startClients("late writer", 1, 4_000, (random) => this.#writeLate(random));
     run.startClients("snapshots", 1, 3_000, (random) => this.#holdSnapshot(random));
@@ -121,7 +121,7 @@ class Load {
       key: keyOf(key),
       value: new Uint8Array(bytes),
       contentType: "",
-      ttlMs,
+      lifetime: { kind: "for", ms: ttlMs },
     } as const;
     const txn: Txn = { ...emptyTxn, then: [op] };
     const outcome = await this.#send<TxnOutcome>(random, `put ${key}`, ({ router }, done) =>

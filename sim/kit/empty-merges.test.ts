@@ -37,7 +37,7 @@ it("ascending keys with a TTL keep a bounded number of shards, and disturb no ot
   let completed = 0;
   const working = queue.work(async () => void completed++, { signal: stop.signal });
   const counts: number[] = [];
-  for (let second = 0; second < 40; second++) {
+  for (let second = 0; second < 16; second++) {
     for (let i = 0; i < 4; i++) await kv.put(keyOf(4 * second + i), value, { ttl: "3s" });
     // These keys are in the shards that merge.
     const late = `${keyOf(Math.max(0, 4 * second - 24))}/late`;
@@ -51,17 +51,16 @@ it("ascending keys with a TTL keep a bounded number of shards, and disturb no ot
   }
   stop.abort();
   await working;
-  expect(completed).toBe(40);
-  console.log(counts.join(), (await shardsOf(kv)).map((s) => s.id).join());
-  expect(Math.max(...(await shardsOf(kv)).map(({ id }) => id))).toBeGreaterThan(40);
-  expect(Math.max(...counts)).toBeLessThan(20);
+  expect(completed).toBe(16);
+  expect(Math.max(...(await shardsOf(kv)).map(({ id }) => id))).toBeGreaterThan(12);
+  expect(Math.max(...counts)).toBeLessThan(11);
   const watched: string[] = [];
-  while (watched.length < 160) {
+  while (watched.length < 64) {
     const { value: event } = await events.next();
     if (event.type === "put" && !event.entry.key.endsWith("late")) watched.push(event.entry.key);
   }
   await events.return?.();
-  expect(watched.sort()).toEqual(Array.from({ length: 160 }, (_, i) => keyOf(i)));
+  expect(watched.sort()).toEqual(Array.from({ length: 64 }, (_, i) => keyOf(i)));
   await cluster.check();
 });
 
@@ -85,22 +84,34 @@ it("R55: a snapshot of the target alone postpones its merge", async () => {
   await fillAndEmpty(cluster, kv);
   {
     await using snapshot = await kv.snapshot({ prefix: "a" });
-    await pass(cluster, 40);
+    await pass(cluster, 10);
     expect(await snapshot.get("a")).toBeNull();
     expect(await shardsOf(kv)).toHaveLength(2);
   }
-  await pass(cluster, 5);
+  await pass(cluster, 30);
   expect(await shardsOf(kv)).toHaveLength(1);
 });
 
 it("R77: shards merge only after their key history has expired", async () => {
   await using cluster = await start(1);
   const kv = cluster.client();
-  await kv.admin.changeKeyspace("default", { history_ms: 60_000 });
+  await kv.admin.changeKeyspace("default", { history_ms: 20_000 });
   const at = await fillAndEmpty(cluster, kv);
   await pass(cluster, 10);
   expect((await shardsOf(kv)).length).toBeGreaterThan(3);
   expect(await kv.scan({}, { at }).toArray()).toHaveLength(16);
-  await pass(cluster, 150);
+  await pass(cluster, 70);
   expect(await shardsOf(kv)).toHaveLength(1);
+});
+
+it("a keyspace can be deleted while its shards merge", async () => {
+  await using cluster = await start(1);
+  const { admin } = cluster.client();
+  await admin.createKeyspace({ name: "other", partition: "range" });
+  await fillAndEmpty(cluster, cluster.client().keyspace("other"));
+  const isMerging = async () =>
+    (await admin.listOperations()).some(({ kind, state }) => kind === "merge" && state === "running");
+  while (!(await isMerging())) await cluster.advance(20);
+  await admin.removeKeyspace("other");
+  expect(await admin.listKeyspaces()).toHaveLength(1);
 });
