@@ -16,7 +16,7 @@ import { tierOfShard } from "../state/tiers.ts";
 /** A shard is not merged for this long after a split or merge, because the load that caused it may return. */
 const cooldownMs = 600_000;
 /** The delay before a merge of empty shards is retried. */
-const retryMs = 30_000;
+const retryMs = 10_000;
 /** Two shards merge automatically only if together they stay below this fraction of the split thresholds. */
 const splitHeadroom = 0.5;
 /** A shard with more writes is in use even if it has no key, as that of a queue whose workers keep up. */

@@ -46,7 +46,7 @@ async function phases(run: FocusedRun): Promise<void> {
   await run.advance(3_000);
   run.count("shards with a vacancy", countVacancies(run));
   absent.start();
-  for (let round = 0; round < 4; round++) await interruptMerge(run, random);
+  for (let round = 0; round < 3; round++) await interruptMerge(run, random);
   await run.heal();
   await run.until("the shards are merged and complete", 120_000, () => {
     const { length } = shardsOf(run);

@@ -88,7 +88,7 @@ it("R55: a snapshot of the target alone postpones its merge", async () => {
     expect(await snapshot.get("a")).toBeNull();
     expect(await shardsOf(kv)).toHaveLength(2);
   }
-  await pass(cluster, 30);
+  await pass(cluster, 12);
   expect(await shardsOf(kv)).toHaveLength(1);
 });
 
