@@ -17,6 +17,7 @@ it("only placement's leader exports the cluster's health, which follows a failur
       kvorum_cluster_nodes: { up: 2, suspect: 1, down: 0 },
       kvorum_cluster_shards: { healthy: 0, under_replicated: 4, leaderless: 0 },
       kvorum_cluster_can_lose_nodes: 0,
+      kvorum_cluster_survives_loss: {},
     },
   ]);
   cluster.crash("n2");

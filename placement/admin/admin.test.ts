@@ -26,6 +26,11 @@ describe("bodies", () => {
     });
   });
 
+  it("a rebalance rejects splits while some member could not apply them (R11)", () => {
+    const detail = expect.stringContaining("needs cluster version 8");
+    expect(h.admin("rebalance", { split: true })).toMatchObject({ code: "conflict", detail });
+  });
+
   it("nodes.list and nodes.get", () => {
     const { items, cursor } = h.adminOk<{ items: unknown[]; cursor: null }>("nodes.list");
     expect(items).toHaveLength(3);

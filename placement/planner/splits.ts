@@ -14,6 +14,8 @@ export const imbalanceMax: number = 1 / partsPerNodeMax;
 const gainMin = 0.1;
 /** Each candidate is a whole plan. A tier with more shards has enough of them for any number of nodes. */
 const shardsMax = 2_000;
+/** A tier with more nodes tries only the finest candidate, because each one stalls the leader (R13). */
+const searchNodesMax = 24;
 
 /** The number of parts of each shard to split. */
 export type Splits = ReadonlyMap<GroupId, number>;
@@ -26,7 +28,7 @@ export interface Divisibility {
 }
 
 /**
- * Returns the fewest splits after which moves balance the tier, or none if splits gain little. Each candidate
+ * Returns the splits after which moves balance the tier, or none if splits gain little. Each candidate
  * raises the number of shards to a multiple of the number of nodes, which can then lead equally many.
  * @param tier - the layout of one tier, after the moves that are possible without a split
  */
@@ -40,9 +42,11 @@ export function planSplits(tier: Layout, { waysMax, isInternal }: Divisibility):
     return Math.max(layout.imbalance(), bestLeaderSpread(layout)) + idleNodes;
   };
   let bestScore = scoreOf(tier);
-  for (let round = 1; round <= partsPerNodeMax && bestScore > imbalanceMax; round++) {
+  const firstRound = nodes > searchNodesMax ? partsPerNodeMax : 1;
+  for (let round = firstRound; round <= partsPerNodeMax && bestScore > imbalanceMax; round++) {
     const added = round * nodes - (tier.shards.size % nodes);
     const splits = apportion(tier, added, nodes * partsPerNodeMax, waysMax);
+    if (splits.size === 0) break;
     const layout = balancedAfter(tier, splits);
     const score = scoreOf(layout);
     if (score <= bestScore - gainMin) {

@@ -1,5 +1,5 @@
 /** Why a node holds no data, and when that changes. Plans and the cluster's status show it. @module */
-import type { ApiType, GroupId, NodeId } from "#proto";
+import type { ApiType, GroupId, NodeId, Tier } from "#proto";
 import { plural } from "#runtime";
 import { isBalancingPaused, isFinished } from "../checkers/jobs.ts";
 import { selectAll, selectSample } from "../model/cohorts.ts";
@@ -15,8 +15,8 @@ import { waysMaxOf } from "./rebalance-splits.ts";
 
 type Explanation = Omit<ApiType<"EmptyNodes">, "nodes">;
 
-/** Moves are tried for an even sample of this many shards, because dashboards poll the status. */
-const sampleShardsMax = 2_000;
+/** Moves to a node are tried for at most this many shards, because dashboards poll the status. */
+const triedShardsMax = 256;
 
 /**
  * Explains each node that is a voter of no user shard, unless it is leaving the cluster. Nodes with the same
@@ -25,23 +25,20 @@ const sampleShardsMax = 2_000;
  */
 export function emptyNodes(model: Model, planned?: Layout): ApiType<"EmptyNodes">[] {
   const empty = new Map([...model.nodes].filter(([, { row }]) => isStaying(row.membership)));
-  const holders = (planned === undefined ? selectSample : selectAll)(model).shards;
-  for (const { id, descriptor } of holders.filter((shard) => !isInternal(shard))) {
+  const select = planned === undefined ? selectSample : selectAll;
+  const shards = select(model).shards.filter((shard) => !isInternal(shard));
+  for (const { id, descriptor } of shards) {
     const voters = planned?.on(id) ?? descriptor.replicas.filter(isVoter).map((r) => r.nodeId);
     for (const node of voters) empty.delete(node);
     if (empty.size === 0) return [];
   }
-  const shards = [...model.shards.values()].filter((shard) => !isInternal(shard));
-  const stride = Math.ceil(shards.length / sampleShardsMax);
-  const byTier = { warm: [] as GroupModel[], cold: [] as GroupModel[] };
+  const byTier: Record<Tier, GroupModel[]> = { warm: [], cold: [] };
   for (const shard of shards) byTier[tierOfShard(model.state, shard.id)].push(shard);
-  const sampleOf = (all: readonly GroupModel[]): GroupModel[] => all.filter((_, at) => at % stride === 0);
-  const sample = { warm: sampleOf(byTier.warm), cold: sampleOf(byTier.cold) };
-  const layout = planned ?? layoutOf(model, [...sample.warm, ...sample.cold]);
+  const layout = planned ?? buildLayout(model, { background: false, pinMismatched: true, select });
   const arrivals = planned === undefined ? arrivalsOf(model) : undefined;
   const byReason = new Map<string, ApiType<"EmptyNodes">>();
   for (const [id, node] of empty) {
-    const candidates = sample[tierOfNode(model.state, id)];
+    const candidates = byTier[tierOfNode(model.state, id)];
     const explanation =
       byCondition(model, node) ??
       byArrival(arrivals?.get(id)) ??
@@ -51,12 +48,6 @@ export function emptyNodes(model: Model, planned?: Layout): ApiType<"EmptyNodes"
     byReason.set(explanation.reason, { nodes: [...earlier, node.row.name], ...explanation });
   }
   return [...byReason.values()];
-}
-
-function layoutOf(model: Model, sample: readonly GroupModel[]): Layout {
-  const kept = [...sample, ...[...model.shards.values()].filter(isInternal)];
-  const shards = new Map(kept.map((shard) => [shard.id, shard]));
-  return buildLayout({ ...model, shards }, { background: false, pinMismatched: true });
 }
 
 function byCondition(model: Model, node: NodeModel): Explanation | undefined {
@@ -109,7 +100,8 @@ function failingStage(
   candidates: readonly GroupModel[],
 ): (typeof stages)[number] | undefined {
   let furthest = 0;
-  for (const { id } of candidates) {
+  const stride = Math.ceil(candidates.length / triedShardsMax);
+  for (const { id } of candidates.filter((_, at) => at % stride === 0)) {
     const shard = layout.shards.get(id);
     if (shard === undefined) continue;
     for (const from of layout.on(id)) {

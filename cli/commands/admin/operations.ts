@@ -74,7 +74,8 @@ export const rebalance: Run = async (context) => {
   const fields = { ...planFields(context), split: context.values.get(split, false) || undefined };
   const plan = await openAdmin(context).rebalance(fields);
   const { steps = [], splits = [] } = plan;
-  const isStuck = steps.length + splits.length === 0 && (plan.empty_nodes ?? []).length > 0;
-  const done = isStuck ? "nothing was moved" : "rebalanced the cluster";
+  const isUneven = plan.needs_splits === true || (plan.empty_nodes ?? []).length > 0;
+  const done =
+    isUneven && steps.length + splits.length === 0 ? "nothing was moved" : "rebalanced the cluster";
   return followPlan(context, plan, done, { runsIfBlocked: true });
 };
