@@ -49,7 +49,7 @@ const noFetch: Fetch = {
   release: () => {},
 };
 
-/** For an engine whose reads never miss. */
+/** The `Fetches` of an engine whose reads never miss. */
 export const noFetches: Fetches = {
   begin: () => noFetch,
   cancelAll: () => {},

@@ -10,7 +10,7 @@ interface Waiting {
 
 /** Queues the callbacks of writes that wait for a sync, and runs each once, in write order. */
 export class WriteCallbacks {
-  /** Oldest first. The first one always needs a sync. */
+  /** The waiting callbacks, oldest first. The first one always needs a sync. */
   readonly #waiting: Waiting[] = [];
 
   /** Whether a write waits for a sync. */

@@ -83,7 +83,7 @@ export class AssembledNode {
   readonly #joins: JoinExchange;
   readonly #reservations: ReservationQueue;
   readonly #others: OtherClusters;
-  /** Undefined while the host starts, which can fail and stop the node. */
+  /** The node's readiness; undefined while the host starts, which can fail and stop the node. */
   #readiness: Readiness | undefined;
   #members: readonly NodeId[];
   #size = { bytes: 0, atMs: Number.NEGATIVE_INFINITY };

@@ -16,7 +16,7 @@ export interface ServerOptions {
   readonly corsOrigins: readonly string[];
   /** Names accepted in the `Host` header, besides loopback names and the HTTP address. */
   readonly hosts: readonly string[];
-  /** Absent: requests need no token. */
+  /** The path of the token file. Without one, requests need no token. */
   readonly tokenFile?: string;
   /**
    * PEM files; absent for plain HTTP. With `clientCaFile`, clients must present a certificate signed by one

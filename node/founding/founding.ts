@@ -40,9 +40,9 @@ export interface FoundingParts {
 interface Round {
   readonly token: string;
   readonly isClosing: boolean;
-  /** By nonce. */
+  /** The poll's responses, by nonce. */
   readonly responses: Map<string, Response>;
-  /** Undefined if the poll could not be sent. */
+  /** Stops receiving responses; undefined if the poll could not be sent. */
   readonly stopListening: Cancel | undefined;
 }
 

@@ -8,7 +8,7 @@ const processesMax = 256;
 /** The copies that a node keeps of other processes' samples, which outlive those processes. */
 export class KeptSamples {
   readonly #clock: Clock;
-  /** In the order of their last update. */
+  /** The samples of each process, in the order of their last update. */
   readonly #byName = new Map<string, { readonly atMs: number; readonly samples: ActivitySample[] }>();
 
   constructor(clock: Clock) {

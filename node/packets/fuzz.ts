@@ -11,7 +11,7 @@ const writesPerRound = 4;
 const packetsPerRound = 60;
 
 export interface FuzzResult {
-  /** Of the default keyspace. */
+  /** The partition of the default keyspace. */
   readonly partition: Partition;
   readonly packets: number;
   /** Acknowledged writes, each read back from every node at the end. */

@@ -151,7 +151,7 @@ export interface CoreConfig {
    */
   readonly maxEntriesPerMessage?: number;
   readonly maxInflightMessages: number;
-  /** 0 for no limit. */
+  /** Limit of the bytes in flight to one follower; 0 for no limit. */
   readonly maxInflightBytes: number;
   /** Proposals are rejected above this many bytes of uncommitted entries; 0 for no limit. */
   readonly maxUncommittedBytes: number;

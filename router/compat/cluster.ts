@@ -11,7 +11,7 @@ interface Peer {
 
 interface Peers {
   readonly me: Peer;
-  /** Absent while there is no leader. */
+  /** The leader; absent while there is none. */
   readonly leader?: Peer;
   readonly followers: readonly Peer[];
 }

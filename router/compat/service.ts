@@ -142,7 +142,7 @@ type Method = "GET" | "PUT" | "POST" | "DELETE";
 /** A route of a compatibility API, with one handler per method. */
 export interface CompatRoute
   extends Readonly<Partial<Record<Method, (request: CompatRequest) => void | Promise<void>>>> {
-  /** In fastify's syntax. A final `*` is captured as `key`. */
+  /** The route's paths, in fastify's syntax. A final `*` is captured as `key`. */
   readonly paths: readonly string[];
 }
 

@@ -53,7 +53,7 @@ export class CutTable {
   readonly #group: GroupId;
   /** The clock at the hold, or 0. */
   #heldMicros = 0;
-  /** Oldest first. */
+  /** The open cuts, oldest first. */
   #open: Cut[] = [];
   /**
    * The newest cut, under which undo rows are saved even after it has closed. A row saved under an older cut

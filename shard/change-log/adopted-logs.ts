@@ -13,7 +13,7 @@ export interface AdoptedLog extends KeyRange {
   readonly at: number;
   /** The log is deleted after this time of the shard's clock, in µs. */
   readonly untilMicros: number;
-  /** Undefined if the shard was not watched. */
+  /** The change log's retention; undefined if the shard was not watched. */
   readonly retention: Retention | undefined;
   readonly chunks: Chunks;
 }

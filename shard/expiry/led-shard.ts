@@ -32,7 +32,7 @@ export type WorkLeft = "more" | "later" | "nothing";
 
 interface Raise {
   readonly ms: number;
-  /** Undefined after the command was applied. */
+  /** The callbacks that wait for the command; undefined after it was applied. */
   waiting: ((isApplied: boolean) => void)[] | undefined;
 }
 

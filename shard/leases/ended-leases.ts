@@ -23,7 +23,7 @@ export type ReportLease = (lease: LeaseId, end: "expired" | "revoked" | "suspect
 /** The shards that this node leads. */
 export interface LedShards {
   groups(): readonly GroupId[];
-  /** Undefined unless this node leads the shard. */
+  /** The shard's descriptor; undefined unless this node leads the shard. */
   descriptorOf(group: GroupId): ShardDescriptor | undefined;
 }
 

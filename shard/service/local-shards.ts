@@ -27,7 +27,7 @@ export interface LocalShard {
 
 /** An initialised replica. */
 export interface ReadyShard extends LocalShard {
-  /** As of the lookup. */
+  /** The shard's descriptor, as of the lookup. */
   readonly descriptor: ShardDescriptor;
 }
 

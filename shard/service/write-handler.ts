@@ -86,7 +86,7 @@ interface PendingWrite {
   readonly shard: LocalShard;
   readonly responder: Responder;
   readonly number: number;
-  /** Undefined until it has waited. */
+  /** The write's waits; undefined until it has waited. */
   waits: Waits | undefined;
   /** What it adds to the shard's load. */
   count: number;

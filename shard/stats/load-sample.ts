@@ -24,7 +24,7 @@ export class LoadSample {
   #position = 0;
   #writes = 0;
 
-  /** Oldest first. */
+  /** The sampled keys, oldest first. */
   get keys(): readonly KeySpan[] {
     return this.#spans;
   }

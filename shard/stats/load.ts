@@ -62,7 +62,7 @@ export class ShardLoad {
     this.#onRead(missedMemory);
   }
 
-  /** Undefined while there is no load. */
+  /** The shard's rates; undefined while there is no load. */
   rates(): ShardRates | undefined {
     this.#followRange();
     if (this.#seconds.size === 0) return undefined;

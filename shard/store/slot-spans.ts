@@ -22,7 +22,7 @@ export function isBefore(key: Uint8Array, end: Uint8Array): boolean {
   return end.length === 0 || compareBytes(key, end) < 0;
 }
 
-/** Undefined after the last slot that a keyspace can have. */
+/** The start of the next slot; undefined after the last slot that a keyspace can have. */
 export function nextSlotStart(slot: number): Uint8Array | undefined {
   return slot < lastSlot ? slotBoundary(slot + 1) : undefined;
 }

@@ -10,7 +10,7 @@ import { dataRange, type KeyRange } from "./owned-rows.ts";
  */
 
 export interface KeyRead {
-  /** Undefined if the key is absent. */
+  /** The key's stored row; undefined if the key is absent. */
   readonly row: Uint8Array | undefined;
   /** Wall clock in ms since 1970; infinite if the key is absent or has no TTL. */
   readonly expiresMs: number;

@@ -29,7 +29,7 @@ export class LockTable<H extends Holder> {
     return this.#holders.size;
   }
 
-  /** In the order in which they were added. */
+  /** The holders, in the order in which they were added. */
   get holders(): ReadonlySet<H> {
     return this.#holders;
   }

@@ -42,7 +42,7 @@ export class TransactionState {
     return this.#locks;
   }
 
-  /** By transaction id. */
+  /** The commit records, by transaction id. */
   get commits(): ReadonlyMap<string, StoredCommit> {
     return this.#commits;
   }

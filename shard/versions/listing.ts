@@ -52,7 +52,7 @@ interface Selected {
 
 /** Walks the keys in order. It passes keys with few versions in chunks, and seeks within longer chains. */
 export class VersionListing {
-  /** In bytes read. */
+  /** The work so far, in bytes read. */
   work = 0;
   #scannedRows = 0;
   readonly #engine: RowSource;

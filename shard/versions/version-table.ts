@@ -73,7 +73,7 @@ export class VersionTable {
     this.#group = group;
   }
 
-  /** Undefined if history was never switched on. */
+  /** The limits of the key history; undefined if it was never switched on. */
   get limits(): HistoryLimits | undefined {
     return this.#limits;
   }

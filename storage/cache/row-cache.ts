@@ -23,7 +23,7 @@ export class RowCache {
   readonly #segmentBytes: number;
   readonly #slotsMax: number;
   #capacityBytes: number;
-  /** Oldest first. */
+  /** The cache's segments, oldest first. */
   readonly #segments: Segment[] = [];
   #slots: Float64Array;
   /** The sum of the segments' rows. */

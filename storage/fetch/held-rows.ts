@@ -19,7 +19,7 @@ interface Holding {
 export class HeldRows<Holder> {
   readonly #keys = byFamily(() => new HeldKeys());
   readonly #ranges = byFamily(() => new Map<Holder, HeldRanges>());
-  /** In the order of their first reads. */
+  /** The rows of each holder, in the order of the holders' first reads. */
   readonly #holdings: Map<Holder, Holding> = new Map();
   #bytes = 0;
 

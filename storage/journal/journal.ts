@@ -18,7 +18,7 @@ export interface LiveFile {
 }
 
 export interface Recovered {
-  /** Oldest first, each with its `end` set. */
+  /** The live files, oldest first, each with its `end` set. */
   readonly live: LiveFile[];
   readonly free: FreeFile[];
   /** The value in the last record. */

@@ -8,7 +8,7 @@ import { type Change, overlaid, rowsOf } from "../rows/merged-rows.ts";
 export interface MergedRange {
   readonly family: Family;
   readonly base: RangeCursor;
-  /** In key order. The cursor removes those that it has merged. */
+  /** The changes in key order. The cursor removes those that it has merged. */
   readonly changes: Change[];
 }
 

@@ -12,7 +12,7 @@ export interface Chunk extends Page {
  */
 export class Tail {
   readonly #chunkBytes: number;
-  /** Oldest first. Each chunk extends to the start of the next. */
+  /** The chunks, oldest first. Each chunk extends to the start of the next. */
   #chunks: Chunk[] = [];
   /** The page of a released chunk, for reuse. Faulting in new memory costs more than writing the rows. */
   #spare: Page | undefined;

@@ -61,7 +61,7 @@ export class WriteBehind {
   readonly #rows: RowWalk;
   readonly #states: RowWalk;
   readonly #clock: Clock;
-  /** Oldest first. Each covers the rows before its position. */
+  /** The open goals, oldest first. Each covers the rows before its position. */
   readonly #goals: (Goal & { readonly position: number })[] = [];
   /** The positions at which the cursors that the base is still opening were requested, oldest first. */
   readonly #holds: number[] = [];

@@ -22,7 +22,7 @@ export interface NativeOptions {
   readonly maxWriteBufferNumber: number;
   readonly maxWriteBufferSizeToMaintain: number;
   readonly parallelismThreads: number;
-  /** For table and blob files together. */
+  /** Limit of the open table and blob files together. */
   readonly maxOpenFiles: number;
   readonly maxLogFileSize: number;
   readonly enableStats: boolean;

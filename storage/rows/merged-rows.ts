@@ -6,7 +6,7 @@ import { keyText } from "./key-text.ts";
 export interface Change {
   readonly text: string;
   readonly key: Uint8Array;
-  /** Undefined for a delete. */
+  /** The new value; undefined for a delete. */
   readonly value: Uint8Array | undefined;
 }
 

@@ -5,7 +5,7 @@ import type { Batch, Family } from "../engine.ts";
 export class OpBatch implements Batch {
   readonly families: Family[] = [];
   readonly keys: Uint8Array[] = [];
-  /** Undefined for a delete. */
+  /** The value of each operation; undefined for a delete. */
   readonly values: (Uint8Array | undefined)[] = [];
   #bytes = 0;
   #used = false;

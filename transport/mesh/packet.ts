@@ -175,7 +175,7 @@ export class HeaderReader {
     this.#clusterBytes = cluster.length;
   }
 
-  /** Never throws, whatever the bytes of `packet` are. */
+  /** Reads a packet's header. It never throws, whatever the bytes of `packet` are. */
   read(packet: Buffer): Header | HeaderFault {
     if (packet.length < 2) return { fault: "malformed" };
     if (packet[0] !== packetVersion && packet[0] !== syncPointVersion) return { fault: "version" };

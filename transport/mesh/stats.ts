@@ -2,12 +2,12 @@
 export type DropReason =
   /** Unknown format version. */
   | "version"
-  /** From another cluster (R1). */
+  /** The packet is from another cluster (R1). */
   | "cluster"
   /** Addressed to another node (R1). */
   | "destination"
   | "malformed"
-  /** From a process that a newer one at the same address has superseded. */
+  /** The packet is from a process that a newer one at the same address has superseded. */
   | "stale_boot"
   /** From a process that has not yet shown that its data directory is current (R1). */
   | "unverified_boot"

@@ -23,7 +23,7 @@ export interface NatsServerOptions {
 export interface NatsServer {
   readonly port: number;
   readonly url: string;
-  /** Undefined while the server is not running. */
+  /** The server's process id; undefined while the server is not running. */
   readonly pid: number | undefined;
   /** Sends SIGKILL and resolves once the process has exited. */
   kill(): Promise<void>;

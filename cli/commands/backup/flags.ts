@@ -68,7 +68,7 @@ export const s3Addressing: Setting<"path" | "virtual"> = choiceSetting(
 );
 
 export const s3Settings: readonly Setting<unknown>[] = [s3Sse, s3SseKmsKeyId, s3Addressing];
-/** Of every command that reads or writes a backup or an archive. */
+/** The settings of every command that reads or writes a backup or an archive. */
 export const storeSettings: readonly Setting<unknown>[] = [encryptionKeyFile, ...s3Settings];
 
 export const rebuildAt: Setting<TimeArgument> = timeSetting({

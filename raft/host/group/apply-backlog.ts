@@ -20,7 +20,7 @@ interface Written {
 export class ApplyBacklog {
   readonly #core: Core;
   readonly #machine: StateMachine;
-  /** Empty unless apply is postponed. */
+  /** The entries that wait to be applied; empty unless apply is postponed. */
   #entries: readonly Entry[] = [];
   #written: Written | undefined;
   /** The commit index at a postponement that is not applied yet, and the time of that postponement. */

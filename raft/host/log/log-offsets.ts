@@ -11,7 +11,7 @@ interface Mark {
  * so their number says little about a follower's lag. Compaction does not change an offset.
  */
 export class LogOffsets {
-  /** In ascending order. The first mark is the start of the log. */
+  /** The marks in ascending order. The first mark is the start of the log. */
   #marks: Mark[];
   readonly #end: { index: number; offset: number };
 

@@ -42,7 +42,7 @@ interface Peer {
   bytes: number;
   /** When the node last requested a read index. */
   readMs: number;
-  /** By the other node of the pair, if that has the higher id. */
+  /** The order of each pair of followers, by the other node of the pair, if that has the higher id. */
   readonly orders: Map<NodeId, Order>;
 }
 

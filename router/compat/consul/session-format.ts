@@ -7,7 +7,7 @@ import { fieldsOf } from "./operations.ts";
 export interface ConsulSession {
   readonly Name: string;
   readonly Node: string;
-  /** In ns. */
+  /** The session's lock delay, in ns. */
   readonly LockDelay: number;
   readonly Behavior: "release" | "delete";
   /** As the client wrote it; empty without a TTL. */

@@ -67,9 +67,9 @@ type PutOptions = Pick<PutOp, "lifetime" | "lease" | "outlivesLease">;
 
 /** An entry as modified by the operations so far. */
 type PendingEntry = Omit<Entry, "createIndex" | "modifyIndex"> & {
-  /** Undefined if this transaction creates the key. */
+  /** The key's `CreateIndex`; undefined if this transaction creates the key. */
   readonly createIndex: number | undefined;
-  /** Undefined if this transaction has modified the key. */
+  /** The key's `ModifyIndex`; undefined if this transaction has modified the key. */
   readonly modifyIndex: number | undefined;
   /** Index of the last operation that wrote the key. */
   readonly opIndex?: number;

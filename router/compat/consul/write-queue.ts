@@ -27,7 +27,7 @@ export interface QueuePosition {
 export class WriteQueue {
   readonly #clock: Clock;
   readonly #notice: QueueNotice;
-  /** In order of arrival. */
+  /** The queued transactions, in order of arrival. */
   readonly #positions: QueuePosition[] = [];
 
   constructor(backend: Backend) {

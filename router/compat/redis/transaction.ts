@@ -6,7 +6,7 @@ import { ok, type Reply, ReplyError } from "./reply.ts";
 const bytesMax = 4 * 1024 * 1024;
 
 interface Watched {
-  /** Undefined until the shard has responded to `WATCH`. */
+  /** The condition that the key is unchanged; undefined until the shard has responded to `WATCH`. */
   condition: TxnCompare | undefined;
 }
 
@@ -15,7 +15,7 @@ export class Transaction {
   /** Between `MULTI` and `EXEC`. */
   isOpen = false;
   readonly works: KeyWork[] = [];
-  /** By key (latin1). */
+  /** The watched keys, by key (latin1). */
   readonly #watched = new Map<string, Watched>();
   #ops = 0;
   #bytes = 0;

@@ -61,7 +61,7 @@ export type ResourceName =
 /** A resource with the properties that are derived from its table. */
 export interface Registered extends Resource {
   readonly kind: Kind;
-  /** Includes HEAD. */
+  /** The resource's methods, including HEAD. */
   readonly methods: readonly string[];
 }
 

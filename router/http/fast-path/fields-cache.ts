@@ -10,7 +10,7 @@ const varyingHeader = /\r\n(idempotency-key|kvorum-session): *(?=[!-~]+\r\n)/i;
 export class FieldsCache<Fields extends RequestFields> {
   readonly #bytes: Buffer;
   readonly #fields: Fields;
-  /** Empty if no header varies. */
+  /** The name of the header that varies; empty if none does. */
   readonly #varyingName: string;
   readonly #varyingStart: number;
   readonly #varyingEnd: number;

@@ -15,7 +15,7 @@ export type ParseResult =
   | "unsupported";
 
 export interface ParsedFields extends RequestFields {
-  /** 0 if the request has no `Content-Length`. */
+  /** The length of the body; 0 if the request has no `Content-Length`. */
   readonly contentLength: number;
 }
 

@@ -13,7 +13,7 @@ import { jsonOfBytes } from "../request/byte-values.ts";
 export interface HotKey extends KeyHead {
   readonly reads: number;
   readonly writes: number;
-  /** Of `reads + writes`. */
+  /** The sampling error of `reads + writes`. */
   readonly error: number;
 }
 

@@ -13,7 +13,7 @@ import type { Handler, ServerExchange } from "./server-exchange.ts";
 export interface Route extends RouteName {
   /** In fastify's syntax. A final `*` is captured as `key`. No parameter matches the empty string. */
   readonly paths: readonly string[];
-  /** In the order of the `Allow` header. */
+  /** The route's methods, in the order of the `Allow` header. */
   readonly methods: readonly string[];
 }
 

@@ -2,7 +2,7 @@ import type { Server, Socket } from "node:net";
 import type { Cancel, Clock, Logger } from "#runtime";
 import { connectionEvent } from "./tls.ts";
 
-/** Per port, for any protocol. */
+/** Limit of the connections per port, for any protocol. */
 export const connectionsMax = 10_000;
 /** The connections beyond the limit that stay open to receive their rejection. */
 export const surplusConnectionsMax = 32;

@@ -9,7 +9,7 @@ const pollMs = 100;
 export interface DeferredRead {
   /** Size of the dropped response. */
   readonly bytes: number;
-  /** On the monotonic clock. */
+  /** The read's deadline, on the monotonic clock. */
   readonly deadlineMs: number;
   /**
    * Whether finished responses on its connection wait for an earlier one. Such a read is admitted regardless

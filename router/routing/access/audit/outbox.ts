@@ -27,7 +27,7 @@ export class AuditOutbox {
   readonly #clock: Clock;
   readonly #admin: Admin;
   readonly #onSent: () => void;
-  /** By key. Administrative entries are sent first. */
+  /** The queued records of each type, by key. Administrative entries are sent first. */
   readonly #queues: Readonly<Record<AuditType, Map<string, Queued>>> = {
     admin: new Map(),
     data: new Map(),

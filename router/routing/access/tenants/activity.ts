@@ -8,7 +8,7 @@ const steady = { requests: 3, ms: 1_000 };
  * check. Only steady traffic is worth the throughput that its protection costs others (R86).
  */
 export class Activity {
-  /** Of the present run of requests. */
+  /** The number of requests in the present run. */
   #requests = 0;
   #firstMs = 0;
   #lastMs = 0;

@@ -11,7 +11,7 @@ const waitingMax = 10_000;
 
 /** What a queue's principal has asked for in one period. */
 export interface Load {
-  /** In flight or waiting, on average. */
+  /** The units that are in flight or waiting, on average. */
   readonly units: number;
   /** The window has delayed some work. */
   readonly wasLimiting: boolean;
@@ -35,7 +35,7 @@ export class PacedQueue {
     this.#queue = new WorkQueue(clock, { capacity: Number.POSITIVE_INFINITY, stuckJobs: "do not count" });
   }
 
-  /** In units. Infinite unless some principal is limited. */
+  /** The window, in units. It is infinite unless some principal is limited. */
   get window(): number {
     return this.#queue.capacity;
   }

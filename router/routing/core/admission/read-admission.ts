@@ -54,7 +54,7 @@ export interface ReadPermit {
 
 /** One of `start` and `reject` is called, once, at once or later. */
 export interface QueuedRead extends Patience {
-  /** From `subjectOf`. */
+  /** What the request reads, as `subjectOf` names it. */
   readonly subject: string;
   /** @param leftMs - the remainder of the timeout */
   start(permit: ReadPermit, leftMs: number): void;

@@ -80,7 +80,7 @@ export class Attempt extends Request {
   readonly deadlineMicros: number;
   /** The previous attempt of the same call that is still in flight. */
   older: Attempt | undefined;
-  /** From the response to a slow write. */
+  /** The time spent on the leader, from the response to a slow write. */
   onLeader: LeaderTiming | undefined;
 
   constructor(

@@ -81,7 +81,7 @@ export class InFlight {
  * release would let the router exceed its limits permanently.
  */
 export class InFlightPermit {
-  /** Undefined after the release. */
+  /** The totals in which the permit counts; undefined after the release. */
   #totals: Totals | undefined;
   #bytes: number;
 

@@ -27,7 +27,7 @@ export class ShardCalls {
   #session: RouterSession | undefined;
   #nextProbeMs = 0;
   #lastProbeMs = 0;
-  /** Of the interval, in the present search for a leader. */
+  /** The doublings of the interval, in the present search for a leader. */
   #doublings = 0;
   /** Selects the replica for the next probe. */
   rotation = 0;

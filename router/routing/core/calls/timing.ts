@@ -2,7 +2,7 @@ import type { GroupId, LeaderTiming, NodeId } from "#proto";
 
 /** Where the time of one call to a shard went. Durations are in ms. */
 export interface CallTiming {
-  /** On the router's monotonic clock. */
+  /** The start of the call, on the router's monotonic clock. */
   readonly startMs: number;
   readonly keyspace: string;
   readonly shard: GroupId | undefined;

@@ -65,7 +65,7 @@ export class WriteCall extends Call {
   readonly #operation: KvOperation;
   readonly #done: (outcome: TxnOutcome) => void;
   readonly #onResponded: ((responded: Responded) => void) | undefined;
-  /** Undefined until the first attempt is sent. */
+  /** The session that numbers the write; undefined until the first attempt is sent. */
   #session: RouterSession | undefined;
   #sequence = 0;
   #deadlineMicros = 0;

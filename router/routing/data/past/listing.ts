@@ -54,7 +54,7 @@ export interface VersionsPage extends Contributors {
   readonly kind: "versions";
   /** With user keys. In the order `key`, a page may be short or empty although more follow. */
   readonly versions: readonly ListedVersion[];
-  /** Undefined on the last page. */
+  /** The start of the next page; undefined on the last page. */
   readonly rest: SliceStart | undefined;
   /**
    * The latest start of a window among the shards that the page has read. Versions up to this time may be

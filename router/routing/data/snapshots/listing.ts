@@ -6,7 +6,7 @@ import { encodedRange, type Span, type SpanResult } from "./fan-out.ts";
 export interface ListedSnapshot {
   /** The name under which shards know it. */
   readonly name: string;
-  /** Undefined if the shards do not store it, or if it reaches none of them. */
+  /** The snapshot's id; undefined if the shards do not store it, or if it reaches none of them. */
   readonly id: string | undefined;
   readonly keyspaces: readonly string[];
   readonly shards: number;

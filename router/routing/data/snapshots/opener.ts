@@ -49,7 +49,7 @@ export interface OpenerOptions {
 export class SnapshotOpener {
   readonly #context: Context;
   readonly #options: OpenerOptions;
-  /** In order of arrival. */
+  /** The waiting callers, in order of arrival. */
   readonly #callers = new Set<Caller>();
   #isRunning = false;
   #cancelWait: Cancel | undefined;

@@ -66,7 +66,7 @@ const malformed = "this is not the id of a snapshot";
 export class Snapshots {
   readonly #context: Context;
   readonly #options: SnapshotsOptions;
-  /** By scope. */
+  /** The opener of each scope. */
   readonly #openers = new Map<string, SnapshotOpener>();
 
   constructor(context: Context, options: SnapshotsOptions) {

@@ -29,7 +29,7 @@ interface Attempt {
   requests: number;
 }
 
-/** By `nameOf`. */
+/** The reading of each key, by `nameOf`. */
 type Readings = ReadonlyMap<string, Reading & Served>;
 
 /**

@@ -23,7 +23,7 @@ export interface KeyPosition {
 }
 
 export interface KeyPage {
-  /** In iteration order. */
+  /** The rows, in iteration order. */
   readonly rows: readonly ScannedRow[];
   /** The position after these rows. */
   readonly after: KeyPosition;

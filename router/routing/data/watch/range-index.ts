@@ -8,7 +8,7 @@ type Bucket<Item> = Map<Item, readonly KeyRange[]>;
  * share, so a search costs one lookup for each distinct prefix length, however many ranges there are.
  */
 export class RangeIndex<Item> {
-  /** By the length of the prefix, then by the prefix. */
+  /** The buckets, by the length of the prefix, then by the prefix. */
   readonly #levels = new Map<number, Map<string, Bucket<Item>>>();
 
   /** @param ranges - no two may overlap, or `find` returns the item twice */

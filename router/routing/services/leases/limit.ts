@@ -32,7 +32,7 @@ const countTimeoutMs = 600_000;
 export class LeaseLimit {
   readonly #backend: LeaseBackend;
   #limits: Limits = defaultSettings;
-  /** By owner, as of the last complete count. */
+  /** The number of leases by owner, as of the last complete count. */
   #counted: ReadonlyMap<string, number> = new Map();
   /** This process's grants that the last count may have missed, and their number by owner. */
   readonly #recent = new Map<LeaseId, { readonly name: string; isPending: boolean }>();

@@ -22,7 +22,7 @@ export interface Lease {
   readonly lease: LeaseId;
   /** The revision of the grant. A renewal does not change it. */
   readonly revision: number;
-  /** Absent for a Consul session without a TTL, like `expiresMs`. */
+  /** The lease's TTL; absent for a Consul session without a TTL, like `expiresMs`. */
   readonly ttlMs?: number | undefined;
   /** Wall clock in ms since 1970. */
   readonly expiresMs?: number | undefined;

@@ -28,7 +28,7 @@ interface Entry {
   /** The transaction's first start, on this node's monotonic clock. */
   readonly startMs: number;
   isHolder: boolean;
-  /** Undefined once the request has its result. */
+  /** Responds to the request; undefined once the request has its result. */
   respond: ((result: ReservationResult) => void) | undefined;
   readonly timers: Cancel[];
 }

@@ -39,7 +39,7 @@ export interface KeyPlan extends UndoneKey {
   /** The selected transactions with other keys: those that this plan reverts, and those that it leaves. */
   readonly reverts: readonly Span[];
   readonly keeps: readonly Span[];
-  /** Those that an undo has already reverted in this key. */
+  /** The spans that an undo has already reverted in this key. */
   readonly reverted?: readonly Span[];
   /** For a key of a collection whose plan depends on other keys: its earlier row, and what replaced that. */
   readonly origin?: { readonly before: StoredValue | undefined; readonly change?: Change } | undefined;

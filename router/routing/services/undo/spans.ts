@@ -7,7 +7,7 @@ export type Span = readonly [first: number, last: number];
  */
 export class Spans {
   readonly #limit: number;
-  /** Ascending and disjoint. */
+  /** The spans, ascending and disjoint. */
   #spans: Span[] = [];
 
   constructor(limit: number, spans: readonly Span[] = []) {

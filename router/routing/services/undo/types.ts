@@ -113,7 +113,7 @@ export type UndoOutcome =
       readonly isNearLimit: boolean;
       /** The action of the undo's writes. */
       readonly action: string;
-      /** Absent on the last page. */
+      /** The start of the next page; absent on the last page. */
       readonly rest?: UndoPosition | undefined;
     }
   | Failure;

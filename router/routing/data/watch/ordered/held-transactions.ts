@@ -11,7 +11,7 @@ export interface HeldTransaction extends CommitId {
 
 /** The changes that an ordered watch has received but not delivered, by transaction, in commit order. */
 export class HeldTransactions {
-  /** Those before index `#first` have been taken. */
+  /** The held transactions in order. Those before index `#first` have been taken. */
   #sorted: (HeldTransaction | undefined)[] = [];
   #first = 0;
   #bytes = 0;
