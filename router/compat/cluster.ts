@@ -58,7 +58,7 @@ export function remoteLeaderOf(
 export const riotAdmin: CompatRoute = {
   paths: ["/riot/admin/:what(leader|peers|states)"],
   GET: ({ exchange, backend }) => {
-    authorise(exchange.grant, "read");
+    authorise(exchange.permissions, "read");
     const { leader, peers } = addressesOf(backend);
     const isLeader = (address: string): boolean => leader !== "" && address === leader;
     const states = Object.fromEntries(peers.map((one) => [one, isLeader(one) ? "Leader" : "Follower"]));
@@ -71,7 +71,7 @@ export const riotAdmin: CompatRoute = {
 export const raftStatus: CompatRoute = {
   paths: ["/status"],
   GET: ({ exchange, backend }) => {
-    authorise(exchange.grant, "read");
+    authorise(exchange.permissions, "read");
     exchange.json(200, "", peersOf(backend));
   },
 };

@@ -7,9 +7,9 @@ import {
   checkKey,
   checkOp,
   decodeBytes,
-  type Grant,
-  grantWithin,
+  type Permissions,
   Problem,
+  permissionsWithin,
   RequestAudit,
   readAttribution,
   type ServerExchange,
@@ -68,8 +68,8 @@ export class CompatRequest {
    * Returns the client's permissions in `keyspace`.
    * @throws Problem forbidden
    */
-  grantIn(keyspace: string): Grant {
-    return grantWithin(this.exchange.grant, keyspace);
+  permissionsIn(keyspace: string): Permissions {
+    return permissionsWithin(this.exchange.permissions, keyspace);
   }
 
   /**
@@ -103,7 +103,10 @@ export class CompatRequest {
    * @throws Problem
    */
   check(keyspace: string, ...ops: readonly TxnOp[]): void {
-    const rules = { grant: this.grantIn(keyspace), valueBytesMax: this.backend.limits().maxValueBytes };
+    const rules = {
+      permissions: this.permissionsIn(keyspace),
+      valueBytesMax: this.backend.limits().maxValueBytes,
+    };
     for (const op of ops) checkOp(op, rules);
   }
 
@@ -126,7 +129,7 @@ export class CompatRequest {
     key: Uint8Array,
     consistency: Consistency = "linearizable",
   ): Promise<Extract<ReadOutcome, { kind: "found" }> | undefined> {
-    authorise(this.grantIn(keyspace), "read", key);
+    authorise(this.permissionsIn(keyspace), "read", key);
     const outcome = await this.calls.read({ keyspace, key, consistency });
     return outcome.kind === "found" ? outcome : undefined;
   }

@@ -12,11 +12,11 @@ export {
   authorise,
   authoriseLevel,
   authoriseRange,
-  fullGrant,
-  type Grant,
-  grantWithin,
+  fullPermissions,
+  type Permissions,
   type Principal,
   parseTokenFile,
+  permissionsWithin,
   type TokenRule,
 } from "./auth/access.ts";
 export { Authenticator, type TokenSources } from "./auth/authenticator.ts";

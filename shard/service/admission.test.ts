@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { type Permit, VirtualClock } from "#runtime";
-import { WriteAdmission, type AdmissionQueue } from "./admission.ts";
+import { type AdmissionQueue, WriteAdmission } from "./admission.ts";
 
 const mebibyte = 2 ** 20;
 const maxBytes = 64 * mebibyte;

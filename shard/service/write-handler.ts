@@ -32,7 +32,7 @@ import type { Clock } from "#runtime";
 import type { Responder } from "#transport";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import type { Locking } from "../locking/locking.ts";
-import { WriteAdmission, type AdmissionQueue } from "./admission.ts";
+import { type AdmissionQueue, WriteAdmission } from "./admission.ts";
 import type { SnapshotSettings } from "./cut-handler.ts";
 import type { LocalShard, LocalShards } from "./local-shards.ts";
 import { notLeader } from "./not-leader.ts";

@@ -41,7 +41,7 @@ export class BlockingQueries {
    */
   async changed(request: CompatRequest, target: WaitTarget, waitMs: number): Promise<boolean> {
     const { backend, exchange } = request;
-    const { name } = exchange.grant.principal;
+    const { name } = exchange.permissions.principal;
     if (!this.#places.hasPlaceFor(name))
       throw new Problem("too_busy", this.#places.fullText(name, "blocking queries are already waiting"), {
         rejectedBy: "open_streams",

@@ -28,7 +28,7 @@ export async function query(
   const { parameters, exchange } = request;
   const key = request.captured("key");
   const selection = selectionOf(request, key);
-  authoriseRange(request.grantIn(keyspace), "read", selection.range);
+  authoriseRange(request.permissionsIn(keyspace), "read", selection.range);
   const { state, index } = await runQuery(request, selection, blocking, snapshots);
   if (!exchange.admitRead(state.items.reduce((sum, item) => sum + sizeOf(item), 0))) return;
   const head = queryHead(index, state.stalenessMs);

@@ -56,8 +56,11 @@ export class ConsulService extends CompatService {
   }
 
   /** @throws Problem */
-  protected override async serve({ grant }: ServerExchange, handle: () => Promise<void>): Promise<void> {
-    const { name } = grant.principal;
+  protected override async serve(
+    { permissions }: ServerExchange,
+    handle: () => Promise<void>,
+  ): Promise<void> {
+    const { name } = permissions.principal;
     const { limit, count } = this.#requests;
     const used = count - this.#blocking.count;
     const own = this.#requests.heldBy(name) - this.#blocking.countOf(name);
@@ -228,7 +231,7 @@ function resultJson({ entry, withValue }: Result): string {
 const consulStatus: CompatRoute = {
   paths: ["/v1/status/:what(leader|peers)"],
   GET: ({ exchange, backend }) => {
-    authorise(exchange.grant, "read");
+    authorise(exchange.permissions, "read");
     const { leader, peers } = addressesOf(backend);
     exchange.json(200, "", exchange.target.captured["what"] === "leader" ? leader : peers);
   },

@@ -60,7 +60,7 @@ async function create(request: CompatRequest): Promise<void> {
   const session = readSession(request.body, request.backend.name);
   const { lease } = await request.calls.leases("grant", {
     ...session,
-    owner: leaseOwnerOf(request.exchange.grant),
+    owner: leaseOwnerOf(request.exchange.permissions),
   });
   request.exchange.json(200, "", { ID: lease });
 }
@@ -70,7 +70,7 @@ async function destroy(request: CompatRequest): Promise<void> {
   authoriseSession(request, "write");
   const { exchange, calls } = request;
   const lease = idOf(request);
-  if (isLeaseId(lease)) await calls.leases("revoke", { lease, mayDelete: deletableBy(exchange.grant) });
+  if (isLeaseId(lease)) await calls.leases("revoke", { lease, mayDelete: deletableBy(exchange.permissions) });
   exchange.json(200, "", true);
 }
 
@@ -96,11 +96,11 @@ async function info(request: CompatRequest, blocking: BlockingQueries): Promise<
  * make it fail (R86). A session without an owner may be the caller's, so it is never omitted.
  */
 async function list(request: CompatRequest, blocking: BlockingQueries): Promise<void> {
-  authorise(request.grantIn(keyspace), "read");
+  authorise(request.permissionsIn(keyspace), "read");
   const node = Buffer.from(request.captured("node")).toString();
   const isListed = (lease: Lease): boolean =>
     lease.session !== undefined && (node === "" || sessionOf(lease)?.Node === node);
-  const { name } = request.exchange.grant.principal;
+  const { name } = request.exchange.permissions.principal;
   const mayBeOwn = ({ owner = name }: Lease): boolean => owner === name;
   await serveQuery(request, blocking, undefined, async () => {
     let sessions: Lease[] = [];
@@ -157,7 +157,7 @@ function indexOf({ sessions }: Listed): number {
  * @throws Problem forbidden
  */
 function authoriseSession(request: CompatRequest, wanted: AccessLevel): void {
-  authoriseLevel(request.grantIn(keyspace), wanted);
+  authoriseLevel(request.permissionsIn(keyspace), wanted);
 }
 
 function idOf(request: CompatRequest): string {

@@ -182,10 +182,10 @@ function selectionOf(operation: ConsulOperation): Selection {
 
 /** @throws Problem */
 function check(request: CompatRequest, operation: ConsulOperation): void {
-  const grant = request.grantIn(keyspace);
+  const permissions = request.permissionsIn(keyspace);
   const level = isReading(operation) ? "read" : "write";
-  if (isOfTree(operation)) authoriseRange(grant, level, selectionOf(operation).range);
-  else authorise(grant, level, operation.key);
+  if (isOfTree(operation)) authoriseRange(permissions, level, selectionOf(operation).range);
+  else authorise(permissions, level, operation.key);
 }
 
 async function itemsFor(request: CompatRequest, operation: ConsulOperation): Promise<readonly ScannedItem[]> {

@@ -72,7 +72,7 @@ export const riotBucket: CompatRoute = {
     const range = { start, end: prefixEnd(start) ?? noBytes };
     await request.auditRangeDelete("legacy", Object.entries({ keyspace, bucket: name }), () => {
       request.check(keyspace, marker);
-      authoriseRange(request.grantIn(keyspace), "write", range);
+      authoriseRange(request.permissionsIn(keyspace), "write", range);
     });
     const deleted = await inBuckets(async () => {
       // Deleting the marker first blocks further writes to the bucket. If keys remain, the client can repeat

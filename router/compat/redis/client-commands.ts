@@ -128,7 +128,7 @@ function hello([, version, ...options]: Arguments, context: ClientContext): Repl
     } else if (option === "SETNAME" && i + 1 < options.length) name = options[++i];
     else throw new ReplyError(`ERR Syntax error in HELLO option '${latin1Of(word.subarray(0, 128))}'`);
   }
-  if (client.grant === undefined)
+  if (client.permissions === undefined)
     throw new ReplyError(
       "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time",
     );

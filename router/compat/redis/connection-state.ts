@@ -3,8 +3,8 @@ import {
   type Authenticator,
   authorise,
   checkKey,
-  type Grant,
-  grantWithin,
+  type Permissions,
+  permissionsWithin,
   plainAddress,
   type SlowLog,
 } from "#router/http";
@@ -129,8 +129,8 @@ export class RedisConnectionState {
     const choice = () => ({
       database: this.#client.database,
       freshness: this.#freshness,
-      attribution: this.#client.grant?.attribution,
-      isAuthenticated: this.#client.grant !== undefined,
+      attribution: this.#client.permissions?.attribution,
+      isAuthenticated: this.#client.permissions !== undefined,
     });
     this.#pipeline = new Pipeline({ databases, limits, unread, clock, clusterVersion, choice });
   }
@@ -174,7 +174,7 @@ export class RedisConnectionState {
     const startMs = Math.floor(clock.nowMs());
     const respond = (reply: Reply): void => {
       if (slowLog !== undefined && clock.nowMs() - startMs >= slowLog.thresholdMs)
-        logSlow(slowLog, startMs, name, reply, this.#client.grant);
+        logSlow(slowLog, startMs, name, reply, this.#client.permissions);
       this.#inFlight -= 1;
       if (this.#inFlight === 0) this.#isExclusive = false;
       responder.respond(reply);
@@ -203,7 +203,7 @@ export class RedisConnectionState {
     responder: Responder,
     respond: Responder["respond"],
   ): void {
-    const account = this.#options.services.accounts.of(this.#grant().principal);
+    const account = this.#options.services.accounts.of(this.#permissions().principal);
     let isDeferred = false;
     const request: AccountedRequest = {
       isRenewal: false,
@@ -273,7 +273,7 @@ export class RedisConnectionState {
     checkArity(name, known, args);
     const allowsAnonymous =
       name === "QUIT" || name === "RESET" || clientCommands[name]?.allowsAnonymous === true;
-    if (!allowsAnonymous) this.#grant();
+    if (!allowsAnonymous) this.#permissions();
   }
 
   /**
@@ -309,7 +309,7 @@ export class RedisConnectionState {
 
   #serveDatabase(name: string, args: Arguments, { respond, reserve }: Responder): void {
     const { router, services, cursors, random } = this.#options;
-    const grant = this.#grant();
+    const permissions = this.#permissions();
     const { database } = this.#client;
     const isClosed = (): boolean => this.#socket.destroyed;
     const freshness = this.#freshness;
@@ -321,7 +321,7 @@ export class RedisConnectionState {
       random,
       database,
       address,
-      grant,
+      permissions,
       freshness,
       isClosed,
       reserve,
@@ -350,21 +350,21 @@ export class RedisConnectionState {
 
   /** @throws ReplyError, Problem */
   #check({ ops }: Pick<KeyWork, "ops">): void {
-    const grant = grantWithin(this.#grant(), keyspaceOf(this.#client.database));
+    const permissions = permissionsWithin(this.#permissions(), keyspaceOf(this.#client.database));
     const { maxValueBytes } = this.#options.limits();
     for (const op of ops) {
       checkKey(op.key);
-      authorise(grant, op.kind === "get" || op.kind === "mark" ? "read" : "write", op.key);
+      authorise(permissions, op.kind === "get" || op.kind === "mark" ? "read" : "write", op.key);
       if ("value" in op && op.value.length > maxValueBytes)
         throw new ReplyError(`ERR string exceeds maximum allowed size (max_value_bytes: ${maxValueBytes})`);
     }
   }
 
   /** @throws ReplyError if the client has not authenticated */
-  #grant(): Grant {
-    const { grant } = this.#client;
-    if (grant === undefined) throw new ReplyError(noAuthText);
-    return grant;
+  #permissions(): Permissions {
+    const { permissions } = this.#client;
+    if (permissions === undefined) throw new ReplyError(noAuthText);
+    return permissions;
   }
 
   /** Reads are linearizable during a `WATCH`, or the client could overwrite a change it never saw. */
@@ -508,10 +508,10 @@ function logSlow(
   startMs: number,
   name: string,
   reply: Reply,
-  grant: Grant | undefined,
+  permissions: Permissions | undefined,
 ): void {
   slowLog.add(startMs, () => ({
-    by: grant?.principal.name,
+    by: permissions?.principal.name,
     resource: "redis",
     command: allCommands.has(name) ? name : "unknown",
     code: reply instanceof ReplyError ? reply.message.split(" ", 1)[0] : undefined,

@@ -53,7 +53,7 @@ export class Connection {
     this.#unread = options.unread;
     this.#state = new RedisConnectionState(id, socket, options, this);
     this.#reader = new CommandReader(() =>
-      this.#state.client.grant === undefined
+      this.#state.client.permissions === undefined
         ? unauthenticatedBytesMax
         : options.limits().maxValueBytes + commandOverheadBytes,
     );
@@ -213,7 +213,7 @@ export class Connection {
     // sent.
     const isLarge = bytes > Math.max(smallBytesMax, socket.writableHighWaterMark);
     const reported = isLarge && !socket.destroyed ? bytes : 0;
-    const hasTimeout = reported > 0 || this.#state.client.grant === undefined;
+    const hasTimeout = reported > 0 || this.#state.client.permissions === undefined;
     if (hasTimeout !== this.#hasTimeout) socket.setTimeout(hasTimeout ? stalledMs : 0);
     this.#hasTimeout = hasTimeout;
     if (reported === this.#reportedBytes) return;

@@ -1,5 +1,5 @@
 import { latin1Of, noBytes, prefixEnd } from "#proto";
-import { actorOf, authoriseRange, type Grant, grantWithin, resultOfFailure } from "#router/http";
+import { actorOf, authoriseRange, type Permissions, permissionsWithin, resultOfFailure } from "#router/http";
 import {
   type AuditResult,
   auditTarget,
@@ -37,7 +37,7 @@ export interface DatabaseContext {
   readonly cursors: Cursors;
   readonly random: Pick<Random, "below">;
   readonly database: number;
-  readonly grant: Grant;
+  readonly permissions: Permissions;
   /** The IP address of the client. */
   readonly address: string | undefined;
   readonly freshness: ReadSpec;
@@ -90,8 +90,8 @@ export const databaseCommands: Readonly<Record<string, DatabaseCommand>> = {
 
 const everything: KeyRange = { start: noBytes, end: noBytes };
 
-function grantHere({ grant, database }: DatabaseContext): Grant {
-  return grantWithin(grant, keyspaceOf(database));
+function permissionsHere({ permissions, database }: DatabaseContext): Permissions {
+  return permissionsWithin(permissions, keyspaceOf(database));
 }
 
 function reading(arity: number, run: DatabaseCommand["run"]): DatabaseCommand {
@@ -134,7 +134,7 @@ function readPage(
   take: (page: Page) => void,
 ): void {
   const { router, database, freshness } = context;
-  authoriseRange(grantHere(context), "read", range);
+  authoriseRange(permissionsHere(context), "read", range);
   const intent = {
     keyspace: keyspaceOf(database),
     range,
@@ -242,12 +242,12 @@ function pointBetween(first: Uint8Array, last: Uint8Array, random: Pick<Random, 
 
 /** @throws Problem forbidden */
 function auditedFlush(context: DatabaseContext, isAll: boolean, done: (reply: Reply) => void): void {
-  const { services, database, grant, address } = context;
+  const { services, database, permissions, address } = context;
   const databases = isAll ? [...Array(databasesCount).keys()] : [database];
-  const actor = actorOf(grant, address, "redis");
+  const actor = actorOf(permissions, address, "redis");
   const target = auditTarget(Object.entries({ keyspace: databases.map(keyspaceOf).join(), all: true }));
   try {
-    authoriseRange(isAll ? grant : grantHere(context), "write", everything);
+    authoriseRange(isAll ? permissions : permissionsHere(context), "write", everything);
   } catch (error) {
     services.audit.deny(actor, "deleteRange", target);
     throw error;
@@ -266,7 +266,7 @@ function flush(
   [database, ...others]: readonly number[],
   done: (reply: Reply, result: AuditResult) => void,
   position: Pick<RangeDeleteIntent, "range" | "from"> = { range: everything },
-  attribution = context.grant.attribution,
+  attribution = context.permissions.attribution,
   count = 0,
 ): void {
   const progress = { count, action: attribution?.action };

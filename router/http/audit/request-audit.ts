@@ -9,11 +9,11 @@ import {
   type AuditTrail,
   auditTarget,
 } from "#router/routing";
-import { type Grant, scopesFor } from "../auth/access.ts";
+import { type Permissions, scopesFor } from "../auth/access.ts";
 
 /** The parts of an exchange that its record needs. */
 interface AuditedExchange {
-  readonly grant: Grant;
+  readonly permissions: Permissions;
   readonly address: string | undefined;
   readonly headers: IncomingHttpHeaders;
   failWith(error: unknown): void;
@@ -45,7 +45,11 @@ export interface AuditNote {
 }
 
 /** @param address - the peer's address, as its socket has it */
-export function actorOf({ principal }: Grant, address: string | undefined, protocol: string): AuditActor {
+export function actorOf(
+  { principal }: Permissions,
+  address: string | undefined,
+  protocol: string,
+): AuditActor {
   return { by: principal.name, address: plainAddress(address), protocol };
 }
 
@@ -173,16 +177,16 @@ export class RequestAudit {
   }
 
   get #isAdminChange(): boolean {
-    const scopes = scopesFor(this.#exchange.grant, "admin");
+    const scopes = scopesFor(this.#exchange.permissions, "admin");
     return this.#subject.type === "admin" && scopes.some(({ prefix }) => prefix === undefined);
   }
 
   #eventOf(body?: unknown): AuditEvent {
-    const { grant, address, headers } = this.#exchange;
+    const { permissions, address, headers } = this.#exchange;
     const { type, protocol, operation, fields } = this.#subject;
     const action = headers["kvorum-action"];
     return {
-      ...actorOf(grant, address, protocol),
+      ...actorOf(permissions, address, protocol),
       type,
       operation,
       target: auditTarget(fields(body)),

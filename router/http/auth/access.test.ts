@@ -5,10 +5,10 @@ import {
   authorise,
   authoriseLevel,
   authoriseRange,
-  fullGrant,
-  type Grant,
-  grantWithin,
+  fullPermissions,
+  type Permissions,
   parseTokenFile,
+  permissionsWithin,
   type TokenRule,
 } from "./access.ts";
 
@@ -64,15 +64,18 @@ it("a metrics token reads /metrics and its own permissions, and nothing else", a
 });
 
 it("a grant for the whole cluster gets no level from a grant for another keyspace", () => {
-  const grant: Grant = { ...fullGrant, scopes: [{ level: "metrics" }, { level: "admin", keyspace: "logs" }] };
-  authoriseLevel(grantWithin(grant, "logs"), "read");
-  expect(() => authoriseLevel(grantWithin(grant, "users"), "read")).toThrow("has metrics access");
+  const permissions: Permissions = {
+    ...fullPermissions,
+    scopes: [{ level: "metrics" }, { level: "admin", keyspace: "logs" }],
+  };
+  authoriseLevel(permissionsWithin(permissions, "logs"), "read");
+  expect(() => authoriseLevel(permissionsWithin(permissions, "users"), "read")).toThrow("has metrics access");
 });
 
 it("each grant of a token keeps its own level, keyspace and prefix", () => {
   const key = (text: string) => Buffer.from(text);
-  const grant: Grant = {
-    ...fullGrant,
+  const permissions: Permissions = {
+    ...fullPermissions,
     scopes: [
       { level: "read", keyspace: "users" },
       { level: "write", keyspace: "users", prefix: key("a/") },
@@ -80,14 +83,16 @@ it("each grant of a token keeps its own level, keyspace and prefix", () => {
       { level: "admin", keyspace: "logs" },
     ],
   };
-  const users = grantWithin(grant, "users");
+  const users = permissionsWithin(permissions, "users");
   authorise(users, "read", key("b/1"));
   authorise(users, "write", key("c/1"));
   authoriseRange(users, "write", { start: key("c/"), end: key("c0") });
   expect(() => authorise(users, "write", key("b/1"))).toThrow("has read access");
   expect(() => authorise(users, "admin", key("a/1"))).toThrow("has write access");
   expect(() => authoriseRange(users, "write", { start: key("a/"), end: key("c0") })).toThrow("beyond");
-  expect(() => authorise(grant, "read")).toThrow("keys of the keyspaces users, logs");
-  expect(() => grantWithin(users, "default")).toThrow("restricted to the keyspaces users, logs");
-  expect(() => authorise(grantWithin(grantWithin(grant, "logs"), "users"), "admin")).toThrow("write access");
+  expect(() => authorise(permissions, "read")).toThrow("keys of the keyspaces users, logs");
+  expect(() => permissionsWithin(users, "default")).toThrow("restricted to the keyspaces users, logs");
+  expect(() =>
+    authorise(permissionsWithin(permissionsWithin(permissions, "logs"), "users"), "admin"),
+  ).toThrow("write access");
 });

@@ -22,7 +22,7 @@ export interface Scope {
 }
 
 /** The permissions of a request. */
-export interface Grant {
+export interface Permissions {
   /** Not empty. A key or range is allowed if a single scope covers it. */
   readonly scopes: readonly Scope[];
   readonly principal: Principal;
@@ -30,15 +30,15 @@ export interface Grant {
   readonly attribution?: Attribution | undefined;
   /** SHA-256 of the token. The token itself is not kept. */
   readonly digest?: Buffer | undefined;
-  /** Set for a stored token, except after `grantWithin`. */
+  /** Set for a stored token, except after `permissionsWithin`. */
   readonly isStored?: true;
   /** The table that a stored token's permissions are from. */
   readonly table?: { readonly mayBeStale: boolean } | undefined;
-  /** The only keyspace that the request touches; see `grantWithin`. */
+  /** The only keyspace that the request touches; see `permissionsWithin`. */
   readonly within?: string;
 }
 
-export interface TokenRule extends Grant {
+export interface TokenRule extends Permissions {
   readonly digest: Buffer;
 }
 
@@ -54,11 +54,14 @@ export function parseTokenFile(text: string): TokenRule[] | string {
   }));
 }
 
-/** The grant of every request if the server has no token file. */
-export const fullGrant: Grant = { scopes: [{ level: "admin" }], principal: { name: "(anonymous)" } };
+/** The permissions of every request if the server has no token file. */
+export const fullPermissions: Permissions = {
+  scopes: [{ level: "admin" }],
+  principal: { name: "(anonymous)" },
+};
 
 /** Whether `now` allows everything that `before` does. A new name or rate thus disconnects no client. */
-export function includesScopes(now: Grant, before: Grant): boolean {
+export function includesScopes(now: Permissions, before: Permissions): boolean {
   return before.scopes.every(({ level, keyspace, prefix }) =>
     now.scopes.some(
       (scope) => includes(scope, level) && (scope.keyspace ?? keyspace) === keyspace && covers(scope, prefix),
@@ -67,13 +70,13 @@ export function includesScopes(now: Grant, before: Grant): boolean {
 }
 
 /**
- * Narrows a grant for a request that touches only keys of `keyspace`. A scope that is restricted to a
- * keyspace allows nothing until its grant has passed through this function, so a handler that forgets to
+ * Narrows permissions for a request that touches only keys of `keyspace`. A scope that is restricted to a
+ * keyspace allows nothing until the permissions have passed this function, so a handler that forgets to
  * call it fails closed.
  * @throws Problem forbidden
  */
-export function grantWithin(grant: Grant, keyspace: string): Grant {
-  const { scopes, principal, attribution, digest, table } = grant;
+export function permissionsWithin(permissions: Permissions, keyspace: string): Permissions {
+  const { scopes, principal, attribution, digest, table } = permissions;
   let isCovered = false;
   let hasOthers = false;
   for (const scope of scopes) {
@@ -82,47 +85,49 @@ export function grantWithin(grant: Grant, keyspace: string): Grant {
     if (scope.keyspace === undefined) isCovered = true;
     else hasOthers = true;
   }
-  if (!isCovered) throw denial(grant, `the token is restricted to ${keyspacesText(scopes)}`);
+  if (!isCovered) throw denial(permissions, `the token is restricted to ${keyspacesText(scopes)}`);
   // Without `within`, `authoriseLevel` would count the scopes of the other keyspaces.
-  return hasOthers ? { scopes, principal, attribution, digest, table, within: keyspace } : grant;
+  return hasOthers ? { scopes, principal, attribution, digest, table, within: keyspace } : permissions;
 }
 
 /** The scopes that apply to the request and have at least the wanted level. */
-export function scopesFor(grant: Grant, wanted: AccessLevel): readonly Scope[] {
-  return grant.scopes.filter((scope) => applies(scope, grant) && includes(scope, wanted));
+export function scopesFor(permissions: Permissions, wanted: AccessLevel): readonly Scope[] {
+  return permissions.scopes.filter((scope) => applies(scope, permissions) && includes(scope, wanted));
 }
 
 /** Whether `authorise` would pass. */
-export function allows(grant: Grant, wanted: AccessLevel, key?: Uint8Array): boolean {
-  for (const scope of grant.scopes)
-    if (includes(scope, wanted) && applies(scope, grant) && covers(scope, key)) return true;
+export function allows(permissions: Permissions, wanted: AccessLevel, key?: Uint8Array): boolean {
+  for (const scope of permissions.scopes)
+    if (includes(scope, wanted) && applies(scope, permissions) && covers(scope, key)) return true;
   return false;
 }
 
 /**
- * Checks that the grant allows the wanted access.
+ * Checks that the permissions allow the wanted access.
  * @param key - absent for a resource that is not a key, which a restricted token may not access
  * @throws Problem forbidden
  */
-export function authorise(grant: Grant, wanted: AccessLevel, key?: Uint8Array): void {
-  if (allows(grant, wanted, key)) return;
-  authoriseLevel(grant, wanted);
-  if (scopesFor(grant, wanted).length === 0)
-    throw denial(grant, `the token is restricted to keys of ${keyspacesText(grant.scopes)}`);
-  const covering = grant.scopes.filter((scope) => applies(scope, grant) && covers(scope, key));
+export function authorise(permissions: Permissions, wanted: AccessLevel, key?: Uint8Array): void {
+  if (allows(permissions, wanted, key)) return;
+  authoriseLevel(permissions, wanted);
+  if (scopesFor(permissions, wanted).length === 0)
+    throw denial(permissions, `the token is restricted to keys of ${keyspacesText(permissions.scopes)}`);
+  const covering = permissions.scopes.filter((scope) => applies(scope, permissions) && covers(scope, key));
   throw covering.length > 0
-    ? lacksLevel(grant, covering, wanted)
-    : denial(grant, "the token is restricted to a key prefix");
+    ? lacksLevel(permissions, covering, wanted)
+    : denial(permissions, "the token is restricted to a key prefix");
 }
 
 /**
  * Checks access to something that belongs to no key, such as a lease, and that a token for any keys may use.
- * After `grantWithin`, only the scopes of that keyspace count.
+ * After `permissionsWithin`, only the scopes of that keyspace count.
  * @throws Problem forbidden
  */
-export function authoriseLevel(grant: Grant, wanted: AccessLevel): void {
-  const scopes = grant.scopes.filter((scope) => grant.within === undefined || applies(scope, grant));
-  if (!scopes.some((scope) => includes(scope, wanted))) throw lacksLevel(grant, scopes, wanted);
+export function authoriseLevel(permissions: Permissions, wanted: AccessLevel): void {
+  const scopes = permissions.scopes.filter(
+    (scope) => permissions.within === undefined || applies(scope, permissions),
+  );
+  if (!scopes.some((scope) => includes(scope, wanted))) throw lacksLevel(permissions, scopes, wanted);
 }
 
 /**
@@ -130,21 +135,21 @@ export function authoriseLevel(grant: Grant, wanted: AccessLevel): void {
  * @throws Problem forbidden
  */
 export function authoriseRange(
-  grant: Grant,
+  permissions: Permissions,
   wanted: AccessLevel,
   { start, end }: { readonly start: Uint8Array; readonly end: Uint8Array },
 ): void {
-  authorise(grant, wanted, start);
-  for (const scope of scopesFor(grant, wanted)) {
+  authorise(permissions, wanted, start);
+  for (const scope of scopesFor(permissions, wanted)) {
     const last = scope.prefix && prefixEnd(scope.prefix);
     if (covers(scope, start) && (last === undefined || (end.length > 0 && compareBytes(end, last) <= 0)))
       return;
   }
-  throw denial(grant, "the token is restricted to a key prefix, and the range extends beyond it");
+  throw denial(permissions, "the token is restricted to a key prefix, and the range extends beyond it");
 }
 
 /** The error for a missing permission. It is retryable if the permission may have been added since (R100). */
-export function denial({ table }: Grant, detail: string): Problem {
+export function denial({ table }: Permissions, detail: string): Problem {
   return table?.mayBeStale === true ? staleTokensProblem() : new Problem("forbidden", detail);
 }
 
@@ -158,7 +163,7 @@ function includes({ level }: Scope, wanted: AccessLevel): boolean {
   return accessLevels.indexOf(level) >= accessLevels.indexOf(wanted);
 }
 
-function applies({ keyspace }: Scope, { within }: Grant): boolean {
+function applies({ keyspace }: Scope, { within }: Permissions): boolean {
   return keyspace === undefined || keyspace === within;
 }
 
@@ -166,9 +171,9 @@ function covers({ prefix }: Scope, key: Uint8Array | undefined): boolean {
   return prefix === undefined || (key !== undefined && prefix.equals(key.subarray(0, prefix.length)));
 }
 
-function lacksLevel(grant: Grant, scopes: readonly Scope[], wanted: AccessLevel): Problem {
+function lacksLevel(permissions: Permissions, scopes: readonly Scope[], wanted: AccessLevel): Problem {
   const level = accessLevels.findLast((one) => scopes.some((scope) => scope.level === one));
-  return denial(grant, `the token has ${level} access, but this request needs ${wanted} access`);
+  return denial(permissions, `the token has ${level} access, but this request needs ${wanted} access`);
 }
 
 function keyspacesText(scopes: readonly Scope[]): string {

@@ -5,9 +5,9 @@ import type { Cancel } from "#runtime";
 import { Problem, type ProblemMore } from "../api/problem.ts";
 import {
   digestOf,
-  fullGrant,
-  type Grant,
+  fullPermissions,
   includesScopes,
+  type Permissions,
   staleTokensProblem,
   type TokenRule,
 } from "./access.ts";
@@ -25,13 +25,13 @@ export interface TokenSources {
 
 const notLoadedText = `this server has not received the stored tokens yet, which needs a quorum of placement and cluster version ${storedTokensSince}; file tokens work meanwhile`;
 
-/** Finds the grant of a token, for every protocol: first among the file tokens, then the stored ones. */
+/** Finds the permissions of a token, for every protocol. File tokens go before stored ones. */
 export class Authenticator {
   #rules: readonly TokenRule[] | undefined;
   readonly #stored: TokenSources["storedTokens"];
   readonly #routes: TokenSources["cache"];
   /** Each table has new objects, so an entry is never out of date. */
-  readonly #grants = new WeakMap<StoredToken, Grant>();
+  readonly #permissions = new WeakMap<StoredToken, Permissions>();
   #reloads = 0;
 
   constructor({ tokens, storedTokens, cache }: TokenSources) {
@@ -45,7 +45,7 @@ export class Authenticator {
     return this.#rules !== undefined;
   }
 
-  /** A grant may be cached until this changes. `refresh` then gives its successor. */
+  /** Permissions may be cached until this changes. `refresh` then gives the new ones. */
   get epoch(): number {
     return this.#reloads + (this.#stored?.epoch ?? 0);
   }
@@ -65,13 +65,13 @@ export class Authenticator {
   }
 
   /**
-   * Without a token file, any token but a stored token's secret gets `fullGrant`.
+   * Without a token file, any token but a stored token's secret gets `fullPermissions`.
    * @throws Problem unauthenticated; unavailable for a stored token before the first table has arrived (R83),
    *   for one that a rebuild may still restore (R95), and for one that a stale table rejects (R100)
    */
-  authenticate(token: string | undefined): Grant {
+  authenticate(token: string | undefined): Permissions {
     const isStored = token !== undefined && hasSecretForm(token);
-    if (this.#rules === undefined && !isStored) return fullGrant;
+    if (this.#rules === undefined && !isStored) return fullPermissions;
     if (token === undefined) throw unauthenticated("send Authorization: Bearer TOKEN");
     const digest = digestOf(token);
     const rule = this.#ruleOf(digest);
@@ -86,25 +86,28 @@ export class Authenticator {
       throw unauthenticated("unknown token: it was revoked, or is not one of this cluster");
     if (found === "expired") throw unauthenticated("the token has expired, or was replaced by a rotation");
     stored?.recordUse(found);
-    return this.#grantOf(found, digest);
+    return this.#permissionsOf(found, digest);
   }
 
   /**
-   * Returns the present grant of the token that had `grant`, with its present rates.
+   * Returns the present permissions of the token that had `permissions`, with its present rates.
    * @param isUse - the token is being used, and not only checked
    * @returns undefined if the token is no longer valid, or has lost a permission
    */
-  refresh(grant: Grant, isUse = false): Grant | undefined {
-    const { digest } = grant;
-    if (digest === undefined) return grant;
-    const now = grant.isStored === true ? this.#storedGrantOf(digest, isUse) : this.#ruleOf(digest);
-    return now !== undefined && includesScopes(now, grant) ? now : undefined;
+  refresh(permissions: Permissions, isUse = false): Permissions | undefined {
+    const { digest } = permissions;
+    if (digest === undefined) return permissions;
+    const now =
+      permissions.isStored === true ? this.#storedPermissionsOf(digest, isUse) : this.#ruleOf(digest);
+    return now !== undefined && includesScopes(now, permissions) ? now : undefined;
   }
 
-  /** Whether the token that had `grant` is still valid, with whatever permissions. */
-  isValid({ digest, isStored }: Grant): boolean {
+  /** Whether the token that had `permissions` is still valid, whatever it allows now. */
+  isValid({ digest, isStored }: Permissions): boolean {
     if (digest === undefined) return true;
-    return (isStored === true ? this.#storedGrantOf(digest, false) : this.#ruleOf(digest)) !== undefined;
+    return (
+      (isStored === true ? this.#storedPermissionsOf(digest, false) : this.#ruleOf(digest)) !== undefined
+    );
   }
 
   /** A client gives up at a 401, so it gets none while its token may be in the source of a rebuild. */
@@ -122,19 +125,19 @@ export class Authenticator {
     return found;
   }
 
-  #storedGrantOf(digest: Buffer, isUse: boolean): Grant | undefined {
+  #storedPermissionsOf(digest: Buffer, isUse: boolean): Permissions | undefined {
     const found = this.#stored?.find(digest);
     if (typeof found !== "object") return undefined;
     if (isUse) this.#stored?.recordUse(found);
-    return this.#grantOf(found, digest);
+    return this.#permissionsOf(found, digest);
   }
 
-  #grantOf(token: StoredToken, digest: Buffer): Grant {
-    const known = this.#grants.get(token);
+  #permissionsOf(token: StoredToken, digest: Buffer): Permissions {
+    const known = this.#permissions.get(token);
     // During an overlap, a token has several secrets.
     if (known !== undefined) return known.digest?.equals(digest) === true ? known : { ...known, digest };
     const { name, grants, requestsPerS, bytesPerS } = token;
-    const grant: Grant = {
+    const permissions: Permissions = {
       scopes: grants.map(({ role: level, prefix, ...keyspace }) =>
         prefix === undefined ? { level, ...keyspace } : { level, ...keyspace, prefix: Buffer.from(prefix) },
       ),
@@ -148,8 +151,8 @@ export class Authenticator {
       isStored: true,
       table: this.#stored,
     };
-    this.#grants.set(token, grant);
-    return grant;
+    this.#permissions.set(token, permissions);
+    return permissions;
   }
 }
 

@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { Problem } from "../api/problem.ts";
-import type { Grant } from "./access.ts";
+import type { Permissions } from "./access.ts";
 import { Authenticator, type TokenSources, tokenIn } from "./authenticator.ts";
 import { OriginGuard, type OriginRules } from "./origin.ts";
 
@@ -38,7 +38,7 @@ export class RequestGate {
    * Authenticates a request for a resource that is not public.
    * @throws Problem unauthenticated, unavailable
    */
-  grantOf(authorization: string | undefined): Grant {
+  permissionsOf(authorization: string | undefined): Permissions {
     return this.tokens.authenticate(tokenIn(authorization));
   }
 }

@@ -91,9 +91,9 @@ export class ChannelExchange extends Exchange implements WatchOutput, OpenStream
 
   checkToken(): void {
     const { tokens } = this.#channel.shared;
-    const grant = tokens.refresh(this.grant);
-    if (grant === undefined) this.#listener?.tokenEnded(tokenEndProblem(tokens, this.grant));
-    else this.grant = grant;
+    const permissions = tokens.refresh(this.permissions);
+    if (permissions === undefined) this.#listener?.tokenEnded(tokenEndProblem(tokens, this.permissions));
+    else this.permissions = permissions;
   }
 
   /** Releases all that the watch holds, and sends nothing more. */

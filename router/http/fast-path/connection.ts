@@ -1,7 +1,7 @@
 import type { Socket } from "node:net";
 import { noBytes } from "#proto";
 import { operationOf, resources } from "../api/resources.ts";
-import { fullGrant, type Grant } from "../auth/access.ts";
+import { fullPermissions, type Permissions } from "../auth/access.ts";
 import { acceptsPage } from "../handlers/scan.ts";
 import type { BodyLimits, Receiver } from "../request/body.ts";
 import { directTarget } from "../request/direct-target.ts";
@@ -32,7 +32,7 @@ export interface FastPathService {
 }
 
 export interface Admission {
-  readonly grant: Grant;
+  readonly permissions: Permissions;
   readonly allowedOrigin: string | undefined;
 }
 
@@ -49,7 +49,7 @@ export class FastConnection implements Receiver {
   readonly #service: FastPathService;
   readonly #onHandOver: (rest: Buffer) => void;
   readonly #head = new HeadParser();
-  #admission: Admission = { grant: fullGrant, allowedOrigin: undefined };
+  #admission: Admission = { permissions: fullPermissions, allowedOrigin: undefined };
   #address: string | undefined;
   /** The headers for which `#admission` was computed. */
   #admitted: ParsedFields | undefined;
@@ -195,7 +195,7 @@ export class FastConnection implements Receiver {
     const service = this.#service;
     const id = service.requestId(fields);
     const exchange = new FastExchange(method, fields, target, id, service.shared, this.#owner);
-    exchange.grant = this.#admission.grant;
+    exchange.permissions = this.#admission.permissions;
     this.#address ??= this.#socket.remoteAddress;
     exchange.address = this.#address;
     exchange.allowedOrigin = this.#admission.allowedOrigin;

@@ -90,7 +90,7 @@ export class FastExchange extends Exchange implements ChunkedResponse, OpenStrea
 
   /** A response in parts is a stream, which ends with its token (R83). */
   checkToken(): void {
-    if (this.#shared.tokens.refresh(this.grant) === undefined) this.#owner.disconnect();
+    if (this.#shared.tokens.refresh(this.permissions) === undefined) this.#owner.disconnect();
   }
 
   /** Adds the status line and the fields of the connection. */

@@ -13,7 +13,7 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 
 import { encodeFrames, multiplexType } from "#client/frames";
 import { Accounts, type AuditLog } from "#router/routing";
 import { realClock, silentLogger } from "#runtime";
-import { fullGrant, type Grant, parseTokenFile, type TokenRule } from "../auth/access.ts";
+import { fullPermissions, type Permissions, parseTokenFile, type TokenRule } from "../auth/access.ts";
 import { BodyBudget } from "../request/body.ts";
 import { HttpMetrics } from "../server/metrics.ts";
 import { stalledMs, UnreadResponses } from "../server/unread.ts";
@@ -610,7 +610,7 @@ describe("idle connections", () => {
       metrics,
       budget,
       unread,
-      tokens: { refresh: (grant: Grant) => grant, isValid: () => true },
+      tokens: { refresh: (permissions: Permissions) => permissions, isValid: () => true },
       streams: new Set<never>(),
       accounts: new Accounts(),
       audit: {} as AuditLog,
@@ -621,7 +621,7 @@ describe("idle connections", () => {
       shared,
       limits: () => ({ bodyBytes: 1_000, inflightBytes: 1_000 }),
       requestId: () => "id",
-      admit: () => ({ grant: fullGrant, allowedOrigin: undefined }),
+      admit: () => ({ permissions: fullPermissions, allowedOrigin: undefined }),
       serve: () => {},
       onTruncated: () => {},
     };

@@ -150,7 +150,7 @@ export class WatchChannel implements FrameSink {
     exchange.address = this.#socket.remoteAddress;
     this.#exchanges.set(id, exchange);
     try {
-      exchange.grant = this.#service.admit(this.#fields, this.#socket).grant;
+      exchange.permissions = this.#service.admit(this.#fields, this.#socket).permissions;
     } catch (error) {
       // The token has ended since the upgrade (R83), so no later watch could start here either.
       exchange.failWith(error);

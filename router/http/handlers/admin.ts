@@ -111,14 +111,14 @@ export class AdminHandlers {
   /** Sends events as a stream or, as JSON, the events so far. */
   #events(exchange: ServerExchange): void {
     const { headers, method, response } = exchange;
-    authorise(exchange.grant, "read");
+    authorise(exchange.permissions, "read");
     const query = exchange.query();
     const type = requireType(exchange, "text/event-stream", "application/json");
     const { id: shard } = pathParameters(exchange.target);
     const timeoutMs = query.timeoutMs();
     const since = lastEventId(headers["last-event-id"]) ?? query.take("since") ?? 0;
     const streams = type === "text/event-stream";
-    const { name } = exchange.grant.principal;
+    const { name } = exchange.permissions.principal;
     if (streams && !this.#places.hasPlaceFor(name)) {
       throw new Problem("too_busy", this.#places.fullText(name, "event streams are open"), {
         rejectedBy: "open_streams",
@@ -196,7 +196,7 @@ export function readAdminHead(exchange: Exchange): {
   readonly parameters: JsonObject;
 } {
   const isChange = exchange.isWrite && !isArchiveReport(exchange);
-  authorise(exchange.grant, isChange || isForTokens(exchange) ? "admin" : "read");
+  authorise(exchange.permissions, isChange || isForTokens(exchange) ? "admin" : "read");
   const query = exchange.query();
   requireType(exchange, "application/json");
   return {
@@ -223,7 +223,7 @@ function readRequest(exchange: Exchange, fromUrl: JsonObject, body: JsonObject):
   if (operation?.placementOperation === undefined)
     throw new Error("an admin operation must name its placement operation");
   const parameters: Record<string, unknown> = { ...fromUrl, ...bodyParameters(operation, body) };
-  if (isArchiveReport(exchange)) parameters["by"] = exchange.grant.principal.name;
+  if (isArchiveReport(exchange)) parameters["by"] = exchange.permissions.principal.name;
   const key = idempotencyKey(exchange);
   // A dry run changes nothing, so it needs no idempotency record.
   if (isWrite && key !== undefined && parameters["dry_run"] !== true) parameters["idempotency_key"] = key;

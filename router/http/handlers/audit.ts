@@ -13,7 +13,7 @@ import { type NodeName, problemOf } from "./failures.ts";
  * @throws Problem if the request is invalid
  */
 export function serveAudit(exchange: Exchange, { router, services }: Backend, nodeName: NodeName): void {
-  authorise(exchange.grant, "admin");
+  authorise(exchange.permissions, "admin");
   requireType(exchange, "application/json");
   const query = exchange.query();
   const since = query.take("since.audit");

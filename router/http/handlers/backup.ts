@@ -38,8 +38,8 @@ export class BackupHandler {
   /** @throws Problem if the request is invalid */
   serve(exchange: ServerExchange): void {
     requireType(exchange, linesType);
-    const { keyspace, grant, query, timeoutMs } = readRequest(exchange);
-    authoriseRange(grant, "read", { start: noBytes, end: noBytes });
+    const { keyspace, permissions, query, timeoutMs } = readRequest(exchange);
+    authoriseRange(permissions, "read", { start: noBytes, end: noBytes });
     const part = query.take("part") ?? "";
     const start = part === "" ? firstKey : boundaryOf(part);
     const { snapshot, at } = readFreshness(query);

@@ -34,9 +34,9 @@ export interface CountOptions {
  */
 export function serveCount(exchange: Exchange, { router, clock, nodeName }: CountOptions): void {
   requireType(exchange, "application/json");
-  const { keyspace, grant, query, timeoutMs } = readRequest(exchange);
+  const { keyspace, permissions, query, timeoutMs } = readRequest(exchange);
   const range = readBounds(query);
-  authoriseRange(grant, "read", range);
+  authoriseRange(permissions, "read", range);
   const cursor = query.take("cursor");
   let parts = cursor === undefined ? undefined : readParts(cursor);
   const isAbandoned = (): boolean => exchange.hasClientEnded();

@@ -2,7 +2,7 @@ import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { type ApiType, describeSettings } from "#proto";
 import { Problem } from "../api/problem.ts";
-import { authorise, authoriseLevel, fullGrant } from "../auth/access.ts";
+import { authorise, authoriseLevel, fullPermissions } from "../auth/access.ts";
 import { negotiate, weightOfCoding } from "../request/accept.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { readStaticFile } from "./static-file.ts";
@@ -97,7 +97,7 @@ export class DashboardHandlers {
   /** Any valid token may ask, however restricted it is. */
   access(exchange: Exchange): void {
     exchange.query();
-    const { scopes, attribution } = exchange.grant;
+    const { scopes, attribution } = exchange.permissions;
     const grants = scopes.map(({ level, keyspace, prefix }) => ({
       role: level,
       ...(keyspace === undefined ? {} : { keyspace }),
@@ -109,7 +109,7 @@ export class DashboardHandlers {
       ...first,
       grants,
       ...(attribution === undefined ? {} : { name: attribution.by }),
-      token_required: exchange.grant !== fullGrant,
+      token_required: exchange.permissions !== fullPermissions,
       server: this.#options.name,
       version: this.#options.version,
     };
@@ -117,7 +117,7 @@ export class DashboardHandlers {
   }
 
   activity(exchange: Exchange): void {
-    authorise(exchange.grant, "read");
+    authorise(exchange.permissions, "read");
     const query = exchange.query();
     const afterMs = query.take("after") ?? 0;
     const only = query.take("node.activity");
@@ -128,20 +128,20 @@ export class DashboardHandlers {
   }
 
   slowRequests(exchange: Exchange): void {
-    authorise(exchange.grant, "read");
+    authorise(exchange.permissions, "read");
     exchange.query();
     this.#monitorFor(exchange).slowRequests((slow) => exchange.json(200, noStore, slow));
   }
 
   settingDescriptions(exchange: Exchange): void {
-    authorise(exchange.grant, "read");
+    authorise(exchange.permissions, "read");
     exchange.query();
     const items: readonly ApiType<"SettingDescription">[] = describeSettings();
     exchange.json(200, noStore, { items, cursor: null });
   }
 
   views(exchange: Exchange): void {
-    authorise(exchange.grant, "read");
+    authorise(exchange.permissions, "read");
     exchange.query();
     this.#monitorFor(exchange).views((views) => exchange.json(200, noStore, views));
   }
@@ -155,9 +155,11 @@ export class DashboardHandlers {
   }
 
   top(exchange: Exchange): void {
-    authoriseLevel(exchange.grant, "read");
+    authoriseLevel(exchange.permissions, "read");
     const rows = exchange.query().take("limit.top") ?? 10;
-    this.#monitorFor(exchange).top((top) => exchange.json(200, noStore, topFor(exchange.grant, top, rows)));
+    this.#monitorFor(exchange).top((top) =>
+      exchange.json(200, noStore, topFor(exchange.permissions, top, rows)),
+    );
   }
 
   get #dashboard(): NonNullable<DashboardOptions["dashboard"]> {

@@ -42,9 +42,9 @@ type Order = VersionSelection["order"];
  */
 export function serveHistory(exchange: Exchange, { router, nodeName }: HistoryOptions): void {
   requireType(exchange, "application/json");
-  const { keyspace, grant, query, timeoutMs } = readRequest(exchange);
+  const { keyspace, permissions, query, timeoutMs } = readRequest(exchange);
   const range = readSelectedKeys(query);
-  authoriseRange(grant, "read", range);
+  authoriseRange(permissions, "read", range);
   const selection = readSelection(query);
   const { order, sinceMicros = 0 } = selection;
   const untilMicros = query.take("until");

@@ -36,8 +36,8 @@ export class KeyHandlers {
   }
 
   #get(exchange: Exchange): void {
-    const { keyspace, grant, key, query, timeoutMs } = readKeyed(exchange);
-    authorise(grant, "read", key);
+    const { keyspace, permissions, key, query, timeoutMs } = readKeyed(exchange);
+    authorise(permissions, "read", key);
     const condition = parseConditions(exchange.headers);
     const { consistency, maxStalenessMs, minRevision, snapshot, at } = readFreshness(query);
     const intent = { keyspace, key, timeoutMs, consistency, maxStalenessMs, minRevision, snapshot, at };
@@ -46,8 +46,8 @@ export class KeyHandlers {
 
   #put(exchange: Exchange, value: Uint8Array): void {
     const request = readKeyed(exchange);
-    const { grant, key, query } = request;
-    authorise(grant, "write", key);
+    const { permissions, key, query } = request;
+    authorise(permissions, "write", key);
     const contentType = readContentType(exchange);
     const ttlMs = query.take("ttl");
     const lease = query.take("lease");
@@ -69,9 +69,9 @@ export class KeyHandlers {
 
   #delete(exchange: Exchange): void {
     const request = readKeyed(exchange);
-    const { keyspace, grant, key, query, timeoutMs } = request;
+    const { keyspace, permissions, key, query, timeoutMs } = request;
     const purges = query.take("purge") === true;
-    authorise(grant, purges ? "admin" : "write", key);
+    authorise(permissions, purges ? "admin" : "write", key);
     const op = { kind: "delete", key, condition: parseWriteConditions(exchange.headers) } as const;
     const purge = purges ? new PurgeRequest(this.#options, { keyspace, keys: key, timeoutMs }) : undefined;
     this.#execute(exchange, request, op, purge);
@@ -79,7 +79,7 @@ export class KeyHandlers {
 
   #post(exchange: Exchange): void {
     const request = readKeyed(exchange);
-    authorise(request.grant, "write", request.key);
+    authorise(request.permissions, "write", request.key);
     if (announcesBody(exchange.headers)) {
       throw new Problem("bad_request", "a POST to a key takes no body; use PUT to write a value");
     }

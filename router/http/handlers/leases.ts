@@ -7,8 +7,8 @@ import {
   authorise,
   authoriseLevel,
   denial,
-  type Grant,
-  grantWithin,
+  type Permissions,
+  permissionsWithin,
   scopesFor,
 } from "../auth/access.ts";
 import { requireType } from "../request/accept.ts";
@@ -66,7 +66,7 @@ export class LeaseHandlers {
         "bad_parameter",
         `field "ttl": the TTL of a lease must be at least ${leaseTtlMsMin}ms`,
       );
-    const intent = { ttlMs, id: scopedKey(exchange), owner: leaseOwnerOf(exchange.grant), timeoutMs };
+    const intent = { ttlMs, id: scopedKey(exchange), owner: leaseOwnerOf(exchange.permissions), timeoutMs };
     this.#leases.grant(intent, (outcome) => {
       if (outcome.kind === "failed") return fail(exchange, outcome);
       const { id, expires } = leaseJson(outcome);
@@ -76,7 +76,7 @@ export class LeaseHandlers {
 
   #list(exchange: Exchange): void {
     const timeoutMs = begin(exchange, "read");
-    authorise(exchange.grant, "read");
+    authorise(exchange.permissions, "read");
     const query = exchange.query();
     const after = query.take("cursor");
     if (after !== undefined && !isLeaseId(after))
@@ -93,9 +93,9 @@ export class LeaseHandlers {
     const timeoutMs = begin(exchange, "read");
     this.#leases.show({ lease: leaseOf(exchange), timeoutMs }, (outcome) => {
       if (outcome.kind === "failed") return fail(exchange, outcome);
-      if (!outcome.keys.every((member) => allows(exchange.grant, "read", member)))
+      if (!outcome.keys.every((member) => allows(exchange.permissions, "read", member)))
         return exchange.fail(
-          denial(exchange.grant, "showing a lease needs read access to every attached key"),
+          denial(exchange.permissions, "showing a lease needs read access to every attached key"),
         );
       const keys = outcome.keys.map(({ keyspace, key }) => ({ keyspace, key: jsonOfBytes(key) }));
       exchange.json(200, noStore, { ...leaseJson(outcome), keys });
@@ -104,7 +104,7 @@ export class LeaseHandlers {
 
   #revoke(exchange: Exchange): void {
     const timeoutMs = begin(exchange, "write");
-    const intent = { lease: leaseOf(exchange), mayDelete: deletableBy(exchange.grant), timeoutMs };
+    const intent = { lease: leaseOf(exchange), mayDelete: deletableBy(exchange.permissions), timeoutMs };
     this.#leases.revoke(intent, (outcome) => {
       if (outcome.kind === "failed") fail(exchange, outcome);
       else exchange.json(200, "", { deleted: outcome.existed });
@@ -112,18 +112,18 @@ export class LeaseHandlers {
   }
 }
 
-export function leaseOwnerOf({ principal, isStored }: Grant): LeaseOwner {
+export function leaseOwnerOf({ principal, isStored }: Permissions): LeaseOwner {
   return { name: principal.name, isStored: isStored === true };
 }
 
 /** The `mayDelete` of a revocation; undefined if the token is not restricted to some keys. */
-export function deletableBy(grant: Grant): ((member: LeaseMember) => boolean) | undefined {
-  if (isUnrestricted(grant)) return undefined;
-  return (member) => allows(grant, "write", member);
+export function deletableBy(permissions: Permissions): ((member: LeaseMember) => boolean) | undefined {
+  if (isUnrestricted(permissions)) return undefined;
+  return (member) => allows(permissions, "write", member);
 }
 
-function isUnrestricted(grant: Grant): boolean {
-  return scopesFor(grant, "write").some(
+function isUnrestricted(permissions: Permissions): boolean {
+  return scopesFor(permissions, "write").some(
     (scope) => scope.keyspace === undefined && scope.prefix === undefined,
   );
 }
@@ -134,15 +134,15 @@ function isUnrestricted(grant: Grant): boolean {
  * @throws Problem
  */
 function begin(exchange: Exchange, wanted: AccessLevel): number {
-  authoriseLevel(exchange.grant, wanted);
+  authoriseLevel(exchange.permissions, wanted);
   requireType(exchange, "application/json");
   exchange.timeoutMs = exchange.remainderOf(exchange.query().timeoutMs());
   return exchange.timeoutMs;
 }
 
-function allows(grant: Grant, wanted: AccessLevel, { keyspace, key }: LeaseMember): boolean {
+function allows(permissions: Permissions, wanted: AccessLevel, { keyspace, key }: LeaseMember): boolean {
   try {
-    authorise(grantWithin(grant, keyspace), wanted, key);
+    authorise(permissionsWithin(permissions, keyspace), wanted, key);
     return true;
   } catch (error) {
     if (error instanceof Problem) return false;
@@ -164,7 +164,7 @@ function leaseJson({ lease, ttlMs, expiresMs }: Lease): ApiType<"ListedLease"> {
 
 function fail(exchange: Exchange, failure: Failure): void {
   const isDenied = failure.code === "forbidden";
-  exchange.fail(isDenied ? denial(exchange.grant, failure.detail) : problemOf(failure, ""));
+  exchange.fail(isDenied ? denial(exchange.permissions, failure.detail) : problemOf(failure, ""));
 }
 
 /**
@@ -173,9 +173,9 @@ function fail(exchange: Exchange, failure: Failure): void {
  */
 function scopedKey(exchange: Exchange): string | undefined {
   const key = idempotencyKey(exchange);
-  const { grant } = exchange;
-  if (key === undefined || isUnrestricted(grant)) return key;
-  const scopes = grant.scopes.flatMap(({ keyspace, prefix }) => [keyspace, prefix?.toString("hex")]);
+  const { permissions } = exchange;
+  if (key === undefined || isUnrestricted(permissions)) return key;
+  const scopes = permissions.scopes.flatMap(({ keyspace, prefix }) => [keyspace, prefix?.toString("hex")]);
   return createHash("sha256")
     .update(JSON.stringify([...scopes, key]))
     .digest("hex");

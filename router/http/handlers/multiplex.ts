@@ -68,7 +68,7 @@ export class MultiplexHandler {
     for (const [index, request] of requests.entries()) {
       const id = requestId(request.headers["x-request-id"]);
       const exchange = new InnerExchange(request, id, shared, index, responses);
-      exchange.grant = outer.grant;
+      exchange.permissions = outer.permissions;
       exchange.address = outer.address;
       admit(exchange, request.body, () => this.#handler(exchange, request.body));
     }

@@ -65,7 +65,7 @@ export class Pages {
   }
 
   local(exchange: Exchange): void {
-    authorise(exchange.grant, "read");
+    authorise(exchange.permissions, "read");
     exchange.query();
     const view = this.#options.localView();
     if (view === undefined)
@@ -74,7 +74,7 @@ export class Pages {
   }
 
   async metrics(exchange: Exchange): Promise<void> {
-    authorise(exchange.grant, "metrics");
+    authorise(exchange.permissions, "metrics");
     exchange.query();
     const { router, services, cache, collect } = this.#options;
     const { metrics, streams, bodyBytes, unreadBytes } = this.#own;

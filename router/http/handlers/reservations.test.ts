@@ -91,7 +91,7 @@ it("R86: the keys that a principal waits for or reads are limited, and others ke
   });
   expect(await post("greedy", { id: valid.id })).toEqual({ state: "released" });
   expect(await post("other")).toMatchObject(granted);
-  for (const grant of waiters) grant();
+  for (const permissions of waiters) permissions();
   await Promise.all(waiting.slice(1));
   void waiting[0]?.catch(() => {});
   expect(await post("greedy")).toMatchObject(granted);

@@ -23,7 +23,7 @@ export function serveReservation(exchange: ServerExchange, body: Uint8Array, bac
   const { keyspace, timeoutMs } = readRequest(exchange);
   rejectConditions(exchange.headers);
   requireType(exchange, "application/json");
-  const reservation = readReservation(parseJsonObject(exchange, body), keyspace, exchange.grant);
+  const reservation = readReservation(parseJsonObject(exchange, body), keyspace, exchange.permissions);
   const proceed = (): void => reserve(exchange, backend, reservation, keyspace, timeoutMs);
   const unknown = reservation.keys.find((one) => cache.keyspace(one.keyspace ?? keyspace) === undefined);
   if (unknown === undefined) return proceed();

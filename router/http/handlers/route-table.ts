@@ -15,15 +15,15 @@ export function serveRouteTable(
   exchange: Exchange,
   cache: Pick<RouteCache, "keyspace" | "node" | "mayBeStale">,
 ): void {
-  const { keyspace, grant } = readRequest(exchange);
-  authoriseLevel(grant, "read");
+  const { keyspace, permissions } = readRequest(exchange);
+  authoriseLevel(permissions, "read");
   requireType(exchange, "application/json");
   const routes = cache.keyspace(keyspace);
   if (routes === undefined && cache.mayBeStale) throw new Problem("unavailable", staleRoutesText);
   if (routes === undefined) throw new Problem("no_such_keyspace", `this node knows no keyspace ${keyspace}`);
   const { partition, slots } = routes.descriptor;
   // In a range keyspace the boundaries are keys, so a restricted token sees only those within its prefixes.
-  const prefixes = scopesFor(grant, "read")
+  const prefixes = scopesFor(permissions, "read")
     .map(({ prefix }) => (partition === "range" ? prefix : undefined) ?? noBytes)
     .sort(compareBytes);
   const shards = routes.sorted.flatMap(({ shard: { start, end }, leader }) => {

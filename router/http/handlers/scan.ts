@@ -60,10 +60,10 @@ export class ScanHandler {
   }
 
   #scan(exchange: Exchange, asLines: boolean): void {
-    const { keyspace, grant, query, timeoutMs } = readRequest(exchange);
+    const { keyspace, permissions, query, timeoutMs } = readRequest(exchange);
     const reverse = query.take("reverse") === true;
     const range = readKeyRange(query, reverse);
-    authoriseRange(grant, "read", range);
+    authoriseRange(permissions, "read", range);
     const keysOnly = query.take("keys_only") === true;
     const format = { keysOnly, isBase64: query.take("encoding") === "base64" };
     const limit = query.take("limit");
@@ -82,14 +82,14 @@ export class ScanHandler {
 
   #delete(exchange: Exchange): void {
     rejectConditions(exchange.headers, "idempotency-key");
-    const { keyspace, grant, query, timeoutMs } = readRequest(exchange);
+    const { keyspace, permissions, query, timeoutMs } = readRequest(exchange);
     rejectBody(exchange, "a range delete takes no body: put prefix, start and end in the query");
     checkSelector(query, "delete");
     const from = readPurgeCursor(query);
     let purge: PurgeRequest | undefined;
     if (query.take("purge") === true) {
       const keys = readBounds(query);
-      authoriseRange(grant, "admin", keys);
+      authoriseRange(permissions, "admin", keys);
       purge = new PurgeRequest(this.#options, { keyspace, keys, from, timeoutMs });
       if (from !== undefined) {
         const isHeld = exchange.audit?.holds(() => this.#delete(exchange)) === true;
@@ -97,7 +97,7 @@ export class ScanHandler {
       }
     }
     const page = readDeletePage(exchange, query);
-    authoriseRange(grant, "write", page.range);
+    authoriseRange(permissions, "write", page.range);
     const whenPermitted = exchange.audit?.start();
     const intent = { keyspace, ...page, timeoutMs, whenPermitted, isRebuild: exchange.isRebuild };
     this.#options.router.deleteRange(intent, (outcome) => {

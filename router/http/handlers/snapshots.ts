@@ -8,7 +8,7 @@ import {
   staleRoutesText,
 } from "#router/routing";
 import { Problem } from "../api/problem.ts";
-import { authorise, authoriseRange, type Grant, grantWithin } from "../auth/access.ts";
+import { authorise, authoriseRange, type Permissions, permissionsWithin } from "../auth/access.ts";
 import { requireType } from "../request/accept.ts";
 import { jsonOfBytes } from "../request/byte-values.ts";
 import { rejectConditions } from "../request/conditions.ts";
@@ -55,16 +55,16 @@ export class SnapshotHandlers {
       ),
     };
     const ttlMs = fields.has("ttl") ? fields.ttlMs() : ttlMsDefault;
-    authoriseScope(exchange.grant, scope);
+    authoriseScope(exchange.permissions, scope);
     const isBackup = fields.has("backup") && fields.boolean("backup");
     if (isBackup && scope.range.start.length + scope.range.end.length > 0)
       throw new Problem(
         "bad_parameter",
         'field "backup": a backup covers whole keyspaces, so omit prefix, start and end',
       );
-    const backupOf = isBackup ? fingerprintOf(exchange.grant) : undefined;
+    const backupOf = isBackup ? fingerprintOf(exchange.permissions) : undefined;
     const { snapshots } = this.#options.router;
-    const owner = shortHashOf(exchange.grant.principal.name);
+    const owner = shortHashOf(exchange.permissions.principal.name);
     snapshots.open({ ...scope, ttlMs, backupOf, owner, timeoutMs }, (outcome) => {
       if (outcome.kind === "failed") return this.#fail(exchange, outcome);
       const { id, expiresMs } = outcome;
@@ -100,7 +100,7 @@ export class SnapshotHandlers {
    * @throws Problem
    */
   remove(exchange: ServerExchange): void {
-    authorise(exchange.grant, "admin");
+    authorise(exchange.permissions, "admin");
     const name = exchange.target.captured["snapshot"] ?? "";
     if (!cutName.test(name)) return this.delete(exchange);
     this.#options.router.snapshots.closeNamed(name, readHead(exchange), (outcome) =>
@@ -117,7 +117,7 @@ export class SnapshotHandlers {
   /** @throws Problem if the request is invalid */
   list(exchange: ServerExchange): void {
     const timeoutMs = readHead(exchange);
-    authorise(exchange.grant, "admin");
+    authorise(exchange.permissions, "admin");
     const query = exchange.query();
     const keyspace = query.take("keyspace");
     const after = query.take("cursor") ?? "";
@@ -156,7 +156,7 @@ export class SnapshotHandlers {
       throw new Problem("bad_parameter", "the path does not contain the id of a snapshot");
     if (scope.keyspaces.includes(undefined) && this.#options.cache.mayBeStale)
       throw new Problem("unavailable", staleRoutesText);
-    authoriseScope(exchange.grant, scope);
+    authoriseScope(exchange.permissions, scope);
     return { id, timeoutMs };
   }
 
@@ -170,7 +170,7 @@ export class SnapshotHandlers {
 }
 
 /** Tells tokens apart. Shards store it, so it is too short to stand for the token. */
-function fingerprintOf({ digest }: Grant): string {
+function fingerprintOf({ digest }: Permissions): string {
   return digest === undefined ? "" : shortHashOf(digest);
 }
 
@@ -192,11 +192,11 @@ function readHead(exchange: ServerExchange): number {
 
 /** @param scope.keyspaces - undefined for a keyspace not known here, which no restricted token covers */
 function authoriseScope(
-  grant: Grant,
+  permissions: Permissions,
   { keyspaces, range }: { readonly keyspaces: readonly (string | undefined)[]; readonly range: KeyRange },
 ): void {
   for (const name of keyspaces)
-    authoriseRange(name === undefined ? grant : grantWithin(grant, name), "read", range);
+    authoriseRange(name === undefined ? permissions : permissionsWithin(permissions, name), "read", range);
 }
 
 /** @throws Problem */

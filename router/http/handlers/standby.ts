@@ -82,7 +82,7 @@ export class StandbyHandlers {
 
 /** @returns the timeout in ms */
 function readHead(exchange: Exchange): number {
-  authorise(exchange.grant, exchange.isWrite ? "admin" : "read");
+  authorise(exchange.permissions, exchange.isWrite ? "admin" : "read");
   requireType(exchange, "application/json");
   rejectConditions(exchange.headers, "idempotency-key");
   exchange.timeoutMs = exchange.query().timeoutMs();

@@ -6,7 +6,7 @@ import { isUtf8 } from "node:buffer";
 import type { ApiType, KeyHead, TokenRate } from "#proto";
 import { rounded } from "#runtime";
 import { plainAddress } from "../audit/request-audit.ts";
-import { allows, type Grant } from "../auth/access.ts";
+import { allows, type Permissions } from "../auth/access.ts";
 import { jsonOfBytes } from "../request/byte-values.ts";
 
 /** Rates are per second. */
@@ -34,11 +34,13 @@ export interface ClusterTop {
 }
 
 /** A prefix that is longer than a key's head does not cover it, so a truncated key is never shown wrongly. */
-export function topFor(grant: Grant, top: ClusterTop, rows: number): ApiType<"Top"> {
+export function topFor(permissions: Permissions, top: ClusterTop, rows: number): ApiType<"Top"> {
   const readable = <Row extends KeyHead>(all: readonly Row[]): Row[] =>
-    all.filter(({ keyspace, head }) => allows({ ...grant, within: keyspace }, "read", head)).slice(0, rows);
-  const seesAll = allows(grant, "read");
-  const isOwn = ({ name }: TokenRate): boolean => name === grant.principal.name;
+    all
+      .filter(({ keyspace, head }) => allows({ ...permissions, within: keyspace }, "read", head))
+      .slice(0, rows);
+  const seesAll = allows(permissions, "read");
+  const isOwn = ({ name }: TokenRate): boolean => name === permissions.principal.name;
   const tokens = seesAll ? top.tokens : top.tokens.filter(isOwn);
   const byBytes = new Set(tokens.toSorted((a, b) => b.bytes - a.bytes).slice(0, rows));
   return {
@@ -57,7 +59,7 @@ export function topFor(grant: Grant, top: ClusterTop, rows: number): ApiType<"To
     })),
     tokens: tokens
       .filter((token, i) => i < rows || byBytes.has(token))
-      .map((token) => tokenJson(token, isOwn(token) || allows(grant, "admin"))),
+      .map((token) => tokenJson(token, isOwn(token) || allows(permissions, "admin"))),
     sources: top.sources,
     missing: top.missing,
   };

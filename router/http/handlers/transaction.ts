@@ -35,7 +35,7 @@ export class TransactionHandler {
       body,
       maxValueBytes,
     );
-    const txn = readTransaction(parse(), rules, exchange.grant);
+    const txn = readTransaction(parse(), rules, exchange.permissions);
     exchange.countOperations(
       txn.if.length + (txn.counts?.length ?? 0) + Math.max(txn.then.length, txn.else.length),
     );

@@ -12,7 +12,7 @@ import {
   undoPasses,
 } from "#router/routing";
 import { Problem } from "../api/problem.ts";
-import { allows, authoriseRange, type Grant } from "../auth/access.ts";
+import { allows, authoriseRange, type Permissions } from "../auth/access.ts";
 import { requireType } from "../request/accept.ts";
 import { readAttribution } from "../request/attribution.ts";
 import {
@@ -42,14 +42,14 @@ type Selection = Omit<UndoIntent, "timeoutMs" | "attribution" | "mayRead" | "may
 export function serveUndo(exchange: Exchange, services: Pick<Services, "undo">): void {
   requireType(exchange, "application/json");
   rejectConditions(exchange.headers, "idempotency-key");
-  const { keyspace, grant, query, timeoutMs } = readRequest(exchange);
+  const { keyspace, permissions, query, timeoutMs } = readRequest(exchange);
   rejectBody(exchange, "an undo takes no body: put its selection in the query");
   const selection = { keyspace, range: rangeIn(query), ...filtersIn(query) };
   // Write access includes read access.
-  authoriseRange(grant, "write", selection.range);
+  authoriseRange(permissions, "write", selection.range);
   const digest = digestOf(selection);
-  const mayRead = (key: Uint8Array): boolean => allows(grant, "read", key);
-  const mayWrite = (range: KeyRange): boolean => isWritable(grant, range);
+  const mayRead = (key: Uint8Array): boolean => allows(permissions, "read", key);
+  const mayWrite = (range: KeyRange): boolean => isWritable(permissions, range);
   const intent = { ...selection, ...readCursor(exchange, query, digest), mayRead, mayWrite, timeoutMs };
   if (exchange.audit?.holds(() => serveUndo(exchange, services))) return;
   services.undo(intent, (outcome) => {
@@ -73,9 +73,9 @@ export function serveUndo(exchange: Exchange, services: Pick<Services, "undo">):
   });
 }
 
-function isWritable(grant: Grant, range: KeyRange): boolean {
+function isWritable(permissions: Permissions, range: KeyRange): boolean {
   try {
-    authoriseRange(grant, "write", range);
+    authoriseRange(permissions, "write", range);
     return true;
   } catch (error) {
     if (error instanceof Problem) return false;

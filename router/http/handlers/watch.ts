@@ -50,10 +50,10 @@ export class WatchHandler {
   /** @throws Problem */
   serve(exchange: Exchange, output: WatchOutput): void {
     const type = requireType(exchange, ...types);
-    const { keyspace, grant, query, timeoutMs } = readRequest(exchange);
+    const { keyspace, permissions, query, timeoutMs } = readRequest(exchange);
     const ranges = readRanges(query);
-    for (const range of ranges) authoriseRange(grant, "read", range);
-    const { name } = grant.principal;
+    for (const range of ranges) authoriseRange(permissions, "read", range);
+    const { name } = permissions.principal;
     if (!this.#places.hasPlaceFor(name))
       throw new Problem("too_busy", this.#places.fullText(name, "watches are open"), {
         rejectedBy: "open_streams",

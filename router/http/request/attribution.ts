@@ -7,11 +7,11 @@ import type { Exchange } from "../server/exchange.ts";
  * @returns undefined if it has neither
  * @throws Problem bad_parameter
  */
-export function readAttribution({ grant, headers }: Exchange): Attribution | undefined {
+export function readAttribution({ permissions, headers }: Exchange): Attribution | undefined {
   const action = headers["kvorum-action"];
-  if (action === undefined) return grant.attribution;
+  if (action === undefined) return permissions.attribution;
   if (typeof action === "string" && action !== "" && isAttributionText(action))
-    return { by: grant.attribution?.by ?? "", action };
+    return { by: permissions.attribution?.by ?? "", action };
   throw new Problem(
     "bad_parameter",
     `header Kvorum-Action: must be 1 to ${attributionBytesMax} visible ASCII characters`,

@@ -9,7 +9,7 @@ import type { Registered } from "../api/resources.ts";
 export interface Holder {
   reservedBytes: number;
   /** Must not change while bytes are reserved. Absent if the request is not authenticated yet. */
-  readonly grant?: { readonly principal: Principal } | undefined;
+  readonly permissions?: { readonly principal: Principal } | undefined;
 }
 
 /** A holder whose body is still arriving. */
@@ -72,7 +72,7 @@ export class BodyBudget {
 
   /** @returns false if the bytes do not fit */
   reserve(holder: Holder, bytes: number, limitBytes: number): boolean {
-    if (!this.fits(bytes, limitBytes, holder.reservedBytes, holder.grant?.principal)) return false;
+    if (!this.fits(bytes, limitBytes, holder.reservedBytes, holder.permissions?.principal)) return false;
     this.take(holder, bytes);
     return true;
   }
@@ -83,7 +83,7 @@ export class BodyBudget {
    */
   receive(receiver: Receiver, bytes: number, limitBytes: number): boolean {
     if (!this.#receiving.has(receiver)) this.#receiving.set(receiver, this.#clock.nowMs());
-    if (!this.makeSpace(bytes, limitBytes, receiver.grant?.principal, receiver)) return false;
+    if (!this.makeSpace(bytes, limitBytes, receiver.permissions?.principal, receiver)) return false;
     this.take(receiver, bytes);
     return true;
   }
@@ -128,9 +128,9 @@ export class BodyBudget {
     if (bytes === 0) return;
     this.#usedBytes += bytes;
     holder.reservedBytes += bytes;
-    if (holder.grant === undefined) return;
+    if (holder.permissions === undefined) return;
     this.#attributedBytes += bytes;
-    this.#bytesOf(holder.grant.principal).bytes += bytes;
+    this.#bytesOf(holder.permissions.principal).bytes += bytes;
   }
 
   release(holder: Holder): void {
@@ -181,7 +181,11 @@ export function collectBody(
 ): void {
   const chunks: Buffer[] = [];
   let bytes = 0;
-  const receiver: Receiver = { reservedBytes: 0, grant: request.grant, evict: () => stop(overBudget()) };
+  const receiver: Receiver = {
+    reservedBytes: 0,
+    permissions: request.permissions,
+    evict: () => stop(overBudget()),
+  };
   const stop = (result: Uint8Array | Problem): void => {
     stream.off("data", onData);
     stream.off("end", onEnd);

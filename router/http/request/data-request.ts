@@ -1,7 +1,7 @@
 import { contentTypeBytesMax, isName, keyBytesMax, noBytes } from "#proto";
 import type { ReadSpec } from "#router/routing";
 import { Problem } from "../api/problem.ts";
-import { type Grant, grantWithin } from "../auth/access.ts";
+import { type Permissions, permissionsWithin } from "../auth/access.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { decodeBytes, decodeText } from "./escapes.ts";
 import type { Query } from "./query.ts";
@@ -13,7 +13,7 @@ export const defaultContentType = "application/octet-stream";
 export interface DataRequest {
   readonly keyspace: string;
   /** What the request's token allows in this keyspace. */
-  readonly grant: Grant;
+  readonly permissions: Permissions;
   readonly query: Query;
   readonly timeoutMs: number;
 }
@@ -39,15 +39,15 @@ export function readKeyed(exchange: Exchange): KeyedRequest {
   if (key === undefined)
     throw new Problem("bad_request", "invalid escape in the key: % must be followed by two hex digits");
   checkKey(key);
-  const { keyspace, grant, timeoutMs } = requestOf(exchange, query);
-  return { keyspace, grant, query, timeoutMs, key };
+  const { keyspace, permissions, timeoutMs } = requestOf(exchange, query);
+  return { keyspace, permissions, query, timeoutMs, key };
 }
 
 function requestOf(exchange: Exchange, query: Query): DataRequest {
   const keyspace = readKeyspace(exchange.target.captured["keyspace"]);
-  const grant = grantWithin(exchange.grant, keyspace);
+  const permissions = permissionsWithin(exchange.permissions, keyspace);
   exchange.timeoutMs = exchange.remainderOf(query.timeoutMs());
-  return { keyspace, grant, query, timeoutMs: exchange.timeoutMs };
+  return { keyspace, permissions, query, timeoutMs: exchange.timeoutMs };
 }
 
 /**

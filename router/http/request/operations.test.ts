@@ -1,12 +1,12 @@
 import { describe, expect, it } from "vitest";
 import type { Code, TxnOp, TxnOpSuccess } from "#proto";
 import { Problem } from "../api/problem.ts";
-import { fullGrant, type Scope } from "../auth/access.ts";
+import { fullPermissions, type Scope } from "../auth/access.ts";
 import { resultFields } from "../handlers/results.ts";
 import { bytesIn, jsonOfBytes } from "./byte-values.ts";
 import { readOperation } from "./operations.ts";
 
-const rules = { grant: fullGrant, valueBytesMax: 10 };
+const rules = { permissions: fullPermissions, valueBytesMax: 10 };
 const key = Buffer.from("k");
 const value = Buffer.from("v");
 
@@ -114,14 +114,14 @@ describe("parsing an operation", () => {
     { scope: { level: "write" }, good: ["put", "get", "delete", "increment", "touch"] },
     { scope: { level: "write", prefix: Buffer.from("other/") }, good: [] },
   ])("$scope.level: what the token allows", ({ scope, good }) => {
-    const grant = { ...fullGrant, scopes: [scope] };
+    const permissions = { ...fullPermissions, scopes: [scope] };
     const all = [
       { put: { key: "k", value: "v" } },
       { get: { key: "k" } },
       { delete: { key: "k" } },
       { increment: { key: "k", by: 1 } },
       { touch: { key: "k", ttl: "1s" } },
-    ].map((operation) => readOperation(operation, "it", { ...rules, grant }));
+    ].map((operation) => readOperation(operation, "it", { ...rules, permissions }));
     const allowed = all.filter(({ op }) => !(op instanceof Problem)).map(({ name }) => name);
     expect(allowed).toEqual(good);
     for (const { op } of all) if (op instanceof Problem) expect(op.code).toBe("forbidden");

@@ -7,7 +7,7 @@ import {
   type TxnOp,
 } from "#proto";
 import { Problem } from "../api/problem.ts";
-import { authorise, type Grant } from "../auth/access.ts";
+import { authorise, type Permissions } from "../auth/access.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { rejectConditions } from "./conditions.ts";
 import { type DataRequest, defaultContentType, readRequest } from "./data-request.ts";
@@ -27,7 +27,7 @@ const transactionFields = fieldsBy(() => true);
 const batchFields = fieldsBy((field) => field !== "keyspace");
 
 export interface OperationRules {
-  readonly grant: Grant;
+  readonly permissions: Permissions;
   readonly valueBytesMax: number;
 }
 
@@ -53,7 +53,7 @@ export function readOperationsRequest(
   rejectConditions(exchange.headers);
   const own = formatOfBody(exchange);
   const format = formatOfResponse(exchange, own);
-  const rules = { grant: request.grant, valueBytesMax };
+  const rules = { permissions: request.permissions, valueBytesMax };
   return { ...request, format, rules, parse: () => own.parse(body) };
 }
 
@@ -140,11 +140,11 @@ function readCondition(fields: OperationFields): Condition | undefined {
 }
 
 /**
- * Checks that the grant allows the operation and that its value is within the size limit.
+ * Checks that the permissions allow the operation and that its value is within the size limit.
  * @throws Problem
  */
-export function checkOp(op: TxnOp, { grant, valueBytesMax }: OperationRules): void {
-  authorise(grant, op.kind === "get" ? "read" : "write", op.key);
+export function checkOp(op: TxnOp, { permissions, valueBytesMax }: OperationRules): void {
+  authorise(permissions, op.kind === "get" ? "read" : "write", op.key);
   if (op.kind === "put" && op.value.length > valueBytesMax) {
     throw new Problem("value_too_large", `a value can have at most ${valueBytesMax} bytes`);
   }

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseDurationMs } from "#proto";
 import { Problem } from "../api/problem.ts";
-import { authorise, fullGrant, grantWithin, parseTokenFile } from "../auth/access.ts";
+import { authorise, fullPermissions, parseTokenFile, permissionsWithin } from "../auth/access.ts";
 import { Authenticator, tokenIn } from "../auth/authenticator.ts";
 import { OriginGuard } from "../auth/origin.ts";
 import { negotiate } from "./accept.ts";
@@ -176,7 +176,7 @@ describe("Accept", () => {
 
 describe("token files", () => {
   const rules = parseTokenFile("# who may what\nr-token read\n\nw-token  write\tusers/\r\na-token admin\n");
-  const grant = (header: string | undefined) =>
+  const permissions = (header: string | undefined) =>
     typeof rules === "string"
       ? undefined
       : new Authenticator({ tokens: rules }).authenticate(tokenIn(header));
@@ -186,13 +186,13 @@ describe("token files", () => {
     { header: "bearer   w-token", want: "write" },
     { header: "Bearer a-token ", want: "admin" },
   ])("$header: $want", ({ header, want }) => {
-    expect(grant(header)?.scopes[0]?.level).toBe(want);
+    expect(permissions(header)?.scopes[0]?.level).toBe(want);
   });
 
   it.each([undefined, "", "Bearer", "Bearer x", "Basic r-token", "r-token", "Bearer r-token extra"])(
     "%j is rejected",
     (header) => {
-      expect(codeOf(() => grant(header))).toBe("unauthenticated");
+      expect(codeOf(() => permissions(header))).toBe("unauthenticated");
     },
   );
 
@@ -210,7 +210,7 @@ describe("token files", () => {
     const prefix = "prefix" in row ? { prefix: Buffer.from(row.prefix) } : {};
     expect(
       codeOf(() =>
-        authorise({ ...fullGrant, scopes: [{ level, ...prefix }] }, wanted, key && Buffer.from(key)),
+        authorise({ ...fullPermissions, scopes: [{ level, ...prefix }] }, wanted, key && Buffer.from(key)),
       ),
     ).toBe(code);
   });
@@ -230,7 +230,7 @@ describe("token files", () => {
     const [rule] = parseTokenFile(`token ${line}`);
     if (typeof rule !== "object") throw new Error("the line is a good one");
     const bytes = key && Buffer.from(key);
-    expect(codeOf(() => authorise(grantWithin(rule, keyspace), wanted, bytes))).toBe(code);
+    expect(codeOf(() => authorise(permissionsWithin(rule, keyspace), wanted, bytes))).toBe(code);
     // A token for one keyspace allows nothing until the request's keyspace has been checked.
     if ("keyspace" in rule) expect(codeOf(() => authorise(rule, wanted, bytes))).toBe("forbidden");
   });

@@ -1,7 +1,7 @@
 import { apiSchemas, reservationLimits } from "#proto";
 import type { ReserveIntent } from "#router/routing";
 import { Problem } from "../api/problem.ts";
-import { authorise, authoriseLevel, type Grant, grantWithin } from "../auth/access.ts";
+import { authorise, authoriseLevel, type Permissions, permissionsWithin } from "../auth/access.ts";
 import { isObject, OperationFields } from "./operation-fields.ts";
 import { keyspaceIn, within } from "./transaction.ts";
 
@@ -17,18 +17,18 @@ export interface ReservationBody extends Omit<ReserveIntent, "keyspace" | "timeo
  * @param own - the keyspace of the path
  * @throws Problem if any part is invalid or not allowed
  */
-export function readReservation(value: unknown, own: string, grant: Grant): ReservationBody {
+export function readReservation(value: unknown, own: string, permissions: Permissions): ReservationBody {
   const { keysMax, ttlMsMax } = reservationLimits;
   const fields = new OperationFields(value, knownFields);
   const { id, keys: listed = [] } = isObject(value) ? value : {};
   if (!Array.isArray(listed) || listed.length > keysMax)
     throw new Problem("bad_parameter", `field "keys": must be an array of at most ${keysMax} keys`);
-  authoriseLevel(grant, "write");
+  authoriseLevel(permissions, "write");
   const keys = listed.map((item: unknown, i) =>
     within("keys", i, () => {
       const key = new OperationFields(item, ["key", "keyspace"]).key();
       const keyspace = keyspaceIn(item);
-      authorise(grantWithin(grant, keyspace ?? own), "write", key);
+      authorise(permissionsWithin(permissions, keyspace ?? own), "write", key);
       return { key, keyspace };
     }),
   );
@@ -36,7 +36,7 @@ export function readReservation(value: unknown, own: string, grant: Grant): Rese
   if (ttlMs > ttlMsMax) throw new Problem("bad_parameter", `field "ttl": must be at most ${ttlMsMax}ms`);
   return {
     id: readReservationId(id, 'field "id"'),
-    owner: grant.principal.name,
+    owner: permissions.principal.name,
     keys,
     ttlMs,
     ageMs: fields.has("age_ms") ? fields.integer("age_ms") : 0,

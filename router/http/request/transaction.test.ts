@@ -1,11 +1,15 @@
 import { expect, it } from "vitest";
 import { emptyTxn } from "#proto";
-import { fullGrant, type Grant, grantWithin } from "../auth/access.ts";
+import { fullPermissions, type Permissions, permissionsWithin } from "../auth/access.ts";
 import { readOperation } from "./operations.ts";
 import { readTransaction } from "./transaction.ts";
 
-const read = (body: unknown, grant: Grant = fullGrant) =>
-  readTransaction(body, { grant: grantWithin(grant, "app"), valueBytesMax: 100 }, grant);
+const read = (body: unknown, permissions: Permissions = fullPermissions) =>
+  readTransaction(
+    body,
+    { permissions: permissionsWithin(permissions, "app"), valueBytesMax: 100 },
+    permissions,
+  );
 const bytes = (text: string): Buffer => Buffer.from(text);
 
 it("reads keyspaces and ranges", () => {
@@ -38,8 +42,8 @@ it.each([
   expect(() => read({ if: [condition] })).toThrow(expect.objectContaining({ code, message }));
 });
 
-const restricted: Grant = {
-  ...fullGrant,
+const restricted: Permissions = {
+  ...fullPermissions,
   scopes: [{ level: "write", keyspace: "app", prefix: bytes("p/") }],
 };
 
@@ -60,7 +64,7 @@ it("a restricted token may name its own keyspace and count its own prefix", () =
 
 it("an operation of a batch cannot name a keyspace", () => {
   const { op } = readOperation({ get: { keyspace: "a", key: "k" } }, "", {
-    grant: fullGrant,
+    permissions: fullPermissions,
     valueBytesMax: 1,
   });
   expect(op).toMatchObject({ code: "bad_parameter" });

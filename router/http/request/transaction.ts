@@ -1,7 +1,7 @@
 import { emptyTxn, isName, keyBytesMax, type TxnCompare, type TxnOp, txnOpsMax } from "#proto";
 import { type InKeyspace, leaseCondition, type RangeCount, type TxnRequest } from "#router/routing";
 import { Problem } from "../api/problem.ts";
-import { authorise, authoriseRange, type Grant, grantWithin } from "../auth/access.ts";
+import { authorise, authoriseRange, type Permissions, permissionsWithin } from "../auth/access.ts";
 import { textIn } from "./byte-values.ts";
 import { rangeOf } from "./key-range.ts";
 import { isObject, OperationFields } from "./operation-fields.ts";
@@ -15,10 +15,10 @@ const countFields = ["prefix", "start", "end", "count", "keyspace"];
 /**
  * Parses the body of `POST /v1/txn`, and checks the token for every key and range.
  * @param rules - for the keyspace of the path
- * @param grant - the token's own grant, for other keyspaces
+ * @param permissions - the token's own permissions, for other keyspaces
  * @throws Problem if any part is invalid or not allowed
  */
-export function readTransaction(value: unknown, rules: OperationRules, grant: Grant): TxnRequest {
+export function readTransaction(value: unknown, rules: OperationRules, permissions: Permissions): TxnRequest {
   if (!isObject(value) || !Object.keys(value).every((name) => parts.includes(name)))
     throw new Problem("bad_request", 'the body must be {"if":[…],"then":[…],"else":[…]}');
   const [conditions = [], thenOps = [], elseOps = []] = parts.map((name) => listIn(value, name));
@@ -35,7 +35,7 @@ export function readTransaction(value: unknown, rules: OperationRules, grant: Gr
   const located = <T>(fields: unknown, read: (rules: OperationRules) => T): T | InKeyspace<T> => {
     const keyspace = keyspaceIn(fields);
     if (keyspace === undefined) return read(rules);
-    return { ...read({ ...rules, grant: grantWithin(grant, keyspace) }), keyspace };
+    return { ...read({ ...rules, permissions: permissionsWithin(permissions, keyspace) }), keyspace };
   };
   const compares: InKeyspace<TxnCompare>[] = [];
   const counts: InKeyspace<RangeCount>[] = [];
@@ -93,10 +93,10 @@ function readOp(value: unknown, rules: OperationRules): TxnOp {
 }
 
 /** @throws Problem */
-function readCompare(value: unknown, { grant }: OperationRules): TxnCompare {
+function readCompare(value: unknown, { permissions }: OperationRules): TxnCompare {
   const fields = new OperationFields(value, compareFields);
   const key = fields.key();
-  authorise(grant, "read", key);
+  authorise(permissions, "read", key);
   const [kind, ...others] = compareKinds.filter((name) => fields.has(name));
   if (kind === undefined || others.length > 0) {
     throw new Problem(
@@ -127,7 +127,7 @@ function isCount(condition: unknown): boolean {
  * As in a scan, a missing or empty bound is unbounded.
  * @throws Problem
  */
-function readCount(value: unknown, { grant }: OperationRules): RangeCount {
+function readCount(value: unknown, { permissions }: OperationRules): RangeCount {
   const fields = new OperationFields(value, countFields);
   const bound = (name: string): Uint8Array => {
     const bytes = fields.bytes(name);
@@ -137,6 +137,6 @@ function readCount(value: unknown, { grant }: OperationRules): RangeCount {
     throw new Problem("key_too_large", `${name} has ${bytes.length} bytes; the limit is ${bytesMax}`);
   };
   const { start, end } = rangeOf((name) => fields.has(name), bound);
-  authoriseRange(grant, "read", { start, end });
+  authoriseRange(permissions, "read", { start, end });
   return { start, end, count: fields.integer("count") };
 }

@@ -15,7 +15,7 @@ import { type QueryName, responseHeaders } from "../api/parameters.ts";
 import { Problem, problemFields } from "../api/problem.ts";
 import { operationOf, type Registered, resources } from "../api/resources.ts";
 import type { RequestAudit } from "../audit/request-audit.ts";
-import { allows, fullGrant, type Grant } from "../auth/access.ts";
+import { allows, fullPermissions, type Permissions } from "../auth/access.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import { problemOf } from "../handlers/failures.ts";
 import type { BodyBudget } from "../request/body.ts";
@@ -81,7 +81,7 @@ export abstract class Exchange implements AccountedRequest {
   readonly contentType: string | undefined;
   readonly target: Target;
   readonly requestId: string;
-  grant: Grant = fullGrant;
+  permissions: Permissions = fullPermissions;
   /** The IP address of the connection's peer. */
   address: string | undefined = undefined;
   /** Present if the request is audited. */
@@ -181,12 +181,12 @@ export abstract class Exchange implements AccountedRequest {
     const metering = meteringOf(this.target, this.method, this.headers);
     if (metering === "exempt") return this.start();
     this.isRenewal = metering === "renewal";
-    this.account = this.#options.accounts.of(this.grant.principal);
+    this.account = this.#options.accounts.of(this.permissions.principal);
     this.account.admit(this, bodyBytes, nowMs);
   }
 
   get isRebuild(): boolean {
-    return this.headers["kvorum-rebuild"] === "1" && allows(this.grant, "admin");
+    return this.headers["kvorum-rebuild"] === "1" && allows(this.permissions, "admin");
   }
 
   get work(): Work {
@@ -220,11 +220,11 @@ export abstract class Exchange implements AccountedRequest {
 
   /**
    * A request that has waited must not run with a permission that its token has lost meanwhile (R83). The
-   * client's retry is judged by the present grant.
+   * client's retry is judged by the present permissions.
    * @returns false if the request has failed
    */
   confirmToken(): boolean {
-    if (this.#options.tokens.refresh(this.grant) !== undefined) return true;
+    if (this.#options.tokens.refresh(this.permissions) !== undefined) return true;
     this.fail(
       new Problem("unavailable", "the token has ended or lost a permission while the request waited"),
     );
@@ -383,7 +383,7 @@ export abstract class Exchange implements AccountedRequest {
     // Each request inside a multiplexed one is logged by itself.
     if (this.isLongPoll || name === "watch" || name === "multiplex") return;
     const describe = (): SlowRequestName => ({
-      by: this.grant.principal.name,
+      by: this.permissions.principal.name,
       method: this.method,
       resource: name ?? compatRoute ?? "none",
       status,

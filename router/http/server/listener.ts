@@ -259,7 +259,7 @@ export class HttpListener {
     exchange.allowedOrigin = gate.checkOrigin(headers, request.socket.localAddress);
     if (resource?.isOpen !== true && method !== "OPTIONS") {
       exchange.authorization = this.#service.authorizationOf?.(exchange) ?? headers.authorization;
-      exchange.grant = gate.grantOf(exchange.authorization);
+      exchange.permissions = gate.permissionsOf(exchange.authorization);
     }
     if (this.#unmatched.has(exchange)) throw this.#notFound();
     exchange.audit = auditOf(shared.audit, exchange);
@@ -278,8 +278,8 @@ export class HttpListener {
     collectBody(request, exchange, shared.budget, limits, (body) => {
       // A body can take minutes to arrive, and the token may have been revoked meanwhile (R83).
       try {
-        if (gate.tokens.epoch !== epoch && exchange.grant.digest !== undefined)
-          exchange.grant = gate.grantOf(exchange.authorization);
+        if (gate.tokens.epoch !== epoch && exchange.permissions.digest !== undefined)
+          exchange.permissions = gate.permissionsOf(exchange.authorization);
       } catch (error) {
         if (error instanceof Problem) return done(error);
         throw error;
@@ -293,7 +293,7 @@ export class HttpListener {
     if (bytes === 0) return;
     const { bodyBytes, inflightBytes } = this.bodyLimits(exchange);
     if (bytes > bodyBytes) throw closeIfLarge(tooLarge(exchange, bodyBytes), bytes);
-    if (!this.#options.shared.budget.makeSpace(bytes, inflightBytes, exchange.grant.principal))
+    if (!this.#options.shared.budget.makeSpace(bytes, inflightBytes, exchange.permissions.principal))
       throw closeIfLarge(overBudget(), bytes);
   }
 }

@@ -1,7 +1,7 @@
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { Problem } from "../api/problem.ts";
-import type { Grant } from "../auth/access.ts";
+import type { Permissions } from "../auth/access.ts";
 import { chunkOf } from "../request/byte-values.ts";
 import type { Target } from "../request/target.ts";
 import {
@@ -139,14 +139,14 @@ export class ServerExchange extends Exchange implements ChunkedResponse, OpenStr
   }
 
   checkToken(): void {
-    const grant = this.#tokens.refresh(this.grant);
-    if (grant !== undefined) this.grant = grant;
+    const permissions = this.#tokens.refresh(this.permissions);
+    if (permissions !== undefined) this.permissions = permissions;
     else if (this.onTokenEnd === undefined) this.disconnect();
     else {
       const { socket } = this.request;
       this.#streams.delete(this);
       this.response.once("finish", () => socket.destroy());
-      this.onTokenEnd(tokenEndProblem(this.#tokens, this.grant));
+      this.onTokenEnd(tokenEndProblem(this.#tokens, this.permissions));
     }
   }
 
@@ -236,11 +236,11 @@ export class ServerExchange extends Exchange implements ChunkedResponse, OpenStr
   }
 }
 
-/** The error that ends a stream whose token no longer has `grant`. */
-export function tokenEndProblem(tokens: ExchangeOptions["tokens"], grant: Grant): Problem {
+/** The error that ends a stream whose token no longer has `permissions`. */
+export function tokenEndProblem(tokens: ExchangeOptions["tokens"], permissions: Permissions): Problem {
   // A client may have a new token by now, or need only the remaining permissions, so it should reconnect.
   const more = { fields: { retryable: true } };
-  return tokens.isValid(grant)
+  return tokens.isValid(permissions)
     ? new Problem("forbidden", "the token has lost a permission", more)
     : new Problem("unauthenticated", "the token was revoked or replaced, or has expired", more);
 }

@@ -192,7 +192,7 @@ export class HttpServer {
       admit: ({ headers }, socket): Admission => {
         if (headers.host === undefined) throw missingHost();
         const allowedOrigin = this.#gate.checkOrigin(headers, socket.localAddress);
-        return { allowedOrigin, grant: this.#gate.grantOf(headers.authorization) };
+        return { allowedOrigin, permissions: this.#gate.permissionsOf(headers.authorization) };
       },
       serve: (exchange, body) =>
         this.#listener.serveFastPath(exchange, body, () => api.serveFastPath(exchange, body)),
