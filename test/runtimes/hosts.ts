@@ -140,7 +140,8 @@ export function inWorker(platform: Platform, date: string, ...flags: readonly st
       assert.ok(response.ok, await response.text());
     });
     // A retry can hide that a request has used what belongs to another.
-    const [error] = /.*different request.*/.exec(readFileSync(logPath, "utf8")) ?? [];
+    const [error] =
+      /.*(different request|request that has since ended).*/.exec(readFileSync(logPath, "utf8")) ?? [];
     if (error !== undefined) results.push({ name: "the log of workerd", error });
     return { version: await versionOf(project, "workerd"), results };
   };
