@@ -237,7 +237,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     leader: number | undefined,
     send: Send<T>,
   ): Promise<T> {
-    const { urls, retry, fetch } = this.#options;
+    const { urls, retry } = this.#options;
     const { seams, goesOn } = state.policy ?? this.#options;
     const hedging = state.policy?.hedging ?? retry;
     const { nowMs } = seams;
@@ -257,7 +257,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         const shares = retry && !isHedged ? Math.min(sharesMax, urls.length - (rotation % urls.length)) : 1;
         const shareMs = (endMs - startMs) / shares;
         const attempt = (limit: Limit, index: number): Promise<Tried<T>> => {
-          if (index > 0) fetch.onSilence?.(urls[addressOf(0)] ?? "", stepMs);
+          if (index > 0) this.#options.fetch.onSilence?.(urls[addressOf(0)] ?? "", stepMs);
           const serverMs = isExclusive(state.request) ? Math.min(limit.ms, stepMs) : limit.ms;
           const outgoing = this.#outgoing(state, options, serverMs);
           state.started += 1;
@@ -289,7 +289,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
           return tried.result;
         }
         const tookMs = nowMs() - startMs;
-        if (tried.cause === timedOut) fetch.onSilence?.(url, tookMs);
+        if (tried.cause === timedOut) this.#options.fetch.onSilence?.(url, tookMs);
         // The server is alive, but needs more time.
         else if (tried.problem && tookMs > stepMs / 2) stepMs *= 2;
         // A node that is cut off from the cluster still responds, but only with errors.

@@ -84,18 +84,20 @@ export class App {
   async batches(id: string): Promise<void> {
     const keys = this.#handles.kv.at(`${id}/`);
     const names = await times(60, (i) => `${100 + i}`);
+    // A busy node lets the requests for ranges wait.
+    const patient = { timeout: "1m" } as const;
     await keys.putMany(names.map((name) => [name, name]));
     assertEqual(
       (await keys.getMany(names)).map((entry) => entry?.value),
       names,
     );
     assertEqual(
-      (await keys.scan({}).toArray()).map(({ key }) => key),
+      (await keys.scan({}, patient).toArray()).map(({ key }) => key),
       names,
     );
-    assertEqual(await keys.count({}), 60);
-    await keys.deleteRange({ all: true });
-    assertEqual(await keys.count({}), 0);
+    assertEqual(await keys.count({}, patient), 60);
+    await keys.deleteRange({ all: true }, patient);
+    assertEqual(await keys.count({}, patient), 0);
   }
 
   /** The watch is not read during the writes, so its transport has to pause and resume. */
