@@ -1,6 +1,6 @@
 import { isBalancingPaused } from "../checkers/jobs.ts";
 import { selectSample } from "../model/cohorts.ts";
-import { ageOf, type Checker, isStaying, type Model, type NodeModel, nameOf } from "../model/model.ts";
+import { ageOf, canHaveLeader, type GroupModel, unsteadyShards, type Checker, isStaying, type Model, type NodeModel, nameOf } from "../model/model.ts";
 import { beginMoves } from "../operators/create.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { fullness, fullnessOf, isNearlyFull, spaceOf } from "../planner/disks.ts";
@@ -83,6 +83,7 @@ export const balanceReplicas: Checker = (model) => {
   const staying = [...model.nodes.values()].filter(({ row }) => isStaying(row.membership));
   // A suspect node may return, which would make any balancing without it wasted work.
   if (staying.some((node) => node.liveness === "suspect")) return [];
+  if (unsteadyShards(model).some((shard) => isChangingLeader(model, shard))) return [];
   // Balancing could move a replica that is about to leave its tier, and would delay that move.
   if (dueTierMoves(model).length > 0) return [];
   const layout = buildLayout(model, { background: true, pinMismatched: true, select: selectSample });
@@ -99,9 +100,14 @@ export const balanceReplicas: Checker = (model) => {
   );
 };
 
+/** No leader reports such a shard's size for a moment, so the loads of its nodes seem lower than they are. */
+function isChangingLeader(model: Model, shard: GroupModel): boolean {
+  return shard.lead === undefined && shard.operation !== undefined && canHaveLeader(model, shard);
+}
+
 /**
- * Omits the moves that rely on an earlier one: those from a node that it fills, or to a node that it relieves.
- * The earlier move may have to wait, and the next plan would then undo the later one.
+ * Omits the moves that rely on an earlier one: those from a node that it fills, or to a node that it
+ * relieves. The earlier move may have to wait, and the next plan would then undo the later one.
  */
 function independentMoves(moves: readonly ReplicaMove[]): ReplicaMove[] {
   return moves.filter(
