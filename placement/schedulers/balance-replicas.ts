@@ -1,6 +1,16 @@
 import { isBalancingPaused } from "../checkers/jobs.ts";
 import { selectSample } from "../model/cohorts.ts";
-import { ageOf, canHaveLeader, type GroupModel, unsteadyShards, type Checker, isStaying, type Model, type NodeModel, nameOf } from "../model/model.ts";
+import {
+  ageOf,
+  canHaveLeader,
+  type GroupModel,
+  unsteadyShards,
+  type Checker,
+  isStaying,
+  type Model,
+  type NodeModel,
+  nameOf,
+} from "../model/model.ts";
 import { beginMoves } from "../operators/create.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { fullness, fullnessOf, isNearlyFull, spaceOf } from "../planner/disks.ts";
