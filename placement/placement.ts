@@ -88,6 +88,7 @@ export class Placement {
         this.#leader?.changed();
         this.#tokens.changed();
       },
+      onShardsChanged: (shards) => this.#leader?.shardsChanged(shards),
       onEvent: (event) => this.#ring.add(event),
       onLeadership: (view) => this.#onOwnLeadership(view),
       onScrubMark: (mark) => this.localCheck.onMark(mark),

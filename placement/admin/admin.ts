@@ -17,6 +17,7 @@ import {
   takeShard,
 } from "./context.ts";
 import { fingerprint } from "./fingerprint.ts";
+import { holdingsOf } from "./holdings.ts";
 import {
   awaitKeyspaceCreated,
   awaitKeyspacePatched,
@@ -146,7 +147,8 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
     }),
     "nodes.list": readOnly(({ model }, parameters) => {
       parameters.end();
-      return list([...model.nodes.values()].map((node) => nodeView(model, node)));
+      const holdings = holdingsOf(model);
+      return list([...model.nodes.values()].map((node) => nodeView(model, node, holdings)));
     }),
     "nodes.get": getNode,
     "nodes.canStop": canStopNode,

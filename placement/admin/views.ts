@@ -10,7 +10,7 @@ import { whyStoreIsNeeded } from "../checkers/damage.ts";
 import { awaitsMoves, remainingWork, taskBlocker } from "../checkers/jobs.ts";
 import { keyspaceSize } from "../checkers/size-limits.ts";
 import { countShards } from "../model/cohorts.ts";
-import { conditionOf, isInternal, isJoining } from "../model/conditions.ts";
+import { conditionOf, isJoining } from "../model/conditions.ts";
 import { loadOf } from "../model/load.ts";
 import { type GroupModel, type Model, type NodeModel, nameOf } from "../model/model.ts";
 import { snapshotObstacle } from "../operators/merge.ts";
@@ -27,6 +27,7 @@ import { tierOfNode, tierOfShard } from "../state/tiers.ts";
 import { archiveViews } from "./archive-views.ts";
 import { canLose } from "./can-lose.ts";
 import { conditionsView } from "./condition-views.ts";
+import { type Holdings, holdingsOf } from "./holdings.ts";
 import { isoOf } from "./iso.ts";
 import { hasScrubs, scrubSummary, shardScrub } from "./scrub-views.ts";
 import { placementWarning, survivalView } from "./survival.ts";
@@ -82,13 +83,14 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
   };
 }
 
-export function nodeView(model: Model, node: NodeModel): ApiType<"Node"> {
+export function nodeView(
+  model: Model,
+  node: NodeModel,
+  holdings: Holdings = holdingsOf(model),
+): ApiType<"Node"> {
   const { row, reported, liveness } = node;
-  const held = (counts: (shard: GroupModel) => boolean): { replicas: number; leaders: number } => ({
-    replicas: countShards(model, (g) => counts(g) && g.descriptor.replicas.some((r) => r.nodeId === row.id)),
-    leaders: countShards(model, (g) => g.leader?.nodeId === row.id && counts(g)),
-  });
-  const internal = held((shard) => isInternal(shard) && isListed(shard));
+  const none = { replicas: 0, leaders: 0 };
+  const { all = none, internal = none } = holdings.get(row.id) ?? {};
   return {
     name: row.name,
     id: row.id,
@@ -102,7 +104,7 @@ export function nodeView(model: Model, node: NodeModel): ApiType<"Node"> {
     weight: row.weight,
     ...buildOf(reported?.info.version ?? row.version),
     supports: reported?.info.supports ?? row.supports,
-    ...held(isListed),
+    ...all,
     ...(internal.replicas === 0 ? {} : { internal }),
     ...(isJoining(model, node) ? { joining: true } : {}),
     bytes: reported?.bytes ?? null,

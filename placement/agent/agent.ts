@@ -32,6 +32,9 @@ const reportGapMs = 20;
 /** A report inspects every recently active group, so the interval grows with their number. */
 const reportGapMsPerGroup = 0.5;
 const reportTimeoutMs = 1_000;
+/** A large report waits for those of other nodes, and repeating it would add to that work. */
+const reportTimeoutMsPerReplica = 1;
+const reportTimeoutMsMax = 3_000;
 /** The delay before retrying a report that was not accepted. */
 const retryMs = 100;
 /** A node that did not respond, or is not the leader, is skipped for this long if other candidates exist. */
@@ -193,7 +196,11 @@ export class Agent {
     });
     this.#sentAtMs = clock.nowMs();
     this.#inFlight = true;
-    rpc.call(addressOf(to), placementMethods.report, body, reportTimeoutMs, (result) => {
+    const timeoutMs = Math.min(
+      reportTimeoutMs + reportTimeoutMsPerReplica * replicas.length,
+      reportTimeoutMsMax,
+    );
+    rpc.call(addressOf(to), placementMethods.report, body, timeoutMs, (result) => {
       const isAwaited = this.#inFlight && sequence === this.#sequence;
       if (this.#stopped || !isAwaited) return;
       this.#inFlight = false;

@@ -1,7 +1,7 @@
 import type { GroupId, NodeId } from "#proto";
 import { isJoining } from "../model/conditions.ts";
 import type { Liveness } from "../model/liveness.ts";
-import { type GroupModel, type Model, nameOf } from "../model/model.ts";
+import { type Model, nameOf } from "../model/model.ts";
 import { type Steps, visitInSteps } from "../model/steps.ts";
 import type { EventRing } from "../state/events.ts";
 
@@ -15,9 +15,9 @@ export class ChangeEvents {
     this.#ring = ring;
   }
 
-  *emit(model: Model): Steps {
+  *emit(model: Model, rebuilt: Iterable<GroupId>): Steps {
     this.#emitLiveness(model);
-    yield* visitInSteps(model.shards.values(), (shard) => this.#emitLeader(model, shard));
+    yield* visitInSteps(rebuilt, (id) => this.#emitLeader(model, id));
   }
 
   #emitLiveness(model: Model): void {
@@ -38,7 +38,9 @@ export class ChangeEvents {
     }
   }
 
-  #emitLeader(model: Model, { id, leader }: GroupModel): void {
+  #emitLeader(model: Model, id: GroupId): void {
+    if (!model.shards.has(id)) this.#leaders.delete(id);
+    const leader = model.shards.get(id)?.leader;
     if (leader === undefined) return;
     const before = this.#leaders.get(id);
     if (before === leader.nodeId) return;

@@ -44,7 +44,7 @@ import { Dispatcher } from "./dispatcher.ts";
 import { PassTimer } from "./pass-timer.ts";
 import { Proposer } from "./proposer.ts";
 import { RoutePublisher } from "./routes.ts";
-import { plan } from "./schedule.ts";
+import { plan, planUpdates } from "./schedule.ts";
 import { SlicedTask } from "./sliced-task.ts";
 import { Waiters } from "./waiters.ts";
 
@@ -81,7 +81,6 @@ export class Leader {
   readonly loads: LoadHistory = new LoadHistory();
   #active = false;
   #stopped = false;
-  #passTookMs = 0;
   #announced: string | undefined;
   #cancelStart: Cancel = () => {};
 
@@ -101,7 +100,6 @@ export class Leader {
       clock: parts.clock,
       state: () => machine.state,
       nodes: () => this.#observer.estimateNodes(),
-      costMs: () => this.#passTookMs + this.#planning.laterSlicesMs + this.#publishing.laterSlicesMs,
       pass: () => this.#pass(),
     });
     this.#proposer = new Proposer(parts, machine, {
@@ -180,7 +178,7 @@ export class Leader {
 
   /** If the model needs more work, a pass continues it in the next turn of the event loop (R13). */
   tryModel(): Model | undefined {
-    if (this.#timer.isLarge && !this.#observer.isWarm) {
+    if (this.#timer.isLarge && (!this.#observer.isWarm || this.#observer.isCollecting)) {
       // The missing reports would change most shards again.
       this.changed();
       return undefined;
@@ -195,24 +193,34 @@ export class Leader {
     this.#timer.changed();
   }
 
+  shardsChanged(shards: readonly GroupId[]): void {
+    this.#observer.groups.rowsChanged(shards);
+  }
+
   #pass(): void {
     const startMs = this.#parts.clock.nowMs();
     const model = this.tryModel();
     if (model === undefined) return;
     this.#timer.observed(model);
     if (this.#publishing.isRunning) this.changed();
-    else this.#publishing.run(this.#publish(model, this.#routes.update(model)), startMs, () => {});
+    else {
+      const rebuilt = this.#observer.groups.takeRebuilt();
+      this.#publishing.run(
+        this.#publish(model, rebuilt, this.#routes.update(model, rebuilt)),
+        startMs,
+        () => {},
+      );
+    }
     this.#plan(model, startMs);
     const orders = this.#deferPlacementDestroys(planOrders(model));
     for (const node of this.#dispatcher.replace(orders)) this.#nudge(addressOf(node));
     if (awaitsJoiningNodes(model)) this.changed();
-    this.#passTookMs = this.#parts.clock.nowMs() - startMs;
   }
 
-  *#publish(model: Model, routeUpdate: Steps): Steps {
+  *#publish(model: Model, rebuilt: ReadonlySet<GroupId>, routeUpdate: Steps): Steps {
     yield* routeUpdate;
     this.#announceChanges(model);
-    yield* this.#events.emit(model);
+    yield* this.#events.emit(model, rebuilt);
     yield* this.loads.record(model);
   }
 
@@ -221,7 +229,9 @@ export class Leader {
     if (this.#planning.isRunning) return this.#timer.markDirty();
     // While proposals are in flight, the model is about to change, so planning would use stale state.
     if (!this.#proposer.isIdle) return;
-    this.#planning.run(plan(model), startMs, (commands) => {
+    const isFull = this.#timer.isFullPassDue;
+    this.#planning.run(isFull ? plan(model) : planUpdates(model), startMs, (commands, costMs) => {
+      this.#timer.planned(isFull, costMs);
       invariant(this.#proposer.isIdle, "a proposal cancels the plan that has not seen it");
       for (const command of commands) this.#proposer.propose(command);
     });
@@ -256,7 +266,6 @@ export class Leader {
 
   // ── Reports ──
 
-  /** @param receivedMs - a report's wait in the queue must not make its node's clock look slow (R25) */
   onReport(from: Sender, node: NodeId, report: NodeReport, receivedMs: number): ReportReply {
     if (!this.#active) return { kind: "not_leader", leader: this.#parts.nodeId };
     const { state } = this.#machine;
@@ -271,8 +280,9 @@ export class Leader {
       node,
       from.boot,
       report,
-      receivedMs,
+      this.#parts.clock.nowMs(),
       gapMs,
+      receivedMs,
     );
     if (isOnlyTraffic) this.#timer.trafficChanged();
     else if (changed) this.changed();

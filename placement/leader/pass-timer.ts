@@ -1,6 +1,5 @@
 import type { Cancel, Clock } from "#runtime";
 import type { Model } from "../model/model.ts";
-import type { OperationRow, Step } from "../state/records.ts";
 import type { PlacementState } from "../state/state.ts";
 
 /** How often the leader checks whether a scheduling pass is needed. */
@@ -15,24 +14,20 @@ const coalesceMsMax = 750;
 /** A large cluster is one at that limit. There, a change of rates alone waits this long for a pass. */
 const trafficPassMsPerShard = 0.5;
 /** Its passes also pause for this multiple of their duration, which leaves a busy thread to the requests. */
-const pauseFactor = 8;
+const pauseFactor = 12;
 const pauseMsMax = 4_000;
-/** A frozen shard blocks its requests for several passes, so those wait at most this long. */
-const frozenCoalesceMsMax = 100;
-const frozenSteps: ReadonlySet<Step["kind"] | undefined> = new Set([
-  "freeze",
-  "merge",
-  "seal",
-  "thaw",
-] as const);
+/**
+ * Each step of an operation takes several passes, and a frozen shard blocks its requests meanwhile. Short
+ * passes, which start no new work, therefore run between the full ones.
+ */
+const shortPassMs = 100;
+const shortPauseFactor = 16;
 
 export interface PassTimerOptions {
   readonly clock: Clock;
   readonly state: () => PlacementState;
   /** The current nodes. Their liveness changes by the passage of time alone. */
   readonly nodes: () => Model["nodes"];
-  /** The time that the last pass has taken, excluding its pauses. */
-  readonly costMs: () => number;
   readonly pass: () => void;
 }
 
@@ -40,6 +35,9 @@ export interface PassTimerOptions {
 export class PassTimer {
   readonly #options: PassTimerOptions;
   #passAtMs = Number.NEGATIVE_INFINITY;
+  #fullPassAtMs = Number.NEGATIVE_INFINITY;
+  #fullCostMs = 0;
+  #shortCostMs = 0;
   #isDirty = true;
   #hasNewTraffic = false;
   #nodesFingerprint = "";
@@ -90,6 +88,25 @@ export class PassTimer {
     this.#nodesFingerprint = fingerprintOf(nodes);
   }
 
+  /** Whether the current pass should also plan new work. */
+  get isFullPassDue(): boolean {
+    const fullMs = this.#fullPassMs;
+    return fullMs <= shortPassMs || !this.#hasRunning() || this.#passAtMs - this.#fullPassAtMs >= fullMs;
+  }
+
+  /** Call after a pass has completed its plan. @param costMs - its time, excluding its pauses */
+  planned(isFull: boolean, costMs: number): void {
+    if (isFull) {
+      this.#fullPassAtMs = this.#passAtMs;
+      this.#fullCostMs = costMs;
+      // An outlier must not end the short passes, which alone measure their cost.
+      this.#shortCostMs /= 2;
+    } else {
+      this.#shortCostMs = costMs;
+      this.markDirty();
+    }
+  }
+
   #tick(): void {
     this.#cancelTick = this.#options.clock.after(tickMs, () => {
       this.#tick();
@@ -105,7 +122,7 @@ export class PassTimer {
     return (
       this.#isDirty ||
       idleMs >= Math.max(idlePassMs, msPerShard * state().shards.size) ||
-      this.#running().length > 0 ||
+      this.#hasRunning() ||
       fingerprintOf(nodes()) !== this.#nodesFingerprint
     );
   }
@@ -119,19 +136,20 @@ export class PassTimer {
     this.#options.pass();
   }
 
-  #running(): OperationRow[] {
-    return [...this.#options.state().operations.values()].filter((row) => row.state === "running");
+  #hasRunning(): boolean {
+    for (const row of this.#options.state().operations.values()) if (row.state === "running") return true;
+    return false;
   }
 
   get #coalesceMs(): number {
-    const { state, costMs } = this.#options;
-    const waitMs = this.isLarge
-      ? Math.min(Math.max(coalesceMsMax, pauseFactor * costMs()), pauseMsMax)
-      : Math.max(coalesceMs, coalesceMsPerShard * state().shards.size);
-    if (waitMs <= frozenCoalesceMsMax) return waitMs;
-    return this.#running().some(({ steps, at }) => frozenSteps.has(steps[at]?.kind))
-      ? frozenCoalesceMsMax
-      : waitMs;
+    const fullMs = this.#fullPassMs;
+    if (fullMs <= shortPassMs || !this.#hasRunning()) return fullMs;
+    return Math.min(fullMs, Math.max(shortPassMs, shortPauseFactor * this.#shortCostMs));
+  }
+
+  get #fullPassMs(): number {
+    if (!this.isLarge) return Math.max(coalesceMs, coalesceMsPerShard * this.#options.state().shards.size);
+    return Math.min(Math.max(coalesceMsMax, pauseFactor * this.#fullCostMs), pauseMsMax);
   }
 
   get isLarge(): boolean {

@@ -14,13 +14,11 @@ export class RouteLog {
   /** In the order of their sequence numbers. */
   readonly #entries = new Map<GroupId, Entry>();
   #sequence = 0;
+  /** The routes of the last number, which is all that most subscribers lack. */
+  #latest: Route[] = [];
 
   get sequence(): number {
     return this.#sequence;
-  }
-
-  get size(): number {
-    return this.#entries.size;
   }
 
   get(shard: GroupId): Route | undefined {
@@ -32,29 +30,27 @@ export class RouteLog {
   }
 
   /** Uses one sequence number for each page of routes, and one if there are none. */
-  append(routes: readonly Route[]): void {
+  append(routes: readonly Route[], removed: readonly GroupId[]): void {
+    for (const id of removed) this.#entries.delete(id);
     this.#sequence += 1;
+    this.#latest = [];
     let bytes = 0;
     for (const route of routes) {
       if (bytes >= routePageBytes) {
         this.#sequence += 1;
+        this.#latest = [];
         bytes = 0;
       }
       bytes += routeBytes(route);
+      this.#latest.push(route);
       this.#entries.delete(route.shard.id);
       this.#entries.set(route.shard.id, { route, sequence: this.#sequence });
     }
   }
 
-  /** Drops the routes of all other shards, and returns the ids of those. */
-  retain(shards: ReadonlyMap<GroupId, unknown>): GroupId[] {
-    const removed = [...this.#entries.keys()].filter((id) => !shards.has(id));
-    for (const id of removed) this.#entries.delete(id);
-    return removed;
-  }
-
   /** Returns the next changes after `base`, at most two pages of them, and the number that they lead to. */
   after(base: number): { readonly routes: readonly Route[]; readonly sequence: number } {
+    if (base === this.#sequence - 1) return { routes: this.#latest, sequence: this.#sequence };
     const routes: Route[] = [];
     let bytes = 0;
     let reached = base;

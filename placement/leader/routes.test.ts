@@ -53,7 +53,12 @@ function publisherOf(term: number, local: Cache) {
       published: () => [...local.routes.values()],
     },
   });
-  return { clock, sent, publisher, publish: (model: Model) => void [...publisher.update(model)] };
+  return {
+    clock,
+    sent,
+    publisher,
+    publish: (model: Model) => void [...publisher.update(model, model.shards.keys())],
+  };
 }
 
 function modelWith(shards: number, keyBytes = 0): Model {

@@ -19,7 +19,7 @@ import {
 import type { Clock } from "#runtime";
 import type { Transport } from "#transport";
 import type { RouteSink } from "../dependencies.ts";
-import type { Model } from "../model/model.ts";
+import { type Model, unsteadyShards } from "../model/model.ts";
 import { type Steps, visitInSteps } from "../model/steps.ts";
 import { RouteLog } from "./route-log.ts";
 
@@ -70,6 +70,7 @@ export class RoutePublisher {
   readonly #log = new RouteLog();
   /** Undefined until the first table is complete. */
   #metadata: Metadata | undefined;
+  #wasWarm = false;
   /** What the last change removed. A cache that misses it drops those for their overlap or keyspace. */
   #removed: readonly GroupId[] = [];
   /** A version of an earlier term that has all routes of the log up to `sequence`. */
@@ -95,11 +96,14 @@ export class RoutePublisher {
     return [...this.#subscribers.keys()].filter((address) => nodeOf(address) === undefined);
   }
 
-  /** Publishes the model's routes. It reads the live state at once, so the steps may run after a change. */
-  update(model: Model): Steps {
+  /**
+   * Publishes the model's routes. It reads the live state at once, so the steps may run after a change.
+   * @param rebuilt - the shards that may differ from the last update; in the first one, all
+   */
+  update(model: Model, rebuilt: Iterable<GroupId>): Steps {
     const { clusterId, self } = this.#options;
     const { own, keyspaces, standby } = model.state;
-    return this.#publish(model, {
+    return this.#publish(model, rebuilt, {
       clusterId,
       placementMembers: own.replicas.map((r) => r.nodeId),
       placementLeader: self,
@@ -110,22 +114,30 @@ export class RoutePublisher {
     });
   }
 
-  *#publish(model: Model, metadata: Metadata): Steps {
+  *#publish(model: Model, rebuilt: Iterable<GroupId>, metadata: Metadata): Steps {
     const before = this.#metadata;
     const log = this.#log;
     if (before === undefined && model.shards.size > smallTableRoutesMax) yield* this.#inherit(model);
     const changed: Route[] = [];
-    let kept = 0;
-    yield* visitInSteps(model.shards.values(), ({ id, descriptor: shard, leader }) => {
+    const removed: GroupId[] = [];
+    const ids =
+      model.warm && !this.#wasWarm
+        ? new Set([...rebuilt, ...unsteadyShards(model).map(({ id }) => id)])
+        : rebuilt;
+    this.#wasWarm = model.warm;
+    yield* visitInSteps(ids, (id) => {
       const old = log.get(id);
-      if (old !== undefined) kept += 1;
+      const { descriptor: shard, leader } = model.shards.get(id) ?? {};
+      if (shard === undefined) {
+        removed.push(id);
+        return;
+      }
       // Until the model is warm, a missing leader may only be a missing report.
       const node = leader?.nodeId ?? (model.warm ? undefined : old?.leader);
       // Descriptors are immutable, so comparing their identity is enough.
       if (old?.shard !== shard || old.leader !== node)
         changed.push(node === undefined ? { shard } : { shard, leader: node });
     });
-    const removed = kept < log.size ? log.retain(model.shards) : [];
     if (before !== undefined && changed.length + removed.length === 0 && sameMetadata(before, metadata))
       return;
     if (
@@ -138,7 +150,7 @@ export class RoutePublisher {
         this.#options.clock.nowMs() + (before === undefined ? routerSilenceMs : firstRegistrationMs);
       this.#unregisteredUntilMs = Math.max(this.#unregisteredUntilMs, untilMs);
     }
-    log.append(changed);
+    log.append(changed, removed);
     this.#metadata = metadata;
     this.#removed = removed;
     this.#pushes.clear();
@@ -155,7 +167,8 @@ export class RoutePublisher {
       if (shard !== undefined && isSameEpoch(shard.epoch, route.shard.epoch))
         routes.push({ ...route, shard });
     });
-    this.#log.append(routes);
+    yield;
+    this.#log.append(routes, []);
     this.#inherited = { version, sequence: this.#log.sequence };
   }
 

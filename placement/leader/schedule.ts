@@ -60,14 +60,10 @@ const backgroundCheckers: readonly Checker[] = [
 /**
  * Runs one scheduling pass and returns the commands to propose. These are the updates, which record facts and
  * advance operations, and the commands of the first checker that has any.
- * It yields before each checker, because most of them visit every shard (R13).
+ * It yields before each checker, because some of them visit every shard (R13).
  */
 export function* plan(model: Model): Generator<undefined, readonly Command[]> {
-  const updates: Command[] = [];
-  for (const check of [...recorders, checkOperations]) {
-    yield;
-    for (const command of check(model)) updates.push(command);
-  }
+  const updates = yield* planUpdates(model);
   if (!model.warm || updates.some((update) => affectsOtherGroups(model, update))) return updates;
   const isCurrent = updates.length === 0;
   const advancing = new Set(updates.map((update) => groupOfCommand(model, update)));
@@ -80,6 +76,16 @@ export function* plan(model: Model): Generator<undefined, readonly Command[]> {
       return group !== undefined && !advancing.has(group) && isRecorded(model, group);
     });
     if (commands.length > 0) return [...updates, ...commands];
+  }
+  return updates;
+}
+
+/** Returns only the updates, which need no visit of the steady shards. */
+export function* planUpdates(model: Model): Generator<undefined, readonly Command[]> {
+  const updates: Command[] = [];
+  for (const check of [...recorders, checkOperations]) {
+    yield;
+    for (const command of check(model)) updates.push(command);
   }
   return updates;
 }

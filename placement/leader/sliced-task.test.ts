@@ -19,8 +19,8 @@ it("yields to the event loop between the slices of a long plan (R13)", () => {
   planning.run(slowPlan(), 0, done);
   expect([steps, planning.isRunning]).toEqual([2, true]);
   clock.advance(1);
-  expect(done).toHaveBeenCalledExactlyOnceWith([]);
-  expect([planning.isRunning, planning.laterSlicesMs]).toEqual([false, 8 * 7]);
+  expect(done).toHaveBeenCalledExactlyOnceWith([], 10 * 7);
+  expect(planning.isRunning).toBe(false);
 });
 
 it("drops a sliced plan when a command is proposed, and then plans again (R13)", () => {

@@ -10,7 +10,6 @@ const sliceMs = 10;
 export class SlicedTask {
   readonly #clock: Pick<Clock, "nowMs" | "after">;
   #cancel: Cancel | undefined;
-  #costMs = 0;
 
   constructor(clock: Pick<Clock, "nowMs" | "after">) {
     this.#clock = clock;
@@ -20,28 +19,23 @@ export class SlicedTask {
     return this.#cancel !== undefined;
   }
 
-  /** The time that the latest task has taken after its first slice, excluding its pauses. */
-  get laterSlicesMs(): number {
-    return this.#costMs;
-  }
-
   /**
-   * Calls `done` at once if the task fits the first slice.
+   * Calls `done` at once if the task fits the first slice. Its cost excludes the pauses.
    * @param sinceMs - when the caller began the work that counts towards that slice
    */
-  run<T>(steps: Iterator<undefined, T>, sinceMs: number, done: (result: T) => void): void {
-    this.#cancel = undefined;
-    this.#costMs = 0;
-    while (this.#clock.nowMs() - sinceMs < sliceMs) {
-      const step = steps.next();
-      if (step.done === true) return done(step.value);
-    }
-    this.#cancel = this.#clock.after(0, () => {
-      const startMs = this.#clock.nowMs();
-      const costMs = this.#costMs;
-      this.run(steps, startMs, done);
-      this.#costMs = costMs + this.#clock.nowMs() - startMs;
-    });
+  run<T>(steps: Iterator<undefined, T>, sinceMs: number, done: (result: T, costMs: number) => void): void {
+    let costMs = 0;
+    const slice = (startMs: number): void => {
+      this.#cancel = undefined;
+      const elapsedMs = (): number => this.#clock.nowMs() - startMs;
+      while (elapsedMs() < sliceMs) {
+        const step = steps.next();
+        if (step.done === true) return done(step.value, costMs + elapsedMs());
+      }
+      costMs += elapsedMs();
+      this.#cancel = this.#clock.after(0, () => slice(this.#clock.nowMs()));
+    };
+    slice(sinceMs);
   }
 
   cancel(): void {

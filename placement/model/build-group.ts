@@ -4,7 +4,7 @@ import { type GroupModel, isCaughtUp, isVoter } from "./model.ts";
 import type { ReportedReplica } from "./reports.ts";
 
 /** The part of a group's model that comes from the replicated state. */
-export type GroupRows = Pick<GroupModel, "descriptor" | "creation" | "keyspace" | "operation" | "isCold">;
+type GroupRows = Pick<GroupModel, "descriptor" | "creation" | "keyspace" | "operation" | "isCold">;
 
 /** Combines a group's rows with its reports. Only the reports of the nodes that are `up` count. */
 export function buildGroup(

@@ -37,6 +37,7 @@ class Fixture {
   put(spec: ShardSpec, isRecorded = true): void {
     const { descriptor, lead } = modelOf(0, [spec]).shards.get(spec.id)!;
     if (isRecorded) this.state.shards.set(spec.id, { descriptor });
+    if (isRecorded) this.groups.rowsChanged([spec.id]);
     const load = { version: 1, writesPerSecond: 0, readsPerSecond: spec.rate ?? 0, sustainedPerSecond: 0 };
     const common = { group: spec.id, term: this.#sequence, confVersion: 1, load };
     for (const [at, { nodeId, replicaId }] of descriptor.replicas.entries()) {
@@ -65,7 +66,9 @@ function viewsOf(model: Model): unknown {
 const changes: Record<string, (f: Fixture, spec: ShardSpec, node: NodeId) => unknown> = {
   record: (f, spec) => f.put(spec),
   report: (f, spec) => f.put(spec, false),
-  retire: (f, { id }) => f.state.shards.delete(id),
+  retire: (f, { id }) => f.state.shards.delete(id) && f.groups.rowsChanged([id]),
+  keyspace: ({ state }, { id }) =>
+    state.keyspaces.set(1, { ...state.keyspaces.get(1)!, replicas: id > 2 ? 3 : 5 }),
   remove: (f, { id }, node) => f.send(node, { removed: [id] }),
   restart: (f, _, node) => f.send(node, { info, baseTerm: 0 }),
   liveness: (f, _, node) => f.up.delete(node) || f.up.add(node),

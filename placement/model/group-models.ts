@@ -2,7 +2,7 @@ import { type GroupId, type NodeId, placementGroup } from "#proto";
 import type { OperationRow } from "../state/records.ts";
 import { descriptorOf } from "../state/scrubs.ts";
 import type { PlacementState } from "../state/state.ts";
-import { buildGroup, type GroupRows, isSteady } from "./build-group.ts";
+import { buildGroup, isSteady } from "./build-group.ts";
 import { CohortIndex } from "./cohorts.ts";
 import type { GroupModel, Model } from "./model.ts";
 import type { ReportedReplica, ReportStore } from "./reports.ts";
@@ -11,7 +11,7 @@ export type Groups = Pick<Model, "shards" | "unlisted" | "placement">;
 
 /**
  * Maintains the group part of the model. A shard is rebuilt only after a change of its rows, of its reports,
- * or of whether a node that reports it is up. Rows are immutable, so their identity shows a change.
+ * or of whether a node that reports it is up.
  */
 export class GroupModels {
   readonly #reports: ReportStore;
@@ -22,9 +22,25 @@ export class GroupModels {
   readonly #steady = new CohortIndex();
   readonly #unlisted = new Map<GroupId, readonly ReportedReplica[]>();
   #up: ReadonlySet<NodeId> = new Set();
+  #operations: ReadonlyMap<GroupId, OperationRow> = new Map();
+  #keyspaces: PlacementState["keyspaces"] | undefined;
+  #changedRows = new Set<GroupId>();
+  #rebuilt = new Set<GroupId>();
 
   constructor(reports: ReportStore) {
     this.#reports = reports;
+  }
+
+  /** Call after the rows of these shards have been written or deleted. */
+  rowsChanged(shards: readonly GroupId[]): void {
+    for (const id of shards) this.#changedRows.add(id);
+  }
+
+  /** Returns the shards that have been rebuilt or dropped since the last call. */
+  takeRebuilt(): ReadonlySet<GroupId> {
+    const rebuilt = this.#rebuilt;
+    this.#rebuilt = new Set();
+    return rebuilt;
   }
 
   /** @returns undefined if more than `rebuildsMax` shards have changed. The next call continues the work. */
@@ -34,25 +50,23 @@ export class GroupModels {
       if (this.#up.has(node) !== up.has(node)) this.#reports.touch(node);
     this.#up = up;
     const operations = runningOperations(state);
+    for (const id of [...this.#operations.keys(), ...operations.keys()])
+      if (this.#operations.get(id) !== operations.get(id)) changed.add(id);
+    this.#operations = operations;
+    this.#noteKeyspaces(state);
     let rebuilds = 0;
-    for (const { descriptor, creation, cold } of state.shards.values()) {
-      const { id } = descriptor;
-      const keyspace = state.keyspaces.get(descriptor.keyspace);
-      const operation = operations.get(id);
-      const old = this.#shards.get(id);
-      const isCold = cold === true;
-      const isSameRow = old?.descriptor === descriptor && old.creation === creation && old.isCold === isCold;
-      if (isSameRow && old.keyspace === keyspace && old.operation === operation && !changed.has(id)) continue;
-      if (rebuilds === rebuildsMax) return undefined;
-      rebuilds += 1;
-      this.#rebuild({ descriptor, creation, keyspace, operation, isCold });
-      this.#findUnlisted(state, id);
-      changed.delete(id);
+    // Rows go first, so that new shards keep the order of the state.
+    for (const ids of [this.#changedRows, changed]) {
+      for (const id of ids) {
+        if (rebuilds === rebuildsMax) return undefined;
+        rebuilds += 1;
+        this.#rebuild(state, id);
+        this.#findUnlisted(state, id);
+        this.#changedRows.delete(id);
+        changed.delete(id);
+      }
     }
-    if (this.#shards.size > state.shards.size) this.#dropRetired(state);
-    // The remaining changes are those of groups without the row of a shard.
-    for (const id of [placementGroup, ...changed]) this.#findUnlisted(state, id);
-    changed.clear();
+    this.#findUnlisted(state, placementGroup);
     const own = { descriptor: state.own, operation: operations.get(placementGroup) };
     return {
       shards: this.#sharedShards(),
@@ -61,22 +75,39 @@ export class GroupModels {
     };
   }
 
-  #rebuild(rows: GroupRows): void {
-    const shard = buildGroup(rows, this.#reports.replicasOf(rows.descriptor.id), this.#up);
-    this.#unindex(shard.id);
-    this.#writableShards().set(shard.id, shard);
-    if (isSteady(shard)) this.#steady.add(shard);
-    else this.#unsteady.set(shard.id, shard);
+  /** Marks the shards of new and changed keyspaces. At the first update, those are all. */
+  #noteKeyspaces({ keyspaces, shards }: PlacementState): void {
+    const isChanged = (id: number): boolean => keyspaces.get(id) !== this.#keyspaces?.get(id);
+    if (this.#keyspaces === undefined) this.#changedRows = new Set(shards.keys());
+    else if ([...keyspaces.keys()].some(isChanged)) {
+      for (const { descriptor } of shards.values())
+        if (isChanged(descriptor.keyspace)) this.#changedRows.add(descriptor.id);
+    }
+    this.#keyspaces = new Map(keyspaces);
   }
 
-  #dropRetired(state: PlacementState): void {
-    const shards = this.#writableShards();
-    for (const id of shards.keys()) {
-      if (state.shards.has(id)) continue;
-      this.#unindex(id);
-      shards.delete(id);
-      this.#findUnlisted(state, id);
+  #rebuild(state: PlacementState, id: GroupId): void {
+    const row = state.shards.get(id);
+    if (row === undefined && !this.#shards.has(id)) return;
+    this.#rebuilt.add(id);
+    this.#unindex(id);
+    if (row === undefined) {
+      this.#writableShards().delete(id);
+      return;
     }
+    const { descriptor, creation, cold } = row;
+    const keyspace = state.keyspaces.get(descriptor.keyspace);
+    const rows = {
+      descriptor,
+      creation,
+      keyspace,
+      operation: this.#operations.get(id),
+      isCold: cold === true,
+    };
+    const shard = buildGroup(rows, this.#reports.replicasOf(id), this.#up);
+    this.#writableShards().set(id, shard);
+    if (isSteady(shard)) this.#steady.add(shard);
+    else this.#unsteady.set(id, shard);
   }
 
   #findUnlisted(state: PlacementState, group: GroupId): void {

@@ -14,10 +14,13 @@ import { noTimings, TimingTracker } from "./timings.ts";
 
 /** The longest time that a new leader waits for the first report of every node. */
 const graceMsMax = 3_000;
+/** The first reports of a term are still arriving while they are this close together, for a limited time. */
+const collectingGapMs = 250;
+const collectingMsMax = 10_000;
 /** The most shards that one attempt at a model rebuilds (R13). */
-const rebuildsMax = 5_000;
+const rebuildsMax = 2_000;
 /** After this many attempts the next one has no limit, so that reports cannot outpace the model forever. */
-const attemptsMax = 64;
+const attemptsMax = 256;
 
 export interface ObserverOptions {
   readonly self: NodeId;
@@ -33,7 +36,7 @@ export class Observer {
   readonly reports: ReportStore;
   readonly routers: RouterVersions = new RouterVersions();
   readonly #options: ObserverOptions;
-  readonly #groups: GroupModels;
+  readonly groups: GroupModels;
   readonly #ages = new AgeTracker();
   readonly #departures = new DepartureTracker();
   readonly #timings = new TimingTracker();
@@ -47,7 +50,7 @@ export class Observer {
   constructor(options: ObserverOptions) {
     this.#options = options;
     this.reports = new ReportStore(options.term);
-    this.#groups = new GroupModels(this.reports);
+    this.groups = new GroupModels(this.reports);
   }
 
   /** Call when the leader becomes active. Silences and ages count from then. */
@@ -86,6 +89,17 @@ export class Observer {
     return isWarm(this.#input(), nodesOf(this.#input(), []));
   }
 
+  /** Whether first reports are missing, and others are still arriving. The model may be warm by then. */
+  get isCollecting(): boolean {
+    const nowMs = this.#options.clock.nowMs();
+    if (nowMs - this.#termStartMs >= collectingMsMax) return false;
+    const reports = [...this.#options.state().nodes.keys()].map((id) => this.reports.get(id));
+    return (
+      reports.includes(undefined) &&
+      reports.some((one) => one !== undefined && nowMs - one.sinceMs < collectingGapMs)
+    );
+  }
+
   isClockBad(node: NodeId): boolean {
     const { nodes, settings } = this.#options.state();
     const live = this.reports.clockOffsets(
@@ -108,7 +122,7 @@ export class Observer {
     const input = this.#input();
     const { nowMs, self, state, ages } = input;
     const up = [...nodesOf(input, []).values()].filter(({ liveness }) => liveness === "up");
-    const groups = this.#groups.update(state, new Set(up.map(({ row }) => row.id)), limit);
+    const groups = this.groups.update(state, new Set(up.map(({ row }) => row.id)), limit);
     if (groups === undefined) return undefined;
     this.#attempts = 0;
     const nodes = nodesOf(input, unsteadyShards(groups));

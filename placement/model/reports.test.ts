@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { decodeNodeReport, encodeNodeReport, type NodeReport, type ReplicaReport } from "#proto";
+import { decodeNodeReport, encodeNodeReport, type ReplicaReport } from "#proto";
 import { canLose } from "../admin/can-lose.ts";
 import { modelOf, reportOf } from "../testing/model-fixture.ts";
 import { GroupModels } from "./group-models.ts";
@@ -137,7 +137,7 @@ it.each([
     const shard = { ...replica(2, "leaderless"), replicaId, confVersion: confVersions[i]! };
     reports.take(nodeId, "b", reportOf({ info, replicas: [own, shard] }), 1e6, gapMs);
   }
-  const model = { ...fixture, ...new GroupModels(reports).update(state, new Set([2, 3]), 1) };
+  const model = { ...fixture, ...new GroupModels(reports).update(state, new Set([2, 3]), 9) };
   expect(canHaveLeader(model, model.shards.get(2)!)).toBe(canElect);
   expect(/shard 2 .* has lost its quorum/.test(canLose(model).reason)).toBe(!canElect);
 });

@@ -98,8 +98,16 @@ export class ReportStore {
    * Ingests a report. A delta holds absolute values, so it applies to its base report or any later one. A
    * delta with any other base triggers a full report.
    * @param gapMs - after this long without a report, the node counts as newly arrived
+   * @param receivedMs - a report's wait in a queue must not make its node's clock look slow (R25)
    */
-  take(node: NodeId, boot: BootId, report: NodeReport, nowMs: number, gapMs: number): IngestResult {
+  take(
+    node: NodeId,
+    boot: BootId,
+    report: NodeReport,
+    nowMs: number,
+    gapMs: number,
+    receivedMs: number = nowMs,
+  ): IngestResult {
     const previous = this.#nodes.get(node);
     const isOutdated = previous?.boot === boot && report.sequence <= previous.sequence;
     const isSilent = previous !== undefined && nowMs - previous.lastSeenMs > gapMs;
@@ -113,7 +121,7 @@ export class ReportStore {
     const info = report.info ?? (fits ? same.info : undefined);
     if (info === undefined || !(full || fits)) return { wantFull: true, changed: false };
     this.damaged.delete(node);
-    const offset = report.wallMicros - Math.round(nowMs * 1000);
+    const offset = report.wallMicros - Math.round(receivedMs * 1000);
     const steady = same !== undefined && nowMs - same.lastSeenMs <= gapMs;
     const replicas = previous?.replicas ?? new Map<GroupId, ReplicaReport>();
     this.#nodes.set(node, {

@@ -44,6 +44,11 @@ export interface Placed {
   readonly count?: number;
 }
 
+interface Placement {
+  readonly on: readonly NodeId[];
+  readonly shards: Set<LayoutShard>;
+}
+
 type Sized = Pick<LayoutShard, "bytes">;
 
 export interface ReplicaMove {
@@ -75,6 +80,7 @@ export class Layout {
   #addedBytes = new Map<Disk["id"], number>();
   #held: Map<NodeId, Set<GroupId>> | undefined;
   readonly #reach = new Map<NodeId, ReadonlySet<NodeId>>();
+  #placements: Map<string, Placement> | undefined;
   readonly #unit: number;
   readonly #distinctHosts = new Map<number, boolean>();
   #copysets: readonly (readonly NodeId[])[] | undefined;
@@ -215,6 +221,24 @@ export class Layout {
     return this.#held.get(node) ?? new Set();
   }
 
+  /** Groups the shards by their nodes. */
+  placements(): Iterable<Placement> {
+    if (this.#placements === undefined) {
+      this.#placements = new Map();
+      for (const shard of this.shards.values()) this.#shardsOn(this.on(shard.id))?.add(shard);
+    }
+    return this.#placements.values();
+  }
+
+  /** Undefined until `placements` has been called. */
+  #shardsOn(on: readonly NodeId[]): Set<LayoutShard> | undefined {
+    if (this.#placements === undefined) return undefined;
+    const key = on.join();
+    const placement = this.#placements.get(key) ?? { on, shards: new Set() };
+    this.#placements.set(key, placement);
+    return placement.shards;
+  }
+
   load(node: NodeId): number {
     const { count = 0, bytes = 0 } = this.#totals.get(node) ?? {};
     return (count + bytes / this.#unit) / (this.nodes.get(node)?.weight ?? 1);
@@ -318,6 +342,8 @@ export class Layout {
     invariant(this.nodes.get(to)?.acceptsReplicas === true, "a planned move ends at a node that accepts it");
     this.#on.set(id, on.with(on.indexOf(from), to));
     for (const node of [...on, to]) this.#reach.delete(node);
+    this.#shardsOn(on)?.delete(shard);
+    this.#shardsOn(this.on(id))?.add(shard);
     this.#account(from, -1, -shard.bytes);
     this.#account(to, 1, shard.bytes);
     this.#held?.get(from)?.delete(id);

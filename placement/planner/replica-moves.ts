@@ -51,9 +51,8 @@ function nextMove(layout: Layout, tolerance: number, arrived: Arrived): Move | u
       if (shard === undefined) continue;
       const direct = { shard: shard.id, from, to };
       const isAsGood = (other: LayoutShard, move: Move): boolean =>
-        layout.load(move.from) - layout.load(move.to) >= differenceMin &&
         !overshoots(layout, other, move, direct, mean);
-      return gatheringMove(layout, isAsGood, arrived) ?? direct;
+      return gatheringMove(layout, differenceMin, isAsGood, arrived) ?? direct;
     }
   }
   return undefined;
@@ -94,27 +93,33 @@ export function isUseful(
  */
 function gatheringMove(
   layout: Layout,
+  differenceMin: number,
   isAsGood: (shard: LayoutShard, move: Move) => boolean,
   arrived: Arrived,
 ): Move | undefined {
   if (layout.copysets.length < 2) return undefined;
   const moves: Move[] = [];
-  for (const shard of layout.shards.values()) {
-    if (!shard.movable && shard.isMoving !== true) continue;
-    const on = layout.on(shard.id);
+  for (const { on, shards } of layout.placements()) {
     const first = layout.copysetOf(on[0] ?? 0);
     if (on.every((node) => first.includes(node))) continue;
     const copysets = new Set(on.map((node) => layout.copysetOf(node)));
     for (const from of on.filter((node) => layout.nodes.get(node)?.acceptsReplicas)) {
       for (const to of [...copysets].flatMap((copyset) => (copyset.includes(from) ? [] : copyset))) {
-        const move = { shard: shard.id, from, to };
-        if (isAsGood(shard, move) && isUseful(layout, shard, from, to, arrived)) moves.push(move);
+        if (layout.load(from) - layout.load(to) < differenceMin || !layout.reachOf(from).has(to)) continue;
+        const shard = [...shards].find(
+          (one) =>
+            (one.movable || one.isMoving === true) &&
+            isAsGood(one, { shard: one.id, from, to }) &&
+            isUseful(layout, one, from, to, arrived),
+        );
+        if (shard !== undefined) moves.push({ shard: shard.id, from, to });
       }
     }
   }
   return lowest(moves, ({ shard, from, to }) => [
     -layout.replicasNear(shard, to, from),
     layout.load(to) - layout.load(from),
+    shard,
   ]);
 }
 

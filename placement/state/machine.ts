@@ -32,6 +32,8 @@ export interface MachineOptions {
   readonly clock: Clock;
   /** Called after an entry is applied. It runs inside the host's turn, so it must defer any real work. */
   readonly onApplied: () => void;
+  /** Called before that, with the shards whose rows the entry has written or deleted. */
+  readonly onShardsChanged?: (shards: readonly GroupId[]) => void;
   readonly onEvent: (event: NewEvent) => void;
   readonly onLeadership: (view: GroupView) => void;
   readonly onScrubMark?: (mark: ScrubMark) => void;
@@ -76,6 +78,7 @@ export class PlacementMachine implements StateMachine {
       for (const event of events) this.#options.onEvent(event);
       return result;
     });
+    this.#options.onShardsChanged?.(tables.changedShards);
     if (!commands.every(isOnlyRecord)) this.#options.onApplied();
     return results;
   }

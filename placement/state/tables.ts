@@ -133,6 +133,8 @@ export interface RowWriter {
 /** Updates the in-memory state and its rows together, so that they cannot diverge. */
 export class Tables {
   readonly state: PlacementState;
+  /** The shards whose rows have been written or deleted. */
+  readonly changedShards: GroupId[] = [];
   readonly #tx: RowWriter;
   #writes = 0;
 
@@ -246,11 +248,13 @@ export class Tables {
 
   putShard(row: ShardRow): void {
     this.#outdateScrub(row.descriptor);
+    this.changedShards.push(row.descriptor.id);
     this.state.shards.set(row.descriptor.id, row);
     this.#put(tables.shard, row.descriptor.id, row);
   }
 
   retireShard(id: number, into?: MergedInto): void {
+    this.changedShards.push(id);
     this.state.shards.delete(id);
     this.state.retired.add(id);
     if (into !== undefined) this.state.merged.set(id, into);

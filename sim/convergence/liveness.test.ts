@@ -42,3 +42,14 @@ it("R13: a report visits no shard while a node is down", () => {
   cluster.run(2_000);
   expect([...walksPerReport]).toEqual([0]);
 });
+
+it("the steps of a repair do not wait for the full passes of a large cluster", { tags: ["slow"] }, () => {
+  const shards = [[1, 2, 4], ...Array.from({ length: 3_000 }, () => [1, 2, 3])];
+  const settings = { down_after_ms: 5_000, rebalance_enabled: false };
+  const cluster = new ModelledCluster({ nodes: 4, shards, settings, bytesOf: () => 2 ** 20 });
+  cluster.node(4).kill();
+  cluster.until("a learner", () => cluster.group(1).on.includes(3));
+  // Three full passes fit this virtual time, and the remaining steps take more.
+  cluster.run(2_500);
+  expect(cluster.group(1).on).toEqual([1, 2, 3]);
+});

@@ -198,7 +198,10 @@ export class RouteCache {
 
   /** The routes of the cached version, without what replicas have said since. */
   publishedRoutes(): Route[] {
-    return this.keyspaces().flatMap(({ sorted }) => sorted.flatMap(({ published }) => published ?? []));
+    const routes: Route[] = [];
+    for (const { sorted } of this.#map.keyspaces)
+      for (const { published } of sorted) if (published !== undefined) routes.push(published);
+    return routes;
   }
 
   #metadata(): RouteMetadata {
