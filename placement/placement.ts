@@ -247,7 +247,7 @@ export class Placement {
     return this.#leader?.active === true ? this.#leader.model() : undefined;
   }
 
-  /** Like `model`, but never pauses for long. In a large cluster it can be older, or missing in a new term. */
+  /** Like `model`, without a long pause. In a large cluster it can be older, or missing in a new term. */
   get recentModel(): Model | undefined {
     return this.leads ? this.#leader?.recentModel() : undefined;
   }

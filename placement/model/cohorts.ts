@@ -115,7 +115,7 @@ export function selectUnsteady(model: Pick<Model, "shards">): Selection {
   return { shards: unsteadyShards(model), omitted: model.shards.steady ?? [] };
 }
 
-/** Selects the unsteady shards and some of every cohort. A moved shard makes room for the next of its cohort. */
+/** Selects the unsteady shards and some of every cohort. A moved shard makes room for another. */
 export function selectSample(model: Pick<Model, "shards">): Selection {
   const { size, steady = [] } = model.shards;
   if (size <= sampleShards) return selectAll(model);

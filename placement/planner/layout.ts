@@ -398,7 +398,7 @@ export class Layout {
     return best?.node;
   }
 
-  /** The nodes that could hold the replica on `from`, whether or not it fits, with the fewest conflicts first. */
+  /** The candidates for the replica on `from`, whether or not it fits, with the fewest conflicts first. */
   targetsFor(shard: GroupId, from: NodeId): readonly Target[] {
     const others = this.on(shard).filter((node) => node !== from);
     return this.#targets.beside(others.map((node) => this.#located(node)));

@@ -30,7 +30,7 @@ const skipsListedMax = 100;
 export interface ScrubLeader {
   readonly term: number;
   readonly active: boolean;
-  tryModel(): Model | undefined;
+  recentModel(): Model | undefined;
   record(command: Command, done: (result: ProposalOutcome) => void): void;
 }
 
@@ -123,7 +123,7 @@ export class Scrubber {
     };
     const ready = wanted.map(({ id }) => id).filter((id) => !this.#running.has(id) && !isPaused(id));
     this.#queue = new Set(run === undefined ? ready.slice(0, backgroundQueueMax) : ready);
-    const model = this.#queue.size === 0 ? undefined : this.#leader.tryModel();
+    const model = this.#queue.size === 0 ? undefined : this.#leader.recentModel();
     this.#model = model?.warm === true ? model : undefined;
     if (this.#model === undefined) this.#queue.clear();
     if (run !== undefined && wanted.length === 0) this.#endRun(run);
