@@ -1,4 +1,5 @@
-import { expect, it } from "vitest";
+import { expect, expectTypeOf, it } from "vitest";
+import type { Admin } from "./admin.ts";
 import { ClientFixture, problem, type ScriptedResponse } from "./testing/fixture.ts";
 
 const running = { id: "12", kind: "drain", state: "running", reason: "asked for" };
@@ -45,4 +46,12 @@ it.each<{ name: string; last: ScriptedResponse; comesTo: object }>([
   fixture.answer = () => (fixture.nowMs < 1_000 ? { body: running } : last);
   expect(await fixture.settle(fixture.kv.admin.waitForOperation("12"))).toMatchObject(comesTo);
   expect(fixture.nowMs).toBeLessThanOrEqual(3_000);
+});
+
+it("an implementation of release 0.7.0 needs no dry runs of moves and settings", () => {
+  const double = {
+    moveReplica: async (shard, { to }) => ({ operation: `${shard} ${to}` }),
+    changeSettings: async (fields) => fields,
+  } satisfies Partial<Admin>;
+  expectTypeOf(double).toExtend<Pick<Admin, "moveReplica" | "changeSettings">>();
 });

@@ -51,11 +51,12 @@ export interface Admin {
   splitShard(shard: number, fields?: Fields<"Split">, options?: Call): Returns<"Begun">;
   mergeShards(shard: number, fields: Fields<"Merge">, options?: Call): Returns<"Begun">;
   transferLeader(shard: number, fields: Fields<"LeaderTransfer">, options?: Call): Returns<"Begun">;
+  /** A dry run returns only `warnings`. The type also admits implementations without dry runs. */
   moveReplica(
     shard: number,
     fields: Fields<"Move"> & { readonly dry_run: true },
     options?: Call,
-  ): Returns<"Preview">;
+  ): Promise<ApiType<"Preview"> | ApiType<"Begun">>;
   moveReplica(shard: number, fields: Fields<"Move">, options?: Call): Returns<"Begun">;
   scatterShard(shard: number, fields?: None, options?: Call): Returns<"Begun">;
   locateKey(
@@ -75,7 +76,11 @@ export interface Admin {
   getOperation(operation: string, fields?: None, options?: Call): Returns<"Operation">;
   cancelOperation(operation: string, fields?: None, options?: Call): Returns<"Operation">;
   getSettings(fields?: None, options?: Call): Returns<"Settings">;
-  changeSettings(fields: Fields<"Settings"> & { readonly dry_run: true }, options?: Call): Returns<"Preview">;
+  /** A dry run returns only `warnings`. The type also admits implementations without dry runs. */
+  changeSettings(
+    fields: Fields<"Settings"> & { readonly dry_run: true },
+    options?: Call,
+  ): Promise<ApiType<"Preview"> | ApiType<"Settings">>;
   changeSettings(fields: Fields<"Settings">, options?: Call): Returns<"Settings">;
   listKeyspaces(fields?: None, options?: Call): List<"Keyspace">;
   createKeyspace(fields: Fields<"NewKeyspace">, options?: Call): Returns<"Keyspace">;

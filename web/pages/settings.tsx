@@ -90,7 +90,8 @@ function Warnings({ name, value }: Pick<Setting, "name" | "value">) {
   const preview = usePoll(`${name} ${value}`, () =>
     api.kv.admin.changeSettings({ [name]: value, dry_run: true }),
   );
-  return <strong>{preview.data?.warnings.map((warning) => ` ${capital(warning)}.`)}</strong>;
+  const warnings = preview.data?.warnings;
+  return <strong>{Array.isArray(warnings) && warnings.map((warning) => ` ${capital(warning)}.`)}</strong>;
 }
 
 function Editor({ setting, onEnd }: { readonly setting: Setting; readonly onEnd: () => void }) {
