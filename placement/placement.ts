@@ -325,6 +325,7 @@ export class Placement {
         model,
         events: this.#ring,
         plans: leader.plans,
+        planRebalance: (maySplit) => leader.rebalances.take(model, maySplit),
         loads: leader.loads,
         routers: () => leader.routers,
         command: (command, done) =>

@@ -69,11 +69,16 @@ describe("a node that leaves while balancing fills a new one (R107)", () => {
 });
 
 describe("a move whose target dies during the copy (R107)", () => {
-  function interrupted(): { cluster: TestCluster; state: () => string | undefined } {
+  function interrupted(fault = (cluster: TestCluster): void => cluster.crash("n4")): {
+    cluster: TestCluster;
+    state: () => string | undefined;
+  } {
     const cluster = filled(1, 2 ** 20, { down_after_ms: 300_000 });
+    cluster.admin("shards.transferLeader", { id: 1, to: "n2" });
+    cluster.run(2_000);
     const { operation } = ok<ApiType<"Begun">>(cluster, "shards.move", { id: 1, from: "n3", to: "n4" });
     cluster.until("a copy is running", () => receivedBytes(cluster) > 2 ** 18);
-    cluster.crash("n4");
+    fault(cluster);
     return { cluster, state: () => cluster.model?.state.operations.get(Number(operation))?.state };
   }
 
@@ -82,6 +87,24 @@ describe("a move whose target dies during the copy (R107)", () => {
     ok(cluster, "config.set", { changes: { split_bytes: 2 ** 19 } });
     cluster.until("the shard has split", () => cluster.shards().length > 1, 30_000);
     expect(state()).toBe("failed");
+  });
+
+  it("is abandoned if the target keeps restarting", () => {
+    const { cluster, state } = interrupted();
+    for (let restart = 0; restart < 3; restart++) {
+      cluster.run(4_000);
+      cluster.start("n4", options);
+      cluster.until("n4 reports", () => cluster.model?.nodes.get(4)?.liveness === "up");
+      cluster.run(200);
+      cluster.crash("n4");
+    }
+    cluster.until("the move has failed", () => state() === "failed", 5_000);
+  });
+
+  it("is abandoned if only the shard's leader cannot reach the target", () => {
+    const { cluster, state } = interrupted(({ network }) => network.partition(["n2"], ["n4"]));
+    cluster.until("the move has failed", () => state() === "failed", 30_000);
+    expect(operationsOf(cluster).map(({ detail }) => detail)).toContain("the shard's leader cannot reach n4");
   });
 
   it("completes if the target restarts", () => {

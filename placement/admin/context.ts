@@ -9,7 +9,7 @@ import type {
 } from "#proto";
 import type { LoadHistory } from "../model/load-history.ts";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
-import type { PlanCache } from "../schedulers/plan-cache.ts";
+import type { Plan, PlanCache } from "../schedulers/plan-cache.ts";
 import type { Command, ProposalOutcome } from "../state/commands.ts";
 import type { EventRing } from "../state/events.ts";
 import type { TokenRow } from "../state/records.ts";
@@ -21,6 +21,8 @@ export interface AdminContext {
   readonly events: EventRing;
   /** Plans that were returned by a dry run and can be executed by id. */
   readonly plans: PlanCache;
+  /** Returns a new plan in `plans`, or undefined while it is being computed. */
+  readonly planRebalance: (maySplit: boolean) => { readonly id: string; readonly plan: Plan } | undefined;
   readonly loads: LoadHistory;
   /** The addresses of the stateless routers. */
   readonly routers: () => readonly string[];

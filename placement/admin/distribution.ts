@@ -1,5 +1,6 @@
 import type { ApiType, NodeId, Tier } from "#proto";
-import type { GroupModel, Model } from "../model/model.ts";
+import { cohortsOf, type Selection, selectPlanned } from "../model/cohorts.ts";
+import { bytesOf, type GroupModel, type Model } from "../model/model.ts";
 import type { Plan } from "../schedulers/plan-cache.ts";
 import { leadershipsAfter } from "../schedulers/plans.ts";
 import { modelAfterSplits } from "../schedulers/rebalance-splits.ts";
@@ -13,7 +14,8 @@ import { isListed } from "./system-keyspace.ts";
 export function distributionOf(now: Model, { steps, splits = [] }: Plan): ApiType<"NodeShare">[] {
   const model = modelAfterSplits(now, splits);
   const holdersNow = ({ descriptor }: GroupModel): NodeId[] => descriptor.replicas.map((r) => r.nodeId);
-  const holders = new Map([...model.shards.values()].map((shard) => [shard.id, holdersNow(shard)]));
+  const { shards, omitted } = selectPlanned(model, steps);
+  const holders = new Map(shards.map((shard) => [shard.id, holdersNow(shard)]));
   for (const { action, shard, from, to } of steps) {
     if (action !== "move") continue;
     holders.set(shard, [...(holders.get(shard) ?? []).filter((node) => node !== from && node !== to), to]);
@@ -23,7 +25,7 @@ export function distributionOf(now: Model, { steps, splits = [] }: Plan): ApiTyp
     on(shard).filter((node) => model.nodes.get(node)?.liveness === "up");
   const tierOf = (node: NodeId): Tier => tierOfNode(model.state, node);
   const leaders = new Map(
-    leadershipsAfter(model, { on: live, tierOf }).map(({ group, leader }) => [group, leader]),
+    leadershipsAfter(model, { on: live, tierOf }, shards).map(({ group, leader }) => [group, leader]),
   );
   for (const { action, shard, to } of steps) if (action === "transfer_leader") leaders.set(shard, to);
 
@@ -34,25 +36,26 @@ export function distributionOf(now: Model, { steps, splits = [] }: Plan): ApiTyp
       { node: row.name, replicas: zero(), leaders: zero(), bytes: zero() },
     ]),
   );
-  const count = (
+  const add = (
     when: "before" | "after",
-    shard: GroupModel,
+    { shard, count, bytes }: Selection["omitted"][number],
     nodes: readonly NodeId[],
     leader?: NodeId,
   ): void => {
+    if (!isListed(shard)) return;
     for (const node of nodes) {
       const share = shares.get(node);
       if (share === undefined) continue;
-      share.replicas[when] += 1;
-      share.bytes[when] += shard.lead?.bytes ?? 0;
-      if (node === leader) share.leaders[when] += 1;
+      share.replicas[when] += count;
+      share.bytes[when] += bytes;
+      if (node === leader) share.leaders[when] += count;
     }
   };
-  for (const shard of [...now.shards.values()].filter(isListed)) {
-    count("before", shard, holdersNow(shard), shard.leader?.nodeId);
-  }
-  for (const shard of [...model.shards.values()].filter(isListed)) {
-    count("after", shard, on(shard.id), leaders.get(shard.id));
+  for (const cohort of cohortsOf(now))
+    add("before", cohort, holdersNow(cohort.shard), cohort.shard.leader?.nodeId);
+  for (const cohort of omitted) add("after", cohort, holdersNow(cohort.shard), cohort.shard.leader?.nodeId);
+  for (const shard of shards) {
+    add("after", { shard, count: 1, bytes: bytesOf(shard) }, on(shard.id), leaders.get(shard.id));
   }
   return [...shares.values()];
 }

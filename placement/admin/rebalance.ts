@@ -3,7 +3,6 @@ import { type Model, nameOf } from "../model/model.ts";
 import { isAutomatic } from "../model/priority.ts";
 import type { Blocker, Plan } from "../schedulers/plan-cache.ts";
 import { tasksOf } from "../schedulers/plans.ts";
-import { planRequestedRebalance } from "../schedulers/rebalance-plan.ts";
 import { splitTask } from "../schedulers/rebalance-splits.ts";
 import { type AdminContext, type Respond, submit } from "./context.ts";
 import { distributionOf } from "./distribution.ts";
@@ -16,7 +15,7 @@ const splitTasksSince = 8;
 
 /** `{dry_run?, plan?, split?}` */
 export function rebalance(context: AdminContext, parameters: Parameters, respond: Respond): void {
-  const { model, plans } = context;
+  const { model } = context;
   const dryRun = parameters.boolean("dry_run") ?? false;
   const requested = parameters.text("plan");
   const maySplit = parameters.boolean("split");
@@ -26,13 +25,15 @@ export function rebalance(context: AdminContext, parameters: Parameters, respond
     const detail = `split needs cluster version ${splitTasksSince}, but the cluster is at version ${version}: upgrade every node first`;
     throw new AdminError("conflict", detail);
   }
-  const plan =
+  const planned =
     requested === undefined
-      ? planRequestedRebalance(model, maySplit === true)
-      : takePlan(context, requested, "rebalance");
+      ? context.planRebalance(maySplit === true)
+      : { id: requested, plan: takePlan(context, requested, "rebalance") };
+  if (planned === undefined)
+    return respond({ kind: "pending", detail: "the plan is still being computed: repeat the request" });
+  const { id: planId, plan } = planned;
   if (maySplit !== undefined && maySplit !== (plan.splits !== undefined))
     throw new AdminError("conflict", `plan ${requested} was created ${maySplit ? "without" : "with"} split`);
-  const planId = requested ?? plans.remember(plan, model);
   if (dryRun) return respondWithPlan(model, planId, plan, respond);
   const body = planView(model, planId, plan);
   const running = [...model.state.jobs.values()].find(

@@ -2,6 +2,7 @@ import { areNeighbours, boundaryNear, encodeKey, inRange, type NodeId, slotOf } 
 import { plural } from "#runtime";
 import { hostConflict } from "../checkers/jobs.ts";
 import { isOneSlot } from "../checkers/splits.ts";
+import { selectPlanned } from "../model/cohorts.ts";
 import { type GroupModel, isCaughtUp, isVoter, type Model, type NodeModel } from "../model/model.ts";
 import { beginMerge, beginMove, beginSplit, beginTransfer, splitAt } from "../operators/create.ts";
 import { buildLayout } from "../planner/build-layout.ts";
@@ -63,7 +64,10 @@ function requireMoveTarget(
   }
   const conflict = hostConflict(model, shard, from, row.id);
   if (conflict !== undefined) return blocked(conflict);
-  const layout = buildLayout(model, { background: false });
+  const layout = buildLayout(model, {
+    background: false,
+    select: () => selectPlanned(model, [{ shard: shard.id }]),
+  });
   const layoutShard = layout.shards.get(shard.id);
   if (layoutShard !== undefined && !layout.fits(layoutShard, row.id, from)) {
     blocked(`${row.name} has too little disk space for shard ${shard.id} (${layoutShard.bytes} bytes)`);

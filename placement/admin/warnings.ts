@@ -2,6 +2,7 @@
 import type { GroupId, NodeId, Settings } from "#proto";
 import { plural } from "#runtime";
 import { placementVotersFor } from "../checkers/membership.ts";
+import { selectOn, selectPlanned } from "../model/cohorts.ts";
 import { type GroupModel, type Model, nameOf } from "../model/model.ts";
 import { conflictsWith, type Located } from "../planner/failure-domains.ts";
 import { lowest } from "../planner/rank.ts";
@@ -27,12 +28,12 @@ interface Move {
 type Prediction = (group: GroupModel, now: Voters) => Voters | undefined;
 
 /** Compares each group with itself, so that one group's weakness does not hide the weakening of another. */
-function warningsOf(model: Model, when: string, predict: Prediction): string[] {
+function warningsOf(model: Model, shards: Iterable<GroupModel>, when: string, predict: Prediction): string[] {
   const byCount = new Exposure();
   const checks = domainKinds
     .flatMap((kind) => domainsOf(model, kind) ?? [])
     .map((domains) => ({ domains, exposure: new Exposure() }));
-  for (const group of [model.placement, ...model.shards.values()]) {
+  for (const group of [model.placement, ...shards]) {
     const [now] = votersOf(model, group);
     const after = now && predict(group, now);
     if (now === undefined || after === undefined || marginOf(now) < 0) continue;
@@ -73,7 +74,8 @@ export function planWarnings(model: Model, { kind, node, steps, splits = [] }: P
   for (const step of steps) {
     if (step.action === "move") moves.set(step.shard, [...(moves.get(step.shard) ?? []), step]);
   }
-  return warningsOf(modelAfterSplits(model, splits), `after this ${kind}`, (group, now) => {
+  const split = modelAfterSplits(model, splits);
+  return warningsOf(split, selectPlanned(split, steps).shards, `after this ${kind}`, (group, now) => {
     const losesVoter = node !== undefined && now.all.includes(node);
     if (group === model.placement && losesVoter) return movedTo(now, placementVotersFor(model, node));
     const own = moves.get(group.id);
@@ -82,8 +84,7 @@ export function planWarnings(model: Model, { kind, node, steps, splits = [] }: P
 }
 
 export function moveWarnings(model: Model, shard: GroupModel, move: Move): string[] {
-  const alone = { ...model, shards: new Map([[shard.id, shard]]) };
-  return warningsOf(alone, "after this move", (group, now) =>
+  return warningsOf(model, [shard], "after this move", (group, now) =>
     group === shard ? afterMoves(group, now, [move]) : undefined,
   );
 }
@@ -91,11 +92,8 @@ export function moveWarnings(model: Model, shard: GroupModel, move: Move): strin
 /** A drained node still votes, but it is drained in order to be stopped, like those drained before it. */
 export function drainWarnings(model: Model, node: NodeId): string[] {
   const stays = (id: NodeId): boolean => id !== node && model.nodes.get(id)?.row.membership !== "draining";
-  const held = [...model.shards.values()].filter(({ descriptor }) =>
-    descriptor.replicas.some((r) => r.nodeId === node),
-  );
-  const shards = new Map(held.map((shard) => [shard.id, shard]));
-  return warningsOf({ ...model, shards }, `once ${nameOf(model, node)} stops`, (_group, { all, live }) =>
+  const { shards } = selectOn(model, [node]);
+  return warningsOf(model, shards, `once ${nameOf(model, node)} stops`, (_group, { all, live }) =>
     live.includes(node) ? { all, live: live.filter(stays) } : undefined,
   );
 }
@@ -107,11 +105,16 @@ export function settingsWarnings(model: Model, settings: Settings): string[] {
   const changesPlacement = voters !== model.settings.placement_replicas;
   if (!changesData && !changesPlacement) return [];
   const spread = changesData ? bestSpread(model, replicas) : undefined;
-  const warnings = warningsOf(model, "after this change", (group, now) => {
-    if (group !== model.placement)
-      return group.keyspace?.ownReplicas === true ? undefined : spread && { all: spread, live: spread };
-    return changesPlacement ? movedTo(now, placementVotersFor({ ...model, settings })) : undefined;
-  });
+  const warnings = warningsOf(
+    model,
+    changesData ? model.shards.values() : [],
+    "after this change",
+    (group, now) => {
+      if (group !== model.placement)
+        return group.keyspace?.ownReplicas === true ? undefined : spread && { all: spread, live: spread };
+      return changesPlacement ? movedTo(now, placementVotersFor({ ...model, settings })) : undefined;
+    },
+  );
   if (voters >= replicas) return warnings;
   return [...warnings, `${weakPlacementText(voters, replicas)}: set placement_replicas=${replicas}`];
 }

@@ -1,7 +1,7 @@
 import type { NodeId } from "#proto";
 import { plural } from "#runtime";
 import { whyNoQuorum, whyNoTarget } from "../model/absence.ts";
-import { countShards } from "../model/cohorts.ts";
+import { countShards, selectOn } from "../model/cohorts.ts";
 import {
   type Checker,
   type GroupModel,
@@ -291,7 +291,12 @@ export function taskBlocker(model: Model, task: Task, limiter: MoveLimiter): str
  */
 function planRemainingMoves(model: Model, { id, node }: JobRow): Command[] {
   if (node === undefined) return [];
-  const { moves } = evacuate(buildLayout(model, { background: true, usesSpareSpace: true }), new Set([node]));
+  const layout = buildLayout(model, {
+    background: true,
+    usesSpareSpace: true,
+    select: () => selectOn(model, [node]),
+  });
+  const { moves } = evacuate(layout, new Set([node]));
   if (moves.length === 0) return [];
   const reason = `${nameOf(model, node)} is being decommissioned`;
   const tasks = moves.map((move): Task => ({ ...move, ...newTask, reason, action: "move" }));

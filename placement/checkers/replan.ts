@@ -1,6 +1,7 @@
 /** Adapts a job to what has changed since it was planned. @module */
 import type { NodeId } from "#proto";
 import { restartGraceMs, whyNoTarget } from "../model/absence.ts";
+import { selectPlanned } from "../model/cohorts.ts";
 import { ageOf, bytesOf, type GroupModel, type Model, nameOf } from "../model/model.ts";
 import { beginMove } from "../operators/create.ts";
 import type { MoveLimiter } from "../operators/move-limiter.ts";
@@ -54,7 +55,7 @@ export function replan(
   const isSourceFree = ({ task: { from, bytes } }: StaleTask): boolean => limiter.has({ from, bytes });
   const due = stale.filter(isSourceFree).slice(0, replansMax);
   if (due.length === 0) return [];
-  const layout = buildLayout(model, { background: false });
+  const layout = buildLayout(model, { background: false, select: () => selectPlanned(model, job.tasks) });
   applyWaitingMoves(layout, job, new Set(due.map(({ shard }) => shard.id)));
   const canWait = hasBegun || isActive(model, job);
   const commands: Command[] = [];

@@ -43,6 +43,7 @@ import { compactEverywhere } from "./compaction.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { PassTimer } from "./pass-timer.ts";
 import { Proposer } from "./proposer.ts";
+import { RebalancePlanner } from "./rebalance-planner.ts";
 import { RoutePublisher } from "./routes.ts";
 import { plan, planUpdates } from "./schedule.ts";
 import { SlicedTask } from "./sliced-task.ts";
@@ -78,6 +79,7 @@ export class Leader {
   readonly #waiters: Waiters;
   /** The plans that dry runs returned in this term. */
   readonly plans: PlanCache;
+  readonly rebalances: RebalancePlanner;
   readonly loads: LoadHistory = new LoadHistory();
   #active = false;
   #stopped = false;
@@ -112,6 +114,7 @@ export class Leader {
     this.#planning = new SlicedTask(parts.clock);
     this.#publishing = new SlicedTask(parts.clock);
     this.plans = new PlanCache(term, (text) => fingerprint([parts.clusterId, text]));
+    this.rebalances = new RebalancePlanner(parts.clock, this.plans);
     this.#routes = new RoutePublisher({
       clusterId: parts.clusterId,
       term,
@@ -141,6 +144,7 @@ export class Leader {
     this.#proposer.stop();
     this.#planning.cancel();
     this.#publishing.cancel();
+    this.rebalances.stop();
     this.#waiters.stop();
   }
 
@@ -230,7 +234,8 @@ export class Leader {
     // While proposals are in flight, the model is about to change, so planning would use stale state.
     if (!this.#proposer.isIdle) return;
     const isFull = this.#timer.isFullPassDue;
-    this.#planning.run(isFull ? plan(model) : planUpdates(model), startMs, (commands, costMs) => {
+    const steps = isFull ? plan(model, () => this.rebalances.isBusy) : planUpdates(model);
+    this.#planning.run(steps, startMs, (commands, costMs) => {
       this.#timer.planned(isFull, costMs);
       invariant(this.#proposer.isIdle, "a proposal cancels the plan that has not seen it");
       for (const command of commands) this.#proposer.propose(command);
@@ -298,7 +303,7 @@ export class Leader {
       },
       clusterVersion: this.#proposer.clusterVersion,
       ...(current ? {} : { settings: { version: state.settingsVersion, values: state.settings } }),
-      ask: this.#observer.silentNodes(),
+      ask: this.#observer.nodesToCheck(node),
       members: state.own.replicas.map((r) => r.nodeId),
       orders: wantFull ? [] : this.#dispatcher.take(node, this.#parts.clock.nowMs()),
       ...(tierOfNode(state, node) === "cold" ? { cold: true } : {}),

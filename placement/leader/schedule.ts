@@ -62,13 +62,17 @@ const backgroundCheckers: readonly Checker[] = [
  * advance operations, and the commands of the first checker that has any.
  * It yields before each checker, because some of them visit every shard (R13).
  */
-export function* plan(model: Model): Generator<undefined, readonly Command[]> {
+export function* plan(
+  model: Model,
+  isBackgroundPaused = (): boolean => false,
+): Generator<undefined, readonly Command[]> {
   const updates = yield* planUpdates(model);
   if (!model.warm || updates.some((update) => affectsOtherGroups(model, update))) return updates;
   const isCurrent = updates.length === 0;
   const advancing = new Set(updates.map((update) => groupOfCommand(model, update)));
   for (const check of isCurrent ? [...urgentCheckers, ...backgroundCheckers] : urgentCheckers) {
     yield;
+    if (backgroundCheckers.includes(check) && isBackgroundPaused()) break;
     const commands = check(model).filter((command) => {
       if (isCurrent) return true;
       // A group is planned from its current state, but does not wait for the updates of others (R107).

@@ -3,6 +3,8 @@
  * shards it has.
  * @module
  */
+
+import type { GroupId, NodeId } from "#proto";
 import { invariant } from "#runtime";
 import { bytesOf, type Cohort, type GroupModel, type Model, unsteadyShards } from "./model.ts";
 
@@ -113,6 +115,34 @@ export function selectAll({ shards }: Pick<Model, "shards">): Selection {
 
 export function selectUnsteady(model: Pick<Model, "shards">): Selection {
   return { shards: unsteadyShards(model), omitted: model.shards.steady ?? [] };
+}
+
+/** Selects the unsteady shards, and those that match. */
+function selectWhere(model: Pick<Model, "shards">, matches: (shard: GroupModel) => boolean): Selection {
+  const unsteady = new Set(unsteadyShards(model));
+  const shards = [...model.shards.values()].filter((shard) => unsteady.has(shard) || matches(shard));
+  const rests = new Map(model.shards.steady?.map((cohort) => [keyOf(cohort.shard), { ...cohort }]));
+  for (const shard of shards) {
+    const rest = unsteady.has(shard) ? undefined : rests.get(keyOf(shard));
+    if (rest === undefined) continue;
+    rest.count -= 1;
+    rest.bytes -= bytesOf(shard);
+  }
+  return { shards, omitted: [...rests.values()].filter(({ count }) => count > 0) };
+}
+
+/** Selects the unsteady shards, and those with a replica on one of these nodes. */
+export function selectOn(model: Pick<Model, "shards">, nodes: readonly NodeId[]): Selection {
+  return selectWhere(model, ({ descriptor }) => descriptor.replicas.some((r) => nodes.includes(r.nodeId)));
+}
+
+/** Selects the unsteady shards, and those of some steps or tasks. */
+export function selectPlanned(
+  model: Pick<Model, "shards">,
+  steps: readonly { readonly shard: GroupId }[],
+): Selection {
+  const ids = new Set(steps.map(({ shard }) => shard));
+  return selectWhere(model, ({ id }) => ids.has(id));
 }
 
 /** Selects the unsteady shards and some of every cohort. A moved shard makes room for another. */

@@ -110,12 +110,17 @@ export class Observer {
   }
 
   /** The nodes that have not reported for `suspect_after_ms`. */
-  silentNodes(): NodeId[] {
+  #silentNodes(): NodeId[] {
     const { nodes, settings } = this.#options.state();
     const sinceMs = this.#options.clock.nowMs() - settings.suspect_after_ms;
     return [...nodes.keys()].filter(
       (id) => (this.reports.get(id)?.lastSeenMs ?? this.#termStartMs) <= sinceMs,
     );
+  }
+
+  /** The nodes for which `reporter` is to report whether it can reach them. */
+  nodesToCheck(reporter: NodeId): NodeId[] {
+    return [...new Set([...this.#silentNodes(), ...this.#timings.targetsOf(reporter)])];
   }
 
   #build(limit: number): Model | undefined {

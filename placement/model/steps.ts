@@ -1,6 +1,14 @@
 /** Work that yields wherever the event loop may run (R13). */
 export type Steps<T = void> = Generator<undefined, T>;
 
+/** Runs all steps without a pause. */
+export function complete<T>(steps: Steps<T>): T {
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+  }
+}
+
 const itemsPerStep = 2_000;
 
 /** Calls `visit` for each item, and yields between batches of them. */

@@ -18,7 +18,7 @@ function copying(isInherited = false): (second: number, megabytes?: number, at?:
     const nowMs = second * 1000;
     const operations = [{ ...row, at, stepStartedMicros: 1e12 - nowMs * 1000 }];
     const model = { ...modelOf(3, [{ id: 1, on: [1, 2, 3] }], { operations }), nowMs };
-    Object.assign(model.nodes.get(1)!, { reported: { lastSeenMs: nowMs } });
+    Object.assign(model.nodes.get(1)!, { reported: { lastSeenMs: nowMs, absent: new Set() } });
     Object.assign(model.shards.get(1)!.lead!, { peers: [], copiedBytes: megabytes && megabytes * megabyte });
     return { ...model, timings: tracker.update(model) };
   };

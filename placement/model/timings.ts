@@ -1,6 +1,7 @@
-import type { GroupId, LeadReport, NodeId, ReplicaId } from "#proto";
+import type { BootId, GroupId, LeadReport, NodeId, ReplicaId } from "#proto";
 import type { OperationRow, Step } from "../state/records.ts";
 import type { PlacementState } from "../state/state.ts";
+import type { ReportedNode } from "./reports.ts";
 
 /** The copy of a shard to a new replica. The times are on the monotonic clock. */
 export interface Copy {
@@ -14,6 +15,10 @@ export interface Copy {
   readonly bytesPerMs?: number | undefined;
   readonly progressedMs: number;
   readonly restarts: number;
+  /** Since when the shard's leader has been unable to reach the target. */
+  readonly unreachableSinceMs?: number | undefined;
+  /** The processes of the target that have reported during the copy. */
+  readonly targetBoots: readonly BootId[];
 }
 
 /** What this placement leader has measured of the operations. */
@@ -41,7 +46,10 @@ const restartsMax = 8;
 interface Observed {
   readonly nowMs: number;
   readonly state: PlacementState;
-  readonly nodes: ReadonlyMap<NodeId, { readonly reported?: { readonly lastSeenMs: number } }>;
+  readonly nodes: ReadonlyMap<
+    NodeId,
+    { readonly reported?: Pick<ReportedNode, "lastSeenMs" | "boot" | "absent"> }
+  >;
   readonly shards: ReadonlyMap<
     GroupId,
     { readonly leader?: { readonly nodeId: NodeId } | undefined; readonly lead?: LeadReport | undefined }
@@ -79,6 +87,12 @@ export class TimingTracker {
   readonly #stepMs = new Map<Step["kind"], DecayingRatio>();
   #rate = new DecayingRatio();
   #rateLimit = 0;
+  readonly #targets = new Map<NodeId, NodeId[]>();
+
+  /** The nodes to which `sender` is copying shards. */
+  targetsOf(sender: NodeId): readonly NodeId[] {
+    return this.#targets.get(sender) ?? [];
+  }
 
   update(model: Observed): Timings {
     const { nowMs, state } = model;
@@ -87,6 +101,7 @@ export class TimingTracker {
     const isInherited = this.#steps === undefined;
     const steps = new Map<number, RunningStep>();
     const copies = new Map<ReplicaId, Copy>();
+    this.#targets.clear();
     for (const row of state.operations.values()) {
       const before = this.#steps?.get(row.id);
       if (before !== undefined && row.at > before.row.at) this.#recordStep(before, nowMs);
@@ -98,13 +113,33 @@ export class TimingTracker {
       const replica = receiverOf(row);
       if (replica === undefined) continue;
       const times = { startedMs: nowMs, sampledMs: nowMs, progressedMs: nowMs };
-      const copy = this.#copies.get(replica) ?? { ...times, isInherited, bytes: 0, restarts: 0 };
-      copies.set(replica, this.#sample(model, row, copy));
+      const copy = this.#copies.get(replica) ?? {
+        ...times,
+        isInherited,
+        bytes: 0,
+        restarts: 0,
+        targetBoots: [],
+      };
+      copies.set(replica, this.#observeTarget(model, row, this.#sample(model, row, copy)));
     }
     this.#steps = steps;
     this.#copies = copies;
     const stepMs = new Map([...this.#stepMs].map(([kind, { value = 0 }]) => [kind, value]));
     return { copies, stepMs, bytesPerMs: this.#rate.value };
+  }
+
+  #observeTarget({ nowMs, nodes, shards }: Observed, { group, move }: OperationRow, copy: Copy): Copy {
+    const sender = shards.get(group)?.leader?.nodeId;
+    if (sender === undefined || move?.to === undefined) return copy;
+    this.#targets.set(sender, [...this.targetsOf(sender), move.to]);
+    const isUnreachable = nodes.get(sender)?.reported?.absent.has(move.to) === true;
+    const boot = nodes.get(move.to)?.reported?.boot;
+    const isNewBoot = boot !== undefined && !copy.targetBoots.includes(boot);
+    return {
+      ...copy,
+      unreachableSinceMs: isUnreachable ? (copy.unreachableSinceMs ?? nowMs) : undefined,
+      targetBoots: isNewBoot ? [...copy.targetBoots, boot] : copy.targetBoots,
+    };
   }
 
   #sample({ nowMs, nodes, shards }: Observed, { group, move }: OperationRow, copy: Copy): Copy {

@@ -1,9 +1,13 @@
 /** Whether the nodes of an operation can still complete it. @module */
 import type { NodeId, ReplicaDescriptor } from "#proto";
-import { whyAbsent, whyNoQuorum } from "../model/absence.ts";
-import type { GroupModel, Model } from "../model/model.ts";
+import { restartGraceMs, whyAbsent, whyNoQuorum } from "../model/absence.ts";
+import { type GroupModel, type Model, nameOf } from "../model/model.ts";
 import { priorities, priorityOf } from "../model/priority.ts";
+import { copyOf } from "../model/timings.ts";
 import type { OperationRow } from "../state/records.ts";
+
+/** The target of a copy may restart twice. */
+const targetBootsMax = 3;
 
 /**
  * Says why an operation must be abandoned, so that it frees its group and its share of
@@ -19,7 +23,17 @@ export function whyAbandoned(model: Model, group: GroupModel, operation: Operati
     const reason = whyAbsent(model, nodeId) ?? lack;
     if (reason !== undefined) return reason;
   }
-  return whyNoQuorum(model, group);
+  return whyCopyFails(model, operation) ?? whyNoQuorum(model, group);
+}
+
+/** A target can report to placement and still be unable to receive its copy. */
+function whyCopyFails(model: Model, operation: OperationRow): string | undefined {
+  const copy = copyOf(model.timings, operation);
+  if (copy === undefined || operation.move?.to === undefined) return undefined;
+  const name = nameOf(model, operation.move.to);
+  if (copy.targetBoots.length > targetBootsMax) return `${name} keeps restarting`;
+  const stalledMs = model.nowMs - Math.max(copy.unreachableSinceMs ?? model.nowMs, copy.progressedMs);
+  return stalledMs >= restartGraceMs ? `the shard's leader cannot reach ${name}` : undefined;
 }
 
 function whyNoSpace(model: Model, { kind, move }: OperationRow, target: NodeId): string | undefined {

@@ -56,6 +56,14 @@ describe("a nearly full disk (R39)", () => {
     },
   };
 
+  it("gets nothing from a scatter that has no other target", () => {
+    expect(paths["a scatter"]!([50, 50, 50, 86])).not.toContain(4);
+  });
+
+  it("is a blocker of a rebalance", () => {
+    expect(planRebalance(whole([50, 50, 50, 86, 50])).blockers).toMatchObject([{ node: 4 }]);
+  });
+
   it.each(Object.entries(paths))("gets nothing from %s, unless all nodes share it", (_, targets) => {
     const chosen = targets([50, 50, 50, 86, 50]);
     expect(chosen).toContain(5);

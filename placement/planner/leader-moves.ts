@@ -1,5 +1,6 @@
 import type { GroupId, NodeId } from "#proto";
 import { invariant } from "#runtime";
+import { complete, type Steps } from "../model/steps.ts";
 
 /** A group's leader and its possible successors. */
 export interface Leadership {
@@ -33,6 +34,14 @@ export function leaderMoves(
   leaderships: readonly Leadership[],
   limit: number,
 ): LeaderMove[] {
+  return complete(leaderMovesInSteps(nodes, leaderships, limit));
+}
+
+export function* leaderMovesInSteps(
+  nodes: readonly NodeId[],
+  leaderships: readonly Leadership[],
+  limit: number,
+): Steps<LeaderMove[]> {
   const counts = new Map(nodes.map((node) => [node, 0]));
   const led = new Map<NodeId, Map<GroupId, Leadership>>(nodes.map((node) => [node, new Map()]));
   for (const leadership of leaderships) {
@@ -42,6 +51,7 @@ export function leaderMoves(
   }
   const moves = new Map<GroupId, LeaderMove>();
   for (;;) {
+    yield;
     const chain = findChain(counts, led);
     if (chain === undefined || moves.size + chain.length > limit) return [...moves.values()];
     const most = counts.get(chain[0]?.from ?? 0) ?? 0;

@@ -1,5 +1,6 @@
 import { type NodeId, type Tier, tiers } from "#proto";
-import { type LeaderMove, type Leadership, leaderMoves } from "./leader-moves.ts";
+import type { Steps } from "../model/steps.ts";
+import { type LeaderMove, type Leadership, leaderMovesInSteps } from "./leader-moves.ts";
 import { lowest } from "./rank.ts";
 
 /**
@@ -9,12 +10,12 @@ import { lowest } from "./rank.ts";
  * @param nodes - the nodes that may receive leaders
  * @param limit - the most transfers of each of these three kinds
  */
-export function leaderMovesByTier(
+export function* leaderMovesByTier(
   nodes: readonly NodeId[],
   tierOf: (node: NodeId) => Tier,
   leaderships: readonly Leadership[],
   limit: number,
-): LeaderMove[] {
+): Steps<LeaderMove[]> {
   const nodesIn = (tier: Tier): NodeId[] => nodes.filter((node) => tierOf(node) === tier);
   const counts = new Map(nodesIn("warm").map((node) => [node, 0]));
   const countOf = (node: NodeId): number => counts.get(node) ?? 0;
@@ -30,5 +31,7 @@ export function leaderMovesByTier(
     counts.set(to, countOf(to) + 1);
     return { group, leader: to, candidates: [] };
   });
-  return [...warming, ...tiers.flatMap((tier) => leaderMoves(nodesIn(tier), after, limit))];
+  const moves = [warming];
+  for (const tier of tiers) moves.push(yield* leaderMovesInSteps(nodesIn(tier), after, limit));
+  return moves.flat();
 }

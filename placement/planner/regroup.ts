@@ -3,9 +3,10 @@
  * @module
  */
 import type { NodeId } from "#proto";
+import { complete, type Steps, visitInSteps } from "../model/steps.ts";
 import type { Layout, LayoutShard, ReplicaMove } from "./layout.ts";
 import { lowest } from "./rank.ts";
-import { isUseful, planReplicaBalance } from "./replica-moves.ts";
+import { balanceInSteps, isUseful } from "./replica-moves.ts";
 
 /**
  * Without new nodes, regrouping must leave at most this fraction of the pairs of peers. Repeated plans
@@ -34,15 +35,25 @@ export function replicasForEmptyNodes(layout: Layout): number {
  * @returns no moves if no node is empty and regrouping would save few pairs of peers
  */
 export function planRegrouping(layout: Layout): ReplicaMove[] {
+  return complete(regroupInSteps(layout));
+}
+
+export function* regroupInSteps(layout: Layout): Steps<ReplicaMove[]> {
   if (layout.copysets.length < 2) return [];
+  yield;
   const draft = layout.copy();
-  const homes = chooseHomes(layout);
-  for (const [shard, home] of homes) moveInto(draft, shard, home);
-  for (const [shard, home] of homes) balanceWithin(draft, shard, home);
-  planReplicaBalance(draft, 0, correctionsMax);
+  yield;
+  const homes = yield* chooseHomes(layout);
+  yield* visitInSteps(homes, ([shard, home]) => moveInto(draft, shard, home));
+  yield* visitInSteps(homes, ([shard, home]) => balanceWithin(draft, shard, home));
+  yield* balanceInSteps(draft, 0, correctionsMax);
   const savesPeers = draft.peers().pairs <= pairsFractionMax * layout.peers().pairs;
   if (!savesPeers && replicasForEmptyNodes(layout) === 0) return [];
-  return [...layout.shards.values()].flatMap((shard) => moveTo(layout, shard, draft.on(shard.id)));
+  const moves: ReplicaMove[] = [];
+  yield* visitInSteps(layout.shards.values(), (shard) =>
+    moves.push(...moveTo(layout, shard, draft.on(shard.id))),
+  );
+  return moves;
 }
 
 interface Home {
@@ -55,7 +66,7 @@ interface Home {
  * Gives each copyset its share of the shards by weight, and prefers the shards of which it holds the most
  * replicas.
  */
-function chooseHomes(layout: Layout): Map<LayoutShard, readonly NodeId[]> {
+function* chooseHomes(layout: Layout): Steps<Map<LayoutShard, readonly NodeId[]>> {
   const homes = layout.copysets.map((nodes): Home => {
     const weight = nodes.reduce((sum, node) => sum + (layout.nodes.get(node)?.weight ?? 0), 0);
     return { nodes, weight, cost: 0 };
@@ -73,15 +84,12 @@ function chooseHomes(layout: Layout): Map<LayoutShard, readonly NodeId[]> {
   const held = (shard: LayoutShard, home: Home): number =>
     layout.on(shard.id).filter((node) => home.nodes.includes(node)).length;
   const homeOf = new Map(homes.flatMap((home) => home.nodes.map((node) => [node, home] as const)));
-  const offers = shards
-    .flatMap((shard) =>
-      [...new Set(layout.on(shard.id).flatMap((node) => homeOf.get(node) ?? []))].map((home) => ({
-        shard,
-        home,
-        held: held(shard, home),
-      })),
-    )
-    .sort((a, b) => Number(a.shard.movable) - Number(b.shard.movable) || b.held - a.held);
+  const offers: { shard: LayoutShard; home: Home; held: number }[] = [];
+  yield* visitInSteps(shards, (shard) => {
+    for (const home of new Set(layout.on(shard.id).flatMap((node) => homeOf.get(node) ?? [])))
+      offers.push({ shard, home, held: held(shard, home) });
+  });
+  offers.sort((a, b) => Number(a.shard.movable) - Number(b.shard.movable) || b.held - a.held);
   for (const { shard, home } of offers) {
     // The small addition absorbs rounding errors.
     const hasShare = home.cost + costOf(shard) <= meanLoad * home.weight + 1e-6;
@@ -89,6 +97,7 @@ function chooseHomes(layout: Layout): Map<LayoutShard, readonly NodeId[]> {
   }
   for (const shard of shards) {
     if (chosen.has(shard)) continue;
+    yield;
     const home = lowest(homes, (each) => [(each.cost + costOf(shard)) / each.weight, -held(shard, each)]);
     if (home !== undefined) assign(shard, home);
   }

@@ -1,4 +1,5 @@
 import type { GroupId, NodeId } from "#proto";
+import { complete, type Steps, visitInSteps } from "../model/steps.ts";
 import { isSameDisk } from "./disks.ts";
 import type { Layout, LayoutShard, ReplicaMove } from "./layout.ts";
 import { compareRanks, lowest } from "./rank.ts";
@@ -20,10 +21,14 @@ export const backgroundTolerance = 0.05;
  * @param limit - the maximum number of moves
  */
 export function planReplicaBalance(layout: Layout, tolerance: number, limit: number): ReplicaMove[] {
+  return complete(balanceInSteps(layout, tolerance, limit));
+}
+
+export function* balanceInSteps(layout: Layout, tolerance: number, limit: number): Steps<ReplicaMove[]> {
   const moves: ReplicaMove[] = [];
   const arrived = new Map<GroupId, Set<NodeId>>();
   while (moves.length < limit) {
-    const move = nextMove(layout, tolerance, arrived);
+    const move = yield* nextMove(layout, tolerance, arrived);
     if (move === undefined) break;
     moves.push(layout.move(move));
     const nodes = arrived.get(move.shard) ?? new Set();
@@ -36,17 +41,19 @@ type Move = Pick<ReplicaMove, "shard" | "from" | "to">;
 /** The nodes that have received a replica of each shard in this plan. */
 type Arrived = ReadonlyMap<GroupId, ReadonlySet<NodeId>>;
 
-function nextMove(layout: Layout, tolerance: number, arrived: Arrived): Move | undefined {
+function* nextMove(layout: Layout, tolerance: number, arrived: Arrived): Steps<Move | undefined> {
   // A node that accepts no replicas is not a source either. Other checkers drain or empty it.
   const nodes = [...layout.nodes.values()].filter((node) => node.acceptsReplicas).map((node) => node.id);
   const byLoad = nodes.sort((a, b) => layout.load(b) - layout.load(a) || a - b);
   const mean = byLoad.reduce((sum, node) => sum + layout.load(node), 0) / Math.max(1, byLoad.length);
   const differenceMin = tolerance * mean;
   for (const from of byLoad) {
+    yield;
     for (const to of [...byLoad].reverse()) {
       const difference = layout.load(from) - layout.load(to);
       if (difference <= 0 || difference < differenceMin) break;
       if (!layout.reachOf(from).has(to)) continue;
+      yield;
       const shard = layout.hasRoom(from, to) ? pick(layout, from, to, mean, arrived) : undefined;
       if (shard === undefined) continue;
       const direct = { shard: shard.id, from, to };
@@ -152,15 +159,19 @@ function pick(
 
 /** Plans moves that separate replicas which share a zone or host, and applies them to `layout`. */
 export function planSeparation(layout: Layout, limit: number): ReplicaMove[] {
+  return complete(separateInSteps(layout, limit));
+}
+
+export function* separateInSteps(layout: Layout, limit: number): Steps<ReplicaMove[]> {
   const moves: ReplicaMove[] = [];
-  for (const shard of layout.shards.values()) {
+  yield* visitInSteps(layout.shards.values(), (shard) => {
     while (moves.length < limit && shard.movable) {
       if (layout.conflicts(layout.on(shard.id)) === 0) break;
       const best = bestSeparation(layout, shard);
       if (best === undefined) break;
       moves.push(layout.move(best));
     }
-  }
+  });
   return moves;
 }
 

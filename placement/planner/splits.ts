@@ -1,10 +1,11 @@
 /** Chooses the splits without which moves cannot balance the nodes. @module */
 import type { GroupId, NodeId } from "#proto";
+import type { Steps } from "../model/steps.ts";
 import { Layout, type LayoutShard, spread } from "./layout.ts";
 import { type Leadership, leaderMoves } from "./leader-moves.ts";
 import { lowest } from "./rank.ts";
-import { planRegrouping } from "./regroup.ts";
-import { planReplicaBalance, planSeparation } from "./replica-moves.ts";
+import { regroupInSteps } from "./regroup.ts";
+import { balanceInSteps, separateInSteps } from "./replica-moves.ts";
 
 /** With this many equal shards for each node, the leader counts differ by at most `imbalanceMax`. */
 const partsPerNodeMax = 4;
@@ -32,7 +33,7 @@ export interface Divisibility {
  * raises the number of shards to a multiple of the number of nodes, which can then lead equally many.
  * @param tier - the layout of one tier, after the moves that are possible without a split
  */
-export function planSplits(tier: Layout, { waysMax, isInternal }: Divisibility): Splits {
+export function* planSplits(tier: Layout, { waysMax, isInternal }: Divisibility): Steps<Splits> {
   const nodes = [...tier.nodes.values()].filter((node) => node.acceptsReplicas).length;
   let best: Splits = new Map();
   if (nodes < 2 || tier.shards.size === 0 || tier.shards.size > shardsMax) return best;
@@ -47,7 +48,7 @@ export function planSplits(tier: Layout, { waysMax, isInternal }: Divisibility):
     const added = round * nodes - (tier.shards.size % nodes);
     const splits = apportion(tier, added, nodes * partsPerNodeMax, waysMax);
     if (splits.size === 0) break;
-    const layout = balancedAfter(tier, splits);
+    const layout = yield* balancedAfter(tier, splits);
     const score = scoreOf(layout);
     if (score <= bestScore - gainMin) {
       best = splits;
@@ -79,16 +80,16 @@ function apportion(tier: Layout, added: number, partsMax: number, waysMax: Divis
   return splits;
 }
 
-function balancedAfter(tier: Layout, splits: Splits): Layout {
+function* balancedAfter(tier: Layout, splits: Splits): Steps<Layout> {
   const parts = [...tier.shards.values()].flatMap((shard) => {
     const ways = splits.get(shard.id) ?? 1;
     return Array.from({ length: ways }, () => ({ ...shard, bytes: shard.bytes / ways }));
   });
   const numbered = parts.map((part, at) => ({ ...part, id: at + 1 }));
   const layout = new Layout([...tier.nodes.values()], numbered);
-  planSeparation(layout, Number.POSITIVE_INFINITY);
-  planRegrouping(layout);
-  planReplicaBalance(layout, 0, Number.POSITIVE_INFINITY);
+  yield* separateInSteps(layout, Number.POSITIVE_INFINITY);
+  yield* regroupInSteps(layout);
+  yield* balanceInSteps(layout, 0, Number.POSITIVE_INFINITY);
   return layout;
 }
 

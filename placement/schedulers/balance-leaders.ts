@@ -11,6 +11,7 @@ import {
   settledAfterMs,
   unsteadyShards,
 } from "../model/model.ts";
+import { complete } from "../model/steps.ts";
 import type { LeaderMove, Leadership } from "../planner/leader-moves.ts";
 import { leaderMovesByTier } from "../planner/leaders-by-tier.ts";
 import type { Command } from "../state/commands.ts";
@@ -65,11 +66,13 @@ export const balanceLeaders: Checker = (model) => {
     });
   }
   const share = Math.min(Math.floor(model.shards.size * transfersShare), transfersOfLargeMax);
-  const moves = leaderMovesByTier(
-    nodes,
-    (node) => tierOfNode(model.state, node),
-    leaderships,
-    Math.max(transfersMax, share),
+  const moves = complete(
+    leaderMovesByTier(
+      nodes,
+      (node) => tierOfNode(model.state, node),
+      leaderships,
+      Math.max(transfersMax, share),
+    ),
   );
   if (moves.length === 0) return [];
   const room = roomOfStartedNodes(model, leaderships, nodes.length);

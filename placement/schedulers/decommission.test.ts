@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { Model, NodeModel } from "../model/model.ts";
 import { modelOf } from "../testing/model-fixture.ts";
-import { planDecommission, planRebalance } from "./plans.ts";
+import { planDecommission, planRebalance, tasksOf } from "./plans.ts";
 
 const shards = [
   { id: 1, on: [1, 2, 3] },
@@ -33,6 +33,16 @@ function silent(model: Model, ...ids: readonly number[]): Model {
 }
 
 describe("planDecommission", () => {
+  it("avoids the targets of a concurrent decommission", () => {
+    const model = roomy(6);
+    const { steps } = planDecommission(model, 1);
+    const job = { id: 7, node: 1, reason: "", shards: [], total: 1, startedMicros: 0, tasks: tasksOf(steps) };
+    const target = () => planDecommission(model, 2).steps[0]?.to;
+    expect(target()).toBe(steps[0]?.to);
+    model.state.jobs.set(7, { ...job, kind: "decommission", state: "running" });
+    expect(target()).not.toBe(steps[0]?.to);
+  });
+
   it("includes a shard that is electing a leader", () => {
     const { blockers, steps } = planDecommission(leaderless(roomy(4), 1), 1);
     expect(blockers).toEqual([]);

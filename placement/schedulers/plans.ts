@@ -3,6 +3,7 @@ import { plural, rounded } from "#runtime";
 import { hostConflict, newTask } from "../checkers/jobs.ts";
 import { placementVotersFor } from "../checkers/membership.ts";
 import { tooFewNodes } from "../checkers/replica-count.ts";
+import { countShards, selectOn, selectPlanned } from "../model/cohorts.ts";
 import {
   canHaveLeader,
   canTakeLeaders,
@@ -13,12 +14,13 @@ import {
   nameOf,
 } from "../model/model.ts";
 import { obstacleText, unusableNodes } from "../model/obstacles.ts";
+import { complete, type Steps } from "../model/steps.ts";
 import { applyWaitingMoves, buildLayout } from "../planner/build-layout.ts";
-import { Layout, type ReplicaMove, spread } from "../planner/layout.ts";
+import { type Layout, type ReplicaMove, spread } from "../planner/layout.ts";
 import type { Leadership } from "../planner/leader-moves.ts";
 import { leaderMovesByTier } from "../planner/leaders-by-tier.ts";
-import { planRegrouping } from "../planner/regroup.ts";
-import { type Evacuation, evacuate, planReplicaBalance, planSeparation } from "../planner/replica-moves.ts";
+import { regroupInSteps } from "../planner/regroup.ts";
+import { balanceInSteps, type Evacuation, evacuate, separateInSteps } from "../planner/replica-moves.ts";
 import { planTierMoves } from "../planner/tier-moves.ts";
 import type { Task } from "../state/records.ts";
 import { tierOfNode } from "../state/tiers.ts";
@@ -32,31 +34,34 @@ import { tierMoveReason, tierObstacle } from "./tiers.ts";
 /**
  * Plans all the work of the background schedulers at once: separate replicas, move them to their tiers,
  * regroup and balance them, and balance leaders.
- * @param layout - receives the moves
  */
-export function planRebalance(
-  model: Model,
-  layout: Layout = buildLayout(model, { background: false }),
-): Plan {
+export function planRebalance(model: Model): Plan {
+  return complete(rebalanceInSteps(model, buildLayout(model, { background: false })));
+}
+
+/** @param layout - receives the moves */
+export function* rebalanceInSteps(model: Model, layout: Layout): Steps<Plan> {
+  yield;
   const before = Math.max(layout.imbalance(), leaderSpread(model, leadersNow(model)));
   const loads = loadsOf(layout);
   const unlimited = Number.POSITIVE_INFINITY;
-  const separations = planSeparation(layout, unlimited).map((move) =>
+  const separations = (yield* separateInSteps(layout, unlimited)).map((move) =>
     moveStep(model, move, separationReason(model, move)),
   );
   const tiering = planTierMoves(layout).map((move) => moveStep(model, move, tierMoveReason(model, move)));
-  const regrouping = layout
-    .planEachTier(planRegrouping)
-    .map((move) => moveStep(model, move, regroupReason(model, layout, move)));
-  const balancing = layout
-    .planEachTier((tier) => planReplicaBalance(tier, 0, unlimited))
-    .map((move) => moveStep(model, move, replicaBalanceReason(model, move, loads)));
+  const regrouping = (yield* inEachTier(layout, regroupInSteps)).map((move) =>
+    moveStep(model, move, regroupReason(model, layout, move)),
+  );
+  const balancing = (yield* inEachTier(layout, (tier) => balanceInSteps(tier, 0, unlimited))).map((move) =>
+    moveStep(model, move, replicaBalanceReason(model, move, loads)),
+  );
   const leaderships = leadershipsAfter(model, layout);
-  const transfers = transferSteps(model, layout, leaderships);
+  const transfers = yield* transferSteps(model, layout, leaderships);
   const steps = [...separations, ...tiering, ...regrouping, ...balancing, ...transfers];
   const leaders = new Map(leaderships.map((leadership) => [leadership.group, leadership.leader]));
   for (const { shard, to } of transfers) leaders.set(shard, to);
   const after = Math.max(layout.imbalance(), leaderSpread(model, leaders));
+  yield;
   return {
     kind: "rebalance",
     steps,
@@ -68,6 +73,14 @@ export function planRebalance(
         ? "nothing to do"
         : `move ${plural(steps.length - transfers.length, "replica")} and transfer ${plural(transfers.length, "leader")} to balance the nodes${tiering.length === 0 ? "" : `; ${plural(tiering.length, "of the moves changes", "of the moves change")} tier`}`,
   };
+}
+
+/** Like `Layout.planEachTier`, for a planner that yields. */
+function* inEachTier(layout: Layout, plan: (tier: Layout) => Steps<ReplicaMove[]>): Steps<ReplicaMove[]> {
+  if (!layout.hasBothTiers) return yield* plan(layout);
+  const moves: ReplicaMove[] = [];
+  for (const tier of layout.eachTier()) for (const move of yield* plan(tier)) moves.push(layout.move(move));
+  return moves;
 }
 
 export function leadersNow(model: Model): Map<number, NodeId> {
@@ -100,17 +113,20 @@ function moveStep(model: Model, move: ReplicaMove, reason: string): PlannedStep 
  * Predicts the leaders after the moves. A leader whose replica moves is succeeded by the warm voter with the
  * fewest leaders.
  */
-export function leadershipsAfter(model: Model, layout: Pick<Layout, "on" | "tierOf">): Leadership[] {
+export function leadershipsAfter(
+  model: Model,
+  layout: Pick<Layout, "on" | "tierOf">,
+  shards: Iterable<GroupModel> = model.shards.values(),
+): Leadership[] {
   const counts = new Map<NodeId, number>();
   for (const node of leadersNow(model).values()) counts.set(node, (counts.get(node) ?? 0) + 1);
-  return [...model.shards.values()].flatMap((shard): Leadership[] => {
+  return [...shards].flatMap((shard): Leadership[] => {
     const { leader } = shard;
     if (leader === undefined) return [];
     const on = layout.on(shard.id);
-    const successors = [...on].sort(
-      (a, b) => coldLast(layout, a, b) || (counts.get(a) ?? 0) - (counts.get(b) ?? 0) || a - b,
-    );
-    const next = on.includes(leader.nodeId) ? leader.nodeId : (successors[0] ?? leader.nodeId);
+    const successors = (): NodeId[] =>
+      on.toSorted((a, b) => coldLast(layout, a, b) || (counts.get(a) ?? 0) - (counts.get(b) ?? 0) || a - b);
+    const next = on.includes(leader.nodeId) ? leader.nodeId : (successors()[0] ?? leader.nodeId);
     if (next !== leader.nodeId) {
       counts.set(next, (counts.get(next) ?? 0) + 1);
       counts.set(leader.nodeId, (counts.get(leader.nodeId) ?? 0) - 1);
@@ -123,19 +139,27 @@ function coldLast(layout: Pick<Layout, "tierOf">, a: NodeId, b: NodeId): number 
   return Number(layout.tierOf(a) === "cold") - Number(layout.tierOf(b) === "cold");
 }
 
-function transferSteps(model: Model, layout: Layout, leaderships: readonly Leadership[]): PlannedStep[] {
+function* transferSteps(
+  model: Model,
+  layout: Layout,
+  leaderships: readonly Leadership[],
+): Steps<PlannedStep[]> {
   const nodes = [...layout.nodes.values()].filter((node) => node.acceptsReplicas).map((node) => node.id);
-  return leaderMovesByTier(nodes, (node) => layout.tierOf(node), leaderships, Number.POSITIVE_INFINITY).map(
-    (move) => ({
-      action: "transfer_leader",
-      shard: move.group,
-      from: move.from,
-      to: move.to,
-      reason: leaderBalanceReason(model, move),
-      bytes: 0,
-      etaMs: transferEtaMs(model),
-    }),
+  const moves = yield* leaderMovesByTier(
+    nodes,
+    (node) => layout.tierOf(node),
+    leaderships,
+    Number.POSITIVE_INFINITY,
   );
+  return moves.map((move) => ({
+    action: "transfer_leader",
+    shard: move.group,
+    from: move.from,
+    to: move.to,
+    reason: leaderBalanceReason(model, move),
+    bytes: 0,
+    etaMs: transferEtaMs(model),
+  }));
 }
 
 function rebalanceBlockers(model: Model): Blocker[] {
@@ -191,14 +215,16 @@ function leaderless(model: Model, shards: readonly GroupModel[]): Blocker[] {
 /** Plans a move for every replica of a node, each to its best target. */
 export function planDecommission(model: Model, node: NodeId): Plan {
   const leaving = new Set([node]);
-  const full = buildLayout(model, { background: false, leaving });
-  const nodes = [...full.nodes.values()].map((n) => (n.id === node ? { ...n, acceptsReplicas: false } : n));
-  const layout = new Layout(nodes, [...full.shards.values()]);
+  const concurrent = [...model.state.jobs.values()].filter(
+    (job) => job.kind === "decommission" && job.state === "running" && job.node !== node,
+  );
+  const selection = selectOn(model, [node, ...concurrent.flatMap((job) => job.node ?? [])]);
+  const options = { background: false, leaving, select: () => selection };
+  const full = buildLayout(model, options);
+  const nodes = new Map([...model.nodes].map(([id, n]) => [id, id === node ? { ...n, usable: false } : n]));
+  const layout = buildLayout({ ...model, nodes }, options);
   // Concurrent decommissions would otherwise choose the same targets.
-  for (const job of model.state.jobs.values()) {
-    if (job.kind === "decommission" && job.state === "running" && job.node !== node)
-      applyWaitingMoves(layout, job);
-  }
+  for (const job of concurrent) applyWaitingMoves(layout, job);
   const evacuation = evacuate(layout, leaving);
   const name = nameOf(model, node);
   const steps = evacuation.moves.map((move) =>
@@ -291,7 +317,10 @@ export function tasksOf(steps: readonly PlannedStep[]): Task[] {
  * fewest leaders.
  */
 export function planScatter(model: Model, shard: GroupModel): PlannedStep[] {
-  const layout = buildLayout(model, { background: false });
+  const layout = buildLayout(model, {
+    background: false,
+    select: () => selectPlanned(model, [{ shard: shard.id }]),
+  });
   const layoutShard = layout.shards.get(shard.id);
   if (layoutShard === undefined) return [];
   const steps: PlannedStep[] = [];
@@ -306,8 +335,7 @@ export function planScatter(model: Model, shard: GroupModel): PlannedStep[] {
     const reason = `scatter shard ${shard.id}: move a replica from ${nameOf(model, from)} to ${nameOf(model, to)}`;
     steps.push(moveStep(model, layout.move({ shard: shard.id, from, to }), reason));
   }
-  const counts = (node: NodeId): number =>
-    [...leadersNow(model).values()].filter((leader) => leader === node).length;
+  const counts = (node: NodeId): number => countShards(model, ({ leader }) => leader?.nodeId === node);
   const from = shard.leader?.nodeId;
   const [to] = [...layout.on(shard.id)]
     .filter((node) => canTakeLeaders(model, node))

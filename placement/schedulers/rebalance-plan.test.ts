@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import { systemKeyspace } from "#proto";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
 import type { ReportedNode } from "../model/reports.ts";
+import { complete } from "../model/steps.ts";
 import { modelOf, operationOf } from "../testing/model-fixture.ts";
 import { emptyNodes } from "./empty-nodes.ts";
 import { planRequestedRebalance } from "./rebalance-plan.ts";
@@ -72,7 +73,10 @@ describe("an empty node", () => {
         : { ...shard, descriptor, keyspace: { ...shard.keyspace!, name: systemKeyspace } },
     );
     expect(emptyNodes(model)).toMatchObject([{ nodes: ["n4", "n5"], cause: "too_few_shards" }]);
-    expect(planRequestedRebalance(model, true)).toMatchObject({ splits: [{ shard: 1 }], emptyNodes: [] });
+    expect(complete(planRequestedRebalance(model, true))).toMatchObject({
+      splits: [{ shard: 1 }],
+      emptyNodes: [],
+    });
   });
 });
 
@@ -84,7 +88,7 @@ describe("a requested rebalance", () => {
     ["kept in different zones", grown(4, 24, { labels: (id) => ({ zone: "abca".charAt(id - 1) }) })],
     ["too little disk space; 1 node stays empty", withNode(grown(4, 24), 4, { reported: disk(0.13) })],
   ])("says: %s", (text, model) => {
-    const { reason, imbalance } = planRequestedRebalance(model, false);
+    const { reason, imbalance } = complete(planRequestedRebalance(model, false));
     expect(reason).toContain(text);
     expect(reason.includes("balanced")).toBe(imbalance.after === 0);
   });
@@ -97,13 +101,13 @@ describe("a requested rebalance", () => {
     [9, 4],
     [12, 16],
   ])("with splits balances %i nodes that have %i shards", (nodes, shards) => {
-    const plan = planRequestedRebalance(grown(nodes, shards), true);
+    const plan = complete(planRequestedRebalance(grown(nodes, shards), true));
     expect(plan).toMatchObject({ emptyNodes: [], needsSplits: false });
     expect(plan.imbalance.after).toBeLessThanOrEqual(0.25);
   });
 
   it("splits nothing if moves suffice, and no shard into more parts than it has slots", () => {
-    expect(planRequestedRebalance(grown(5, 21), true).splits).toEqual([]);
-    expect(planRequestedRebalance(grown(9, 1, {}, 4), true).splits).toMatchObject([{ ways: 4 }]);
+    expect(complete(planRequestedRebalance(grown(5, 21), true)).splits).toEqual([]);
+    expect(complete(planRequestedRebalance(grown(9, 1, {}, 4), true)).splits).toMatchObject([{ ways: 4 }]);
   });
 });

@@ -1,19 +1,20 @@
 /** The plan of a requested rebalance, with an account of what it leaves unbalanced. @module */
 import { plural } from "#runtime";
 import type { Model } from "../model/model.ts";
+import type { Steps } from "../model/steps.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import type { Layout } from "../planner/layout.ts";
 import { imbalanceMax } from "../planner/splits.ts";
 import { emptyNodes, keepsApart } from "./empty-nodes.ts";
 import type { Plan } from "./plan-cache.ts";
-import { planRebalance } from "./plans.ts";
+import { rebalanceInSteps } from "./plans.ts";
 import { modelAfterSplits, neededSplits } from "./rebalance-splits.ts";
 
-export function planRequestedRebalance(model: Model, maySplit: boolean): Plan {
-  const { plan, splits } = explainedPlan(model);
+export function* planRequestedRebalance(model: Model, maySplit: boolean): Steps<Plan> {
+  const { plan, splits } = yield* explainedPlan(model);
   if (!maySplit) return plan;
   if (splits.length === 0) return { ...plan, splits };
-  const { plan: forecast } = explainedPlan(modelAfterSplits(model, splits));
+  const { plan: forecast } = yield* explainedPlan(modelAfterSplits(model, splits));
   const parts = splits.reduce((sum, { ways }) => sum + ways, 0);
   const first = `split ${plural(splits.length, "shard")} into ${parts}`;
   return {
@@ -25,10 +26,12 @@ export function planRequestedRebalance(model: Model, maySplit: boolean): Plan {
 }
 
 /** Returns the plan without splits, and the splits that would improve it. */
-function explainedPlan(model: Model): { plan: Plan; splits: NonNullable<Plan["splits"]> } {
+function* explainedPlan(model: Model): Steps<{ plan: Plan; splits: NonNullable<Plan["splits"]> }> {
   const layout = buildLayout(model, { background: false });
-  const plan = { ...planRebalance(model, layout), emptyNodes: emptyNodes(model, layout) };
-  const splits = neededSplits(model, layout);
+  const moves = yield* rebalanceInSteps(model, layout);
+  yield;
+  const plan = { ...moves, emptyNodes: emptyNodes(model, layout) };
+  const splits = yield* neededSplits(model, layout);
   const rest = remainderText(plan, layout, splits.length > 0);
   const nodes = [...layout.nodes.values()].filter((node) => node.acceptsReplicas).length;
   const balanced = `replicas and leaders are balanced across ${plural(nodes, "node")}`;

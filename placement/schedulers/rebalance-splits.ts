@@ -8,6 +8,7 @@ import { consulKeyspace, type GroupId, slotsOf } from "#proto";
 import { awaitsMoves, endOfPlan, isFinished, newTask } from "../checkers/jobs.ts";
 import { isInternal } from "../model/conditions.ts";
 import { ageOf, bytesOf, type Checker, type GroupModel, type Model } from "../model/model.ts";
+import type { Steps } from "../model/steps.ts";
 import type { Layout } from "../planner/layout.ts";
 import { planSplits } from "../planner/splits.ts";
 import type { Command } from "../state/commands.ts";
@@ -33,14 +34,17 @@ export function waysMaxOf(shard: GroupModel | undefined): number {
 }
 
 /** @param layout - the layout after the moves that are possible without a split */
-export function neededSplits({ shards }: Model, layout: Layout): PlannedSplit[] {
+export function* neededSplits({ shards }: Model, layout: Layout): Steps<PlannedSplit[]> {
   const internal = new Set([...shards.values()].filter(isInternal).map(({ id }) => id));
   const divisibility = {
     waysMax: (id: GroupId) => waysMaxOf(shards.get(id)),
     isInternal: (id: GroupId) => internal.has(id),
   };
   // A shard with replicas in both tiers is split once.
-  const splits = new Map(layout.eachTier().flatMap((tier) => [...planSplits(tier, divisibility)]));
+  const splits = new Map<GroupId, number>();
+  for (const tier of layout.eachTier()) {
+    for (const [id, ways] of yield* planSplits(tier, divisibility)) splits.set(id, ways);
+  }
   return [...splits].flatMap(([id, ways]) => {
     const shard = shards.get(id);
     if (shard?.leader === undefined) return [];
@@ -51,6 +55,7 @@ export function neededSplits({ shards }: Model, layout: Layout): PlannedSplit[] 
 
 /** Predicts the model after the splits: equal parts with the next ids, on the nodes of their parent. */
 export function modelAfterSplits(model: Model, splits: readonly PlannedSplit[]): Model {
+  if (splits.length === 0) return model;
   const shards = new Map(model.shards);
   const rows = new Map(model.state.shards);
   let nextId = model.state.counters.shard;

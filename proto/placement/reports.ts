@@ -133,7 +133,7 @@ const records = {
     /** The version of the node's route table. */
     routes: "...RouteVersion",
     settingsVersion: "uint",
-    /** The nodes in the last reply's `ask` that this node cannot reach either (R32). */
+    /** The nodes in the last reply's `ask` that this node cannot reach (R32, R107). */
     absent: "uint[]",
     replicas: "ReplicaReport[]",
     /** Groups that no longer have a replica on this node. */
@@ -200,7 +200,8 @@ const records = {
         /** Present if the report had a different settings version. */
         settings: "VersionedSettings?",
         /**
-         * Nodes that have stopped reporting. The next report lists those that this node cannot reach either.
+         * Nodes that have stopped reporting, and the targets of this node's copies. The next report lists
+         * those that this node cannot reach.
          */
         ask: "uint[]",
         /** The nodes of the placement group. */

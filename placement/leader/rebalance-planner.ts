@@ -1,0 +1,65 @@
+import type { Clock } from "#runtime";
+import type { Model } from "../model/model.ts";
+import type { Plan, PlanCache } from "../schedulers/plan-cache.ts";
+import { planRequestedRebalance } from "../schedulers/rebalance-plan.ts";
+import { SlicedTask } from "./sliced-task.ts";
+
+/** How long a finished plan waits for its request, which the operator may have to repeat after a timeout. */
+const keptMs = 30_000;
+
+interface Result {
+  readonly id: string;
+  readonly plan: Plan;
+  readonly maySplit: boolean;
+  readonly finishedMs: number;
+}
+
+/**
+ * Plans requested rebalances in slices, one at a time (R13). In a large cluster a plan takes longer than an
+ * attempt of its request, so the router repeats the request until the plan is ready.
+ */
+export class RebalancePlanner {
+  readonly #clock: Pick<Clock, "nowMs" | "after">;
+  readonly #plans: PlanCache;
+  readonly #task: SlicedTask;
+  #result: Result | undefined;
+
+  constructor(clock: Pick<Clock, "nowMs" | "after">, plans: PlanCache) {
+    this.#clock = clock;
+    this.#plans = plans;
+    this.#task = new SlicedTask(clock);
+  }
+
+  /** Whether a plan is being computed or waits for its request. Background moves would outdate it. */
+  get isBusy(): boolean {
+    return this.#task.isRunning || this.#ready() !== undefined;
+  }
+
+  /** Returns a plan and its id in the cache, or undefined if the request must be repeated. */
+  take(model: Model, maySplit: boolean): Pick<Result, "id" | "plan"> | undefined {
+    if (!this.#task.isRunning && this.#ready()?.maySplit !== maySplit) this.#start(model, maySplit);
+    const result = this.#ready();
+    if (result?.maySplit !== maySplit) return undefined;
+    this.#result = undefined;
+    return result;
+  }
+
+  stop(): void {
+    this.#task.cancel();
+  }
+
+  #ready(): Result | undefined {
+    if (this.#result !== undefined && this.#clock.nowMs() - this.#result.finishedMs >= keptMs)
+      this.#result = undefined;
+    return this.#result;
+  }
+
+  #start(current: Model, maySplit: boolean): void {
+    // Later passes change the model's map of shards in place.
+    const model = { ...current, shards: new Map(current.shards) };
+    this.#task.run(planRequestedRebalance(model, maySplit), this.#clock.nowMs(), (plan) => {
+      const id = this.#plans.remember(plan, model);
+      this.#result = { id, plan, maySplit, finishedMs: this.#clock.nowMs() };
+    });
+  }
+}
