@@ -43,7 +43,7 @@ console.log(JSON.stringify({
   counter: counter.data && "value" in counter.data && counter.data.value,
   batch: batch.data?.results.map((result) => "value" in result && result.value),
   txn: txn.data?.succeeded,
-  config: config.data?.rebalance_enabled,
+  config: config.data && "rebalance_enabled" in config.data && config.data.rebalance_enabled,
   nodes: nodes.data?.items.length,
   events: Array.isArray(events.data?.items),
   watch: watch.response.status,
