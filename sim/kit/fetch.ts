@@ -59,6 +59,8 @@ function responseOf(
   });
 }
 
+type Ending = Error | "over";
+
 /** @param abandoned - aborted when the reader cancels the stream, which ends the request */
 function streamOf(
   machine: SimTestNode,
@@ -73,15 +75,21 @@ function streamOf(
       parts.on("data", (part: Buffer) => {
         if (!isCancelled) reader.enqueue(new Uint8Array(part));
       });
-      machine.connect<Error | "over">(
-        (close) => parts.once("end", () => close("over")).once("error", close),
-        (why) => {
-          end();
-          if (isCancelled) return;
-          if (why === "over") reader.close();
-          else reader.error(why ?? fetchError("ECONNRESET", `${machine.name} was killed`));
-        },
-      );
+      // A short stream ends before the process accepts the connection.
+      let ending: Ending | undefined;
+      const onEnd = (close: (why: Ending) => void): void => {
+        if (ending !== undefined) close(ending);
+        else parts.once("end", () => close("over")).once("error", close);
+      };
+      onEnd((why) => {
+        ending = why;
+      });
+      machine.connect<Ending>(onEnd, (why) => {
+        end();
+        if (isCancelled) return;
+        if (why === "over") reader.close();
+        else reader.error(why ?? fetchError("ECONNRESET", `${machine.name} was killed`));
+      });
     },
     cancel() {
       isCancelled = true;

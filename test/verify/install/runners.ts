@@ -55,7 +55,10 @@ const imports = {
   "kvorum/testing": "{ startTestCluster }",
 };
 
-/** Jest runs a test in a realm of its own, so the suite passes objects, bytes, dates and errors both ways. */
+/**
+ * Jest runs a test in a realm of its own, so the suite passes objects, bytes, dates and errors both ways. The
+ * cluster is not disposed, as after a failed test, and the runner must still exit.
+ */
 const suite = `
 it("uses a test cluster", async () => {
   const cluster = await startTestCluster({ startTime: new Date("2030-01-01") });
@@ -82,11 +85,10 @@ it("uses a test cluster", async () => {
     await Promise.all(increments);
   }
   same((await kv.get("count")).value, "20");
-  await leader.restart();
+  await leader.start();
   await cluster.advance("2h");
-  same(await kv.get("ada"), undefined);
+  same(await kv.get("ada"), null);
   await cluster.check();
-  await cluster[Symbol.asyncDispose]();
   writeFileSync("result", "passed");
 });
 `;
