@@ -1,5 +1,5 @@
 import type { BodyStream, HttpResponse } from "./http-server.ts";
-import { type Fetch, requireRealSetImmediate } from "./real-world.ts";
+import { type Fetch, requireReal } from "./real-world.ts";
 import type { SimTestNode } from "./test-node.ts";
 import type { TimeDriver } from "./time-driver.ts";
 
@@ -13,7 +13,7 @@ export interface FetchOptions {
 /** Returns a `fetch` that reaches the simulated nodes without a network. */
 export function fetchFrom({ machines, time, wallMs }: FetchOptions): Fetch {
   return async (input, init) => {
-    requireRealSetImmediate();
+    requireReal("setImmediate");
     const request = new Request(input, init);
     const content = new Uint8Array(await request.arrayBuffer());
     const { hostname } = new URL(request.url);

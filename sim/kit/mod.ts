@@ -3,7 +3,7 @@
  * @module
  */
 import { formCluster } from "./form-cluster.ts";
-import { environmentSeed, startMsOf } from "./real-world.ts";
+import { environmentSeed, requireReal, startMsOf } from "./real-world.ts";
 import { Cluster } from "./test-cluster.ts";
 import type { TestCluster, TestClusterOptions } from "./types.ts";
 
@@ -12,7 +12,7 @@ export type { TestCluster, TestClusterOptions, TestNode } from "./types.ts";
 /**
  * Starts a simulated cluster. Resolves when every shard has its replicas and a leader.
  * @throws TypeError if `nodes`, `shards`, `partition` or `startTime` is invalid
- * @throws Error if the cluster does not form within 60 s of virtual time
+ * @throws Error if the cluster does not form within 60 s of virtual time, or `queueMicrotask` is fake
  */
 export async function startTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   const { nodes = 3, partition = "hash", seed = environmentSeed() ?? 1, clock = "virtual" } = options;
@@ -22,6 +22,7 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
   for (const [name, count] of Object.entries({ nodes, shards }))
     if (!Number.isInteger(count) || count < 1)
       throw new TypeError(`${name} must be a positive integer, not ${JSON.stringify(count)}`);
+  requireReal("queueMicrotask");
   const simulation = formCluster(seed, { nodes, shards, partition }, startMsOf(options.startTime));
   const cluster = new Cluster(seed, simulation, clock === "real");
   for (const node of cluster.nodes) await node.open();

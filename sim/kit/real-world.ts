@@ -1,5 +1,5 @@
 /** The real timers, captured at import because tests may replace the globals with fakes. */
-const { setImmediate, setTimeout, performance } = globalThis;
+const { queueMicrotask, setImmediate, setTimeout, performance } = globalThis;
 
 export type Fetch = typeof globalThis.fetch;
 
@@ -25,13 +25,16 @@ export const realWorld: RealWorld = {
   wallMs: () => Date.now(),
 };
 
-/** @throws Error if a test has faked `setImmediate`, without which the HTTP server would never respond */
-export function requireRealSetImmediate(): void {
-  if (globalThis.setImmediate === setImmediate) return;
+/** The HTTP server needs the first to start, and the second to respond. */
+const schedulers = { queueMicrotask, setImmediate };
+
+/** @throws Error if a test has faked that function, so that the cluster would hang */
+export function requireReal(name: keyof typeof schedulers): void {
+  if (globalThis[name] === schedulers[name]) return;
   const inVitest = 'vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"] })';
-  const inJest = 'jest.useFakeTimers({ doNotFake: ["setImmediate", "nextTick"] })';
+  const inJest = 'jest.useFakeTimers({ doNotFake: ["setImmediate", "nextTick", "queueMicrotask"] })';
   throw new Error(
-    `the test cluster needs the real setImmediate; fake only other timers, for example: ${inVitest} or ${inJest}`,
+    `the test cluster needs the real ${name}; fake only other timers, for example: ${inVitest} or ${inJest}`,
   );
 }
 

@@ -155,6 +155,10 @@ describe("a test cluster", () => {
     await kv.put("a", 1);
     vi.useFakeTimers();
     await expect(kv.put("a", 2)).rejects.toThrow("real setImmediate");
+    vi.useRealTimers();
+    // Jest fakes this by default.
+    vi.useFakeTimers({ toFake: ["queueMicrotask"] });
+    await expect(start()).rejects.toThrow("real queueMicrotask");
   });
 
   it("reports the violation and how to reproduce it", async () => {

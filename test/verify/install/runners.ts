@@ -33,7 +33,7 @@ const runners: readonly Runner[] = [
   {
     file: "jest-timers.test.cjs",
     command: jest,
-    head: `jest.useFakeTimers({ doNotFake: ["setImmediate", "nextTick"] }); ${byExpect}`,
+    head: `jest.useFakeTimers({ doNotFake: ["setImmediate", "nextTick", "queueMicrotask"] }); ${byExpect}`,
   },
   { file: "node.test.mjs", command: ["node", "--test"], head: `import { it } from "node:test"; ${byAssert}` },
   { file: "mocha.test.mjs", command: ["mocha", `--timeout=${limitMs}`], head: byAssert },
