@@ -64,8 +64,7 @@ function isAtLeast(version: string | undefined, least: string): boolean {
 }
 
 const originalFetch = builtin("http") && replaceableFetch();
-/** Unlike its `fetch`, Deno's `node:tls` ignores `--cert` and can need `--allow-sys`. */
-const canUseTls = !("Deno" in globalThis);
+const isDeno = "Deno" in globalThis;
 
 let checkedDispatchers: readonly unknown[] = [];
 let isDefaultDispatcher = true;
@@ -76,7 +75,8 @@ let isDefaultDispatcher = true;
  * at any time.
  */
 export function canBypassFetch(url: string): boolean {
-  if (!canUseTls && protocolOf(url) === "https") return false;
+  // Unlike its `fetch`, Deno's `node:tls` ignores `--cert` and can need `--allow-sys`.
+  if (isDeno && protocolOf(url) === "https") return false;
   if (originalFetch === undefined || globalThis.fetch !== originalFetch) return false;
   const first = (globalThis as unknown as Globals)[Symbol.for("undici.globalDispatcher.1")];
   const second = (globalThis as unknown as Globals)[Symbol.for("undici.globalDispatcher.2")];
@@ -98,8 +98,12 @@ function isPlainAgent(dispatcher: Globals[symbol]): boolean {
 
 /** The diagnostics channels on which `node:http` reports a client's requests. */
 let channels: readonly { readonly hasSubscribers: boolean }[] | undefined;
+/** Deno's source is minified. */
+const requestSource = isDeno
+  ? /^function request\(\.\.\.(\w+)\)\{return new \w+\(\1\[0\],\1\[1\],\1\[2\]\)\}$/
+  : /^function request\(.*\bClientRequest\b/s;
 const originalRequests = ["http", "https"].map((protocol) =>
-  ifOriginal(builtin<HttpModule>(protocol)?.request, /^function request\(.*\bClientRequest\b/s),
+  ifOriginal(builtin<HttpModule>(protocol)?.request, requestSource),
 );
 
 /** Whether the program intercepts or traces the requests of `node:http`, as mocks and instrumentation do. */

@@ -15,6 +15,9 @@ export interface Settings {
   readonly refusedOutcome: "not_applied" | "unknown";
 }
 
+/** For ranges and bursts of watches, which take long on a busy machine. */
+const patient = { timeout: "1m" } as const;
+
 function assertEqual(actual: unknown, expected: unknown): void {
   const [is, should] = [JSON.stringify(actual), JSON.stringify(expected)];
   if (is !== should) throw new Error(`expected ${should}, not ${is}`);
@@ -84,8 +87,6 @@ export class App {
   async batches(id: string): Promise<void> {
     const keys = this.#handles.kv.at(`${id}/`);
     const names = await times(60, (i) => `${100 + i}`);
-    // A busy node lets the requests for ranges wait.
-    const patient = { timeout: "1m" } as const;
     await keys.putMany(names.map((name) => [name, name]));
     assertEqual(
       (await keys.getMany(names)).map((entry) => entry?.value),
@@ -180,7 +181,8 @@ export class App {
 
   async watches(id: string): Promise<void> {
     const { kv } = this.#handles;
-    const watches = await times(this.#settings.watches, () => kv.watch({ key: id })[Symbol.asyncIterator]());
+    const open = () => kv.watch({ key: id }, patient)[Symbol.asyncIterator]();
+    const watches = await times(this.#settings.watches, open);
     const assertNext = (type: string) =>
       Promise.all(watches.map(async (watch) => assertEqual((await watch.next()).value?.type, type)));
     try {
