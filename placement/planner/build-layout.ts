@@ -21,6 +21,8 @@ import { Layout, type LayoutNode, type LayoutShard, type Placed } from "./layout
 
 /** Background work leaves a shard alone for this long after a failed move. */
 const failureCooldownMs = 60_000;
+/** For this long, it avoids returning a replica to the node that it has left. */
+const returnCooldownMs = 600_000;
 
 /**
  * Builds the layout on which moves are planned.
@@ -58,6 +60,7 @@ export function buildLayout(
     const tier = tierOfNode(model.state, node.row.id);
     return { ...layoutNode(node, keepsSpare), acceptsReplicas, tier };
   });
+  const left = options.background ? recentSources(model) : undefined;
   const selection = (options.select ?? selectAll)(model);
   const omitted = selection.omitted.map(({ shard, count, bytes }) => ({
     on: nodesAfter(shard, undefined),
@@ -74,6 +77,7 @@ export function buildLayout(
       id: shard.id,
       on: nodesAfter(shard, isPreempted ? undefined : move),
       receiver: isPreempted ? move?.to : undefined,
+      left: left?.get(shard.id),
       leader: shard.leader?.nodeId,
       bytes: bytesOf(shard),
       tier: tierOfShard(model.state, shard.id),
@@ -81,15 +85,22 @@ export function buildLayout(
       isMoving: options.background && shard.operation?.kind === "move_replica",
     };
   });
-  return new Layout(withDisks(model, nodes, [...shards, ...omitted]), shards, omitted);
+  return new Layout(withDisks(model, nodes, [...shards, ...omitted], options.leaving), shards, omitted);
 }
 
-function withDisks(model: Model, nodes: readonly LayoutNode[], shards: readonly Placed[]): LayoutNode[] {
+function withDisks(
+  model: Model,
+  nodes: readonly LayoutNode[],
+  shards: readonly Placed[],
+  leaving: ReadonlySet<NodeId> | undefined,
+): LayoutNode[] {
   const heldBytes = new Map<NodeId, number>();
   for (const { on, bytes } of shards)
     for (const node of on) heldBytes.set(node, (heldBytes.get(node) ?? 0) + bytes);
   const disks = disksOf(model);
-  const weights = weightsOfSmallDisks(model, disks, heldBytes);
+  // The plan of a decommission needs the weights that will apply afterwards, or balancing would correct it.
+  const remaining = new Map([...disks].filter(([node]) => leaving?.has(node) !== true));
+  const weights = weightsOfSmallDisks(model, remaining, heldBytes);
   return nodes.map((node) => ({
     ...node,
     disk: disks.get(node.id),
@@ -138,6 +149,18 @@ function nodesAfter({ descriptor }: GroupModel, move: MoveInfo | undefined): Nod
     if (stays && !nodes.includes(replica.nodeId)) nodes.push(replica.nodeId);
   }
   return to === undefined || nodes.includes(to) ? nodes : [...nodes, to];
+}
+
+/** The nodes from which single moves have recently taken each shard. */
+function recentSources(model: Model): Map<GroupId, NodeId[]> {
+  const sources = new Map<GroupId, NodeId[]>();
+  for (const row of model.state.operations.values()) {
+    const { kind, state, job, group, move } = row;
+    if (kind !== "move_replica" || state !== "done" || job !== undefined || move?.from === undefined)
+      continue;
+    if (ageOf(model, row) < returnCooldownMs) sources.set(group, [...(sources.get(group) ?? []), move.from]);
+  }
+  return sources;
 }
 
 /** Only moves count. A failed leader transfer to a dying node must not delay the repair of its replica. */

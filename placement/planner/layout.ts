@@ -32,6 +32,8 @@ export interface LayoutShard {
   readonly isMoving?: boolean;
   /** The target of a running move that the plan may cancel. It is not in `on`, but has a partial copy. */
   readonly receiver?: NodeId | undefined;
+  /** The nodes that it has recently left. Balancing prefers other shards for them. */
+  readonly left?: readonly NodeId[] | undefined;
   /** The tier on which its replicas belong. Absent means warm. */
   readonly tier?: Tier;
 }

@@ -58,11 +58,16 @@ function* nextMove(layout: Layout, tolerance: number, arrived: Arrived): Steps<M
       if (shard === undefined) continue;
       const direct = { shard: shard.id, from, to };
       const isAsGood = (other: LayoutShard, move: Move): boolean =>
+        !isReturn(other, move.to) &&
         !overshoots(layout, other, move, direct, mean);
       return gatheringMove(layout, differenceMin, isAsGood, arrived) ?? direct;
     }
   }
   return undefined;
+}
+
+function isReturn({ left }: LayoutShard, to: NodeId): boolean {
+  return left?.includes(to) === true;
 }
 
 /** Whether a move takes a node beyond the mean before its turn. A further move would have to correct that. */
@@ -131,8 +136,9 @@ function gatheringMove(
 }
 
 /**
- * Picks the replica to move from `from` to `to`: a follower if possible, then the one that brings either node
- * closest to the mean. A larger one would have to be compensated by a further move.
+ * Picks the replica to move from `from` to `to`: if possible one that has not just left `to`, then a
+ * follower, then the one that brings either node closest to the mean. A further move would have to compensate
+ * for a larger one.
  */
 function pick(
   layout: Layout,
@@ -149,7 +155,7 @@ function pick(
       layout.load(from) - layout.share(shard, from) - mean,
       mean - layout.load(to) - layout.share(shard, to),
     );
-    const rank = [Number(shard.leader === from), Math.abs(rest), id];
+    const rank = [Number(isReturn(shard, to)), Number(shard.leader === from), Math.abs(rest), id];
     // The rank comes first because it is far cheaper.
     if (best !== undefined && compareRanks(rank, best.rank) >= 0) continue;
     if (isUseful(layout, shard, from, to, arrived)) best = { shard, rank };

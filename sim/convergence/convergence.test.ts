@@ -12,7 +12,12 @@ function expectConvergence(plan: ConvergencePlan): ReturnType<typeof runConverge
 }
 
 describe("placement converges", { tags: ["slow"] }, () => {
-  it.each([2, 3, 5])("in seed %i", (seed) => {
+  it.each([
+    { seed: 2, subject: "an arbitrary run" },
+    { seed: 79, subject: "a repair whose leaders change while balancing resumes" },
+    { seed: 108, subject: "a decommission that changes the shares of small disks" },
+    { seed: 113, subject: "balancing beside the relief of a full disk" },
+  ])("in $subject", ({ seed }) => {
     expectConvergence(planConvergence(seed));
   });
 
