@@ -29,6 +29,7 @@ const returnCooldownMs = 600_000;
  * - `background`: pins shards that are busy or had a failed move within `cooldownMs`, and excludes the
  * targets of those moves.
  * - `pinMismatched`: pins shards whose replicas differ, for moves that can wait (R106).
+ * - `pinOn`: pins the shards that have a replica on one of these nodes.
  * - `allowSlowDisks`: accepts nodes with a slow disk as targets.
  * - `usesSpareSpace`: with `background`, fills disks as far as a requested plan does.
  * - `leaving`: the nodes to empty. Running moves that must give way to that count as cancelled (R107).
@@ -40,6 +41,7 @@ export function buildLayout(
     readonly background: boolean;
     readonly cooldownMs?: number;
     readonly pinMismatched?: boolean;
+    readonly pinOn?: ReadonlySet<NodeId>;
     readonly allowSlowDisks?: boolean;
     readonly usesSpareSpace?: boolean;
     readonly select?: (model: Model) => Selection;
@@ -70,6 +72,7 @@ export function buildLayout(
   const shards = selection.shards.map((shard): LayoutShard => {
     const isPreempted = options.leaving !== undefined && givesWay(model, shard, options.leaving);
     const move = shard.operation?.move;
+    const isPinned = shard.descriptor.replicas.some(({ nodeId }) => options.pinOn?.has(nodeId));
     const free = options.background
       ? (isPreempted || isRepairable(shard, dead)) && !coolingDown.has(shard.id)
       : canHaveLeader(model, shard);
@@ -81,7 +84,7 @@ export function buildLayout(
       leader: shard.leader?.nodeId,
       bytes: bytesOf(shard),
       tier: tierOfShard(model.state, shard.id),
-      movable: free && !(options.pinMismatched === true && isMismatched(model.state, shard.id)),
+      movable: free && !isPinned && !(options.pinMismatched === true && isMismatched(model.state, shard.id)),
       isMoving: options.background && shard.operation?.kind === "move_replica",
     };
   });

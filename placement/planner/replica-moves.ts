@@ -58,8 +58,7 @@ function* nextMove(layout: Layout, tolerance: number, arrived: Arrived): Steps<M
       if (shard === undefined) continue;
       const direct = { shard: shard.id, from, to };
       const isAsGood = (other: LayoutShard, move: Move): boolean =>
-        !isReturn(other, move.to) &&
-        !overshoots(layout, other, move, direct, mean);
+        !isReturn(other, move.to) && !overshoots(layout, other, move, direct, mean);
       return gatheringMove(layout, differenceMin, isAsGood, arrived) ?? direct;
     }
   }

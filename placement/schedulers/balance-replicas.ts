@@ -96,7 +96,11 @@ export const balanceReplicas: Checker = (model) => {
   if (unsteadyShards(model).some((shard) => isChangingLeader(model, shard))) return [];
   // Balancing could move a replica that is about to leave its tier, and would delay that move.
   if (dueTierMoves(model).length > 0) return [];
-  const layout = buildLayout(model, { background: true, pinMismatched: true, select: selectSample });
+  // A shard leaves a full disk first. Another move of it could take the target that this needs.
+  const pinOn = new Set(
+    staying.filter((node) => node.liveness === "up" && isLowOnSpace(node)).map(({ row }) => row.id),
+  );
+  const layout = buildLayout(model, { background: true, pinMismatched: true, pinOn, select: selectSample });
   const before = loadsOf(layout);
   const hasNewNode = layout.eachTier().some(hasEmptyNode);
   const moves = layout.planEachTier((tier) => planReplicaBalance(tier, backgroundTolerance, movesPerPass));

@@ -13,10 +13,10 @@ function expectConvergence(plan: ConvergencePlan): ReturnType<typeof runConverge
 
 describe("placement converges", { tags: ["slow"] }, () => {
   it.each([
-    { seed: 2, subject: "an arbitrary run" },
     { seed: 79, subject: "a repair whose leaders change while balancing resumes" },
     { seed: 108, subject: "a decommission that changes the shares of small disks" },
     { seed: 113, subject: "balancing beside the relief of a full disk" },
+    { seed: 143, subject: "the relief of a full disk that has a single target" },
   ])("in $subject", ({ seed }) => {
     expectConvergence(planConvergence(seed));
   });
