@@ -18,7 +18,12 @@ const keyspace = "events";
 const timeoutMs = 2_000;
 const everything = { start: noBytes, end: noBytes };
 
-export const emptyShards: Focus = { name: "empty-shards", plan, phases, mutants: [] };
+export const emptyShards: Focus = {
+  name: "empty-shards",
+  plan,
+  phases,
+  mutants: [],
+};
 
 function plan(seed: number): Plan {
   const nodes = pickOne(seededRandom(`empty-shards/${seed}`), [3, 3, 4]);
