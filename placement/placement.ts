@@ -267,7 +267,7 @@ export class Placement {
     if (role !== "leader") return this.#stopLeading();
     if (this.#leader?.term === term) return;
     this.#stopLeading();
-    const leader = new Leader(this.#parts, this.#machine, this.#ring, term);
+    const leader = new Leader(this.#parts, this.#machine, this.#ring, this.#reports, term);
     this.#leader = leader;
     const machine = this.#machine;
     this.#scrubber = new Scrubber(this.#parts, leader, () => machine.state);

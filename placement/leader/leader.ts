@@ -44,6 +44,7 @@ import { Dispatcher } from "./dispatcher.ts";
 import { PassTimer } from "./pass-timer.ts";
 import { Proposer } from "./proposer.ts";
 import { RebalancePlanner } from "./rebalance-planner.ts";
+import type { ReportQueue } from "./report-queue.ts";
 import { RoutePublisher } from "./routes.ts";
 import { plan, planUpdates } from "./schedule.ts";
 import { SlicedTask } from "./sliced-task.ts";
@@ -86,7 +87,13 @@ export class Leader {
   #announced: string | undefined;
   #cancelStart: Cancel = () => {};
 
-  constructor(parts: PlacementDependencies, machine: PlacementMachine, ring: EventRing, term: number) {
+  constructor(
+    parts: PlacementDependencies,
+    machine: PlacementMachine,
+    ring: EventRing,
+    queue: ReportQueue,
+    term: number,
+  ) {
     this.#parts = parts;
     this.#machine = machine;
     this.#ring = ring;
@@ -97,6 +104,7 @@ export class Leader {
       clock: parts.clock,
       state: () => machine.state,
       isSuspected: (node) => parts.host().suspected(node),
+      hasQueuedReports: () => !queue.isEmpty,
     });
     this.#timer = new PassTimer({
       clock: parts.clock,

@@ -20,6 +20,10 @@ export class ReportQueue {
     this.#clock = clock;
   }
 
+  get isEmpty(): boolean {
+    return this.#waiting.size === 0;
+  }
+
   add(from: Address, bytes: number, handle: () => void): void {
     if (bytes < largeReportBytes) {
       this.#waiting.delete(from);

@@ -14,8 +14,7 @@ import { noTimings, TimingTracker } from "./timings.ts";
 
 /** The longest time that a new leader waits for the first report of every node. */
 const graceMsMax = 3_000;
-/** The first reports of a term are still arriving while they are this close together, for a limited time. */
-const collectingGapMs = 250;
+/** The longest time that queued reports postpone a term's first model. */
 const collectingMsMax = 10_000;
 /** The most shards that one attempt at a model rebuilds (R13). */
 const rebuildsMax = 2_000;
@@ -29,6 +28,7 @@ export interface ObserverOptions {
   readonly state: () => PlacementState;
   /** Whether the Raft host misses the node's heartbeats (R21). */
   readonly isSuspected: (node: NodeId) => boolean;
+  readonly hasQueuedReports: () => boolean;
 }
 
 /** Holds what the leader has observed in one placement term, and builds the models from that. */
@@ -89,15 +89,11 @@ export class Observer {
     return isWarm(this.#input(), nodesOf(this.#input(), []));
   }
 
-  /** Whether first reports are missing, and others are still arriving. The model may be warm by then. */
+  /** Whether the term's first reports are still queued, which makes their nodes look silent. */
   get isCollecting(): boolean {
-    const nowMs = this.#options.clock.nowMs();
-    if (nowMs - this.#termStartMs >= collectingMsMax) return false;
-    const reports = [...this.#options.state().nodes.keys()].map((id) => this.reports.get(id));
-    return (
-      reports.includes(undefined) &&
-      reports.some((one) => one !== undefined && nowMs - one.sinceMs < collectingGapMs)
-    );
+    const { clock, hasQueuedReports } = this.#options;
+    const isEarly = this.#lastModel === undefined && clock.nowMs() - this.#termStartMs < collectingMsMax;
+    return isEarly && hasQueuedReports();
   }
 
   isClockBad(node: NodeId): boolean {

@@ -382,15 +382,14 @@ export class Layout {
    */
   bestFor(shard: LayoutShard, from: NodeId): NodeId | undefined {
     let best: (Target & { rank: number[]; load: number; isIdeal: boolean }) | undefined;
+    const near = this.on(shard.id).flatMap((other) => (other === from ? [] : this.copysetOf(other)));
     for (const { node, conflicts } of this.targetsFor(shard.id, from)) {
+      const load = this.load(node) + (near.includes(node) ? nearShares : 1) * this.share(shard, node);
       if (best?.isIdeal === true) {
         if (conflicts > best.conflicts) break;
-        if (node !== shard.receiver && this.load(node) + nearShares * this.share(shard, node) >= best.load)
-          continue;
+        if (node !== shard.receiver && load >= best.load) continue;
       }
       if (!this.fits(shard, node, from)) continue;
-      const shares = this.replicasNear(shard.id, node, from) > 0 ? nearShares : 1;
-      const load = this.load(node) + shares * this.share(shard, node);
       const rank = [...this.rankOf(shard, node, conflicts), Number(node !== shard.receiver), load];
       if (best !== undefined && compareRanks(rank, best.rank) >= 0) continue;
       // No later target can beat an ideal one by its disk or tier, so most of them need no rank.

@@ -76,7 +76,11 @@ function relieveHottest(model: Model, nodes: readonly NodeId[]): Command[] {
   const mean = byLoad.reduce((sum, node) => sum + load(node), 0) / byLoad.length;
   const rateMin = Math.min(hotPerSecond, model.settings.split_qps / 2);
   if (load(from) < rateMin || load(from) < hotFactor * mean) return [];
+  const peers = new Set(
+    led.get(from)?.flatMap(({ shard }) => shard.descriptor.replicas.map((r) => r.nodeId)),
+  );
   for (const to of byLoad.slice(1).reverse()) {
+    if (!peers.has(to)) continue;
     const swap = bestSwap(model, led, from, to, load(from) - load(to));
     if (swap !== undefined) return commandsOf(model, swap, load(from), load(to));
   }

@@ -103,7 +103,7 @@ function startCluster({ nodes, shards }: Size, clock: MeteredClock): ModelledClu
     shard.load = { ...shard.load, writes: 10, reads: 40 };
     shard.update();
   }
-  meterLeader(cluster, clock, () => cluster.run(phaseMs));
+  cluster.run(phaseMs);
   return cluster;
 }
 
