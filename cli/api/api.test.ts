@@ -23,6 +23,15 @@ afterEach(() => {
 const kvorum = (...argv: readonly string[]): Promise<Outcome> =>
   first.kvorum([...argv, "--url", `${first.url},${second.url}`]);
 
+/** Stops the command's clock, so that no timeout expires before a request has arrived. */
+const stopClock = () => vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
+
+/** Leaves a request without a response, and moves the stopped clock on. */
+function silentFor(ms: number): "silence" {
+  vi.advanceTimersByTime(ms);
+  return "silence";
+}
+
 const unknown = { outcome: "unknown", retryable: true };
 const refused = { outcome: "not_applied", retryable: true };
 const done: MockResponse = { body: '{"revision":7}' };
@@ -37,8 +46,9 @@ it.each(["status", "nodes drain n1"])("says so if the response to %s is not JSON
 
 describe("--timeout", () => {
   it("covers all URLs together, and gives each a share", async () => {
-    first.respond = () => "silence";
-    second.respond = () => "silence";
+    stopClock();
+    first.respond = () => silentFor(200);
+    second.respond = () => silentFor(200);
     expect(await kvorum("get", "k", "--timeout", "400ms")).toMatchObject({ code: 5 });
     const timeoutsMs = [...first.requests, ...second.requests].map(({ timeoutMs }) => timeoutMs);
     expect(timeoutsMs.length).toBe(2);
@@ -104,7 +114,7 @@ describe("over https", () => {
     { flags: ["--tls-ca", "ca", "--tls-cert", "cert"], code: 2, message: "--tls-cert needs --tls-key" },
     { flags: ["--tls-ca", "none"], code: 2, message: "--tls-ca: none cannot be read" },
   ])("$flags exits with $code", async ({ flags, code, message }) => {
-    const put = ["put", "k", "v", "--url", url, "--timeout", "500ms", ...flags];
+    const put = ["put", "k", "v", "--url", url, "--timeout", "60s", ...flags];
     const ended = await first.kvorum(put, { files });
     expect(ended.err).toContain(message);
     expect(ended.code).toBe(code);
@@ -120,13 +130,19 @@ describe("a retry", () => {
   });
 
   it("is made while an attempt at the only address has no response, with the same idempotency key", async () => {
-    first.respond = () => (first.requests.length === 1 ? "silence" : done);
+    stopClock();
+    first.respond = () => (first.requests.length === 1 ? silentFor(1_500) : done);
     expect(await first.kvorum(["incr", "k", "--timeout", "4s"])).toMatchObject({ code: 0 });
     expect(new Set(first.requests.map(({ headers }) => headers["idempotency-key"])).size).toBe(1);
   });
 
   it("R24: that is refused leaves an attempt without a response in doubt", async () => {
-    first.respond = () => (first.requests.length === 1 ? "silence" : problem(503, "unavailable", refused));
+    stopClock();
+    first.respond = () => {
+      if (first.requests.length === 1) return silentFor(200);
+      vi.setTimerTickMode("interval");
+      return problem(503, "unavailable", refused);
+    };
     expect(await first.kvorum(["incr", "k", "--timeout", "600ms"])).toMatchObject({ code: 6 });
   });
 
