@@ -65,6 +65,7 @@ it.each([
     { a: "", b: "1" },
   ],
   ["U+FEFF in a key", '[{"key":"a\ufeff","flags":0,"value":""}]', "", { "a\ufeff": "" }],
+  ["an escaped U+FEFF", '[{"key":"\\ufeffa","flags":0,"value":""}]', "", { "\ufeffa": "" }],
   ["lines that are declared as plain", consulLine, "--format kvorum", { "app/colour": "Ymx1ZQ==" }],
   [
     "plain lines with a field flags",
