@@ -27,7 +27,7 @@ interface Parameter {
 interface Body {
   readonly $ref?: string;
   readonly content?: Readonly<Record<string, { readonly schema?: Schema }>>;
-  readonly "x-streams"?: Body["content"];
+  readonly "x-alternatives"?: Body["content"];
 }
 
 interface Operation {
@@ -73,8 +73,11 @@ export function httpPage(): string {
       "[authentication](../guides/security.md#http).",
     "## Generated clients",
     "`openapi-typescript` with `openapi-fetch` is tested. That client sends and parses JSON, so a value of text or " +
-      "bytes needs `bodySerializer: (body) => body` with a `Content-Type`, and `parseAs` when it is read. A watch needs " +
-      '`parseAs: "stream"`. The document lists a stream that `Accept` selects in place of JSON under `x-streams`.',
+      "bytes needs `bodySerializer: (body) => body` with a `Content-Type`, and `parseAs` when it is read. A value that is " +
+      'read has the type `string`, so read JSON with `parseAs: "text"` and `JSON.parse`. A watch needs ' +
+      '`parseAs: "stream"`, and a page of events needs `Accept: application/json`.',
+    "The document lists two kinds of response under `x-alternatives`, which generators ignore: a stream that " +
+      "`Accept` selects in place of JSON, and the [Preview](#preview) of a dry run.",
     "## Operations",
     "The tables omit `HEAD`, which returns the headers of the corresponding `GET`.",
     ...api.tags.flatMap(({ name, description }) => [
@@ -140,8 +143,10 @@ function parameterName({ name, $ref = "" }: Parameter): string {
 
 function bodyTypes(body: Body | undefined): string {
   const found = body?.$ref === undefined ? body : components.responses[nameOf(body.$ref)];
-  const content = { ...found?.content, ...found?.["x-streams"] };
-  const types = Object.entries(content).map(([mediaType, { schema }]) =>
+  const bodies = [found?.content, found?.["x-alternatives"]].flatMap((content) =>
+    Object.entries(content ?? {}),
+  );
+  const types = bodies.map(([mediaType, { schema }]) =>
     JSON.stringify(schema ?? {}).includes("$ref") ? shapeOf(schema ?? {}) : code(mediaType),
   );
   return [...new Set(types)].join(" or ");

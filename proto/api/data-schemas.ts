@@ -1,7 +1,8 @@
 /** Responses to single-key requests, non-JSON bodies, and the error format. */
 export const dataSchemas = {
   Value: {
-    description: "Any JSON, text or bytes. A read returns them with the Content-Type of the write",
+    description: "The value, with the Content-Type that it was written with",
+    type: "string",
     contentMediaType: "*/*",
   },
   Written: {

@@ -91,8 +91,12 @@ function send(
   });
 }
 
-/** Some operations need one of several parameters. */
-const oneOfSeveral: Readonly<Record<string, string>> = { increment: "1", prefix: "g" };
+/** Optional parameters without which some operations fail, or respond with a stream. */
+const alsoSent: Readonly<Record<string, string>> = {
+  increment: "1",
+  prefix: "g",
+  Accept: "application/json",
+};
 
 /** Builds a request from the document's examples. @param changed - overrides, by parameter name */
 function example(operation: DocumentedOperation, changed: Readonly<Record<string, string>> = {}): Sent {
@@ -102,7 +106,7 @@ function example(operation: DocumentedOperation, changed: Readonly<Record<string
   const headers: Record<string, string> = {};
   for (const { name, in: place, required, example } of parameters) {
     if (name === "prefix" && "key" in changed) continue;
-    const value = changed[name] ?? (required === true ? String(example) : oneOfSeveral[name]);
+    const value = changed[name] ?? (required === true ? String(example) : alsoSent[name]);
     if (value === undefined) continue;
     if (place === "path") path = path.replace(`{${name}}`, encodeURIComponent(value));
     else if (place === "query") query.set(name, value);

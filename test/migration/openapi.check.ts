@@ -43,11 +43,27 @@ console.log(JSON.stringify({
   counter: counter.data && "value" in counter.data && counter.data.value,
   batch: batch.data?.results.map((result) => "value" in result && result.value),
   txn: txn.data?.succeeded,
-  config: config.data && "rebalance_enabled" in config.data && config.data.rebalance_enabled,
+  config: config.data?.rebalance_enabled,
   nodes: nodes.data?.items.length,
   events: Array.isArray(events.data?.items),
   watch: watch.response.status,
 }));
+`;
+
+/** This compiles with the document of 0.7.0. */
+const earlierProgram = `
+import createClient from "openapi-fetch";
+import type { paths } from "./api.js";
+
+const api = createClient<paths>();
+(await api.GET("/v1/kv", { params: { query: { key: "k" } } })).data?.toUpperCase();
+await api.GET("/v1/admin/events", { parseAs: "stream" });
+const settings = (await api.GET("/v1/admin/config")).data!;
+const body = { ...settings, replicas: settings.replicas + 2 };
+(await api.PATCH("/v1/admin/config", { body })).data?.replicas.toFixed();
+const move = { params: { path: { id: 1 } }, body: { from: "n1", to: "n2" } };
+const moved = (await api.POST("/v1/admin/shards/{id}/move", move)).data!;
+console.log("state" in moved ? moved.state : moved.operation);
 `;
 
 beforeAll(async () => {
@@ -74,10 +90,17 @@ it("a generated client compiles and works", async () => {
   });
 });
 
+it("a program for an earlier release compiles with a regenerated client", async () => {
+  fixture.project.write("earlier.ts", earlierProgram);
+  expect(await fixture.attempt(`${compile} --noEmit earlier.ts`)).toMatchObject({ code: 0, out: "" });
+});
+
 it("every example of a schema has the generated type", async () => {
+  // The example of the settings is partial, as in a request.
+  const typeOf = (name: string): string => (name === "Settings" ? "SettingsChange" : name);
   const lines = Object.entries(apiSchemas).flatMap(([name, schema]) =>
     "examples" in schema
-      ? [`${JSON.stringify(schema.examples)} satisfies components["schemas"]["${name}"][];`]
+      ? [`${JSON.stringify(schema.examples)} satisfies components["schemas"]["${typeOf(name)}"][];`]
       : [],
   );
   fixture.project.write("examples.ts", ['import type { components } from "./api.js";', ...lines].join("\n"));

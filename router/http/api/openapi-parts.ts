@@ -29,19 +29,16 @@ export function components(): Json {
       ),
     },
     headers: mapped(responseHeaders, (description) => ({ description, schema: text })),
-    schemas: { ...apiSchemas, Settings: settings(), Problem: problem() },
+    schemas: { ...apiSchemas, Settings: settings(), SettingsChange: settingsChange(), Problem: problem() },
   };
 }
 
 const text: Json = { type: "string" };
 
-/** Marked as required, because a generated client would otherwise wait for the JSON of an endless stream. */
 const acceptEvents: Json = {
   name: "Accept",
   in: "header",
-  required: true,
   description: "Selects a page or a stream of events. A request without it gets the stream",
-  example: "application/json",
   schema: { type: "string", enum: ["application/json", "text/event-stream"] },
 };
 
@@ -73,16 +70,20 @@ function schemaOfKind(spec: QueryKind): Json {
   }
 }
 
-/**
- * The schema of this build's cluster settings. It avoids the keyword `default`, with which a generated client
- * would require or send every setting in a change of one.
- */
+/** The schema of this build's cluster settings, with their defaults. */
 function settings(): Json {
-  const properties = mapped(defaultSettings, (value: number | boolean) => ({
-    type: typeof value === "boolean" ? "boolean" : "integer",
-    description: `Default: ${value}`,
-  }));
+  const properties = mapped(defaultSettings, (value) => ({ ...settingType(value), default: value }));
   return { ...apiSchemas.Settings, properties };
+}
+
+/** A change has no defaults, with which a generated client would require or send every setting. */
+function settingsChange(): Json {
+  const properties = mapped(defaultSettings, settingType);
+  return { ...apiSchemas.Settings, description: "The cluster settings to change, by name", properties };
+}
+
+function settingType(value: unknown): Json {
+  return { type: typeof value === "boolean" ? "boolean" : "integer" };
 }
 
 function problem(): Json {
@@ -104,7 +105,7 @@ export function contentOf(
   const found: Record<string, { schema: Json }> = {};
   for (const body of bodies) {
     const own = mediaTypeOf(body);
-    for (const type of own === undefined ? formats : [own]) {
+    for (const type of own === undefined ? formats : typesOf(own)) {
       const other = found[type];
       found[type] = {
         schema: other === undefined ? schemaOf(body) : { anyOf: [other.schema, schemaOf(body)] },
@@ -114,11 +115,16 @@ export function contentOf(
   return found;
 }
 
-/** A value may have any type, but interactive documentation and generators offer only the listed ones. */
+/** Interactive documentation offers a text field for the body only if `text/plain` is listed explicitly. */
+function typesOf(type: string): readonly string[] {
+  return type === "*/*" ? ["text/plain", type] : [type];
+}
+
+/** A request accepts more than the response of the same name has: any JSON value, or only some settings. */
 export function requestContentOf(body: SchemaName, formats: readonly string[] | undefined): Json {
+  if (body === "Settings") return { "application/json": { schema: ref("schemas", "SettingsChange") } };
   const content = contentOf([body], formats);
-  if (body !== "Value") return content;
-  return { "text/plain": { schema: text }, "application/json": { schema: schemaOf(body) }, ...content };
+  return body === "Value" ? { ...content, "application/json": { schema: {} } } : content;
 }
 
 /** @returns undefined for a structured body */

@@ -33,11 +33,12 @@ export class Responses {
     formats: readonly string[] | undefined,
   ): Json {
     const bodies = success === null ? [] : [success].flat();
-    const streams = streamsBesideJson(bodies);
-    const listed = bodies.filter((body) => !streams.includes(body));
+    const usual = bodies.filter((body) => selectorOf(body) === undefined);
+    const listed = usual.length > 0 ? usual : bodies;
+    const alternatives = bodies.filter((body) => !listed.includes(body));
     const descriptions = [
       ...listed.map(describe),
-      ...streams.map((body) => `with \`Accept: ${mediaTypeOf(body)}\`: ${describe(body)}`),
+      ...alternatives.map((body) => `with \`${selectorOf(body)}\`: ${describe(body)}`),
     ];
     const [first] = bodies;
     const headers = first === undefined ? (["ETag"] as const) : (headersOf[itemOf(first)] ?? []);
@@ -51,7 +52,7 @@ export class Responses {
         ...headers,
       ),
       ...(first === undefined ? {} : { content: contentOf(listed, formats) }),
-      ...(streams.length === 0 ? {} : { "x-streams": contentOf(streams) }),
+      ...(alternatives.length === 0 ? {} : { "x-alternatives": contentOf(alternatives) }),
     });
   }
 
@@ -81,12 +82,14 @@ export class Responses {
 }
 
 /**
- * The streams that `Accept` selects in place of JSON. A response names them under `x-streams`, because
- * generators merge all of `content` into one union, in which no field of the JSON would be accessible.
+ * What a request passes to get this body in place of the usual JSON. A response names such bodies under
+ * `x-alternatives`, because generators merge all of `content` into one union, in which no field of the usual
+ * JSON would be accessible.
  */
-function streamsBesideJson(bodies: readonly ResponseBody[]): readonly ResponseBody[] {
-  const streams = bodies.filter((body) => mediaTypeOf(body) !== undefined);
-  return streams.length < bodies.length ? streams : [];
+function selectorOf(body: ResponseBody): string | undefined {
+  if (body === "Preview") return "dry_run=true";
+  const type = mediaTypeOf(body);
+  return type === undefined ? undefined : `Accept: ${type}`;
 }
 
 function describe(body: ResponseBody): string {

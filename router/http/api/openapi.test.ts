@@ -38,12 +38,22 @@ describe("the OpenAPI document", () => {
   it("avoids the forms from which generators derive unusable types", () => {
     type Named = Record<string, { content?: object }>;
     const { schemas, responses } = document["components"] as { schemas: Named; responses: Named };
-    expect(schemas["Value"]).not.toHaveProperty("type");
-    expect(JSON.stringify(schemas)).not.toMatch(/"default":[^{]/);
+    expect(JSON.stringify(schemas["SettingsChange"])).not.toMatch(/"default":[^{]/);
     for (const [name, { content = {} }] of Object.entries(responses)) {
       const shapes = new Set(Object.values(content).map((media) => JSON.stringify(media)));
       if ("application/json" in content) expect(shapes.size, name).toBe(1);
     }
+  });
+
+  it("keeps the types of clients that were generated from 0.7.0", () => {
+    const only = (name: string): object => ({
+      content: { "application/json": { schema: { $ref: `#/components/schemas/${name}` } } },
+    });
+    expect(document["components"]).toMatchObject({
+      schemas: { Value: { type: "string" }, Settings: { properties: { replicas: { default: 3 } } } },
+      responses: { "Settings.Preview": only("Settings"), "Operation.Preview": only("Operation") },
+    });
+    expect(document["components"]).not.toHaveProperty("parameters.Accept.required");
   });
 
   it("is smaller than 350 kB", () => {
