@@ -114,6 +114,8 @@ function chooseVoters(
     voters.filter(stays).sort((a, b) => Number(b === leader) - Number(a === leader) || a - b),
   );
   const fresh = [...model.nodes.values()]
+    // A learner without space fails at once, and would be added again without end.
+    .filter((node) => node.reported?.ailment !== "no_space")
     .filter((node) => node.usable && !voters.includes(node.row.id) && node.row.id !== without)
     .map((node) => node.row);
   const all = [...model.nodes.values()].map((node) => node.row);

@@ -62,10 +62,7 @@ export const evacuateFullDisks: Checker = (model) => {
   const isRoomLeft = nodes.some((node) => node.usable && !isNearlyFull(node));
   const sources = nodes.filter((node) => isLowOnSpace(node) || (isRoomLeft && isFullOfReplicas(node)));
   const full = new Map(sources.map((node) => [node.row.id, node]));
-  for (const row of model.state.operations.values()) {
-    if (row.move?.from === undefined) continue;
-    if (row.state === "running" || ageOf(model, row) < evacuationCooldownMs) full.delete(row.move.from);
-  }
+  for (const [id, node] of full) if (wasSource(model, node, evacuationCooldownMs)) full.delete(id);
   if (full.size === 0) return [];
   const layout = buildLayout(model, { background: true });
   const moves = [...full].flatMap(([id, node]) => planRelief(layout, id, isLowOnSpace(node)) ?? []);
@@ -77,6 +74,18 @@ export const evacuateFullDisks: Checker = (model) => {
       `${nameOf(model, from)} is low on disk space: move its replica of shard ${shard} to ${nameOf(model, to)}`,
   );
 };
+
+/** Whether a move off the node is running, or has ended within this time. */
+function wasSource(model: Model, node: NodeModel, withinMs: number): boolean {
+  return [...model.state.operations.values()].some(
+    (row) => row.move?.from === node.row.id && (row.state === "running" || ageOf(model, row) < withinMs),
+  );
+}
+
+/** False for a full disk whose replicas have no target, so that it does not hold up balancing. */
+function isBeingRelieved(model: Model, node: NodeModel): boolean {
+  return (isLowOnSpace(node) || isFullOfReplicas(node)) && wasSource(model, node, 2 * evacuationCooldownMs);
+}
 
 function isLowOnSpace({ reported }: NodeModel): boolean {
   return reported?.ailment === "low_space" || reported?.ailment === "no_space";
@@ -97,9 +106,7 @@ export const balanceReplicas: Checker = (model) => {
   // Balancing could move a replica that is about to leave its tier, and would delay that move.
   if (dueTierMoves(model).length > 0) return [];
   // A shard leaves a full disk first. Another move of it could take the target that this needs.
-  const pinOn = new Set(
-    staying.filter((node) => node.liveness === "up" && isLowOnSpace(node)).map(({ row }) => row.id),
-  );
+  const pinOn = new Set(staying.filter((node) => isBeingRelieved(model, node)).map(({ row }) => row.id));
   const layout = buildLayout(model, { background: true, pinMismatched: true, pinOn, select: selectSample });
   const before = loadsOf(layout);
   const hasNewNode = layout.eachTier().some(hasEmptyNode);

@@ -61,6 +61,17 @@ it("R39: a leader that must leave passes over a full disk, although the other vo
   expect(cluster.group(1).on.sort()).toEqual([2, 4, 5]);
 });
 
+it("placement adds no learner on a disk without space, and replaces its dead voter once there is some", () => {
+  const cluster = new ModelledCluster({ nodes: 4, shards: 1, settings: { down_after_ms: 2_000 } });
+  cluster.node(4).foreignBytes = cluster.node(4).freeBytes;
+  cluster.node(3).kill();
+  cluster.run(5_000);
+  expect(cluster.log.state.operations.size).toBe(0);
+  cluster.node(4).foreignBytes = 0;
+  cluster.run(3_000);
+  expect(cluster.group(0).on).toEqual([1, 2, 4]);
+});
+
 describe("the checks", () => {
   it("count a byte twice only if zones forbid its direct move", () => {
     const before = [

@@ -19,6 +19,8 @@ const firstRestMs = 20_000;
 /** Work may wait this long without any change: for `down_after_ms`, or after a failed split. */
 const idleMsMax = 330_000;
 const settleMsMax = 3_600_000;
+/** The few faults of an episode cannot explain more failed operations of one group. */
+const failuresMax = 12;
 const eventsShownMax = 60;
 
 export interface ConvergenceResult extends Pick<Scenario, "plan" | "faults" | "exercised" | "events"> {
@@ -59,6 +61,8 @@ class Run {
   readonly #movedBytes: MovedBytesCheck;
   #faults: StepFaults | undefined;
   #running = new Map<number, Operation>();
+  /** The failed operations of each group in this episode. */
+  readonly #failures = new Map<number, number>();
   #changedMs = 0;
 
   constructor(scenario: Scenario) {
@@ -94,6 +98,7 @@ class Run {
       (node) => isHealthy(cluster, node) || membershipOf(cluster, node.id) === "decommissioned",
     );
     this.#movedBytes.begin();
+    this.#failures.clear();
     this.#faults = new StepFaults(scenario, faults);
     if (data !== undefined) changeData(scenario, data);
     for (const action of actions) {
@@ -124,6 +129,13 @@ class Run {
     throw new Violation("the cluster comes to rest", `it still changes after ${settleMsMax / 1000} s`);
   }
 
+  #countFailure({ group, kind, detail }: Operation): void {
+    const failures = (this.#failures.get(group) ?? 0) + 1;
+    this.#failures.set(group, failures);
+    if (failures > failuresMax)
+      throw new Violation("the cluster comes to rest", `${kind} of group ${group} keeps failing: ${detail}`);
+  }
+
   #followOperations(): void {
     const scenario = this.#scenario;
     const { operations, state } = scenario.cluster.log;
@@ -131,6 +143,7 @@ class Run {
     this.#running = new Map(operations.map((row) => [row.id, row]));
     for (const id of before.keys()) {
       const row = state.operations.get(id);
+      if (row?.state === "failed") this.#countFailure(row);
       if (row?.state === "failed" || row?.state === "cancelled")
         scenario.note(`${row.kind} ${id} of group ${row.group} ${row.state}: ${row.detail}`);
     }
