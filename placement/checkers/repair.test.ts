@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { complete } from "../model/steps.ts";
 import type { OperationRow } from "../state/records.ts";
 import { modelOf, operationOf } from "../testing/model-fixture.ts";
 import { checkRepair } from "./repair.ts";
@@ -21,7 +22,7 @@ describe("repair of a replica on a deleted node", () => {
     const model = modelOf(4, [{ id: 1, on: [1, 2, 9] }], { operations });
     for (const node of model.nodes.values())
       Object.assign(node, { reported: { diskFreeBytes: 1e12, diskTotalBytes: 1e12, replicas: new Map() } });
-    expect(checkRepair(model)).toHaveLength(want);
+    expect(complete(checkRepair(model))).toHaveLength(want);
   });
 
   it.each([
@@ -35,6 +36,6 @@ describe("repair of a replica on a deleted node", () => {
     const shard = model.shards.get(1)!;
     const creation = { descriptor: shard.descriptor, leader: 11 };
     Object.assign(shard, { creation, present: new Set(seen) });
-    expect(checkRepair(model)).toHaveLength(want);
+    expect(complete(checkRepair(model))).toHaveLength(want);
   });
 });

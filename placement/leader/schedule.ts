@@ -11,6 +11,7 @@ import { recordFullKeyspaces } from "../checkers/size-limits.ts";
 import { checkSplits, recordSplits } from "../checkers/splits.ts";
 import { checkTemperatures } from "../checkers/temperatures.ts";
 import type { Checker, Model } from "../model/model.ts";
+import type { Steps } from "../model/steps.ts";
 import { recordMerges } from "../operators/merge.ts";
 import { checkOperations } from "../operators/progress.ts";
 import { balanceLeaders } from "../schedulers/balance-leaders.ts";
@@ -19,6 +20,9 @@ import { balanceHotShards } from "../schedulers/hot-shards.ts";
 import { planMovesAfterSplits } from "../schedulers/rebalance-splits.ts";
 import { moveToTiers } from "../schedulers/tiers.ts";
 import type { Command } from "../state/commands.ts";
+
+/** A checker whose work is too long for one slice. */
+type SlicedChecker = (model: Model) => Steps<readonly Command[]>;
 
 /** These record reported facts in the log. All of them run in every pass. */
 const recorders: readonly Checker[] = [
@@ -32,7 +36,7 @@ const recorders: readonly Checker[] = [
 ];
 
 /** The checkers by priority: cleanup, then safety, then user jobs, then shard sizes. */
-const urgentCheckers: readonly Checker[] = [
+const urgentCheckers: readonly (Checker | SlicedChecker)[] = [
   checkJoint,
   checkLearners,
   checkDamage,
@@ -46,7 +50,7 @@ const urgentCheckers: readonly Checker[] = [
 ];
 
 /** These follow, but only in a pass without updates, because their choices depend on all shards. */
-const backgroundCheckers: readonly Checker[] = [
+const backgroundCheckers: readonly (Checker | SlicedChecker)[] = [
   checkTemperatures,
   checkMerges,
   evacuateFullDisks,
@@ -73,7 +77,9 @@ export function* plan(
   for (const check of isCurrent ? [...urgentCheckers, ...backgroundCheckers] : urgentCheckers) {
     yield;
     if (backgroundCheckers.includes(check) && isBackgroundPaused()) break;
-    const commands = check(model).filter((command) => {
+    const result = check(model);
+    const planned = "next" in result ? yield* result : result;
+    const commands = planned.filter((command) => {
       if (isCurrent) return true;
       // A group is planned from its current state, but does not wait for the updates of others (R107).
       const group = groupOfCommand(model, command);

@@ -3,6 +3,7 @@ import { checkJobs, newTask } from "../checkers/jobs.ts";
 import { checkRepair } from "../checkers/repair.ts";
 import { plan } from "../leader/schedule.ts";
 import type { Model } from "../model/model.ts";
+import { complete } from "../model/steps.ts";
 import { balanceReplicas } from "../schedulers/balance-replicas.ts";
 import { planDecommission } from "../schedulers/plans.ts";
 import type { Command } from "../state/commands.ts";
@@ -75,18 +76,18 @@ describe("a repair (R107)", () => {
   const cancel = { name: "operation.end", id: 5, state: "cancelled" };
 
   it("takes over the learner of the shard's move", () => {
-    const commands = checkRepair(copying([degraded]));
+    const commands = complete(checkRepair(copying([degraded])));
     expect(commands).toMatchObject([cancel, { kind: "repair", move: { from: 9, to: 4 } }]);
     expect(commands[1]).toHaveProperty("steps.0", { kind: "caughtUp", replicas: [99] });
   });
 
   it("cancels the move if its learner is in the wrong zone", () => {
-    expect(checkRepair(copying([degraded], {}, "abcb"))).toMatchObject([cancel]);
+    expect(complete(checkRepair(copying([degraded], {}, "abcb")))).toMatchObject([cancel]);
   });
 
   it.each([undefined, "abcb"])("does not fail the rebalance whose move it cancels (zones %s)", (zones) => {
     const model = copying([degraded], {}, zones);
-    const { detail } = checkRepair(model)[0] as { detail: string };
+    const { detail } = complete(checkRepair(model))[0] as { detail: string };
     const task = { ...newTask, state: "failed", shard: 1, from: 2, to: 4, reason: "", bytes: 0 } as const;
     const endWithFailedTransfer = (shard: number) => {
       const tasks = [
@@ -104,7 +105,7 @@ describe("a repair (R107)", () => {
   });
 
   it.each([0, 2])("leaves the move alone at step %i, when the members may be changing", (at) => {
-    expect(checkRepair(copying([degraded], { at }))).toEqual([]);
+    expect(complete(checkRepair(copying([degraded], { at })))).toEqual([]);
   });
 
   it("starts in the pass that advances another operation, unless its own shard has changed", () => {

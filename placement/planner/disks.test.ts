@@ -4,6 +4,7 @@ import { planKeyspace } from "../checkers/keyspaces.ts";
 import { checkRepair } from "../checkers/repair.ts";
 import { checkReplicaCount } from "../checkers/replica-count.ts";
 import type { Model } from "../model/model.ts";
+import { complete } from "../model/steps.ts";
 import { balanceReplicas, evacuateFullDisks, separateReplicas } from "../schedulers/balance-replicas.ts";
 import { planDecommission, planRebalance, planScatter } from "../schedulers/plans.ts";
 import type { Command } from "../state/commands.ts";
@@ -38,7 +39,7 @@ describe("a nearly full disk (R39)", () => {
     balancing: (percents) => targetsOf(balanceReplicas(whole(percents))),
     "a rebalance": (percents) => planRebalance(whole(percents)).steps.map(({ to }) => to),
     "a decommission": (percents) => planDecommission(whole(percents), 3).steps.map(({ to }) => to),
-    "a repair": (percents) => targetsOf(checkRepair(filled(percents, shardsOn([1, 2, 9])))),
+    "a repair": (percents) => targetsOf(complete(checkRepair(filled(percents, shardsOn([1, 2, 9]))))),
     "a separation": (percents) => targetsOf(separateReplicas(filled(percents, shardsOn([1, 2, 3]), "aabcc"))),
     "a scatter": (percents) => {
       const model = whole(percents);
@@ -77,7 +78,7 @@ describe("a nearly full disk (R39)", () => {
     { name: "a shared zone before a full disk", percents: [10, 92, 10], zones: "abaca", want: 3 },
   ])("a repair takes $name", ({ percents, zones, want }) => {
     const model = filled([50, 50, ...percents], shardsOn([1, 2, 9], 1), zones);
-    expect(targetsOf(checkRepair(model))).toEqual([want]);
+    expect(targetsOf(complete(checkRepair(model)))).toEqual([want]);
   });
 
   it("a plan counts its own moves", () => {

@@ -410,10 +410,12 @@ export class Layout {
     const known = this.#reach.get(from);
     if (known !== undefined) return known;
     const reach = new Set<NodeId>();
-    const distinct = new Map([...this.held(from)].map((id) => [this.on(id).join(), id]));
-    for (const id of distinct.values()) {
-      const before = this.conflicts(this.on(id));
-      for (const { node, conflicts } of this.targetsFor(id, from)) if (conflicts <= before) reach.add(node);
+    for (const { on, shards } of this.placements()) {
+      const [shard] = on.includes(from) ? shards : [];
+      if (shard === undefined) continue;
+      const before = this.conflicts(on);
+      for (const { node, conflicts } of this.targetsFor(shard.id, from))
+        if (conflicts <= before) reach.add(node);
     }
     this.#reach.set(from, reach);
     return reach;

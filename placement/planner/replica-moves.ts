@@ -228,11 +228,15 @@ export interface Evacuation {
 }
 
 /** Plans moves of every replica off these nodes, and applies them to `layout`. */
-export function evacuate(
+export function evacuate(layout: Layout, leaving: ReadonlySet<NodeId>): Evacuation {
+  return complete(evacuateInSteps(layout, leaving, Number.POSITIVE_INFINITY));
+}
+
+export function* evacuateInSteps(
   layout: Layout,
   leaving: ReadonlySet<NodeId>,
-  limit: number = Number.POSITIVE_INFINITY,
-): Evacuation {
+  limit: number,
+): Steps<Evacuation> {
   const moves: ReplicaMove[] = [];
   const stuck: { shard: LayoutShard; from: NodeId }[] = [];
   for (const shard of layout.shards.values()) {
@@ -241,6 +245,7 @@ export function evacuate(
       const to = shard.movable ? layout.bestFor(shard, from) : undefined;
       if (to === undefined) stuck.push({ shard, from });
       else moves.push(layout.move({ shard: shard.id, from, to }));
+      yield;
     }
   }
   return { moves, stuck };

@@ -7,6 +7,7 @@ import { checkRepair } from "../checkers/repair.ts";
 import { checkReplicaCount } from "../checkers/replica-count.ts";
 import type { Model } from "../model/model.ts";
 import type { ReportedNode } from "../model/reports.ts";
+import { complete } from "../model/steps.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { withTier } from "../state/apply/tiers.ts";
 import type { Command } from "../state/commands.ts";
@@ -178,9 +179,13 @@ describe("replicas that must be placed prefer their tier, but use any node (R65)
   const busyCold = many(9, 2, () => [5, 6, 7], "cold");
 
   it("in a repair", () => {
-    expect(movesOf(checkRepair(tiered(3, 4, [cold, ...busyCold], { down: 4 })))).toEqual([[1, 4, 7]]);
-    expect(movesOf(checkRepair(tiered(3, 3, [cold], { down: 4 })))).toEqual([[1, 4, 1]]);
-    expect(movesOf(checkRepair(tiered(3, 3, [{ id: 1, on: [1, 2, 3] }], { down: 3 })))).toEqual([[1, 3, 4]]);
+    expect(movesOf(complete(checkRepair(tiered(3, 4, [cold, ...busyCold], { down: 4 }))))).toEqual([
+      [1, 4, 7],
+    ]);
+    expect(movesOf(complete(checkRepair(tiered(3, 3, [cold], { down: 4 }))))).toEqual([[1, 4, 1]]);
+    expect(movesOf(complete(checkRepair(tiered(3, 3, [{ id: 1, on: [1, 2, 3] }], { down: 3 }))))).toEqual([
+      [1, 3, 4],
+    ]);
   });
 
   it("in a decommission", () => {

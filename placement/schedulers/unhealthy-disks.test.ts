@@ -4,6 +4,7 @@ import { newTask, taskBlocker } from "../checkers/jobs.ts";
 import { planKeyspace } from "../checkers/keyspaces.ts";
 import { checkRepair } from "../checkers/repair.ts";
 import type { Model } from "../model/model.ts";
+import { complete } from "../model/steps.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import type { Command } from "../state/commands.ts";
 import type { OperationRow } from "../state/records.ts";
@@ -57,7 +58,9 @@ describe("a node with an unhealthy disk (R39)", () => {
     },
     { name: "never a full disk", ailments: { 3: "low_space", 4: "low_space", 5: "no_space" }, want: [] },
   ] as const)("as a repair target: $name", ({ ailments, want }) => {
-    expect(nodesTo(checkRepair(clusterOf({ shards: [{ id: 1, on: [1, 2, 9] }], ailments })))).toEqual(want);
+    expect(
+      nodesTo(complete(checkRepair(clusterOf({ shards: [{ id: 1, on: [1, 2, 9] }], ailments })))),
+    ).toEqual(want);
   });
 
   it("receives no shards of a new keyspace if other nodes suffice", () => {
@@ -120,7 +123,7 @@ describe("a nearly full disk (R36, R39)", () => {
   ])("$name", ({ diskMarginBytes, want }) => {
     const model = clusterOf({ shards: [{ id: 1, on: [1, 2, 9] }], nodes: 3 });
     Object.assign(model.nodes.get(3)?.reported ?? {}, { diskFreeBytes: 25e9, diskMarginBytes });
-    expect(nodesTo(checkRepair(model))).toEqual(want);
+    expect(nodesTo(complete(checkRepair(model)))).toEqual(want);
   });
 
   it("keeps its replicas if no other node can take them", () => {

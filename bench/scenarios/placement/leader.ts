@@ -3,6 +3,7 @@
 import { clusterView } from "#placement";
 import { addressOf, placementGroup, placementMethods } from "#proto";
 import { ModelledCluster } from "#sim";
+import { median } from "../../report/statistics.ts";
 import { MeteredClock } from "./metered-clock.ts";
 
 export interface Size {
@@ -15,7 +16,7 @@ export interface Phase {
   readonly seconds: number;
   readonly coreShare: number;
   readonly longestPauseMs: number;
-  /** The mean over all reports. */
+  /** The median, because one garbage collection would dominate the mean. */
   readonly reportUs: number;
 }
 
@@ -117,14 +118,11 @@ function request(
 }
 
 function meterLeader(cluster: ModelledCluster, clock: MeteredClock, work: () => void): Omit<Phase, "name"> {
-  let reports = 0;
-  let reportsMs = 0;
+  const reportsMs: number[] = [];
   cluster.network.around = (at, cause, run) => {
     if (at !== addressOf(cluster.leader?.id ?? 0)) return run();
     const tookMs = clock.meter(run);
-    if (cause !== placementMethods.report) return;
-    reports += 1;
-    reportsMs += tookMs;
+    if (cause === placementMethods.report) reportsMs.push(tookMs);
   };
   clock.busyMs = 0;
   clock.longestPauseMs = 0;
@@ -135,6 +133,6 @@ function meterLeader(cluster: ModelledCluster, clock: MeteredClock, work: () => 
     seconds: elapsedMs / 1_000,
     coreShare: clock.busyMs / elapsedMs,
     longestPauseMs: clock.longestPauseMs,
-    reportUs: (1_000 * reportsMs) / reports,
+    reportUs: 1_000 * median(reportsMs),
   };
 }
