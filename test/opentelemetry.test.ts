@@ -157,10 +157,15 @@ describe("over HTTP", () => {
       () => kv.collection("sized").getMany(keys),
       () => kv.batch([op.get("a")]),
       () => kv.count({}),
+      () =>
+        kv
+          .collection("paired", { indexes: { pair: { by: () => ["a", "b"], unique: true } } })
+          .index("pair")
+          .get(["a", "b"]),
     ];
     for (const call of calls) await cluster.settled(call());
     const sizes = spans().map(({ attributes }) => attributes["db.operation.batch.size"]);
-    expect(sizes).toEqual([2, 1_001, 8, 8, 8, undefined, undefined]);
+    expect(sizes).toEqual([2, 1_001, 8, 8, 8, undefined, undefined, undefined]);
   });
 
   it("describes a server's error by its code, and leaves out its message", async () => {

@@ -95,13 +95,10 @@ export const txChecks: Checks = checksOf(a.txMethods, a.writing({}));
  */
 const { action: _, ...step } = a.callOfMany;
 
-/** A doubtful value must not start a build. */
-const dryRun = a.dryRun;
-
 /** @param name - checks the name of a declared index */
 export function maintenanceMethods(name: Check): Readonly<Record<string, Signature>> {
   return {
-    buildIndex: { name, options: a.writing({ ...step, dryRun }) },
+    buildIndex: { name, options: a.writing({ ...step, dryRun: a.dryRun }) },
     dropIndex: { name: key, options: a.writing(step) },
     checkIndexes: { options: a.writing({ ...step, repair: a.flag }) },
   };
