@@ -47,7 +47,7 @@ export interface KvorumOptions {
   /** If false, a key is not sent to its shard's leader, and `putMany` is slower. Default: true. */
   readonly leaderRouting?: boolean | undefined;
   /**
-   * Replaces the built-in transport. In Node, Bun and Deno that is sockets and `node:http`; it is the global
+   * Replaces the built-in transport. In Node and Bun that is sockets and `node:http`; it is the global
    * `fetch` elsewhere, or if the program has replaced or configured that.
    */
   readonly fetch?: Fetch | undefined;

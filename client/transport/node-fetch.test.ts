@@ -57,9 +57,9 @@ it("a replaced global fetch is used", async () => {
   expect(connections()).toBe(0);
 });
 
-async function loadsAndBypasses(url = "http://n1"): Promise<boolean> {
+async function loadsAndBypasses(): Promise<boolean> {
   vi.resetModules();
-  return (await import(/* @vite-ignore */ `./node-fetch.ts?${loads++}`)).canBypassFetch(url);
+  return (await import(/* @vite-ignore */ `./node-fetch.ts?${loads++}`)).canBypassFetch();
 }
 
 it.each([
@@ -95,9 +95,9 @@ it.each([1, 2])("a global dispatcher %i with options of its own keeps fetch in u
   onTestFinished(() => {
     globals[keyOf(version)] = original;
   });
-  expect(canBypassFetch("http://n1")).toBe(true);
+  expect(canBypassFetch()).toBe(true);
   globals[keyOf(version)] = Reflect.construct(Agent, [{ connect: { ca: "a private CA" } }]);
-  expect(canBypassFetch("http://n1")).toBe(false);
+  expect(canBypassFetch()).toBe(false);
 });
 
 it("a proxy's redirect is followed", async () => {
@@ -162,9 +162,7 @@ const bunSource = "function fetch() { [native code] }";
 
 it.each([
   [false, "bun", "1.5.0", "function fetch() {}", ""],
-  [true, "deno", "2.10.0", denoSource, ""],
-  [false, "deno", "2.10.0", denoSource, "https_proxy"],
-  [false, "deno", "2.1.0", denoSource, ""],
+  [false, "deno", "2.10.0", denoSource, ""],
   [true, "bun", "1.5.0", bunSource, ""],
   [false, "bun", "1.5.0", bunSource, "HTTP_PROXY"],
   [false, "bun", "1.2.0", bunSource, ""],
@@ -179,9 +177,4 @@ it.each([
     Object.create(process, { versions: { value: { [runtime]: version } }, env: { value: env } }),
   );
   expect(await loadsAndBypasses()).toBe(bypasses);
-});
-
-it("TLS goes through fetch on Deno, whose sockets trust other authorities", async () => {
-  vi.stubGlobal("Deno", {});
-  expect([await loadsAndBypasses(), await loadsAndBypasses("https://n1")]).toEqual([true, false]);
 });

@@ -6,9 +6,8 @@ import type { ChunkReader, HttpInit, HttpResponse } from "./http.ts";
 /** A connection is not reused after this idle time, or a shorter one from the server's `Keep-Alive`. */
 export const idleMs = 30_000;
 
-/** The oldest versions whose sockets and `node:http` are known to behave like Node's. */
+/** The oldest version whose sockets and `node:http` are known to behave like Node's. */
 const bunVersionMin = "1.4";
-const denoVersionMin = "2.9";
 
 interface Globals {
   readonly process?: {
@@ -34,37 +33,35 @@ export function builtin<T>(name: string): T | undefined {
  * that text, the client calls the function, which is only slower.
  * @returns the function if it is Node's own
  */
-function ifOriginal(candidate: unknown, source: RegExp): unknown {
+export function ifOriginal(candidate: unknown, source: RegExp): unknown {
   const isOriginal =
     typeof candidate === "function" && source.test(Function.prototype.toString.call(candidate));
   return isOriginal ? candidate : undefined;
 }
 
 /**
- * The runtime's own `fetch`, if sockets can take its place. In Bun and Deno they are not only cheaper. There,
- * `fetch` silently resends a request whose connection broke, so a refused connection would not prove that
- * nothing was sent (R24). Bun's also queues every request after the 256th.
+ * The runtime's own `fetch`, if sockets can take its place. In Bun they are not only cheaper. Its `fetch`
+ * queues every request after the 256th, and silently resends one whose connection broke, so a refused
+ * connection would not prove that nothing was sent (R24).
  */
 function replaceableFetch(): unknown {
   const { fetch } = globalThis;
-  const { bun, deno } = (globalThis as unknown as Globals).process?.versions ?? {};
-  if (!bun && !deno) return ifOriginal(fetch, /internal\/deps\/undici/);
-  // Unlike Node's, their `fetch` uses these proxies by default.
-  const proxies = ["HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"];
-  if (proxies.some((name) => readVariable(name) || readVariable(name.toLowerCase()))) return undefined;
-  if (isAtLeast(deno, denoVersionMin)) return ifOriginal(fetch, /\blazyFetch\b/);
-  if (!isAtLeast(bun, bunVersionMin)) return undefined;
+  if (!isRecentBun) return ifOriginal(fetch, /internal\/deps\/undici/);
   // Bun's spies and bound functions are native code too.
   const isWrapper = !("preconnect" in Object(fetch)) || "mock" in fetch;
   return isWrapper ? undefined : ifOriginal(fetch, /^function fetch\(\) \{\s+\[native code\]/);
 }
 
-function isAtLeast(version: string | undefined, least: string): boolean {
+/** Whether the program runs in this runtime, at this version or a later one. */
+export function isAtLeast(runtime: "bun" | "deno", least: string): boolean {
+  const version = (globalThis as unknown as Globals).process?.versions?.[runtime];
   return version !== undefined && version.localeCompare(least, "en", { numeric: true }) >= 0;
 }
 
+const isRecentBun = isAtLeast("bun", bunVersionMin);
 const originalFetch = builtin("http") && replaceableFetch();
-const isDeno = "Deno" in globalThis;
+/** Bun's `fetch` reads its proxy from the environment for each request. */
+const proxyVariables = ["HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "http_proxy", "https_proxy", "all_proxy"];
 
 let checkedDispatchers: readonly unknown[] = [];
 let isDefaultDispatcher = true;
@@ -74,9 +71,8 @@ let isDefaultDispatcher = true;
  * as tests and instrumentation do, or has given it a dispatcher with a proxy or TLS options. Both can happen
  * at any time.
  */
-export function canBypassFetch(url: string): boolean {
-  // Unlike its `fetch`, Deno's `node:tls` ignores `--cert` and can need `--allow-sys`.
-  if (isDeno && protocolOf(url) === "https") return false;
+export function canBypassFetch(): boolean {
+  if (isRecentBun && proxyVariables.some(readVariable)) return false;
   if (originalFetch === undefined || globalThis.fetch !== originalFetch) return false;
   const first = (globalThis as unknown as Globals)[Symbol.for("undici.globalDispatcher.1")];
   const second = (globalThis as unknown as Globals)[Symbol.for("undici.globalDispatcher.2")];
@@ -98,12 +94,8 @@ function isPlainAgent(dispatcher: Globals[symbol]): boolean {
 
 /** The diagnostics channels on which `node:http` reports a client's requests. */
 let channels: readonly { readonly hasSubscribers: boolean }[] | undefined;
-/** Deno's source is minified. */
-const requestSource = isDeno
-  ? /^function request\(\.\.\.(\w+)\)\{return new \w+\(\1\[0\],\1\[1\],\1\[2\]\)\}$/
-  : /^function request\(.*\bClientRequest\b/s;
 const originalRequests = ["http", "https"].map((protocol) =>
-  ifOriginal(builtin<HttpModule>(protocol)?.request, requestSource),
+  ifOriginal(builtin<HttpModule>(protocol)?.request, /^function request\(.*\bClientRequest\b/s),
 );
 
 /** Whether the program intercepts or traces the requests of `node:http`, as mocks and instrumentation do. */

@@ -5,6 +5,7 @@
  */
 
 import type { Seams } from "../base/seams.ts";
+import { adaptToDeno } from "./deno-fetch.ts";
 import type { HttpFetch } from "./http.ts";
 import { builtin, canBypassFetch, closeIdle, nodeFetch, pooled } from "./node-fetch.ts";
 import { closeIdleSockets, socketFetch } from "./socket-fetch.ts";
@@ -18,17 +19,18 @@ export const soon: Seams["soon"] = builtin<{ setImmediate: Seams["soon"] }>("tim
  * @param batching - lets watches share connections
  */
 export function cheapest(global: HttpFetch, batching: boolean, nowMs: Seams["nowMs"]): HttpFetch {
+  const fallback = adaptToDeno(global);
   const plain: HttpFetch = async (url, init) => {
-    if (canBypassFetch(url)) {
+    if (canBypassFetch()) {
       const response = await (socketFetch(url, init) ?? nodeFetch(url, init, pooled(url, init.method)));
       // Only a proxy redirects. `fetch` knows the rules for following it.
       if (response.status < 301 || response.status > 308 || response.status === 304) return response;
       void response.body?.getReader().cancel();
     }
-    return await global(url, init);
+    return await fallback(url, init);
   };
   const send: HttpFetch = (url, init) => {
-    const mayShare = batching && url.includes("/watch?") && canBypassFetch(url);
+    const mayShare = batching && url.includes("/watch?") && canBypassFetch();
     const shared = mayShare ? channelFetch(url, init) : undefined;
     return shared?.then((response) => response ?? plain(url, init)) ?? plain(url, init);
   };

@@ -7,8 +7,8 @@ export interface Settings {
   readonly keyspace: string;
   /** Nothing listens here. */
   readonly refusingUrl: string;
-  /** Each of these servers responds to one write, and stops after it has received the second. */
-  readonly crashingUrls: readonly [string, string];
+  /** Each of these servers responds to `puts` writes, and stops after it has received the next. */
+  readonly crashing: readonly { readonly url: string; readonly puts: number; readonly usesFetch: boolean }[];
   /** How many watches the runtime must keep open beside other calls. */
   readonly watches: number;
   /** The outcome of a write whose connection is refused. */
@@ -231,11 +231,11 @@ export class App {
 
   /** A transport that resends by itself reports a refused connection here, although the write arrived. */
   async crash(id: string): Promise<void> {
-    const [first, second] = this.#settings.crashingUrls;
-    for (const options of [{ url: first }, { url: second, fetch }]) {
-      const kv = new Kvorum({ ...options, retry: false });
-      await kv.put(id, 1);
+    for (const { url, puts, usesFetch } of this.#settings.crashing) {
+      const kv = new Kvorum({ url, retry: false, ...(usesFetch && { fetch }) });
+      for (let i = 0; i < puts; i++) await kv.put(id, 1);
       assertEqual(await outcomeOf(kv.put(id, 2)), "unknown");
+      if (!usesFetch) assertEqual(await outcomeOf(kv.put(id, 3)), this.#settings.refusedOutcome);
     }
   }
 }

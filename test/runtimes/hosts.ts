@@ -10,7 +10,7 @@ import type { Scope } from "../support/launcher/scope.ts";
 import type { UserProject } from "../support/launcher/user-project.ts";
 import { until } from "../support/wait.ts";
 import type { App, Settings } from "./app.ts";
-import { authorityPath } from "./servers.ts";
+import { authorityPath, serveRevision } from "./servers.ts";
 import { type CheckResult, runSuite } from "./suite.ts";
 
 export interface Target {
@@ -69,9 +69,29 @@ export function asScript(program: string, ...args: readonly string[]): Host {
       program === "deno"
         ? { DENO_CERT: authorityPath, DENO_DIR: join(project.folder, ".deno") }
         : { NODE_EXTRA_CA_CERTS: authorityPath };
-    const output = await project.run([program, ...args, "entry.js"], variables);
-    return { version: await versionOf(project, program), results: JSON.parse(output) };
+    const run: RunEntry = (more) => project.run([program, ...args, "entry.js"], { ...variables, ...more });
+    const results: CheckResult[] = JSON.parse(await run({}));
+    if (program === "bun" || program === "deno") results.push(await checkProxy(target, program, run));
+    return { version: await versionOf(project, program), results };
   };
+}
+
+type RunEntry = (variables: Readonly<Record<string, string>>) => Promise<string>;
+
+/** Deno gets a proxy that the program may not read. In Bun, the program sets it after loading the client. */
+async function checkProxy({ scope, project }: Target, program: string, run: RunEntry): Promise<CheckResult> {
+  const [url, proxy] = [await serveRevision(scope, 1), await serveRevision(scope, 2)];
+  const variables = { HTTP_PROXY: proxy, http_proxy: proxy, NO_PROXY: "", no_proxy: "" };
+  const entry = `
+    import { Kvorum } from "kvorum";
+    const kv = new Kvorum("${url}");
+    if ("Bun" in globalThis) Object.assign(process.env, ${JSON.stringify(variables)});
+    const puts = [await kv.put("a", 1), await kv.put("a", 1)];
+    console.log(puts.map(({ revision }) => revision).join());`;
+  project.write("entry.js", entry);
+  const revisions = await run(program === "deno" ? variables : {});
+  const name = "the proxy of HTTP_PROXY";
+  return revisions.trim() === "2,2" ? { name } : { name, error: "a write bypassed the proxy" };
 }
 
 export const inPage: Host = async (target) => {

@@ -13,7 +13,7 @@ import { runScript, type Scope } from "../support/launcher/scope.ts";
 import { packTarball, UserProject } from "../support/launcher/user-project.ts";
 import type { Settings } from "./app.ts";
 import { asScript, type Host, inPage, inWorker, type Report, type Target } from "./hosts.ts";
-import { serveEmptyPage, serveTls, serveUntilSecondPut } from "./servers.ts";
+import { serveEmptyPage, servePuts, serveTls } from "./servers.ts";
 
 /** docs/reference/platforms.md lists these versions. */
 const tools = ["bun@1.5.0", "deno@2.9.6", "workerd@1.20261217.1"];
@@ -35,12 +35,15 @@ const runtimes: readonly Runtime[] = [
   { name: "bun", host: bun, ...onServer },
   { name: "bun-tls", host: bun, usesTls: true, ...onServer },
   { name: "deno", host: deno, ...onServer },
-  { name: "deno-tls", host: deno, usesTls: true, ...onServer, refusedOutcome: "unknown" },
+  { name: "deno-tls", host: deno, usesTls: true, ...onServer },
   { name: "workerd", host: inWorker("browser", "2026-01-01"), ...sandboxed },
   { name: "workerd-2024", host: inWorker("server", "2024-01-01"), ...sandboxed },
   { name: "workerd-nodejs", host: inWorker("server", "2026-01-01", "nodejs_compat"), ...sandboxed },
   { name: "chromium", host: inPage, ...sandboxed },
 ];
+
+/** A server stops on a new or a reused connection, with the built-in transport or the option `fetch`. */
+const crashes = [0, 2].flatMap((puts) => [false, true].map((usesFetch) => ({ puts, usesFetch })));
 
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 
@@ -74,7 +77,9 @@ async function runIn({ name, host, usesTls, ...expected }: Runtime, fixture: Fix
     keyspace: name,
     urls: usesTls ? await Promise.all(urls.map((url) => serveTls(scope, url))) : urls,
     refusingUrl: `${usesTls ? "https" : "http"}://127.0.0.1:${await freePorts(1)}`,
-    crashingUrls: [await serveUntilSecondPut(scope), await serveUntilSecondPut(scope)] as const,
+    crashing: await Promise.all(
+      crashes.map(async (one) => ({ ...one, url: await servePuts(scope, one.puts) })),
+    ),
   };
   try {
     return await host({ ...fixture, settings });

@@ -36,12 +36,18 @@ export function serveTls(scope: Scope, nodeUrl: string): Promise<string> {
   return listen(scope, server, "https");
 }
 
-/** Responds to one put, and stops after it has received the second. */
-export function serveUntilSecondPut(scope: Scope): Promise<string> {
+/** Responds to every request as to a put with this revision. As a proxy, it forwards nothing. */
+export function serveRevision(scope: Scope, revision: number): Promise<string> {
+  const server = createServer((_, response) => response.end(JSON.stringify({ revision })));
+  return listen(scope, server);
+}
+
+/** Responds to `count` puts, and stops after it has received the next. */
+export function servePuts(scope: Scope, count: number): Promise<string> {
   let puts = 0;
   const server = createServer((request, response) => {
     if (request.method === "PUT") puts += 1;
-    if (puts === 2) return server.close().closeAllConnections();
+    if (puts > count) return server.close().closeAllConnections();
     for (const name of ["origin", "methods", "headers"])
       response.setHeader(`access-control-allow-${name}`, "*");
     response.end('{"revision":1}');
