@@ -29,7 +29,7 @@ export const realWorld: RealWorld = {
 const schedulers = { queueMicrotask, setImmediate };
 
 /** @throws Error if a test has faked that function, so that the cluster would hang */
-export function requireReal(name: keyof typeof schedulers): void {
+export function requireReal(name: "queueMicrotask" | "setImmediate"): void {
   if (globalThis[name] === schedulers[name]) return;
   const inVitest = 'vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"] })';
   const inJest = 'jest.useFakeTimers({ doNotFake: ["setImmediate", "nextTick", "queueMicrotask"] })';
