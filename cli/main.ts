@@ -11,6 +11,8 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
 // If stderr is closed, the exit code still reports the result.
 process.stderr.on("error", () => {});
 
+if ("pnp" in process.versions) await (await import("./plug-n-play.ts")).completeFileHandles();
+
 const io = processIo();
 const code = await run({ argv: process.argv.slice(2), environment: process.env, io });
 await io.flushed();
