@@ -41,8 +41,8 @@ function planning(model: Model) {
 }
 
 it("a repeated request receives the plan of the cluster as it was at the first (R13)", () => {
+  const { plans, planner, finish } = planning(grown());
   const model = grown();
-  const { plans, planner, finish } = planning(model);
   (model.shards as Map<number, GroupModel>).delete(1);
   expect(planner.take(model, true)).toBeUndefined();
   finish();

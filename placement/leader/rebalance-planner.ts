@@ -54,9 +54,7 @@ export class RebalancePlanner {
     return this.#result;
   }
 
-  #start(current: Model, maySplit: boolean): void {
-    // Later passes change the model's map of shards in place.
-    const model = { ...current, shards: new Map(current.shards) };
+  #start(model: Model, maySplit: boolean): void {
     this.#task.run(planRequestedRebalance(model, maySplit), this.#clock.nowMs(), (plan) => {
       const id = this.#plans.remember(plan, model);
       this.#result = { id, plan, maySplit, finishedMs: this.#clock.nowMs() };
