@@ -100,7 +100,7 @@ export interface RouteSink {
   placementLeader(): NodeId | undefined;
   /** Receives every change. Called only on the placement leader. */
   take(delta: RouteDelta): void;
-  /** The routes of `version`, as placement has published them. */
+  /** The routes of `version`. Those from a fetch may be newer. */
   published(): readonly Route[];
 }
 

@@ -153,3 +153,21 @@ it("R11: an older build fetches and serves the whole table, which is encoded onc
   expect(refresh(client, () => encodeRouteTable(server.cache.table()))).toHaveLength(1);
   expect(shardsOf(client)).toBe(shardsOf(server));
 });
+
+it("a fetch brings a merge that a new leader has inherited, but that its predecessor never pushed", () => {
+  const leader = largeServer();
+  const client = new Fixture(tiling(10_000));
+  const fetch = (): number[] => refresh(client, (request) => serve(leader, request));
+  fetch();
+  const merged = { shard: range(0, 4, 2) };
+  // A fetched table includes what replicas have told its source.
+  leader.cache.applyTable(table(1, [merged]));
+  expect(leader.cache.publishedRoutes()[0]).toEqual(merged);
+  for (const { cache } of [leader, client]) {
+    const version = { term: cache.version.term + 1, sequence: 1 };
+    cache.applyDelta({ base: cache.version, table: { ...table(1, []), version }, removedShards: [] });
+  }
+  fetch();
+  expect(client.cache.keyspace("default")?.find(keyOf(3))?.shard.id).toBe(merged.shard.id);
+  expect(fetch()).toHaveLength(1);
+});

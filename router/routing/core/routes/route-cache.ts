@@ -5,6 +5,7 @@ import {
   decodeRouteDelta,
   type GroupId,
   type NodeId,
+  nodeOf,
   noRouteVersion,
   ProtocolError,
   type Route,
@@ -92,6 +93,11 @@ export class RouteCache {
   #lastFetchedMs = Number.NEGATIVE_INFINITY;
   /** The highest version seen in a delta. An older table does not close the gap. */
   #latestVersion: RouteVersion = noRouteVersion;
+  /**
+   * The last term whose leader has sent all its routes. A new leader does not push those that it inherits,
+   * although a fetch may have given it some that other caches of the same version lack.
+   */
+  #verifiedTerm = 0;
   #closed = false;
   #cancelFetch: Cancel = () => {};
   #cancelRefresh: Cancel = () => {};
@@ -196,7 +202,7 @@ export class RouteCache {
     return pageOf(this.#map, this.#metadata()).table;
   }
 
-  /** The routes of the cached version, without what replicas have said since. */
+  /** The routes from deltas and fetches, without what replicas have told this process since. */
   publishedRoutes(): Route[] {
     const routes: Route[] = [];
     for (const { sorted } of this.#map.keyspaces)
@@ -354,10 +360,15 @@ export class RouteCache {
     }
     this.stats.fetches++;
     const before = this.#version;
-    const known = (): RouteVersion =>
-      this.keyspaces().every(({ isWhole }) => isWhole) ? this.#version : noRouteVersion;
+    const isFromLeader = nodeOf(to) === this.#placementLeader;
+    const known = (): RouteVersion => {
+      if (isFromLeader && this.#verifiedTerm !== this.#version.term) return noRouteVersion;
+      return this.keyspaces().every(({ isWhole }) => isWhole) ? this.#version : noRouteVersion;
+    };
     fetchRoutePages(this.#options.rpc, to, known, (fetched) => {
       if (this.#closed) return;
+      if (isFromLeader && fetched.kind === "table" && fetched.table.placementLeader === nodeOf(to))
+        this.#verifiedTerm = fetched.table.version.term;
       if (this.#applyFetched(to, fetched, before)) {
         this.#rotation = 0;
         this.#fetched();
