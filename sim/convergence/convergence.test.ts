@@ -77,11 +77,11 @@ describe("the checks", () => {
     const before = [
       [1, 2, 3],
       [2, 3, 4],
-    ].map((on) => ({ on, bytes: 10 }));
+    ].map((on, id) => ({ id, on, bytes: 10 }));
     const after = [
       [4, 2, 3],
       [2, 3, 5],
-    ].map((on) => ({ on, bytes: 10 }));
+    ].map((on, id) => ({ id, on, bytes: 10 }));
     const neededIn = (zones: string): number => {
       const nodes = [...zones].map((zone) => ({ labels: { zone } }));
       return neededBytes(new ModelledCluster({ nodes, shards: 1 }), before, after);

@@ -1,4 +1,4 @@
-import type { NodeId } from "#proto";
+import type { GroupId, NodeId } from "#proto";
 import { Violation } from "../../checker/violation.ts";
 import type { ModelledCluster } from "../model/cluster.ts";
 import { FlowNetwork } from "./max-flow.ts";
@@ -7,6 +7,7 @@ import { sharing, zoneCost } from "./truth.ts";
 const factorMax = 1.25;
 
 interface Placed {
+  readonly id: GroupId;
   readonly on: readonly NodeId[];
   readonly bytes: number;
 }
@@ -25,7 +26,7 @@ export class MovedBytesCheck {
   }
 
   begin(): void {
-    this.#before = this.#cluster.shards.map(({ on, bytes }) => ({ on, bytes }));
+    this.#before = this.#cluster.shards.map(({ id, on, bytes }) => ({ id, on, bytes }));
     this.#copiedBytes = 0;
   }
 
@@ -60,12 +61,17 @@ export function neededBytes(
     if (gain > 0) direct.add(`n${node}`, "gained", gain);
     else direct.add("lost", `n${node}`, -gain);
   }
+  const nodesAfter = new Map(after.map(({ id, on }) => [id, on]));
   for (const shard of before) {
+    // A move that was made was possible, even against the zones.
+    const arrivals = nodesAfter.get(shard.id)?.filter((node) => !shard.on.includes(node)) ?? [];
     for (const from of shard.on.filter((node) => gainOf(node) < 0)) {
+      const made = nodesAfter.get(shard.id)?.includes(from) === true ? [] : arrivals;
       const replicas = `replicas of ${shard.on} on ${from}`;
       direct.add(`n${from}`, replicas, shard.bytes);
       for (const to of gainers)
-        if (mayMove(cluster, shard, from, to)) direct.add(replicas, `n${to}`, shard.bytes);
+        if (made.includes(to) || mayMove(cluster, shard, from, to))
+          direct.add(replicas, `n${to}`, shard.bytes);
     }
   }
   const gainedBytes = gainers.reduce((sum, node) => sum + gainOf(node), 0);
