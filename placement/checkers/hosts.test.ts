@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { Model } from "../model/model.ts";
+import { complete } from "../model/steps.ts";
 import { beginMerge } from "../operators/create.ts";
 import { balanceReplicas } from "../schedulers/balance-replicas.ts";
 import type { Command } from "../state/commands.ts";
@@ -61,7 +62,7 @@ describe("R60: one replica per host", () => {
       [1, 2].map((from) => hostConflict(model, shard, from, 4)),
     );
     expect(conflicts).toEqual([undefined, "n4 is on the same host as n1, which has a replica of shard 1"]);
-    expect(balanceReplicas(model)).toEqual([]);
+    expect(complete(balanceReplicas(model))).toEqual([]);
   });
 });
 

@@ -118,8 +118,8 @@ describe("a repair (R107)", () => {
 
   it("pauses balancing", () => {
     const shards = Array.from({ length: 8 }, () => whole);
-    expect(balanceReplicas(copying(shards, { at: 2 }))).not.toEqual([]);
-    expect(balanceReplicas(copying(shards, { at: 2, kind: "repair" }))).toEqual([]);
+    expect(complete(balanceReplicas(copying(shards, { at: 2 })))).not.toEqual([]);
+    expect(complete(balanceReplicas(copying(shards, { at: 2, kind: "repair" })))).toEqual([]);
   });
 });
 

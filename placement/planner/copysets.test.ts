@@ -1,11 +1,12 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "#runtime";
+import { complete } from "../model/steps.ts";
 import { Peers } from "./copysets.ts";
 import { spreadShards } from "./initial-placement.ts";
 import { Layout, type LayoutNode } from "./layout.ts";
-import { planRegrouping } from "./regroup.ts";
-import { backgroundTolerance, evacuate, planReplicaBalance } from "./replica-moves.ts";
+import { regroupInSteps } from "./regroup.ts";
+import { backgroundTolerance, balanceInSteps, evacuate } from "./replica-moves.ts";
 
 type Labels = (id: number) => Record<string, string>;
 type Placements = readonly (readonly number[])[];
@@ -117,15 +118,15 @@ describe("regrouping", () => {
     const nodes = nodesOf(12);
     const layout = layoutOf(nodes, scattered(12, 60));
     expect(layout.peers().pairs).toBeGreaterThan(50);
-    expect(planRegrouping(layout).length).toBeLessThan(90);
+    expect(complete(regroupInSteps(layout)).length).toBeLessThan(90);
     expect(peersMax(placementsOf(layout))).toBe(2);
     expect(layout.imbalance()).toBe(0);
-    expect(planRegrouping(layoutOf(nodes, placementsOf(layout)))).toEqual([]);
+    expect(complete(regroupInSteps(layoutOf(nodes, placementsOf(layout))))).toEqual([]);
   });
 
   it("moves no more than balancing would when the cluster doubles", () => {
     const layout = layoutOf(nodesOf(12), spread(nodesOf(6), 40));
-    const moves = planRegrouping(layout);
+    const moves = complete(regroupInSteps(layout));
     expect(moves).toHaveLength(60);
     expect(peersMax(placementsOf(layout))).toBe(2);
   });
@@ -133,7 +134,7 @@ describe("regrouping", () => {
   it("adds each node of a new host to a different copyset", () => {
     const nodes = nodesOf(16, (id) => ({ host: `h${Math.ceil(id / 4)}` }));
     const layout = layoutOf(nodes, spread(nodes.slice(0, 12), 64));
-    expect(planRegrouping(layout)).toHaveLength(48);
+    expect(complete(regroupInSteps(layout))).toHaveLength(48);
     expect(peersMax(placementsOf(layout))).toBe(3);
     expect(layout.imbalance()).toBe(0);
   });
@@ -142,9 +143,9 @@ describe("regrouping", () => {
     let placed: Placements = spread(nodesOf(3), 120);
     for (let count = 4; count <= 24; count++) {
       const layout = layoutOf(nodesOf(count), placed);
-      const moves = planRegrouping(layout);
+      const moves = complete(regroupInSteps(layout));
       expect(moves.length, `${count} nodes`).toBeLessThanOrEqual((4 * 360) / count);
-      planReplicaBalance(layout, 0, unlimited);
+      complete(balanceInSteps(layout, 0, unlimited));
       placed = placementsOf(layout);
       expect(difference(nodesOf(count), placed.flat())).toBeLessThanOrEqual(1);
       expect(new Peers(placed).pairs, `${count} nodes`).toBeLessThanOrEqual(2.5 * count);
@@ -162,8 +163,8 @@ describe("regrouping", () => {
         const placed = spread(nodes.slice(0, old), 24);
         const layout = layoutOf(nodes, placed);
         const moves = [
-          ...planRegrouping(layout),
-          ...planReplicaBalance(layout, 0, unlimited),
+          ...complete(regroupInSteps(layout)),
+          ...complete(balanceInSteps(layout, 0, unlimited)),
           ...evacuate(layout, new Set([1 + (pick % old)])).moves,
         ];
         const replay = layoutOf(nodes, placed);
@@ -179,12 +180,12 @@ describe("background balancing", () => {
   it("moves whole shards out of a copyset whose shards have split", () => {
     const placed = [...spread(nodesOf(9), 30), ...range(9).map(() => [1, 2, 3])];
     const layout = layoutOf(nodesOf(9), placed);
-    expect(planReplicaBalance(layout, backgroundTolerance, unlimited)).toHaveLength(18);
+    expect(complete(balanceInSteps(layout, backgroundTolerance, unlimited))).toHaveLength(18);
     expect(peersMax(placementsOf(layout))).toBe(2);
   });
 
   it("leaves a balanced layout alone even if it is scattered", () => {
     const placed = range(24).map((at) => [0, 1, 3].map((step) => 1 + ((at + step) % 12)));
-    expect(planReplicaBalance(layoutOf(nodesOf(12), placed), 0, unlimited)).toEqual([]);
+    expect(complete(balanceInSteps(layoutOf(nodesOf(12), placed), 0, unlimited))).toEqual([]);
   });
 });

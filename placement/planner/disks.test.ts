@@ -10,7 +10,7 @@ import { planDecommission, planRebalance, planScatter } from "../schedulers/plan
 import type { Command } from "../state/commands.ts";
 import { modelOf, type ShardSpec } from "../testing/model-fixture.ts";
 import { buildLayout } from "./build-layout.ts";
-import { planReplicaBalance } from "./replica-moves.ts";
+import { balanceInSteps } from "./replica-moves.ts";
 
 const terabyte = 1e12;
 const shardsOn = (on: readonly NodeId[], count = 6, bytes = 1e6): ShardSpec[] =>
@@ -36,7 +36,7 @@ const targetsOf = (commands: readonly Command[]): NodeId[] =>
 describe("a nearly full disk (R39)", () => {
   const whole = (percents: readonly number[]): Model => filled(percents, shardsOn([1, 2, 3]));
   const paths: Record<string, (percents: readonly number[]) => readonly NodeId[]> = {
-    balancing: (percents) => targetsOf(balanceReplicas(whole(percents))),
+    balancing: (percents) => targetsOf(complete(balanceReplicas(whole(percents)))),
     "a rebalance": (percents) => planRebalance(whole(percents)).steps.map(({ to }) => to),
     "a decommission": (percents) => planDecommission(whole(percents), 3).steps.map(({ to }) => to),
     "a repair": (percents) => targetsOf(complete(checkRepair(filled(percents, shardsOn([1, 2, 9]))))),
@@ -111,7 +111,7 @@ describe("60 replicas on disks of 4, 1 and 1 TB", () => {
     Object.assign(model.nodes.get(1)!.reported!, { diskTotalBytes: 4 * terabyte });
     for (const id of [2, 3]) Object.assign(model.nodes.get(id)!.row, row);
     const layout = buildLayout(model, { background: true });
-    planReplicaBalance(layout, 0, Number.POSITIVE_INFINITY);
+    complete(balanceInSteps(layout, 0, Number.POSITIVE_INFINITY));
     expect([1, 2, 3].map((id) => layout.held(id).size)).toEqual(want);
   });
 });

@@ -1,5 +1,6 @@
 import { type GroupId, type NodeId, type Tier, tiers } from "#proto";
 import { invariant } from "#runtime";
+import type { Steps } from "../model/steps.ts";
 import { formCopysets, Peers } from "./copysets.ts";
 import { type Disk, fullness, fullnessOf, isSameDisk } from "./disks.ts";
 import { conflictsAmong, type Located, needsDistinctHosts, sharesHost } from "./failure-domains.ts";
@@ -118,9 +119,11 @@ export class Layout {
    * Runs a planner on each tier, and applies its moves to this layout. The planner sees only that tier's
    * shards, and no other node accepts replicas, so balance is judged within the tier and no move leaves it.
    */
-  planEachTier(plan: (tier: Layout) => ReplicaMove[]): ReplicaMove[] {
-    if (!this.hasBothTiers) return plan(this);
-    return this.eachTier().flatMap((tier) => plan(tier).map((move) => this.move(move)));
+  *planEachTier(plan: (tier: Layout) => Steps<ReplicaMove[]>): Steps<ReplicaMove[]> {
+    if (!this.hasBothTiers) return yield* plan(this);
+    const moves: ReplicaMove[] = [];
+    for (const tier of this.eachTier()) for (const move of yield* plan(tier)) moves.push(this.move(move));
+    return moves;
   }
 
   /** Returns the layout of each tier that has nodes, as `planEachTier` passes it. */

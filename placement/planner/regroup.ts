@@ -3,7 +3,7 @@
  * @module
  */
 import type { NodeId } from "#proto";
-import { complete, type Steps, visitInSteps } from "../model/steps.ts";
+import { type Steps, visitInSteps } from "../model/steps.ts";
 import type { Layout, LayoutShard, ReplicaMove } from "./layout.ts";
 import { lowest } from "./rank.ts";
 import { balanceInSteps, isUseful } from "./replica-moves.ts";
@@ -34,10 +34,6 @@ export function replicasForEmptyNodes(layout: Layout): number {
  * it runs on the placement leader's only thread.
  * @returns no moves if no node is empty and regrouping would save few pairs of peers
  */
-export function planRegrouping(layout: Layout): ReplicaMove[] {
-  return complete(regroupInSteps(layout));
-}
-
 export function* regroupInSteps(layout: Layout): Steps<ReplicaMove[]> {
   if (layout.copysets.length < 2) return [];
   yield;

@@ -1,7 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { complete } from "../model/steps.ts";
 import { Layout, type LayoutNode, type LayoutShard, type ReplicaMove } from "./layout.ts";
-import { backgroundTolerance, evacuate, planReplicaBalance, planSeparation } from "./replica-moves.ts";
+import { backgroundTolerance, balanceInSteps, evacuate, planSeparation } from "./replica-moves.ts";
 
 const mib = 1024 * 1024;
 
@@ -104,7 +105,8 @@ describe("plans over random clusters", () => {
           const layout = new Layout(now.nodes, now.shards);
           const before = conflicts(now);
           const separations = planSeparation(layout, limit);
-          const moves = separations.length > 0 ? separations : planReplicaBalance(layout, tolerance, limit);
+          const moves =
+            separations.length > 0 ? separations : complete(balanceInSteps(layout, tolerance, limit));
           if (moves.length === 0) break;
           now = applyMoves(now, moves);
           for (const [i, after] of conflicts(now).entries()) {
@@ -164,15 +166,15 @@ describe("replica balance", () => {
     { name: "no shards", nodes: three, shards: [], want: 0 },
   ])("$name", ({ nodes, shards, want }) => {
     const layout = new Layout(nodes, shards);
-    expect(planReplicaBalance(layout, 0, 1_000)).toHaveLength(want);
-    expect(planReplicaBalance(layout, 0, 1_000)).toEqual([]);
+    expect(complete(balanceInSteps(layout, 0, 1_000))).toHaveLength(want);
+    expect(complete(balanceInSteps(layout, 0, 1_000))).toEqual([]);
   });
 
   it("stays within a tenth from three nodes to five and back, without needless moves", () => {
     const shards = full(64, 16 * mib);
     const nodes = [...three, node(4), node(5)];
     const layout = new Layout(nodes, shards);
-    const out = planReplicaBalance(layout, backgroundTolerance, 1_000);
+    const out = complete(balanceInSteps(layout, backgroundTolerance, 1_000));
     expect(layout.imbalance()).toBeLessThanOrEqual(0.1);
     // 192 replicas on five nodes: each of the two new nodes gets 38.
     expect(out.length).toBeLessThanOrEqual(78);
@@ -186,7 +188,7 @@ describe("replica balance", () => {
 
   it("prefers to move followers", () => {
     const shards = [shard(1, [1], { leader: 1 }), shard(2, [1], { leader: 2 }), shard(3, [1], { leader: 1 })];
-    const [move] = planReplicaBalance(new Layout([node(1), node(2)], shards), 0, 1);
+    const [move] = complete(balanceInSteps(new Layout([node(1), node(2)], shards), 0, 1));
     expect(move?.shard).toBe(2);
   });
 
@@ -195,7 +197,7 @@ describe("replica balance", () => {
       shard(id, [id === 1 ? 1 : 2], { bytes: id === 1 ? 300 * mib : mib }),
     );
     // The three small shards cost less than the large one, so no move helps.
-    expect(planReplicaBalance(new Layout([node(1), node(2)], shards), 0, 10)).toEqual([]);
+    expect(complete(balanceInSteps(new Layout([node(1), node(2)], shards), 0, 10))).toEqual([]);
   });
 });
 

@@ -20,10 +20,6 @@ export const backgroundTolerance = 0.05;
  * @param tolerance - differences below this fraction of the mean load are ignored
  * @param limit - the maximum number of moves
  */
-export function planReplicaBalance(layout: Layout, tolerance: number, limit: number): ReplicaMove[] {
-  return complete(balanceInSteps(layout, tolerance, limit));
-}
-
 export function* balanceInSteps(layout: Layout, tolerance: number, limit: number): Steps<ReplicaMove[]> {
   const moves: ReplicaMove[] = [];
   const arrived = new Map<GroupId, Set<NodeId>>();

@@ -1,26 +1,23 @@
 import { isBalancingPaused } from "../checkers/jobs.ts";
-import { selectSample } from "../model/cohorts.ts";
+import { selectOn, selectSample } from "../model/cohorts.ts";
 import {
   ageOf,
+  type Checker,
   canHaveLeader,
   type GroupModel,
-  unsteadyShards,
-  type Checker,
   isStaying,
   type Model,
   type NodeModel,
   nameOf,
+  unsteadyShards,
 } from "../model/model.ts";
+import type { Steps } from "../model/steps.ts";
 import { beginMoves } from "../operators/create.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { fullness, fullnessOf, isNearlyFull, spaceOf } from "../planner/disks.ts";
 import type { Layout, ReplicaMove } from "../planner/layout.ts";
-import {
-  backgroundTolerance,
-  planRelief,
-  planReplicaBalance,
-  planSeparation,
-} from "../planner/replica-moves.ts";
+import { backgroundTolerance, balanceInSteps, planRelief, planSeparation } from "../planner/replica-moves.ts";
+import type { Command } from "../state/commands.ts";
 import { areNodesStarting, hasEmptyNode, regroupForNewNodes } from "./regroup.ts";
 import { dueTierMoves } from "./tiers.ts";
 
@@ -64,7 +61,7 @@ export const evacuateFullDisks: Checker = (model) => {
   const full = new Map(sources.map((node) => [node.row.id, node]));
   for (const [id, node] of full) if (wasSource(model, node, evacuationCooldownMs)) full.delete(id);
   if (full.size === 0) return [];
-  const layout = buildLayout(model, { background: true });
+  const layout = buildLayout(model, { background: true, select: (all) => selectOn(all, [...full.keys()]) });
   const moves = [...full].flatMap(([id, node]) => planRelief(layout, id, isLowOnSpace(node)) ?? []);
   return beginMoves(
     model,
@@ -97,7 +94,7 @@ function isFullOfReplicas(node: NodeModel): boolean {
 }
 
 /** Balances replicas by count, size and node weight, within each tier. A balanced cluster gets no moves. */
-export const balanceReplicas: Checker = (model) => {
+export function* balanceReplicas(model: Model): Steps<readonly Command[]> {
   if (isBalancingPaused(model)) return [];
   const staying = [...model.nodes.values()].filter(({ row }) => isStaying(row.membership));
   // A suspect node may return, which would make any balancing without it wasted work.
@@ -108,18 +105,19 @@ export const balanceReplicas: Checker = (model) => {
   // A shard leaves a full disk first. Another move of it could take the target that this needs.
   const pinOn = new Set(staying.filter((node) => isBeingRelieved(model, node)).map(({ row }) => row.id));
   const layout = buildLayout(model, { background: true, pinMismatched: true, pinOn, select: selectSample });
+  yield;
   const before = loadsOf(layout);
   const hasNewNode = layout.eachTier().some(hasEmptyNode);
-  const moves = layout.planEachTier((tier) => planReplicaBalance(tier, backgroundTolerance, movesPerPass));
+  const moves = yield* layout.planEachTier((tier) => balanceInSteps(tier, backgroundTolerance, movesPerPass));
   if (hasNewNode && moves.length > 0) {
     if (areNodesStarting(model)) return [];
-    const job = regroupForNewNodes(model);
+    const job = yield* regroupForNewNodes(model);
     if (job.length > 0) return job;
   }
   return beginMoves(model, independentMoves(moves), "move_replica", (move) =>
     replicaBalanceReason(model, move, before),
   );
-};
+}
 
 /** No leader reports such a shard's size for a moment, so the loads of its nodes seem lower than they are. */
 function isChangingLeader(model: Model, shard: GroupModel): boolean {

@@ -49,10 +49,10 @@ export function* rebalanceInSteps(model: Model, layout: Layout): Steps<Plan> {
     moveStep(model, move, separationReason(model, move)),
   );
   const tiering = planTierMoves(layout).map((move) => moveStep(model, move, tierMoveReason(model, move)));
-  const regrouping = (yield* inEachTier(layout, regroupInSteps)).map((move) =>
+  const regrouping = (yield* layout.planEachTier(regroupInSteps)).map((move) =>
     moveStep(model, move, regroupReason(model, layout, move)),
   );
-  const balancing = (yield* inEachTier(layout, (tier) => balanceInSteps(tier, 0, unlimited))).map((move) =>
+  const balancing = (yield* layout.planEachTier((tier) => balanceInSteps(tier, 0, unlimited))).map((move) =>
     moveStep(model, move, replicaBalanceReason(model, move, loads)),
   );
   const leaderships = leadershipsAfter(model, layout);
@@ -73,14 +73,6 @@ export function* rebalanceInSteps(model: Model, layout: Layout): Steps<Plan> {
         ? "nothing to do"
         : `move ${plural(steps.length - transfers.length, "replica")} and transfer ${plural(transfers.length, "leader")} to balance the nodes${tiering.length === 0 ? "" : `; ${plural(tiering.length, "of the moves changes", "of the moves change")} tier`}`,
   };
-}
-
-/** Like `Layout.planEachTier`, for a planner that yields. */
-function* inEachTier(layout: Layout, plan: (tier: Layout) => Steps<ReplicaMove[]>): Steps<ReplicaMove[]> {
-  if (!layout.hasBothTiers) return yield* plan(layout);
-  const moves: ReplicaMove[] = [];
-  for (const tier of layout.eachTier()) for (const move of yield* plan(tier)) moves.push(layout.move(move));
-  return moves;
 }
 
 export function leadersNow(model: Model): Map<number, NodeId> {

@@ -1,10 +1,12 @@
 import type { NodeId } from "#proto";
 import { plural } from "#runtime";
 import { newTask } from "../checkers/jobs.ts";
-import { type Checker, isStaying, type Model, nameOf } from "../model/model.ts";
+import { isStaying, type Model, nameOf } from "../model/model.ts";
+import type { Steps } from "../model/steps.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import type { Layout, ReplicaMove } from "../planner/layout.ts";
-import { planRegrouping, replicasForEmptyNodes } from "../planner/regroup.ts";
+import { regroupInSteps, replicasForEmptyNodes } from "../planner/regroup.ts";
+import type { Command } from "../state/commands.ts";
 import type { Task } from "../state/records.ts";
 
 /** Regrouping starts by itself only if it needs at most this multiple of the moves that balancing needs. */
@@ -15,6 +17,8 @@ const extraShareMax = 0.15;
 const negligibleBytes = 1024 * 1024;
 /** A job's row holds all its tasks, and is written again for each. */
 const tasksMax = 4_000;
+/** No repair is planned while a regrouping is, which would take seconds with more shards than this. */
+const shardsMax = 10_000;
 /** A failed or cancelled rebalance is not followed by another for this long. */
 const cooldownMicros = 600_000_000;
 
@@ -31,20 +35,22 @@ export function hasEmptyNode(layout: Layout): boolean {
  * from all nodes, and make the new node a peer of each. A cluster without a new node is regrouped only on
  * request, and so is one in which that would copy much more (ADR 98).
  */
-export const regroupForNewNodes: Checker = (model) => {
-  if (hasAbandonedRebalance(model)) return [];
+export function* regroupForNewNodes(model: Model): Steps<readonly Command[]> {
+  if (model.shards.size > shardsMax || hasAbandonedRebalance(model)) return [];
   const layout = buildLayout(model, { background: false, pinMismatched: true });
   const needed = layout.eachTier().reduce((sum, tier) => sum + replicasForEmptyNodes(tier), 0);
   const empty = new Set([...layout.nodes.keys()].filter((node) => layout.held(node).size === 0));
   const movesMax = Math.min(tasksMax, movesFactorMax * needed);
-  const moves = layout.planEachTier((tier) => (hasEmptyNode(tier) ? planRegrouping(tier) : []));
+  const moves = yield* layout.planEachTier(function* (tier) {
+    return hasEmptyNode(tier) ? yield* regroupInSteps(tier) : [];
+  });
   if (moves.length === 0 || moves.length > movesMax || !isCheap(empty, moves)) return [];
   const tasks = moves.map(
     (move): Task => ({ ...move, ...newTask, action: "move", reason: regroupReason(model, layout, move) }),
   );
   const reason = `nodes have joined: move ${plural(tasks.length, "replica")} to balance them in ${plural(layout.copysets.length, "copyset")}`;
   return [{ name: "job.begin", job: { kind: "rebalance", reason, shards: [], total: tasks.length, tasks } }];
-};
+}
 
 /** Whether the moves between the old nodes are few beside those that fill the new ones. */
 function isCheap(empty: ReadonlySet<NodeId>, moves: readonly ReplicaMove[]): boolean {

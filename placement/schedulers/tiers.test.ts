@@ -155,13 +155,17 @@ describe("balance is judged within a tier", () => {
       3,
       uneven.map((spec) => ({ ...spec, rate: spec.id < 4 ? 2000 : 0 })),
     );
-    expect([...balanceReplicas(model), ...balanceLeaders(model), ...balanceHotShards(model)]).toEqual([]);
+    expect([
+      ...complete(balanceReplicas(model)),
+      ...balanceLeaders(model),
+      ...balanceHotShards(model),
+    ]).toEqual([]);
     expect(planRebalance(model)).toMatchObject({ steps: [], imbalance: { before: 0, after: 0 } });
     expect(planScatter(model, model.shards.get(4)!)).toEqual([]);
   });
 
   it("so a new cold node receives only cold replicas", () => {
-    const moves = movesOf(balanceReplicas(tiered(3, 4, uneven)));
+    const moves = movesOf(complete(balanceReplicas(tiered(3, 4, uneven))));
     expect(moves.length).toBeGreaterThan(0);
     for (const [, from, to] of moves) expect([from! > 3, to]).toEqual([true, 7]);
   });

@@ -44,9 +44,11 @@ describe("a node with an unhealthy disk (R39)", () => {
   const crowded = [1, 2, 3, 4].map((id) => ({ id, on: [1, 2, 3] }));
 
   it("receives no replicas from the balancer", () => {
-    expect(new Set(nodesTo(balanceReplicas(clusterOf({ shards: crowded }))))).toContain(5);
+    expect(new Set(nodesTo(complete(balanceReplicas(clusterOf({ shards: crowded })))))).toContain(5);
     const ailments = { 5: "slow_disk" } as const;
-    expect(new Set(nodesTo(balanceReplicas(clusterOf({ shards: crowded, ailments }))))).toEqual(new Set([4]));
+    expect(new Set(nodesTo(complete(balanceReplicas(clusterOf({ shards: crowded, ailments })))))).toEqual(
+      new Set([4]),
+    );
   });
 
   it.each([
@@ -136,7 +138,7 @@ describe("the target of a failed operation cools down (R39)", () => {
     const shards = [1, 2, 3, 4].map((id) => ({ id, on: [1, 2, 3] }));
     const to = (agoMs: number): Set<NodeId | undefined> => {
       const operations = [failed(agoMs, { group: 9, move: { from: 1, to: 5, bytes: 0 } })];
-      return new Set(nodesTo(balanceReplicas(clusterOf({ shards, operations }))));
+      return new Set(nodesTo(complete(balanceReplicas(clusterOf({ shards, operations })))));
     };
     expect(to(10_000)).toEqual(new Set([4]));
     expect(to(70_000)).toContain(5);

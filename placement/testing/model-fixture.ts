@@ -1,4 +1,12 @@
-import { defaultSettings, type GroupId, type LeadReport, type NodeId, noBytes, type Settings, type NodeReport } from "#proto";
+import {
+  defaultSettings,
+  type GroupId,
+  type LeadReport,
+  type NodeId,
+  type NodeReport,
+  noBytes,
+  type Settings,
+} from "#proto";
 import { changedMicros } from "../model/ages.ts";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
 import { noTimings } from "../model/timings.ts";

@@ -66,6 +66,15 @@ export function measureLeader(size: Size, log: (line: string) => void): LeaderRe
     cluster.run(phaseMs);
   });
   const healthy = measure("all nodes up", () => cluster.run(phaseMs));
+  measure("the plan of a decommission", () => {
+    request(cluster, "nodes.decommission", { name: cluster.node(1).name, dry_run: true });
+    cluster.run(1_000);
+  });
+  measure("a join", () => {
+    const { id } = cluster.join({ labels: { zone: "z1", host: "joined" } });
+    cluster.run(2 * phaseMs);
+    if (!cluster.shards.some(({ on }) => on.includes(id))) throw new Error("the new node has no replica");
+  });
   // A drained node is down but not repaired, which separates the cost of its absence from that of a repair.
   const victim = cluster.node(Math.ceil(size.nodes / 2));
   const replicasOnVictim = (): number => cluster.shards.filter(({ on }) => on.includes(victim.id)).length;
