@@ -41,7 +41,7 @@ export class PageRound<Part> {
   readonly #options: RoundOptions<Part>;
   readonly #deadlineMs: number;
   readonly #calls = new Set<PageCall>();
-  /** The calls that `shardsAtOnce` holds back. */
+  /** The calls that `shardsAtOnce` holds back, the next one last. A scan may not need the later parts. */
   #unstarted: Planned<Part>[] = [];
   #missingPages = 0;
   #hasEnded = false;
@@ -61,7 +61,7 @@ export class PageRound<Part> {
     const isShared = mayShare && isWhole && isShort && this.#context.clusterVersion() >= sharedScansSince;
     const planned = this.#plan(requests, isShared);
     this.#missingPages = requests.size;
-    this.#unstarted = planned.splice(shardsAtOnce);
+    this.#unstarted = planned.splice(shardsAtOnce).reverse();
     for (const call of planned) this.#send(call);
   }
 

@@ -33,6 +33,17 @@ const row = (key: string, bytes = 1): Uint8Array[] => [
 const keysOf = (outcome: ScanOutcome | undefined): string[] =>
   outcome?.kind === "scanned" ? outcome.items.map(({ key }) => Buffer.from(key).toString()) : [];
 
+/** Starts a scan of five range shards, of which the first two respond that they are empty. */
+function scanPastEmptyShards(part: Partial<ScanIntent> = {}) {
+  const routes = [0, 1, 2, 3, 4].map((i) => ({ shard: shard(1 + i, i, i === 4 ? 256 : i + 1), leader: 1 }));
+  const fixture = new Fixture([]);
+  const keyspaces = [{ ...keyspace, partition: "range", slots: 0 } as const];
+  fixture.cache.applyTable(table(1, routes, { keyspaces }));
+  const outcomes = scan(fixture, { limit: 1, ...part });
+  for (const i of [0, 1]) respondToScan(fixture.scans[i], { rows: [], upTo: routes[i]!.shard.end });
+  return { fixture, outcomes };
+}
+
 describe("a scan", () => {
   it("reads all shards of a hash keyspace, and is as stale as the stalest", () => {
     const fixture = new Fixture(two);
@@ -79,12 +90,7 @@ describe("a scan", () => {
   });
 
   it("does not wait for a probed shard that its page does not need", () => {
-    const routes = [0, 1, 2, 3, 4].map((i) => ({ shard: shard(1 + i, i, i === 4 ? 256 : i + 1), leader: 1 }));
-    const fixture = new Fixture([]);
-    const keyspaces = [{ ...keyspace, partition: "range", slots: 0 } as const];
-    fixture.cache.applyTable(table(1, routes, { keyspaces }));
-    const outcomes = scan(fixture, { limit: 1 });
-    for (const i of [0, 1]) respondToScan(fixture.scans[i], { rows: [], upTo: routes[i]!.shard.end });
+    const { fixture, outcomes } = scanPastEmptyShards();
     expect(fixture.scans.map((call) => scanOf(call).shard)).toEqual([1, 2, 3, 4, 5]);
     respondToScan(fixture.scans[3], { rows: [], rest: Uint8Array.of(0, 3, 1) });
     respondToScan(fixture.scans[2], { rows: [] });
@@ -93,6 +99,13 @@ describe("a scan", () => {
     respondToScan(fixture.scans[5], { rows });
     expect(keysOf(outcomes[0])).toEqual(["\x00\x03\x01"]);
     expect([fixture.router.inFlight, fixture.router.inFlightBytes]).toEqual([0, 0]);
+  });
+
+  it("probes the nearest shard first for a principal that is limited to its share (R86)", () => {
+    const { fixture } = scanPastEmptyShards({ shardsAtOnce: 1 });
+    respondToScan(fixture.scans[2], { rows: [] });
+    respondToScan(fixture.scans[3], { rows: [], rest: Uint8Array.of(0, 3, 1) });
+    expect(fixture.scans.map((call) => scanOf(call).shard)).toEqual([1, 2, 3, 4, 4]);
   });
 
   it("completes exactly once if the router closes", () => {
