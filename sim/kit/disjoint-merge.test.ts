@@ -14,7 +14,7 @@ async function beginMerge(cluster: TestCluster) {
   expect(new Set(nodes).size).toBe(6);
   const { operation } = await admin.mergeShards(target!.id, { with: source!.id });
   const values = async () => (await kv.getMany(keys)).map((entry) => entry?.value);
-  return { kv, admin, list, values, source: source!, operation: operation! };
+  return { kv, admin, list, values, source: source!, target: target!, operation: operation! };
 }
 
 it("R10: shards that have no node in common are merged, although the source's leader has no successor", async () => {
@@ -24,6 +24,14 @@ it("R10: shards that have no node in common are merged, although the source's le
   expect(await list()).toHaveLength(1);
   expect(await values()).toEqual(keys);
 });
+
+/** Advances by seconds. A long advance would skip the time, and the current step would time out. */
+async function advanceUntil(cluster: TestCluster, holds: () => Promise<boolean>): Promise<void> {
+  for (let seconds = 0; !(await holds()); seconds++) {
+    expect(seconds).toBeLessThan(35);
+    await cluster.advance("1s");
+  }
+}
 
 /** After these steps, the source is before, within and after its first joint change. */
 const failures = ["placement", "source", "learner"].flatMap((role) =>
@@ -35,7 +43,7 @@ it.each(failures)(
   { tags: ["slow"] },
   async ({ role, step }) => {
     await using cluster = await startTestCluster({ nodes: 6, shards: 2 });
-    const { kv, admin, list, values, source, operation } = await beginMerge(cluster);
+    const { kv, admin, list, values, source, target, operation } = await beginMerge(cluster);
     while ((await admin.getOperation(operation)).steps_done < step) await cluster.advance(5);
     const { replicas, leader } = await admin.getShard(source.id);
     const { placement } = await admin.getCluster();
@@ -45,19 +53,20 @@ it.each(failures)(
     const victim = cluster.nodes.find((node) => node.name === name)!;
     await victim.kill({ loseUnsynced: true });
     await Promise.all(keys.map((key) => kv.put(key, key)));
-    // A long advance would skip the time, and the current step would time out.
-    const advance = async (seconds: number) => {
-      for (let i = 0; i < seconds; i++) await cluster.advance("1s");
-    };
-    await advance(10);
-    await victim.start();
-    await advance(35);
-
-    // A change that promotes a node of the target waits for its return. The freeze does not, and fails.
+    await advanceUntil(cluster, async () => (await admin.getOperation(operation)).state !== "running");
     const { state, detail } = await admin.getOperation(operation);
-    expect(detail ?? state).toMatch(role === "source" ? /^done$/ : /^done$|a merge needs every replica/);
-    for (const shard of await list())
-      expect(shard.replicas.map((replica) => replica.role)).toEqual(["voter", "voter", "voter"]);
+    if (target.replicas.some(({ node }) => node === name)) {
+      // A learner's promotion waits for a restart, but the freeze does not.
+      expect(detail).toMatch(new RegExp(`^${name} (has stopped reporting|is unavailable)`));
+    } else if (step === 5) {
+      // The first change keeps only the former leader, and no other leader may remove itself.
+      expect(detail).toBe("step 7 did not finish within 30 s");
+    } else expect(state).toBe("done");
+
+    await victim.start();
+    await advanceUntil(cluster, async () =>
+      (await list()).every((shard) => shard.replicas.map((r) => r.role).join() === "voter,voter,voter"),
+    );
     expect(await values()).toEqual(keys);
     await cluster.check();
   },
