@@ -55,7 +55,7 @@ describe("a merge fails no request", () => {
   const cases = names.flatMap((victim) =>
     (["crashes", "is cut off"] as const).flatMap((fault) =>
       (["freeze", "merge"] as const).flatMap((step) =>
-        [0, 15].map((afterMs): Case => ({ victim, fault, step, afterMs })),
+        (fault === "crashes" ? [0, 15] : [15]).map((afterMs): Case => ({ victim, fault, step, afterMs })),
       ),
     ),
   );

@@ -7,8 +7,9 @@ const value = "v".repeat(16_000);
 const keyOf = (number: number): string => `events/${String(number).padStart(4, "0")}`;
 const shardsOf = (kv: Kvorum) => kv.admin.listShards({ keyspace: "default" });
 
-async function start(nodes: number): Promise<TestCluster> {
-  const cluster = await startTestCluster({ nodes, shards: 1, partition: "range", seed: 1 });
+/** One node keeps these tests cheap. `--focus empty-shards` merges replicated shards. */
+async function start(): Promise<TestCluster> {
+  const cluster = await startTestCluster({ nodes: 1, shards: 1, partition: "range", seed: 1 });
   await cluster.client().admin.changeSettings({ split_bytes: 65_536 });
   return cluster;
 }
@@ -28,7 +29,7 @@ async function fillAndEmpty(cluster: TestCluster, kv: Kvorum): Promise<number> {
 }
 
 it("ascending keys with a TTL keep a bounded number of shards, and disturb no other client", async () => {
-  await using cluster = await start(3);
+  await using cluster = await start();
   const kv = cluster.client();
   const events = kv.watch({ prefix: "events/" })[Symbol.asyncIterator]();
   expect((await events.next()).value).toMatchObject({ type: "ready" });
@@ -65,7 +66,7 @@ it("ascending keys with a TTL keep a bounded number of shards, and disturb no ot
 });
 
 it("the boundaries that an operator has chosen stay", async () => {
-  await using cluster = await start(1);
+  await using cluster = await start();
   const kv = cluster.client();
   await kv.admin.createKeyspace({ name: "prepared", partition: "range", shards: 4 });
   const { operation } = await kv.admin.splitShard(1, { at: keyOf(8) });
@@ -79,7 +80,7 @@ it("the boundaries that an operator has chosen stay", async () => {
 });
 
 it("R55: a snapshot of the target alone postpones its merge", async () => {
-  await using cluster = await start(1);
+  await using cluster = await start();
   const kv = cluster.client();
   await fillAndEmpty(cluster, kv);
   {
@@ -93,7 +94,7 @@ it("R55: a snapshot of the target alone postpones its merge", async () => {
 });
 
 it("R77: shards merge only after their key history has expired", async () => {
-  await using cluster = await start(1);
+  await using cluster = await start();
   const kv = cluster.client();
   await kv.admin.changeKeyspace("default", { history_ms: 20_000 });
   const at = await fillAndEmpty(cluster, kv);
@@ -105,7 +106,7 @@ it("R77: shards merge only after their key history has expired", async () => {
 });
 
 it("a keyspace can be deleted while its shards merge", async () => {
-  await using cluster = await start(1);
+  await using cluster = await start();
   const { admin } = cluster.client();
   await admin.createKeyspace({ name: "other", partition: "range" });
   await fillAndEmpty(cluster, cluster.client().keyspace("other"));
