@@ -22,7 +22,7 @@ export interface AdminRequest {
  *   same `idempotency_key` did the work.
  * - `error`: the request failed.
  * - `not_leader`: retry at `leader`.
- * - `pending`: the change was made but has not taken effect yet. Repeat the request with the same
+ * - `pending`: the change waits for its turn, or has not taken effect yet. Repeat the request with the same
  *   `idempotency_key` to keep waiting. `hasMadeChange` is true if this request did the work, and no earlier
  *   one.
  */

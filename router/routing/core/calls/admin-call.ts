@@ -53,7 +53,7 @@ export class AdminCall {
   #mayBeApplied = false;
   /** Placement's reason for being unavailable. Reported at the deadline. */
   #undecided: string | undefined;
-  /** Set when the mutation is committed but not yet in effect. Describes what it is waiting for. */
+  /** What the mutation is waiting for, before its proposal or between its commit and its effect. */
   #pending: string | undefined;
   /** An attempt of this call has made the change, so the response to a later one is no replay. */
   #hasMadeChange = false;
