@@ -130,7 +130,7 @@ it("every page that a comment or README names exists", () => {
 describe("the safety rules", () => {
   const rules = read("docs/rules.md").split(/^### /m).slice(1);
   const mutants = files
-    .filter((file) => /^sim\/(mutants|focused)\//.test(file))
+    .filter((file) => /^sim\/(mutants|focused|convergence)\//.test(file))
     .flatMap((file) => captures(read(file), /^\s*name: "([\w-]+)",$/gm));
 
   it("have consecutive numbers, each once", () => {
