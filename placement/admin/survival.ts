@@ -87,7 +87,7 @@ export class Exposure {
     const shards = [...this.#groups.keys()].filter((id) => id !== 0);
     const count = shards.reduce((sum, id) => sum + (this.#groups.get(id) ?? 0), 0);
     const groups = this.#groups.has(0) ? ["placement"] : [];
-    if (count > 0) groups.push(count === 1 ? `shard ${shards[0]}` : `${count} shards`);
+    if (count > 0) groups.push(count === 1 ? `shard ${shards[0]}` : plural(count, "shard"));
     const losses = [...this.#losses].sort().slice(0, namesMax);
     if (this.#losses.size > namesMax) losses.push(`one of ${this.#losses.size - namesMax} more`);
     return `${groups.join(" and ")} would not survive the loss of ${losses.join(" or ")}`;
@@ -146,7 +146,7 @@ export function placementWarning(model: Model): string | undefined {
     ...(model.settings.placement_replicas < replicas
       ? [`run kvorum config set placement_replicas=${replicas}`]
       : []),
-    ...(canGrow ? [] : [`have healthy nodes on ${replicas} hosts`]),
+    ...(canGrow ? [] : [`have healthy nodes on ${plural(replicas, "host")}`]),
   ];
   // Without a remedy, the further voters are being added.
   return remedies.length === 0

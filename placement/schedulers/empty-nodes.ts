@@ -130,7 +130,7 @@ function byLayout(
   const { id } = node.row;
   if (candidates.length === 0) {
     const tier = tierOfNode(model.state, id);
-    const reason = `no shard belongs on ${tier} nodes: replicas arrive once a keyspace has ${tier} shards`;
+    const reason = `no shard belongs in the ${tier} tier: replicas arrive once a shard is ${tier}`;
     return { cause: "no_shards", reason };
   }
   switch (failingStage(layout, id, candidates)) {

@@ -25,7 +25,8 @@ it.each([
   "expiryRow",
   "expiryValue",
 ])("only the store uses %s", (name) => {
-  const files = filesUsing(name);
+  // The module exports `dataRange` for the salvage of a stopped node's store.
+  const files = filesUsing(name).filter((file) => !(name === "dataRange" && file === "mod.ts"));
   expect(files).not.toEqual([]);
   expect(files.filter((file) => !file.startsWith("store/"))).toEqual([]);
 });
