@@ -47,17 +47,21 @@ describe("a restarted node", () => {
     expect(names.map((name) => ledBy(cluster, name))).toEqual([0, 0, 0]);
   });
 
-  it("gets its share of the leaders one by one", () => {
+  it("gets its share of the leaders gradually", () => {
     const cluster = new TestCluster(names, spec);
     cluster.stop("n3");
     cluster.start("n3");
-    const counts = new Set<number>();
+    const reachedMs = new Map<number, number>();
     let writes = 0;
     cluster.until("n3 has its share", () => {
       cluster.write(`k${writes++}`, "v", () => {});
-      return counts.add(ledBy(cluster, "n3")).has(5);
+      const count = ledBy(cluster, "n3");
+      if (!reachedMs.has(count)) reachedMs.set(count, cluster.clock.nowMs());
+      return count === 5;
     });
-    expect([...counts]).toEqual([0, 1, 2, 3, 4, 5]);
+    // A leader becomes due about every second, so passes that are further apart transfer two.
+    expect(reachedMs.size).toBeGreaterThanOrEqual(4);
+    expect(reachedMs.get(5)! - reachedMs.get(1)!).toBeGreaterThan(3_000);
   });
 
   it.each(names)(
