@@ -401,8 +401,11 @@ describe("lost nodes return (R43)", () => {
   });
 });
 
+/** A shard in a joint configuration still needs its former voters, so its new ones do not count yet. */
 function isFull(c: Cluster): boolean {
-  return [...(c.model?.shards.values() ?? [])].every((shard) => shard.descriptor.replicas.length === 3);
+  return [...(c.model?.shards.values() ?? [])].every(
+    ({ descriptor }) => descriptor.replicas.filter(({ role }) => role === "voter").length === 3,
+  );
 }
 
 /** `SEED=77 npx vitest run node/recovery` starts at another seed; `SEEDS=50` sets how many run. */
