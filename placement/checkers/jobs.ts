@@ -1,6 +1,6 @@
 import type { NodeId } from "#proto";
 import { plural } from "#runtime";
-import { whyNoQuorum, whyNoTarget } from "../model/absence.ts";
+import { lacksSuccessor, whyNoQuorum, whyNoTarget } from "../model/absence.ts";
 import { countShards, selectOn } from "../model/cohorts.ts";
 import {
   type Checker,
@@ -262,6 +262,12 @@ function failed(detail: string): { readonly state: "failed"; readonly detail: st
   return { state: "failed", detail };
 }
 
+/** A decommission would copy the shard again and again, whereas other jobs give up after a few attempts. */
+function awaitsSuccessor(model: Model, shard: GroupModel, task: Task): boolean {
+  const isDecommission = priorityOf(model, task) === priorities.decommission;
+  return isDecommission && lacksSuccessor(model, shard, (node) => node === task.from);
+}
+
 /** Describes what a task is waiting for, or returns undefined if it can start. */
 export function taskBlocker(model: Model, task: Task, limiter: MoveLimiter): string | undefined {
   const shard = model.shards.get(task.shard);
@@ -275,6 +281,8 @@ export function taskBlocker(model: Model, task: Task, limiter: MoveLimiter): str
   if (obstacle !== undefined) return obstacle;
   if (model.nodes.get(task.to)?.usable !== true) return `${nameOf(model, task.to)} is suspect`;
   if (task.action === "move") {
+    if (awaitsSuccessor(model, shard, task))
+      return `no other voter of shard ${task.shard} can lead it: undrain or start one, or wait for its repair`;
     const full = limiter.full(task).map((node) => nameOf(model, node));
     return full.length === 0 ? undefined : `max_concurrent_moves is reached on ${full.join(" and ")}`;
   }

@@ -1,6 +1,6 @@
 /** When operations and jobs stop waiting for a node, which is long before its repair starts. @module */
 import type { NodeId } from "#proto";
-import { type GroupModel, halves, isStaying, type Model, nameOf } from "./model.ts";
+import { type GroupModel, halves, isStaying, isVoter, type Model, nameOf } from "./model.ts";
 
 /** How long work waits for a node. A restart takes less, and so ends no operation and changes no plan. */
 export const restartGraceMs = 20_000;
@@ -37,4 +37,21 @@ export function whyNoQuorum(model: Model, { leader, descriptor }: GroupModel): s
     if (2 * causes.length >= voters.length) return `the shard has no quorum: ${causes.join(", ")}`;
   }
   return undefined;
+}
+
+/**
+ * Whether the group's leader is among the leaving voters, and none of the others can take over. A leader does
+ * not remove itself unless it is the only voter (R10), and a draining node accepts no leadership (R35).
+ */
+export function lacksSuccessor(
+  { nodes }: Model,
+  { descriptor, leader }: GroupModel,
+  isLeaving: (node: NodeId) => boolean,
+): boolean {
+  const voters = descriptor.replicas.filter(isVoter);
+  if (leader === undefined || !isLeaving(leader.nodeId) || voters.length === 1) return false;
+  return !voters.some(({ nodeId }) => {
+    const node = nodes.get(nodeId);
+    return !isLeaving(nodeId) && node?.liveness === "up" && node.row.membership !== "draining";
+  });
 }

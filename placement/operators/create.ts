@@ -1,4 +1,5 @@
 import type { NodeId, ReplicaDescriptor } from "#proto";
+import { lacksSuccessor } from "../model/absence.ts";
 import {
   bytesOf,
   deadNodes,
@@ -142,17 +143,20 @@ export function stepsTo(group: GroupModel, target: ReadonlySet<NodeId>, last?: L
 }
 
 /**
- * Like `stepsTo`, but `target` may replace every voter. A leader does not remove itself (R10), so it then
- * leaves by a second change. The operation can end between the two, so the leader's successor is the node
- * that shares its host or zone (R60).
+ * Like `stepsTo`, but `target` may replace every voter that can lead. A leader does not remove itself (R10),
+ * so it then leaves by a second change. The operation can end between the two, so the leader's successor is
+ * the node that shares its host or zone (R60).
  */
 export function stepsToAnyNodes(model: Model, group: GroupModel, target: ReadonlySet<NodeId>): Step[] {
   const voters = group.descriptor.replicas.filter(isVoter);
   const voter = voters.find((r) => r.nodeId === group.leader?.nodeId) ?? voters[0];
-  if (voter === undefined || voters.length === 1 || voters.some((r) => target.has(r.nodeId)))
-    return stepsTo(group, target);
+  const added = [...target].filter((node) => !voters.some((r) => r.nodeId === node));
+  const needsTwoChanges =
+    added.length === target.size ||
+    (added.length > 1 && lacksSuccessor(model, group, (node) => !target.has(node)));
+  if (voter === undefined || voters.length === 1 || !needsTwoChanges) return stepsTo(group, target);
   const located = (id: NodeId): Located => model.nodes.get(id)?.row ?? { id, labels: {} };
-  const successor = lowest(target, (node) => {
+  const successor = lowest(added, (node) => {
     const others = [...target].filter((other) => other !== node).map(located);
     const leader = located(voter.nodeId);
     return [Number(sharesHost(leader, others)), conflictsAmong([leader, ...others])];

@@ -12,6 +12,8 @@ import { compareRanks, lowest } from "./rank.ts";
 const minimumGain = 0.9;
 /** Background balancing ignores load differences below this fraction of the mean load. */
 export const backgroundTolerance = 0.05;
+/** A return to a node that the replica has just left needs a further difference of this fraction. */
+const returnTolerance = 0.1;
 
 /**
  * Plans moves from the most loaded nodes to the least loaded ones, and applies them to `layout`. Each move
@@ -89,7 +91,11 @@ export function isUseful(
   arrived?: Arrived,
 ): boolean {
   const difference = layout.load(from) - layout.load(to);
-  if (difference < minimumGain * (layout.share(shard, from) + layout.share(shard, to))) return false;
+  const shares = layout.share(shard, from) + layout.share(shard, to);
+  const differenceMin = isReturn(shard, to)
+    ? shares + returnTolerance * layout.load(to)
+    : minimumGain * shares;
+  if (difference < differenceMin) return false;
   return arrived?.get(shard.id)?.has(from) !== true && layout.allowsMove(shard, from, to);
 }
 
@@ -179,7 +185,8 @@ export function* separateInSteps(layout: Layout, limit: number): Steps<ReplicaMo
 function bestSeparation(layout: Layout, shard: LayoutShard): Move | undefined {
   let best: { move: Move; conflicts: number } | undefined;
   const before = layout.conflicts(layout.on(shard.id));
-  for (const from of layout.on(shard.id)) {
+  // Of equally good sources the most loaded one gives its replica, or balancing would have to correct that.
+  for (const from of layout.on(shard.id).toSorted((a, b) => layout.load(b) - layout.load(a))) {
     const [leastShared] = layout.targetsFor(shard.id, from);
     if (leastShared === undefined || leastShared.conflicts >= before) continue;
     const to = layout.bestFor(shard, from);

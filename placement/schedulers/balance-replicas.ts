@@ -16,7 +16,13 @@ import { beginMoves } from "../operators/create.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { fullness, fullnessOf, isNearlyFull, spaceOf } from "../planner/disks.ts";
 import type { Layout, ReplicaMove } from "../planner/layout.ts";
-import { backgroundTolerance, balanceInSteps, planRelief, planSeparation } from "../planner/replica-moves.ts";
+import {
+  backgroundTolerance,
+  balanceInSteps,
+  planRelief,
+  planSeparation,
+  separateInSteps,
+} from "../planner/replica-moves.ts";
 import type { Command } from "../state/commands.ts";
 import { areNodesStarting, hasEmptyNode, regroupForNewNodes } from "./regroup.ts";
 import { dueTierMoves } from "./tiers.ts";
@@ -106,6 +112,8 @@ export function* balanceReplicas(model: Model): Steps<readonly Command[]> {
   const pinOn = new Set(staying.filter((node) => isBeingRelieved(model, node)).map(({ row }) => row.id));
   const layout = buildLayout(model, { background: true, pinMismatched: true, pinOn, select: selectSample });
   yield;
+  // A separation has few choices of nodes, and changes their loads. Balancing follows the last one.
+  if (anyLabels(model) && (yield* separateInSteps(layout, 1)).length > 0) return [];
   const before = loadsOf(layout);
   const hasNewNode = layout.eachTier().some(hasEmptyNode);
   const moves = yield* layout.planEachTier((tier) => balanceInSteps(tier, backgroundTolerance, movesPerPass));

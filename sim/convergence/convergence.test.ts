@@ -17,6 +17,9 @@ describe("placement converges", { tags: ["slow"] }, () => {
     { seed: 108, subject: "a decommission that changes the shares of small disks" },
     { seed: 113, subject: "balancing beside the relief of a full disk" },
     { seed: 143, subject: "the relief of a full disk that has a single target" },
+    { seed: 747069512, subject: "a separation of zones with two possible sources" },
+    { seed: 830384071, subject: "a join that adds a zone" },
+    { seed: 507132060, subject: "a small imbalance that only a return would correct" },
   ])("in $subject", ({ seed }) => {
     expectConvergence(planConvergence(seed));
   });
@@ -59,6 +62,21 @@ it("R39: a leader that must leave passes over a full disk, although the other vo
   for (const name of ["n1", "n3"]) cluster.admin("nodes.decommission", { name });
   cluster.run(10_000);
   expect(cluster.group(1).on.sort()).toEqual([2, 4, 5]);
+});
+
+it("R10: a leader without a successor names that blocker, and leaves after a dead voter is replaced", () => {
+  const settings = { rebalance_enabled: false, down_after_ms: 10_000 };
+  const cluster = new ModelledCluster({ nodes: 5, shards: [[1, 2, 3]], settings });
+  cluster.admin("nodes.drain", { name: "n2" });
+  cluster.node(3).kill();
+  cluster.run(5_000);
+  cluster.admin("nodes.decommission", { name: "n1" });
+  cluster.run(1_000);
+  expect(cluster.admin("operations.get", { id: `${cluster.log.jobs[0]!.id}` })).toMatchObject({
+    body: { blocked_by: expect.stringContaining("no other voter of shard 1 can lead") },
+  });
+  cluster.until("the decommission ends", () => cluster.log.jobs.length === 0);
+  for (const group of [0, 1]) expect(cluster.group(group).on.sort()).toEqual([2, 4, 5]);
 });
 
 it("placement adds no learner on a disk without space, and replaces its dead voter once there is some", () => {

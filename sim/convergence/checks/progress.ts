@@ -3,7 +3,7 @@ import { Violation } from "../../checker/violation.ts";
 import type { ModelledCluster } from "../model/cluster.ts";
 import type { ModelledGroup } from "../model/group.ts";
 import type { Job, Operation } from "../model/placement-log.ts";
-import { isHealthy, shardsOn, targetsOf, zoneCost } from "./truth.ts";
+import { canLead, isHealthy, shardsOn, targetsOf, zoneCost } from "./truth.ts";
 
 /** The longest timeout of a step that waits for no copy is 30 s. */
 const stalledMsMax = 35_000;
@@ -138,8 +138,13 @@ export class ProgressCheck {
     const mayReturn = [...cluster.nodes.values()].some(
       (other) => !other.isReachable && !this.#isRecordedDown(other.id),
     );
-    return shards.some((shard) =>
-      targetsOf(cluster, shard, id).some((to) => !mayReturn || zoneCost(cluster, shard, id, to.id) <= 0),
-    );
+    // A leader cannot remove itself (R10). Unless an absent voter may return, its repair yields a successor.
+    const canLeave = ({ on }: ModelledGroup): boolean =>
+      !mayReturn || on.length === 1 || on.some((other) => other !== id && canLead(cluster, other));
+    return shards
+      .filter(canLeave)
+      .some((shard) =>
+        targetsOf(cluster, shard, id).some((to) => !mayReturn || zoneCost(cluster, shard, id, to.id) <= 0),
+      );
   }
 }

@@ -19,6 +19,10 @@ export function isHealthy(cluster: ModelledCluster, node: ModelledNode): boolean
   return node.isReachable && node.condition === undefined && membershipOf(cluster, node.id) === "active";
 }
 
+export function canLead(cluster: ModelledCluster, node: NodeId): boolean {
+  return cluster.nodes.get(node)?.isReachable === true && membershipOf(cluster, node) !== "draining";
+}
+
 /** Counts the group's replicas, other than that on `from`, which share a label's value with `node`. */
 export function sharing(
   cluster: ModelledCluster,
