@@ -26,6 +26,8 @@ const countedCalls = 6;
 const gapMs = 20;
 /** Each row starts at a multiple of this, so that a change of one row hardly moves the others. */
 const alignMs = 100;
+/** The wait before a row, in which routers send the deferred cleanup of earlier transactions. */
+const cleanupMs = 2_000;
 
 /** The requests that nodes send whether or not they have clients. */
 const periodicMethods: ReadonlySet<number> = new Set([
@@ -57,7 +59,7 @@ async function measureLayout(layout: Layout): Promise<ReadonlyMap<string, Costs>
       const timed = <T>(work: () => Promise<T>): Promise<T> => meter.measure(work);
       await served.settle(operation.call({ store, draw: random.below(2 ** 30), id: nextId++, timed }));
     };
-    cluster.runFor(alignMs - (cluster.nowMs % alignMs));
+    cluster.runFor(cleanupMs + alignMs - (cluster.nowMs % alignMs));
     for (let i = 0; i < warmUpCalls; i++) await call();
     meter.take();
     for (let i = 0; i < countedCalls; i++) await call();
