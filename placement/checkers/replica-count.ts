@@ -20,6 +20,12 @@ import { lowest } from "../planner/rank.ts";
 import type { Command } from "../state/commands.ts";
 import { tierOfShard } from "../state/tiers.ts";
 
+/** A pass ends after this many shards have met `max_concurrent_moves`, because each ranks all nodes. */
+const limitedShardsMax = 32;
+
+/** The operation of a shard, unless it must wait for running moves or lacks the nodes. */
+type Change = Command | "limited" | "impossible";
+
 /**
  * Brings each shard to its keyspace's replica count. One joint change adds or removes two voters, so the
  * count stays odd (R10). It runs even if `rebalance_enabled` is off: too few replicas risk data, and too many
@@ -36,22 +42,25 @@ export const checkReplicaCount: Checker = (model) => {
   const layout = buildLayout(model, { background: true, select: selectUnsteady });
   const limiter = new MoveLimiter(model);
   const commands: Command[] = [];
+  let limitedShards = 0;
   for (const shard of wrong) {
+    if (limitedShards === limitedShardsMax) break;
     if (layout.shards.get(shard.id)?.movable !== true) continue;
     const wanted = shard.keyspace?.replicas ?? 0;
     const held = layout.on(shard.id);
     if ((wanted - held.length) % 2 !== 0) continue;
-    const command =
+    const change =
       held.length < wanted ? grow(model, layout, shard, limiter) : shrink(model, layout, shard, limiter);
-    if (command !== undefined) commands.push(command);
+    if (change === "limited") limitedShards += 1;
+    else if (change !== "impossible") commands.push(change);
   }
   return commands;
 };
 
-function grow(model: Model, layout: Layout, shard: GroupModel, limiter: MoveLimiter): Command | undefined {
+function grow(model: Model, layout: Layout, shard: GroupModel, limiter: MoveLimiter): Change {
   const held = layout.on(shard.id);
   const layoutShard = layout.shards.get(shard.id);
-  if (layoutShard === undefined) return undefined;
+  if (layoutShard === undefined) return "impossible";
   const choose = (others: readonly NodeId[]): NodeId | undefined =>
     lowest(
       [...layout.nodes.keys()].filter(
@@ -61,9 +70,9 @@ function grow(model: Model, layout: Layout, shard: GroupModel, limiter: MoveLimi
     );
   const first = choose(held);
   const second = first === undefined ? undefined : choose([...held, first]);
-  if (first === undefined || second === undefined) return undefined;
+  if (first === undefined || second === undefined) return "impossible";
   const moves = [first, second].map((to) => ({ to, bytes: layoutShard.bytes }));
-  if (!moves.every((move) => limiter.has(move))) return undefined;
+  if (!moves.every((move) => limiter.has(move))) return "limited";
   for (const move of moves) limiter.take(move);
   const names = `${nameOf(model, first)} and ${nameOf(model, second)}`;
   const reason = `shard ${shard.id} has ${held.length} of ${plural(shard.keyspace?.replicas ?? 0, "replica")}: add replicas on ${names}`;
@@ -71,14 +80,15 @@ function grow(model: Model, layout: Layout, shard: GroupModel, limiter: MoveLimi
   return { ...begun, steps: stepsTo(shard, new Set([...held, first, second])) };
 }
 
-function shrink(model: Model, layout: Layout, shard: GroupModel, limiter: MoveLimiter): Command | undefined {
+function shrink(model: Model, layout: Layout, shard: GroupModel, limiter: MoveLimiter): Change {
   const held = layout.on(shard.id);
   const removed = leastNeeded(model, layout, shard);
   const kept = held.filter((node) => !removed.includes(node));
   // The remaining voters must be available, or the leader would reject the change (R10).
-  if (kept.some((node) => !isAvailable(model, shard, node))) return undefined;
+  if (kept.some((node) => !isAvailable(model, shard, node))) return "impossible";
   const [first] = removed;
-  if (first === undefined || removed.length < 2 || !limiter.has({ from: first, bytes: 0 })) return undefined;
+  if (first === undefined || removed.length < 2) return "impossible";
+  if (!limiter.has({ from: first, bytes: 0 })) return "limited";
   limiter.take({ from: first, bytes: 0 });
   const names = removed.map((node) => nameOf(model, node)).join(" and ");
   const reason = `shard ${shard.id} has ${plural(held.length, "replica")} and needs ${shard.keyspace?.replicas}: remove the replicas on ${names}`;
