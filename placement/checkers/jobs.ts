@@ -3,6 +3,7 @@ import { plural } from "#runtime";
 import { lacksSuccessor, whyNoQuorum, whyNoTarget } from "../model/absence.ts";
 import { countShards, selectOn } from "../model/cohorts.ts";
 import {
+  ageOf,
   type Checker,
   type GroupModel,
   isCaughtUp,
@@ -21,7 +22,7 @@ import {
   wasPreempted,
 } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
-import { buildLayout } from "../planner/build-layout.ts";
+import { buildLayout, failureCooldownMs } from "../planner/build-layout.ts";
 import { needsDistinctHosts, sharesHost } from "../planner/failure-domains.ts";
 import { evacuate } from "../planner/replica-moves.ts";
 import type { Command } from "../state/commands.ts";
@@ -96,9 +97,11 @@ function isMovingJobRunning(model: Model): boolean {
 export function isBalancingPaused(model: Model): boolean {
   if (!model.settings.rebalance_enabled || isMovingJobRunning(model) || isRepairRunning(model)) return true;
   // A change of the replica count could add a replica on the node that balancing has just relieved of it.
-  return [...model.state.operations.values()].some(
-    ({ kind, state }) => kind === "replica_count" && state === "running",
-  );
+  return [...model.state.operations.values()].some((row) => {
+    if (row.kind !== "replica_count") return false;
+    const awaitsRetry = row.state === "failed" && ageOf(model, row) < failureCooldownMs;
+    return row.state === "running" || awaitsRetry;
+  });
 }
 
 /** Like all background balancing, an automatic rebalance gives way to the operator and to R106. */

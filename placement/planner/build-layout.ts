@@ -12,7 +12,7 @@ import {
   type Model,
   type NodeModel,
 } from "../model/model.ts";
-import { preemptibleMove } from "../model/priority.ts";
+import { hasCopied, preemptibleMove } from "../model/priority.ts";
 import type { JobRow, MoveInfo, OperationRow } from "../state/records.ts";
 import { isMismatched } from "../state/scrubs.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
@@ -20,7 +20,7 @@ import { disksOf, weightsOfSmallDisks } from "./disks.ts";
 import { Layout, type LayoutNode, type LayoutShard, type Placed } from "./layout.ts";
 
 /** Background work leaves a shard alone for this long after a failed move. */
-const failureCooldownMs = 60_000;
+export const failureCooldownMs = 60_000;
 /** For this long, it avoids returning a replica to the node that it has left. */
 const returnCooldownMs = 600_000;
 
@@ -104,11 +104,24 @@ function withDisks(
   // The plan of a decommission needs the weights that will apply afterwards, or balancing would correct it.
   const remaining = new Map([...disks].filter(([node]) => leaving?.has(node) !== true));
   const weights = weightsOfSmallDisks(model, remaining, heldBytes);
+  const incoming = incomingBytesOf(model);
   return nodes.map((node) => ({
     ...node,
+    incomingBytes: incoming.get(node.id) ?? 0,
     disk: disks.get(node.id),
     weight: weights.get(node.id) ?? node.weight,
   }));
+}
+
+/** Without the running copies, each pass would fill the same free space again (R39). */
+function incomingBytesOf(model: Model): Map<NodeId, number> {
+  const incoming = new Map<NodeId, number>();
+  for (const row of model.state.operations.values()) {
+    const { state, move } = row;
+    if (state !== "running" || move?.to === undefined || hasCopied(model, row)) continue;
+    incoming.set(move.to, (incoming.get(move.to) ?? 0) + move.bytes);
+  }
+  return incoming;
 }
 
 /** Applies the moves that a job has yet to start and that are still possible, except those of some shards. */

@@ -15,6 +15,8 @@ export interface LayoutNode {
   readonly acceptsReplicas: boolean;
   /** The space available for new replicas. */
   readonly freeBytes: number;
+  /** The size of the replicas that it is receiving, which its reported space may not yet reflect. */
+  readonly incomingBytes?: number;
   /** Absent until the node has reported. */
   readonly disk?: Disk | undefined;
   /** Absent means warm. */
@@ -79,7 +81,7 @@ export class Layout {
   readonly #on = new Map<GroupId, NodeId[]>();
   readonly #totals = new Map<NodeId, { count: number; bytes: number }>();
   readonly #targets: Targets;
-  /** The bytes that the simulated moves bring to each disk. A source frees its space only much later. */
+  /** The bytes that running and simulated moves bring to each disk. A source frees its space much later. */
   #addedBytes = new Map<Disk["id"], number>();
   #held: Map<NodeId, Set<GroupId>> | undefined;
   readonly #reach = new Map<NodeId, ReadonlySet<NodeId>>();
@@ -96,6 +98,8 @@ export class Layout {
     this.hasBothTiers = new Set(nodes.map(({ id }) => this.tierOf(id))).size > 1;
     this.#omitted = omitted;
     this.#targets = new Targets(nodes.filter((node) => node.acceptsReplicas));
+    for (const { id, incomingBytes: bytes = 0 } of nodes)
+      this.#addedBytes.set(this.#diskOf(id), this.#addedWith({ bytes }, id));
     const all = { count: 0, bytes: 0 };
     for (const { on, bytes, count = 1 } of this.#placed()) {
       all.count += count;

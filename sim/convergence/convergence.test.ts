@@ -20,6 +20,8 @@ describe("placement converges", { tags: ["slow"] }, () => {
     { seed: 747069512, subject: "a separation of zones with two possible sources" },
     { seed: 830384071, subject: "a join that adds a zone" },
     { seed: 507132060, subject: "a small imbalance that only a return would correct" },
+    { seed: 11304675, subject: "copies that would fill a disk only together" },
+    { seed: 377915291, subject: "a change of the replica count that must be retried" },
   ])("in $subject", ({ seed }) => {
     expectConvergence(planConvergence(seed));
   });
