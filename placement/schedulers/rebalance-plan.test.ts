@@ -38,7 +38,7 @@ describe("an empty node", () => {
   it.each<[string, string, Model]>([
     ["too_few_shards", "or now with kvorum rebalance --split", grown(4, 1)],
     ["too_few_shards", "no shard has enough keys", grown(4, 1, {}, 0)],
-    ["no_shards", "once a keyspace has", grown(4, 0)],
+    ["no_shards", "once a shard is", grown(4, 0)],
     ["weight", "raise it", withNode(base, 4, { row: { ...row, weight: 0.01 } })],
     ["balancing_off", "rebalance_enabled", grown(4, 6, { settings: { rebalance_enabled: false } })],
     ["unusable", "n4 is down", withNode(base, 4, { usable: false, liveness: "down" })],
