@@ -1,6 +1,6 @@
 /**
- * `npm run chaos:catch-up` checks on real processes that a follower catches up while writes continue (R9,
- * R103). It needs minutes and gigabytes at its default sizes.
+ * `npm run chaos -- catch-up` checks on real processes that a follower catches up while writes continue
+ * (R9, R103). It needs minutes and gigabytes at its default sizes.
  * @module
  */
 import { randomBytes, randomInt } from "node:crypto";
@@ -14,7 +14,7 @@ import type { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
 import { runDrill, say } from "./drill.ts";
 
-const usage = `usage: npm run chaos:catch-up -- restart|load [--mib N] [--value-bytes N] [--main FILE]
+const usage = `usage: npm run chaos -- catch-up restart|load [--mib N] [--value-bytes N] [--main FILE]
   restart  restarts a follower of one shard (200 MiB) under overwrites of --mib-per-s (3)
   load     writes 1,024 MiB in key order, into shards that split at a quarter of that size
   --main   runs the dist/cli/main.js of another build`;

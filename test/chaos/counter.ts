@@ -1,5 +1,5 @@
 /**
- * `npm run chaos:counter -- --minutes M` keeps 200 increments of one client in flight while the nodes are
+ * `npm run chaos -- counter --minutes M` keeps 200 increments of one client in flight while the nodes are
  * killed in turn. Every call must succeed, and each counter must equal the number of its calls.
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * `npm run chaos:damage -- --megabytes M` runs the drill of `damage-drill.ts`.
+ * `npm run chaos -- damage --megabytes M` runs the drill of `damage-drill.ts`.
  * @module
  */
 import { parseArgs } from "node:util";

@@ -9,6 +9,7 @@ import * as programs from "./programs.ts";
 
 const node = process.execPath;
 const vitest = [node, "node_modules/vitest/vitest.mjs", "run", "-c"];
+const chaos = "dist/test/chaos/main.js";
 const root: Need = { kind: "root" };
 const { natsServer } = programs;
 
@@ -78,7 +79,7 @@ export function releaseParts(minutes: number): readonly Part[] {
       name: "growth",
       summary: "Grow a cluster from 3 to 9 nodes and shrink it, under load",
       needs: [natsServer],
-      commands: [[node, "dist/test/chaos/growth.js"]],
+      commands: [[node, chaos, "growth"]],
       limitMinutes: 15,
     },
     ...chaosParts(minutes),
@@ -169,7 +170,6 @@ function chaosParts(minutes: number): readonly Part[] {
     // The last round of faults, the recovery and the final checks follow the duration.
     limitMinutes: Math.ceil(minutes) + 10,
   });
-  const chaos = "dist/test/chaos/main.js";
   // With a fourth node, the bank also moves replicas.
   const bank = (kind: string, faults: string, needs: readonly Need[]): Part =>
     part(kind, `Run the bank under ${faults}`, [chaos, kind, "--bank", "--nodes", "4"], needs);
@@ -182,7 +182,7 @@ function chaosParts(minutes: number): readonly Part[] {
     bank("clocks", "clock jumps and drift", [probes.linux, programs.compiler]),
     part("history", "Check past times, restores and a standby of the bank under kills", [chaos, "history"]),
     part("keys", "Check linearizability and watches under kills and pauses", [chaos]),
-    part("counter", "Count increments under kills", ["dist/test/chaos/counter.js"]),
+    part("counter", "Count increments under kills", [chaos, "counter"]),
   ];
 }
 

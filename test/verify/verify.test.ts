@@ -175,7 +175,7 @@ describe("a search", () => {
     expect(await host.verify("--search", "--seeds", "1", "--from", "1")).toBe(0);
     const expected = focuses.map(({ name }) => `${name} --seeds 1 --from 1`);
     expect(host.argumentsOf("--focus").sort()).toEqual(expected.sort());
-    expect(host.argumentsOf("chaos/counter.js")).toEqual(["--minutes 5"]);
+    expect(host.argumentsOf("chaos/main.js")).toContain("counter --minutes 5");
   });
 });
 
