@@ -10,7 +10,7 @@ import {
   nullable,
   type Warn,
   warnings,
-} from "#client/check";
+} from "#client/internal";
 
 /** The server's limit for one request. */
 const batchMax = 1_000;

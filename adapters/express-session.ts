@@ -5,7 +5,7 @@
  */
 import { type SessionData, Store } from "express-session";
 import { type Codec, type Keys, text } from "#client";
-import { isObject, mismatch } from "#client/check";
+import { isObject, mismatch } from "#client/internal";
 import { type AdapterArgument, boundedTtl, type Connection, clearPrefix, connect } from "./connection.ts";
 
 export type { AdapterOptions } from "./connection.ts";

@@ -15,8 +15,7 @@ import {
   trace,
 } from "@opentelemetry/api";
 import type { Span, SpanFacts, Traced, Tracer } from "#client";
-import { fields, is, nullable, once, type Table } from "#client/check";
-import { defaultWarn } from "#client/defaults";
+import { defaultWarn, fields, is, nullable, once, type Table } from "#client/internal";
 import { addressAttributes, describe, errorAttributes } from "./span-conventions.ts";
 
 export interface OpenTelemetryOptions {

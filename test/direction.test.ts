@@ -285,10 +285,8 @@ function importViolations(file: string, name: string): string[] {
       : [`${file}: ${name} leaves the module: import #${moduleOf(target)}`];
   }
   const inTests = testing.test(file) || from === "test";
-  // The framing of multiplexed requests, which the client must ship, and the HTTP server and tests share.
-  if (name === "#client/frames" && (from === "router/http" || inTests)) return [];
-  // The backoff of everything that calls a cluster. It imports nothing.
-  if (name === "#client/backoff" && from === "backup") return [];
+  // The client ships alone, so it holds the framing and the backoff that these modules share with it.
+  if (name === "#client/shared" && (["router/http", "backup"].includes(from) || inTests)) return [];
   // Leaves that commands load without the rest of their module.
   if (/^#proto\/(times|responses)$/.test(name) && ["cli", "backup", "sim"].includes(from)) return [];
   if (name.startsWith("#")) {
@@ -297,7 +295,7 @@ function importViolations(file: string, name: string): string[] {
     // `kvorum demo` is shipped, and takes only the checker of histories from the simulator.
     const target = entry
       .replace(/^(node|client|test)\/[\w-]+$/, "$1")
-      .replace(/^sim\/(history|linearizability)$/, "sim")
+      .replace(/^sim\/checker$/, "sim")
       .replace(/\/testing(\/.+)?$/, "");
     if (modules[target] === undefined) return [`${file}: ${name} is not the entry point of a module`];
     if (target === from) return [`${file}: ${name} is its own module: import relatively`];

@@ -1,4 +1,4 @@
-import type { Backoff } from "#client/backoff";
+import type { Backoff } from "#client/shared";
 import type { Random } from "#runtime";
 import { jitteredBackoffMs } from "../base/backoff.ts";
 import { sleep, type Timers } from "../base/environment.ts";

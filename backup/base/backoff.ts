@@ -1,4 +1,4 @@
-import { type Backoff, backoffMs } from "#client/backoff";
+import { type Backoff, backoffMs } from "#client/shared";
 import type { Random } from "#runtime";
 
 /**

@@ -2,7 +2,7 @@
  * Bulk writes for `import` and `restore`, with the outcome of every row.
  * @module
  */
-import { type Backoff, backoffMs } from "#client/backoff";
+import { type Backoff, backoffMs } from "#client/shared";
 import { ttlMsMax, valueBytesMax } from "#proto";
 import {
   asDocument,

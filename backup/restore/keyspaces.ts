@@ -1,4 +1,4 @@
-import { type Backoff, backoffMs } from "#client/backoff";
+import { type Backoff, backoffMs } from "#client/shared";
 import { asDocument, type Received } from "#proto/responses";
 import { fetchOne, listKeyspaces, sendOnce } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";

@@ -1,4 +1,4 @@
-import { type Backoff, backoffMs } from "#client/backoff";
+import { type Backoff, backoffMs } from "#client/shared";
 import { basePath } from "#proto/responses";
 import type { Api, Query } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";

@@ -1,4 +1,4 @@
-import { type Backoff, backoffMs } from "#client/backoff";
+import { type Backoff, backoffMs } from "#client/shared";
 import { formatTime } from "#proto/times";
 import { DamageError } from "../archive/objects.ts";
 import { type Archive, openArchive } from "../archive/reader.ts";

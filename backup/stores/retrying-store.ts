@@ -1,4 +1,4 @@
-import type { Backoff } from "#client/backoff";
+import type { Backoff } from "#client/shared";
 import { jitteredBackoffMs } from "../base/backoff.ts";
 import type { Environment } from "../base/environment.ts";
 import { isTransient } from "../base/errors.ts";

@@ -1,8 +1,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { type Kvorum, KvorumError } from "#client";
 // Not `#sim`, which would put the whole simulator and its mutants into the package.
-import { type Call, type CallResponse, History, isRead } from "#sim/history";
-import { checkRegister } from "#sim/linearizability";
+import { type Call, type CallResponse, checkRegister, History, isRead } from "#sim/checker";
 
 /** The pause between two calls of one client, which avoids overload. */
 const pauseMs = 5;

@@ -1,6 +1,12 @@
-import { Caller, type CallOptions, type CallPolicy, type Reader } from "#client/caller";
-import { defaultSeams } from "#client/defaults";
-import { type NodeResponse, nodeFetch } from "#client/node-fetch";
+import {
+  Caller,
+  type CallOptions,
+  type CallPolicy,
+  defaultSeams,
+  type NodeResponse,
+  nodeFetch,
+  type Reader,
+} from "#client/calls";
 import { timeout, token, url } from "../args/flags.ts";
 import type { Context, Io } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";

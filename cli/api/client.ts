@@ -1,7 +1,7 @@
 import { type Code, type Kvorum, KvorumError } from "#client";
-import { type CallOptions, type Reader, type Reply, type Request, replyOf } from "#client/caller";
-import { clientOver } from "#client/kvorum";
-import type { NodeResponse } from "#client/node-fetch";
+import type { NodeResponse } from "#client/calls";
+import { type CallOptions, type Reader, type Reply, type Request, replyOf } from "#client/calls";
+import { clientOver } from "#client/internal";
 import { keyspace } from "../args/flags.ts";
 import { UsageError } from "../args/setting.ts";
 import type { Context } from "../command.ts";

@@ -1,4 +1,4 @@
-import type { Query as ClientQuery, Request as ClientRequest, Failure } from "#client/caller";
+import type { Query as ClientQuery, Request as ClientRequest, Failure } from "#client/calls";
 import { type Request as CommonRequest, errorCode, type Query } from "#proto/responses";
 import {
   CommandError,

@@ -1,4 +1,4 @@
-import { defaultSeams } from "#client/defaults";
+import { defaultSeams } from "#client/calls";
 import type { Api } from "./api.ts";
 
 /**

@@ -1,4 +1,4 @@
-import { defaultSeams } from "#client/defaults";
+import { defaultSeams } from "#client/calls";
 import { timeout } from "../args/flags.ts";
 import type { Context } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";

@@ -3,7 +3,7 @@
  * declaration covers all three sources. The module does no I/O.
  * @module
  */
-import { parseAgoMs, parseTypedDurationMs } from "#client/duration";
+import { parseAgoMs, parseTypedDurationMs } from "#client/shared";
 import type { HostPort } from "#node/config";
 import { parseDurationMs, parseTime } from "#proto/times";
 

@@ -2,7 +2,7 @@
  * Starts, restarts and stops the node processes of `kvorum dev` and `kvorum host`.
  * @module
  */
-import { type Backoff, backoffMs } from "#client/backoff";
+import { type Backoff, backoffMs } from "#client/shared";
 import { type NodeExit, NodeProcess, nodeEnvironment, type StopOptions } from "./node-process.ts";
 
 export interface SupervisedNode {

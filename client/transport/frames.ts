@@ -10,7 +10,7 @@ export const multiplexType = "application/vnd.kvorum.multiplex";
 export const framesMax = 256;
 
 /** The two lengths that start a frame. */
-export const prefixBytes = 8;
+const prefixBytes = 8;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
@@ -23,6 +23,15 @@ export interface Frame {
 export function encodeFrames(frames: readonly Frame[]): Uint8Array {
   // UTF-8 takes at most three bytes for a code unit. Most text is ASCII, so that size is only the second try.
   return encodeWithin(frames, 1) ?? (encodeWithin(frames, 3) as Uint8Array);
+}
+
+/** Encodes the frames into several buffers, without a copy of the last body if that is large. */
+export function encodePieces(frames: readonly Frame[], largeBytesMin: number): readonly Uint8Array[] {
+  const { head = "", body = "" } = frames.at(-1) ?? {};
+  if (typeof body === "string" || body.length < largeBytesMin) return [encodeFrames(frames)];
+  const start = encodeFrames([{ head, body: "" }]);
+  new DataView(start.buffer).setUint32(4, body.length);
+  return frames.length === 1 ? [start, body] : [encodeFrames(frames.slice(0, -1)), start, body];
 }
 
 /** @returns undefined if the text needs more than `unitBytes` for each code unit */

@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { connect } from "node:net";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
-import { encodeFrames, multiplexType } from "#client/frames";
+import { encodeFrames, multiplexType } from "#client/shared";
 import { type AdminRequest, type ApiType, placementGroup } from "#proto";
 import { ConsulService, legacyService, RedisServer } from "#router/compat";
 import { HttpServer, openApi, parseTokenFile, type TokenRule } from "#router/http";

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { connect } from "node:net";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { channelProtocol, encodeFrames, multiplexType } from "#client/frames";
+import { channelProtocol, encodeFrames, multiplexType } from "#client/shared";
 import { type ApiType, closedText, noBytes } from "#proto";
 import { TestCluster } from "../testing/cluster.ts";
 import { type Ports, TokenCluster } from "../testing/token-cluster.ts";

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Kvorum } from "#client";
-import { encodeFrames, multiplexType } from "#client/frames";
+import { encodeFrames, multiplexType } from "#client/shared";
 import { TenantCluster } from "../testing/tenants.ts";
 
 const cluster = new TenantCluster("hash", 1, 1);

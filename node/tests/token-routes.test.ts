@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { fastify } from "fastify";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { encodeFrames, multiplexType } from "#client/frames";
+import { encodeFrames, multiplexType } from "#client/shared";
 import { apiSchemas } from "#proto";
 import { ConsulService, legacyService, redisCommands } from "#router/compat";
 import { openApi, type Service } from "#router/http";

@@ -1,6 +1,6 @@
 // test project: system
 import { expect, it, onTestFinished } from "vitest";
-import { encodeFrames, multiplexType } from "#client/frames";
+import { encodeFrames, multiplexType } from "#client/shared";
 import { parseTokenFile, type TokenRule } from "#router/http";
 import { httpFixtures, rawRequest } from "#router/http/fixture";
 import { legacyService } from "./legacy/service.ts";

@@ -1,6 +1,6 @@
 // @module-tag slow
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { encodeFrames, multiplexType } from "#client/frames";
+import { encodeFrames, multiplexType } from "#client/shared";
 import type { Method } from "./api/operation.ts";
 import { pathKinds, type QueryName, queryKinds } from "./api/parameters.ts";
 import { resources } from "./api/resources.ts";

@@ -1,5 +1,5 @@
 import type { Duration } from "#client";
-import { parseDuration } from "#client/duration";
+import { parseDuration } from "#client/shared";
 
 /**
  * Converts a duration to ms. It may be negative, to set a clock back.

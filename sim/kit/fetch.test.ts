@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { encodeFrames, multiplexType } from "#client/frames";
+import { encodeFrames, multiplexType } from "#client/shared";
 import { startTestCluster } from "./mod.ts";
 
 it("a streamed response that is complete at once ends, so that the test runner can exit", async () => {

@@ -4,7 +4,7 @@ import { request } from "node:http";
 import { join } from "node:path";
 import { Ajv } from "ajv";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { encodeFrames, multiplexType } from "#client/frames";
+import { encodeFrames, multiplexType } from "#client/shared";
 import { openApi } from "#router/http";
 import { type DocumentedOperation, errorsOf, operationsOf } from "../support/client/openapi.ts";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";

@@ -1,7 +1,16 @@
 import { type Admin, bytes, Kvorum, KvorumError } from "#client";
-import { escapeKey, fromJson, textOf } from "#client/bytes";
-import { Caller, type CallerOptions, type Failure, type Query, type Request } from "#client/caller";
-import { defaultFetch, defaultSeams } from "#client/defaults";
+import {
+  Caller,
+  type CallerOptions,
+  defaultFetch,
+  defaultSeams,
+  escapeKey,
+  type Failure,
+  fromJson,
+  type Query,
+  type Request,
+  textOf,
+} from "#client/internal";
 import type { ApiType } from "#proto";
 import { withoutInternal } from "../logic/conditions.ts";
 import { compareNames } from "../logic/format.ts";

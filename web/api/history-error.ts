@@ -1,4 +1,4 @@
-import type { Failure } from "#client/caller";
+import type { Failure } from "#client/internal";
 
 /**
  * A failed request about key history. Unlike a `KvorumError`, it has the outcome of a POST, and the window.

@@ -2,7 +2,7 @@
  * Compares two values line by line, in bounded time and with a bounded result.
  * @module
  */
-import { utf8Of } from "#client/bytes";
+import { utf8Of } from "#client/internal";
 import type { Content } from "../api/types.ts";
 import { visible } from "./keys.ts";
 import { formatsOf, shownBytesMax, viewOf } from "./values.ts";

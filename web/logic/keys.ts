@@ -2,7 +2,7 @@
  * Keys and shard bounds as text that hides nothing.
  * @module
  */
-import { textOf } from "#client/bytes";
+import { textOf } from "#client/internal";
 import type { Keyspace } from "../api/types.ts";
 import { parseHex } from "./values.ts";
 

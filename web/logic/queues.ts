@@ -3,7 +3,7 @@
  * @module
  */
 import type { QueueCounts } from "#client";
-import { utf8Of } from "#client/bytes";
+import { utf8Of } from "#client/internal";
 import { bytes } from "./format.ts";
 import { visible } from "./keys.ts";
 

@@ -2,7 +2,7 @@
  * Which changes of key history the user has selected: as form fields, as a link and as a request.
  * @module
  */
-import { parseAgoMs } from "#client/duration";
+import { parseAgoMs } from "#client/shared";
 import type { Scope, Selection, Version } from "../api/types.ts";
 import { exactTime } from "./format.ts";
 import { hrefOf, type Route } from "./route.ts";

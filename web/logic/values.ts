@@ -2,7 +2,7 @@
  * Shows and edits values without changing a byte that the user did not change.
  * @module
  */
-import { isWellFormed, utf8Of } from "#client/bytes";
+import { isWellFormed, utf8Of } from "#client/internal";
 
 export type Format = "json" | "text" | "hex";
 

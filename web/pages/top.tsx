@@ -1,4 +1,4 @@
-import { fromJson, textOf } from "#client/bytes";
+import { fromJson, textOf } from "#client/internal";
 import type { Top } from "../api/types.ts";
 import { bytes, names, percent, rate } from "../logic/format.ts";
 import { visible } from "../logic/keys.ts";

@@ -1,4 +1,4 @@
-import { parseTypedDurationMs } from "#client/duration";
+import { parseTypedDurationMs } from "#client/shared";
 import { openAdmin } from "../../api/admin.ts";
 import { print, printFields } from "../../api/documents.ts";
 import { type Action, withActions } from "../../args/actions.ts";

@@ -2,7 +2,7 @@
  * The flags of `kvorum init` and `kvorum certs`.
  * @module
  */
-import { parseTypedDurationMs } from "#client/duration";
+import { parseTypedDurationMs } from "#client/shared";
 import type { Partition } from "#node/config";
 import * as set from "../../args/flags.ts";
 import { choiceSetting, listSetting, type Setting, switchSetting, textSetting } from "../../args/setting.ts";

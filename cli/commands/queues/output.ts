@@ -3,8 +3,8 @@
  * @module
  */
 import type { QueueCounts, Schedule } from "#client";
-import { toJson, utf8Of } from "#client/bytes";
-import type { FoundJob, ListedJob } from "#client/queues";
+import type { FoundJob, ListedJob } from "#client/internal";
+import { toJson, utf8Of } from "#client/internal";
 import type { Column } from "../../output/table.ts";
 import { plainText } from "../../output/values.ts";
 

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { bytes, Kvorum } from "#client";
-import { QueueDirectory } from "#client/queues";
+import { QueueDirectory } from "#client/internal";
 import { ServedCluster } from "#node/served-cluster";
 import { CliFixture, closedUrl, type Given, type Outcome, problem } from "../../testing/fixture.ts";
 

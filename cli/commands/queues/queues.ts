@@ -1,4 +1,4 @@
-import { checkIds, QueueDirectory } from "#client/queues";
+import { checkIds, QueueDirectory } from "#client/internal";
 import { commandErrorOf, openClient } from "../../api/client.ts";
 import { print, printList } from "../../api/documents.ts";
 import { type Action, withActions } from "../../args/actions.ts";

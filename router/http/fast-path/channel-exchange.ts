@@ -1,4 +1,4 @@
-import { acknowledgedBytesMin, type Frame } from "#client/frames";
+import { acknowledgedBytesMin, type Frame } from "#client/shared";
 import type { OutputListener, WatchOutput } from "../handlers/watch-output.ts";
 import type { Target } from "../request/target.ts";
 import { Exchange, type ExchangeOptions, type OpenStream, type RequestFields } from "../server/exchange.ts";

@@ -10,7 +10,7 @@ import { connect as connectSecurely } from "node:tls";
 import { fileURLToPath } from "node:url";
 import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
-import { encodeFrames, multiplexType } from "#client/frames";
+import { encodeFrames, multiplexType } from "#client/shared";
 import { Accounts, type AuditLog } from "#router/routing";
 import { realClock, silentLogger } from "#runtime";
 import { fullPermissions, type Permissions, parseTokenFile, type TokenRule } from "../auth/access.ts";

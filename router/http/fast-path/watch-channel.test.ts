@@ -7,7 +7,7 @@ import {
   channelWatchesMax,
   encodeFrames,
   FrameReader,
-} from "#client/frames";
+} from "#client/shared";
 import type { WatchEvent, WatchListener } from "#router/routing";
 import { realClock, VirtualClock } from "#runtime";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";

@@ -6,7 +6,7 @@ import {
   encodeFrames,
   type Frame,
   FrameReader,
-} from "#client/frames";
+} from "#client/shared";
 import type { Target } from "../request/target.ts";
 import type { ExchangeOptions } from "../server/exchange.ts";
 import { stalledMs } from "../server/unread.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished } from "vitest";
-import { encodeFrames, type Frame, FrameReader, multiplexType } from "#client/frames";
+import { encodeFrames, type Frame, FrameReader, multiplexType } from "#client/shared";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
 import { type HttpFixture, httpFixtures, served } from "../testing/fixture.ts";
 

@@ -1,4 +1,11 @@
-import { encodeFrames, type Frame, FrameReader, framesMax, multiplexType, prefixBytes } from "#client/frames";
+import {
+  encodeFrames,
+  encodePieces,
+  type Frame,
+  FrameReader,
+  framesMax,
+  multiplexType,
+} from "#client/shared";
 import { Problem } from "../api/problem.ts";
 import { resources } from "../api/resources.ts";
 import { partBytesMax } from "../auth/gate.ts";
@@ -184,18 +191,8 @@ class ResponseStream {
     this.#bodyBytes = 0;
     const isFinal = this.#remaining === 0;
     if (isFinal && !this.#isOpen) this.#outer.respond(200, streamHead, encodeFrames(frames));
-    else this.#outer.sendChunk(streamHead, piecesOf(frames), isFinal);
+    // A large body causes a flush, so it is always the last.
+    else this.#outer.sendChunk(streamHead, encodePieces(frames, countedBytesMin), isFinal);
     this.#isOpen = true;
   };
-}
-
-/** Encodes the frames without a copy of a large body. Such a body causes a flush, so it is the last. */
-function piecesOf(frames: readonly Frame[]): readonly Uint8Array[] {
-  const { head = "", body = "" } = frames.at(-1) ?? {};
-  if (typeof body === "string" || body.length < countedBytesMin) return [encodeFrames(frames)];
-  const start = Buffer.allocUnsafe(prefixBytes + Buffer.byteLength(head));
-  start.writeUInt32BE(start.length - prefixBytes, 0);
-  start.writeUInt32BE(body.length, 4);
-  start.write(head, prefixBytes);
-  return frames.length === 1 ? [start, body] : [encodeFrames(frames.slice(0, -1)), start, body];
 }

@@ -3,8 +3,14 @@
  * recorded as the client saw it, so an unknown outcome stays unknown (R24).
  * @module
  */
-import { type Call, type CallResponse, History, type HistoryCondition, isRead } from "#sim/history";
-import { checkRegister } from "#sim/linearizability";
+import {
+  type Call,
+  type CallResponse,
+  checkRegister,
+  History,
+  type HistoryCondition,
+  isRead,
+} from "#sim/checker";
 import { type HttpClient, header, NoReply, problemOf, type Reply, revisionOf } from "../client/http.ts";
 
 /** A call that is a single-key HTTP request. */

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { type Random, seededRandom } from "#runtime";
-import type { Operation } from "#sim/history";
+import type { Operation } from "#sim/checker";
 import type { HttpClient } from "../client/http.ts";
 import { type CallLimits, type CallResult, type PlainCall, Recorder } from "./recorder.ts";
 

@@ -1,4 +1,4 @@
-import { fromJson, textOf } from "#client/bytes";
+import { fromJson, textOf } from "#client/internal";
 import type { Lease, ListedLease } from "../../api/types.ts";
 import { count, duration, plural, time } from "../../logic/format.ts";
 import { visible } from "../../logic/keys.ts";

@@ -4,8 +4,7 @@
  */
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { fromJson, textOf, utf8Of } from "#client/bytes";
-import { defaultSeams } from "#client/defaults";
+import { defaultSeams, fromJson, textOf, utf8Of } from "#client/internal";
 import type { Selection, Tone, UndoneKey } from "../../api/types.ts";
 import { bytes, count, exactTime, plural } from "../../logic/format.ts";
 import { explain, mayHaveWritten } from "../../logic/history-errors.ts";

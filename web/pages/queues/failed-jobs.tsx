@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { directoryPrefix, type ListedJob, type QueueDirectory } from "#client/queues";
+import { directoryPrefix, type ListedJob, type QueueDirectory } from "#client/internal";
 import { count, time } from "../../logic/format.ts";
 import { visible } from "../../logic/keys.ts";
 import { covers } from "../../logic/permissions.ts";

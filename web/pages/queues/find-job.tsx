@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import type { FoundJob, QueueDirectory } from "#client/queues";
+import type { FoundJob, QueueDirectory } from "#client/internal";
 import { time } from "../../logic/format.ts";
 import { visible } from "../../logic/keys.ts";
 import { payloadText } from "../../logic/queues.ts";

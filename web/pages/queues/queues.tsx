@@ -1,6 +1,6 @@
 import { Fragment } from "preact";
 import { useMemo } from "preact/hooks";
-import { directoryPrefix, QueueDirectory, type QueueStatus } from "#client/queues";
+import { directoryPrefix, QueueDirectory, type QueueStatus } from "#client/internal";
 import { count, time } from "../../logic/format.ts";
 import { visible } from "../../logic/keys.ts";
 import { covers, grantsOf, grantText, listableScope } from "../../logic/permissions.ts";

@@ -1,5 +1,5 @@
 import type { Schedule } from "#client";
-import type { QueueDirectory } from "#client/queues";
+import type { QueueDirectory } from "#client/internal";
 import { count, duration, time } from "../../logic/format.ts";
 import { visible } from "../../logic/keys.ts";
 import { payloadText } from "../../logic/queues.ts";

@@ -1,0 +1,31 @@
+/**
+ * What the adapters, the dashboard and the command use of the client besides its public names. This entry
+ * point loads the whole client.
+ * @module
+ */
+export {
+  type Check,
+  fields,
+  ignore,
+  is,
+  isMisdirecting,
+  isObject,
+  mismatch,
+  nullable,
+  once,
+  type Table,
+  type Warn,
+  warnings,
+} from "./arguments/check.ts";
+export { Caller, type CallerOptions, type Failure, type Query, type Request } from "./calls/caller.ts";
+export { clientOver } from "./kvorum.ts";
+export {
+  checkIds,
+  directoryPrefix,
+  type FoundJob,
+  type ListedJob,
+  QueueDirectory,
+  type QueueStatus,
+} from "./queues/directory.ts";
+export { defaultFetch, defaultSeams, defaultWarn } from "./transport/defaults.ts";
+export { escapeKey, fromJson, isWellFormed, textOf, toJson, utf8Of } from "./values/bytes.ts";

@@ -1,0 +1,20 @@
+/**
+ * The formats and the backoff that servers, backups and every command share with the client. This entry
+ * point loads none of the client's calls.
+ * @module
+ */
+
+export { parseAgoMs, parseDuration, parseTypedDurationMs } from "./arguments/duration-grammar.ts";
+export { type Backoff, backoffMs } from "./base/backoff.ts";
+export {
+  acknowledgedBytesMin,
+  channelFrameBytesMax,
+  channelProtocol,
+  channelWatchesMax,
+  encodeFrames,
+  encodePieces,
+  type Frame,
+  FrameReader,
+  framesMax,
+  multiplexType,
+} from "./transport/frames.ts";
