@@ -41,6 +41,8 @@ const settings: Readonly<Record<Project, TestProjectInlineConfiguration["test"]>
 
 const config: ViteUserConfigFnObject = ({ mode }) => ({
   test: {
+    // By default vitest leaves one core idle, which is half of a two-core machine.
+    maxWorkers: "100%",
     projects: [...filesByProject(pathOf("."))].map(([name, files]) => ({
       ...(mode === "built" ? fromBuild : fromSources),
       resolve: { alias },
@@ -56,8 +58,6 @@ const config: ViteUserConfigFnObject = ({ mode }) => ({
         isolate: false,
         // Node loads these itself.
         server: { deps: { external: [/\/dist\/.*\.js$/] } },
-        // By default vitest leaves one core idle, which is half of a two-core machine.
-        maxWorkers: "100%",
         // Timeouts only end tests that hang. A slow machine is no reason to fail.
         testTimeout: 60_000,
         hookTimeout: 60_000,
