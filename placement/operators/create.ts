@@ -241,6 +241,10 @@ export function splitAt(shard: GroupModel, boundaries: readonly Uint8Array[]): S
   return { kind: "split", expected: shard.descriptor.epoch, boundaries, children: [] };
 }
 
+/**
+ * Starts the planned moves that the limiter admits. Only a shard's first move can start, because the zones
+ * and hosts of its later ones were checked against the result of that move (R60).
+ */
 export function beginMoves(
   model: Model,
   moves: readonly ReplicaMove[],
@@ -251,17 +255,16 @@ export function beginMoves(
   const dead = deadNodes(model);
   const isFree = (shard: GroupModel): boolean =>
     kind === "repair" ? isRepairable(shard, dead) : isIdle(shard);
-  const started = new Set<number>();
+  const visited = new Set<number>();
   const commands: Command[] = [];
   for (const move of moves) {
     const shard = model.shards.get(move.shard);
-    if (shard === undefined || started.has(shard.id)) continue;
+    if (shard === undefined || visited.has(shard.id)) continue;
     if (!shard.descriptor.replicas.filter(isVoter).some((r) => r.nodeId === move.from)) continue;
+    visited.add(shard.id);
     if (kind === "repair" && shard.operation !== undefined) {
-      started.add(shard.id);
       commands.push(...preemptMove(model, shard, move, { kind, reason: reasonOf(move) }, limiter));
     } else if (isFree(shard) && limiter.has(move)) {
-      started.add(shard.id);
       limiter.take(move);
       commands.push(beginMove(shard, { from: move.from, to: move.to }, { kind, reason: reasonOf(move) }));
     }
