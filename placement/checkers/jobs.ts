@@ -35,6 +35,8 @@ import { drawbackOf, replan, type StaleTask } from "./replan.ts";
 export const transfersMax = 8;
 /** The most tasks that a pass ends without an operation. Each rewrites the row that holds all tasks. */
 const settlementsMax = 64;
+/** The delay before a decommission retries a failed move. It is short, because an operator is waiting. */
+const decommissionCooldownMs = 15_000;
 
 /** Advances every running job: starts the tasks that can start, and finishes the jobs that are complete. */
 export const checkJobs: Checker = (model) => {
@@ -304,6 +306,7 @@ function planRemainingMoves(model: Model, { id, node }: JobRow): Command[] {
   if (node === undefined) return [];
   const layout = buildLayout(model, {
     background: true,
+    cooldownMs: decommissionCooldownMs,
     usesSpareSpace: true,
     select: () => selectOn(model, [node]),
   });
