@@ -2,7 +2,6 @@ import type { NodeId } from "#proto";
 import { plural } from "#runtime";
 import {
   type Checker,
-  type GroupModel,
   isExpectedBack,
   isJoint,
   isStaying,
@@ -19,7 +18,7 @@ import {
   sharesHost,
   sharesZone,
 } from "../planner/failure-domains.ts";
-import { lowest } from "../planner/rank.ts";
+import { compareRanks, lowest } from "../planner/rank.ts";
 import type { Command } from "../state/commands.ts";
 import type { Step } from "../state/records.ts";
 import { tierOfNode } from "../state/tiers.ts";
@@ -77,10 +76,9 @@ export const checkPlacementVoters: Checker = (model) => {
     return [];
   }
   const voters = placement.descriptor.replicas.filter(isVoter).map((r) => r.nodeId);
-  const target = chooseVoters(model, placement, voters);
-  if (target === undefined) return [];
+  const target = placementVotersFor(model) ?? replaceSomeVoters(model, voters);
+  if ([...target].every((node) => voters.includes(node)) && target.size === voters.length) return [];
   const steps = stepsToAnyNodes(model, placement, target);
-  if (steps.length === 0) return [];
   const names = [...target].map((node) => nameOf(model, node)).join(", ");
   const reason = `placement has ${plural(voters.length, "voter")} and should have ${target.size}: ${names}`;
   return [{ name: "operation.begin", kind: "placement_voters", group: 0, reason, steps }];
@@ -90,17 +88,29 @@ export const checkPlacementVoters: Checker = (model) => {
 export function placementVotersFor(model: Model, without?: NodeId): Set<NodeId> | undefined {
   const { placement } = model;
   const voters = placement.descriptor.replicas.filter(isVoter).map((r) => r.nodeId);
-  return chooseVoters(model, placement, voters, without);
+  const chosen = chooseVoters(model, voters, without);
+  const oddSize = chosen.length % 2 === 0 ? chosen.length - 1 : chosen.length;
+  // The group shrinks only if the setting is lowered, never because nodes are missing.
+  const size = Math.max(oddSize, Math.min(voters.length, model.settings.placement_replicas));
+  return chosen.length < size || size < 1 ? undefined : new Set(chosen.slice(0, size).map(({ id }) => id));
 }
 
-function chooseVoters(
-  model: Model,
-  placement: GroupModel,
-  voters: readonly NodeId[],
-  without?: NodeId,
-): Set<NodeId> | undefined {
+/** The voters if too few nodes can replace those that must leave. Dead voters are replaced first. */
+function replaceSomeVoters(model: Model, voters: readonly NodeId[]): Set<NodeId> {
+  const chosen = chooseVoters(model, voters);
+  const target = new Set(chosen.map(({ id }) => id));
+  const rankOf = (id: NodeId): number[] => {
+    const node = model.nodes.get(id);
+    return [Number(node !== undefined && sharesHost(node.row, chosen)), Number(node?.liveness !== "up")];
+  };
+  const leaving = voters.filter((id) => !target.has(id)).sort((a, b) => compareRanks(rankOf(a), rankOf(b)));
+  return new Set([...target, ...leaving].slice(0, voters.length));
+}
+
+/** Returns up to `placement_replicas` nodes that can remain or become voters, the best first. */
+function chooseVoters(model: Model, voters: readonly NodeId[], without?: NodeId): Located[] {
   const wanted = model.settings.placement_replicas;
-  const leader = placement.leader?.nodeId;
+  const leader = model.placement.leader?.nodeId;
   const stays = (node: NodeId): boolean => {
     if (node === without) return false;
     const held = model.nodes.get(node);
@@ -146,8 +156,5 @@ function chooseVoters(
     if (next === undefined) break;
     chosen.push(next);
   }
-  const there = chosen.length;
-  // The group shrinks only if the setting is lowered, never because nodes are missing.
-  const size = Math.max(there % 2 === 0 ? there - 1 : there, Math.min(voters.length, wanted));
-  return there < size || size < 1 ? undefined : new Set(chosen.slice(0, size).map(({ id }) => id));
+  return chosen;
 }
