@@ -1,5 +1,6 @@
 import { type ApiType, isVacancy, type NodeId, type ReplicaDescriptor } from "#proto";
 import { plural } from "#runtime";
+import { isOn, shardsWhere } from "../model/cohorts.ts";
 import { type GroupModel, halves, isCaughtUp, type Model, nameOf } from "../model/model.ts";
 import { type AdminContext, type Respond, takeNode } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
@@ -16,7 +17,7 @@ const blockersMax = 16;
 export function canStopNode({ model }: AdminContext, parameters: Parameters, respond: Respond): void {
   const { id, name } = takeNode(model, parameters).row;
   parameters.end();
-  const blockers = [model.placement, ...model.shards.values()].flatMap((group) =>
+  const blockers = [model.placement, ...shardsWhere(model, isOn([id]))].flatMap((group) =>
     blockerOf(model, group, id),
   );
   if (blockers.length > 0) {

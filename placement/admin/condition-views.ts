@@ -12,8 +12,10 @@ export function conditionsView(model: Model): ApiType<"ShardConditions"> {
     own.total += count;
     own[conditionOf(model, shard)] += count;
   }
-  const [first] = [...model.troubles.values()]
-    .flatMap(({ condition, leaderless }) => (condition === "unavailable" ? (leaderless ?? []) : []))
+  const [first] = cohortsOf(model)
+    .flatMap(({ shard }) =>
+      conditionOf(model, shard) === "unavailable" ? (shard.trouble?.leaderless ?? []) : [],
+    )
     .sort((a, b) => a.sinceMs - b.sinceMs);
   if (first === undefined) return counts;
   const since = isoOf(model.wallMicros - Math.round((model.nowMs - first.sinceMs) * 1_000));

@@ -1,6 +1,7 @@
 import type { ApiType, NodeId, Tier } from "#proto";
 import { cohortsOf, type Selection, selectPlanned } from "../model/cohorts.ts";
 import { bytesOf, type GroupModel, type Model } from "../model/model.ts";
+import { complete } from "../model/steps.ts";
 import type { Plan } from "../schedulers/plan-cache.ts";
 import { leadershipsAfter } from "../schedulers/plans.ts";
 import { modelAfterSplits } from "../schedulers/rebalance-splits.ts";
@@ -25,7 +26,10 @@ export function distributionOf(now: Model, { steps, splits = [] }: Plan): ApiTyp
     on(shard).filter((node) => model.nodes.get(node)?.liveness === "up");
   const tierOf = (node: NodeId): Tier => tierOfNode(model.state, node);
   const leaders = new Map(
-    leadershipsAfter(model, { on: live, tierOf }, shards).map(({ group, leader }) => [group, leader]),
+    complete(leadershipsAfter(model, { on: live, tierOf }, shards)).map(({ group, leader }) => [
+      group,
+      leader,
+    ]),
   );
   for (const { action, shard, to } of steps) if (action === "transfer_leader") leaders.set(shard, to);
 

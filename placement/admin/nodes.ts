@@ -1,5 +1,6 @@
 import { plural } from "#runtime";
 import { transferableLeaders } from "../checkers/jobs.ts";
+import { isOn, shardsWhere } from "../model/cohorts.ts";
 import { halves, isVoter, type Model, type NodeModel } from "../model/model.ts";
 import { planDrain } from "../schedulers/drain-plan.ts";
 import { planDecommission, tasksOf } from "../schedulers/plans.ts";
@@ -108,7 +109,7 @@ function drainBlockers(model: Model, { row }: NodeModel): { shard?: number; node
       id !== row.id && node !== undefined && node.liveness !== "down" && node.row.membership !== "draining"
     );
   };
-  const short = [model.placement, ...model.shards.values()].filter(({ descriptor }) => {
+  const short = [model.placement, ...shardsWhere(model, isOn([row.id]))].filter(({ descriptor }) => {
     if (!descriptor.replicas.some((r) => isVoter(r) && r.nodeId === row.id)) return false;
     return halves(descriptor).some(
       (half) => half.length > 1 && half.filter((r) => isAvailable(r.nodeId)).length * 2 <= half.length,

@@ -2,12 +2,12 @@
  * What the admin API and the metrics report about tiers.
  * @module
  */
-import { type ApiType, temperatureOf } from "#proto";
+import { type ApiType, type NodeId, temperatureOf } from "#proto";
 import { plural } from "#runtime";
 import { tierProgress, tierReason } from "../checkers/temperatures.ts";
-import { cohortsOf } from "../model/cohorts.ts";
+import { cohortsOf, selectPlanned } from "../model/cohorts.ts";
 import { loadOf, loadsByNode } from "../model/load.ts";
-import { type GroupModel, isVoter, type Model } from "../model/model.ts";
+import { type Cohort, type GroupModel, isVoter, type Load, type Model } from "../model/model.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { planTierMoves } from "../planner/tier-moves.ts";
 import { misplacedReplicas, tierObstacle } from "../schedulers/tiers.ts";
@@ -30,13 +30,8 @@ export function tiersView(model: Model): ApiType<"Tiers"> {
     for (const { nodeId } of shard.descriptor.replicas.filter(isVoter))
       sums[tierOfNode(state, nodeId)].bytes += bytes;
   }
-  for (const shard of model.shards.values()) {
-    const load = loadOf(model, shard);
-    if ((load?.missesPerSecond ?? 0) === 0) {
-      sums.hot.reads += load?.readsPerSecond ?? 0;
-      continue;
-    }
-    for (const [node, { readsPerSecond, missesPerSecond = 0 }] of loadsByNode(model, shard)) {
+  for (const cohort of cohortsOf(model)) {
+    for (const [node, { readsPerSecond, missesPerSecond = 0 }] of readsOf(model, cohort)) {
       sums.hot.reads += Math.max(0, readsPerSecond - missesPerSecond);
       sums[tierOfNode(state, node)].reads += missesPerSecond;
     }
@@ -58,6 +53,18 @@ export function tiersView(model: Model): ApiType<"Tiers"> {
     misplaced_replicas: misplaced,
     ...(isIgnored ? { note: ignoredLabelsNote(model) } : {}),
   };
+}
+
+type Reads = Pick<Load, "readsPerSecond" | "missesPerSecond">;
+
+/** The reads of a cohort, each with a node of the tier that has served them. */
+function readsOf(model: Model, cohort: Cohort): [NodeId, Reads][] {
+  const { descriptor, leader, load } = cohort.shard;
+  if (leader === undefined) return [];
+  const tiers = new Set(descriptor.replicas.map(({ nodeId }) => tierOfNode(model.state, nodeId)));
+  if (load !== undefined && (tiers.size === 1 || cohort.missesPerSecond === 0))
+    return [[leader.nodeId, cohort]];
+  return cohort.shards.flatMap((shard) => [...loadsByNode(model, shard)]);
 }
 
 function ignoredLabelsNote({ state }: Model): string {
@@ -91,9 +98,9 @@ export function shardTierView(model: Model, shard: GroupModel): ApiType<"ShardTi
 function whyMisplaced(model: Model, shard: GroupModel): string {
   if (shard.operation !== undefined) return `operation ${shard.operation.id} is running`;
   if (shard.health !== "healthy") return "the shard moves after all its replicas are back";
-  const moves = planTierMoves(buildLayout(model, { background: false }), {
-    only: ({ id }) => id === shard.id,
-  });
+  const selection = selectPlanned(model, [{ shard: shard.id }]);
+  const layout = buildLayout(model, { background: false, select: () => selection });
+  const moves = planTierMoves(layout, { only: ({ id }) => id === shard.id });
   if (moves.length === 0) return tierObstacle(model, shard);
   return model.settings.rebalance_enabled
     ? "its moves are waiting for other moves"

@@ -9,7 +9,7 @@ import {
 import { whyStoreIsNeeded } from "../checkers/damage.ts";
 import { awaitsMoves, remainingWork, taskBlocker } from "../checkers/jobs.ts";
 import { keyspaceSize } from "../checkers/size-limits.ts";
-import { countShards } from "../model/cohorts.ts";
+import { countShards, selectPlanned } from "../model/cohorts.ts";
 import { conditionOf, isJoining } from "../model/conditions.ts";
 import { loadOf } from "../model/load.ts";
 import { type GroupModel, type Model, type NodeModel, nameOf } from "../model/model.ts";
@@ -352,7 +352,10 @@ function taskView(model: Model, task: Task): ApiType<"Task"> | undefined {
 /** Returns a shard's location and the latest decisions about it, oldest first. */
 export function whyView(model: Model, shard: GroupModel): ApiType<"Why"> {
   const decisions = model.state.decisions.get(shard.id) ?? [];
-  const layout = buildLayout(model, { background: false });
+  const layout = buildLayout(model, {
+    background: false,
+    select: () => selectPlanned(model, [{ shard: shard.id }]),
+  });
   const copysets = new Set(layout.on(shard.id).map((node) => layout.copysetOf(node)));
   return {
     ...locateView(model, shard),

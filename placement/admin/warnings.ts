@@ -2,8 +2,8 @@
 import type { GroupId, NodeId, Settings } from "#proto";
 import { plural } from "#runtime";
 import { placementVotersFor } from "../checkers/membership.ts";
-import { selectOn, selectPlanned } from "../model/cohorts.ts";
-import { type GroupModel, type Model, nameOf } from "../model/model.ts";
+import { cohortsOf } from "../model/cohorts.ts";
+import { type Cohort, type GroupModel, type Model, nameOf } from "../model/model.ts";
 import { conflictsWith, type Located } from "../planner/failure-domains.ts";
 import { lowest } from "../planner/rank.ts";
 import type { Plan } from "../schedulers/plan-cache.ts";
@@ -28,23 +28,28 @@ interface Move {
 type Prediction = (group: GroupModel, now: Voters) => Voters | undefined;
 
 /** Compares each group with itself, so that one group's weakness does not hide the weakening of another. */
-function warningsOf(model: Model, shards: Iterable<GroupModel>, when: string, predict: Prediction): string[] {
+function warningsOf(
+  model: Model,
+  cohorts: readonly Pick<Cohort, "shard" | "count">[],
+  when: string,
+  predict: Prediction,
+): string[] {
   const byCount = new Exposure();
   const checks = domainKinds
     .flatMap((kind) => domainsOf(model, kind) ?? [])
     .map((domains) => ({ domains, exposure: new Exposure() }));
-  for (const group of [model.placement, ...shards]) {
+  for (const { shard: group, count } of [{ shard: model.placement, count: 1 }, ...cohorts]) {
     const [now] = votersOf(model, group);
     const after = now && predict(group, now);
     if (now === undefined || after === undefined || marginOf(now) < 0) continue;
     const margin = marginOf(after);
     if (margin < marginOf(now)) {
-      byCount.add(group, [margin < 0 ? "that node" : plural(margin + 1, "further node")]);
+      byCount.add(group, [margin < 0 ? "that node" : plural(margin + 1, "further node")], count);
       // The loss of a host or zone is then no news.
       if (margin <= 0) continue;
     }
     for (const { domains, exposure } of checks) {
-      if (neededDomains(now, domains).length === 0) exposure.add(group, neededDomains(after, domains));
+      if (neededDomains(now, domains).length === 0) exposure.add(group, neededDomains(after, domains), count);
     }
   }
   const exposures = [byCount, ...checks.map(({ exposure }) => exposure)];
@@ -75,7 +80,10 @@ export function planWarnings(model: Model, { kind, node, steps, splits = [] }: P
     if (step.action === "move") moves.set(step.shard, [...(moves.get(step.shard) ?? []), step]);
   }
   const split = modelAfterSplits(model, splits);
-  return warningsOf(split, selectPlanned(split, steps).shards, `after this ${kind}`, (group, now) => {
+  const moved = [...moves.keys()]
+    .flatMap((id) => split.shards.get(id) ?? [])
+    .map((shard) => ({ shard, count: 1 }));
+  return warningsOf(split, moved, `after this ${kind}`, (group, now) => {
     const losesVoter = node !== undefined && now.all.includes(node);
     if (group === model.placement && losesVoter) return movedTo(now, placementVotersFor(model, node));
     const own = moves.get(group.id);
@@ -84,7 +92,7 @@ export function planWarnings(model: Model, { kind, node, steps, splits = [] }: P
 }
 
 export function moveWarnings(model: Model, shard: GroupModel, move: Move): string[] {
-  return warningsOf(model, [shard], "after this move", (group, now) =>
+  return warningsOf(model, [{ shard, count: 1 }], "after this move", (group, now) =>
     group === shard ? afterMoves(group, now, [move]) : undefined,
   );
 }
@@ -92,8 +100,7 @@ export function moveWarnings(model: Model, shard: GroupModel, move: Move): strin
 /** A drained node still votes, but it is drained in order to be stopped, like those drained before it. */
 export function drainWarnings(model: Model, node: NodeId): string[] {
   const stays = (id: NodeId): boolean => id !== node && model.nodes.get(id)?.row.membership !== "draining";
-  const { shards } = selectOn(model, [node]);
-  return warningsOf(model, shards, `once ${nameOf(model, node)} stops`, (_group, { all, live }) =>
+  return warningsOf(model, cohortsOf(model), `once ${nameOf(model, node)} stops`, (_group, { all, live }) =>
     live.includes(node) ? { all, live: live.filter(stays) } : undefined,
   );
 }
@@ -107,7 +114,7 @@ export function settingsWarnings(model: Model, settings: Settings): string[] {
   const spread = changesData ? bestSpread(model, replicas) : undefined;
   const warnings = warningsOf(
     model,
-    changesData ? model.shards.values() : [],
+    changesData ? cohortsOf(model) : [],
     "after this change",
     (group, now) => {
       if (group !== model.placement)

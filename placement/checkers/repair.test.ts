@@ -39,3 +39,25 @@ describe("repair of a replica on a deleted node", () => {
     expect(complete(checkRepair(model))).toHaveLength(want);
   });
 });
+
+describe("R107: a repair beside an empty node", () => {
+  /** n4 and n5 hold many shards, n6 none, and n7 is in the zone of a remaining replica. */
+  function targetsOf(lost: number, weightOfN5 = 1): unknown[] {
+    const shards = Array.from({ length: 20 + lost }, (_, at) => ({
+      id: at + 1,
+      on: at < 20 ? [4, 5, 7] : [1, 2, 9],
+    }));
+    const labels = (node: number) => ({ zone: "abaccca".charAt(node - 1) });
+    const model = modelOf(7, shards, { labels, settings: { max_concurrent_moves: 2 } });
+    for (const node of model.nodes.values())
+      Object.assign(node, { reported: { diskFreeBytes: 1e12, diskTotalBytes: 1e12, replicas: new Map() } });
+    Object.assign(model.nodes.get(5)!.row, { weight: weightOfN5 });
+    return complete(checkRepair(model))
+      .map((command) => "move" in command && command.move?.to)
+      .sort();
+  }
+
+  it("uses every node that keeps the zones apart", () => expect(targetsOf(20)).toEqual([4, 4, 5, 5, 6, 6]));
+  it("copies nothing twice to save one round", () => expect(targetsOf(4)).toEqual([6, 6]));
+  it("spares an overloaded node", () => expect(targetsOf(20, 0.5)).toEqual([4, 4, 6, 6]));
+});

@@ -1,51 +1,41 @@
 import type { NodeId } from "#proto";
 import { plural } from "#runtime";
-import { selectUnsteady } from "../model/cohorts.ts";
-import {
-  type Checker,
-  type GroupModel,
-  isIdle,
-  isStaying,
-  isVoter,
-  type Model,
-  nameOf,
-  unsteadyShards,
-} from "../model/model.ts";
+import { countShards, selectSample } from "../model/cohorts.ts";
+import { type GroupModel, isIdle, isStaying, isVoter, type Model, nameOf } from "../model/model.ts";
+import type { Steps } from "../model/steps.ts";
 import { beginMove, stepsTo } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { countHosts, needsDistinctHosts } from "../planner/failure-domains.ts";
-import type { Layout } from "../planner/layout.ts";
-import { lowest } from "../planner/rank.ts";
+import type { Layout, LayoutShard } from "../planner/layout.ts";
+import { compareRanks, lowest } from "../planner/rank.ts";
 import type { Command } from "../state/commands.ts";
 import { tierOfShard } from "../state/tiers.ts";
+import { overflowLoadOf } from "./repair.ts";
 
 /** A pass ends after this many shards have met `max_concurrent_moves`, because each ranks all nodes. */
 const limitedShardsMax = 32;
 
-/** The operation of a shard, unless it must wait for running moves or lacks the nodes. */
-type Change = Command | "limited" | "impossible";
+/** A shard must wait for running moves, or lacks the nodes. */
+type Obstacle = "limited" | "impossible";
+type Change = Command | Obstacle;
 
 /**
  * Brings each shard to its keyspace's replica count. One joint change adds or removes two voters, so the
  * count stays odd (R10). It runs even if `rebalance_enabled` is off: too few replicas risk data, and too many
  * cost writes.
  */
-export const checkReplicaCount: Checker = (model) => {
-  const wrong = unsteadyShards(model)
-    .filter(isIdle)
-    .filter(
-      ({ keyspace, descriptor }) =>
-        keyspace !== undefined && descriptor.replicas.length !== keyspace.replicas,
-    );
-  if (wrong.length === 0) return [];
-  const layout = buildLayout(model, { background: true, select: selectUnsteady });
+export function* checkReplicaCount(model: Model): Steps<Command[]> {
+  if (countShards(model, needsChange) === 0) return [];
+  const selection = selectSample(model, needsChange);
+  const layout = buildLayout(model, { background: true, select: () => selection });
   const limiter = new MoveLimiter(model);
   const commands: Command[] = [];
   let limitedShards = 0;
-  for (const shard of wrong) {
+  for (const shard of selection.shards.filter(needsChange)) {
     if (limitedShards === limitedShardsMax) break;
     if (layout.shards.get(shard.id)?.movable !== true) continue;
+    yield;
     const wanted = shard.keyspace?.replicas ?? 0;
     const held = layout.on(shard.id);
     if ((wanted - held.length) % 2 !== 0) continue;
@@ -55,29 +45,47 @@ export const checkReplicaCount: Checker = (model) => {
     else if (change !== "impossible") commands.push(change);
   }
   return commands;
-};
+}
+
+function needsChange(shard: GroupModel): boolean {
+  const { keyspace, descriptor } = shard;
+  return keyspace !== undefined && descriptor.replicas.length !== keyspace.replicas && isIdle(shard);
+}
 
 function grow(model: Model, layout: Layout, shard: GroupModel, limiter: MoveLimiter): Change {
   const held = layout.on(shard.id);
   const layoutShard = layout.shards.get(shard.id);
   if (layoutShard === undefined) return "impossible";
-  const choose = (others: readonly NodeId[]): NodeId | undefined =>
-    lowest(
-      [...layout.nodes.keys()].filter(
-        (node) => layout.fits(layoutShard, node) && !others.includes(node) && layout.allowsHost(node, others),
-      ),
-      (node) => [...layout.rankOf(layoutShard, node, layout.conflicts([...others, node])), layout.load(node)],
-    );
-  const first = choose(held);
-  const second = first === undefined ? undefined : choose([...held, first]);
-  if (first === undefined || second === undefined) return "impossible";
-  const moves = [first, second].map((to) => ({ to, bytes: layoutShard.bytes }));
-  if (!moves.every((move) => limiter.has(move))) return "limited";
-  for (const move of moves) limiter.take(move);
+  const first = chooseTarget(layout, layoutShard, held, limiter);
+  if (typeof first === "string") return first;
+  const second = chooseTarget(layout, layoutShard, [...held, first], limiter);
+  if (typeof second === "string") return second;
+  for (const to of [first, second]) {
+    limiter.take({ to, bytes: layoutShard.bytes });
+    layout.reserve(layoutShard, to);
+  }
   const names = `${nameOf(model, first)} and ${nameOf(model, second)}`;
   const reason = `shard ${shard.id} has ${held.length} of ${plural(shard.keyspace?.replicas ?? 0, "replica")}: add replicas on ${names}`;
   const begun = beginMove(shard, { to: first }, { kind: "replica_count", reason });
   return { ...begun, steps: stepsTo(shard, new Set([...held, first, second])) };
+}
+
+/** Of the nodes with the best rank, chooses the least loaded one that can start a copy now. */
+function chooseTarget(
+  layout: Layout,
+  shard: LayoutShard,
+  others: readonly NodeId[],
+  limiter: MoveLimiter,
+): NodeId | Obstacle {
+  const ranked = [...layout.nodes.keys()]
+    .filter((node) => layout.fits(shard, node) && !others.includes(node) && layout.allowsHost(node, others))
+    .map((node) => ({ node, rank: layout.rankOf(shard, node, layout.conflicts([...others, node])) }));
+  const best = lowest(ranked, ({ rank }) => rank);
+  if (best === undefined) return "impossible";
+  const equals = ranked.filter(({ rank }) => compareRanks(rank, best.rank) === 0).map(({ node }) => node);
+  const loadMax = overflowLoadOf(layout, equals);
+  const idle = equals.filter((to) => layout.load(to) <= loadMax && limiter.has({ to, bytes: shard.bytes }));
+  return lowest(idle, (node) => [layout.load(node)]) ?? "limited";
 }
 
 function shrink(model: Model, layout: Layout, shard: GroupModel, limiter: MoveLimiter): Change {

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { Model } from "../model/model.ts";
+import { complete } from "../model/steps.ts";
 import { TemperatureTracker } from "../model/temperatures.ts";
 import { applyCommand } from "../state/apply/apply.ts";
 import { mergedRow } from "../state/apply/tiers.ts";
@@ -61,7 +62,10 @@ class Fixture {
     const stepMs = Math.min(durationMs / 4, 10 * minute);
     for (let ms = 0; ms <= durationMs; ms += stepMs) {
       const model = { ...this.#base, nowMs: this.#nowMs + ms, shards: new Map(shards) };
-      for (const command of checkTemperatures({ ...model, tierUnits: this.#tracker.update(model) })) {
+      for (const command of checkTemperatures({
+        ...model,
+        tierUnits: complete(this.#tracker.update(model)),
+      })) {
         applyCommand(this.#tables, command, 0);
         if (command.name === "shards.tier") this.changes.push(command.reason);
       }

@@ -8,17 +8,26 @@ import { hasColdNodes, tierOfShard } from "../state/tiers.ts";
 const quietSteps = 8;
 /** The most changes of tier in one pass. The next pass makes the rest. */
 const changesPerPass = 64;
+/** The most units whose quiet time one pass logs. Applying that writes a row for each (R13). */
+const quietTimesPerPass = 1_000;
 
 /**
  * Decides the tier of the shards of `auto` keyspaces, and logs their quiet time. It moves nothing, and runs
  * even if `rebalance_enabled` is off, so that a dry run shows the moves that are due.
  */
 export const checkTemperatures: Checker = (model) => {
-  if (model.tierUnits.size === 0) return [];
-  const units = [...new Set(model.tierUnits.values())];
   const mayCool = hasColdNodes(model.state);
-  const changes = units.flatMap((unit) => changeOf(model, unit, mayCool) ?? []);
-  return changes.length > 0 ? changes.slice(0, changesPerPass) : logQuietTimes(model, units);
+  const changes: Command[] = [];
+  const units: TierUnit[] = [];
+  for (const unit of model.tierUnits.values()) {
+    // The entries of a unit are adjacent.
+    if (unit === units.at(-1)) continue;
+    units.push(unit);
+    const change = changeOf(model, unit, mayCool);
+    if (change !== undefined) changes.push(change);
+    if (changes.length === changesPerPass) break;
+  }
+  return changes.length > 0 ? changes : logQuietTimes(model, units);
 };
 
 function changeOf({ settings }: Model, unit: TierUnit, mayCool: boolean): Command | undefined {
@@ -38,12 +47,15 @@ function changeOf({ settings }: Model, unit: TierUnit, mayCool: boolean): Comman
 function logQuietTimes({ settings }: Model, units: readonly TierUnit[]): Command[] {
   const stepMs = Math.ceil(settings.cold_after_ms / quietSteps);
   const due = new Map<number, (readonly GroupId[])[]>();
+  let count = 0;
   for (const unit of units) {
     const quietMs = Math.floor(unit.quietMs / stepMs) * stepMs;
     if (unit.quietMs >= unit.loggedQuietMs && quietMs <= unit.loggedQuietMs) continue;
     const shards = due.get(quietMs) ?? [];
     due.set(quietMs, shards);
     shards.push(unit.shards);
+    count += 1;
+    if (count === quietTimesPerPass) break;
   }
   return [...due].map(([quietMs, shards]) => ({ name: "shards.quiet", ids: shards.flat(), quietMs }));
 }

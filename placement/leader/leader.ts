@@ -223,6 +223,8 @@ export class Leader {
         () => {},
       );
     }
+    // By the next poll, reports may have outdated the model again, or the plan's commands may be in flight.
+    this.#waiters.wake();
     this.#plan(model, startMs);
     const orders = this.#deferPlacementDestroys(planOrders(model));
     for (const node of this.#dispatcher.replace(orders)) this.#nudge(addressOf(node));
@@ -242,12 +244,16 @@ export class Leader {
     // While proposals are in flight, the model is about to change, so planning would use stale state.
     if (!this.#proposer.isIdle) return;
     const isFull = this.#timer.isFullPassDue;
-    const steps = isFull ? plan(model, () => this.rebalances.isBusy) : planUpdates(model);
+    const steps = isFull ? this.#planAll(model) : planUpdates(model);
     this.#planning.run(steps, startMs, (commands, costMs) => {
       this.#timer.planned(isFull, costMs);
       invariant(this.#proposer.isIdle, "a proposal cancels the plan that has not seen it");
       for (const command of commands) this.#proposer.propose(command);
     });
+  }
+
+  *#planAll(model: Model): Steps<readonly Command[]> {
+    return yield* plan(yield* this.#observer.withTemperatures(model), () => this.rebalances.isBusy);
   }
 
   /**
@@ -418,9 +424,16 @@ export class Leader {
 
   /** Waits until `missing` returns undefined or the wait times out. `done` receives its last result. */
   waitFor(missing: PendingCheck, done: (missing: string | undefined) => void): void {
-    const find = (): true | undefined => (missing(this.model()) === undefined ? true : undefined);
+    const find = (): true | undefined => {
+      const model = this.tryModel();
+      return model !== undefined && missing(model) === undefined ? true : undefined;
+    };
     this.#waiters.until(find, effectWaitMs, (found) => {
-      done(found === true ? undefined : missing(this.model()));
+      if (found === true) return done(undefined);
+      const model = this.tryModel();
+      if (model !== undefined) return done(missing(model));
+      // An outdated model can name what is missing, but cannot confirm that nothing is.
+      done(missing(this.#observer.lastModel ?? this.model()) ?? "placement is still processing reports");
     });
   }
 

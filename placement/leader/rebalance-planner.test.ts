@@ -56,15 +56,27 @@ it("a repeated request receives the plan of the cluster as it was at the first (
 it("a plan that no request takes stops delaying background moves", () => {
   const { clock, planner, finish } = planning(grown());
   finish();
-  clock.timeMs += 30_000;
+  clock.timeMs += 3_000;
   expect(planner.isBusy).toBe(false);
+});
+
+it.each([
+  { cluster: "the same", isReused: true },
+  { cluster: "a changed", isReused: false },
+])("a later request for $cluster cluster receives an abandoned plan: $isReused", ({ isReused }) => {
+  const { clock, planner, finish } = planning(grown());
+  finish();
+  clock.timeMs += 3_000;
+  const model = grown();
+  if (!isReused) (model.shards as Map<number, GroupModel>).delete(1);
+  expect(planner.take(model, false) !== undefined).toBe(isReused);
 });
 
 it("plans and their distributions are the same from cohorts as from all shards", () => {
   const model = grown();
   const index = new CohortIndex();
   for (const shard of model.shards.values()) index.add(shard);
-  Object.assign(model.shards, { unsteady: [], steady: index.cohorts() });
+  Object.assign(model.shards, { unsteady: [], cohorts: index.cohorts() });
   expect(planDecommission(model, 1)).toEqual(planDecommission(grown(), 1));
   const plan = planRebalance(model);
   expect(distributionOf(model, plan)).toEqual(distributionOf(grown(), plan));

@@ -6,6 +6,8 @@ import { SlicedTask } from "./sliced-task.ts";
 
 /** How long a finished plan waits for its request, which the operator may have to repeat after a timeout. */
 const keptMs = 30_000;
+/** A router repeats its request sooner than this. After a longer gap, the request is another one. */
+const repeatMsMax = 2_000;
 
 interface Result {
   readonly id: string;
@@ -23,6 +25,9 @@ export class RebalancePlanner {
   readonly #plans: PlanCache;
   readonly #task: SlicedTask;
   #result: Result | undefined;
+  #requestedMs = 0;
+  /** Whether the request that started the plan has ended without it. */
+  #isAbandoned = false;
 
   constructor(clock: Pick<Clock, "nowMs" | "after">, plans: PlanCache) {
     this.#clock = clock;
@@ -32,11 +37,20 @@ export class RebalancePlanner {
 
   /** Whether a plan is being computed or waits for its request. Background moves would outdate it. */
   get isBusy(): boolean {
-    return this.#task.isRunning || this.#ready() !== undefined;
+    return this.#task.isRunning || (this.#ready() !== undefined && this.#isAwaited);
+  }
+
+  get #isAwaited(): boolean {
+    return this.#clock.nowMs() - this.#requestedMs <= repeatMsMax;
   }
 
   /** Returns a plan and its id in the cache, or undefined if the request must be repeated. */
   take(model: Model, maySplit: boolean): Pick<Result, "id" | "plan"> | undefined {
+    this.#isAbandoned ||= !this.#isAwaited;
+    this.#requestedMs = this.#clock.nowMs();
+    // The first request accepts changes since its start, because it might otherwise never end.
+    if (this.#isAbandoned && this.#result && this.#plans.find(this.#result.id, model).kind !== "plan")
+      this.#result = undefined;
     if (!this.#task.isRunning && this.#ready()?.maySplit !== maySplit) this.#start(model, maySplit);
     const result = this.#ready();
     if (result?.maySplit !== maySplit) return undefined;
@@ -55,6 +69,8 @@ export class RebalancePlanner {
   }
 
   #start(model: Model, maySplit: boolean): void {
+    this.#isAbandoned = false;
+    this.#result = undefined;
     this.#task.run(planRequestedRebalance(model, maySplit), this.#clock.nowMs(), (plan) => {
       const id = this.#plans.remember(plan, model);
       this.#result = { id, plan, maySplit, finishedMs: this.#clock.nowMs() };

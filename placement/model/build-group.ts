@@ -2,15 +2,20 @@ import { isSameEpoch, type LoadReport, type NodeId, type ReplicaId } from "#prot
 import { replicaLoads, sumOfLoads } from "./load.ts";
 import { type GroupModel, isCaughtUp, isVoter } from "./model.ts";
 import type { ReportedReplica } from "./reports.ts";
+import { continueTrouble, type Onset, type Trouble } from "./trouble.ts";
 
 /** The part of a group's model that comes from the replicated state. */
 type GroupRows = Pick<GroupModel, "descriptor" | "creation" | "keyspace" | "operation" | "isCold">;
 
-/** Combines a group's rows with its reports. Only the reports of the nodes that are `up` count. */
+/**
+ * Combines a group's rows with its reports. Only the reports of the nodes that are `up` count.
+ * @param history - the time and a shard's previous trouble. Without it, the group has no trouble.
+ */
 export function buildGroup(
   { descriptor, creation, keyspace, operation, isCold = false }: GroupRows,
   reports: readonly ReportedReplica[],
   up: ReadonlySet<NodeId>,
+  history?: { readonly now: Onset; readonly before: Trouble | undefined },
 ): GroupModel {
   const live = reports.filter(({ node }) => up.has(node));
   const present = new Set<ReplicaId>();
@@ -44,6 +49,10 @@ export function buildGroup(
     present,
     working,
     health,
+    trouble:
+      health === "healthy"
+        ? undefined
+        : history && continueTrouble(history.before, leader !== undefined, history.now),
     isCold,
     load,
   };

@@ -4,42 +4,29 @@
  * this.
  * @module
  */
-import { type GroupId, type ReplicaDescriptor, systemKeyspace } from "#proto";
-import { type GroupModel, type Model, type NodeModel, unsteadyShards } from "./model.ts";
-import type { Condition, Trouble, Troubles } from "./trouble.ts";
+import { systemKeyspace } from "#proto";
+import { type GroupModel, isVoter, type Model, type NodeModel } from "./model.ts";
+
+/** `changing`: not healthy for a short time, although all its nodes are up. */
+export type Condition = "healthy" | "changing" | "degraded" | "unavailable";
 
 /** An election or a change of members takes less than this, with its reports. */
 const changeMsMax = 5_000;
 /** The longest time from a node's join to its first report. */
 const joinMsMax = 10_000;
 
-/** @param before - the result for the previous model of this term, if there was one */
-export function troublesOf(model: Model, before: Troubles | undefined): Troubles {
-  const { nowMs } = model;
-  const troubles = new Map<GroupId, Trouble>();
-  const isUp = ({ nodeId }: ReplicaDescriptor): boolean => model.nodes.get(nodeId)?.liveness === "up";
-  for (const { id, health, descriptor, keyspace } of unsteadyShards(model)) {
-    if (health === "healthy") continue;
-    const old = before?.get(id);
-    const unhealthySinceMs = old?.unhealthySinceMs ?? nowMs;
-    const leaderless =
-      health === "leaderless"
-        ? (old?.leaderless ?? { sinceMs: nowMs, orEarlier: before === undefined })
-        : undefined;
-    const voters = descriptor.replicas.filter(({ role }) => role !== "learner");
-    const up = voters.filter(isUp).length;
-    const isOut =
-      leaderless !== undefined && (up * 2 <= voters.length || nowMs - leaderless.sinceMs >= changeMsMax);
-    const isComplete = up === voters.length && up >= (keyspace?.replicas ?? 0);
-    const isChanging = isComplete && nowMs - unhealthySinceMs < changeMsMax;
-    const condition = isOut ? "unavailable" : isChanging ? "changing" : "degraded";
-    troubles.set(id, { condition, unhealthySinceMs, leaderless });
-  }
-  return troubles;
-}
-
-export function conditionOf({ troubles }: Model, { id }: GroupModel): Condition {
-  return troubles.get(id)?.condition ?? "healthy";
+export function conditionOf(
+  { nowMs, nodes }: Model,
+  { trouble, descriptor, keyspace }: GroupModel,
+): Condition {
+  if (trouble === undefined) return "healthy";
+  const { unhealthySinceMs, leaderless } = trouble;
+  const voters = descriptor.replicas.filter(isVoter);
+  const up = voters.filter(({ nodeId }) => nodes.get(nodeId)?.liveness === "up").length;
+  if (leaderless !== undefined && (up * 2 <= voters.length || nowMs - leaderless.sinceMs >= changeMsMax))
+    return "unavailable";
+  const isComplete = up === voters.length && up >= (keyspace?.replicas ?? 0);
+  return isComplete && nowMs - unhealthySinceMs < changeMsMax ? "changing" : "degraded";
 }
 
 /** Whether the node is suspect only because it has just joined, and its first report is still to come. */

@@ -5,13 +5,14 @@ import { clusterView, keyspaceView, nodeView } from "../admin/views.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import type { Layout } from "../planner/layout.ts";
 import { modelOf, operationOf, reportOf, type ShardSpec } from "../testing/model-fixture.ts";
-import { selectSample, selectUnsteady } from "./cohorts.ts";
+import { selectOn, selectSample } from "./cohorts.ts";
 import { GroupModels } from "./group-models.ts";
 import { loadOf } from "./load.ts";
 import type { Model } from "./model.ts";
 import { ReportStore } from "./reports.ts";
 
 const term = 9;
+const now = { sinceMs: 0, orEarlier: false };
 const nodeIds = [1, 2, 3, 4, 5, 6];
 const info = { name: "", http: "", labels: {}, pid: 1, version: "", startedAtMs: 0, supports: 1 };
 
@@ -50,7 +51,11 @@ class Fixture {
     const nodes = new Map(
       [...this.base.nodes].map(([id, node]) => [id, { ...node, reported: this.reports.get(id)! }]),
     );
-    return { ...this.base, nodes, ...groups.update(this.state, new Set(this.up), Number.POSITIVE_INFINITY) };
+    return {
+      ...this.base,
+      nodes,
+      ...groups.update(this.state, new Set(this.up), now, Number.POSITIVE_INFINITY),
+    };
   }
 }
 
@@ -73,7 +78,7 @@ const changes: Record<string, (f: Fixture, spec: ShardSpec, node: NodeId) => unk
   restart: (f, _, node) => f.send(node, { info, baseTerm: 0 }),
   liveness: (f, _, node) => f.up.delete(node) || f.up.add(node),
   operation: (f, { id }) => f.state.operations.set(5, operationOf({ kind: "split", group: id })),
-  partialBuild: (f) => f.groups.update(f.state, new Set(f.up), 1),
+  partialBuild: (f) => f.groups.update(f.state, new Set(f.up), now, 1),
   build: (f) => f.model(),
 };
 
@@ -100,7 +105,7 @@ it("R32, R34: the incremental model and its summary equal those of a visit of ev
 
     const plain = { ...model, shards: new Map(model.shards) };
     expect(viewsOf(model)).toEqual(viewsOf(plain));
-    const partial = buildLayout(model, { background: true, select: selectUnsteady });
+    const partial = buildLayout(model, { background: true, select: () => selectOn(model, [3]) });
     expect(totalsOf(partial)).toEqual(totalsOf(buildLayout(plain, { background: true })));
   });
   fc.assert(property, { numRuns: 40 });
@@ -111,14 +116,14 @@ it("R13: a large model is built in parts, rebuilds only what changes, and is pla
 }, () => {
   const f = new Fixture();
   for (let id = 1; id <= 5_000; id++) f.put({ id, on: id % 5 === 0 ? [1, 2, 3] : [4, 5, 6], bytes: id });
-  const attempts = [1, 2, 3].map(() => f.groups.update(f.state, f.up, 2_000)?.shards.size);
+  const attempts = [1, 2, 3].map(() => f.groups.update(f.state, f.up, now, 2_000)?.shards.size);
   expect(attempts).toEqual([undefined, undefined, 5_000]);
   const before = f.model();
   f.send(2, { removed: [5] });
   const model = f.model();
   const rebuilt = [...model.shards.values()].filter((shard) => shard !== before.shards.get(shard.id));
   expect(rebuilt.map(({ id }) => id)).toEqual([5]);
-  expect(model.shards.steady?.map(({ count }) => count)).toEqual([4_000, 999]);
+  expect(model.shards.cohorts?.map(({ count }) => count)).toEqual([4_000, 999, 1]);
   const sampled = buildLayout(model, { background: true, select: selectSample });
   expect(sampled.shards.size).toBe(1 + 2 * 128);
   expect(totalsOf(sampled)).toEqual(totalsOf(buildLayout(model, { background: true })));

@@ -5,7 +5,9 @@ import type { PlacementState } from "../state/state.ts";
 import { buildGroup, isSteady } from "./build-group.ts";
 import { CohortIndex } from "./cohorts.ts";
 import type { GroupModel, Model } from "./model.ts";
+import { PagedMap } from "./paged-map.ts";
 import type { ReportedReplica, ReportStore } from "./reports.ts";
+import type { Onset } from "./trouble.ts";
 
 export type Groups = Pick<Model, "shards" | "unlisted" | "placement">;
 
@@ -15,11 +17,11 @@ export type Groups = Pick<Model, "shards" | "unlisted" | "placement">;
  */
 export class GroupModels {
   readonly #reports: ReportStore;
-  #shards = new Map<GroupId, GroupModel>();
-  /** Whether a model refers to `#shards`, which must then be copied before a change. */
-  #isShared = false;
+  readonly #shards = new PagedMap<GroupModel>();
+  /** The copy that models refer to. Undefined after a change. */
+  #shared: Model["shards"] | undefined;
   readonly #unsteady = new Map<GroupId, GroupModel>();
-  readonly #steady = new CohortIndex();
+  readonly #cohorts = new CohortIndex();
   readonly #unlisted = new Map<GroupId, readonly ReportedReplica[]>();
   #up: ReadonlySet<NodeId> = new Set();
   #operations: ReadonlyMap<GroupId, OperationRow> = new Map();
@@ -44,9 +46,15 @@ export class GroupModels {
   }
 
   /** @returns undefined if more than `rebuildsMax` shards have changed. The next call continues the work. */
-  update(state: PlacementState, up: ReadonlySet<NodeId>, rebuildsMax: number): Groups | undefined {
+  update(
+    state: PlacementState,
+    up: ReadonlySet<NodeId>,
+    now: Onset,
+    rebuildsMax: number,
+  ): Groups | undefined {
     const { changed } = this.#reports;
-    for (const node of [...this.#up, ...up])
+    // The first update rebuilds all shards anyway.
+    for (const node of this.#keyspaces === undefined ? [] : [...this.#up, ...up])
       if (this.#up.has(node) !== up.has(node)) this.#reports.touch(node);
     this.#up = up;
     const operations = runningOperations(state);
@@ -60,7 +68,7 @@ export class GroupModels {
       for (const id of ids) {
         if (rebuilds === rebuildsMax) return undefined;
         rebuilds += 1;
-        this.#rebuild(state, id);
+        this.#rebuild(state, id, now);
         this.#findUnlisted(state, id);
         this.#changedRows.delete(id);
         changed.delete(id);
@@ -86,13 +94,16 @@ export class GroupModels {
     this.#keyspaces = new Map(keyspaces);
   }
 
-  #rebuild(state: PlacementState, id: GroupId): void {
+  #rebuild(state: PlacementState, id: GroupId, now: Onset): void {
     const row = state.shards.get(id);
-    if (row === undefined && !this.#shards.has(id)) return;
+    const old = this.#shards.get(id);
+    if (row === undefined && old === undefined) return;
     this.#rebuilt.add(id);
-    this.#unindex(id);
+    this.#shared = undefined;
+    if (old !== undefined) this.#cohorts.delete(old);
     if (row === undefined) {
-      this.#writableShards().delete(id);
+      this.#unsteady.delete(id);
+      this.#shards.delete(id);
       return;
     }
     const { descriptor, creation, cold } = row;
@@ -104,9 +115,10 @@ export class GroupModels {
       operation: this.#operations.get(id),
       isCold: cold === true,
     };
-    const shard = buildGroup(rows, this.#reports.replicasOf(id), this.#up);
-    this.#writableShards().set(id, shard);
-    if (isSteady(shard)) this.#steady.add(shard);
+    const shard = buildGroup(rows, this.#reports.replicasOf(id), this.#up, { now, before: old?.trouble });
+    this.#shards.set(id, shard);
+    this.#cohorts.add(shard);
+    if (isSteady(shard)) this.#unsteady.delete(id);
     else this.#unsteady.set(id, shard);
   }
 
@@ -119,23 +131,12 @@ export class GroupModels {
     else this.#unlisted.set(group, unlisted);
   }
 
-  #unindex(id: GroupId): void {
-    const shard = this.#shards.get(id);
-    if (this.#unsteady.has(id)) this.#unsteady.delete(id);
-    else if (shard !== undefined) this.#steady.delete(shard);
-  }
-
   #sharedShards(): Model["shards"] {
-    if (this.#isShared) return this.#shards;
-    this.#isShared = true;
-    const unsteady = [...this.#unsteady.values()].sort((a, b) => a.id - b.id);
-    return Object.assign(this.#shards, { unsteady, steady: this.#steady.cohorts() });
-  }
-
-  #writableShards(): Map<GroupId, GroupModel> {
-    if (this.#isShared) this.#shards = new Map(this.#shards);
-    this.#isShared = false;
-    return this.#shards;
+    this.#shared ??= Object.assign(this.#shards.copy(), {
+      unsteady: [...this.#unsteady.values()].sort((a, b) => a.id - b.id),
+      cohorts: this.#cohorts.cohorts(),
+    });
+    return this.#shared;
   }
 }
 

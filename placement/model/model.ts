@@ -20,7 +20,7 @@ import type { Liveness } from "./liveness.ts";
 import type { ReportedNode, ReportedReplica } from "./reports.ts";
 import type { TierUnits } from "./tier-unit.ts";
 import type { Timings } from "./timings.ts";
-import type { Troubles } from "./trouble.ts";
+import type { Trouble } from "./trouble.ts";
 
 /** A node must have been reporting for this long before it receives leaders. */
 export const settledAfterMs = 3_000;
@@ -64,6 +64,8 @@ export interface GroupModel {
    */
   readonly working: ReadonlySet<ReplicaId>;
   readonly health: Health;
+  /** Undefined while it is healthy. */
+  readonly trouble?: Trouble | undefined;
   readonly operation?: OperationRow | undefined;
   /** Whether its temperature has put it on the cold tier. */
   readonly isCold?: boolean;
@@ -74,16 +76,24 @@ export interface GroupModel {
 /** Requests per second. */
 export type Load = Omit<LoadReport, "version" | "splitHint">;
 
-/** Shards that have the same keyspace, tier, nodes, leader's node and health. */
+/**
+ * Shards that have the same keyspace, tier, leader's node and trouble, and replicas in the same roles and
+ * states on the same nodes. A shard that runs an operation is a cohort of its own.
+ */
 export interface Cohort {
-  /** Any of them. */
+  /** The smallest of them. */
   readonly shard: GroupModel;
-  /** Some of them, including `shard`. */
-  readonly sample: readonly GroupModel[];
+  /** All of them, starting with the one that has been unchanged for longest. */
+  readonly shards: readonly GroupModel[];
   readonly count: number;
   /** The size of one replica of each, and the part of that which is key history. */
   readonly bytes: number;
   readonly versionBytes: number;
+  /** The sums of their `load`. */
+  readonly readsPerSecond: number;
+  readonly missesPerSecond: number;
+  /** The XOR of the hashes of their ids and epochs. */
+  readonly checksum: number;
 }
 
 /**
@@ -94,7 +104,7 @@ export interface Cohort {
 export interface Shards extends ReadonlyMap<GroupId, GroupModel> {
   /** In the order of their ids. */
   readonly unsteady?: readonly GroupModel[];
-  readonly steady?: readonly Cohort[];
+  readonly cohorts?: readonly Cohort[];
 }
 
 /**
@@ -123,7 +133,6 @@ export interface Model {
   readonly placement: GroupModel;
   /** The temperature history of the shards whose keyspace has the tier `auto`. */
   readonly tierUnits: TierUnits;
-  readonly troubles: Troubles;
   readonly timings: Timings;
   readonly departures?: Departures;
 }
@@ -131,6 +140,11 @@ export interface Model {
 /** The shards that may need a checker. Every other shard is steady: see `Shards`. */
 export function unsteadyShards({ shards }: Pick<Model, "shards">): readonly GroupModel[] {
   return shards.unsteady ?? [...shards.values()];
+}
+
+/** One shard of each cohort. */
+export function representatives({ shards }: Pick<Model, "shards">): GroupModel[] {
+  return shards.cohorts?.map(({ shard }) => shard) ?? [...shards.values()];
 }
 
 /** Time since an operation started its current step or finished, in ms. */
@@ -243,7 +257,7 @@ function isStable({ descriptor, operation, leader }: GroupModel): boolean {
 /** Returns the nodes that hold shard replicas and are deleted, or are down and not expected back. */
 export function deadNodes(model: Model): Set<NodeId> {
   const dead = new Set<NodeId>();
-  for (const { descriptor } of unsteadyShards(model)) {
+  for (const { descriptor } of representatives(model)) {
     for (const { nodeId } of descriptor.replicas) {
       const node = model.nodes.get(nodeId);
       if (node === undefined || (node.liveness === "down" && !isExpectedBack(model, node))) dead.add(nodeId);

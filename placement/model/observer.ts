@@ -3,23 +3,25 @@ import { type Clock, invariant } from "#runtime";
 import type { PlacementState } from "../state/state.ts";
 import { AgeTracker } from "./ages.ts";
 import { buildNodes, type NodesInput } from "./build-nodes.ts";
-import { troublesOf } from "./conditions.ts";
+import { sampleShards } from "./cohorts.ts";
 import { DepartureTracker } from "./departures.ts";
 import { GroupModels } from "./group-models.ts";
-import { type GroupModel, type Model, unsteadyShards } from "./model.ts";
+import { type GroupModel, type Model, representatives } from "./model.ts";
 import { isClockSkewed, ReportStore } from "./reports.ts";
 import { RouterVersions } from "./routers.ts";
+import { complete, type Steps } from "./steps.ts";
 import { TemperatureTracker } from "./temperatures.ts";
 import { noTimings, TimingTracker } from "./timings.ts";
+import type { Onset } from "./trouble.ts";
 
 /** The longest time that a new leader waits for the first report of every node. */
 const graceMsMax = 3_000;
 /** The longest time that queued reports postpone a term's first model. */
 const collectingMsMax = 10_000;
 /** The most shards that one attempt at a model rebuilds (R13). */
-const rebuildsMax = 2_000;
+const rebuildsMax = 1_000;
 /** After this many attempts the next one has no limit, so that reports cannot outpace the model forever. */
-const attemptsMax = 256;
+const attemptsMax = 512;
 
 export interface ObserverOptions {
   readonly self: NodeId;
@@ -45,6 +47,8 @@ export class Observer {
   readonly #lostSinceMs = new Map<NodeId, number>();
   #termStartMs = 0;
   #attempts = 0;
+  /** The attempts at one model share their time, which would otherwise divide the cohorts. */
+  #onset: Onset | undefined;
   #lastModel: Model | undefined;
 
   constructor(options: ObserverOptions) {
@@ -76,12 +80,17 @@ export class Observer {
     return this.#attempts > attemptsMax ? this.model() : this.#build(rebuildsMax);
   }
 
+  /** Updates `tierUnits`, which in a large model are those of the last call: each shard needs a visit. */
+  *withTemperatures(model: Model): Steps<Model> {
+    return isLarge(model) ? { ...model, tierUnits: yield* this.#temperatures.update(model) } : model;
+  }
+
   /**
    * Estimates the nodes of the next model, without visiting all shards. The witnesses are those of the last
    * model, so the result may start a pass but must decide nothing (R32).
    */
   estimateNodes(): Model["nodes"] {
-    return nodesOf(this.#input(), this.#lastModel?.shards.unsteady ?? []);
+    return nodesOf(this.#input(), this.#lastModel === undefined ? [] : representatives(this.#lastModel));
   }
 
   /** Whether the next model will be warm. */
@@ -123,10 +132,12 @@ export class Observer {
     const input = this.#input();
     const { nowMs, self, state, ages } = input;
     const up = [...nodesOf(input, []).values()].filter(({ liveness }) => liveness === "up");
-    const groups = this.groups.update(state, new Set(up.map(({ row }) => row.id)), limit);
+    this.#onset ??= { sinceMs: nowMs, orEarlier: this.#lastModel === undefined };
+    const groups = this.groups.update(state, new Set(up.map(({ row }) => row.id)), this.#onset, limit);
     if (groups === undefined) return undefined;
     this.#attempts = 0;
-    const nodes = nodesOf(input, unsteadyShards(groups));
+    this.#onset = undefined;
+    const nodes = nodesOf(input, representatives(groups));
     const model: Model = {
       nowMs,
       wallMicros: this.#options.clock.wallMicros(),
@@ -139,13 +150,11 @@ export class Observer {
       nodes,
       ...groups,
       tierUnits: new Map(),
-      troubles: new Map(),
       timings: noTimings,
     };
     this.#lastModel = {
       ...model,
-      tierUnits: this.#temperatures.update(model),
-      troubles: troublesOf(model, this.#lastModel?.troubles),
+      tierUnits: isLarge(model) ? this.#temperatures.units : complete(this.#temperatures.update(model)),
       departures: this.#departures.update(model),
       timings: this.#timings.update(model),
     };
@@ -183,9 +192,13 @@ export class Observer {
   }
 }
 
-/** A shard with a replica on a node that is not up is unsteady, so the others provide no witnesses. */
-function nodesOf(input: NodesInput, unsteady: readonly GroupModel[]): Model["nodes"] {
-  return buildNodes(input, [input.state.own, ...unsteady.map(({ descriptor }) => descriptor)]);
+/** @param shards - provide the witnesses of the nodes that are not up */
+function nodesOf(input: NodesInput, shards: readonly GroupModel[]): Model["nodes"] {
+  return buildNodes(input, [input.state.own, ...shards.map(({ descriptor }) => descriptor)]);
+}
+
+function isLarge({ shards }: Model): boolean {
+  return shards.size > sampleShards;
 }
 
 function isWarm({ nowMs, termStartMs, state }: NodesInput, nodes: Model["nodes"]): boolean {

@@ -22,6 +22,12 @@ export function hasCopied(model: Model, { group, steps, at }: OperationRow): boo
   return shard !== undefined && step.replicas.every((replica) => isCaughtUp(shard, replica));
 }
 
+/** The nodes that receive a copy. A higher replica count has two, of which `move` names only the first. */
+export function receiversOf({ kind, move, steps }: OperationRow): NodeId[] {
+  if (kind !== "replica_count") return move?.to === undefined ? [] : [move.to];
+  return steps.flatMap((step) => (step.kind === "conf" ? step.added.map(({ nodeId }) => nodeId) : []));
+}
+
 /** Whether placement started this rebalance by itself, for new nodes. A requested one has a plan id. */
 export function isAutomatic({ kind, plan }: JobRow): boolean {
   return kind === "rebalance" && plan === undefined;

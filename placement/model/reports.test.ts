@@ -137,7 +137,8 @@ it.each([
     const shard = { ...replica(2, "leaderless"), replicaId, confVersion: confVersions[i]! };
     reports.take(nodeId, "b", reportOf({ info, replicas: [own, shard] }), 1e6, gapMs);
   }
-  const model = { ...fixture, ...new GroupModels(reports).update(state, new Set([2, 3]), 9) };
+  const now = { sinceMs: 0, orEarlier: true };
+  const model = { ...fixture, ...new GroupModels(reports).update(state, new Set([2, 3]), now, 9) };
   expect(canHaveLeader(model, model.shards.get(2)!)).toBe(canElect);
   expect(/shard 2 .* has lost its quorum/.test(canLose(model).reason)).toBe(!canElect);
 });

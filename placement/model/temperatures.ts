@@ -7,6 +7,7 @@ import { tierOfShard } from "../state/tiers.ts";
 import { countShards } from "./cohorts.ts";
 import { loadOf } from "./load.ts";
 import type { GroupModel, Model } from "./model.ts";
+import { type Steps, visitInSteps } from "./steps.ts";
 import type { TierUnit, TierUnits } from "./tier-unit.ts";
 
 /**
@@ -27,43 +28,54 @@ export class TemperatureTracker {
   #keyspaces: ReadonlySet<number> = new Set();
   #atMs = 0;
 
-  update(model: Observed): TierUnits {
+  get units(): TierUnits {
+    return this.#units;
+  }
+
+  /** An update that is abandoned between its steps has no effect. */
+  *update(model: Observed): Steps<TierUnits> {
+    const previous = { units: this.#units, keyspaces: this.#keyspaces, atMs: this.#atMs };
     const units = new Map<GroupId, TierUnit>();
-    for (const shards of groupIntoUnits(model)) {
+    const keyspaces = new Set<number>();
+    yield* visitInSteps(groupIntoUnits(model), (shards) => {
       const now = observe(model, shards);
-      if (now === undefined) continue;
-      const before = this.#units.get(now.shards[0] ?? 0);
+      if (now === undefined) return;
+      const before = previous.units.get(now.shards[0] ?? 0);
       const continues =
         before?.keyspace === now.keyspace && before.tier === now.tier && before.version === now.version;
       // A new shard of a known keyspace is the child of a split.
       const isReshaped =
-        before === undefined ? this.#keyspaces.has(now.keyspace.id) : before.epochs !== now.epochs;
-      const restsUntilMs = isReshaped ? model.nowMs + restMs : (before?.restsUntilMs ?? 0);
-      const unit = { ...now, ...(continues ? advance(before, this.#atMs, model) : {}), restsUntilMs };
-      for (const id of unit.shards) units.set(id, unit);
-    }
+        before === undefined ? previous.keyspaces.has(now.keyspace.id) : before.epochs !== now.epochs;
+      now.restsUntilMs = isReshaped ? model.nowMs + restMs : (before?.restsUntilMs ?? 0);
+      if (continues) Object.assign(now, advance(before, previous.atMs, model));
+      for (const id of now.shards) units.set(id, now);
+      keyspaces.add(now.keyspace.id);
+    });
     this.#units = units;
-    this.#keyspaces = new Set([...units.values()].map(({ keyspace }) => keyspace.id));
+    this.#keyspaces = keyspaces;
     this.#atMs = model.nowMs;
     return units;
   }
 }
 
-function groupIntoUnits({ shards }: Observed): GroupModel[][] {
-  if (countShards({ shards }, ({ keyspace }) => keyspace?.tier === "auto") === 0) return [];
-  const units = new Map<GroupModel | KeyspaceDescriptor, GroupModel[]>();
+function* groupIntoUnits({ shards }: Observed): Generator<GroupModel[]> {
+  if (countShards({ shards }, ({ keyspace }) => keyspace?.tier === "auto") === 0) return;
+  const hashed = new Map<KeyspaceDescriptor, GroupModel[]>();
   for (const shard of shards.values()) {
     if (shard.keyspace?.tier !== "auto") continue;
-    const key = shard.keyspace.partition === "hash" ? shard.keyspace : shard;
-    const unit = units.get(key) ?? [];
-    units.set(key, unit);
+    const unit = hashed.get(shard.keyspace) ?? [];
     unit.push(shard);
+    if (shard.keyspace.partition === "hash") hashed.set(shard.keyspace, unit);
+    else yield unit;
   }
-  return [...units.values()];
+  yield* hashed.values();
 }
 
 /** Describes a unit from the log and the current reports alone. */
-function observe(model: Observed, shards: readonly GroupModel[]): Omit<TierUnit, "restsUntilMs"> | undefined {
+function observe(
+  model: Observed,
+  shards: readonly GroupModel[],
+): (TierUnit & { restsUntilMs: number }) | undefined {
   const [first] = shards;
   if (first?.keyspace === undefined) return undefined;
   let temperature = model.warm ? 0 : undefined;
@@ -86,6 +98,7 @@ function observe(model: Observed, shards: readonly GroupModel[]): Omit<TierUnit,
     requestsPerSecond,
     quietMs: Math.min(loggedQuietMs, model.settings.cold_after_ms),
     busyMs: 0,
+    restsUntilMs: 0,
     loggedQuietMs,
   };
 }

@@ -1,15 +1,19 @@
-import type { GroupId } from "#proto";
-
-/** `changing`: not healthy for a short time, although all its nodes are up. */
-export type Condition = "healthy" | "changing" | "degraded" | "unavailable";
-
-/** The times are on the monotonic clock. */
-export interface Trouble {
-  readonly condition: Exclude<Condition, "healthy">;
-  readonly unhealthySinceMs: number;
-  /** `orEarlier`: this placement leader has never seen a leader of the shard. */
-  readonly leaderless: { readonly sinceMs: number; readonly orEarlier: boolean } | undefined;
+/** When the leader first saw a state, on the monotonic clock. */
+export interface Onset {
+  readonly sinceMs: number;
+  /** That was in the first model of its term. */
+  readonly orEarlier: boolean;
 }
 
-/** The shards that are not healthy. */
-export type Troubles = ReadonlyMap<GroupId, Trouble>;
+/** The history of a shard that is not healthy. */
+export interface Trouble {
+  readonly unhealthySinceMs: number;
+  readonly leaderless: Onset | undefined;
+}
+
+export function continueTrouble(before: Trouble | undefined, hasLeader: boolean, now: Onset): Trouble {
+  return {
+    unhealthySinceMs: before?.unhealthySinceMs ?? now.sinceMs,
+    leaderless: hasLeader ? undefined : (before?.leaderless ?? now),
+  };
+}

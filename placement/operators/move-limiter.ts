@@ -1,6 +1,6 @@
 import type { NodeId } from "#proto";
 import type { Model } from "../model/model.ts";
-import { hasCopied, priorityOf } from "../model/priority.ts";
+import { hasCopied, priorityOf, receiversOf } from "../model/priority.ts";
 import type { MoveInfo } from "../state/records.ts";
 
 /**
@@ -16,7 +16,9 @@ export class MoveLimiter {
     this.#model = model;
     for (const row of model.state.operations.values()) {
       if (row.state !== "running" || row.move === undefined) continue;
-      if (row.steps[row.at]?.kind !== "turn" && !hasCopied(model, row)) this.take(row.move);
+      if (row.steps[row.at]?.kind === "turn" || hasCopied(model, row)) continue;
+      this.take(row.move);
+      for (const to of receiversOf(row)) if (to !== row.move.to) this.take({ to, bytes: row.move.bytes });
     }
   }
 

@@ -1,5 +1,6 @@
 import type { NodeId, ReplicaDescriptor, ShardDescriptor } from "#proto";
-import { type GroupModel, type Model, unsteadyShards } from "../model/model.ts";
+import { shardsWhere } from "../model/cohorts.ts";
+import type { GroupModel, Model } from "../model/model.ts";
 
 /**
  * Explains why the shard must keep its voters for now, or returns undefined. Until a split's child has
@@ -22,8 +23,8 @@ export function whyVotersMustStay(
   if (lead !== undefined && lead.descriptor.epoch.version > descriptor.epoch.version)
     return `a split or merge of shard ${shard.id} is not recorded yet`;
   const areDeleted = leaving.length > 0 && leaving.every(({ nodeId }) => !model.nodes.has(nodeId));
-  for (const other of unsteadyShards(model)) {
-    if (other.lead !== undefined || !mayBeChild(other.descriptor, descriptor)) continue;
+  for (const other of shardsWhere(model, (one) => one.lead === undefined)) {
+    if (!mayBeChild(other.descriptor, descriptor)) continue;
     if (areDeleted && isLost(model, other)) continue;
     return `shard ${other.id} has no leader, and its data may depend on the replicas of shard ${shard.id}`;
   }

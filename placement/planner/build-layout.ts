@@ -12,8 +12,8 @@ import {
   type Model,
   type NodeModel,
 } from "../model/model.ts";
-import { hasCopied, preemptibleMove } from "../model/priority.ts";
-import type { JobRow, MoveInfo, OperationRow } from "../state/records.ts";
+import { hasCopied, preemptibleMove, receiversOf } from "../model/priority.ts";
+import type { JobRow, OperationRow } from "../state/records.ts";
 import { isMismatched } from "../state/scrubs.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
 import { disksOf, weightsOfSmallDisks } from "./disks.ts";
@@ -78,7 +78,7 @@ export function buildLayout(
       : canHaveLeader(model, shard);
     return {
       id: shard.id,
-      on: nodesAfter(shard, isPreempted ? undefined : move),
+      on: nodesAfter(shard, isPreempted ? undefined : shard.operation),
       receiver: isPreempted ? move?.to : undefined,
       left: left?.get(shard.id),
       leader: shard.leader?.nodeId,
@@ -119,7 +119,7 @@ function incomingBytesOf(model: Model): Map<NodeId, number> {
   for (const row of model.state.operations.values()) {
     const { state, move } = row;
     if (state !== "running" || move?.to === undefined || hasCopied(model, row)) continue;
-    incoming.set(move.to, (incoming.get(move.to) ?? 0) + move.bytes);
+    for (const to of receiversOf(row)) incoming.set(to, (incoming.get(to) ?? 0) + move.bytes);
   }
   return incoming;
 }
@@ -155,16 +155,16 @@ function givesWay(model: Model, shard: GroupModel, leaving: ReadonlySet<NodeId>)
   return involved.some((node) => leaving.has(node) && preemptibleMove(model, shard, node) !== undefined);
 }
 
-/** Returns the nodes of the voters as they will be after the move. */
-function nodesAfter({ descriptor }: GroupModel, move: MoveInfo | undefined): NodeId[] {
-  const { from, to } = move ?? {};
+/** Returns the nodes of the voters as they will be after the operation. */
+function nodesAfter({ descriptor }: GroupModel, operation: OperationRow | undefined): NodeId[] {
+  const from = operation?.move?.from;
   const nodes: NodeId[] = [];
   for (const replica of descriptor.replicas) {
     const stays = isVoter(replica) && replica.role !== "outgoing" && replica.nodeId !== from;
     // A descriptor comes from a report, which must not be able to fail the assertions of `Layout`.
     if (stays && !nodes.includes(replica.nodeId)) nodes.push(replica.nodeId);
   }
-  return to === undefined || nodes.includes(to) ? nodes : [...nodes, to];
+  return operation === undefined ? nodes : [...new Set([...nodes, ...receiversOf(operation)])];
 }
 
 /** The nodes from which single moves have recently taken each shard. */

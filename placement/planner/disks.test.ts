@@ -48,7 +48,7 @@ describe("a nearly full disk (R39)", () => {
     "a higher replica count": (percents) => {
       const model = filled(percents, [...shardsOn([1, 2, 3]), { id: 7, on: [1], bytes: 0 }]);
       Object.assign(model.shards.get(7)!.keyspace!, { replicas: 3 });
-      return targetsOf(checkReplicaCount(model));
+      return targetsOf(complete(checkReplicaCount(model)));
     },
     "a new keyspace": (percents) => {
       const spec = { keyspace: "k", partition: "range", slots: 0, shards: 4, replicas: 3 } as const;

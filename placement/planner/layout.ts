@@ -362,6 +362,12 @@ export class Layout {
     return { shard: id, from, to, bytes: shard.bytes };
   }
 
+  /** Counts an additional replica of the shard towards the node's load and disk. */
+  reserve(shard: LayoutShard, node: NodeId): void {
+    this.#account(node, 1, shard.bytes);
+    this.#addedBytes.set(this.#diskOf(node), this.#addedWith(shard, node));
+  }
+
   /** Scores how much these nodes share failure domains. 0 means not at all. */
   conflicts(on: readonly NodeId[]): number {
     return conflictsAmong(on.map((node) => this.#located(node)));

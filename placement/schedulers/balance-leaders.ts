@@ -8,8 +8,8 @@ import {
   isSendingSnapshot,
   type Model,
   nameOf,
+  representatives,
   settledAfterMs,
-  unsteadyShards,
 } from "../model/model.ts";
 import { complete } from "../model/steps.ts";
 import type { LeaderMove, Leadership } from "../planner/leader-moves.ts";
@@ -125,7 +125,7 @@ function roomOfStartedNodes(
 /** The nodes with a voter that has not caught up, according to its shard's leader. */
 function nodesBehind(model: Model): Set<NodeId> {
   const behind = new Set<NodeId>();
-  for (const shard of unsteadyShards(model)) {
+  for (const shard of representatives(model)) {
     for (const { role, replicaId, nodeId } of shard.descriptor.replicas)
       if (role === "voter" && shard.lead !== undefined && !isCaughtUp(shard, replicaId)) behind.add(nodeId);
   }

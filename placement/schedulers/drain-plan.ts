@@ -5,13 +5,14 @@
 import type { NodeId } from "#proto";
 import { plural, rounded } from "#runtime";
 import { taskBlocker } from "../checkers/jobs.ts";
+import { leaderCounts, shardsWhere } from "../model/cohorts.ts";
 import { canTakeLeaders, isVoter, type Model, nameOf } from "../model/model.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import type { JobRow } from "../state/records.ts";
 import { tierOfNode } from "../state/tiers.ts";
 import { estimatePlan, transferEtaMs } from "./estimates.ts";
 import type { Blocker, Plan, PlannedStep } from "./plan-cache.ts";
-import { leaderSpread, leadersNow } from "./plans.ts";
+import { leaderSpread } from "./plans.ts";
 
 /**
  * Gives each shard that `node` leads to the working voter with the fewest leaders, and a warm one if there is
@@ -19,14 +20,11 @@ import { leaderSpread, leadersNow } from "./plans.ts";
  */
 export function planDrain(model: Model, node: NodeId, blockers: readonly Blocker[]): Plan {
   const name = nameOf(model, node);
-  const leaders = leadersNow(model);
-  const before = leaderSpread(model, leaders);
-  const counts = new Map<NodeId, number>();
-  for (const leader of leaders.values()) counts.set(leader, (counts.get(leader) ?? 0) + 1);
+  const counts = leaderCounts(model);
+  const before = leaderSpread(model, counts);
   const isCold = (id: NodeId): number => Number(tierOfNode(model.state, id) === "cold");
   const steps: PlannedStep[] = [];
-  for (const shard of model.shards.values()) {
-    if (shard.leader?.nodeId !== node) continue;
+  for (const shard of shardsWhere(model, ({ leader }) => leader?.nodeId === node)) {
     const [to] = shard.descriptor.replicas
       .filter((r) => r.nodeId !== node && isVoter(r) && shard.working.has(r.replicaId))
       .map((r) => r.nodeId)
@@ -35,7 +33,6 @@ export function planDrain(model: Model, node: NodeId, blockers: readonly Blocker
     if (to === undefined) continue;
     const reason = `drain ${name}: ${nameOf(model, to)} is an eligible voter with the fewest leaders (${counts.get(to) ?? 0})`;
     counts.set(to, (counts.get(to) ?? 0) + 1);
-    leaders.set(shard.id, to);
     steps.push({
       action: "transfer_leader",
       shard: shard.id,
@@ -54,7 +51,7 @@ export function planDrain(model: Model, node: NodeId, blockers: readonly Blocker
     blockers,
     imbalance: {
       before: rounded(before),
-      after: rounded(leaderSpread({ ...model, nodes: others }, leaders)),
+      after: rounded(leaderSpread({ ...model, nodes: others }, counts)),
     },
     ...estimatePlan(model, steps),
     reason:

@@ -1,4 +1,5 @@
 import type { ApiType, GroupId, NodeId } from "#proto";
+import { cohortsOf } from "../model/cohorts.ts";
 import type { Model } from "../model/model.ts";
 import type { Task } from "../state/records.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
@@ -115,11 +116,10 @@ function fingerprintOf(model: Model, plan: Plan): string {
       ...labels.sort(),
     ].join();
   });
-  const shards = [...model.shards.values()].map(({ id, descriptor: { epoch } }) =>
-    [id, epoch.version, epoch.confVersion, tierOfShard(model.state, id)].join(),
-  );
+  const shards = { warm: 0, cold: 0 };
+  for (const { shard, checksum } of cohortsOf(model)) shards[tierOfShard(model.state, shard.id)] ^= checksum;
   const transfers = plan.steps.filter((step) => step.action === "transfer_leader");
   const leaders = transfers.map(({ shard }) => model.shards.get(shard)?.leader?.nodeId ?? 0);
   const busy = plan.steps.filter(({ shard }) => model.shards.get(shard)?.operation !== undefined);
-  return [nodes.join(" "), shards.join(" "), leaders.join(), busy.length].join("|");
+  return [nodes.join(" "), shards.warm, shards.cold, leaders.join(), busy.length].join("|");
 }

@@ -3,7 +3,7 @@ import { plural, rounded } from "#runtime";
 import { hostConflict, newTask } from "../checkers/jobs.ts";
 import { placementVotersFor } from "../checkers/membership.ts";
 import { tooFewNodes } from "../checkers/replica-count.ts";
-import { countShards, selectOn, selectPlanned } from "../model/cohorts.ts";
+import { countShards, leaderCounts, selectOn, selectPlanned, shardsWhere } from "../model/cohorts.ts";
 import {
   canHaveLeader,
   canTakeLeaders,
@@ -14,9 +14,9 @@ import {
   nameOf,
 } from "../model/model.ts";
 import { obstacleText, unusableNodes } from "../model/obstacles.ts";
-import { complete, type Steps } from "../model/steps.ts";
+import { complete, type Steps, visitInSteps } from "../model/steps.ts";
 import { applyWaitingMoves, buildLayout } from "../planner/build-layout.ts";
-import { type Layout, type ReplicaMove, spread } from "../planner/layout.ts";
+import { type Layout, type LayoutShard, type ReplicaMove, spread } from "../planner/layout.ts";
 import type { Leadership } from "../planner/leader-moves.ts";
 import { leaderMovesByTier } from "../planner/leaders-by-tier.ts";
 import { regroupInSteps } from "../planner/regroup.ts";
@@ -42,7 +42,7 @@ export function planRebalance(model: Model): Plan {
 /** @param layout - receives the moves */
 export function* rebalanceInSteps(model: Model, layout: Layout): Steps<Plan> {
   yield;
-  const before = Math.max(layout.imbalance(), leaderSpread(model, leadersNow(model)));
+  const before = Math.max(layout.imbalance(), leaderSpread(model, leaderCounts(model)));
   const loads = loadsOf(layout);
   const unlimited = Number.POSITIVE_INFINITY;
   const separations = (yield* separateInSteps(layout, unlimited)).map((move) =>
@@ -55,17 +55,25 @@ export function* rebalanceInSteps(model: Model, layout: Layout): Steps<Plan> {
   const balancing = (yield* layout.planEachTier((tier) => balanceInSteps(tier, 0, unlimited))).map((move) =>
     moveStep(model, move, replicaBalanceReason(model, move, loads)),
   );
-  const leaderships = leadershipsAfter(model, layout);
+  const leaderships = yield* leadershipsAfter(model, layout);
   const transfers = yield* transferSteps(model, layout, leaderships);
   const steps = [...separations, ...tiering, ...regrouping, ...balancing, ...transfers];
-  const leaders = new Map(leaderships.map((leadership) => [leadership.group, leadership.leader]));
-  for (const { shard, to } of transfers) leaders.set(shard, to);
+  const leaders = new Map<NodeId, number>();
+  const transferred = new Map(transfers.map(({ shard, to }) => [shard, to]));
+  yield* visitInSteps(leaderships, ({ group, leader }) => {
+    const node = transferred.get(group) ?? leader;
+    leaders.set(node, (leaders.get(node) ?? 0) + 1);
+  });
   const after = Math.max(layout.imbalance(), leaderSpread(model, leaders));
   yield;
   return {
     kind: "rebalance",
     steps,
-    blockers: [...rebalanceBlockers(model), ...diskBlockers(model, layout), ...tierBlockers(model, layout)],
+    blockers: [
+      ...rebalanceBlockers(model),
+      ...diskBlockers(model, layout),
+      ...(yield* tierBlockers(model, layout)),
+    ],
     imbalance: { before: rounded(before), after: rounded(after) },
     ...estimatePlan(model, steps),
     reason:
@@ -75,23 +83,16 @@ export function* rebalanceInSteps(model: Model, layout: Layout): Steps<Plan> {
   };
 }
 
-export function leadersNow(model: Model): Map<number, NodeId> {
-  const leaders = new Map<number, NodeId>();
-  for (const { id, leader } of model.shards.values())
-    if (leader !== undefined) leaders.set(id, leader.nodeId);
-  return leaders;
-}
-
+/** @param leaders - the number of shards that each node leads */
 export function leaderSpread(
   model: Pick<Model, "nodes" | "state">,
-  leaders: ReadonlyMap<number, NodeId>,
+  leaders: ReadonlyMap<NodeId, number>,
 ): number {
-  const counts = new Map([...model.nodes.values()].filter((n) => n.usable).map((n) => [n.row.id, 0]));
-  for (const node of leaders.values()) {
-    if (counts.has(node)) counts.set(node, (counts.get(node) ?? 0) + 1);
-  }
+  const usable = [...model.nodes.values()].filter((node) => node.usable).map(({ row }) => row.id);
   const spreads = tiers.map((tier) =>
-    spread([...counts].filter(([node]) => tierOfNode(model.state, node) === tier).map(([, count]) => count)),
+    spread(
+      usable.filter((node) => tierOfNode(model.state, node) === tier).map((node) => leaders.get(node) ?? 0),
+    ),
   );
   return Math.max(...spreads);
 }
@@ -105,16 +106,16 @@ function moveStep(model: Model, move: ReplicaMove, reason: string): PlannedStep 
  * Predicts the leaders after the moves. A leader whose replica moves is succeeded by the warm voter with the
  * fewest leaders.
  */
-export function leadershipsAfter(
+export function* leadershipsAfter(
   model: Model,
   layout: Pick<Layout, "on" | "tierOf">,
   shards: Iterable<GroupModel> = model.shards.values(),
-): Leadership[] {
-  const counts = new Map<NodeId, number>();
-  for (const node of leadersNow(model).values()) counts.set(node, (counts.get(node) ?? 0) + 1);
-  return [...shards].flatMap((shard): Leadership[] => {
+): Steps<Leadership[]> {
+  const counts = leaderCounts(model);
+  const leaderships: Leadership[] = [];
+  yield* visitInSteps(shards, (shard) => {
     const { leader } = shard;
-    if (leader === undefined) return [];
+    if (leader === undefined) return;
     const on = layout.on(shard.id);
     const successors = (): NodeId[] =>
       on.toSorted((a, b) => coldLast(layout, a, b) || (counts.get(a) ?? 0) - (counts.get(b) ?? 0) || a - b);
@@ -123,8 +124,9 @@ export function leadershipsAfter(
       counts.set(next, (counts.get(next) ?? 0) + 1);
       counts.set(leader.nodeId, (counts.get(leader.nodeId) ?? 0) - 1);
     }
-    return [{ group: shard.id, leader: next, candidates: on.filter((node) => node !== next) }];
+    leaderships.push({ group: shard.id, leader: next, candidates: on.filter((node) => node !== next) });
   });
+  return leaderships;
 }
 
 function coldLast(layout: Pick<Layout, "tierOf">, a: NodeId, b: NodeId): number {
@@ -170,7 +172,13 @@ function rebalanceBlockers(model: Model): Blocker[] {
     blockers.push({ node: row.id, reason: `${row.name} is ${why} and cannot accept replicas or leaders` });
   }
   blockers.push(...tooFewNodes(model).map((reason) => ({ reason })));
-  return [...blockers, ...leaderless(model, [...model.shards.values()])];
+  return [
+    ...blockers,
+    ...leaderless(
+      model,
+      shardsWhere(model, ({ leader }) => leader === undefined),
+    ),
+  ];
 }
 
 function diskBlockers(model: Model, layout: Layout): Blocker[] {
@@ -181,14 +189,14 @@ function diskBlockers(model: Model, layout: Layout): Blocker[] {
 }
 
 /** Reports the shards that a plan leaves outside their tier, with one blocker for each cause. */
-function tierBlockers(model: Model, layout: Layout): Blocker[] {
+function* tierBlockers(model: Model, layout: Layout): Steps<Blocker[]> {
   const counts = new Map<string, number>();
-  for (const shard of layout.shards.values()) {
+  yield* visitInSteps(layout.shards.values(), (shard) => {
     const group = model.shards.get(shard.id);
-    if (group === undefined || !shard.movable || layout.misplaced(shard).length === 0) continue;
+    if (group === undefined || !shard.movable || layout.misplaced(shard).length === 0) return;
     const obstacle = tierObstacle(model, group);
     counts.set(obstacle, (counts.get(obstacle) ?? 0) + 1);
-  }
+  });
   return [...counts].map(([why, count]) => ({
     reason: `${plural(count, "shard keeps replicas outside its", "shards keep replicas outside their")} tier: ${why}`,
   }));
@@ -212,7 +220,7 @@ export function planDecommission(model: Model, node: NodeId): Plan {
   );
   const selection = selectOn(model, [node, ...concurrent.flatMap((job) => job.node ?? [])]);
   const options = { background: false, leaving, select: () => selection };
-  const full = buildLayout(model, options);
+  const full = buildLayout(model, { ...options, select: () => selectOn(model, []) });
   const nodes = new Map([...model.nodes].map(([id, n]) => [id, id === node ? { ...n, usable: false } : n]));
   const layout = buildLayout({ ...model, nodes }, options);
   // Concurrent decommissions would otherwise choose the same targets.
@@ -246,7 +254,8 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
   const others = usable.length;
   // A node that is only suspect, for example, is the cause if the plan would work with it.
   const unusable = unusableNodes(model).filter(({ row }) => row.id !== node);
-  const short = stuck.filter(({ shard }) => shard.movable && shard.on.length > others);
+  const isShort = ({ movable, on }: LayoutShard): boolean => movable && on.length > others;
+  const short = stuck.filter(({ shard }) => isShort(shard));
   if (short.length > 0) {
     const size = Math.max(...short.map(({ shard }) => shard.on.length));
     const lack = `${plural(short.length, `shard on ${name} has`, `shards on ${name} have`)} ${plural(size, "replica")}, but only ${plural(others, "other node")} can hold them`;
@@ -256,7 +265,7 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
   }
   for (const { shard } of stuck) {
     const group = model.shards.get(shard.id);
-    if (group === undefined || short.some((s) => s.shard === shard)) continue;
+    if (group === undefined || isShort(shard)) continue;
     const isTarget = (to: NodeId): boolean =>
       !shard.on.includes(to) && hostConflict(model, group, node, to) === undefined;
     const awaited = unusable.filter(({ row }) => isTarget(row.id));

@@ -198,9 +198,9 @@ describe("replicas that must be placed prefer their tier, but use any node (R65)
   });
 
   it("when the replica count changes", () => {
-    const [grow] = reasonsOf(checkReplicaCount(tiered(3, 4, [cold], { replicas: 5 })));
+    const [grow] = reasonsOf(complete(checkReplicaCount(tiered(3, 4, [cold], { replicas: 5 }))));
     expect(grow).toMatch(/add replicas on n7 and n1$/);
-    const [shrink] = reasonsOf(checkReplicaCount(tiered(3, 3, [{ ...cold, on: [1, 4, 5, 6, 3] }])));
+    const [shrink] = reasonsOf(complete(checkReplicaCount(tiered(3, 3, [{ ...cold, on: [1, 4, 5, 6, 3] }]))));
     expect(shrink).toMatch(/remove the replicas on n3 and n1$/);
   });
 

@@ -59,7 +59,6 @@ export function modelOf(
     placement: groupOf({ id: 0, on: parts.voters ?? ids.slice(0, 1) }),
     unlisted: [],
     tierUnits: new Map(),
-    troubles: new Map(),
     timings: noTimings,
   };
 }
