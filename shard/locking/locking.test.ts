@@ -109,17 +109,23 @@ it("R50: a commit record whose parts are unreachable is tried again, until the n
   expect(time.pending).toBe(0);
 });
 
-it("while many records are being settled, those that fail skip a poll to give others their turn", () => {
+it("R50: records that fail again and again do not keep the others from being settled", () => {
   const leader = new Leader();
   const { locking, time } = leader;
-  leader.apply(2, ...Array.from({ length: 600 }, (_, i) => leader.command(decideStep(`u${i}`, {}))));
-  const tries: ((areFinished: boolean) => void)[] = [];
-  locking.settler.resolver = { resolve: () => {}, finishParts: (_record, done) => tries.push(done) };
+  leader.apply(2, ...Array.from({ length: 2_100 }, (_, i) => leader.command(decideStep(`u${i}`, {}))));
+  const tried = new Set<string>();
+  locking.settler.resolver = {
+    resolve: () => {},
+    finishParts: ({ txnId }, done) => {
+      tried.add(txnId);
+      time.after(1_010, () => done(false));
+    },
+  };
   locking.changed(leader.machine);
-  time.advance(4_260);
-  for (const done of tries.splice(0)) done(false);
-  time.advance(250);
-  expect(tries).toHaveLength(513);
+  time.advance(5_000);
+  expect(tried.size).toBe(1_024);
+  time.advance(20_000);
+  expect(tried.size).toBe(2_100);
 });
 
 it("R44: a lock table stops the node if a holder locks or unlocks twice", () => {

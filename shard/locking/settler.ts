@@ -17,6 +17,13 @@ const inFlightMax = 1_024;
 /** Proposes a command in a shard led here. `done` receives false if it may not have been applied. */
 export type SettleLog = (group: GroupId, command: SettleCommand, done: (isApplied: boolean) => void) => void;
 
+/** A part or commit record whose grace period has ended. */
+interface DueItem {
+  readonly group: GroupId;
+  readonly item: Part | StoredCommit;
+  readonly dueMs: number;
+}
+
 /**
  * Completes the transactions of failed coordinators, for all shards that this node leads. It resolves old
  * parts at their homes, and finishes the parts of old commit records. Its timer affects only liveness:
@@ -71,50 +78,61 @@ export class Settler {
 
   #poll(): void {
     this.#timer = undefined;
-    for (const machine of this.#active) {
+    for (const machine of this.#active)
       if (!this.#isLed(machine) || machine.transactions.isSettled) this.#active.delete(machine);
-      else if (this.resolver !== undefined && machine.frozen === undefined)
-        this.#settleDue(machine, this.resolver);
-    }
+    const { resolver } = this;
+    if (resolver !== undefined) for (const due of this.#dueItems()) this.#settle(due, resolver);
     if (this.#active.size > 0) this.#schedule();
   }
 
-  #settleDue({ group, transactions }: ShardStateMachine, resolver: TxnResolver): void {
-    for (const part of transactions.locks.holders) {
-      const { txnId, key, prepare } = part;
-      this.#settleIfDue(group, part, "parts", (then) =>
-        resolver.resolve(prepare, (resolution) =>
-          then(resolution && { ...resolution, kind: "finish", txnId, key }),
-        ),
-      );
+  /**
+   * Starts the grace period of new items, and returns the due ones in the order in which they became due. An
+   * item that has failed thus follows all that have waited, so an unavailable shard cannot starve the others.
+   */
+  #dueItems(): DueItem[] {
+    const nowMs = this.#clock.nowMs();
+    const due: DueItem[] = [];
+    for (const { group, transactions, frozen } of this.#active) {
+      if (frozen !== undefined) continue;
+      for (const item of [...transactions.locks.holders, ...transactions.commits.values()]) {
+        const dueMs = this.#dueMs.get(item);
+        if (dueMs === undefined) this.#dueMs.set(item, nowMs + graceMs[kindOf(item)]);
+        else if (dueMs <= nowMs) due.push({ group, item, dueMs });
+      }
     }
-    for (const commit of transactions.commits.values()) {
-      const forget = { kind: "forget", txnId: commit.txnId } as const;
-      this.#settleIfDue(group, commit, "commits", (then) =>
-        resolver.finishParts(commit, (areFinished) => then(areFinished ? forget : undefined)),
-      );
-    }
+    return due.sort((a, b) => a.dueMs - b.dueMs);
   }
 
-  /** @param inquire - finds the command that settles the item; undefined if it has to be tried again */
-  #settleIfDue(
-    group: GroupId,
-    item: Part | StoredCommit,
-    kind: "parts" | "commits",
-    inquire: (then: (command: SettleCommand | undefined) => void) => void,
-  ): void {
-    const nowMs = this.#clock.nowMs();
-    const dueMs = this.#dueMs.get(item);
-    if (dueMs === undefined) this.#dueMs.set(item, nowMs + graceMs[kind]);
-    if (dueMs === undefined || dueMs > nowMs || this.#inFlight[kind] >= inFlightMax) return;
+  #settle({ group, item }: DueItem, resolver: TxnResolver): void {
+    const kind = kindOf(item);
+    if (this.#inFlight[kind] >= inFlightMax) return;
     this.#dueMs.set(item, Number.POSITIVE_INFINITY);
     this.#inFlight[kind] += 1;
     const end = (isSettled: boolean): void => {
       this.#inFlight[kind] -= 1;
-      // Skipping a poll lets the items beyond the limit be served.
-      this.#dueMs.set(item, this.#clock.nowMs() + (this.#inFlight[kind] > inFlightMax / 2 ? pollEveryMs : 0));
+      this.#dueMs.set(item, this.#clock.nowMs());
       if (isSettled) this.#stats.settled += 1;
     };
-    inquire((command) => (command === undefined ? end(false) : this.#log(group, command, end)));
+    inquire(resolver, item, (command) =>
+      command === undefined ? end(false) : this.#log(group, command, end),
+    );
   }
+}
+
+function kindOf(item: Part | StoredCommit): "parts" | "commits" {
+  return "prepare" in item ? "parts" : "commits";
+}
+
+/** Finds the command that settles the item. `then` receives undefined if the item has to be tried again. */
+function inquire(
+  resolver: TxnResolver,
+  item: Part | StoredCommit,
+  then: (command: SettleCommand | undefined) => void,
+): void {
+  const { txnId, key } = item;
+  if ("prepare" in item)
+    resolver.resolve(item.prepare, (resolution) =>
+      then(resolution && { ...resolution, kind: "finish", txnId, key }),
+    );
+  else resolver.finishParts(item, (areFinished) => then(areFinished ? { kind: "forget", txnId } : undefined));
 }
