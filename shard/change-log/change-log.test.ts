@@ -66,6 +66,14 @@ it("R13: a large turn is stored in several chunks, and a response reads a limite
   expect(read(changeLog, 3, 4)).toMatchObject({ changes: [{ revision: 4 }], upTo: 4, more: false });
 });
 
+it("R13: keys count for the size of a chunk, because a range delete logs no values", () => {
+  const changeLog = watched(1);
+  const row = dataKey(1, Buffer.alloc(1_024));
+  for (let revision = 2; revision < 2_500; revision++) changeLog.recordRemoval("delete", row, revision);
+  writeRows(engine, (tx) => changeLog.checkpoint(2_500, tx));
+  expect([...changeLog.chunks.after(1)].length).toBe(3);
+});
+
 it("R27: chunks that are no longer among the recent ones are still read", () => {
   const changeLog = watched(1);
   for (let revision = 2; revision < 1_030; revision++) write(changeLog, [revision], 1_024);

@@ -91,7 +91,7 @@ export class Chunks {
       const revision = revisionOf(change);
       invariant(revision >= previous, "the change log is written in revision order (R25)");
       previous = revision;
-      if ("value" in change) bytes += change.value.length;
+      bytes += change.row.length + ("value" in change ? change.value.length : 0);
       if (bytes < chunkBytes && at < changes.length - 1) continue;
       this.#write(changes.slice(from, at + 1), since, tx);
       this.#last = revision;
