@@ -411,7 +411,7 @@ export {
   temperatureOf,
 } from "./placement/reports.ts";
 export { type Codec, codecOf, type TypeOf } from "./placement/schema.ts";
-export { closedText, floorLeadMsMax, rebuildSince } from "./rebuild.ts";
+export { closedText, floorLeadMsMax, openText, rebuildSince, rebuildWritesSince } from "./rebuild.ts";
 export {
   type AdminRequest,
   type AdminResponse,

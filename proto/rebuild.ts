@@ -5,6 +5,8 @@
 
 /** The cluster version that introduced closed clusters and imported tokens. */
 export const rebuildSince = 7;
+/** The cluster version from which routers mark the writes of a rebuild, and leaders check the mark. */
+export const rebuildWritesSince = 8;
 
 /**
  * How far a revision floor may be ahead of the cluster's wall clock. A shard's clock never goes back, so a
@@ -14,3 +16,4 @@ export const floorLeadMsMax: number = 24 * 3_600_000;
 
 export const closedText =
   "this cluster is closed to clients until kvorum rebuild has finished, or kvorum open has run";
+export const openText = "this cluster is open to clients, so it accepts no request of a rebuild";

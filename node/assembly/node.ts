@@ -135,13 +135,13 @@ export class AssembledNode {
     const settings = {
       ...shardSettings(defaultSettings),
       requestLimits: undefined,
-      standby: this.#standby,
       historyKeepBytes: undefined,
     };
     const { engine, rpc, clusterVersion } = this;
     this.shards = new ShardService({
       engine,
       keyOrder: engine.keyOrder,
+      routes: this.routes,
       rpc,
       clock,
       settings,
@@ -173,11 +173,6 @@ export class AssembledNode {
 
   /** The version that every node supports. It limits what may be proposed, and never decreases (R11). */
   readonly clusterVersion = (): number => this.placement.clusterVersion;
-
-  readonly #standby = () =>
-    this.routes.isStandby
-      ? { systemKeyspace: this.routes.keyspace(systemKeyspace)?.descriptor.id }
-      : undefined;
 
   /** Registers what this node does for all routers, besides serving its shards. */
   #serveRouters(): ReservationQueue {
@@ -364,7 +359,7 @@ export class AssembledNode {
 
   #configure(settings: Settings): void {
     const { max_value_bytes: maxValueBytes, max_inflight_bytes: maxInflightBytes } = settings;
-    this.shards.configure({ ...shardSettings(settings), standby: this.#standby });
+    this.shards.configure(shardSettings(settings));
     this.services.configure(settings);
     this.router.setLimits({ ...this.router.limits, bytes: maxInflightBytes });
     this.mesh.setLimits({ ...windowsFor(maxValueBytes), ...this.#options.transportLimits });

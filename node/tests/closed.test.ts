@@ -1,11 +1,11 @@
 import { once } from "node:events";
 import { connect } from "node:net";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { channelProtocol, encodeFrames, multiplexType } from "#client/shared";
-import { type ApiType, closedText, noBytes } from "#proto";
+import { type ApiType, closedText, kvMethods, noBytes } from "#proto";
 import { TestCluster } from "../testing/cluster.ts";
 import { type Ports, TokenCluster } from "../testing/token-cluster.ts";
-import { bytes, TxnCluster } from "../testing/txn-cluster.ts";
+import { add, bytes, of, TxnCluster } from "../testing/txn-cluster.ts";
 
 const rebuild = { "kvorum-rebuild": "1" };
 const unrestored = `kvorum_${"a".repeat(64)}`;
@@ -203,6 +203,84 @@ describe("R95: an operation that was admitted before the cluster", () => {
     cluster.until("both have ended", () => outcomes.length === 2);
     expect(outcomes).toMatchObject([closed, closed]);
     expect(cluster.values("a")).toEqual(["1"]);
+  });
+});
+
+describe("R95: the shards' leaders", () => {
+  const ops = ["a", "z"].map((key) => ({ put: { key, value: "late" } }));
+  const writes: readonly [line: string, body?: unknown, headers?: object][] = [
+    ["DELETE /v1/scan?prefix=a&"],
+    ["PUT /v1/kv/a?", "late"],
+    ["POST /v1/txn?", { then: ops.slice(0, 1) }],
+    ["POST /v1/txn?", { then: ops }],
+    ["POST /v1/batch?", { ops }],
+    ["POST /v1/batch?", { ops }, { "kvorum-bulk": "1" }],
+    ["POST /v1/batch?groups=2&", { ops }],
+  ];
+
+  /** Sends every kind of write through the stateless router, and returns the responses' bodies. */
+  async function writeAll(cluster: TokenCluster, headers: object): Promise<string[]> {
+    const texts = [];
+    for (const [line, body, more] of writes)
+      texts.push((await cluster.send("root", `${line}timeout=300ms`, body, { ...headers, ...more })).text);
+    return texts;
+  }
+
+  /** Changes the state while the router is cut off, so that placement does not wait for the router. */
+  function changeUnnoticed(cluster: TokenCluster, operation: "close" | "open"): void {
+    cluster.front.routes.applyDelta = () => {};
+    cluster.front.routes.applyTable = () => false;
+    cluster.cutOffRouter();
+    cluster.until(operation, () => cluster.admin(`cluster.${operation}`, { source: "a" }).kind === "ok");
+    cluster.network.heal();
+  }
+
+  it("reject the clients of a router that has missed the closing", async () => {
+    const cluster = await started(false);
+    cluster.put("a", "1");
+    changeUnnoticed(cluster, "close");
+    for (const text of await writeAll(cluster, {})) expect(text).toContain('"code":"unavailable"');
+    expect(cluster.values("a", "z")).toEqual(["1", undefined]);
+  });
+
+  it("reject the rebuild of a router that has missed the opening", async () => {
+    const cluster = await started(true);
+    cluster.admin("cluster.close", { source: "a" });
+    for (const text of await writeAll(cluster, rebuild)) expect(text).not.toContain('"code"');
+    changeUnnoticed(cluster, "open");
+    for (const key of ["a", "z"]) cluster.put(key, "1");
+    for (const text of await writeAll(cluster, rebuild)) expect(text).toContain('"code":"unavailable"');
+    expect(cluster.values("a", "z")).toEqual(["1", "1"]);
+  });
+
+  it("reject a write that has waited for a lock since before the closing", () => {
+    const cluster = new TxnCluster("range");
+    const nodes = [...cluster.nodes.values()];
+    const finishes: (() => void)[] = [];
+    const outcomes: unknown[] = [];
+    for (const { shards } of nodes) shards.locking.settler.close();
+    cluster.onStep("finish", (send) => finishes.push(send));
+    cluster.begin(of(add("a"), add("z")), {}, () => {});
+    cluster.until("the transaction is decided", () => finishes.length > 0);
+    cluster.begin(of(add("z")), { timeoutMs: 9_000 }, (outcome) => outcomes.push(outcome));
+    cluster.until("the write waits", () => nodes.some(({ shards }) => shards.lockStats.waits > 0));
+    expect(cluster.admin("cluster.close", { source: "a" })).toMatchObject({ kind: "ok" });
+    finishes[0]?.();
+    cluster.until("the write has ended", () => outcomes.length > 0);
+    expect(outcomes).toMatchObject([{ code: "unavailable", outcome: "not_applied" }]);
+    expect(cluster.values("a", "z")).toEqual(["1", "1"]);
+  });
+
+  it("receive and accept a rebuild's write as a plain one at cluster version 7 (R11)", () => {
+    const bootstrap = { shards: 1, replicas: 1, partition: "hash", isClosed: true } as const;
+    const cluster = new TestCluster(["n1"], bootstrap, { supports: 7 });
+    const { router } = cluster.any;
+    const send = vi.spyOn(router.context.rpc, "send");
+    const intent = { keyspace: "default", txn: of(add("a")), timeoutMs: 1_000, isRebuild: true };
+    expect(cluster.wait("the write", (done) => router.execute(intent, done))).toMatchObject({
+      kind: "applied",
+    });
+    expect(send.mock.calls.map(([, method]) => method)).toContain(kvMethods.write);
   });
 });
 

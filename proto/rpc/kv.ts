@@ -28,9 +28,9 @@ import { timeMicrosMax } from "../times.ts";
  * read response:  u8 kind | u64 clock | u32 staleness in ms | the stored row
  * ```
  *
- * Scans are described in `scan.ts`.
+ * Scans are described in `scan.ts`. `rebuildWrite` is a `write` that only a closed cluster accepts (R95).
  */
-export const kvMethods = { write: 1, read: 2, scan: 3 } as const;
+export const kvMethods = { write: 1, read: 2, scan: 3, rebuildWrite: 5 } as const;
 
 const rare = 0;
 const writeKinds = {

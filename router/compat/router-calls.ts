@@ -28,7 +28,7 @@ import { type Clock, plural } from "#runtime";
 type WithoutTimeout<Intent> = Omit<Intent, "timeoutMs">;
 export type Succeeded<Outcome> = Exclude<Outcome, Failure>;
 
-type CallingExchange = Pick<ServerExchange, "timeoutMs" | "keepEndedCall" | "hasClientEnded">;
+type CallingExchange = Pick<ServerExchange, "timeoutMs" | "keepEndedCall" | "hasClientEnded" | "isRebuild">;
 
 type LeaseMethod = "grant" | "renew" | "revoke" | "find" | "list";
 type IntentOf<Method extends LeaseMethod> = Parameters<LeaseApi[Method]>[0];
@@ -48,7 +48,8 @@ export class RouterCalls {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   readonly #exchange: CallingExchange;
-  readonly #attribution: Attribution | undefined;
+  /** The fields that every write of the request carries. */
+  readonly #author: { readonly attribution: Attribution | undefined; readonly isRebuild: boolean };
   #deadlineMs: number;
 
   constructor(
@@ -56,7 +57,7 @@ export class RouterCalls {
     exchange: CallingExchange,
     attribution: Attribution | undefined,
   ) {
-    this.#attribution = attribution;
+    this.#author = { attribution, isRebuild: exchange.isRebuild };
     this.#exchange = exchange;
     this.#router = router;
     this.#leases = services.leases;
@@ -86,7 +87,7 @@ export class RouterCalls {
    * @throws Problem
    */
   write(keyspace: string, op: TxnOp): Promise<Succeeded<OpOutcome>> {
-    const request = { keyspace, ops: [op], attribution: this.#attribution, timeoutMs: this.leftMs };
+    const request = { keyspace, ops: [op], ...this.#author, timeoutMs: this.leftMs };
     return this.#call<OpOutcome>((done) => executeOps(this.#router, request, done));
   }
 
@@ -96,7 +97,7 @@ export class RouterCalls {
    */
   async run(intent: WithoutTimeout<TxnIntent>): Promise<TxnResult & { kind: "applied" }> {
     const outcome = await this.#call<TxnOutcome>((done) =>
-      this.#router.execute({ ...intent, attribution: this.#attribution, timeoutMs: this.leftMs }, done),
+      this.#router.execute({ ...intent, ...this.#author, timeoutMs: this.leftMs }, done),
     );
     if (outcome.kind === "applied") return outcome;
     if (outcome.rejection.reason === "precondition_failed")
@@ -133,7 +134,7 @@ export class RouterCalls {
     onDeleted: (done: { count: number; action: string | undefined }) => void,
   ): Promise<number> {
     const { deleted, rest, action } = await this.#call<RangeDeleteOutcome>((done) =>
-      this.#router.deleteRange({ ...intent, attribution: this.#attribution, timeoutMs: this.leftMs }, done),
+      this.#router.deleteRange({ ...intent, ...this.#author, timeoutMs: this.leftMs }, done),
     );
     onDeleted({ count: deleted, action });
     if (rest === undefined) return deleted;

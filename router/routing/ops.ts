@@ -30,7 +30,7 @@ const none = [] as const;
  */
 export function executeOps(
   router: Pick<Router, "read" | "execute">,
-  { keyspace, ops, timeoutMs, id, client, attribution, freshness = linearizable }: OpsRequest,
+  { keyspace, ops, timeoutMs, id, client, attribution, isRebuild, freshness = linearizable }: OpsRequest,
   done: (outcome: OpOutcome, index: number) => void,
 ): void {
   const first = ops[0];
@@ -42,7 +42,7 @@ export function executeOps(
     return;
   }
   const txn = { if: none, then: ops, else: none, mode: "independent" } as const;
-  router.execute({ keyspace, txn, timeoutMs, id, client, attribution }, (outcome) => {
+  router.execute({ keyspace, txn, timeoutMs, id, client, attribution, isRebuild }, (outcome) => {
     const isRejected = rejectedAmong(outcome, ops);
     if (isRejected !== undefined) {
       const others = ops.flatMap((op, i) => (isRejected(op) ? [] : [i]));
@@ -53,6 +53,7 @@ export function executeOps(
         id,
         client,
         attribution,
+        isRebuild,
       };
       for (const [i, op] of ops.entries()) if (isRejected(op)) done(outcomeOfOp(outcome, i), i);
       executeOps(router, request, (own, i) => done(own, others[i] ?? 0));
@@ -75,7 +76,7 @@ interface BulkAccess {
   readonly cache: Pick<RouteCache, "keyspace" | "lookup">;
 }
 
-interface BulkRequest extends Pick<TxnIntent, "keyspace" | "timeoutMs" | "attribution"> {
+interface BulkRequest extends Pick<TxnIntent, "keyspace" | "timeoutMs" | "attribution" | "isRebuild"> {
   /** Puts without a lease, and deletes. No two have the same key. */
   readonly ops: readonly TxnOp[];
 }
@@ -87,14 +88,14 @@ interface BulkRequest extends Pick<TxnIntent, "keyspace" | "timeoutMs" | "attrib
  */
 export function executeInBulk(
   { router, clock, cache }: BulkAccess,
-  { keyspace, ops, timeoutMs, attribution }: BulkRequest,
+  { keyspace, ops, timeoutMs, attribution, isRebuild }: BulkRequest,
   done: (outcome: OpOutcome, op: TxnOp) => void,
 ): void {
   const deadlineMs = clock.nowMs() + timeoutMs;
   const command = (txn: Txn): Procedure<TxnOutcome> =>
     wait((executed) =>
       router.execute(
-        { keyspace, txn, attribution, timeoutMs: Math.max(1, deadlineMs - clock.nowMs()) },
+        { keyspace, txn, attribution, isRebuild, timeoutMs: Math.max(1, deadlineMs - clock.nowMs()) },
         executed,
       ),
     );
@@ -119,7 +120,7 @@ interface GroupRequest extends BulkRequest {
  */
 export function executeGroup(
   { router, clock }: { readonly router: Pick<Router, "execute" | "stats">; readonly clock: Clock },
-  { keyspace, ops, start, id: batchId, timeoutMs, attribution }: GroupRequest,
+  { keyspace, ops, start, id: batchId, timeoutMs, attribution, isRebuild }: GroupRequest,
   done: (outcome: OpOutcome, position: number) => void,
 ): void {
   const deadlineMs = clock.nowMs() + timeoutMs;
@@ -128,6 +129,7 @@ export function executeGroup(
     txn: { if: none, then: some, else: none, mode: "independent" },
     id,
     attribution,
+    isRebuild,
     timeoutMs: Math.max(1, deadlineMs - clock.nowMs()),
   });
   const executeEach = (): void => {

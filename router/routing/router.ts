@@ -243,7 +243,7 @@ export class Router {
     if (plain !== undefined) {
       const bytes = overheadBytes + plain.key.length + payloadBytes(plain);
       this.#admit(intent, bytes, reject, (keyspace, timeoutMs, permit) => {
-        new WriteCall(
+        const call = new WriteCall(
           this.context,
           keyspace,
           encodedIn(keyspace, plain.key),
@@ -251,7 +251,9 @@ export class Router {
           timeoutMs,
           permit,
           done,
-        ).advance();
+        );
+        call.isRebuild = intent.isRebuild === true;
+        call.advance();
       });
       return;
     }
@@ -360,14 +362,16 @@ export class Router {
     const access: KeyspaceAccess = {
       scan: (params, timeoutMs, found) => this.scan({ ...params, keyspace, timeoutMs }, found),
       execute: (write, timeoutMs, executed) =>
-        unlessFenced(executed, () => this.#execute({ ...write, keyspace, timeoutMs }, false, executed)),
+        unlessFenced(executed, () =>
+          this.#execute({ ...write, keyspace, timeoutMs, isRebuild }, false, executed),
+        ),
       hasSlices: () => this.clusterVersion() >= deleteSlicesSince,
       deleteSlice: (write, timeoutMs, deleted) => {
         this.stats.writes++;
         const reject = (failure: Failure): void => deleted({ ...failure, outcome: "not_applied" });
         unlessFenced(reject, () =>
           this.#admit({ keyspace, timeoutMs }, overheadBytes, reject, (_, leftMs, permit) =>
-            sendSlice(this.context, write, leftMs, permit, deleted),
+            sendSlice(this.context, { ...write, isRebuild }, leftMs, permit, deleted),
           ),
         );
       },

@@ -187,7 +187,8 @@ describe("a slice of a range delete", () => {
       /needs cluster version/,
     );
     expect(shard.machine.checkClusterVersion(command, deleteSlicesSince)).toBeUndefined();
-    expect(isForeignWrite(command, { systemKeyspace: 9 })).toBe(true);
+    const routes = { isStandby: true, isClusterClosed: false, keyspace: () => undefined };
+    expect(isForeignWrite(command, routes)).toBe(true);
   });
 
   it("R12: is rejected with a wrong limit, routing key or identity", () => {

@@ -64,6 +64,7 @@ import {
 import { PurgeHandler } from "./purge-handler.ts";
 import { pageLimits, ReadThrottle } from "./read-throttle.ts";
 import { ShardScanHandler } from "./scan-handler.ts";
+import type { GateRoutes } from "./standby-gate.ts";
 import { VersionKeeper } from "./version-keeper.ts";
 import { VersionsHandler } from "./versions-handler.ts";
 import { type ShardSettings, type WriteGate, WriteHandler } from "./write-handler.ts";
@@ -78,6 +79,8 @@ export interface ShardServiceOptions {
   readonly settings: ShardSettings;
   /** The version that all nodes support (R11). */
   readonly clusterVersion: () => number;
+  /** Without routes, the cluster counts as open, and not as a standby. */
+  readonly routes?: GateRoutes;
   /** Without it, cuts from before a recovery stay until their TTL ends. */
   readonly origin?: CutOrigin;
   /** This node's tier. Defaults to warm. */
@@ -171,6 +174,7 @@ export class ShardService implements StateMachineFactory {
         this.#versionKeeper.beforeWrite(group);
         this.#expiry.beforeWrite(group);
       },
+      routes: this.#options.routes,
       pauses: this.pauses,
     };
     const writes = new WriteHandler(host, this.#shards, gate, clock, this.locking);
@@ -207,13 +211,14 @@ export class ShardService implements StateMachineFactory {
       origin: this.#options.origin,
       beforeHold: gate.beforeWrite,
     });
-    const isStandby = (): boolean => this.#settings.standby?.() !== undefined;
+    const isStandby = (): boolean => gate.routes?.isStandby === true;
     const purges = new PurgeHandler(this.#shards, host, this.locking.reads, isStandby, (...proposal) =>
       this.#proposeMaintenance(...proposal),
     );
     rpc.receive(purgeMethod, (...request) => purges.handle(...request));
     rpc.receive(cutMethod, (...request) => cuts.handle(...request));
     rpc.receive(kvMethods.write, (...request) => writes.handle(...request));
+    rpc.receive(kvMethods.rebuildWrite, (...request) => writes.handle(...request, true));
     rpc.receive(kvMethods.read, (...request) => reads.handle(...request));
     rpc.receive(kvMethods.scan, (...request) => scans.handle(...request));
     rpc.receive(versionsMethod, (...request) => versions.handle(...request));

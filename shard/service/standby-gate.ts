@@ -1,4 +1,5 @@
 import {
+  closedText,
   commandKeyspace,
   commandStep,
   decodedTxn,
@@ -6,32 +7,59 @@ import {
   equalBytes,
   isCompact,
   isWriteOp,
+  openText,
   operationTags,
   standbyPositionKey,
+  systemKeyspace,
   type Txn,
 } from "#proto";
 
-/** Present while the cluster is a standby. */
-export interface StandbyGate {
-  /** The id of the internal keyspace, once it exists. */
-  readonly systemKeyspace: number | undefined;
+/** The part of a node's routes that decides whose writes its leaders accept. */
+export interface GateRoutes {
+  readonly isStandby: boolean;
+  readonly isClusterClosed: boolean;
+  keyspace(name: string): { readonly descriptor: { readonly id: number } } | undefined;
 }
 
 /**
  * Whether a standby's leader rejects a valid command, which a router with outdated routes may send (R82). It
  * accepts what changes no user's key, and the parts of the replayer's transactions, whose home is the
- * position row. A finish always passes, because its transaction is decided.
+ * position row.
  */
-export function isForeignWrite(command: Uint8Array, { systemKeyspace }: StandbyGate): boolean {
-  if (commandKeyspace(command) === systemKeyspace) return false;
+export function isForeignWrite(command: Uint8Array, routes: GateRoutes): boolean {
+  if (!routes.isStandby || !changesUserKey(command, routes)) return false;
+  const step = command[0] === operationTags.step ? commandStep(command) : undefined;
+  const isReplayers =
+    step?.kind === "prepare" &&
+    isInternal(step.home.keyspace, routes) &&
+    equalBytes(decodeKey(step.home.key, "hash"), standbyPositionKey);
+  return !isReplayers;
+}
+
+/**
+ * Returns the reason for rejecting a client's write in a closed cluster, or a rebuild's in an open one (R95).
+ * The write's router may have outdated routes, or may have admitted it before the state changed.
+ */
+export function closureReason(
+  command: Uint8Array,
+  isRebuild: boolean,
+  routes: GateRoutes,
+): string | undefined {
+  if (routes.isClusterClosed === isRebuild || !changesUserKey(command, routes)) return undefined;
+  return isRebuild ? openText : closedText;
+}
+
+/** A finish does not count, because its transaction is decided. */
+function changesUserKey(command: Uint8Array, routes: GateRoutes): boolean {
+  if (isInternal(commandKeyspace(command), routes)) return false;
   if (isCompact(command) || command[0] === operationTags.slice) return true;
   if (command[0] !== operationTags.step) return hasWrite(decodedTxn(command));
   const step = commandStep(command);
-  const isReplayers =
-    step.kind === "prepare" &&
-    step.home.keyspace === systemKeyspace &&
-    equalBytes(decodeKey(step.home.key, "hash"), standbyPositionKey);
-  return !isReplayers && "part" in step && hasWrite(step.part.txn);
+  return "part" in step && hasWrite(step.part.txn);
+}
+
+function isInternal(keyspace: number, routes: GateRoutes): boolean {
+  return keyspace === routes.keyspace(systemKeyspace)?.descriptor.id;
 }
 
 function hasWrite(txn: Txn): boolean {

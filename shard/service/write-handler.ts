@@ -19,6 +19,7 @@ import {
   type KeepHistory,
   operationTags,
   ProtocolError,
+  rebuildWritesSince,
   requestedShard,
   requestHeaderBytes,
   type ShardDescriptor,
@@ -37,7 +38,7 @@ import type { SnapshotSettings } from "./cut-handler.ts";
 import type { LocalShard, LocalShards } from "./local-shards.ts";
 import { notLeader } from "./not-leader.ts";
 import { RejectedWrites } from "./rejected-writes.ts";
-import { isForeignWrite, type StandbyGate } from "./standby-gate.ts";
+import { closureReason, type GateRoutes, isForeignWrite } from "./standby-gate.ts";
 import type { WritePauses } from "./write-pauses.ts";
 import { type Waits, WriteTiming } from "./write-timing.ts";
 
@@ -51,8 +52,6 @@ export interface ShardSettings {
   /** Undefined until the node has received the settings; shards then keep the limits in their logs. */
   readonly requestLimits?: IdempotencyLimits | undefined;
   readonly snapshots?: SnapshotSettings;
-  /** Defined while the cluster is a standby, which the node learns from its routes. */
-  readonly standby?: () => StandbyGate | undefined;
   /** Undefined until the node has received the settings, like `requestLimits`. */
   readonly historyKeepBytes?: number | undefined;
 }
@@ -77,6 +76,7 @@ export interface WriteGate {
   clusterVersion(): number;
   /** May propose commands that must precede the write in the log (R26). */
   beforeWrite(group: GroupId): void;
+  readonly routes: GateRoutes | undefined;
   readonly pauses: Pick<WritePauses, "queueOf">;
 }
 
@@ -86,6 +86,7 @@ interface PendingWrite {
   readonly shard: LocalShard;
   readonly responder: Responder;
   readonly number: number;
+  readonly isRebuild: boolean;
   /** The write's waits; undefined until it has waited. */
   waits: Waits | undefined;
   /** What it adds to the shard's load. */
@@ -114,14 +115,21 @@ export class WriteHandler {
   }
 
   /** @throws ProtocolError if the request does not decode; no response is sent */
-  handle(responder: Responder, number: number, message: Uint8Array, start: number, end: number): void {
+  handle(
+    responder: Responder,
+    number: number,
+    message: Uint8Array,
+    start: number,
+    end: number,
+    isRebuild = false,
+  ): void {
     if (end - start <= requestHeaderBytes) throw new ProtocolError("write request: too short");
     if (this.#rejected.has(responder, number)) return;
     const command = message.subarray(start + requestHeaderBytes, end);
     const shard = this.#shards.find(requestedShard(message, start));
     if (shard?.machine.descriptor === undefined)
       return this.#reject({ responder, number }, this.#redirect(command));
-    const write = { command, shard, responder, number, waits: undefined, count: 1 };
+    const write = { command, shard, responder, number, isRebuild, waits: undefined, count: 1 };
     const result = this.#validate(write);
     if (result !== undefined) return this.#reject(write, result);
     write.count = countOf(command);
@@ -282,7 +290,7 @@ export class WriteHandler {
     write.responder.respond(write.number, timed, appendWriteResponse, bytes);
   }
 
-  #validate({ command, shard }: PendingWrite): WriteResult | undefined {
+  #validate({ command, shard, isRebuild }: PendingWrite): WriteResult | undefined {
     const { machine } = shard;
     const descriptor = machine.currentDescriptor;
     if (!machine.leadership.isLeader) return notLeader(machine.leadership.leaderNode);
@@ -298,7 +306,11 @@ export class WriteHandler {
     if (tooNew !== undefined) return { kind: "not_now", detail: tooNew };
     if (machine.versions.isActive && isUntimed(command))
       return { kind: "bad_command", detail: untimedStepDetail };
-    return this.#checkNodeLimits(command, descriptor) ?? this.#checkDiskSpace(command, machine);
+    return (
+      this.#checkClusterState(command, isRebuild) ??
+      this.#checkNodeLimits(command, descriptor) ??
+      this.#checkDiskSpace(command, machine)
+    );
   }
 
   /** Rejects a write that needs space on a full disk (R36). An idempotent replay needs none. */
@@ -314,9 +326,17 @@ export class WriteHandler {
         };
   }
 
+  #checkClusterState(command: Uint8Array, isRebuild: boolean): WriteResult | undefined {
+    const { routes } = this.#gate;
+    if (routes === undefined) return undefined;
+    if (isForeignWrite(command, routes)) return { kind: "standby" };
+    const detail = closureReason(command, isRebuild, routes);
+    if (detail === undefined || this.#gate.clusterVersion() < rebuildWritesSince) return undefined;
+    // The router retries, because the outdated routes may be this node's.
+    return { kind: "not_now", detail };
+  }
+
   #checkNodeLimits(command: Uint8Array, descriptor: ShardDescriptor): WriteResult | undefined {
-    const standby = this.#gate.settings().standby?.();
-    if (standby !== undefined && isForeignWrite(command, standby)) return { kind: "standby" };
     const closedReason = this.#gate.closedReason(descriptor);
     if (closedReason !== undefined) return { kind: "not_now", detail: closedReason };
     const { maxValueBytes } = this.#gate.settings();

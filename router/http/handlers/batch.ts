@@ -72,7 +72,7 @@ export class BatchHandler {
     else if (freshness.snapshot !== undefined || freshness.at !== undefined)
       throw badParameter(freshness.at === undefined ? "snapshot" : "at", "the batch may contain only gets");
     const request = { exchange, format, operations, keyspace, timeoutMs, id, attribution, freshness };
-    const batch = new Batch(this.#options, { ...request, isBulk, groups });
+    const batch = new Batch(this.#options, { ...request, isBulk, groups, isRebuild: exchange.isRebuild });
     if (isRead) return batch.startReads();
     const isWrite = ({ op }: Operation): boolean => !(op instanceof Problem) && op.kind !== "get";
     if (exchange.audit && operations.some(isWrite) && exchange.audit.holds(() => batch.start())) return;
@@ -110,6 +110,7 @@ interface BatchRequest {
   readonly attribution: Attribution | undefined;
   readonly freshness: ReadSpec;
   readonly isBulk: boolean;
+  readonly isRebuild: boolean;
   readonly groups: readonly BatchGroup[] | undefined;
 }
 
@@ -168,17 +169,17 @@ class Batch {
   }
 
   start(): void {
-    const { operations, keyspace, timeoutMs, id, attribution, groups } = this.#request;
+    const { operations, keyspace, timeoutMs, id, attribution, groups, isRebuild } = this.#request;
     if (groups !== undefined) {
       const take = (outcome: OpOutcome, position: number): void => this.#take(position, outcome);
       for (const group of groups)
-        executeGroup(this.#options, { ...group, keyspace, timeoutMs, id, attribution }, take);
+        executeGroup(this.#options, { ...group, keyspace, timeoutMs, id, attribution, isRebuild }, take);
       return;
     }
     const bulk = this.#request.isBulk && id === undefined ? bulkOpsOf(operations) : undefined;
     if (bulk !== undefined) {
       const positions = new Map(bulk.map((op, position) => [op, position]));
-      const request = { keyspace, ops: bulk, timeoutMs, attribution };
+      const request = { keyspace, ops: bulk, timeoutMs, attribution, isRebuild };
       executeInBulk(this.#options, request, (outcome, op) => this.#take(positions.get(op) ?? 0, outcome));
       return;
     }
@@ -193,7 +194,7 @@ class Batch {
   #begin(task: Task<number>): void {
     if (this.#isDeferred) return;
     const { router, clock } = this.#options;
-    const { keyspace, id: batchId, attribution, freshness } = this.#request;
+    const { keyspace, id: batchId, attribution, freshness, isRebuild } = this.#request;
     const timeoutMs = Math.floor(this.#deadlineMs - clock.nowMs());
     const { ops, slots } = task;
     let open = ops.length;
@@ -203,7 +204,8 @@ class Batch {
       if (open === 0) this.#sequence.finished(task);
     };
     const id = batchId === undefined ? undefined : batchIdempotencyKey(batchId, slots[0] ?? 0);
-    if (timeoutMs >= 1) executeOps(router, { keyspace, ops, timeoutMs, id, attribution, freshness }, done);
+    if (timeoutMs >= 1)
+      executeOps(router, { keyspace, ops, timeoutMs, id, attribution, freshness, isRebuild }, done);
     else for (const index of ops.keys()) done(noTimeLeft, index);
   }
 

@@ -92,7 +92,8 @@ export class KeyHandlers {
     const { id, client } = readWriteIdentity(exchange, query);
     const attribution = readAttribution(exchange);
     if (exchange.audit?.holds(() => this.#execute(exchange, request, op, purge))) return;
-    executeOps(router, { keyspace, ops: [op], timeoutMs, id, client, attribution }, (outcome) => {
+    const { isRebuild } = exchange;
+    executeOps(router, { keyspace, ops: [op], timeoutMs, id, client, attribution, isRebuild }, (outcome) => {
       exchange.audit?.note({ count: keysChangedBy(outcome) });
       const offer = sessionsOffer(id, router);
       if (purge === undefined || outcome.kind !== "deleted")

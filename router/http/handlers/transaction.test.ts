@@ -71,7 +71,7 @@ describe("a transaction", () => {
         { kind: "get", key },
       ],
     };
-    expect(fixture.txns).toEqual([{ keyspace: "other", timeoutMs: 3_000, txn }]);
+    expect(fixture.txns).toEqual([{ keyspace: "other", timeoutMs: 3_000, isRebuild: false, txn }]);
   });
 
   type Aborted = Extract<TxnResult, { kind: "aborted" }>;

@@ -46,7 +46,8 @@ export class TransactionHandler {
     const reservation = query.take("reservation");
     const id =
       reservation === undefined ? undefined : readReservationId(reservation, 'parameter "reservation"');
-    const intent = { keyspace, txn, timeoutMs, attribution, omitsResults, ...identity };
+    const { isRebuild } = exchange;
+    const intent = { keyspace, txn, timeoutMs, attribution, omitsResults, isRebuild, ...identity };
     const execute = (passed: TxnIntent): void =>
       router.execute(passed, (outcome) => {
         if (id !== undefined) services.reservations.release(id);

@@ -38,6 +38,8 @@ export interface TxnIntent {
    * a transaction whose keys no split can divide.
    */
   readonly onlyReplays?: boolean | undefined;
+  /** A rebuild writes only while the cluster is closed, and a client only while it is open (R95). */
+  readonly isRebuild?: boolean | undefined;
   readonly timeoutMs: number;
 }
 

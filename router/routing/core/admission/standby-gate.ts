@@ -1,4 +1,4 @@
-import { closedText, isWriteOp, standbyPositionKey, standbyText, systemKeyspace } from "#proto";
+import { closedText, isWriteOp, openText, standbyPositionKey, standbyText, systemKeyspace } from "#proto";
 import type { Failure } from "../outcome.ts";
 import type { RouteCache } from "../routes/route-cache.ts";
 import { unlessStale } from "../routes/staleness.ts";
@@ -28,11 +28,7 @@ export function isForeignWrite({ txn, keyspace }: TxnIntent): boolean {
 export type ClosureRoutes = Pick<RouteCache, "loaded" | "isClusterClosed">;
 
 const closedFailure: Failure = { ...standbyFailure, code: "unavailable", detail: closedText };
-const openFailure: Failure = {
-  ...standbyFailure,
-  code: "conflict",
-  detail: "this cluster is open to clients, so it accepts no request of a rebuild",
-};
+const openFailure: Failure = { ...standbyFailure, code: "conflict", detail: openText };
 
 /**
  * A closed cluster serves only its rebuild, and an open one only clients (R95). The error for clients is one

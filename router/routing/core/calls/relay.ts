@@ -21,7 +21,7 @@ import type { InFlight } from "./in-flight.ts";
  * Reads need no relay: they find a replica that reaches the leader. Relay requests are excluded because they
  * could loop.
  */
-const relayedMethods: ReadonlySet<number> = new Set([kvMethods.write, adminMethod]);
+const relayedMethods: ReadonlySet<number> = new Set([kvMethods.write, kvMethods.rebuildWrite, adminMethod]);
 
 export interface RelayOptions {
   readonly rpc: Pick<Rpc, "call">;

@@ -13,6 +13,7 @@ import {
   type OverloadMechanism,
   ProtocolError,
   readWriteResponse,
+  rebuildWritesSince,
   standbyText,
   type TxnResult,
   type WriteResponse,
@@ -60,7 +61,8 @@ export interface Responded extends Served {
  * still in transit.
  */
 export class WriteCall extends Call {
-  readonly method: number = kvMethods.write;
+  /** Whether the write belongs to a rebuild (R95). The creator sets it before the first `advance`. */
+  isRebuild = false;
   /** The transaction in its log encoding. */
   readonly #operation: KvOperation;
   readonly #done: (outcome: TxnOutcome) => void;
@@ -91,6 +93,11 @@ export class WriteCall extends Call {
     this.#onResponded = onResponded;
     this.#operation = operation;
     this.#done = done;
+  }
+
+  override get method(): number {
+    const isMarked = this.isRebuild && this.context.clusterVersion() >= rebuildWritesSince;
+    return isMarked ? kvMethods.rebuildWrite : kvMethods.write;
   }
 
   override expire(detail: string): void {

@@ -11,6 +11,7 @@ export interface SliceWrite {
   readonly routes: KeyspaceRoutes;
   readonly slice: DeleteSlice;
   readonly attribution: Attribution | undefined;
+  readonly isRebuild?: boolean | undefined;
 }
 
 export type SliceOutcome = (Served & Sliced) | Failure;
@@ -25,7 +26,7 @@ export function sendSlice(
 ): void {
   const { routes, slice } = write;
   const attribution = attributionIn(write, routes);
-  new WriteCall(
+  const call = new WriteCall(
     context,
     routes,
     deleteSliceKey(slice),
@@ -43,5 +44,7 @@ export function sendSlice(
       if (response.kind === "sliced") done({ ...response, ...served });
       else done(unexpectedResponse(context.stats, response.kind, served));
     },
-  ).advance();
+  );
+  call.isRebuild = write.isRebuild === true;
+  call.advance();
 }

@@ -56,6 +56,7 @@ export interface CoordinatorSpec {
   readonly hasOptions: boolean;
   /** Undefined if the cluster version allows no commit times. */
   readonly provenance: Provenance | undefined;
+  readonly isRebuild?: boolean | undefined;
   readonly mayDecide?: MayDecide | undefined;
 }
 
@@ -133,7 +134,7 @@ export class Coordinator {
       const failure = yield* this.#probeHome(plan);
       if (failure !== undefined) return failure;
     }
-    const { txn, identity, hasOptions, provenance, mayDecide } = this.#spec;
+    const { txn, identity, hasOptions, provenance, mayDecide, isRebuild } = this.#spec;
     const txnId = this.#context.random.hex(12);
     const ticket = Math.max(plan.home.route.clockMicros, this.#abortedThrough + 1, probeTicket + 1);
     const current = new Try(this.#sender, {
@@ -148,6 +149,7 @@ export class Coordinator {
       provenance,
       leftMs: this.#leftMs,
       mayDecide,
+      isRebuild,
     });
     return yield* this.#conclude(current, txnId, yield* current.run());
   }

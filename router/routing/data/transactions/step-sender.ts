@@ -20,6 +20,11 @@ const drainPollMs = 5;
 
 export type StepResult = TxnOutcome | Responded;
 
+export interface StepTarget extends Target {
+  /** Set for the prepares and the decide of a rebuild. The other steps pass in any state (R95). */
+  readonly isRebuild?: boolean;
+}
+
 /** Sends commit steps. They belong to admitted requests, or free locks, so none is rejected (R56). */
 export class StepSender {
   readonly #context: Context;
@@ -38,7 +43,7 @@ export class StepSender {
 
   /** Sends a step under one sequence number, so that it is applied at most once (R49). */
   send(
-    { keyspace, key }: Target,
+    { keyspace, key, isRebuild = false }: StepTarget,
     step: CommitStep,
     timeoutMs: number,
     done: (result: StepResult) => void,
@@ -65,6 +70,7 @@ export class StepSender {
       end,
       end,
     );
+    call.isRebuild = isRebuild;
     this.#waves.add((left) => {
       leave = left;
       call.advance();
@@ -72,7 +78,12 @@ export class StepSender {
   }
 
   /** `send` for a procedure. */
-  call(target: Target, step: CommitStep, timeoutMs: number, identity?: WriteIdentity): Procedure<StepResult> {
+  call(
+    target: StepTarget,
+    step: CommitStep,
+    timeoutMs: number,
+    identity?: WriteIdentity,
+  ): Procedure<StepResult> {
     return wait((done) => this.send(target, step, timeoutMs, done, identity));
   }
 

@@ -117,7 +117,9 @@ export class Transactions {
       ...entryIdentityOf(intent, keyspace),
     } as const;
     const onResponse = (responded: Responded): void => this.#onResponse(admitted, key, deadlineMs, responded);
-    new WriteCall(context, keyspace, key, operation, timeoutMs, permit, done, onResponse).advance();
+    const call = new WriteCall(context, keyspace, key, operation, timeoutMs, permit, done, onResponse);
+    call.isRebuild = intent.isRebuild === true;
+    call.advance();
   }
 
   #canSpan({ intent, maySpan }: Admitted): boolean {
@@ -181,12 +183,13 @@ export class Transactions {
     const txn = { request: intent.txn, names, routesOf };
     const through = { context: this.#context, sender: this.sender, clusterVersion: this.#clusterVersion };
     const identity = identityOf(intent);
-    const { omitsResults } = intent;
+    const { omitsResults, isRebuild } = intent;
     const specOf = (provenance: Provenance | undefined): CoordinatorSpec => ({
       txn,
       identity,
       deadlineMs,
       omitsResults,
+      isRebuild,
       hasOptions: provenance !== undefined,
       provenance,
     });

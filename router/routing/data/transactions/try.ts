@@ -16,7 +16,7 @@ import { type Procedure, wait } from "../../core/procedure.ts";
 import type { TxnRequest } from "../../core/txn-request.ts";
 import type { WriteIdentity } from "../../core/write-identity.ts";
 import type { Part, Plan } from "./plan.ts";
-import { backgroundMs, type StepResult, type StepSender } from "./step-sender.ts";
+import { backgroundMs, type StepResult, type StepSender, type StepTarget } from "./step-sender.ts";
 import { failedVote, Tally } from "./tally.ts";
 
 export const emptyPart: TxnPart = { txn: emptyTxn, ranges: [], positions: { then: [], else: [] } };
@@ -33,6 +33,7 @@ export interface TrySpec extends Pick<TxnTry, "txnId" | "ticket" | "priority"> {
   readonly hasOptions: boolean;
   readonly provenance: Provenance | undefined;
   readonly leftMs: () => number;
+  readonly isRebuild: boolean | undefined;
   readonly mayDecide: MayDecide | undefined;
 }
 
@@ -114,7 +115,7 @@ export class Try {
           home,
           isSole,
         };
-        this.#sender.send(part, step, leftMs(), (result) => {
+        this.#sender.send(this.#targetOf(part), step, leftMs(), (result) => {
           this.#onPrepared(part, result);
           if (this.#state === "aborted") done(result);
           else if (this.#locked.length === plan.others.length) done(undefined);
@@ -176,9 +177,13 @@ export class Try {
       fingerprint,
       votedMicros: this.#votedMicros,
     };
-    const result = yield* this.#sender.call(plan.home, step, leftMs(), identity);
+    const result = yield* this.#sender.call(this.#targetOf(plan.home), step, leftMs(), identity);
     this.attempts += result.attempts;
     return { kind: "decide", result };
+  }
+
+  #targetOf(part: Part): StepTarget {
+    return this.#spec.isRebuild === true ? { ...part, isRebuild: true } : part;
   }
 
   #encoded({ txn, positions }: Part, planned: readonly CountedRange[]): TxnPart {
