@@ -7,8 +7,8 @@ import { type MaintenanceContext, MaintenanceQueue } from "./maintenance-queue.t
 const pollEveryMs = 60_000;
 
 /**
- * Proposes no-op entries in shards whose retention has lapsed. Each applied entry deletes a slice of the
- * chunks, so an idle shard would otherwise keep them permanently.
+ * Proposes a no-op in each shard whose retention has ended by the wall clock. Retention lapses only by the
+ * shard's clock, which stands still while the shard is idle. `LapsedChunks` then deletes the chunks.
  */
 export class ChangeLogCleaner {
   readonly #context: MaintenanceContext;
@@ -20,7 +20,7 @@ export class ChangeLogCleaner {
     this.#queue = new MaintenanceQueue(context, {
       inFlightMax: 8,
       pauseMs: 100,
-      commandFor: (machine) => (this.#hasLapsed(machine) ? encodeNoop() : undefined),
+      commandFor: (machine) => (this.#needsNoop(machine) ? encodeNoop() : undefined),
     });
     this.#timer = new EarliestTimer(context.clock, () => this.#poll());
     this.#timer.schedule(pollEveryMs);
@@ -35,12 +35,14 @@ export class ChangeLogCleaner {
     const { shards } = this.#context;
     for (const group of shards.led()) {
       const machine = shards.find(group)?.machine;
-      if (machine !== undefined && this.#hasLapsed(machine)) this.#queue.add(group);
+      if (machine !== undefined && this.#needsNoop(machine)) this.#queue.add(group);
     }
     this.#timer.schedule(pollEveryMs);
   }
 
-  #hasLapsed({ changeLog }: ShardStateMachine): boolean {
-    return changeLog.hasLapsedChunks(this.#context.clock.wallMicros());
+  #needsNoop({ changeLog, clockMicros }: ShardStateMachine): boolean {
+    return (
+      changeLog.hasLapsedChunks(this.#context.clock.wallMicros()) && !changeLog.hasLapsedChunks(clockMicros)
+    );
   }
 }

@@ -15,7 +15,8 @@ function fixture(count: number, commands: number) {
       left: commands,
       leadership: { isLeader: true },
       frozen: undefined as object | undefined,
-      changeLog: { hasLapsedChunks: (): boolean => machine.left > 0 },
+      clockMicros: 0,
+      changeLog: { hasLapsedChunks: (micros: number): boolean => micros > 0 && machine.left > 0 },
     };
     return machine;
   });
@@ -74,7 +75,7 @@ it("retries a failed command and a frozen shard later, and drops a shard that ha
   expect([200, 100, 1_000].map((ms) => endAfter(ms))).toEqual([[], [1, 0], []]);
 });
 
-it("R13: lapsed change logs are deleted in eight shards at a time, and in all of them at last", () => {
+it("R13: lapsed change logs get their no-ops in eight shards at a time, and in all of them at last", () => {
   const { context, machines, endAfter } = fixture(20, 2);
   const cleaner = new ChangeLogCleaner(context);
   expect([60_001, 100, 100, 100, 100, 100].map((ms) => endAfter(ms).length)).toEqual([8, 8, 8, 8, 8, 0]);

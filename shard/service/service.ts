@@ -44,6 +44,7 @@ import type { CutOrigin } from "./cut-places.ts";
 import { DumpHandler } from "./dump-handler.ts";
 import { GetHandler } from "./get-handler.ts";
 import { KeyReadAhead } from "./key-read-ahead.ts";
+import { LapsedChunks } from "./lapsed-chunks.ts";
 import { type HistoryStats, LocalShards, type ShardEvents, type ShardReport } from "./local-shards.ts";
 import type { MaintenanceContext } from "./maintenance-queue.ts";
 import { PastReads } from "./past-reads.ts";
@@ -109,6 +110,7 @@ export class ShardService implements StateMachineFactory {
   #settings: ShardSettings;
   #proposer: Proposer | undefined;
   #changes: ChangesHandler | undefined;
+  #lapsedChunks: LapsedChunks | undefined;
   #dumps: DumpHandler | undefined;
   #readAhead: KeyReadAhead | undefined;
   #throttles: readonly ReadThrottle[] = [];
@@ -202,6 +204,7 @@ export class ShardService implements StateMachineFactory {
       clockBad: () => this.#clockBad,
     });
     this.#changes = changes;
+    this.#lapsedChunks = new LapsedChunks(host, engine, this.#shards, clock);
     const cuts = new CutHandler({
       shards: this.#shards,
       locks: this.locking.writes,
@@ -236,6 +239,7 @@ export class ShardService implements StateMachineFactory {
     this.#shards.endedLeases.close();
     this.locking.settler.close();
     this.#changes?.close();
+    this.#lapsedChunks?.close();
     this.#dumps?.close();
     this.#readAhead?.close();
     for (const throttle of this.#throttles) throttle.close();

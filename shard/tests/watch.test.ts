@@ -314,6 +314,19 @@ describe("with a window of a second", () => {
     expect([1, 2, 3].map(historyRows)).toEqual([0, 0, 0]);
   });
 
+  it("a replica that was cut off while the others deleted their history deletes its own", () => {
+    const { cluster } = fixture;
+    now();
+    for (let i = 0; i < 5; i++) fixture.put(group, "a", "x".repeat(1_024));
+    cluster.run(1_000);
+    cluster.network.partition(["n3"], ["n1", "n2"]);
+    cluster.run(400_000);
+    expect([1, 2, 3].map(historyRows)).toEqual([0, 0, 5]);
+    cluster.network.heal();
+    cluster.run(130_000);
+    expect(historyRows(3)).toBe(0);
+  });
+
   it("an occasional poll keeps the history alive indefinitely", () => {
     const after = now();
     for (let i = 0; i < 8; i++) {
