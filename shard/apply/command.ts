@@ -24,7 +24,7 @@ export interface LogCommand<Content = unknown> {
   read(bytes: Uint8Array): Content;
   /** Reads the rows that `apply` would read, and changes nothing (R101). */
   prefetch?(shard: ShardState, content: Content, rows: NeededRows): void;
-  /** Only for a command that cannot change the result of a read of any other key (R101). */
+  /** The keys that the command writes. Defined only if it cannot affect a read of any other key (R101). */
   writtenKeys?(content: Content): readonly Uint8Array[];
   /** Must not throw for any user input (R12), and must depend only on the shard, content and entry (R38). */
   apply(shard: ShardState, content: Content, at: ApplyContext): CommandResult;

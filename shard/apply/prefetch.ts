@@ -99,7 +99,7 @@ export function prefetchCut(shard: ShardState, command: CutCommand, rows: Needed
   if ("names" in command) shard.cuts.prefetchSweep(rows, shard.currentDescriptor);
 }
 
-/** Otherwise an unconditional put is blind. */
+/** Whether even an unconditional put reads the row that it replaces. */
 function readsEveryKey({ versions, cuts, watermarkMs }: ShardState): boolean {
   return versions.isActive || cuts.isActive || watermarkMs > 0;
 }

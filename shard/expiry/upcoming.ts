@@ -37,7 +37,7 @@ export class UpcomingExpiries {
     this.#bytesMax = bytesMax;
   }
 
-  /** Whether it holds more than the least share, or lacks keys. */
+  /** Whether this cache holds more than the least share of memory, or lacks keys. */
   get needsShare(): boolean {
     return this.#bytes > shardBytesMin || this.#evictedFromMs < Number.POSITIVE_INFINITY;
   }

@@ -29,7 +29,7 @@ interface OpenDump {
   readonly clockMicros: number;
   /** The number of the page that was last requested; -1 before the first. */
   page: number;
-  /** That page, or the requests that wait while it is read. */
+  /** The page that was last requested, or the requests that wait while it is read. */
   last: RawPage | Send[];
   cancel: Cancel;
 }

@@ -22,7 +22,7 @@ export interface QueuedWrite {
 export class PacedWrites {
   readonly #clock: Clock;
   readonly #host: Pick<GroupHost, "writeLimit">;
-  /** One for each node that has limited a shard. All shards that it limits share its rate. */
+  /** The pace of each node that has limited a shard. All shards that a node limits share its rate. */
   readonly #paces = new Map<NodeId, Pace>();
   /** Shards in the order of their turns, and their writes in arrival order, each with its timer. */
   readonly #waiting = new Map<GroupId, Map<QueuedWrite, Cancel>>();

@@ -89,7 +89,7 @@ interface PendingWrite {
   readonly isRebuild: boolean;
   /** The write's waits; undefined until it has waited. */
   waits: Waits | undefined;
-  /** What it adds to the shard's load. */
+  /** The number of writes that the request adds to the shard's load. */
   count: number;
 }
 

@@ -12,7 +12,7 @@ interface Measurable {
 
 interface Measured extends Pick<Measurable, "descriptor" | "appliedBytes"> {
   readonly size: Size;
-  /** Monotonic ms; undefined until it is first reported. */
+  /** When the size was first reported, in monotonic ms; undefined until then. */
   atMs: number | undefined;
 }
 

@@ -6,7 +6,7 @@ import type { RowBatch } from "./ranges.ts";
  * reports every key as absent and notes it, so that one attempt finds all keys. Scans are real, and can miss.
  */
 export class NeededRows implements RowBatch {
-  /** For a read whose result decides what else is needed. */
+  /** The turn's batch, for a read whose result decides what else is needed. */
   readonly batch: OverlayBatch;
   /** The idempotency records that the commands may add, which decide the length of the sweep. */
   records = 0;

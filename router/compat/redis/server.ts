@@ -37,7 +37,7 @@ export interface RedisServerOptions extends TokenSources {
   readonly clusterVersion: () => number;
   /** Accounts for the memory held for clients, shared by all listeners. */
   readonly unread: ConnectionOptions["unread"];
-  /** Shared by all listeners of the process. If absent, only the limit of each port applies. */
+  /** The connection limit that all listeners share. If absent, only each port's own limit applies. */
   readonly connections?: ConnectionLimit;
   readonly slowLog?: ConnectionOptions["slowLog"];
 }

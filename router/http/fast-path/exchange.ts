@@ -26,7 +26,7 @@ export class FastExchange extends Exchange implements ChunkedResponse, OpenStrea
   unsent: readonly (string | Uint8Array)[] = nothing;
   /** The size of `unsent`. */
   bytes = 0;
-  /** Nothing follows `unsent`. */
+  /** Whether `unsent` ends the response. */
   isComplete = false;
   isLast = false;
   /** The request failed from overload or a timeout, so its response's size does not predict later ones. */

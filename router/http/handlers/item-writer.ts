@@ -11,7 +11,7 @@ import { headFields } from "./results.ts";
 
 export interface ItemFormat {
   readonly keysOnly: boolean;
-  /** Text is written as base64 too. */
+  /** Whether valid text is written as base64 too. */
   readonly isBase64: boolean;
 }
 

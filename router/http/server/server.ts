@@ -27,7 +27,7 @@ export interface HttpServerOptions
     Pick<WatchOptions, "watchesMax">,
     Omit<PagesOptions & DashboardOptions, keyof Backend> {
   readonly random: Random;
-  /** Shared by all listeners of the process. If absent, only the limit of each port applies. */
+  /** The connection limit that all listeners share. If absent, only each port's own limit applies. */
   readonly connections?: ConnectionLimit;
   readonly slowLog?: SlowLog;
   /** If absent, the server speaks plain HTTP. */

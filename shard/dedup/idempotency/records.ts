@@ -69,7 +69,7 @@ export class IdempotencyRecords {
   #passCutoffMicros = 0;
   /** The number of rows that the sweep still owes. */
   #dueRows = 0;
-  /** The most that a recent record has added to it. It only guides the prefetch, and is not replicated. */
+  /** The most that a recent record has added to `#dueRows`. A hint for the prefetch, not replicated. */
   #recentRowsPerRecord = rowsPerRecord;
   #isDirty = false;
 

@@ -24,7 +24,7 @@ const chunkEntriesMax = 256;
 /** One keyspace and its shards in key order. The shards never overlap, but may leave gaps. */
 export class KeyspaceRoutes {
   descriptor: KeyspaceDescriptor;
-  /** No chunk is empty. */
+  /** The shards in key order, divided into chunks. No chunk is empty. */
   readonly #chunks: RouteEntry[][] = [];
   #sorted: readonly RouteEntry[] | undefined;
   #isWhole: boolean | undefined;

@@ -48,7 +48,7 @@ const emptyRunMin = 2;
 /** A round then covers this multiple of the empty shards so far, which bounds the wasted probes. */
 const probeGrowth = 4;
 const probesMax = 64;
-/** No row fits into this size, so the response only says whether the part has one. */
+/** The page size of a probe. No row fits, so the response only says whether the part has one. */
 const probeSize = { limit: 1, maxBytes: 1, strict: true };
 
 type PartPage = Pick<ScanPage, "rows" | "rest" | "upTo">;

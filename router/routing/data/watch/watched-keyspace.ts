@@ -50,7 +50,10 @@ export class WatchedKeyspace {
   }
 }
 
-/** A new array after each split or merge. Undefined if the keyspace is deleted, or its routes have a gap. */
+/**
+ * The keyspace's shards, as a new array after each split or merge.
+ * @returns undefined if the keyspace is deleted, or its routes have a gap
+ */
 function layoutOf({ context, routes }: PollScope): readonly RouteEntry[] | undefined {
   if (context.cache.keyspace(routes.descriptor.name) !== routes || !routes.isWhole) return undefined;
   return routes.sorted;
