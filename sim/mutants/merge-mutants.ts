@@ -1,7 +1,8 @@
+import { noBytes } from "#proto";
 import type { StateMachine } from "#raft/host";
-import { ShardStateMachine } from "#shard";
+import { keyedRanges, ShardStateMachine } from "#shard";
 import type { NodeProcess } from "../cluster/assembly.ts";
-import { all, withLostResponses, withMerges, withMergesOfLaggingReplicas } from "./biased-plans.ts";
+import { all, using, withLostResponses, withMerges, withMergesOfLaggingReplicas } from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
 
 /** A leader reports that its followers have the freeze entry as soon as it has the entry itself. */
@@ -25,7 +26,30 @@ function dropsMergedSessions(machine: StateMachine): StateMachine {
   return machine;
 }
 
+/** The host deletes the rows of a merged shard, and takes its target for the owner of only its old range. */
+function cleansUpMergedRows(machine: StateMachine): StateMachine {
+  if (!(machine instanceof ShardStateMachine)) return machine;
+  const apply = machine.apply.bind(machine);
+  const snapshotRanges = machine.snapshotRanges.bind(machine);
+  machine.apply = (entry, tx, takeOver) =>
+    apply(entry, tx, (source, freeze, ranges) => {
+      const owned = snapshotRanges();
+      machine.snapshotRanges = () => owned;
+      takeOver?.(source, freeze, [
+        ...ranges,
+        ...keyedRanges({ ...machine.currentDescriptor, start: noBytes, end: noBytes }),
+      ]);
+    });
+  return machine;
+}
+
 export const mergeMutants: readonly Mutant[] = [
+  {
+    name: "cleanup-deletes-merged-rows",
+    about: "R34: the cleanup of a merged shard deletes rows that its target now owns",
+    plan: all(withMerges, using({ keys: 24 })),
+    machine: cleansUpMergedRows,
+  },
   {
     name: "merge-waits-for-nobody",
     about: "R5: a shard is merged before all its replicas have its complete log",

@@ -1,7 +1,13 @@
 import { decodeToken, encodeToken } from "#router/routing";
 import type { NodeProcess } from "../cluster/assembly.ts";
 import { noCalls } from "../plan.ts";
-import { all, using, withIdleLeadersPaused, withLaggingFollowers } from "./biased-plans.ts";
+import {
+  all,
+  using,
+  withIdleLeadersPaused,
+  withLaggingFollowers,
+  withLostResponses,
+} from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
 
 /** Derives a replica's staleness from the last heartbeat of its presumed leader's node. */
@@ -46,7 +52,22 @@ function withoutShardPositions(token: string): string {
   });
 }
 
+/** Reports every failed write as `not_applied`, even if one of its attempts got no response. */
+function deniesUnknownOutcomes({ router }: NodeProcess): void {
+  const execute = router.execute.bind(router);
+  router.execute = (intent, done) =>
+    execute(intent, (result) =>
+      done(result.kind === "failed" ? { ...result, outcome: "not_applied" } : result),
+    );
+}
+
 export const serviceMutants: readonly Mutant[] = [
+  {
+    name: "timeout-reported-as-not-applied",
+    about: "R24: a write whose response was lost is reported as not applied",
+    plan: all(withLostResponses, using({ callTimeoutMs: 100, thinkMsMax: 100, keys: 24, faultMs: 500 })),
+    node: deniesUnknownOutcomes,
+  },
   {
     name: "staleness-from-node-heartbeats",
     about: "R19: staleness is derived from node heartbeats instead of the group's confirmations",
