@@ -64,6 +64,7 @@ export { memoryBytesMin } from "./limits/memory-plan.ts";
 export { noPressure, pressureOf } from "./limits/write-pressure.ts";
 export { compactAll } from "./reclaim/full-compaction.ts";
 export { liveBytes } from "./reclaim/plan.ts";
+export { lockDirectory } from "./rocks/directory-lock.ts";
 export { openRocks } from "./rocks/rocks.ts";
 export { loadBinding } from "./rocks/rocks-binding.ts";
 export { keyBytes, keyText } from "./rows/key-text.ts";

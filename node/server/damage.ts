@@ -2,7 +2,7 @@
  * Keeps a process running while its node replaces a damaged store (R105), so that it needs no supervisor.
  * @module
  */
-import { isDamage, readDamage } from "#storage";
+import { isDamage, lockDirectory, readDamage } from "#storage";
 import type { RunningNode } from "../config/options.ts";
 import { Latch } from "./latch.ts";
 
@@ -17,7 +17,11 @@ export interface NodeRuns {
 /** Starts a node, and starts it again on a new store whenever it has ended because of damage. */
 export async function runAcrossDamage(runs: NodeRuns): Promise<RunningNode> {
   const fatal = new Latch();
-  const first = await startOnSoundStore(runs);
+  const unlock = lockDirectory(runs.dataDir);
+  const first = await startOnSoundStore(runs).catch((error: unknown) => {
+    unlock();
+    throw error;
+  });
   /** Undefined between two runs, when the process may exit at any moment, and after `stop`. */
   let current: RunningNode | undefined;
   const restart = async (ended: RunningNode): Promise<void> => {
@@ -41,7 +45,7 @@ export async function runAcrossDamage(runs: NodeRuns): Promise<RunningNode> {
     stop: async (options) => {
       const node = current;
       current = undefined;
-      await node?.stop(options);
+      await node?.stop(options).finally(unlock);
     },
     onFatal: (handler) => fatal.listen(handler),
   };

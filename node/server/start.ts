@@ -71,6 +71,7 @@ export async function startNode(requested: NodeOptions, onDamaged?: () => void):
   const connections = new ConnectionLimit({ clock: realClock(), logger, servedMax });
   await mkdir(dataDir, { recursive: true });
   await checkFormat(dataDir).catch(throwStorageError);
+  await releaseBallast(dataDir, { logger });
   return await runAcrossDamage({
     dataDir,
     run: async () => await runNode(options, await credentials(), connections),
@@ -90,7 +91,6 @@ async function runNode(
   const clock = realClock();
   const damage = new Latch();
   const onDamage = (reason: string): void => damage.raise(new StorageError("damaged", reason));
-  await releaseBallast(dataDir, { logger });
   const marginBytesMax = await raiseMarginLimit(dataDir, logger);
   const storeOptions = { logger, clock, memoryBytes, marginBytesMax, onDamage };
   const engine = await openDataDirectory(dataDir, storeOptions).catch(throwStorageError);

@@ -7,10 +7,10 @@ import { keyAfter } from "#proto";
 import type { Engine, Family, Range, Rows, ScanOptions } from "../engine.ts";
 import { EngineWrapper } from "../engine-wrapper.ts";
 import { isDamage } from "../errors.ts";
-import type { JournalFiles } from "../journal/files.ts";
 import { openJournalFiles } from "../journal/node-files.ts";
 import { recoverJournal } from "../journal/recovery.ts";
 import { addRowTo, familyOf, kindAt } from "../journal/rows.ts";
+import { lockDirectory } from "../rocks/directory-lock.ts";
 import { openRocks, type RocksOptions } from "../rocks/rocks.ts";
 import { OverlayBatch } from "../rows/overlay.ts";
 import { checkFormat } from "./data-directory.ts";
@@ -45,20 +45,27 @@ export async function withDamagedStore<T>(
   read: (engine: Engine) => Promise<T>,
 ): Promise<T> {
   await checkFormat(dir);
-  const engine = new SalvageEngine(openRocks(dir, options));
+  const unlock = lockDirectory(dir);
   try {
-    replayInto(engine.journaled, await openJournalFiles(join(dir, "journal")));
-    return await read(engine);
+    const engine = new SalvageEngine(openRocks(dir, options));
+    return await replayInto(engine.journaled, dir)
+      .then(() => read(engine))
+      .finally(() => closeDespiteDamage(engine));
   } finally {
-    await closeDespiteDamage(engine);
+    unlock();
   }
 }
 
 /** Log entries stay in the journal after the other rows of their file have reached the base. */
-function replayInto(batch: OverlayBatch, files: JournalFiles): void {
-  recoverJournal(files, (page, at, _position, inBase) => {
-    if (!inBase || familyOf(kindAt(page, at)) === "raft") addRowTo(batch, page, at);
-  });
+async function replayInto(batch: OverlayBatch, dir: string): Promise<void> {
+  const files = await openJournalFiles(join(dir, "journal"));
+  try {
+    recoverJournal(files, (page, at, _position, inBase) => {
+      if (!inBase || familyOf(kindAt(page, at)) === "raft") addRowTo(batch, page, at);
+    });
+  } finally {
+    files.close(() => {});
+  }
 }
 
 /** A damaged store may fail its last flush. */

@@ -99,6 +99,9 @@ export interface Binding {
     readonly ITERATOR_RESULT_FAST: number;
   };
   readonly stats: { readonly StatsLevel: { readonly ExceptHistogramOrTimers: number } };
+  /** Creates a file, and locks it with `flock`. Returns the lock's token, or 0 if the lock is held. */
+  tryFileLock(path: string): number;
+  fileLockRelease(token: number): void;
   /** Settings of the whole process. The sizes take effect at once, also on open databases. */
   config(settings: {
     readonly occValidation?: "serial";

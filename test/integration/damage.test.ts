@@ -42,6 +42,8 @@ it("R105: the only node keeps its damaged store, and its readable keys can be sa
   await node.kill();
   node.start();
   await untilItSays("the store is damaged");
+  // The node has not opened RocksDB, but may delete it at any moment.
+  expect((await kvorum(["salvage", "n1"], folder)).err).toContain("the node is running");
   expect(await node.terminate()).toMatchObject({ code: 0 });
 
   const { code, out, err } = await kvorum(["salvage", "n1"], folder);

@@ -1,0 +1,22 @@
+import { join } from "node:path";
+import { spaceOf } from "../disk/file-system.ts";
+import { openFailed, StorageError } from "../errors.ts";
+import { loadBinding } from "./rocks-binding.ts";
+
+/**
+ * Locks a data directory until the returned function runs or the process ends. RocksDB's own lock does not
+ * protect a damaged store, which is closed while it awaits its replacement, and then deleted (R105).
+ * @throws StorageError `locked` or `open_failed`
+ */
+export function lockDirectory(dir: string): () => void {
+  const binding = loadBinding();
+  const path = join(dir, "lock");
+  let token: number;
+  try {
+    token = binding.tryFileLock(path);
+  } catch (error) {
+    throw openFailed(`${path} cannot be opened: ${(error as Error).message}`, error, spaceOf(dir));
+  }
+  if (token === 0) throw new StorageError("locked", `${dir} is already open in this or another process`);
+  return () => binding.fileLockRelease(token);
+}
