@@ -29,28 +29,25 @@ export class RowFetch implements Fetch {
   }
 
   attempt<T>(read: () => T): T | typeof missed {
-    const context = this.#context;
-    const { current, misses } = context;
     this.#misses = [];
-    context.current = this;
-    context.misses = this.#misses;
     try {
-      return read();
+      return this.#asCurrent(read, this.#misses);
     } catch (error) {
       if (error === missed) return missed;
       this.release();
       throw error;
-    } finally {
-      context.current = current;
-      context.misses = misses;
     }
   }
 
   run<T>(work: () => T): T {
+    return this.#asCurrent(work, undefined);
+  }
+
+  #asCurrent<T>(work: () => T, ownMisses: DiskRead[] | undefined): T {
     const context = this.#context;
     const { current, misses } = context;
     context.current = this;
-    context.misses = undefined;
+    context.misses = ownMisses;
     try {
       return work();
     } finally {
