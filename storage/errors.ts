@@ -38,6 +38,9 @@ export class StorageError extends Error {
   }
 }
 
+/** The report of a damaged journal file. It has the form of RocksDB's reports, which `damageOf` finds. */
+export const journalDamage = "Corruption: a journal file is truncated or damaged";
+
 /**
  * RocksDB's report of a failed checksum, or of a malformed or missing file, if `error` or one of its causes
  * has one (R104). The library sets a code on only some of these errors, so the status text identifies them.

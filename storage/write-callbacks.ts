@@ -50,7 +50,10 @@ export class WriteCallbacks {
   }
 }
 
-/** The error of every write after a failed one. */
-export function stopped(): StorageError {
-  return new StorageError("stopped", "an earlier write failed; no further writes are accepted");
+/**
+ * The error of every write after a failed one.
+ * @param cause - the first failure, which no caller has received if it occurred in the background
+ */
+export function stopped(cause?: Error): StorageError {
+  return new StorageError("stopped", "an earlier write failed; no further writes are accepted", cause);
 }

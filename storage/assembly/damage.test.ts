@@ -1,6 +1,6 @@
 // @module-tag slow
 import { randomBytes } from "node:crypto";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
@@ -8,6 +8,9 @@ import { realClock, silentLogger } from "#runtime";
 import { readDamage, recordDamage } from "../disk/damage-record.ts";
 import type { Engine } from "../engine.ts";
 import { isDamage, StorageError } from "../errors.ts";
+import { writeLogKey } from "../journal/log-rows.ts";
+import { lockDirectory } from "../rocks/directory-lock.ts";
+import { openRocks } from "../rocks/rocks.ts";
 import { flipBit } from "../testing/flip-bit.ts";
 import { openDataDirectory, resetDataDirectory } from "./data-directory.ts";
 import { closeDespiteDamage, salvageRange, withDamagedStore } from "./salvage.ts";
@@ -48,17 +51,20 @@ async function expectReset(dir: string): Promise<void> {
   expect(rows.map((row) => `${Buffer.from(row)}`)).toEqual(["k", "new"]);
 }
 
+/** @returns the cursor's last result */
+async function readToEnd(engine: Engine): Promise<unknown> {
+  const cursor = engine.cursor([all]);
+  let page: unknown;
+  while (page !== "end" && !(page instanceof Error))
+    page = await new Promise((done) => cursor.next(100, 2 ** 20, done));
+  cursor.close();
+  return page;
+}
+
 const finders: Record<string, (engine: Engine, dir: string) => unknown> = {
   get: (engine) => expect(() => engine.getMany("data", keys)).toThrow(StorageError),
   scan: (engine) => expect(() => engine.scan(all, { limit: 1_000, reverse: true })).toThrow(StorageError),
-  cursor: async (engine) => {
-    const cursor = engine.cursor([all]);
-    let page: unknown;
-    while (page !== "end" && !(page instanceof Error))
-      page = await new Promise((done) => cursor.next(100, 2 ** 20, done));
-    cursor.close();
-    expect(isDamage(page)).toBe(true);
-  },
+  cursor: async (engine) => expect(await readToEnd(engine)).toSatisfy(isDamage),
   compaction: async (engine, dir) => {
     for (let round = 0; round < 50 && readDamage(dir) === undefined; round++) {
       await put(engine, keys, 200);
@@ -90,6 +96,44 @@ it("R104: damage that prevents the opening is recorded", async () => {
   const dir = await filledDirectory();
   flipBit(dir, ".sst", (bytes) => bytes - 3);
   await expect(openDataDirectory(dir, options)).rejects.toSatisfy(isDamage);
+  await expectReset(dir);
+});
+
+it("R106: a cursor finds the damage of a cached block only after the cache has dropped it", async () => {
+  const dir = await filledDirectory();
+  const engine = openRocks(dir, options);
+  engine.getMany("data", keys);
+  flipBit(dir, ".sst");
+  expect(await readToEnd(engine)).toBe("end");
+  engine.blockCache.resize(1);
+  expect(await readToEnd(engine)).toSatisfy(isDamage);
+  await closeDespiteDamage(engine);
+});
+
+it("R105: a salvage and the holder of the directory's lock exclude each other", async () => {
+  const dir = await filledDirectory();
+  const unlock = lockDirectory(dir);
+  await expect(withDamagedStore(dir, options, async () => {})).rejects.toMatchObject({ code: "locked" });
+  unlock();
+  await withDamagedStore(dir, options, async () => expect(() => lockDirectory(dir)).toThrow("already open"));
+  lockDirectory(dir)();
+});
+
+it("R104: the damage of a log entry in a journal file is recorded, and the store can be replaced", async () => {
+  const dir = await filledDirectory();
+  const key = writeLogKey({ log: 258, counter: 1 });
+  const writer = await openDataDirectory(dir, options);
+  const batch = writer.batch();
+  batch.put("raft", key, Buffer.from("an entry"));
+  writer.write(batch, { sync: true }, () => {});
+  await writer.close();
+  const engine = await openDataDirectory(dir, options);
+  for (const name of readdirSync(join(dir, "journal"))) {
+    const path = join(dir, "journal", name);
+    writeFileSync(path, readFileSync(path, "latin1").replace("an entry", "An entry"), "latin1");
+  }
+  expect(() => engine.get("raft", key)).toThrow(StorageError);
+  await engine.close();
   await expectReset(dir);
 });
 

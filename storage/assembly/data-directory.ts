@@ -38,7 +38,10 @@ const supportedFormat = 4;
 export async function openDataDirectory(dir: string, options: RocksOptions): Promise<Engine> {
   const reason = readDamage(dir);
   if (reason !== undefined) throw new StorageError("damaged", `the store in ${dir} is damaged: ${reason}`);
+  let isDamaged = false;
   const onDamage = (found: string): void => {
+    if (isDamaged) return;
+    isDamaged = true;
     recordDamage(dir, found, options.logger);
     options.onDamage?.(found);
   };
@@ -48,6 +51,7 @@ export async function openDataDirectory(dir: string, options: RocksOptions): Pro
 /**
  * Replaces a damaged store by one that has only the rows of `fill`. The record of the damage is deleted last,
  * so no crash leaves a directory that opens with a part of the old store, or without those rows (R105).
+ * The caller must hold the lock of `lockDirectory`.
  * @throws StorageError `open_failed` if no damage is recorded, and otherwise as `openDataDirectory` does
  */
 export async function resetDataDirectory(

@@ -25,22 +25,26 @@ export interface StackParts {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  /** Receives the damage of `files` (R104). */
+  readonly onDamage?: (reason: string) => void;
 }
 
 /**
  * Assembles the storage stack over `base`, for production and the simulator alike, and replays the journal.
- * @throws StorageError `truncated_recovery` or `open_failed`, after it has started to close `base`
+ * @throws StorageError `truncated_recovery` or `open_failed`, after it has started to close `base` and
+ *   `files`
  */
 export function openStack(parts: StackParts): Engine {
-  const { base, reader, blockCache, files, limits, clock, random, logger } = parts;
+  const { base, reader, blockCache, files, limits, clock, random, logger, onDamage } = parts;
   let engine = base;
   try {
     if (reader !== undefined)
       engine = new FetchingEngine(engine, { reader, clock, logger, limits: fetchLimits });
     engine = new ReclaimingEngine(engine, { clock, logger, limits: limits.reclaim });
     engine = new CachedEngine(engine, limits.cache, blockCache);
-    return new JournaledEngine(engine, { files, clock, random, limits: limits.journal });
+    return new JournaledEngine(engine, { files, clock, random, limits: limits.journal, onDamage });
   } catch (error) {
+    files.close(() => {});
     void engine.close();
     throw error;
   }

@@ -16,6 +16,9 @@ export interface ReadyFile {
   readonly file: JournalFile;
 }
 
+/** Receives the number of a prepared file, or undefined if it could not be created. */
+export type Prepared = (number: number | undefined) => void;
+
 interface SupplyOptions {
   readonly files: JournalFiles;
   readonly random: Random;
@@ -100,13 +103,13 @@ export class FileSupply {
       );
   }
 
-  /** Prepares the file with this number, and reports whether it is ready or already taken. */
-  whenPrepared(number: number, done: (exists: boolean) => void): void {
-    if (number < this.#user.nextNumber()) return done(true);
+  /** Prepares the file with this number, unless it is ready or already taken. */
+  whenPrepared(number: number, done: Prepared): void {
+    if (number < this.#user.nextNumber()) return done(number);
     this.prepare();
     if (this.#preparation !== undefined)
       this.#preparation.waiting.push(() => this.whenPrepared(number, done));
-    else done(this.#next.state === "ready");
+    else done(this.#next.state === "ready" ? number : undefined);
   }
 
   /**
@@ -114,7 +117,7 @@ export class FileSupply {
    * prepared is given up only once the small one exists, so that a full disk cannot leave the journal without
    * either.
    */
-  prepareSmall(done: (isReady: boolean) => void): void {
+  prepareSmall(done: Prepared): void {
     if (this.#preparation !== undefined) {
       this.#preparation.waiting.push(() => this.prepareSmall(done));
       return;
@@ -130,7 +133,7 @@ export class FileSupply {
         this.#next = { state: "ready", ready: { id, file } };
         this.#filesStarted = 1;
       }
-      if (!this.#stopped) done(isReady);
+      if (!this.#stopped) done(isReady ? id.number : undefined);
       this.#end();
     });
   }

@@ -1,7 +1,7 @@
 import { type Cancel, type Clock, invariant, type Random } from "#runtime";
 import type { Done } from "../engine.ts";
 import type { JournalLimits } from "../limits/journal.ts";
-import { FileSupply, type FreeFile } from "./file-supply.ts";
+import { FileSupply, type FreeFile, type Prepared } from "./file-supply.ts";
 import type { JournalFile, JournalFiles } from "./files.ts";
 import { align, type FileId, fileName, recordHeaderBytes, writeRecordHeader } from "./records.ts";
 import { type Chunk, Tail } from "./tail.ts";
@@ -195,28 +195,14 @@ export class Journal {
     this.#retired.push({ ...oldest, from: this.#begin });
   }
 
-  /**
-   * Ends the current file as soon as another is ready.
-   * @param done - receives the number of that file, or undefined if none can be created
-   */
-  startFile(done: (number: number | undefined) => void): void {
-    const number = this.newestNumber + 1;
-    this.#supply.whenPrepared(number, (exists) => {
-      this.#endsEarly ||= exists && number > this.newestNumber;
-      done(exists ? number : undefined);
-    });
-  }
-
-  /**
-   * Makes the next record start a file of the smallest size. If none can be created, the current file
-   * continues.
-   * @param done - receives the number of the file that the next record goes to
-   */
-  startSmallFile(done: (number: number) => void): void {
-    this.#supply.prepareSmall((isReady) => {
-      this.#endsEarly ||= isReady;
-      done(this.newestNumber + (isReady ? 1 : 0));
-    });
+  /** Ends the current file as soon as another is ready. If none can be created, the current one continues. */
+  startFile(size: "usual" | "small", done: Prepared): void {
+    const prepared: Prepared = (number) => {
+      this.#endsEarly ||= number !== undefined && number > this.newestNumber;
+      done(number);
+    };
+    if (size === "small") this.#supply.prepareSmall(prepared);
+    else this.#supply.whenPrepared(this.newestNumber + 1, prepared);
   }
 
   /** Deletes the retired files instead of keeping them for reuse. */

@@ -15,6 +15,7 @@ import type {
 import { EngineWrapper } from "../engine-wrapper.ts";
 import { StorageError } from "../errors.ts";
 import { type JournalLimits, journalLimits } from "../limits/journal.ts";
+import { noPressure } from "../limits/write-pressure.ts";
 import { type Change, overlaid, pageBytes, pageOf, restOf, rowsOf } from "../rows/merged-rows.ts";
 import { changesOf, OpBatch } from "../rows/op-batch.ts";
 import { stopped, WriteCallbacks } from "../write-callbacks.ts";
@@ -40,6 +41,8 @@ export interface JournaledOptions {
   readonly random: Random;
   /** Tests and the simulator use small limits so that rare paths run often. */
   readonly limits?: JournalLimits;
+  /** Called if a log entry in a file fails its checksum, before the read throws (R104). */
+  readonly onDamage?: ((reason: string) => void) | undefined;
 }
 
 /**
@@ -50,7 +53,8 @@ export interface JournaledOptions {
 export class JournaledEngine extends EngineWrapper {
   override readonly maintenance: Maintenance = {
     ...this.inner.maintenance,
-    pressure: () => this.#writeBehind.pressure,
+    // The backlog of a failed engine never shrinks, and only a write reports the failure (R8).
+    pressure: () => (this.#failed ? noPressure : this.#writeBehind.pressure),
     flush: (done) => this.#flush(done),
     compact: (range, done) => this.#compact(range, done),
   };
@@ -62,7 +66,7 @@ export class JournaledEngine extends EngineWrapper {
   /** The callbacks of flushes and compactions that wait for write-behind. */
   readonly #jobs: Set<Done> = new Set();
   #lagTimer: Cancel | undefined;
-  #failed = false;
+  #failure: Error | undefined;
   #closing: Promise<void> | undefined;
   #onIdle: (() => void) | undefined;
 
@@ -76,7 +80,7 @@ export class JournaledEngine extends EngineWrapper {
     const onDurable = (): void => this.#onDurable();
     const onError = (error: Error): void => this.#fail(error);
     this.#journal = new Journal({ files, clock, random, limits, onDurable, onError }, recovered);
-    this.#memtable = new Memtable(this.#journal, logs, random.below(2 ** 32) | 0);
+    this.#memtable = new Memtable(this.#journal, logs, random.below(2 ** 32) | 0, options.onDamage);
     this.#writeBehind = new WriteBehind(this.#journal, this.#memtable, base, { limits, clock, onError });
   }
 
@@ -150,7 +154,7 @@ export class JournaledEngine extends EngineWrapper {
     this.#mustNotBeClosed();
     const changes = changesOf(batch).markWritten();
     if (this.#failed) {
-      done(stopped());
+      done(stopped(this.#failure));
       return;
     }
     const journal = this.#journal;
@@ -167,7 +171,7 @@ export class JournaledEngine extends EngineWrapper {
     // The open record would otherwise go to the new file.
     this.write(this.batch(), { sync: true }, (error) => {
       if (error !== undefined || this.#closing !== undefined) return;
-      this.#journal.startFile((settleBefore) => {
+      this.#journal.startFile("usual", (settleBefore) => {
         if (settleBefore === undefined) return done(false);
         this.#writeBehind.catchUp({
           withStates: true,
@@ -181,7 +185,7 @@ export class JournaledEngine extends EngineWrapper {
 
   override ingest(batch: Batch, options: WriteOptions, done: Done): void {
     this.#mustNotBeClosed();
-    if (this.#failed) return done(stopped());
+    if (this.#failed) return done(stopped(this.#failure));
     this.inner.ingest(batch, options, (error) => {
       if (error !== undefined) this.#fail(error);
       done(error);
@@ -196,7 +200,7 @@ export class JournaledEngine extends EngineWrapper {
   /** Leaves one small file, and the files that later writes fill. Live log entries move to the base. */
   #flush(done: Done): void {
     this.#maintain(done, (whenReady) =>
-      this.#journal.startSmallFile((retireBefore) =>
+      this.#journal.startFile("small", (retireBefore = this.#journal.newestNumber) =>
         this.#writeBehind.catchUp({
           withStates: true,
           retireBefore,
@@ -220,7 +224,7 @@ export class JournaledEngine extends EngineWrapper {
   /** Runs `prepare`, then the base's operation that it passes on. Any failure stops this engine (R8). */
   #maintain(done: Done, prepare: (whenReady: (operation: (end: Done) => void) => void) => void): void {
     this.#mustNotBeClosed();
-    if (this.#failed) return done(stopped());
+    if (this.#failed) return done(stopped(this.#failure));
     // A closure of its own, because a caller may pass the same callback twice.
     const waiting: Done = (error) => done(error);
     this.#jobs.add(waiting);
@@ -244,6 +248,10 @@ export class JournaledEngine extends EngineWrapper {
       this.#checkIdle();
     });
     return this.#closing;
+  }
+
+  get #failed(): boolean {
+    return this.#failure !== undefined;
   }
 
   #mustNotBeClosed(): void {
@@ -290,7 +298,7 @@ export class JournaledEngine extends EngineWrapper {
 
   #fail(cause: Error): void {
     if (this.#failed) return;
-    this.#failed = true;
+    this.#failure = cause;
     this.#stopWriteBehind();
     const error = new StorageError("write_failed", "a write or its sync failed", cause);
     this.#callbacks.fail(error);

@@ -41,9 +41,9 @@ it("tracks the position of each entry in order, and which deletes must reach the
             rows.markInBase({ log, counter });
           } else {
             journal.set(key, position);
-            rows.put({ log, counter }, position);
+            rows.put({ log, counter }, position, ~position);
           }
-          expect(rows.find({ log, counter })).toBe(journal.get(key));
+          expect(rows.find({ log, counter })?.position).toBe(journal.get(key));
           if (base.has(key)) expect(rows.mayBeInBase({ log, counter })).toBe(true);
         }
         const [from, to] = [keyText(start), keyText(end)];
@@ -53,6 +53,7 @@ it("tracks the position of each entry in order, and which deletes must reach the
         const found = [...rows.rows({ family: "raft", start, end }, reverse)].map(
           (row) => [keyText(writeLogKey(row)), row.position] as const,
         );
+        for (const row of rows.before(steps.length)) expect(row.checksum).toBe(~row.position);
         expect(reverse ? found.reverse() : found).toEqual(wanted);
         expect([...rows.before(50)].map((row) => row.position).sort((a, b) => a - b)).toEqual(
           [...journal.values()].filter((position) => position < 50).sort((a, b) => a - b),
@@ -72,7 +73,7 @@ it("ignores keys that are not log keys or whose numbers are too large", () => {
 
 it("skips a log that is emptied while the entries before a position are being visited", () => {
   const rows = new LogRows();
-  for (const log of [1, 2]) rows.put({ log, counter: 1 }, 8 * log);
+  for (const log of [1, 2]) rows.put({ log, counter: 1 }, 8 * log, 0);
   const visiting = rows.before(100);
   expect(visiting.next().value).toMatchObject({ log: 1 });
   rows.delete({ log: 2, counter: 1 });

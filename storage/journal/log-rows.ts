@@ -1,7 +1,8 @@
 /**
  * The index of Raft log entries: rows of `raft` with the big-endian key
  * `[group, 8 bytes][tag][counter, 8 bytes]`. Entries are numerous, arrive in counter order, and are mostly
- * deleted without being read. They therefore stay in the journal, and this index holds only their positions.
+ * deleted without being read. They therefore stay in the journal, and this index holds only their positions
+ * and checksums.
  * @module
  */
 import { ofWords, writeSorted } from "#proto";
@@ -20,6 +21,8 @@ export interface LogKey {
 export interface LogRow extends LogKey {
   /** The position in the journal. */
   readonly position: number;
+  /** The checksum of the row. That of its record would need a read of the whole record, up to megabytes. */
+  readonly checksum: number;
 }
 
 /** Undefined for any other key. A key whose numbers are too large for a log is an ordinary row. */
@@ -76,10 +79,11 @@ function indexOf(sorted: readonly number[], value: number, low: number): number 
   return from;
 }
 
-/** The entries of one log: ascending counters, and the journal position of each. */
+/** The entries of one log: ascending counters, and the journal position and checksum of each. */
 class LogIndex {
   readonly counters: number[] = [];
   readonly positions: number[] = [];
+  readonly checksums: number[] = [];
   /** Array elements before this index are deleted. */
   head = 0;
   /** All entries of this log in the base lie between `baseFrom` and `baseTo`, inclusive. */
@@ -101,33 +105,34 @@ class LogIndex {
     return guess >= head && counters[guess] === counter ? guess : indexOf(counters, counter, head);
   }
 
-  put(counter: number, position: number): void {
-    const { counters, positions } = this;
+  rowAt(log: number, at: number): LogRow {
+    const counter = this.counters[at] as number;
+    return { log, counter, position: this.positions[at] as number, checksum: this.checksums[at] as number };
+  }
+
+  put(counter: number, position: number, checksum: number): void {
+    const { counters, positions, checksums } = this;
     const at = counter > (counters.at(-1) ?? -1) ? counters.length : this.lowerBound(counter);
-    if (at === counters.length) {
-      counters.push(counter);
-      positions.push(position);
-    } else if (counters[at] === counter) positions[at] = position;
-    else {
-      counters.splice(at, 0, counter);
-      positions.splice(at, 0, position);
-    }
+    if (at < counters.length && counters[at] !== counter)
+      for (const column of [counters, positions, checksums]) column.splice(at, 0, 0);
+    counters[at] = counter;
+    positions[at] = position;
+    checksums[at] = checksum;
   }
 
   delete(counter: number): void {
-    const { counters, positions } = this;
+    const { counters } = this;
     const at = this.lowerBound(counter);
     if (counters[at] !== counter) return;
-    if (at !== this.head) {
-      counters.splice(at, 1);
-      positions.splice(at, 1);
-      return;
-    }
+    if (at !== this.head) return this.#remove(at, 1);
     this.head += 1;
     if (this.head < compactMin || 2 * this.head < counters.length) return;
-    counters.splice(0, this.head);
-    positions.splice(0, this.head);
+    this.#remove(0, this.head);
     this.head = 0;
+  }
+
+  #remove(at: number, count: number): void {
+    for (const column of [this.counters, this.positions, this.checksums]) column.splice(at, count);
   }
 }
 
@@ -137,8 +142,8 @@ export class LogRows {
   /** The ids of all logs, sorted. */
   readonly #logs: number[] = [];
 
-  put({ log, counter }: LogKey, position: number): void {
-    this.#indexFor(log).put(counter, position);
+  put({ log, counter }: LogKey, position: number, checksum: number): void {
+    this.#indexFor(log).put(counter, position, checksum);
   }
 
   /** @returns true if the base may have this entry */
@@ -152,11 +157,11 @@ export class LogRows {
     return inBase;
   }
 
-  /** Returns the entry's position in the journal, or undefined if it is not there. */
-  find({ log, counter }: LogKey): number | undefined {
+  /** Returns the entry's row in the journal, or undefined if it is not there. */
+  find({ log, counter }: LogKey): LogRow | undefined {
     const index = this.#indexes.get(log);
     const at = index?.lowerBound(counter) ?? 0;
-    return index?.counters[at] === counter ? index.positions[at] : undefined;
+    return index?.counters[at] === counter ? index.rowAt(log, at) : undefined;
   }
 
   /** Whether the base may have a live row for this entry. */
@@ -185,7 +190,7 @@ export class LogRows {
       const low = log === start.log ? index.lowerBound(start.counter) : index.head;
       const high = log === end.log ? index.lowerBound(end.counter) : index.counters.length;
       for (let at = reverse ? high - 1 : low; reverse ? at >= low : at < high; at += reverse ? -1 : 1) {
-        yield { log, counter: index.counters[at] as number, position: index.positions[at] as number };
+        yield index.rowAt(log, at);
       }
     }
   }
@@ -193,12 +198,10 @@ export class LogRows {
   /** Yields the entries before `position` in the journal. The index may change during the iteration. */
   *before(position: number): Generator<LogRow> {
     for (const log of [...this.#logs]) {
-      const { counters, positions, head } = this.#indexes.get(log) ?? new LogIndex();
+      const index = this.#indexes.get(log) ?? new LogIndex();
       const found: LogRow[] = [];
-      for (let at = head; at < positions.length; at++) {
-        const row = positions[at] as number;
-        if (row < position) found.push({ log, counter: counters[at] as number, position: row });
-      }
+      for (let at = index.head; at < index.positions.length; at++)
+        if ((index.positions[at] as number) < position) found.push(index.rowAt(log, at));
       yield* found;
     }
   }

@@ -4,9 +4,18 @@ import { type Change, inOrder, overlaid } from "../rows/merged-rows.ts";
 import type { Journal } from "./journal.ts";
 import { type LogRows, readLogKey, writeLogKey } from "./log-rows.ts";
 import type { Page } from "./records.ts";
-import { RowReader } from "./row-reader.ts";
+import { copyValue, RowReader } from "./row-reader.ts";
 import { RowTable } from "./row-table.ts";
-import { familyCode, familyOf, isDeletion, keyBytesAt, keyTextAt, kindAt, rowHeaderBytes } from "./rows.ts";
+import {
+  checksumAt,
+  familyCode,
+  familyOf,
+  isDeletion,
+  keyBytesAt,
+  keyTextAt,
+  kindAt,
+  rowHeaderBytes,
+} from "./rows.ts";
 import { SortedRowIndex } from "./sorted-rows.ts";
 import { isStateKey, mayHaveStates } from "./state-keys.ts";
 
@@ -32,13 +41,13 @@ export class Memtable {
   readonly #runEnds: number[] = [];
   #deletions = 0;
 
-  constructor(journal: Journal, logs: LogRows, hashBasis: number) {
+  constructor(journal: Journal, logs: LogRows, hashBasis: number, onDamage?: (reason: string) => void) {
     this.logs = logs;
     this.rows = new RowTable(journal.tail, hashBasis);
     this.states = new RowTable(journal.tail, hashBasis);
     this.#sortedRows = new SortedRowIndex(this.rows, journal.tail);
     this.#sortedStates = new SortedRowIndex(this.states, journal.tail);
-    this.reader = new RowReader(journal);
+    this.reader = new RowReader(journal, onDamage);
   }
 
   /** Returns the table for the ordinary row whose key is the `length` bytes at `at`. */
@@ -55,7 +64,7 @@ export class Memtable {
     if (family === "raft") {
       const log = readLogKey(page.bytes, at + rowHeaderBytes, length);
       if (log !== undefined) {
-        if (!deletes) return this.logs.put(log, position);
+        if (!deletes) return this.logs.put(log, position, checksumAt(page, at));
         // The delete must reach the base only if the base may have the entry.
         if (!this.logs.delete(log)) return;
       }
@@ -84,8 +93,8 @@ export class Memtable {
   get(family: Family, key: Uint8Array): Uint8Array | null | undefined {
     const log = family === "raft" ? readLogKey(key, 0, key.length) : undefined;
     if (log !== undefined) {
-      const position = this.logs.find(log);
-      if (position !== undefined) return this.reader.value(position);
+      const row = this.logs.find(log);
+      if (row !== undefined) return copyValue(this.reader.findEntry(row));
       if (!this.logs.mayBeInBase(log)) return null;
     }
     const table = this.tableOf(family, key, 0, key.length);
@@ -123,13 +132,13 @@ export class Memtable {
 
   *#entries(range: Range, reverse: boolean): Generator<Change> {
     for (const row of this.logs.rows(range, reverse)) {
-      yield new StoredChange(keyText(writeLogKey(row)), () => this.reader.value(row.position));
+      yield new StoredChange(keyText(writeLogKey(row)), () => copyValue(this.reader.findEntry(row)));
     }
   }
 
   #value(position: number): Uint8Array | undefined {
     const { page, at } = this.reader.find(position);
-    return isDeletion(kindAt(page, at)) ? undefined : this.reader.value(position);
+    return isDeletion(kindAt(page, at)) ? undefined : copyValue({ page, at });
   }
 }
 

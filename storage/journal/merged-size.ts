@@ -54,15 +54,15 @@ export function mergedSize(
 }
 
 function entriesSize({ logs, reader }: Memtable, range: Range): RangeSize {
-  const positions = [...logs.rows(range, false)].map(({ position }) => position);
-  const sampled = sample(positions, entrySamplesMax);
+  const entries = [...logs.rows(range, false)];
+  const sampled = sample(entries, entrySamplesMax);
   let bytes = 0;
-  for (const position of sampled) {
-    const { page, at } = reader.find(position);
+  for (const entry of sampled) {
+    const { page, at } = reader.findEntry(entry);
     bytes += rowEnd(page, at) - at - rowHeaderBytes;
   }
-  const scale = positions.length / Math.max(1, sampled.length);
-  return { bytes: Math.round(scale * bytes), keys: positions.length };
+  const scale = entries.length / Math.max(1, sampled.length);
+  return { bytes: Math.round(scale * bytes), keys: entries.length };
 }
 
 /** Returns at most `max` evenly spaced elements. */

@@ -4,7 +4,7 @@ import type { JournalFiles } from "./files.ts";
 import type { Recovered } from "./journal.ts";
 import { type LogRows, readLogKey } from "./log-rows.ts";
 import { recoverJournal } from "./recovery.ts";
-import { addRowTo, familyOf, isDeletion, keyBytesAt, kindAt, rowHeaderBytes } from "./rows.ts";
+import { addRowTo, checksumAt, familyOf, isDeletion, keyBytesAt, kindAt, rowHeaderBytes } from "./rows.ts";
 
 const batchBytesMax = 2 ** 20;
 
@@ -29,7 +29,7 @@ export function replay(base: Engine, files: JournalFiles, logs: LogRows): Recove
     const keyBytes = keyBytesAt(page, at);
     const log = family === "raft" ? readLogKey(page.bytes, keyAt, keyBytes) : undefined;
     if (log !== undefined) {
-      if (!isDeletion(kind)) return logs.put(log, position);
+      if (!isDeletion(kind)) return logs.put(log, position, checksumAt(page, at));
       // The base may hold a later version of this entry. Deleting it is safe, because the journal still has
       // that one.
       if (!logs.delete(log)) return;

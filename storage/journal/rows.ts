@@ -1,3 +1,4 @@
+import { crc32 } from "node:zlib";
 import { invariant } from "#runtime";
 import { type Batch, type Family, families } from "../engine.ts";
 import type { Page } from "./records.ts";
@@ -70,6 +71,11 @@ export function addRowTo(batch: Pick<Batch, "put" | "delete">, page: Page, at: n
   const key = page.bytes.subarray(at + rowHeaderBytes, valueAt);
   if (isDeletion(kind)) batch.delete(familyOf(kind), key);
   else batch.put(familyOf(kind), key, page.bytes.subarray(valueAt, rowEnd(page, at)));
+}
+
+/** The CRC-32 of the whole row, as a signed integer, which V8 stores without an allocation. */
+export function checksumAt(page: Page, at: number): number {
+  return crc32(page.bytes.subarray(at, rowEnd(page, at))) | 0;
 }
 
 function valueBytesAt({ view }: Page, at: number): number {

@@ -5,6 +5,7 @@ import { pressureOf } from "../limits/write-pressure.ts";
 import type { Journal } from "./journal.ts";
 import { type LogRow, writeLogKey } from "./log-rows.ts";
 import type { Memtable } from "./memtable.ts";
+import { copyValue } from "./row-reader.ts";
 import { fillBatch, RowWalk } from "./row-walk.ts";
 
 /** A step moves this many log entries, plus one per `bytesPerEntry` written: faster than files fill. */
@@ -269,17 +270,19 @@ export class WriteBehind {
         break;
       }
       const row = next.value;
-      if (logs.find(row) !== row.position) continue;
+      if (logs.find(row)?.position !== row.position) continue;
       invariant(row.position < this.#journal.durable, "only synced log entries reach the base (R14)");
-      batch.put("raft", writeLogKey(row), reader.value(row.position));
-      logs.markInBase(row);
+      try {
+        batch.put("raft", writeLogKey(row), copyValue(reader.findEntry(row)));
+      } catch (error) {
+        // The file must not be retired without this entry.
+        return this.#fail(error as Error);
+      }
       moved.push(row);
     }
     const rejection = this.#write(batch);
-    if (rejection !== undefined) {
-      for (const row of moved) logs.put(row, row.position);
-      return this.#fail(rejection);
-    }
+    if (rejection !== undefined) return this.#fail(rejection);
+    for (const row of moved) logs.markInBase(row);
     // After a stall the file is examined again, and then has no entries left.
     if (this.#moving === undefined && this.#mayWrite()) this.#whenSynced(() => this.#journal.retireOldest());
   }

@@ -58,7 +58,7 @@ export class RocksDatabase {
   readonly #any: NativeColumn;
   /** The first error of a flush or compaction that stopped writes. The library keeps only the latest. */
   #failure: Error | undefined;
-  #onDamage: ((reason: string) => void) | undefined;
+  readonly #onDamage: ((reason: string) => void) | undefined;
 
   /**
    * @param path - an existing directory
@@ -100,12 +100,10 @@ export class RocksDatabase {
     this.#sizeWriteBuffer();
   }
 
-  /** Must receive every error of the library. It reports the first one that shows damage (R104). */
+  /** Must receive every error of the library. It reports those that show damage (R104). */
   readonly noteError = (error: unknown): void => {
     const reason = damageOf(error);
-    if (reason === undefined) return;
-    this.#onDamage?.(reason);
-    this.#onDamage = undefined;
+    if (reason !== undefined) this.#onDamage?.(reason);
   };
 
   /** What another thread needs to open this database too. */

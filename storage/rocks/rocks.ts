@@ -20,7 +20,7 @@ export interface RocksOptions {
   readonly memoryBytes?: number;
   /** The limit of `DiskSpace.marginBytes`. */
   readonly marginBytesMax?: number;
-  /** Called once, at the first sign of damage, before the failed call returns or throws (R104). */
+  /** Called before a call that has met damage returns or throws (R104). A data directory calls it once. */
   readonly onDamage?: (reason: string) => void;
 }
 
