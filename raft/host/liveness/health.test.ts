@@ -1,6 +1,8 @@
 import { describe, expect, it } from "vitest";
 import type { NodeId } from "#proto";
+import type { Transport } from "#transport";
 import { type HostHarness, withLeaders } from "../testing/harness.ts";
+import { decodeHeartbeat, encodeHeartbeat } from "./liveness.ts";
 
 const three = [1, 2, 3];
 
@@ -143,6 +145,26 @@ describe("a follower with compaction debt (R102)", () => {
     h.disk(stalled).faults.slowTables = undefined;
     h.until("it has all", () => h.machine(stalled, 1).commands().length === 3);
   });
+
+  it.each([
+    { cold: false, ailment: "slow_disk" },
+    { cold: true, ailment: undefined },
+  ])(
+    "is compared only within its tier, and reports $ailment if its peers are cold: $cold",
+    ({ cold, ailment }) => {
+      const tap = (_node: NodeId, transport: Transport): Transport => {
+        const listen = transport.onHeartbeat.bind(transport);
+        transport.onHeartbeat = (handler) =>
+          listen((sender, body) => handler(sender, encodeHeartbeat({ ...decodeHeartbeat(body), cold })));
+        return transport;
+      };
+      const h = withLeaders({ tap });
+      h.disk(1).faults.slowTables = { bytesPerS: 0, debtBytesMax: 100_000 };
+      h.put(1, "x".repeat(45_000));
+      h.run(4_000);
+      expect(h.host(1).ailment).toBe(ailment);
+    },
+  );
 
   it("gets the entries that were held back a few at a time", () => {
     const h = withLeaders({ limits: { maxEntriesBytesPerMessage: 8000 } });

@@ -10,9 +10,10 @@ import { decodeBlock, decodeMarker, type InstallMarker, type RowBlock } from "./
 interface Progress {
   /** The ranges that may still have rows of the old state. */
   readonly old: readonly Range[];
-  readonly chunk: number;
-  /** The keys and values of that chunk that are installed. */
-  readonly fields: number;
+  /** The number of staged chunks that have been read. */
+  readonly chunks: number;
+  /** The rows of the last one that are not installed yet. */
+  readonly rest: RowBlock | undefined;
 }
 
 /**
@@ -30,15 +31,17 @@ export function installer(
   invariant(stored !== undefined, `group ${group}: install marker is missing`);
   const marker = decodeMarker(stored);
   const old = disjoint(marker.ranges).flatMap((range) => subtract(range, marker.ingested));
-  let progress: Progress = { old, chunk: 0, fields: 0 };
+  let progress: Progress = { old, chunks: 0, rest: undefined };
 
   /** @returns undefined if `batch` is the last */
   const fill = (batch: Batch): Progress | undefined => {
-    if (progress.chunk < marker.chunks) {
-      const body = engine.get("meta", stagingRow(group, progress.chunk));
-      invariant(body !== undefined, `group ${group}: staged chunk ${progress.chunk} is missing`);
-      return replaceSlice(engine, decodeBlock(body), progress, sliceRows, batch);
+    if (progress.rest === undefined && progress.chunks < marker.chunks) {
+      const body = engine.get("meta", stagingRow(group, progress.chunks));
+      invariant(body !== undefined, `group ${group}: staged chunk ${progress.chunks} is missing`);
+      // A staged chunk never changes, so it stays decoded even if this attempt misses.
+      progress = { ...progress, chunks: progress.chunks + 1, rest: decodeBlock(body) };
     }
+    if (progress.rest !== undefined) return replaceSlice(engine, progress.rest, progress, sliceRows, batch);
     const [range, ...others] = progress.old;
     if (range === undefined) return void complete(group, marker, batch);
     const left = deleteSlice(engine, range, sliceRows, batch);
@@ -59,18 +62,17 @@ export function installer(
 /** Installs the next rows of a block, up to the end of one page of old rows. */
 function replaceSlice(
   engine: Engine,
-  block: RowBlock,
-  { old, chunk, fields }: Progress,
+  { family, rows }: RowBlock,
+  { old, chunks }: Progress,
   sliceRows: number,
   batch: Batch,
 ): Progress {
-  const { family } = block;
-  const rows = block.rows.slice(fields);
   const isOld = (key: Uint8Array): boolean => containsRow(old, family, key);
-  const after = (installed: number, left: readonly Range[]): Progress =>
-    installed === rows.length
-      ? { old: left, chunk: chunk + 1, fields: 0 }
-      : { old: left, chunk, fields: fields + installed };
+  const after = (installed: number, left: readonly Range[]): Progress => ({
+    old: left,
+    chunks,
+    rest: installed === rows.length ? undefined : { family, rows: rows.slice(installed) },
+  });
   const [first] = rows;
   const range = first && old.find((candidate) => containsRow([candidate], family, first));
   if (range === undefined) {

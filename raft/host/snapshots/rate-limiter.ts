@@ -1,4 +1,4 @@
-import type { Cancel, Clock } from "#runtime";
+import { type Cancel, type Clock, Pace } from "#runtime";
 
 /**
  * Bucket capacity, in ms at the current rate. It makes up for late timers, but allows no large burst after a
@@ -22,9 +22,8 @@ export class RateLimiter {
   readonly #clock: Clock;
   readonly #limitPerS: () => number;
   readonly #resume: () => void;
+  readonly #pace: Pace;
   #share = minShare;
-  #tokens: number;
-  #refilledMs: number;
   #cancel: Cancel | undefined;
 
   /**
@@ -35,8 +34,7 @@ export class RateLimiter {
     this.#clock = clock;
     this.#limitPerS = limitPerS;
     this.#resume = resume;
-    this.#refilledMs = clock.nowMs();
-    this.#tokens = this.#burst;
+    this.#pace = new Pace(clock, burstMs);
   }
 
   /** The current rate per second. */
@@ -44,19 +42,12 @@ export class RateLimiter {
     return this.#limitPerS() * this.#share;
   }
 
-  get #burst(): number {
-    return (this.rate * burstMs) / 1000;
-  }
-
   maySend(): boolean {
-    const nowMs = this.#clock.nowMs();
     const { rate } = this;
-    this.#tokens = Math.min(this.#burst, this.#tokens + (rate * (nowMs - this.#refilledMs)) / 1000);
-    this.#refilledMs = nowMs;
-    if (this.#tokens >= 0) return true;
+    if (this.#pace.isOpen(rate)) return true;
     // Wait a whole number of ms, at least one, so that a rounding error cannot cause repeated zero-length
     // waits.
-    const waitMs = Math.max(1, Math.ceil((-this.#tokens / rate) * 1000));
+    const waitMs = Math.max(1, Math.ceil(this.#pace.closedMs(rate)));
     this.#cancel ??= this.#clock.after(waitMs, () => {
       this.#cancel = undefined;
       this.#resume();
@@ -65,7 +56,7 @@ export class RateLimiter {
   }
 
   spend(amount: number): void {
-    this.#tokens -= amount;
+    this.#pace.spend(amount);
   }
 
   /** Adjusts the rate for an acknowledgement that took `delayMs` longer than the fastest of its stream. */

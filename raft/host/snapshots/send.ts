@@ -17,6 +17,8 @@ import { addChecksum, type BulkMessage, encodeBlock, encodeBulk, type SnapshotEn
 interface Unsent {
   readonly bytes: Uint8Array;
   readonly isEnd: boolean;
+  /** The transport had no space for it, so it waits for the receiver. */
+  isBlocked?: true;
 }
 
 interface Sending {
@@ -40,6 +42,8 @@ interface Sending {
   ackedBytes: number;
   /** The shortest round-trip time so far. */
   fastestMs: number;
+  /** The latest round-trip time. */
+  latestMs: number;
   /** Monotonic ms of the last sign of progress. */
   aliveMs: number;
 }
@@ -139,6 +143,7 @@ export class SnapshotSender {
       inFlight: [],
       ackedBytes: 0,
       fastestMs: Number.POSITIVE_INFINITY,
+      latestMs: 0,
       aliveMs: this.#clock.nowMs(),
     };
     group.outgoing.begin(message.to, meta.index);
@@ -182,9 +187,14 @@ export class SnapshotSender {
     if (last === undefined) return;
     sending.acked += acknowledged.length;
     for (const { bytes } of acknowledged) sending.ackedBytes += bytes;
-    const tookMs = this.#clock.nowMs() - last.sentAtMs;
-    sending.fastestMs = Math.min(sending.fastestMs, tookMs);
-    this.#limiter.acknowledged(tookMs - sending.fastestMs);
+    const nowMs = this.#clock.nowMs();
+    sending.latestMs = nowMs - last.sentAtMs;
+    sending.fastestMs = Math.min(sending.fastestMs, sending.latestMs);
+    // The streams share the rate, so it falls only while the chunks of all receivers queue.
+    let delayMs = sending.latestMs - sending.fastestMs;
+    for (const other of this.#sending.values())
+      if (other.node !== sending.node && other.acked > 0) delayMs = Math.min(delayMs, delayOf(other, nowMs));
+    this.#limiter.acknowledged(delayMs);
   }
 
   /** Fails stalled streams and resumes the others. */
@@ -192,7 +202,8 @@ export class SnapshotSender {
     const nowMs = this.#clock.nowMs();
     for (const sending of [...this.#sending.values()]) {
       // With no chunk in flight, the stream is waiting for the rate limiter or the disk, and has not stalled.
-      const isFree = sending.acked === sending.sequence - 1 && typeof sending.unsent !== "object";
+      const isBlocked = typeof sending.unsent === "object" && sending.unsent.isBlocked === true;
+      const isFree = sending.acked === sending.sequence - 1 && !isBlocked;
       if (isFree && !sending.ended) sending.aliveMs = nowMs;
       if (nowMs - sending.aliveMs > stalledMs || sending.group.closed) {
         this.#drop(sending);
@@ -238,7 +249,10 @@ export class SnapshotSender {
       const result = this.#transport.send(addressOf(sending.node), "bulk", bytes);
       // The transport window is shared, and starts small for a new peer. Keep the chunk until there is space
       // (R28).
-      if (result === "window_full") return;
+      if (result === "window_full") {
+        sending.unsent.isBlocked = true;
+        return;
+      }
       if (result !== "queued") {
         this.#drop(sending);
         this.#finished(sending.group, sending.to, false);
@@ -296,4 +310,9 @@ export class SnapshotSender {
     };
     return { ...head, end };
   }
+}
+
+/** The time that a stream's chunks spend in queues. A chunk that is still in flight counts too. */
+function delayOf({ inFlight, latestMs, fastestMs }: Sending, nowMs: number): number {
+  return Math.max(latestMs, nowMs - (inFlight[0]?.sentAtMs ?? nowMs)) - fastestMs;
 }

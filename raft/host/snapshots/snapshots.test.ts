@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { NodeId } from "#proto";
+import { type NodeId, nodeOf } from "#proto";
 import { silentLogger, VirtualClock } from "#runtime";
 import { type Engine, noPressure } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
@@ -143,6 +143,21 @@ describe("a snapshot", () => {
     Object.assign(maintenance, { pressure: () => noPressure });
     expectCaughtUp(h, away, want);
     expect(leader.stats.snapshotBytesSent).toBe(sentBytes);
+  });
+
+  it("is sent once, however long a stall of its receiver's store holds it (R102)", () => {
+    const { h, away, want } = lagging({ limits: { ...small, snapshotBytesPerS: 4_000 } });
+    const leader = h.host(h.leaderOf(1) ?? 0);
+    h.boot(away);
+    const { stats } = h.host(away);
+    h.until("the stream starts", () => stats.snapshotBytesReceived > 0);
+    const { snapshotsFailed } = leader.stats;
+    h.disk(away).faults.slowTables = { bytesPerS: 0, debtBytesMax: 1 };
+    h.run(70_000);
+    expect(stats.snapshotBytesReceived).toBeLessThan(want.join("").length);
+    h.disk(away).faults.slowTables = undefined;
+    expectCaughtUp(h, away, want);
+    expect(leader.stats.snapshotsFailed).toBe(snapshotsFailed);
   });
 
   it("holds back compaction while it is in flight (R9)", () => {
@@ -359,12 +374,13 @@ describe("the sender of a stream", () => {
       bodies.push(decodeBulk(body));
       return "queued";
     };
+    const clock = new VirtualClock();
     const sender = new SnapshotSender({
       failStop: { guarded: (run) => run() },
       outbox: { add() {} },
       engine,
       transport: { send } as unknown as Transport,
-      clock: new VirtualClock(),
+      clock,
       logger: silentLogger,
       limits: { ...defaultLimits, sliceRows: 1 },
       boot: "b",
@@ -381,6 +397,8 @@ describe("the sender of a stream", () => {
       log: { snapshot: () => meta },
       outgoing: new OutgoingSnapshots(),
     } as unknown as Group;
+    // The rate limiter starts without credit.
+    clock.advance(1_000);
     // The core created its message before entries 21 to 25 were applied.
     const snapshot = { index: 20, term: 6, conf };
     sender.begin(group, 2, { kind: "snapshot", from: 1, to: 2, term, snapshot });
@@ -396,8 +414,11 @@ describe("the sender of a stream", () => {
     expect(sent("leader", 6)).toMatchObject([{ ranges: [] }]);
   });
 
-  /** Bytes sent in each second if every chunk is acknowledged after `delayMs(ms)`. */
-  function perSecond(perS: number, seconds: number, delayMs: (ms: number) => number): number[] {
+  /**
+   * Bytes sent in each second if every chunk is acknowledged after `delayMs(ms)`. No stream may fail.
+   * @param delaysMs - one function for each receiver
+   */
+  function perSecond(perS: number, seconds: number, ...delaysMs: ((ms: number) => number)[]): number[] {
     const engine = openMemory(new MemoryDisk());
     const batch = engine.batch();
     for (let i = 0; i < 1_000; i++)
@@ -405,12 +426,19 @@ describe("the sender of a stream", () => {
     engine.write(batch, { sync: false }, () => {});
     const stats = { snapshotBytesSent: 0 };
     const clock = new VirtualClock();
+    // RocksDB's cursors respond from a thread.
+    const open = engine.cursor.bind(engine);
+    engine.cursor = (ranges) => {
+      const cursor = open(ranges);
+      return { next: (...args) => clock.soon(() => cursor.next(...args)), close: () => cursor.close() };
+    };
     const unacknowledged: { id: string; sequence: number; atMs: number }[] = [];
-    const send: Transport["send"] = (_to, _channel, body) => {
+    const send: Transport["send"] = (to, _channel, body) => {
       const message = decodeBulk(body);
       const { id } = message;
-      const atMs = clock.nowMs() + delayMs(clock.nowMs());
+      const atMs = clock.nowMs() + delaysMs[nodeOf(to)! - 2]!(clock.nowMs());
       if (message.kind === "chunk") unacknowledged.push({ id, sequence: message.sequence, atMs });
+      unacknowledged.sort((a, b) => a.atMs - b.atMs);
       return "queued";
     };
     const sender = new SnapshotSender({
@@ -423,7 +451,7 @@ describe("the sender of a stream", () => {
       limits: { ...defaultLimits, snapshotBytesPerS: perS, snapshotChunkBytes: 20_000 },
       boot: "b",
       stats,
-      finished: () => {},
+      finished: (_group, _to, ok) => expect(ok).toBe(true),
       resumed: () => sender.resume(),
     });
     const group = {
@@ -436,7 +464,8 @@ describe("the sender of a stream", () => {
     } as unknown as Group;
     // A long idle period earns no credit.
     clock.advance(5_000);
-    sender.begin(group, 2, { kind: "snapshot", from: 1, to: 2, term: 6, snapshot: meta });
+    for (let to = 2; to < 2 + delaysMs.length; to++)
+      sender.begin(group, to, { kind: "snapshot", from: 1, to, term: 6, snapshot: meta });
     const sent: number[] = [];
     for (let ms = 1; ms <= seconds * 1000; ms++) {
       clock.advance(1);
@@ -462,6 +491,17 @@ describe("the sender of a stream", () => {
     expect(Math.max(...sent.slice(0, 3))).toBeGreaterThan(0.8 * 1_000_000);
     expect(sent.at(-1)).toBeLessThan(0.6 * 1_000_000);
     expect(sent.at(-1)).toBeGreaterThan(0.45 * 1_000_000);
+  });
+
+  it("keeps its rate beside one slow receiver, and slows down if all chunks queue (R13)", () => {
+    const slow = (ms: number): number => (ms < 5_500 ? 2 : 200);
+    expect(perSecond(1_000_000, 5, slow, () => 2).at(-1)).toBeGreaterThan(0.9 * 1_000_000);
+    expect(perSecond(1_000_000, 5, slow, slow).at(-1)).toBeLessThan(0.6 * 1_000_000);
+  });
+
+  it("does not fail a stream whose chunk waits long for the rate", () => {
+    const prompt = (): number => 2;
+    expect(perSecond(3_000, 15, prompt, prompt).filter((bytes) => bytes > 0)).toHaveLength(2);
   });
 
   it("sends the first chunk alone, then a few per acknowledgement (R13)", () => {
