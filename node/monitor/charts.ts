@@ -55,7 +55,9 @@ export class Charts {
 
   /** @param done - receives undefined if `only` names no process, and no samples are kept under it */
   activity(query: ActivityQuery, done: (activity: ApiType<"Activity"> | undefined) => void): void {
-    const { only } = query;
+    // A stateless router lists itself by its own name, but a node of that name takes precedence.
+    const isOwn = query.only === this.#name && this.#peers.nodes().every(({ name }) => name !== this.#name);
+    const only = isOwn ? this.#listedName : query.only;
     const startMs = Math.floor(this.#options.clock.wallMicros() / 1_000) - windowMs - sampleIntervalMs;
     const afterMs = Math.max(query.afterMs, startMs);
     const isWanted = ({ name }: { readonly name: string }): boolean => name === (only ?? name);

@@ -1,7 +1,9 @@
 import { describe, expect, it } from "vitest";
 import type { ApiType } from "#proto";
 import { latencyBoundsMs } from "#router/http";
+import { silentLogger } from "#runtime";
 import { localView } from "../assembly/local-view.ts";
+import { type AssembledRouter, assembleRouter } from "../mod.ts";
 import { createMonitor } from "../server/monitor.ts";
 import { TestCluster } from "../testing/cluster.ts";
 import { sumSamples } from "./activity.ts";
@@ -16,6 +18,18 @@ function monitorOf(cluster: TestCluster, name: string): Monitor {
   const monitor = createMonitor({ name, service, clock, localView: () => localView(service, name, clock) });
   monitor.start(() => []);
   return monitor;
+}
+
+/** The monitors of one node and of the stateless router `edge`. */
+function withRouter() {
+  const cluster = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "hash" });
+  const { clock, random } = cluster;
+  const options = { cluster: "test", wire: cluster.network.wire("r"), clock, random, logger: silentLogger };
+  const service = cluster.wait<AssembledRouter>("joined", (done) => assembleRouter(options, done));
+  const router = createMonitor({ name: "edge", service, clock, localView: () => undefined });
+  const node = monitorOf(cluster, "n1");
+  clock.advance(5_000);
+  return { cluster, router, node };
 }
 
 function body<Name extends "Plan" | "Operation" | "ShardMap" | "LoadHistory">(
@@ -54,6 +68,23 @@ describe("the monitor", () => {
     );
     expect([views.length, missing]).toEqual([3, lost]);
     expect(views.map((view) => view.placement_has_quorum).filter((has) => has !== null)).toEqual([false]);
+  });
+
+  it("includes the routers in a request that arrives while it lists them", () => {
+    const { cluster, node } = withRouter();
+    node.slowRequests(() => {});
+    const activity = cluster.wait<ApiType<"Activity">>("activity", (done) =>
+      node.activity({ afterMs: 0 }, (found) => done(found!)),
+    );
+    expect(activity.sources).toHaveLength(2);
+  });
+
+  it("selects a router by the name under which it lists itself", () => {
+    const { cluster, router } = withRouter();
+    const sources = cluster.wait<readonly unknown[]>("activity", (done) =>
+      router.activity({ afterMs: 0, only: "edge" }, (found) => done(found?.sources ?? [])),
+    );
+    expect(sources).toMatchObject([{ name: "edge" }]);
   });
 
   it("R11: sends nothing to other nodes below cluster version 5", () => {

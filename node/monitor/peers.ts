@@ -39,6 +39,8 @@ export class MonitorPeers {
   readonly #options: PeersOptions;
   #routers: readonly Peer[] = [];
   #routersAtMs = Number.NEGATIVE_INFINITY;
+  /** The calls that wait for the list in flight. They would otherwise omit new routers silently. */
+  readonly #waiting: (() => void)[] = [];
 
   constructor(options: PeersOptions) {
     this.#options = options;
@@ -54,13 +56,14 @@ export class MonitorPeers {
     const respond = (): void => done([...this.nodes(), ...this.#routers]);
     const isFresh = clock.nowMs() - this.#routersAtMs < routersMaxAgeMs;
     if (isFresh || service.clusterVersion() < monitorSince) return respond();
-    this.#routersAtMs = clock.nowMs();
+    if (this.#waiting.push(respond) > 1) return;
     service.router.admin({ operation: "routers.list", parameters: {} }, timeoutMs, (outcome) => {
       if (outcome.kind === "ok" && Array.isArray(outcome.body)) {
         const addresses = outcome.body.filter((address): address is Address => typeof address === "string");
         this.#routers = addresses.map((address) => ({ name: routerName(address), address }));
       }
-      respond();
+      this.#routersAtMs = clock.nowMs();
+      for (const waiter of this.#waiting.splice(0)) waiter();
     });
   }
 
