@@ -69,6 +69,7 @@ export function buildLayout(
     count,
     bytes,
   }));
+  const assumedBytes = meanBytesOf(selection);
   const shards = selection.shards.map((shard): LayoutShard => {
     const isPreempted = options.leaving !== undefined && givesWay(model, shard, options.leaving);
     const move = shard.operation?.move;
@@ -82,13 +83,22 @@ export function buildLayout(
       receiver: isPreempted ? move?.to : undefined,
       left: left?.get(shard.id),
       leader: shard.leader?.nodeId,
-      bytes: bytesOf(shard),
+      bytes: shard.lead === undefined && shard.creation === undefined ? assumedBytes : bytesOf(shard),
       tier: tierOfShard(model.state, shard.id),
       movable: free && !isPinned && !(options.pinMismatched === true && isMismatched(model.state, shard.id)),
       isMoving: options.background && shard.operation?.kind === "move_replica",
     };
   });
   return new Layout(withDisks(model, nodes, [...shards, ...omitted], options.leaving), shards, omitted);
+}
+
+/** Only a leader reports a shard's size. A shard without one counts with the mean size of the others. */
+function meanBytesOf({ shards, omitted }: Selection): number {
+  const led = shards.filter(({ lead }) => lead !== undefined);
+  const ledBytes = led.reduce((sum, shard) => sum + bytesOf(shard), 0);
+  const bytes = omitted.reduce((sum, cohort) => sum + cohort.bytes, ledBytes);
+  const count = omitted.reduce((sum, cohort) => sum + cohort.count, led.length);
+  return Math.round(bytes / Math.max(1, count));
 }
 
 function withDisks(
