@@ -167,6 +167,17 @@ it("no learner is ordered onto a node that has another replica of the shard", ()
   expect(checkOperations(model)).toMatchObject([{ detail: "n2 has another replica of the shard" }]);
 });
 
+it("R10: the removal of a learner ends at once if a cancelled move has promoted it", () => {
+  const row = operationOf({
+    kind: "remove_learner",
+    steps: [{ kind: "conf", changes: [{ kind: "remove", id: 12 }], joint: false, added: [] }],
+  });
+  const model = modelOf(3, [{ id: 1, on: [1, 2, 3] }], { operations: [row] });
+  Object.assign(model.shards.get(1)!.descriptor.replicas[1]!, { role: "incoming" });
+  expect(orderOf(model, row)).toBeUndefined();
+  expect(checkOperations(model)).toMatchObject([{ detail: "an earlier operation has changed the voters" }]);
+});
+
 describe("a move to n4 whose nodes fall silent (R107)", () => {
   const steps: readonly Step[] = [
     { kind: "turn" },

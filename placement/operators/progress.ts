@@ -6,6 +6,7 @@ import {
   type Checker,
   type GroupModel,
   isCaughtUp,
+  isJoint,
   isStaying,
   isVoter,
   type Model,
@@ -248,8 +249,7 @@ function impossibleReason(model: Model, group: GroupModel, step: Step, ageMs: nu
       if (isTaken) return `${nameOf(model, replica.nodeId)} has another replica of the shard`;
     }
   }
-  const taken = step.kind === "conf" ? takenNode(group, step) : undefined;
-  if (taken !== undefined) return `${nameOf(model, taken)} has another replica of the shard`;
+  if (step.kind === "conf") return whyOutdated(model, group, step);
   if (step.kind === "split") {
     const { epoch } = group.descriptor;
     const { version, confVersion } = step.expected;
@@ -262,12 +262,15 @@ function impossibleReason(model: Model, group: GroupModel, step: Step, ageMs: nu
   return undefined;
 }
 
-/** Finds a node of a new learner that has a replica. The order of a cancelled move can take effect late. */
-function takenNode(
+/** Says why a change no longer fits the membership. The order of a cancelled move can take effect late. */
+function whyOutdated(
+  model: Model,
   { descriptor }: GroupModel,
-  { added }: Extract<Step, { kind: "conf" }>,
-): NodeId | undefined {
-  return added.find(({ nodeId }) => descriptor.replicas.some((r) => r.nodeId === nodeId))?.nodeId;
+  { added, changes }: Extract<Step, { kind: "conf" }>,
+): string | undefined {
+  if (changes.length > 0 && isJoint(descriptor)) return "an earlier operation has changed the voters";
+  const taken = added.find(({ nodeId }) => descriptor.replicas.some((r) => r.nodeId === nodeId));
+  return taken && `${nameOf(model, taken.nodeId)} has another replica of the shard`;
 }
 
 /** The order for an operation's current step, and the node to execute it, usually the group's leader. */
@@ -290,7 +293,7 @@ export function orderOf(
       return to === undefined ? undefined : { node, order: { kind: "transfer", group: group.id, to } };
     }
     case "conf": {
-      if (takenNode(group, step) !== undefined) return undefined;
+      if (whyOutdated(model, group, step) !== undefined) return undefined;
       if (step.joint && awaitsLearner(model, group, operation)) return undefined;
       // If the recorded version is stale, or the change is already made, the order is a no-op at apply (R6).
       const { confVersion } = group.descriptor.epoch;
