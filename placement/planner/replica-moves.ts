@@ -12,7 +12,10 @@ import { compareRanks, lowest } from "./rank.ts";
 const minimumGain = 0.9;
 /** Background balancing ignores load differences below this fraction of the mean load. */
 export const backgroundTolerance = 0.05;
-/** A return to a node that the replica has just left needs a further difference of this fraction. */
+/**
+ * A return to a node that the replica has just left needs a further difference of this fraction, both in load
+ * and in the number of replicas.
+ */
 const returnTolerance = 0.1;
 
 /**
@@ -92,10 +95,11 @@ export function isUseful(
 ): boolean {
   const difference = layout.load(from) - layout.load(to);
   const shares = layout.share(shard, from) + layout.share(shard, to);
-  const differenceMin = isReturn(shard, to)
-    ? shares + returnTolerance * layout.load(to)
-    : minimumGain * shares;
-  if (difference < differenceMin) return false;
+  if (difference < minimumGain * shares) return false;
+  if (isReturn(shard, to)) {
+    const hasMoreReplicas = layout.weightedCount(from) > (1 + returnTolerance) * layout.weightedCount(to) + 2;
+    if (!hasMoreReplicas || difference < shares + returnTolerance * layout.load(to)) return false;
+  }
   return arrived?.get(shard.id)?.has(from) !== true && layout.allowsMove(shard, from, to);
 }
 
