@@ -2,6 +2,7 @@ import { Violation } from "../../checker/violation.ts";
 import type { Change } from "../model/change.ts";
 import type { Operation } from "../model/placement-log.ts";
 import type { Scenario } from "../scenario.ts";
+import { targetsOf } from "./truth.ts";
 
 /** Placement decides on reports that can be this much older than an outside change. */
 const reactionMs = 5_000;
@@ -20,6 +21,9 @@ export class ReturnCheck {
   /** The time of each return of a leader. */
   readonly #returnedMs = new Map<string, number>();
 
+  /** The shards that moved to the only node that could take them. A repair or growth may need the source. */
+  readonly #lackedNodes = new Set<string>();
+
   constructor(scenario: Scenario) {
     this.#scenario = scenario;
     scenario.cluster.listeners.push((change) => this.#onChange(change));
@@ -37,6 +41,10 @@ export class ReturnCheck {
       this.#leave(`the leader of ${shard}`, change.from, operation);
     }
     if (operation.kind === "merge" || operation.kind === "remove_learner") return;
+    const isForSafety = operation.kind === "replica_count" || operation.kind === "repair";
+    if (change.kind === "added" && isForSafety && this.#lackedNodes.has(shard)) return;
+    if (change.kind === "added" && targetsOf(cluster, cluster.group(change.group)).length === 0)
+      this.#lackedNodes.add(shard);
     if (change.kind === "added") this.#arrive(`a replica of ${shard}`, change.node, operation);
     if (change.kind === "removed") this.#leave(`a replica of ${shard}`, change.node, operation);
   }
