@@ -27,7 +27,7 @@ export function* checkRepair(model: Model): Steps<Command[]> {
     yield;
     const { moves, stuck } = yield* evacuateInSteps(layout, dead, Number.POSITIVE_INFINITY);
     if (moves.length > 0 || stuck.length === 0)
-      return beginRepairs(model, [...moves, ...(yield* overflow(model, layout, moves))]);
+      return beginRepairs(model, yield* overflow(model, layout, moves));
   }
   return [];
 }
@@ -37,6 +37,7 @@ export function* checkRepair(model: Model): Steps<Command[]> {
  * node is the best target for every replica, and would otherwise limit the whole repair to its own speed.
  * Balancing later copies the surplus again, when no shard lacks a replica (R107).
  * @param layout - the layout after `moves`
+ * @returns all moves in their order, some with another target
  */
 function* overflow(model: Model, layout: Layout, moves: readonly ReplicaMove[]): Steps<ReplicaMove[]> {
   const limiter = new MoveLimiter(model);
@@ -49,20 +50,20 @@ function* overflow(model: Model, layout: Layout, moves: readonly ReplicaMove[]):
     else queued.set(move.to, ahead + 1);
   }
   const [first] = late;
-  if (first === undefined) return [];
+  if (first === undefined) return [...moves];
   const idle = new Set([...layout.nodes.keys()].filter((to) => limiter.has({ ...first, to })));
-  const redirected: ReplicaMove[] = [];
+  const redirected = new Map<ReplicaMove, ReplicaMove>();
   for (const move of late) {
     yield;
     const to = substituteFor(layout, move, idle);
     if (to === undefined) continue;
     layout.move({ shard: move.shard, from: move.to, to });
     const substitute = { ...move, to };
-    redirected.push(substitute);
+    redirected.set(move, substitute);
     limiter.take(substitute);
     if (!limiter.has(substitute)) idle.delete(to);
   }
-  return redirected;
+  return moves.map((move) => redirected.get(move) ?? move);
 }
 
 /** Chooses an idle node that is as good as the planned target in everything but its load. */

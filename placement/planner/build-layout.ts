@@ -64,12 +64,12 @@ export function buildLayout(
   });
   const left = options.background ? recentSources(model) : undefined;
   const selection = (options.select ?? selectAll)(model);
+  const assumedBytes = meanBytesOf(selection);
   const omitted = selection.omitted.map(({ shard, count, bytes }) => ({
     on: nodesAfter(shard, undefined),
     count,
-    bytes,
+    bytes: hasUnknownSize(shard) ? count * assumedBytes : bytes,
   }));
-  const assumedBytes = meanBytesOf(selection);
   const shards = selection.shards.map((shard): LayoutShard => {
     const isPreempted = options.leaving !== undefined && givesWay(model, shard, options.leaving);
     const move = shard.operation?.move;
@@ -83,7 +83,7 @@ export function buildLayout(
       receiver: isPreempted ? move?.to : undefined,
       left: left?.get(shard.id),
       leader: shard.leader?.nodeId,
-      bytes: shard.lead === undefined && shard.creation === undefined ? assumedBytes : bytesOf(shard),
+      bytes: hasUnknownSize(shard) ? assumedBytes : bytesOf(shard),
       tier: tierOfShard(model.state, shard.id),
       movable: free && !isPinned && !(options.pinMismatched === true && isMismatched(model.state, shard.id)),
       isMoving: options.background && shard.operation?.kind === "move_replica",
@@ -92,12 +92,18 @@ export function buildLayout(
   return new Layout(withDisks(model, nodes, [...shards, ...omitted], options.leaving), shards, omitted);
 }
 
-/** Only a leader reports a shard's size. A shard without one counts with the mean size of the others. */
+/** Only a leader reports a shard's size. A new shard is empty. */
+function hasUnknownSize({ lead, creation }: GroupModel): boolean {
+  return lead === undefined && creation === undefined;
+}
+
+/** The mean of the reported sizes. */
 function meanBytesOf({ shards, omitted }: Selection): number {
   const led = shards.filter(({ lead }) => lead !== undefined);
   const ledBytes = led.reduce((sum, shard) => sum + bytesOf(shard), 0);
   const bytes = omitted.reduce((sum, cohort) => sum + cohort.bytes, ledBytes);
-  const count = omitted.reduce((sum, cohort) => sum + cohort.count, led.length);
+  const ledCohorts = omitted.filter(({ shard }) => shard.lead !== undefined);
+  const count = ledCohorts.reduce((sum, cohort) => sum + cohort.count, led.length);
   return Math.round(bytes / Math.max(1, count));
 }
 
