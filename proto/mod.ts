@@ -664,7 +664,7 @@ export {
   tokenTypes,
 } from "./stored-tokens.ts";
 export { type KeyspaceTier, keyspaceTiers, type Tier, tierLabel, tiers, tiersSince } from "./tiers.ts";
-export { formatTime, parseDurationMs, parseTime, timeMicrosMax } from "./times.ts";
+export { formatTime, formatTimeToMs, parseDurationMs, parseTime, timeMicrosMax } from "./times.ts";
 export {
   type AccessLevel,
   accessLevels,

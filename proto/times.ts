@@ -58,6 +58,12 @@ export function formatTime(micros: number): string {
   return `${seconds}.${String(micros % 1e6).padStart(6, "0")}Z`;
 }
 
+/** RFC 3339 in UTC, to the millisecond. A peer's time can exceed the range of `Date`, so it is clamped. */
+export function formatTimeToMs(micros: number): string {
+  const clamped = Math.min(Math.max(micros, 0), Number.MAX_SAFE_INTEGER);
+  return new Date(Math.floor(clamped / 1_000)).toISOString();
+}
+
 const unitsMs: Readonly<Record<string, number>> = { ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5 };
 
 /**

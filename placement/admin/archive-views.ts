@@ -2,10 +2,9 @@
  * Judges an archive's health, which the command line and the dashboard repeat (R94).
  * @module
  */
-import { type ApiType, archiveLimits, shortArchiveId } from "#proto";
+import { type ApiType, archiveLimits, formatTimeToMs, shortArchiveId } from "#proto";
 import type { Model } from "../model/model.ts";
 import type { ArchiveReport, ArchiveRow } from "../state/records.ts";
-import { isoOf } from "./iso.ts";
 
 type Archive = ApiType<"Archive">;
 type Health = Pick<Archive, "state" | "problem">;
@@ -42,7 +41,7 @@ function archiveView(row: ArchiveRow, nowMicros: number): Archive {
 
 function absenceOf({ report, reportedMicros }: ArchiveRow, contactAgeMs: number): Health | undefined {
   const advice = `start it, or retire the archive with kvorum archives forget ${shortArchiveId(report.archive)}`;
-  const time = isoOf(reportedMicros);
+  const time = formatTimeToMs(reportedMicros);
   if (report.isStopped) return { state: "stopped", problem: `its archiver stopped at ${time}: ${advice}` };
   if (contactAgeMs <= archiveLimits.silentMs) return undefined;
   return { state: "silent", problem: `its archiver has been silent since ${time}: ${advice}` };
@@ -63,6 +62,6 @@ function healthOf(report: ArchiveReport, nowMicros: number): Health {
   if (checkAgeMs > archiveLimits.checkAgeMsMax)
     return failing("unchecked", `its last check was ${Math.round(checkAgeMs / 60_000)} min ago`);
   if (loss !== undefined && nowMicros - loss.time < lossShownMicros)
-    return failing("ok", `it lost an object at about ${isoOf(loss.time)}: ${loss.detail}`);
+    return failing("ok", `it lost an object at about ${formatTimeToMs(loss.time)}: ${loss.detail}`);
   return error === undefined ? { state: "ok" } : { state: "ok", problem: error };
 }

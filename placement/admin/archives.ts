@@ -3,9 +3,9 @@
  * @module
  */
 import { archiveLimits, archivesSince, shortArchiveId, timeMicrosMax } from "#proto";
-import type { Model } from "../model/model.ts";
 import type { ArchiveReport } from "../state/records.ts";
 import { archiveViews } from "./archive-views.ts";
+import { requireVersion } from "./cluster-version.ts";
 import {
   type AdminContext,
   type Handler,
@@ -20,7 +20,7 @@ import { AdminError, Parameters } from "./parameters.ts";
 export const archiveHandlers: Readonly<Record<string, Handler>> = {
   "archives.list": readOnly(({ model }, parameters) => {
     parameters.end();
-    requireVersion(model);
+    requireVersion(model.state, archivesSince, "a record of archives needs");
     return list(archiveViews(model));
   }),
   "archives.report": reportArchive,
@@ -28,18 +28,11 @@ export const archiveHandlers: Readonly<Record<string, Handler>> = {
   "archives.forget": changeArchive("archive.forget"),
 };
 
-function requireVersion({ state }: Model): void {
-  const version = state.cluster?.version ?? 1;
-  if (version >= archivesSince) return;
-  const reason = `a record of archives needs cluster version ${archivesSince}, but the cluster is at version ${version}: upgrade every node and router first`;
-  throw new AdminError("blocked", reason, { blockers: [{ reason }] });
-}
-
 function changeArchive(name: "archive.base" | "archive.forget"): Handler {
   return (context, parameters, respond) => {
     const id = parameters.requiredText("name");
     parameters.end();
-    requireVersion(context.model);
+    requireVersion(context.model.state, archivesSince, "a record of archives needs");
     if (!context.model.state.archives.has(id)) throw new AdminError("not_found", `archive ${id} not found`);
     submit(
       context,
@@ -54,7 +47,7 @@ function reportArchive({ model, record }: AdminContext, parameters: Parameters, 
   const cluster = parameters.requiredText("cluster");
   const baseServedMicros = parameters.integer("base_served", 1) ?? 0;
   const report = reportOf(parameters);
-  requireVersion(model);
+  requireVersion(model.state, archivesSince, "a record of archives needs");
   if (cluster !== model.state.cluster?.id)
     throw new AdminError("conflict", "the archive belongs to another cluster");
   record({ name: "archive.report", report, baseServedMicros }, (result) => {

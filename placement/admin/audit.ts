@@ -1,9 +1,8 @@
-import { type ApiType, auditTypes } from "#proto";
+import { type ApiType, auditTypes, formatTimeToMs } from "#proto";
 import { isAuditRowExpired } from "../state/apply/audit.ts";
 import { auditBytes } from "../state/audit-rows.ts";
 import type { AuditRow } from "../state/records.ts";
 import { type AdminContext, list } from "./context.ts";
-import { isoOf } from "./iso.ts";
 import type { Parameters } from "./parameters.ts";
 
 const pageRecords = 1_000;
@@ -35,5 +34,5 @@ export function listAudit({ model }: AdminContext, parameters: Parameters): unkn
 
 function recordView({ id, entry }: AuditRow): ApiType<"AuditRecord"> {
   const { key: _key, version: _version, atMicros, ...fields } = entry;
-  return { id, time: isoOf(atMicros), ...fields };
+  return { id, time: formatTimeToMs(atMicros), ...fields };
 }

@@ -1,8 +1,7 @@
-import type { ApiType } from "#proto";
+import { type ApiType, formatTimeToMs } from "#proto";
 import { cohortsOf } from "../model/cohorts.ts";
 import { conditionOf, isInternal } from "../model/conditions.ts";
 import type { Model } from "../model/model.ts";
-import { isoOf } from "./iso.ts";
 
 export function conditionsView(model: Model): ApiType<"ShardConditions"> {
   const none = { total: 0, healthy: 0, changing: 0, degraded: 0, unavailable: 0 };
@@ -18,6 +17,6 @@ export function conditionsView(model: Model): ApiType<"ShardConditions"> {
     )
     .sort((a, b) => a.sinceMs - b.sinceMs);
   if (first === undefined) return counts;
-  const since = isoOf(model.wallMicros - Math.round((model.nowMs - first.sinceMs) * 1_000));
+  const since = formatTimeToMs(model.wallMicros - Math.round((model.nowMs - first.sinceMs) * 1_000));
   return { ...counts, outage: { since, or_earlier: first.orEarlier } };
 }

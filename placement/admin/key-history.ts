@@ -5,6 +5,7 @@
 import { commitTimesSince, historyMsMax, historyMsMin, isSameRange } from "#proto";
 import type { Model } from "../model/model.ts";
 import { findKeyspace } from "../state/state.ts";
+import { requireVersion } from "./cluster-version.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 
 /** @throws AdminError bad_parameter, or blocked in a cluster that cannot keep history (R11) */
@@ -15,10 +16,8 @@ export function takeHistoryMs({ state }: Model, parameters: Parameters): number 
     const allowed = `0, or from ${historyMsMin} (1 s) to ${historyMsMax} (365 days)`;
     throw new AdminError("bad_parameter", `history_ms: must be ${allowed}`);
   }
-  const version = state.cluster?.version ?? 1;
-  if (version >= commitTimesSince) return ms;
-  const reason = `key history needs cluster version ${commitTimesSince}, but the cluster is at version ${version}: upgrade every node and router first`;
-  throw new AdminError("blocked", reason, { blockers: [{ reason }] });
+  requireVersion(state, commitTimesSince, "key history needs");
+  return ms;
 }
 
 const namedShardsMax = 10;

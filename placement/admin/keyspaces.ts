@@ -16,6 +16,7 @@ import { withSizeLimit } from "../state/apply/size-limits.ts";
 import type { Command } from "../state/commands.ts";
 import type { KeyspaceSpec } from "../state/records.ts";
 import { findKeyspace } from "../state/state.ts";
+import { requireVersion } from "./cluster-version.ts";
 import {
   type AdminContext,
   type PendingCheck,
@@ -164,11 +165,10 @@ export function awaitKeyspacePatched(
  * @throws AdminError blocked for any other tier in such a cluster (R11)
  */
 function isLogged({ state }: Model, tier: KeyspaceTier | undefined): tier is KeyspaceTier {
-  const version = state.cluster?.version ?? 1;
-  if (tier === undefined || version >= tiersSince) return tier !== undefined;
-  if (tier === "warm") return false;
-  const reason = `tier ${tier} needs cluster version ${tiersSince}, but the cluster is at version ${version}: upgrade every node and router first`;
-  throw new AdminError("blocked", reason, { blockers: [{ reason }] });
+  if (tier === undefined) return false;
+  if (tier === "warm") return (state.cluster?.version ?? 1) >= tiersSince;
+  requireVersion(state, tiersSince, `tier ${tier} needs`);
+  return true;
 }
 
 /** Delays the response until every shard of the new keyspace has a leader, its replicas and history. */

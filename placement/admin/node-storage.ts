@@ -1,6 +1,11 @@
-import { type ApiType, type Compaction, nodeStorageVersion, type StorageStatus } from "#proto";
+import {
+  type ApiType,
+  type Compaction,
+  formatTimeToMs,
+  nodeStorageVersion,
+  type StorageStatus,
+} from "#proto";
 import { type AdminContext, type Respond, takeNode } from "./context.ts";
-import { isoOf } from "./iso.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 import { nodeView } from "./views.ts";
 
@@ -67,7 +72,7 @@ function diskView({ usage, garbageBytes }: StorageStatus): ApiType<"DiskUsage"> 
 function compactionView(compaction: Compaction): ApiType<"Compaction"> {
   return {
     state: compaction.state,
-    started_at: isoOf(compaction.startedMicros),
+    started_at: formatTimeToMs(compaction.startedMicros),
     done_bytes: compaction.doneBytes,
     total_bytes: compaction.totalBytes,
     error: compaction.error ?? null,

@@ -49,7 +49,8 @@ export class Parameters {
     if (typeof number === "number" && Number.isSafeInteger(number) && number >= min && number <= max) {
       return number;
     }
-    throw new AdminError("bad_parameter", `${name}: must be an integer of at least ${min}`);
+    const range = max === Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`;
+    throw new AdminError("bad_parameter", `${name}: must be an integer ${range}`);
   }
 
   choice<T extends string>(name: string, choices: readonly T[]): T | undefined {

@@ -4,6 +4,7 @@
  */
 import { floorLeadMsMax, rebuildSince } from "#proto";
 import type { Model } from "../model/model.ts";
+import { requireVersion } from "./cluster-version.ts";
 import { type AdminContext, type Respond, submit } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 
@@ -41,8 +42,5 @@ export function openCluster(context: AdminContext, parameters: Parameters, respo
 
 /** @throws AdminError blocked (R11) */
 export function requireRebuildVersion({ state }: Model, what: string): void {
-  const version = state.cluster?.version ?? 1;
-  if (version >= rebuildSince) return;
-  const reason = `${what} needs cluster version ${rebuildSince}, but the cluster is at version ${version}: upgrade every node and router first`;
-  throw new AdminError("blocked", reason, { blockers: [{ reason }] });
+  requireVersion(state, rebuildSince, `${what} needs`);
 }

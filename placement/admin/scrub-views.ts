@@ -1,8 +1,7 @@
-import { type ApiType, type GroupId, scrubSince } from "#proto";
+import { type ApiType, formatTimeToMs, type GroupId, scrubSince } from "#proto";
 import type { Model } from "../model/model.ts";
 import type { ScrubRow } from "../state/records.ts";
 import { neverScrubbed, scrubAgeMs, scrubRowOf } from "../state/scrubs.ts";
-import { isoOf } from "./iso.ts";
 
 type Records = Pick<Model, "state" | "wallMicros">;
 
@@ -28,5 +27,5 @@ export function scrubSummary({ state, wallMicros }: Records): ApiType<"ScrubSumm
 
 export function shardScrub({ state }: Records, group: GroupId): ApiType<"ShardScrub"> {
   const row = scrubRowOf(state, group);
-  return { state: row.state, checked_at: row.wasChecked ? isoOf(row.sinceMicros) : null };
+  return { state: row.state, checked_at: row.wasChecked ? formatTimeToMs(row.sinceMicros) : null };
 }

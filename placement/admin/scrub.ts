@@ -2,28 +2,28 @@
  * The admin operations on scrubs (R106).
  * @module
  */
-import { type ApiType, scrubSince } from "#proto";
+import { type ApiType, formatTimeToMs, scrubSince } from "#proto";
 import { type Model, nameOf } from "../model/model.ts";
 import type { CommandOf } from "../state/commands.ts";
 import type { ScrubRow, ScrubRun } from "../state/records.ts";
 import { descriptorOf, differingKinds, progressOf } from "../state/scrubs.ts";
+import { requireVersion } from "./cluster-version.ts";
 import { type AdminContext, type Handler, type Respond, readOnly, submit } from "./context.ts";
-import { isoOf } from "./iso.ts";
 import { AdminError } from "./parameters.ts";
-import { hasScrubs, scrubSummary } from "./scrub-views.ts";
+import { scrubSummary } from "./scrub-views.ts";
 
 const mismatchesListedMax = 100;
 
 export const scrubHandlers: Readonly<Record<string, Handler>> = {
   "scrub.get": readOnly((context, parameters) => {
     parameters.end();
-    requireVersion(context.model);
+    requireVersion(context.model.state, scrubSince, "a scrub needs");
     return scrubView(context);
   }),
   "scrub.start": (context, parameters, respond) => {
     const shard = parameters.integer("shard", 0);
     parameters.end();
-    requireVersion(context.model);
+    requireVersion(context.model.state, scrubSince, "a scrub needs");
     const { state } = context.model;
     if (shard !== undefined && descriptorOf(state, shard) === undefined)
       throw new AdminError("not_found", `shard ${shard} not found`);
@@ -33,17 +33,11 @@ export const scrubHandlers: Readonly<Record<string, Handler>> = {
   },
   "scrub.cancel": (context, parameters, respond) => {
     parameters.end();
-    requireVersion(context.model);
+    requireVersion(context.model.state, scrubSince, "a scrub needs");
     const id = context.model.state.scrubRun?.id ?? 0;
     change(context, { name: "scrub.end", id, state: "cancelled", skips: [] }, 200, respond);
   },
 };
-
-function requireVersion(model: Model): void {
-  if (hasScrubs(model)) return;
-  const reason = `a scrub needs cluster version ${scrubSince}: upgrade every node and router first`;
-  throw new AdminError("blocked", reason, { blockers: [{ reason }] });
-}
 
 function change(
   context: AdminContext,
@@ -75,7 +69,7 @@ function runView({ state }: Model, run: ScrubRun): ApiType<"ScrubRun"> {
     id: run.id,
     state: run.state,
     ...(run.shard === undefined ? {} : { shard: run.shard }),
-    started_at: isoOf(run.startedMicros),
+    started_at: formatTimeToMs(run.startedMicros),
     total,
     checked,
     skipped: isRunning ? 0 : total - checked,
@@ -94,7 +88,7 @@ function mismatchView(model: Model, { id, state, mismatch }: ScrubRow): ApiType<
   return {
     shard: id,
     resolved: state !== "mismatch",
-    found_at: isoOf(atMicros),
+    found_at: formatTimeToMs(atMicros),
     found_in: group,
     index,
     digests,

@@ -6,6 +6,7 @@ import { type RouteTable, sizeLimitBytesMin, sizeLimitsSince } from "#proto";
 import { keyspaceSize } from "../checkers/size-limits.ts";
 import type { Model } from "../model/model.ts";
 import { findKeyspace } from "../state/state.ts";
+import { requireVersion } from "./cluster-version.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 
 /** @throws AdminError bad_parameter, or blocked in a cluster that cannot limit a size (R11) */
@@ -17,10 +18,8 @@ export function takeMaxBytes({ state }: Model, parameters: Parameters): number |
       "bad_parameter",
       `max_bytes: must be at least ${sizeLimitBytesMin}, or 0 for no limit`,
     );
-  const version = state.cluster?.version ?? 1;
-  if (version >= sizeLimitsSince) return bytes;
-  const reason = `a size limit needs cluster version ${sizeLimitsSince}, but the cluster is at version ${version}: upgrade every node and router first`;
-  throw new AdminError("blocked", reason, { blockers: [{ reason }] });
+  requireVersion(state, sizeLimitsSince, "a size limit needs");
+  return bytes;
 }
 
 /** Says why routers do not have the keyspace's limit, and whether it is reached, if they do not. */

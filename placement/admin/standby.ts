@@ -3,6 +3,7 @@
  * @module
  */
 import { standbySince, standbyText } from "#proto";
+import { requireVersion } from "./cluster-version.ts";
 import { type AdminContext, type Handler, type RawParameters, type Respond, submit } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 
@@ -11,16 +12,12 @@ import { AdminError, type Parameters } from "./parameters.ts";
  * later state: not even by entering again after a promotion, which leaves the serial as it is.
  */
 export function changeStandby(context: AdminContext, parameters: Parameters, respond: Respond): void {
-  const { standby, cluster } = context.model.state;
+  const { standby } = context.model.state;
   const on = parameters.take("on") === true;
   const next = standby.serial + Number(on && !standby.on);
   const serial = parameters.integer("serial", 1) ?? next;
   parameters.end();
-  const version = cluster?.version ?? 1;
-  if (version < standbySince) {
-    const reason = `a standby needs cluster version ${standbySince}, but the cluster is at version ${version}: upgrade every node and router first`;
-    throw new AdminError("blocked", reason, { blockers: [{ reason }] });
-  }
+  requireVersion(context.model.state, standbySince, "a standby needs");
   if (serial !== next)
     throw new AdminError("conflict", `the standby's serial would be ${next}, not ${serial}`);
   if (standby.on === on) return respond({ kind: "ok", status: 200, body: {} });

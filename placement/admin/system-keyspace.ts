@@ -4,6 +4,7 @@ import { planKeyspace } from "../checkers/keyspaces.ts";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
 import type { Command } from "../state/commands.ts";
 import { findKeyspace } from "../state/state.ts";
+import { requireVersion } from "./cluster-version.ts";
 import { type AdminContext, type Respond, submit } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 
@@ -16,13 +17,7 @@ export function ensureSystemKeyspace(context: AdminContext, parameters: Paramete
   parameters.end();
   if (findKeyspace(model.state, systemKeyspace) !== undefined)
     return respond({ kind: "ok", status: 200, body: {} });
-  const version = model.state.cluster?.version ?? 1;
-  if (version < systemKeyspaceSince) {
-    throw new AdminError(
-      "blocked",
-      `this request needs cluster version ${systemKeyspaceSince}, but the cluster is at version ${version}: upgrade every node and router first`,
-    );
-  }
+  requireVersion(model.state, systemKeyspaceSince, "this request needs");
   submit(context, { command: planSystemKeyspace(model), status: 200, body: {}, isOperation: false }, respond);
 }
 

@@ -7,6 +7,7 @@
 import {
   type ApiType,
   equalBytes,
+  formatTimeToMs,
   isTokenName,
   parseDurationMs,
   type StoredToken,
@@ -18,6 +19,7 @@ import { isExpired } from "../state/apply/tokens.ts";
 import type { CommandOf } from "../state/commands.ts";
 import type { TokenRow } from "../state/records.ts";
 import { findKeyspace } from "../state/state.ts";
+import { requireVersion } from "./cluster-version.ts";
 import {
   type AdminContext,
   type Handler,
@@ -28,7 +30,6 @@ import {
   readOnly,
   submit,
 } from "./context.ts";
-import { isoOf } from "./iso.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 import { exportTokens, importTokens } from "./token-hashes.ts";
 import { takeDigest, takeGrants, withLimits } from "./token-parameters.ts";
@@ -60,11 +61,7 @@ export const tokenHandlers: Readonly<Record<string, Handler>> = {
 
 function create(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { state, wallMicros } = context.model;
-  const version = state.cluster?.version ?? 1;
-  if (version < storedTokensSince) {
-    const reason = `stored tokens need cluster version ${storedTokensSince}, but the cluster is at version ${version}: upgrade every node and router first`;
-    throw new AdminError("blocked", reason, { blockers: [{ reason }] });
-  }
+  requireVersion(state, storedTokensSince, "stored tokens need");
   const name = takeName(parameters);
   const identity = { id: state.tokensVersion + 1, name, digest: takeDigest(parameters), replaced: [] };
   const token = { ...identity, grants: takeGrants(parameters), createdMicros: wallMicros };
@@ -187,14 +184,14 @@ function tokenView({ model: { wallMicros }, tokens }: AdminContext, row: TokenRo
   return {
     name: token.name,
     grants: token.grants,
-    created: isoOf(token.createdMicros),
-    expires: token.expiresMicros === undefined ? null : isoOf(token.expiresMicros),
+    created: formatTimeToMs(token.createdMicros),
+    expires: token.expiresMicros === undefined ? null : formatTimeToMs(token.expiresMicros),
     expired: isExpired(token, wallMicros),
-    last_used: usedMicros === undefined ? null : isoOf(usedMicros),
+    last_used: usedMicros === undefined ? null : formatTimeToMs(usedMicros),
     ...(token.requestsPerS === undefined ? {} : { requests_per_s: token.requestsPerS }),
     ...(token.bytesPerS === undefined ? {} : { bytes_per_s: token.bytesPerS }),
-    ...(token.rotatedMicros === undefined ? {} : { rotated: isoOf(token.rotatedMicros) }),
-    ...(overlapMicros > wallMicros ? { overlap_until: isoOf(overlapMicros) } : {}),
+    ...(token.rotatedMicros === undefined ? {} : { rotated: formatTimeToMs(token.rotatedMicros) }),
+    ...(overlapMicros > wallMicros ? { overlap_until: formatTimeToMs(overlapMicros) } : {}),
   };
 }
 

@@ -1,6 +1,7 @@
 import {
   type ApiType,
   archivesSince,
+  formatTimeToMs,
   hexOf,
   type KeyspaceDescriptor,
   type ReplicaDescriptor,
@@ -28,7 +29,6 @@ import { archiveViews } from "./archive-views.ts";
 import { canLose } from "./can-lose.ts";
 import { conditionsView } from "./condition-views.ts";
 import { type Holdings, holdingsOf } from "./holdings.ts";
-import { isoOf } from "./iso.ts";
 import { hasScrubs, scrubSummary, shardScrub } from "./scrub-views.ts";
 import { placementWarning, survivalView } from "./survival.ts";
 import { isListed } from "./system-keyspace.ts";
@@ -111,8 +111,8 @@ export function nodeView(
     disk_free_bytes: reported?.diskFreeBytes ?? null,
     heartbeat_age_ms: reported === undefined ? null : Math.round(model.nowMs - reported.lastSeenMs),
     fsync_p99_ms: reported?.fsyncP99Ms ?? null,
-    started_at: reported === undefined ? null : isoOf(reported.info.startedAtMs * 1000),
-    joined_at: isoOf(row.joinedMicros),
+    started_at: reported === undefined ? null : formatTimeToMs(reported.info.startedAtMs * 1000),
+    joined_at: formatTimeToMs(row.joinedMicros),
     clock_off: node.clockBad,
     ailment: reported?.ailment ?? null,
     ...(node.damage === undefined
@@ -250,8 +250,8 @@ function endingView(
     reason: row.reason,
     ...(row.detail === undefined ? {} : { detail: row.detail }),
     ...(blockedBy === undefined ? {} : { blocked_by: blockedBy }),
-    started_at: isoOf(row.startedMicros),
-    ...(row.finishedMicros === undefined ? {} : { finished_at: isoOf(row.finishedMicros) }),
+    started_at: formatTimeToMs(row.startedMicros),
+    ...(row.finishedMicros === undefined ? {} : { finished_at: formatTimeToMs(row.finishedMicros) }),
   };
 }
 
@@ -364,14 +364,18 @@ export function whyView(model: Model, shard: GroupModel): ApiType<"Why"> {
     copysets: [...copysets]
       .filter((nodes) => nodes.length > 0)
       .map((nodes) => nodes.map((node) => nameOf(model, node))),
-    decisions: decisions.map(({ atMicros, kind, reason }) => ({ at: isoOf(atMicros), kind, reason })),
+    decisions: decisions.map(({ atMicros, kind, reason }) => ({
+      at: formatTimeToMs(atMicros),
+      kind,
+      reason,
+    })),
   };
 }
 
 export function eventView(model: Model, event: PlacementEvent): ApiType<"Event"> {
   return {
     id: event.id,
-    at: isoOf(event.atMicros),
+    at: formatTimeToMs(event.atMicros),
     kind: event.kind,
     reason: event.reason,
     ...(isRoutine(event) ? { routine: true } : {}),
