@@ -1,7 +1,7 @@
 import type { GroupId, NodeId } from "#proto";
 import { Violation } from "../../checker/violation.ts";
 import type { ModelledCluster } from "../model/cluster.ts";
-import { FlowNetwork } from "./max-flow.ts";
+import { FlowNetwork } from "./min-cost-flow.ts";
 import { sharing, zoneCost } from "./truth.ts";
 
 const factorMax = 1.25;
@@ -44,7 +44,8 @@ export class MovedBytesCheck {
 
 /**
  * The bytes that must be copied to give each node the amount that it has in `after`. A byte that a node gains
- * is copied once if a node that loses bytes can send it directly, and twice if zones or hosts forbid that.
+ * is copied once if a node that loses bytes can send it directly, and once more for each node that must pass
+ * bytes on because zones, hosts or existing replicas forbid that.
  */
 export function neededBytes(
   cluster: ModelledCluster,
@@ -55,35 +56,38 @@ export function neededBytes(
   const gainOf = (node: NodeId): number => gains.get(node) ?? 0;
   for (const { on, bytes } of after) for (const node of on) gains.set(node, gainOf(node) + bytes);
   for (const { on, bytes } of before) for (const node of on) gains.set(node, gainOf(node) - bytes);
-  const gainers = [...gains.keys()].filter((node) => gainOf(node) > 0);
-  const direct = new FlowNetwork();
+  const network = new FlowNetwork();
   for (const [node, gain] of gains) {
-    if (gain > 0) direct.add(`n${node}`, "gained", gain);
-    else direct.add("lost", `n${node}`, -gain);
+    if (gain > 0) network.add(`n${node}`, "gained", gain);
+    else network.add("lost", `n${node}`, -gain);
   }
   const nodesAfter = new Map(after.map(({ id, on }) => [id, on]));
+  const targets = new Map<string, NodeId[]>();
   for (const shard of before) {
-    // A move that was made was possible, even against the zones.
-    const arrivals = nodesAfter.get(shard.id)?.filter((node) => !shard.on.includes(node)) ?? [];
-    for (const from of shard.on.filter((node) => gainOf(node) < 0)) {
-      const made = nodesAfter.get(shard.id)?.includes(from) === true ? [] : arrivals;
-      const replicas = `replicas of ${shard.on} on ${from}`;
-      direct.add(`n${from}`, replicas, shard.bytes);
-      for (const to of gainers)
-        if (made.includes(to) || mayMove(cluster, shard, from, to))
-          direct.add(replicas, `n${to}`, shard.bytes);
+    const on = nodesAfter.get(shard.id) ?? [];
+    const arrivals = on.filter((node) => !shard.on.includes(node));
+    for (const from of shard.on) {
+      const replicas = `replicas of ${shard.on.toSorted()} on ${from}`;
+      const allowed = targets.get(replicas) ?? allowedTargets(cluster, shard, from);
+      targets.set(replicas, allowed);
+      // A move that was made was possible, even against the zones.
+      const wasForced = !on.includes(from) && !arrivals.some((to) => allowed.includes(to));
+      network.add(`n${from}`, replicas, shard.bytes, 1);
+      for (const to of wasForced ? [...allowed, ...arrivals] : allowed)
+        network.add(replicas, `n${to}`, shard.bytes);
     }
   }
-  const gainedBytes = gainers.reduce((sum, node) => sum + gainOf(node), 0);
-  return 2 * gainedBytes - direct.maxFlow("lost", "gained");
+  const gainedBytes = [...gains.values()].reduce((sum, gain) => sum + Math.max(0, gain), 0);
+  const { flow, cost } = network.send("lost", "gained");
+  // The remaining bytes can move only after another move has changed a shard's nodes.
+  return cost + 2 * (gainedBytes - flow);
 }
 
 /** A move may add a shared zone only if every other move of that replica would. */
-function mayMove(cluster: ModelledCluster, shard: Placed, from: NodeId, to: NodeId): boolean {
-  const fits = (node: NodeId): boolean =>
-    !shard.on.includes(node) && sharing(cluster, shard, "host", node, from) === 0;
-  const keepsZones = (node: NodeId): boolean => zoneCost(cluster, shard, from, node) <= 0;
-  return (
-    fits(to) && (keepsZones(to) || ![...cluster.nodes.keys()].some((node) => fits(node) && keepsZones(node)))
+function allowedTargets(cluster: ModelledCluster, shard: Placed, from: NodeId): NodeId[] {
+  const fitting = [...cluster.nodes.keys()].filter(
+    (node) => !shard.on.includes(node) && sharing(cluster, shard, "host", node, from) === 0,
   );
+  const keepingZones = fitting.filter((node) => zoneCost(cluster, shard, from, node) <= 0);
+  return keepingZones.length > 0 ? keepingZones : fitting;
 }
