@@ -1,5 +1,5 @@
 import { plural } from "#runtime";
-import { selectSample } from "../model/cohorts.ts";
+import { cohortsOf } from "../model/cohorts.ts";
 import { type GroupModel, type Model, nameOf, type Quorum, quorumsOf } from "../model/model.ts";
 
 export interface CanLose {
@@ -14,7 +14,9 @@ type GroupQuorum = Quorum & { readonly group: GroupModel };
 /** Computes the cluster's fault tolerance. The placement group counts too, because every repair needs it. */
 export function canLose(model: Model): CanLose {
   let worst: GroupQuorum | undefined;
-  for (const group of [model.placement, ...selectSample(model).shards]) {
+  // The reason names the lowest id among equals, so that it does not change with every report.
+  const firsts = cohortsOf(model).map(({ shards }) => shards.reduce((a, b) => (a.id < b.id ? a : b)));
+  for (const group of [model.placement, ...firsts.sort((a, b) => a.id - b.id)]) {
     for (const quorum of quorumsOf(model, group)) {
       if (worst === undefined || quorum.margin < worst.margin) worst = { ...quorum, group };
     }

@@ -2,7 +2,7 @@
 import type { GroupId, NodeId, Settings } from "#proto";
 import { plural } from "#runtime";
 import { placementVotersFor } from "../checkers/membership.ts";
-import { cohortsOf } from "../model/cohorts.ts";
+import { cohortKeyOf, cohortsOf } from "../model/cohorts.ts";
 import { type Cohort, type GroupModel, type Model, nameOf } from "../model/model.ts";
 import { conflictsWith, type Located } from "../planner/failure-domains.ts";
 import { lowest } from "../planner/rank.ts";
@@ -80,10 +80,15 @@ export function planWarnings(model: Model, { kind, node, steps, splits = [] }: P
     if (step.action === "move") moves.set(step.shard, [...(moves.get(step.shard) ?? []), step]);
   }
   const split = modelAfterSplits(model, splits);
-  const moved = [...moves.keys()]
-    .flatMap((id) => split.shards.get(id) ?? [])
-    .map((shard) => ({ shard, count: 1 }));
-  return warningsOf(split, moved, `after this ${kind}`, (group, now) => {
+  // The same moves have the same effect on all shards of a cohort.
+  const moved = new Map<string, { shard: GroupModel; count: number }>();
+  for (const [id, own] of moves) {
+    const shard = split.shards.get(id);
+    if (shard === undefined) continue;
+    const key = `${cohortKeyOf(shard)} ${own.map(({ from, to }) => `${from}>${to}`).join()}`;
+    moved.set(key, { shard, count: 1 + (moved.get(key)?.count ?? 0) });
+  }
+  return warningsOf(split, [...moved.values()], `after this ${kind}`, (group, now) => {
     const losesVoter = node !== undefined && now.all.includes(node);
     if (group === model.placement && losesVoter) return movedTo(now, placementVotersFor(model, node));
     const own = moves.get(group.id);

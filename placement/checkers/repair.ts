@@ -4,7 +4,7 @@ import { deadNodes, type Model, nameOf } from "../model/model.ts";
 import type { Steps } from "../model/steps.ts";
 import { beginMoves } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
-import { buildLayout } from "../planner/build-layout.ts";
+import { layoutInSteps } from "../planner/build-layout.ts";
 import type { Layout, ReplicaMove } from "../planner/layout.ts";
 import { lowest } from "../planner/rank.ts";
 import { evacuateInSteps } from "../planner/replica-moves.ts";
@@ -22,8 +22,7 @@ export function* checkRepair(model: Model): Steps<Command[]> {
   const selection = selectSample(model, isOn([...dead]));
   const options = { background: true, cooldownMs: repairCooldownMs, leaving: dead, select: () => selection };
   for (const allowSlowDisks of [false, true]) {
-    yield;
-    const layout = buildLayout(model, { ...options, allowSlowDisks });
+    const layout = yield* layoutInSteps(model, { ...options, allowSlowDisks });
     yield;
     const { moves, stuck } = yield* evacuateInSteps(layout, dead, Number.POSITIVE_INFINITY);
     if (moves.length > 0 || stuck.length === 0)

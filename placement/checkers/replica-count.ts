@@ -5,7 +5,7 @@ import { type GroupModel, isIdle, isStaying, isVoter, type Model, nameOf } from 
 import type { Steps } from "../model/steps.ts";
 import { beginMove, stepsTo } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
-import { buildLayout } from "../planner/build-layout.ts";
+import { layoutInSteps } from "../planner/build-layout.ts";
 import { countHosts, needsDistinctHosts } from "../planner/failure-domains.ts";
 import type { Layout, LayoutShard } from "../planner/layout.ts";
 import { compareRanks, lowest } from "../planner/rank.ts";
@@ -28,7 +28,7 @@ type Change = Command | Obstacle;
 export function* checkReplicaCount(model: Model): Steps<Command[]> {
   if (countShards(model, needsChange) === 0) return [];
   const selection = selectSample(model, needsChange);
-  const layout = buildLayout(model, { background: true, select: () => selection });
+  const layout = yield* layoutInSteps(model, { background: true, select: () => selection });
   const limiter = new MoveLimiter(model);
   const commands: Command[] = [];
   let limitedShards = 0;

@@ -3,8 +3,9 @@ import { distributionOf } from "../admin/distribution.ts";
 import { CohortIndex } from "../model/cohorts.ts";
 import type { GroupModel, Model } from "../model/model.ts";
 import { PlanCache } from "../schedulers/plan-cache.ts";
-import { planDecommission, planRebalance } from "../schedulers/plans.ts";
+import { planDecommission } from "../schedulers/plans.ts";
 import { modelOf } from "../testing/model-fixture.ts";
+import { planRebalance } from "../testing/plan-rebalance.ts";
 import { RebalancePlanner } from "./rebalance-planner.ts";
 
 /** Twelve shards on six of seven nodes. */

@@ -28,6 +28,8 @@ const pushGraceMs = 300;
 const pushesKeptMax = 32;
 /** A subscriber that has not reported or registered for this long is dropped. */
 const subscriberTimeoutMs = 15_000;
+/** The routes that a new leader adds to its log without a pause (R13). */
+const inheritedPerStep = 5_000;
 /** A router registers at least every three seconds. After this silence, no request waits for it. */
 const routerSilenceMs = 5_000;
 /** A router that has just started has routes this long before it registers. */
@@ -167,8 +169,10 @@ export class RoutePublisher {
       if (shard !== undefined && isSameEpoch(shard.epoch, route.shard.epoch))
         routes.push({ ...route, shard });
     });
-    yield;
-    this.#log.append(routes, []);
+    for (let at = 0; at === 0 || at < routes.length; at += inheritedPerStep) {
+      yield;
+      this.#log.append(routes.slice(at, at + inheritedPerStep), []);
+    }
     this.#inherited = { version, sequence: this.#log.sequence };
   }
 

@@ -1,5 +1,6 @@
 import { afterEach, expect, it, vi } from "vitest";
 import { VirtualClock } from "#runtime";
+import { Observer } from "../model/observer.ts";
 import type { Command } from "../state/commands.ts";
 import { PlacementHarness } from "../testing/harness.ts";
 import { Leader } from "./leader.ts";
@@ -41,4 +42,24 @@ it("drops a sliced plan when a command is proposed, and then plans again (R13)",
   h.run(500);
   expect(done).not.toHaveBeenCalled();
   expect(runs.mock.calls.length).toBeGreaterThan(3);
+});
+
+it("a waiting request receives the model that a pass completes, before reports outdate it (R13)", () => {
+  const h = new PlacementHarness();
+  const starts = vi.spyOn(Leader.prototype, "start");
+  h.bootstrap("n1");
+  h.run(5_000);
+  const leader = starts.mock.contexts.at(-1) as Leader;
+  // Each model needs a second turn, and is outdated by the next poll.
+  let lastMs = 0;
+  vi.spyOn(Observer.prototype, "tryModel").mockImplementation(function (this: Observer) {
+    const model = this.model();
+    const isContinued = model.nowMs === lastMs;
+    lastMs = model.nowMs;
+    return isContinued ? model : undefined;
+  });
+  const done = vi.fn();
+  leader.whenCurrent(done);
+  h.run(40);
+  expect(done.mock.calls[0]?.[0]).toBeDefined();
 });

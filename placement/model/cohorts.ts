@@ -33,7 +33,7 @@ export class CohortIndex {
   readonly #members = new Map<string, Members>();
 
   add(shard: GroupModel): void {
-    const key = keyOf(shard);
+    const key = cohortKeyOf(shard);
     const members = this.#members.get(key) ?? {
       key,
       shards: new Set(),
@@ -49,7 +49,7 @@ export class CohortIndex {
   }
 
   delete(shard: GroupModel): void {
-    const members = this.#members.get(keyOf(shard));
+    const members = this.#members.get(cohortKeyOf(shard));
     invariant(members?.shards.has(shard) === true, "a shard is in its cohort");
     members.shards.delete(shard);
     account(members.sums, shard, -1);
@@ -65,7 +65,8 @@ export class CohortIndex {
   }
 }
 
-function keyOf(shard: GroupModel): string {
+/** Equal for the shards of one cohort. */
+export function cohortKeyOf(shard: GroupModel): string {
   const { id, descriptor, isCold, leader, operation, creation, trouble } = shard;
   if (operation !== undefined) return String(id);
   const replicas = descriptor.replicas.map(({ nodeId, replicaId, role }) => {

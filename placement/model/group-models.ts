@@ -20,7 +20,7 @@ export class GroupModels {
   readonly #shards = new PagedMap<GroupModel>();
   /** The copy that models refer to. Undefined after a change. */
   #shared: Model["shards"] | undefined;
-  readonly #unsteady = new Map<GroupId, GroupModel>();
+  readonly #unsteady = new PagedMap<GroupModel>();
   readonly #cohorts = new CohortIndex();
   readonly #unlisted = new Map<GroupId, readonly ReportedReplica[]>();
   #up: ReadonlySet<NodeId> = new Set();

@@ -19,9 +19,9 @@ const graceMsMax = 3_000;
 /** The longest time that queued reports postpone a term's first model. */
 const collectingMsMax = 10_000;
 /** The most shards that one attempt at a model rebuilds (R13). */
-const rebuildsMax = 1_000;
+const rebuildsMax = 500;
 /** After this many attempts the next one has no limit, so that reports cannot outpace the model forever. */
-const attemptsMax = 512;
+const attemptsMax = 1_024;
 
 export interface ObserverOptions {
   readonly self: NodeId;

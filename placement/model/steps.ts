@@ -9,7 +9,7 @@ export function complete<T>(steps: Steps<T>): T {
   }
 }
 
-const itemsPerStep = 2_000;
+const itemsPerStep = 250;
 
 /** Calls `visit` for each item, and yields between batches of them. */
 export function* visitInSteps<T>(items: Iterable<T>, visit: (item: T) => void): Steps {

@@ -1,5 +1,5 @@
 import type { NodeId, ReplicaDescriptor, ShardDescriptor } from "#proto";
-import { shardsWhere } from "../model/cohorts.ts";
+import { isOn, shardsWhere } from "../model/cohorts.ts";
 import type { GroupModel, Model } from "../model/model.ts";
 
 /**
@@ -23,7 +23,8 @@ export function whyVotersMustStay(
   if (lead !== undefined && lead.descriptor.epoch.version > descriptor.epoch.version)
     return `a split or merge of shard ${shard.id} is not recorded yet`;
   const areDeleted = leaving.length > 0 && leaving.every(({ nodeId }) => !model.nodes.has(nodeId));
-  for (const other of shardsWhere(model, (one) => one.lead === undefined)) {
+  const sharesNode = isOn(voterNodes(descriptor));
+  for (const other of shardsWhere(model, (one) => one.lead === undefined && sharesNode(one))) {
     if (!mayBeChild(other.descriptor, descriptor)) continue;
     if (areDeleted && isLost(model, other)) continue;
     return `shard ${other.id} has no leader, and its data may depend on the replicas of shard ${shard.id}`;

@@ -1,6 +1,6 @@
 import type { GroupId, NodeId } from "#proto";
 import { lowSpaceThresholdBytes } from "#storage";
-import { type Selection, selectAll } from "../model/cohorts.ts";
+import { cohortsOf, type Selection, selectAll } from "../model/cohorts.ts";
 import {
   ageOf,
   bytesOf,
@@ -13,6 +13,7 @@ import {
   type NodeModel,
 } from "../model/model.ts";
 import { hasCopied, preemptibleMove, receiversOf } from "../model/priority.ts";
+import { complete, type Steps, visitInSteps } from "../model/steps.ts";
 import type { JobRow, OperationRow } from "../state/records.ts";
 import { isMismatched } from "../state/scrubs.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
@@ -25,7 +26,7 @@ export const failureCooldownMs = 60_000;
 const returnCooldownMs = 600_000;
 
 /**
- * Builds the layout on which moves are planned.
+ * What a layout allows.
  * - `background`: pins shards that are busy or had a failed move within `cooldownMs`, and excludes the
  * targets of those moves.
  * - `pinMismatched`: pins shards whose replicas differ, for moves that can wait (R106).
@@ -35,19 +36,23 @@ const returnCooldownMs = 600_000;
  * - `leaving`: the nodes to empty. Running moves that must give way to that count as cancelled (R107).
  * - `select`: the shards that plans may move, by default all. The others still count for loads and copysets.
  */
-export function buildLayout(
-  model: Model,
-  options: {
-    readonly background: boolean;
-    readonly cooldownMs?: number;
-    readonly pinMismatched?: boolean;
-    readonly pinOn?: ReadonlySet<NodeId>;
-    readonly allowSlowDisks?: boolean;
-    readonly usesSpareSpace?: boolean;
-    readonly select?: (model: Model) => Selection;
-    readonly leaving?: ReadonlySet<NodeId>;
-  },
-): Layout {
+interface LayoutOptions {
+  readonly background: boolean;
+  readonly cooldownMs?: number;
+  readonly pinMismatched?: boolean;
+  readonly pinOn?: ReadonlySet<NodeId>;
+  readonly allowSlowDisks?: boolean;
+  readonly usesSpareSpace?: boolean;
+  readonly select?: (model: Model) => Selection;
+  readonly leaving?: ReadonlySet<NodeId>;
+}
+
+/** Builds the layout on which moves are planned. */
+export function buildLayout(model: Model, options: LayoutOptions): Layout {
+  return complete(layoutInSteps(model, options));
+}
+
+export function* layoutInSteps(model: Model, options: LayoutOptions): Steps<Layout> {
   const cooldownMs = options.cooldownMs ?? failureCooldownMs;
   const failed = options.background ? recentFailedMoves(model, cooldownMs) : [];
   const coolingDown = new Set(failed.map(({ group }) => group));
@@ -64,20 +69,21 @@ export function buildLayout(
   });
   const left = options.background ? recentSources(model) : undefined;
   const selection = (options.select ?? selectAll)(model);
-  const assumedBytes = meanBytesOf(selection);
+  const assumedBytes = meanBytesOf(model);
   const omitted = selection.omitted.map(({ shard, count, bytes }) => ({
     on: nodesAfter(shard, undefined),
     count,
     bytes: hasUnknownSize(shard) ? count * assumedBytes : bytes,
   }));
-  const shards = selection.shards.map((shard): LayoutShard => {
+  const shards: LayoutShard[] = [];
+  yield* visitInSteps(selection.shards, (shard) => {
     const isPreempted = options.leaving !== undefined && givesWay(model, shard, options.leaving);
     const move = shard.operation?.move;
     const isPinned = shard.descriptor.replicas.some(({ nodeId }) => options.pinOn?.has(nodeId));
     const free = options.background
       ? (isPreempted || isRepairable(shard, dead)) && !coolingDown.has(shard.id)
       : canHaveLeader(model, shard);
-    return {
+    shards.push({
       id: shard.id,
       on: nodesAfter(shard, isPreempted ? undefined : shard.operation),
       receiver: isPreempted ? move?.to : undefined,
@@ -87,9 +93,11 @@ export function buildLayout(
       tier: tierOfShard(model.state, shard.id),
       movable: free && !isPinned && !(options.pinMismatched === true && isMismatched(model.state, shard.id)),
       isMoving: options.background && shard.operation?.kind === "move_replica",
-    };
+    });
   });
-  return new Layout(withDisks(model, nodes, [...shards, ...omitted], options.leaving), shards, omitted);
+  const weighted = withDisks(model, nodes, [...shards, ...omitted], options.leaving);
+  yield;
+  return new Layout(weighted, shards, omitted);
 }
 
 /** Only a leader reports a shard's size. A new shard is empty. */
@@ -98,12 +106,10 @@ function hasUnknownSize({ lead, creation }: GroupModel): boolean {
 }
 
 /** The mean of the reported sizes. */
-function meanBytesOf({ shards, omitted }: Selection): number {
-  const led = shards.filter(({ lead }) => lead !== undefined);
-  const ledBytes = led.reduce((sum, shard) => sum + bytesOf(shard), 0);
-  const bytes = omitted.reduce((sum, cohort) => sum + cohort.bytes, ledBytes);
-  const ledCohorts = omitted.filter(({ shard }) => shard.lead !== undefined);
-  const count = ledCohorts.reduce((sum, cohort) => sum + cohort.count, led.length);
+function meanBytesOf(model: Model): number {
+  const led = cohortsOf(model).filter(({ shard }) => shard.lead !== undefined);
+  const bytes = led.reduce((sum, cohort) => sum + cohort.bytes, 0);
+  const count = led.reduce((sum, cohort) => sum + cohort.count, 0);
   return Math.round(bytes / Math.max(1, count));
 }
 

@@ -58,10 +58,9 @@ export function formCopysets<T extends Located>(nodes: readonly T[], peers: Peer
   const conflictsMin = conflictsAmong(gather(free, new Peers([]), size));
   const copysets: T[][] = [];
   while (free.size >= size) {
-    const copyset = [peers, new Peers([])]
-      .map((each) => gather(free, each, size))
-      .find((each) => conflictsAmong(each) <= conflictsMin);
-    if (copyset === undefined) break;
+    const known = gather(free, peers, size);
+    const copyset = conflictsAmong(known) <= conflictsMin ? known : gather(free, new Peers([]), size);
+    if (conflictsAmong(copyset) > conflictsMin) break;
     copysets.push(copyset);
     for (const { id } of copyset) free.delete(id);
   }
@@ -86,15 +85,16 @@ function gather<T extends Located>(free: ReadonlyMap<NodeId, T>, peers: Peers, s
   const nodes = [...free.values()];
   const zones = countBy(nodes, "zone");
   const hosts = countBy(nodes, "host");
+  const strongest = new Map(nodes.map(({ id }) => [id, peers.strongest(id, free)]));
   const chosen: T[] = [];
   while (chosen.length < size) {
     const next = lowest(
       nodes.filter((node) => !chosen.includes(node)),
       (node) => [
         conflictsWith(node, chosen),
-        chosen.length === 0 ? -peers.strongest(node.id, free) : -peers.affinity(node.id, chosen),
+        chosen.length === 0 ? -(strongest.get(node.id) ?? 0) : -peers.affinity(node.id, chosen),
         // A node without common shards must not take a member away from a copyset that is still to be found.
-        peers.strongest(node.id, free),
+        strongest.get(node.id) ?? 0,
         -(zones.get(node.labels["zone"]) ?? 1),
         -(hosts.get(node.labels["host"]) ?? 1),
       ],

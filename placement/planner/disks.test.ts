@@ -6,9 +6,10 @@ import { checkReplicaCount } from "../checkers/replica-count.ts";
 import type { Model } from "../model/model.ts";
 import { complete } from "../model/steps.ts";
 import { balanceReplicas, evacuateFullDisks, separateReplicas } from "../schedulers/balance-replicas.ts";
-import { planDecommission, planRebalance, planScatter } from "../schedulers/plans.ts";
+import { planDecommission, planScatter } from "../schedulers/plans.ts";
 import type { Command } from "../state/commands.ts";
 import { modelOf, type ShardSpec } from "../testing/model-fixture.ts";
+import { planRebalance } from "../testing/plan-rebalance.ts";
 import { buildLayout } from "./build-layout.ts";
 import { balanceInSteps } from "./replica-moves.ts";
 

@@ -1,6 +1,6 @@
 import { type GroupId, type NodeId, type Tier, tiers } from "#proto";
 import { invariant } from "#runtime";
-import type { Steps } from "../model/steps.ts";
+import { complete, type Steps, visitInSteps } from "../model/steps.ts";
 import { formCopysets, Peers } from "./copysets.ts";
 import { type Disk, fullness, fullnessOf, isSameDisk } from "./disks.ts";
 import { conflictsAmong, type Located, needsDistinctHosts, sharesHost } from "./failure-domains.ts";
@@ -52,6 +52,8 @@ export interface Placed {
 interface Placement {
   readonly on: readonly NodeId[];
   readonly shards: Set<LayoutShard>;
+  /** The moves that bring such a shard closer to one copyset, once balancing has computed them. */
+  gatherings?: readonly Pick<ReplicaMove, "from" | "to">[];
 }
 
 type Sized = Pick<LayoutShard, "bytes">;
@@ -85,6 +87,7 @@ export class Layout {
   #addedBytes = new Map<Disk["id"], number>();
   #held: Map<NodeId, Set<GroupId>> | undefined;
   readonly #reach = new Map<NodeId, ReadonlySet<NodeId>>();
+  readonly #smallest = new Map<NodeId, LayoutShard | undefined>();
   #placements: Map<string, Placement> | undefined;
   readonly #unit: number;
   readonly #distinctHosts = new Map<number, boolean>();
@@ -94,7 +97,9 @@ export class Layout {
   /** @param omitted - further shards, which count for loads and copysets but are never moved */
   constructor(nodes: readonly LayoutNode[], shards: readonly LayoutShard[], omitted: readonly Placed[] = []) {
     this.nodes = new Map(nodes.map((node) => [node.id, node]));
-    this.shards = new Map(shards.map((shard) => [shard.id, shard]));
+    const byId = new Map<GroupId, LayoutShard>();
+    for (const shard of shards) byId.set(shard.id, shard);
+    this.shards = byId;
     this.hasBothTiers = new Set(nodes.map(({ id }) => this.tierOf(id))).size > 1;
     this.#omitted = omitted;
     this.#targets = new Targets(nodes.filter((node) => node.acceptsReplicas));
@@ -141,10 +146,12 @@ export class Layout {
       ...node,
       acceptsReplicas: node.acceptsReplicas && isKept(node.id),
     }));
-    const shards = [...this.shards.values()].map((shard) => ({ ...shard, on: this.on(shard.id) }));
+    const shards = [...this.shards.values()].map((shard) =>
+      this.#on.has(shard.id) ? { ...shard, on: this.on(shard.id) } : shard,
+    );
     const copy = new Layout(
       nodes,
-      shards.filter(({ on }) => on.some(isKept)),
+      tier === undefined ? shards : shards.filter(({ on }) => on.some(isKept)),
       this.#omitted.filter(({ on }) => on.some(isKept)),
     );
     copy.#addedBytes = new Map(this.#addedBytes);
@@ -166,7 +173,9 @@ export class Layout {
   }
 
   peers(): Peers {
-    return this.#peersWith([...this.shards.keys()].map((id) => this.on(id)));
+    const peers = this.#peersWith([]);
+    for (const { on, shards } of this.placements()) if (shards.size > 0) peers.add(on, shards.size);
+    return peers;
   }
 
   #peersWith(placements: readonly (readonly NodeId[])[]): Peers {
@@ -179,9 +188,11 @@ export class Layout {
   get copysets(): readonly (readonly NodeId[])[] {
     if (this.#copysets !== undefined) return this.#copysets;
     const nodes = [...this.nodes.values()].filter((node) => node.acceptsReplicas);
-    const placements = [...this.shards.values()].map(({ on }) => on);
     const size = this.#placed().reduce((most, { on }) => Math.max(most, on.length), 0);
-    const peers = this.#peersWith(placements);
+    const isIndexed = this.#placements !== undefined && this.#on.size === 0;
+    const peers = isIndexed
+      ? this.peers()
+      : this.#peersWith(Array.from(this.shards.values(), ({ on }) => on));
     const copysets = tiers
       .map((tier) => nodes.filter(({ id }) => this.tierOf(id) === tier))
       .flatMap((members) => (members.length === 0 ? [] : formCopysets(members, peers, size)));
@@ -221,25 +232,44 @@ export class Layout {
     return this.#on.get(shard) ?? this.shards.get(shard)?.on ?? [];
   }
 
+  /** Prepares `held` and `placements`, whose first call would otherwise visit all shards at once (R13). */
+  *index(): Steps {
+    if (this.#held !== undefined) return;
+    this.#held = new Map([...this.nodes.keys(), ...this.#totals.keys()].map((id) => [id, new Set()]));
+    this.#placements = new Map();
+    yield* visitInSteps(this.shards.values(), (shard) => {
+      const on = this.#on.get(shard.id) ?? shard.on;
+      for (const holder of on) this.#held?.get(holder)?.add(shard.id);
+      this.#shardsOn(on)?.add(shard);
+    });
+  }
+
   /** Returns the shards that have a replica on the node. */
   held(node: NodeId): ReadonlySet<GroupId> {
-    if (this.#held === undefined) {
-      this.#held = new Map([...this.nodes.keys(), ...this.#totals.keys()].map((id) => [id, new Set()]));
-      for (const id of this.shards.keys()) for (const holder of this.on(id)) this.#held.get(holder)?.add(id);
+    complete(this.index());
+    return this.#held?.get(node) ?? new Set();
+  }
+
+  /** Returns the smallest shard on the node. */
+  smallestOn(node: NodeId): LayoutShard | undefined {
+    if (!this.#smallest.has(node)) {
+      let smallest: LayoutShard | undefined;
+      for (const id of this.held(node)) {
+        const shard = this.shards.get(id);
+        if (shard !== undefined && shard.bytes <= (smallest?.bytes ?? shard.bytes)) smallest = shard;
+      }
+      this.#smallest.set(node, smallest);
     }
-    return this.#held.get(node) ?? new Set();
+    return this.#smallest.get(node);
   }
 
   /** Groups the shards by their nodes. */
   placements(): Iterable<Placement> {
-    if (this.#placements === undefined) {
-      this.#placements = new Map();
-      for (const shard of this.shards.values()) this.#shardsOn(this.on(shard.id))?.add(shard);
-    }
-    return this.#placements.values();
+    complete(this.index());
+    return this.#placements?.values() ?? [];
   }
 
-  /** Undefined until `placements` has been called. */
+  /** Undefined until `index` has been called. */
   #shardsOn(on: readonly NodeId[]): Set<LayoutShard> | undefined {
     if (this.#placements === undefined) return undefined;
     const key = on.join();
@@ -355,9 +385,12 @@ export class Layout {
     invariant(!on.includes(to), "a node holds at most one replica of a shard");
     invariant(this.nodes.get(to)?.acceptsReplicas === true, "a planned move ends at a node that accepts it");
     this.#on.set(id, on.with(on.indexOf(from), to));
-    for (const node of [...on, to]) this.#reach.delete(node);
     this.#shardsOn(on)?.delete(shard);
     this.#shardsOn(this.on(id))?.add(shard);
+    if (this.#shardsOn(on)?.size === 0 || this.#shardsOn(this.on(id))?.size === 1)
+      for (const node of [...on, to]) this.#reach.delete(node);
+    if (shard.bytes < (this.#smallest.get(to)?.bytes ?? Number.POSITIVE_INFINITY)) this.#smallest.delete(to);
+    if (this.#smallest.get(from) === shard) this.#smallest.delete(from);
     this.#account(from, -1, -shard.bytes);
     this.#account(to, 1, shard.bytes);
     this.#held?.get(from)?.delete(id);

@@ -1,6 +1,6 @@
 import type { GroupId, NodeId } from "#proto";
 import { invariant } from "#runtime";
-import { complete, type Steps } from "../model/steps.ts";
+import { complete, type Steps, visitInSteps } from "../model/steps.ts";
 
 /** A group's leader and its possible successors. */
 export interface Leadership {
@@ -44,11 +44,11 @@ export function* leaderMovesInSteps(
 ): Steps<LeaderMove[]> {
   const counts = new Map(nodes.map((node) => [node, 0]));
   const led = new Map<NodeId, Map<GroupId, Leadership>>(nodes.map((node) => [node, new Map()]));
-  for (const leadership of leaderships) {
-    if (!counts.has(leadership.leader)) continue;
+  yield* visitInSteps(leaderships, (leadership) => {
+    if (!counts.has(leadership.leader)) return;
     counts.set(leadership.leader, (counts.get(leadership.leader) ?? 0) + (leadership.count ?? 1));
     if (leadership.candidates.length > 0) led.get(leadership.leader)?.set(leadership.group, leadership);
-  }
+  });
   const moves = new Map<GroupId, LeaderMove>();
   for (;;) {
     yield;

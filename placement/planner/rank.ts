@@ -9,8 +9,8 @@ export function lowest<T>(items: Iterable<T>, rankOf: (item: T) => readonly numb
 }
 
 export function compareRanks(a: readonly number[], b: readonly number[]): number {
-  for (const [at, value] of a.entries()) {
-    const difference = value - (b[at] ?? 0);
+  for (let at = 0; at < a.length; at++) {
+    const difference = (a[at] ?? 0) - (b[at] ?? 0);
     if (difference !== 0) return difference;
   }
   return 0;

@@ -35,12 +35,16 @@ export function replicasForEmptyNodes(layout: Layout): number {
  * @returns no moves if no node is empty and regrouping would save few pairs of peers
  */
 export function* regroupInSteps(layout: Layout): Steps<ReplicaMove[]> {
+  yield* layout.index();
   if (layout.copysets.length < 2) return [];
   yield;
   const draft = layout.copy();
   yield;
   const homes = yield* chooseHomes(layout);
-  yield* visitInSteps(homes, ([shard, home]) => moveInto(draft, shard, home));
+  for (const [shard, home] of homes) {
+    yield;
+    moveInto(draft, shard, home);
+  }
   yield* visitInSteps(homes, ([shard, home]) => balanceWithin(draft, shard, home));
   yield* balanceInSteps(draft, 0, correctionsMax);
   const savesPeers = draft.peers().pairs <= pairsFractionMax * layout.peers().pairs;
@@ -69,6 +73,7 @@ function* chooseHomes(layout: Layout): Steps<Map<LayoutShard, readonly NodeId[]>
   });
   const costOf = (shard: LayoutShard): number => layout.costOf(shard) * shard.on.length;
   const shards = [...layout.shards.values()].sort((a, b) => costOf(b) - costOf(a));
+  yield;
   const meanLoad =
     shards.reduce((sum, shard) => sum + costOf(shard), 0) /
     homes.reduce((sum, { weight }) => sum + weight, 0);
@@ -86,11 +91,12 @@ function* chooseHomes(layout: Layout): Steps<Map<LayoutShard, readonly NodeId[]>
       offers.push({ shard, home, held: held(shard, home) });
   });
   offers.sort((a, b) => Number(a.shard.movable) - Number(b.shard.movable) || b.held - a.held);
-  for (const { shard, home } of offers) {
+  yield;
+  yield* visitInSteps(offers, ({ shard, home }) => {
     // The small addition absorbs rounding errors.
     const hasShare = home.cost + costOf(shard) <= meanLoad * home.weight + 1e-6;
     if (!chosen.has(shard) && (hasShare || !shard.movable)) assign(shard, home);
-  }
+  });
   for (const shard of shards) {
     if (chosen.has(shard)) continue;
     yield;

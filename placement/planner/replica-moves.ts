@@ -28,6 +28,7 @@ const returnTolerance = 0.1;
 export function* balanceInSteps(layout: Layout, tolerance: number, limit: number): Steps<ReplicaMove[]> {
   const moves: ReplicaMove[] = [];
   const arrived = new Map<GroupId, Set<NodeId>>();
+  yield* layout.index();
   while (moves.length < limit) {
     const move = yield* nextMove(layout, tolerance, arrived);
     if (move === undefined) break;
@@ -48,22 +49,35 @@ function* nextMove(layout: Layout, tolerance: number, arrived: Arrived): Steps<M
   const byLoad = nodes.sort((a, b) => layout.load(b) - layout.load(a) || a - b);
   const mean = byLoad.reduce((sum, node) => sum + layout.load(node), 0) / Math.max(1, byLoad.length);
   const differenceMin = tolerance * mean;
+  const targets = byLoad.toReversed().map((to) => ({ to, load: layout.load(to) }));
   for (const from of byLoad) {
     yield;
-    for (const to of [...byLoad].reverse()) {
-      const difference = layout.load(from) - layout.load(to);
+    const fromLoad = layout.load(from);
+    if (fromLoad - (targets[0]?.load ?? 0) < differenceMin) break;
+    const reach = layout.reachOf(from);
+    for (const { to, load } of targets) {
+      const difference = fromLoad - load;
       if (difference <= 0 || difference < differenceMin) break;
-      if (!layout.reachOf(from).has(to)) continue;
+      if (!reach.has(to) || !canGain(layout, from, to)) continue;
       yield;
       const shard = layout.hasRoom(from, to) ? pick(layout, from, to, mean, arrived) : undefined;
       if (shard === undefined) continue;
       const direct = { shard: shard.id, from, to };
       const isAsGood = (other: LayoutShard, move: Move): boolean =>
         !isReturn(other, move.to) && !overshoots(layout, other, move, direct, mean);
-      return gatheringMove(layout, differenceMin, isAsGood, arrived) ?? direct;
+      return (yield* gatheringMove(layout, differenceMin, isAsGood, arrived)) ?? direct;
     }
   }
   return undefined;
+}
+
+/** If the smallest replica is too large for the difference of the loads, the others need no visit. */
+function canGain(layout: Layout, from: NodeId, to: NodeId): boolean {
+  const shard = layout.smallestOn(from);
+  if (shard === undefined) return false;
+  return (
+    layout.load(from) - layout.load(to) >= minimumGain * (layout.share(shard, from) + layout.share(shard, to))
+  );
 }
 
 function isReturn({ left }: LayoutShard, to: NodeId): boolean {
@@ -108,29 +122,27 @@ export function isUseful(
  * then passes between copysets in whole shards. A shard that is still moving counts too: its next move cannot
  * start yet, but planning it keeps a second shard from leaving its copyset instead.
  */
-function gatheringMove(
+function* gatheringMove(
   layout: Layout,
   differenceMin: number,
   isAsGood: (shard: LayoutShard, move: Move) => boolean,
   arrived: Arrived,
-): Move | undefined {
+): Steps<Move | undefined> {
   if (layout.copysets.length < 2) return undefined;
   const moves: Move[] = [];
-  for (const { on, shards } of layout.placements()) {
-    const first = layout.copysetOf(on[0] ?? 0);
-    if (on.every((node) => first.includes(node))) continue;
-    const copysets = new Set(on.map((node) => layout.copysetOf(node)));
-    for (const from of on.filter((node) => layout.nodes.get(node)?.acceptsReplicas)) {
-      for (const to of [...copysets].flatMap((copyset) => (copyset.includes(from) ? [] : copyset))) {
-        if (layout.load(from) - layout.load(to) < differenceMin || !layout.reachOf(from).has(to)) continue;
-        const shard = [...shards].find(
-          (one) =>
-            (one.movable || one.isMoving === true) &&
-            isAsGood(one, { shard: one.id, from, to }) &&
-            isUseful(layout, one, from, to, arrived),
-        );
-        if (shard !== undefined) moves.push({ shard: shard.id, from, to });
-      }
+  for (const placement of layout.placements()) {
+    if (placement.shards.size === 0) continue;
+    placement.gatherings ??= gatheringsOf(layout, placement.on);
+    for (const { from, to } of placement.gatherings) {
+      if (layout.load(from) - layout.load(to) < differenceMin || !canGain(layout, from, to)) continue;
+      yield;
+      const shard = [...placement.shards].find(
+        (one) =>
+          (one.movable || one.isMoving === true) &&
+          isAsGood(one, { shard: one.id, from, to }) &&
+          isUseful(layout, one, from, to, arrived),
+      );
+      if (shard !== undefined) moves.push({ shard: shard.id, from, to });
     }
   }
   return lowest(moves, ({ shard, from, to }) => [
@@ -138,6 +150,20 @@ function gatheringMove(
     layout.load(to) - layout.load(from),
     shard,
   ]);
+}
+
+/** The moves from one of these nodes into the copyset of another that add no zone or host conflict. */
+function gatheringsOf(layout: Layout, on: readonly NodeId[]): Omit<Move, "shard">[] {
+  const copysets = [...new Set(on.map((node) => layout.copysetOf(node)))];
+  const conflictsMax = layout.conflicts(on);
+  return on
+    .filter((from) => layout.nodes.get(from)?.acceptsReplicas)
+    .flatMap((from) =>
+      copysets.flatMap((copyset) => (copyset.includes(from) ? [] : copyset)).map((to) => ({ from, to })),
+    )
+    .filter(
+      ({ from, to }) => !on.includes(to) && layout.conflicts(on.with(on.indexOf(from), to)) <= conflictsMax,
+    );
 }
 
 /**
@@ -153,12 +179,14 @@ function pick(
   arrived: Arrived,
 ): LayoutShard | undefined {
   let best: { shard: LayoutShard; rank: readonly number[] } | undefined;
+  const fromLoad = layout.load(from);
+  const toLoad = layout.load(to);
   for (const id of layout.held(from)) {
     const shard = layout.shards.get(id);
     if (shard?.movable !== true) continue;
     const rest = Math.min(
-      layout.load(from) - layout.share(shard, from) - mean,
-      mean - layout.load(to) - layout.share(shard, to),
+      fromLoad - layout.share(shard, from) - mean,
+      mean - toLoad - layout.share(shard, to),
     );
     const rank = [Number(isReturn(shard, to)), Number(shard.leader === from), Math.abs(rest), id];
     // The rank comes first because it is far cheaper.

@@ -1,7 +1,8 @@
 import { describe, expect, it } from "vitest";
 import type { Model, NodeModel } from "../model/model.ts";
 import { modelOf } from "../testing/model-fixture.ts";
-import { planDecommission, planRebalance, tasksOf } from "./plans.ts";
+import { planRebalance } from "../testing/plan-rebalance.ts";
+import { planDecommission, tasksOf } from "./plans.ts";
 
 const shards = [
   { id: 1, on: [1, 2, 3] },

@@ -4,7 +4,14 @@ import { plural } from "#runtime";
 import { isBalancingPaused, isFinished } from "../checkers/jobs.ts";
 import { selectAll, selectSample } from "../model/cohorts.ts";
 import { isInternal, isJoining } from "../model/conditions.ts";
-import { type GroupModel, isStaying, isVoter, type Model, type NodeModel } from "../model/model.ts";
+import {
+  type GroupModel,
+  isStaying,
+  isVoter,
+  type Model,
+  type NodeModel,
+  representatives,
+} from "../model/model.ts";
 import { obstacleText } from "../model/obstacles.ts";
 import { isRepairRunning } from "../model/priority.ts";
 import { buildLayout } from "../planner/build-layout.ts";
@@ -26,12 +33,14 @@ const triedShardsMax = 256;
 export function emptyNodes(model: Model, planned?: Layout): ApiType<"EmptyNodes">[] {
   const empty = new Map([...model.nodes].filter(([, { row }]) => isStaying(row.membership)));
   const select = planned === undefined ? selectSample : selectAll;
-  const shards = select(model).shards.filter((shard) => !isInternal(shard));
-  for (const { id, descriptor } of shards) {
+  for (const shard of planned === undefined ? representatives(model) : model.shards.values()) {
+    if (isInternal(shard)) continue;
+    const { id, descriptor } = shard;
     const voters = planned?.on(id) ?? descriptor.replicas.filter(isVoter).map((r) => r.nodeId);
     for (const node of voters) empty.delete(node);
     if (empty.size === 0) return [];
   }
+  const shards = select(model).shards.filter((shard) => !isInternal(shard));
   const byTier: Record<Tier, GroupModel[]> = { warm: [], cold: [] };
   for (const shard of shards) byTier[tierOfShard(model.state, shard.id)].push(shard);
   const layout = planned ?? buildLayout(model, { background: false, pinMismatched: true, select });

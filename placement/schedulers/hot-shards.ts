@@ -59,6 +59,7 @@ export const balanceHotShards: Checker = (model) => {
 };
 
 function relieveHottest(model: Model, nodes: readonly NodeId[]): Command[] {
+  if (nodes.length < 2) return [];
   const led = new Map(nodes.map((node) => [node, [] as Led[]]));
   const loads = new Map<NodeId, number>();
   const load = (node: NodeId): number => loads.get(node) ?? 0;

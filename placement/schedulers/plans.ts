@@ -14,7 +14,7 @@ import {
   nameOf,
 } from "../model/model.ts";
 import { obstacleText, unusableNodes } from "../model/obstacles.ts";
-import { complete, type Steps, visitInSteps } from "../model/steps.ts";
+import { type Steps, visitInSteps } from "../model/steps.ts";
 import { applyWaitingMoves, buildLayout } from "../planner/build-layout.ts";
 import { type Layout, type LayoutShard, type ReplicaMove, spread } from "../planner/layout.ts";
 import type { Leadership } from "../planner/leader-moves.ts";
@@ -34,14 +34,10 @@ import { tierMoveReason, tierObstacle } from "./tiers.ts";
 /**
  * Plans all the work of the background schedulers at once: separate replicas, move them to their tiers,
  * regroup and balance them, and balance leaders.
+ * @param layout - receives the moves
  */
-export function planRebalance(model: Model): Plan {
-  return complete(rebalanceInSteps(model, buildLayout(model, { background: false })));
-}
-
-/** @param layout - receives the moves */
 export function* rebalanceInSteps(model: Model, layout: Layout): Steps<Plan> {
-  yield;
+  yield* layout.index();
   const before = Math.max(layout.imbalance(), leaderSpread(model, leaderCounts(model)));
   const loads = loadsOf(layout);
   const unlimited = Number.POSITIVE_INFINITY;

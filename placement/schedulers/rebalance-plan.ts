@@ -2,7 +2,7 @@
 import { plural } from "#runtime";
 import type { Model } from "../model/model.ts";
 import type { Steps } from "../model/steps.ts";
-import { buildLayout } from "../planner/build-layout.ts";
+import { layoutInSteps } from "../planner/build-layout.ts";
 import type { Layout } from "../planner/layout.ts";
 import { imbalanceMax } from "../planner/splits.ts";
 import { emptyNodes, keepsApart } from "./empty-nodes.ts";
@@ -27,7 +27,7 @@ export function* planRequestedRebalance(model: Model, maySplit: boolean): Steps<
 
 /** Returns the plan without splits, and the splits that would improve it. */
 function* explainedPlan(model: Model): Steps<{ plan: Plan; splits: NonNullable<Plan["splits"]> }> {
-  const layout = buildLayout(model, { background: false });
+  const layout = yield* layoutInSteps(model, { background: false });
   const moves = yield* rebalanceInSteps(model, layout);
   yield;
   const plan = { ...moves, emptyNodes: emptyNodes(model, layout) };

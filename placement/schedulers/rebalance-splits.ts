@@ -6,15 +6,17 @@
  */
 import { consulKeyspace, type GroupId, slotsOf } from "#proto";
 import { awaitsMoves, endOfPlan, isFinished, newTask } from "../checkers/jobs.ts";
+import { shardsWhere } from "../model/cohorts.ts";
 import { isInternal } from "../model/conditions.ts";
-import { ageOf, bytesOf, type Checker, type GroupModel, type Model } from "../model/model.ts";
+import { ageOf, bytesOf, type GroupModel, type Model } from "../model/model.ts";
 import type { Steps } from "../model/steps.ts";
+import { layoutInSteps } from "../planner/build-layout.ts";
 import type { Layout } from "../planner/layout.ts";
 import { planSplits } from "../planner/splits.ts";
 import type { Command } from "../state/commands.ts";
 import type { Task } from "../state/records.ts";
 import type { PlannedSplit } from "./plan-cache.ts";
-import { planRebalance, tasksOf } from "./plans.ts";
+import { rebalanceInSteps, tasksOf } from "./plans.ts";
 
 /** The maximum number of shards that one split produces. */
 export const waysMax = 64;
@@ -35,7 +37,7 @@ export function waysMaxOf(shard: GroupModel | undefined): number {
 
 /** @param layout - the layout after the moves that are possible without a split */
 export function* neededSplits({ shards }: Model, layout: Layout): Steps<PlannedSplit[]> {
-  const internal = new Set([...shards.values()].filter(isInternal).map(({ id }) => id));
+  const internal = new Set(shardsWhere({ shards }, isInternal).map(({ id }) => id));
   const divisibility = {
     waysMax: (id: GroupId) => waysMaxOf(shards.get(id)),
     isInternal: (id: GroupId) => internal.has(id),
@@ -82,13 +84,14 @@ export function splitTask({ shard, ways, leader, reason }: PlannedSplit): Task {
 }
 
 /** Plans the moves of a rebalance whose splits have ended. */
-export const planMovesAfterSplits: Checker = (model) =>
-  [...model.state.jobs.values()]
-    .filter((job) => awaitsMoves(job) && job.tasks.every((task) => areResultsKnown(model, task)))
-    .map((job): Command => {
-      const tasks = tasksOf(planRebalance(model).steps);
-      return tasks.length === 0 ? endOfPlan(job) : { name: "job.extend", id: job.id, tasks };
-    });
+export function* planMovesAfterSplits(model: Model): Steps<Command[]> {
+  const job = [...model.state.jobs.values()].find(
+    (one) => awaitsMoves(one) && one.tasks.every((task) => areResultsKnown(model, task)),
+  );
+  if (job === undefined) return [];
+  const { steps } = yield* rebalanceInSteps(model, yield* layoutInSteps(model, { background: false }));
+  return [steps.length === 0 ? endOfPlan(job) : { name: "job.extend", id: job.id, tasks: tasksOf(steps) }];
+}
 
 function areResultsKnown(model: Model, task: Task): boolean {
   if (!isFinished(task)) return false;

@@ -3,7 +3,7 @@ import { plural } from "#runtime";
 import { newTask } from "../checkers/jobs.ts";
 import { isStaying, type Model, nameOf } from "../model/model.ts";
 import type { Steps } from "../model/steps.ts";
-import { buildLayout } from "../planner/build-layout.ts";
+import { layoutInSteps } from "../planner/build-layout.ts";
 import type { Layout, ReplicaMove } from "../planner/layout.ts";
 import { regroupInSteps, replicasForEmptyNodes } from "../planner/regroup.ts";
 import type { Command } from "../state/commands.ts";
@@ -37,7 +37,8 @@ export function hasEmptyNode(layout: Layout): boolean {
  */
 export function* regroupForNewNodes(model: Model): Steps<readonly Command[]> {
   if (model.shards.size > shardsMax || hasAbandonedRebalance(model)) return [];
-  const layout = buildLayout(model, { background: false, pinMismatched: true });
+  const layout = yield* layoutInSteps(model, { background: false, pinMismatched: true });
+  yield* layout.index();
   const needed = layout.eachTier().reduce((sum, tier) => sum + replicasForEmptyNodes(tier), 0);
   const empty = new Set([...layout.nodes.keys()].filter((node) => layout.held(node).size === 0));
   const movesMax = Math.min(tasksMax, movesFactorMax * needed);

@@ -12,10 +12,11 @@ import { buildLayout } from "../planner/build-layout.ts";
 import { withTier } from "../state/apply/tiers.ts";
 import type { Command } from "../state/commands.ts";
 import { modelOf, type ShardSpec } from "../testing/model-fixture.ts";
+import { planRebalance } from "../testing/plan-rebalance.ts";
 import { balanceLeaders } from "./balance-leaders.ts";
 import { balanceReplicas } from "./balance-replicas.ts";
 import { balanceHotShards } from "./hot-shards.ts";
-import { planDecommission, planRebalance, planScatter } from "./plans.ts";
+import { planDecommission, planScatter } from "./plans.ts";
 import { moveToTiers } from "./tiers.ts";
 
 interface Spec extends ShardSpec {

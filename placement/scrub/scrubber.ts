@@ -121,8 +121,10 @@ export class Scrubber {
       const failure = this.#failures.get(id);
       return failure !== undefined && nowMs - failure.atMs < pauseMs;
     };
-    const ready = wanted.map(({ id }) => id).filter((id) => !this.#running.has(id) && !isPaused(id));
-    this.#queue = new Set(run === undefined ? ready.slice(0, backgroundQueueMax) : ready);
+    const ready = wanted.filter(({ id }) => !this.#running.has(id) && !isPaused(id));
+    this.#queue = new Set(
+      (run === undefined ? oldest(ready, backgroundQueueMax) : ready).map(({ id }) => id),
+    );
     const model = this.#queue.size === 0 ? undefined : this.#leader.recentModel();
     this.#model = model?.warm === true ? model : undefined;
     if (this.#model === undefined) this.#queue.clear();
@@ -134,9 +136,9 @@ export class Scrubber {
     const wallMicros = this.#parts.clock.wallMicros();
     const intervalMs = state.settings.scrub_interval_ms;
     const uncheckedMs = Math.min(intervalMs, uncheckedMsMax);
-    return scrubRowsOf(state)
-      .filter((row) => scrubAgeMs(row, wallMicros) >= (row.state === "unchecked" ? uncheckedMs : intervalMs))
-      .sort((a, b) => a.sinceMicros - b.sinceMicros);
+    return scrubRowsOf(state).filter(
+      (row) => scrubAgeMs(row, wallMicros) >= (row.state === "unchecked" ? uncheckedMs : intervalMs),
+    );
   }
 
   #openRows(run: ScrubRun): ScrubRow[] {
@@ -232,4 +234,12 @@ export class Scrubber {
       reason,
     });
   }
+}
+
+/** Returns the oldest rows in order. Sorting only the times of the others is many times faster. */
+function oldest(rows: readonly ScrubRow[], count: number): ScrubRow[] {
+  const times = new Float64Array(rows.map(({ sinceMicros }) => sinceMicros)).sort();
+  const lastMicros = times[count - 1] ?? Number.POSITIVE_INFINITY;
+  const candidates = rows.filter(({ sinceMicros }) => sinceMicros <= lastMicros);
+  return candidates.sort((a, b) => a.sinceMicros - b.sinceMicros).slice(0, count);
 }

@@ -26,6 +26,8 @@ export function isMismatched({ scrubs }: PlacementState, group: GroupId): boolea
 /** The rows of all groups, or the row of `only`. */
 export function scrubRowsOf(state: PlacementState, only?: GroupId): ScrubRow[] {
   if (only !== undefined) return descriptorOf(state, only) === undefined ? [] : [scrubRowOf(state, only)];
+  // Usually every group has a row, and none needs a lookup.
+  if (state.scrubs.size === 1 + state.shards.size) return [...state.scrubs.values()];
   return [placementGroup, ...state.shards.keys()].map((id) => scrubRowOf(state, id));
 }
 

@@ -53,3 +53,13 @@ it("the steps of a repair do not wait for the full passes of a large cluster", {
   cluster.run(2_500);
   expect(cluster.group(1).on).toEqual([1, 2, 3]);
 });
+
+it("R13: a large keyspace changes its tier without a row for each shard, and then gains quiet time", {
+  tags: ["slow"],
+}, () => {
+  const cluster = new ModelledCluster({ nodes: 3, shards: 2_001, settings: { cold_after_ms: 60_000 } });
+  expect(cluster.admin("keyspaces.patch", { name: "default", tier: "auto" }).kind).toBe("ok");
+  const { decisions, shards } = cluster.log.state;
+  expect(decisions.get(1)?.at(-1)?.kind).not.toBe("keyspace_changed");
+  cluster.until("the last shard's quiet time is logged", () => shards.get(2_001)?.quietMs !== undefined);
+});

@@ -39,6 +39,12 @@ export function withTier(
   return tier === "warm" ? keyspace : { ...keyspace, tier };
 }
 
+/**
+ * From this cluster version, only the event records the change of tier of a keyspace with more shards.
+ * Writing a decision for each would stall all members of placement (R13).
+ */
+const decisionsLimit = { since: 8, shardsMax: 2_000 };
+
 /** Under `auto`, the shards start on the tier that they had, so the change itself moves nothing. */
 export function setKeyspaceTier(tables: Tables, c: CommandOf<"keyspace.tier">, stampMicros: number): Applied {
   const { state } = tables;
@@ -50,10 +56,12 @@ export function setKeyspaceTier(tables: Tables, c: CommandOf<"keyspace.tier">, s
   tables.putKeyspace(withTier(keyspace, c.tier));
   const reason = `the tier of keyspace ${keyspace.name} was changed from ${before} to ${c.tier}`;
   const event = { atMicros: stampMicros, kind: "keyspace_changed", reason };
-  for (const row of [...state.shards.values()]) {
-    if (row.descriptor.keyspace !== c.id) continue;
+  const rows = [...state.shards.values()].filter(({ descriptor }) => descriptor.keyspace === c.id);
+  const hasDecisions =
+    rows.length <= decisionsLimit.shardsMax || (state.cluster?.version ?? 1) < decisionsLimit.since;
+  for (const row of rows) {
     putTierFields(tables, row, before === "cold" && c.tier === "auto" ? { cold: true } : {});
-    tables.recordDecision(row.descriptor.id, event);
+    if (hasDecisions) tables.recordDecision(row.descriptor.id, event);
   }
   return done(0, event);
 }
