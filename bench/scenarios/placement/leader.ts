@@ -50,6 +50,8 @@ export function measureLeader(size: Size, log: (line: string) => void): LeaderRe
   };
   measure("status requests", () => {
     for (const operation of ["cluster.get", "nodes.list", "keyspaces.list"]) request(cluster, operation);
+    request(cluster, "shards.why", { id: 1 });
+    request(cluster, "nodes.canStop", { name: cluster.node(1).name });
   });
   measure("metrics", () => {
     const placement = cluster.leader?.placement;
@@ -75,6 +77,7 @@ export function measureLeader(size: Size, log: (line: string) => void): LeaderRe
     cluster.run(2 * phaseMs);
     if (!cluster.shards.some(({ on }) => on.includes(id))) throw new Error("the new node has no replica");
   });
+  measure("the plan of a rebalance", () => request(cluster, "rebalance", { dry_run: true }));
   // A drained node is down but not repaired, which separates the cost of its absence from that of a repair.
   const victim = cluster.node(Math.ceil(size.nodes / 2));
   const replicasOnVictim = (): number => cluster.shards.filter(({ on }) => on.includes(victim.id)).length;
@@ -91,12 +94,33 @@ export function measureLeader(size: Size, log: (line: string) => void): LeaderRe
     for (let ms = 0; ms < repairMs && replicasOnVictim() > 0; ms += 2_000) cluster.run(2_000);
   });
   const repairedReplicas = lostReplicas - replicasOnVictim();
-  measure("all shards due for a scrub", () => {
-    request(cluster, "config.set", { changes: { scrub_interval_ms: 60_000 } });
-    cluster.run(phaseMs);
-  });
+  for (const [name, change] of Object.entries(changesOfAllShards)) measure(name, () => change(cluster));
   return { phases, healthy, nodeDown, repair, lostReplicas, repairedReplicas };
 }
+
+const changesOfAllShards: Readonly<Record<string, (cluster: ModelledCluster) => void>> = {
+  "all shards due for a scrub": (cluster) => {
+    request(cluster, "config.set", { changes: { scrub_interval_ms: 60_000 } });
+    cluster.run(phaseMs);
+    request(cluster, "config.set", { changes: { scrub_interval_ms: 0 } });
+  },
+  "automatic tiers": (cluster) => {
+    request(cluster, "keyspaces.patch", { name: "default", tier: "auto" });
+    cluster.run(phaseMs);
+    request(cluster, "keyspaces.patch", { name: "default", tier: "warm" });
+  },
+  "a change of the replica count": (cluster) => {
+    request(cluster, "config.set", { changes: { replicas: 5 } });
+    cluster.run(phaseMs);
+    request(cluster, "config.set", { changes: { replicas: 3 } });
+  },
+  "the loss of a zone": (cluster) => {
+    const zone = cluster.leader?.labels["zone"] === "z0" ? "z2" : "z0";
+    for (const node of cluster.nodes.values()) if (node.labels["zone"] === zone) node.kill();
+    cluster.run(downAfterMs + phaseMs);
+    request(cluster, "cluster.get");
+  },
+};
 
 function startCluster({ nodes, shards }: Size, clock: MeteredClock): ModelledCluster {
   const specs = Array.from({ length: nodes }, (_, at) => ({
@@ -122,7 +146,11 @@ function request(
   operation: string,
   parameters: Record<string, unknown> = {},
 ): void {
-  const response = cluster.admin(operation, parameters);
+  let response = cluster.admin(operation, parameters);
+  cluster.until(`the result of ${operation}`, () => {
+    if (response.kind === "pending") response = cluster.admin(operation, parameters);
+    return response.kind !== "pending";
+  });
   if (response.kind === "error") throw new Error(`${operation}: ${response.detail}`);
 }
 
