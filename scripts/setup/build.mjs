@@ -8,7 +8,7 @@ import { planBuild } from "./plan.mjs";
 /** Stored with the output that it describes, so that removing dist/ removes both. */
 const stampName = "dist/.sources.json";
 
-/** Everything as ES modules, with the type check; then the client and the adapters as CommonJS. */
+/** Everything as ES modules, then the client and the adapters as CommonJS. `npm test` checks the types. */
 const projects = ["tsconfig.build.json", "tsconfig.cjs.json"];
 
 /**
