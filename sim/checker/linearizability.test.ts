@@ -1,4 +1,3 @@
-// @module-tag slow
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { isLinearizableByBruteForce } from "./brute-force.ts";
@@ -398,7 +397,7 @@ const anyHistory = fc.array(anyOperation, { maxLength: 6 }).map((parts) => {
 });
 
 describe("compared with the brute-force checker", () => {
-  it("agrees on tiny histories", () => {
+  function compare(numRuns: number): void {
     const seen = { yes: 0, no: 0 };
     fc.assert(
       fc.property(anyHistory, (history) => {
@@ -407,14 +406,17 @@ describe("compared with the brute-force checker", () => {
         const verdict = checkRegister(history);
         expect(verdict.ok, JSON.stringify(verdict)).toBe(expected);
       }),
-      { numRuns: 20_000, seed: 7 },
+      { numRuns, seed: 7 },
     );
-    expect(seen.yes).toBeGreaterThan(500);
-    expect(seen.no).toBeGreaterThan(500);
-  });
+    expect(seen.yes).toBeGreaterThan(numRuns / 40);
+    expect(seen.no).toBeGreaterThan(numRuns / 40);
+  }
+
+  it("agrees on 1,000 tiny histories", () => compare(1_000));
+  it("agrees on 20,000 tiny histories", { tags: ["slow"] }, () => compare(20_000));
 });
 
-describe("size", () => {
+describe("size", { tags: ["slow"] }, () => {
   it("decides thousands of operations on one key, a tenth of them of unknown outcome", () => {
     const history: Operation[] = [];
     for (let i = 0; i < 6000; i++) {

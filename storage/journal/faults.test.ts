@@ -1,4 +1,3 @@
-// @module-tag slow
 import { describe, expect, it } from "vitest";
 import { metaTags } from "#proto";
 import { seededRandom, VirtualClock } from "#runtime";
@@ -60,10 +59,11 @@ describe.each(["failWrites", "failSyncs"] as const)("%s", (fault) => {
   write(open(healthy), 0, puts);
   const operations = checks();
 
-  it(`each of ${operations}, in journal and base: no later write succeeds, and all durable data is recovered (R8)`, () => {
+  /** Fails every `stride`th operation of journal and base, each in a run of its own. */
+  function failInTurn(stride: number): void {
     expect(operations).toBeGreaterThan(puts);
     let failed = 0;
-    for (let nth = 1; nth <= operations; nth++) {
+    for (let nth = 1; nth <= operations; nth += stride) {
       const disk = new MemoryDisk();
       failAt(disk, fault, nth);
       const broken = open(disk);
@@ -86,8 +86,12 @@ describe.each(["failWrites", "failSyncs"] as const)("%s", (fault) => {
       expect(rows(engine, "raft")).toBe(found);
       expect(rows(engine, "meta")).toBe(found === 0 ? 0 : found + 1);
     }
-    expect(failed).toBeGreaterThan(operations * 0.9);
-  });
+    expect(failed).toBeGreaterThan((operations / stride) * 0.9);
+  }
+
+  const outcome = "no later write succeeds, and all durable data is recovered (R8)";
+  it(`every 13th of ${operations}: ${outcome}`, () => failInTurn(13));
+  it(`each of ${operations}: ${outcome}`, { tags: ["slow"] }, () => failInTurn(1));
 });
 
 it("fails to open on a full disk and gives advice, then recovers everything once space is free (R36)", () => {

@@ -1,4 +1,3 @@
-// @module-tag slow
 import { describe, expect, it } from "vitest";
 import { describeFailure, type Plan, productAssembly, runSeed } from "#sim";
 import { calmPlan, every, seedsUpTo } from "./calm.ts";
@@ -11,6 +10,8 @@ interface Scenario {
   readonly name: string;
   readonly plan: Plan;
   readonly seeds: number;
+  /** `npm test` runs the scenario. The others are slow tests. */
+  readonly isQuick?: true;
 }
 
 const scenarios: readonly Scenario[] = [
@@ -18,6 +19,7 @@ const scenarios: readonly Scenario[] = [
     name: "stateless routers that start before the cluster are admitted by nodes that know its members",
     plan: calmPlan({ statelessRouters: 3, faultMs: 500 }),
     seeds: 3,
+    isQuick: true,
   },
   {
     name: "a node that restarts without a placement replica finds the others",
@@ -85,6 +87,7 @@ const scenarios: readonly Scenario[] = [
       })),
     }),
     seeds: 2,
+    isQuick: true,
   },
   {
     name: "no read is stale while leaders quiesce and wake (R17)",
@@ -141,6 +144,7 @@ const scenarios: readonly Scenario[] = [
       ],
     }),
     seeds: 3,
+    isQuick: true,
   },
   {
     name: "shards split and move while nodes crash",
@@ -179,15 +183,17 @@ const scenarios: readonly Scenario[] = [
   },
 ];
 
-describe.each(scenarios)("$name", ({ plan, seeds }) => {
-  it.each(seedsUpTo(seeds))("seed %i", (seed) => {
+describe.each(scenarios)("$name", ({ plan, seeds, isQuick }) => {
+  it.each(seedsUpTo(seeds))("seed %i", isQuick ? {} : { tags: ["slow"] }, (seed) => {
     const result = runSeed(seed, { assembly: productAssembly, adjust: () => ({ ...plan, seed }) });
     expect(result.violation === undefined ? "" : describeFailure(result)).toBe("");
     expect(result.certain).toBeGreaterThan(20);
   });
 });
 
-it("R1: copies of two nodes never run together, because neither could reject the other", () => {
+it("R1: copies of two nodes never run together, because neither could reject the other", {
+  tags: ["slow"],
+}, () => {
   const copy = { kind: "diskRolledBack", atMs: 100, forMs: 300, restarts: false, isolatedMs: 0 } as const;
   const plan = calmPlan({ faultMs: 3000, faults: [0, 1].map((node) => ({ ...copy, target: { node } })) });
   const { violation, timeline } = runSeed(1, { assembly: productAssembly, adjust: () => plan });
