@@ -270,6 +270,15 @@ describe("time, randomness and I/O (R37)", () => {
   });
 });
 
+// With lower thresholds for optimisation, V8's compiler took half of a new idle node's CPU time (ADR 61).
+it("the product leaves V8's optimising compiler at its defaults", () => {
+  const sources = files.filter((file) => !testing.test(file) && !/^(test|bench)\/|\/testing\//.test(file));
+  expect(sources.filter((file) => read(file).includes("setFlagsFromString")).toSorted()).toEqual([
+    "cli/commands/server/bundle.ts",
+    "cli/commands/server/heap.ts",
+  ]);
+});
+
 it("the lock file names no host", () => {
   expect(read("package-lock.json")).not.toMatch(/"resolved"|https?:\/\/[^"]*(registry|npmjs)/);
 });
