@@ -39,11 +39,13 @@ const settings: Readonly<Record<Project, TestProjectInlineConfiguration["test"]>
   },
 };
 
+const tagsFilter = process.argv.find((flag) => flag.startsWith("--tags-filter="))?.split("=")[1];
+
 const config: ViteUserConfigFnObject = ({ mode }) => ({
   test: {
     // By default vitest leaves one core idle, which is half of a two-core machine.
     maxWorkers: "100%",
-    projects: [...filesByProject(pathOf("."))].map(([name, files]) => ({
+    projects: [...filesByProject(pathOf("."), tagsFilter)].map(([name, files]) => ({
       ...(mode === "built" ? fromBuild : fromSources),
       resolve: { alias },
       test: {

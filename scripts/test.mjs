@@ -10,10 +10,11 @@ import { fileURLToPath } from "node:url";
 import { costsOf, failuresOf, readOutcome, reporterFlags, summaryOf } from "./test/report.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
-const reports = join(root, ".cache/test");
 const bin = (/** @type {string} */ name) => join(root, "node_modules/.bin", name);
 const [mode, ...folders] = process.argv.slice(2);
 const isFast = mode === "fast";
+const isSlow = mode === "slow";
+const reports = join(root, isSlow ? ".cache/test/slow" : ".cache/test");
 
 /** At the lowest priority, a background stage would get almost no CPU time on a busy machine. */
 const backgroundNiceness = 5;
@@ -37,7 +38,13 @@ function vitest(...projects) {
   const selection = projects.map((project) => `--project=${project}`);
   // The fast run builds nothing, so it tests the sources.
   const flags = ["--silent=passed-only", ...(isFast ? [] : ["--mode=built"]), ...reporterFlags(report)];
-  const command = [bin("vitest"), "run", ...selection, "--tags-filter=!slow", ...flags];
+  const command = [
+    bin("vitest"),
+    "run",
+    ...selection,
+    `--tags-filter=${isSlow ? "slow" : "!slow"}`,
+    ...flags,
+  ];
   return { name: `${projects.join(", ")} tests`, command, report };
 }
 
@@ -45,14 +52,6 @@ function vitest(...projects) {
 function folderTests() {
   const { command, report } = vitest("unit", "cluster", "fuzz", "system", "isolated");
   return { name: `tests of ${folders.join(", ")}`, command: [...command, ...folders], report };
-}
-
-/** @returns {Promise<Stage>} needs the build */
-async function slowTests() {
-  const { slowFiles } = await import(new URL("../dist/test/support/projects.js", import.meta.url).href);
-  const report = join(reports, "slow");
-  const flags = ["--tags-filter=slow", "--silent=passed-only", "--mode=built", ...reporterFlags(report)];
-  return { name: "slow tests", command: [bin("vitest"), "run", ...flags, ...slowFiles(root)], report };
 }
 
 /** @type {Stage} */
@@ -64,33 +63,32 @@ const lint = {
   command: [bin("biome"), "check", "--diagnostic-level=error", ...(folders.length > 0 ? folders : ["."])],
 };
 
-/**
- * Cheap stages come first, so that their failures show early.
- * @type {Stage[]}
- */
-const allStages = [
-  typeCheck,
-  { name: "type check of the scripts", command: [bin("tsc"), "-p", "scripts/tsconfig.json"] },
-  { name: "type check of the dashboard", command: [bin("tsc"), "-p", "web/tsconfig.json"] },
-  lint,
+/** @type {Stage[]} */
+const testStages = [
   vitest("unit"),
-  // Results under a virtual clock do not depend on real time, so these two stages use the CPU time that the
-  // later ones leave while they wait.
+  // Results under a virtual clock do not depend on real time, so this stage uses the CPU time that the later
+  // ones leave while they wait.
   { ...vitest("cluster", "fuzz", "scenarios"), isBackground: true },
-  {
-    name: "simulation",
-    command: [process.execPath, "dist/sim/main.js", "--seeds", "6", "--fresh", "2"],
-    isBackground: true,
-  },
   vitest("system", "isolated"),
   vitest("timing", "integration"),
 ];
 
-/** @returns {Promise<Stage[]>} after the set-up */
-async function chooseStages() {
-  if (mode === "slow") return [await slowTests()];
+/** @returns {Stage[]} cheap stages first, so that their failures show early */
+function chooseStages() {
+  if (isSlow) return testStages;
   if (isFast) return [typeCheck, lint, folders.length > 0 ? folderTests() : vitest("unit")];
-  return allStages;
+  return [
+    typeCheck,
+    { name: "type check of the scripts", command: [bin("tsc"), "-p", "scripts/tsconfig.json"] },
+    { name: "type check of the dashboard", command: [bin("tsc"), "-p", "web/tsconfig.json"] },
+    { ...lint, isBackground: true },
+    {
+      name: "simulation",
+      command: [process.execPath, "dist/sim/main.js", "--seeds", "6", "--fresh", "2"],
+      isBackground: true,
+    },
+    ...testStages,
+  ];
 }
 
 /** @type {Set<import("node:child_process").ChildProcess>} */
@@ -165,7 +163,7 @@ results.push({
 rmSync(reports, { recursive: true, force: true });
 mkdirSync(reports, { recursive: true });
 const outputs = [];
-const stages = await chooseStages();
+const stages = chooseStages();
 for (const stage of stages) {
   if (interrupted !== undefined) break;
   outputs.push(stage.isBackground ? perform(stage) : await perform(stage));

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect, it } from "vitest";
-import { filesByProject, projectOf, projects, slowFiles } from "./projects.ts";
+import { filesByProject, projectOf, projects } from "./projects.ts";
 
 const root = new URL("../../", import.meta.url);
 const read = (path: string): string => readFileSync(new URL(path, root), "utf8");
@@ -21,8 +21,8 @@ it("every test file is in exactly one project", () => {
   expect(included.toSorted()).toEqual(files.toSorted());
 });
 
-it("npm test runs every project once", () => {
-  const [stages = ""] = /const allStages = .*?\n\];/s.exec(read("scripts/test.mjs")) ?? [];
+it("npm test and npm run test:slow run every project once", () => {
+  const [stages = ""] = /const testStages = .*?\n\];/s.exec(read("scripts/test.mjs")) ?? [];
   const named = [...stages.matchAll(/vitest\((.*?)\)/g)].flatMap(([, names]) => JSON.parse(`[${names}]`));
   expect(named.toSorted()).toEqual(projects.toSorted());
 });
@@ -53,10 +53,16 @@ it("an override that names no project is an error", () => {
   expect(() => projectOf("a/x.test.ts", () => "// test project: slow")).toThrow(/unknown test project/);
 });
 
-it("finds the files that have the tag slow, on all their tests or on some", () => {
-  const files = slowFiles(fileURLToPath(root));
-  expect(files).toEqual(
-    expect.arrayContaining(["test/integration/hosts.test.ts", "test/integration/disks.test.ts"]),
-  );
-  expect(files).not.toContain("test/releases/releases.test.ts");
+const [whollySlow, partlySlow, notSlow] = [
+  "test/integration/hosts.test.ts",
+  "test/integration/disks.test.ts",
+  "test/releases/releases.test.ts",
+];
+
+it.each([
+  ["slow", [whollySlow, partlySlow]],
+  ["!slow", [partlySlow, notSlow]],
+])("the filter %s loads only the files that can match it", (filter, expected) => {
+  const files = filesByProject(fileURLToPath(root), filter).get("integration");
+  expect([whollySlow, partlySlow, notSlow].filter((file) => files?.includes(file))).toEqual(expected);
 });

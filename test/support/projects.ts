@@ -78,17 +78,22 @@ function valueImportsOf(source: string): string[] {
   return [...imports].map((match) => match[1] ?? "");
 }
 
-/** @returns the test files that use the tag `slow`. To filter by a tag, vitest would load all others too. */
-export function slowFiles(root: string): string[] {
-  const isTagged = (file: string): boolean =>
-    /^\/\/ @module-tag slow$|\btags: \[[^\]]*"slow"/m.test(readFileSync(join(root, file), "utf8"));
-  return listFiles(root).filter((file) => testFile.test(file) && isTagged(file));
+/** Whether a test file can have tests that pass a value of vitest's `--tags-filter`. */
+function mayMatch(source: string, tagsFilter: string | undefined): boolean {
+  const isWhollySlow = /^\/\/ @module-tag slow$/m.test(source);
+  if (tagsFilter === "slow") return isWhollySlow || /\btags: \[[^\]]*"slow"/.test(source);
+  return tagsFilter !== "!slow" || !isWhollySlow;
 }
 
-/** @returns the test files of each project */
-export function filesByProject(root: string): ReadonlyMap<Project, readonly string[]> {
+/**
+ * @param tagsFilter - `slow` or `!slow` omits the files that vitest would load only to skip all their tests
+ * @returns the test files of each project
+ */
+export function filesByProject(root: string, tagsFilter?: string): ReadonlyMap<Project, readonly string[]> {
   const read: ReadFile = (path) => readFileSync(join(root, path), "utf8");
   const files = new Map(projects.map((project): [Project, string[]] => [project, []]));
-  for (const file of listFiles(root)) if (testFile.test(file)) files.get(projectOf(file, read))?.push(file);
+  for (const file of listFiles(root)) {
+    if (testFile.test(file) && mayMatch(read(file), tagsFilter)) files.get(projectOf(file, read))?.push(file);
+  }
   return files;
 }
