@@ -87,7 +87,6 @@ const scenarios: readonly Scenario[] = [
       })),
     }),
     seeds: 2,
-    isQuick: true,
   },
   {
     name: "no read is stale while leaders quiesce and wake (R17)",
