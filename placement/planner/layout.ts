@@ -283,11 +283,6 @@ export class Layout {
     return (count + bytes / this.#unit) / (this.nodes.get(node)?.weight ?? 1);
   }
 
-  /** The number of the node's replicas, divided by its weight. */
-  weightedCount(node: NodeId): number {
-    return (this.#totals.get(node)?.count ?? 0) / (this.nodes.get(node)?.weight ?? 1);
-  }
-
   /** Returns the load that one replica of the shard adds to a node. */
   share(shard: LayoutShard, node: NodeId): number {
     return this.costOf(shard) / (this.nodes.get(node)?.weight ?? 1);

@@ -12,11 +12,6 @@ import { compareRanks, lowest } from "./rank.ts";
 const minimumGain = 0.9;
 /** Background balancing ignores load differences below this fraction of the mean load. */
 export const backgroundTolerance = 0.05;
-/**
- * A return to a node that the replica has just left needs a further difference of this fraction, both in load
- * and in the number of replicas.
- */
-const returnTolerance = 0.1;
 
 /**
  * Plans moves from the most loaded nodes to the least loaded ones, and applies them to `layout`. Each move
@@ -110,10 +105,8 @@ export function isUseful(
   const difference = layout.load(from) - layout.load(to);
   const shares = layout.share(shard, from) + layout.share(shard, to);
   if (difference < minimumGain * shares) return false;
-  if (isReturn(shard, to)) {
-    const hasMoreReplicas = layout.weightedCount(from) > (1 + returnTolerance) * layout.weightedCount(to) + 2;
-    if (!hasMoreReplicas || difference < shares + returnTolerance * layout.load(to)) return false;
-  }
+  // A return needs twice the load on the source. Only an outside change, such as a new weight, causes that.
+  if (isReturn(shard, to) && difference < shares + layout.load(to)) return false;
   return arrived?.get(shard.id)?.has(from) !== true && layout.allowsMove(shard, from, to);
 }
 

@@ -59,6 +59,7 @@ class Run {
   readonly #scenario: Scenario;
   readonly #progress: ProgressCheck;
   readonly #movedBytes: MovedBytesCheck;
+  readonly #returns: ReturnCheck;
   #faults: StepFaults | undefined;
   #running = new Map<number, Operation>();
   /** The failed operations of each group in this episode. */
@@ -70,7 +71,7 @@ class Run {
     this.#scenario = scenario;
     this.#progress = new ProgressCheck(cluster);
     this.#movedBytes = new MovedBytesCheck(cluster);
-    new ReturnCheck(scenario);
+    this.#returns = new ReturnCheck(scenario);
     cluster.log.onApplied = () => this.#followOperations();
     cluster.listeners.push(() => {
       this.#changedMs = scenario.nowMs;
@@ -120,7 +121,7 @@ class Run {
       scenario.cluster.run(5_000);
       const idleMs = scenario.nowMs - Math.max(this.#changedMs, scenario.disturbedMs, scenario.scheduledMs);
       if (idleMs < quietMs || this.#progress.hasWork) continue;
-      const work = remainingWork(scenario.cluster).next().value;
+      const work = remainingWork(scenario.cluster, this.#returns.hasLeft).next().value;
       if (work !== undefined && idleMs > idleMsMax) throw new Violation("no work remains", work);
       if (work !== undefined) continue;
       if (this.#progress.checkBlockers() > 0) scenario.count("rest with a blocked operation");

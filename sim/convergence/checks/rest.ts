@@ -2,7 +2,7 @@
  * What must hold of a cluster at rest. Without it, a placement that does nothing would converge.
  * @module
  */
-import { isSameEpoch, placementGroup } from "#proto";
+import { type GroupId, isSameEpoch, type NodeId, placementGroup } from "#proto";
 import type { ModelledCluster } from "../model/cluster.ts";
 import type { ModelledGroup } from "../model/group.ts";
 import type { ModelledNode } from "../model/node.ts";
@@ -20,8 +20,16 @@ import {
 /** A node is overloaded if it exceeds another by this factor and two replicas, in both number and bytes. */
 const imbalanceMax = 1.1;
 
-/** Describes the work that placement could still do. */
-export function* remainingWork(cluster: ModelledCluster): Generator<string, undefined> {
+type HasLeft = (group: GroupId, node: NodeId) => boolean;
+
+/**
+ * Describes the work that placement could still do.
+ * @param hasLeft - whether a replica has left a node, to which balancing then need not return it
+ */
+export function* remainingWork(
+  cluster: ModelledCluster,
+  hasLeft: HasLeft = () => false,
+): Generator<string, undefined> {
   for (const group of cluster.groups.values())
     if (group.leader !== undefined) yield* workOnGroup(cluster, group);
   for (const node of cluster.nodes.values()) {
@@ -37,7 +45,7 @@ export function* remainingWork(cluster: ModelledCluster): Generator<string, unde
   // Balancing pauses during a job, even a blocked one.
   if (cluster.log.jobs.length > 0) return;
   yield* sharedZones(cluster);
-  yield* unevenReplicas(cluster);
+  yield* unevenReplicas(cluster, hasLeft);
 }
 
 function* workOnGroup(cluster: ModelledCluster, group: ModelledGroup): Generator<string> {
@@ -90,7 +98,7 @@ function* unevenLeaders(cluster: ModelledCluster): Generator<string> {
   }
 }
 
-function* unevenReplicas(cluster: ModelledCluster): Generator<string> {
+function* unevenReplicas(cluster: ModelledCluster, hasLeft: HasLeft): Generator<string> {
   const nodes = healthyNodes(cluster).map((node) => ({ node, shards: shardsOn(cluster, node) }));
   for (const { node: from, shards } of nodes) {
     for (const { node: to, shards: theirs } of nodes) {
@@ -98,6 +106,7 @@ function* unevenReplicas(cluster: ModelledCluster): Generator<string> {
       const shard = shards.find(
         (each) =>
           from.bytes > imbalanceMax * to.bytes + 2 * each.bytes &&
+          (theirs.length === 0 || !hasLeft(each.id, to.id)) &&
           canTake(cluster, each, to, from.id) &&
           zoneCost(cluster, each, from.id, to.id) <= 0,
       );

@@ -24,10 +24,15 @@ export class ReturnCheck {
   /** The shards that moved to the only node that could take them. A repair or growth may need the source. */
   readonly #lackedNodes = new Set<string>();
 
+  /** The group and node of each replica that a background or single move has removed. */
+  readonly #moved = new Set<string>();
+
   constructor(scenario: Scenario) {
     this.#scenario = scenario;
     scenario.cluster.listeners.push((change) => this.#onChange(change));
   }
+
+  readonly hasLeft = (group: number, node: number): boolean => this.#moved.has(`${group} ${node}`);
 
   #onChange(change: Change): void {
     const { cluster } = this.#scenario;
@@ -46,7 +51,10 @@ export class ReturnCheck {
     if (change.kind === "added" && targetsOf(cluster, cluster.group(change.group)).length === 0)
       this.#lackedNodes.add(shard);
     if (change.kind === "added") this.#arrive(`a replica of ${shard}`, change.node, operation);
-    if (change.kind === "removed") this.#leave(`a replica of ${shard}`, change.node, operation);
+    if (change.kind !== "removed") return;
+    this.#leave(`a replica of ${shard}`, change.node, operation);
+    if (operation.kind === "move_replica" && operation.job === undefined)
+      this.#moved.add(`${change.group} ${change.node}`);
   }
 
   #leave(what: string, node: number, operation: Operation): void {
