@@ -18,7 +18,7 @@ import { type Restored, totalOf } from "../restore/result.ts";
 import { RevisionFloor } from "../restore/revision-floor.ts";
 import type { Section, Sections } from "../restore/section.ts";
 import { StoredRows } from "../restore/stored-rows.ts";
-import { keysOf } from "../standby/target.ts";
+import { occupiedKeyspaces } from "../standby/target.ts";
 import { asRebuild, closeCluster, openCluster } from "./closure.ts";
 import { omissionsOf } from "./omissions.ts";
 
@@ -258,17 +258,6 @@ function isSameSource(earlier: string, section: Section): boolean {
 function otherData(what: string): BackupError {
   const fix = "rebuild a new cluster that was founded with --start-closed, or add keys with kvorum restore";
   return new BackupError("failed", `${what}, so nothing was changed\n  ${fix}`);
-}
-
-async function occupiedKeyspaces(cluster: Cluster): Promise<readonly string[]> {
-  const occupied: string[] = [];
-  for (const name of await keyspaceNamesOf(cluster)) {
-    for await (const _ of keysOf(cluster, name, 1)) {
-      occupied.push(name);
-      break;
-    }
-  }
-  return occupied;
 }
 
 async function deleteAllKeys(cluster: Cluster, keyspace: string): Promise<void> {

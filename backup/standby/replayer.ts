@@ -2,7 +2,7 @@ import { type Backoff, backoffMs } from "#client/shared";
 import { formatTime } from "#proto/times";
 import { DamageError } from "../archive/objects.ts";
 import { type Archive, openArchive } from "../archive/reader.ts";
-import { type Cluster, getCluster, keyspaceNamesOf, sendJson } from "../base/cluster.ts";
+import { type Cluster, getCluster, sendJson } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError, ClusterError, isTransient } from "../base/errors.ts";
 import type { Store } from "../base/store.ts";
@@ -10,7 +10,7 @@ import { ConfigurationReplayer } from "./configuration-replayer.ts";
 import { Contact } from "./contact.ts";
 import { advance, GapError, planLoad } from "./replay.ts";
 import { fetchStatus, type Position, type Status, standbyPath } from "./state.ts";
-import { keysOf, StandbyTarget, Stopped } from "./target.ts";
+import { occupiedKeyspaces, StandbyTarget, Stopped } from "./target.ts";
 
 /** The pause after the archive had nothing new. */
 const pollMs = 200;
@@ -174,7 +174,7 @@ export class Replayer {
     }
     if (archive.restorableRanges().length === 0 && archive.tailDamage === undefined)
       throw new BackupError("unavailable", `${location} has no complete base yet`);
-    const occupied = await occupiedKeyspace(context.cluster);
+    const [occupied] = await occupiedKeyspaces(context.cluster, 1);
     if (occupied !== undefined && position === undefined) {
       await this.#checkUnclaimed();
       await this.#confirmOverwrite(`cluster ${cluster}`, occupied);
@@ -184,7 +184,7 @@ export class Replayer {
     // The verification takes long, and a promotion during it must not be reversed.
     const wanted = { serial: state === "primary" ? serial + 1 : serial };
     const entered = (await sendJson(context.cluster, "PUT", standbyPath, wanted)) as Status;
-    const written = occupied === undefined ? await occupiedKeyspace(context.cluster) : undefined;
+    const [written] = occupied === undefined ? await occupiedKeyspaces(context.cluster, 1) : [];
     if (written !== undefined && position === undefined) {
       await this.#checkUnclaimed();
       this.#report("a client has written meanwhile; to accept writes again: kvorum promote");
@@ -256,10 +256,4 @@ function withReload(what: string, { id, phase }: Position): BackupError {
   const state = phase === "following" ? "\n  the standby keeps its data, and can be promoted" : "";
   const remedy = `to discard its data and load the archive's latest state, add --reload ${id}`;
   return new BackupError("failed", `${what}${state}\n  ${remedy}`);
-}
-
-async function occupiedKeyspace(cluster: Cluster): Promise<string | undefined> {
-  for (const name of await keyspaceNamesOf(cluster))
-    for await (const _ of keysOf(cluster, name, 1)) return name;
-  return undefined;
 }

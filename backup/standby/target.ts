@@ -1,7 +1,7 @@
 import { type ApiType, standbyChangeBytesMax, txnOpsMax } from "#proto";
 import { asDocument, basePath, bytesOf } from "#proto/responses";
 import { invariant } from "#runtime";
-import { type Cluster, pagesOf, sendJson } from "../base/cluster.ts";
+import { type Cluster, keyspaceNamesOf, pagesOf, sendJson } from "../base/cluster.ts";
 import { byteLength, type JsonBytes, type Row } from "../format/rows.ts";
 import { type Position, standbyPath } from "./state.ts";
 
@@ -119,8 +119,19 @@ export class StandbyTarget {
   }
 }
 
+/** The names of the first `limit` keyspaces that have a key. */
+export async function occupiedKeyspaces(cluster: Cluster, limit: number = Infinity): Promise<string[]> {
+  const occupied: string[] = [];
+  for (const name of await keyspaceNamesOf(cluster)) {
+    const { done } = await keysOf(cluster, name, 1).next();
+    if (!done) occupied.push(name);
+    if (occupied.length === limit) break;
+  }
+  return occupied;
+}
+
 /** The pages of a keyspace's keys that are not empty. */
-export async function* keysOf(cluster: Cluster, name: string, limit: number): AsyncIterable<JsonBytes[]> {
+async function* keysOf(cluster: Cluster, name: string, limit: number): AsyncGenerator<JsonBytes[]> {
   const query = { keys_only: "true", limit: String(limit) };
   for await (const items of pagesOf<Pick<Row, "key">>(cluster.open(), `${basePath(name)}/scan`, query))
     if (items.length > 0) yield items.map(({ key }) => key);
