@@ -26,7 +26,7 @@ interface Item {
 
 /** Stores each item under `prefix` (default `keyv/`), the namespace, `:`, and Keyv's key. */
 export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
-  /** Set by Keyv. */
+  /** The namespace, which Keyv sets. */
   namespace: string | undefined;
   /** Keyv 5 enables iteration only for the dialects that it knows by name. */
   readonly opts = { dialect: "etcd", url: "" };

@@ -21,7 +21,7 @@ export function describe(traced: Traced, showsKeys: boolean): Description {
     case "method":
       return database(traced.name, traced, SpanKind.CLIENT);
     case "callback":
-      // Its children are the requests, which a backend must not count twice.
+      // This span's children are the requests, which a backend must not count twice.
       return database(traced.name, traced, SpanKind.INTERNAL);
     case "add":
       return messaging(traced.isInTransaction ? "create" : "send", traced, SpanKind.PRODUCER);

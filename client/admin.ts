@@ -92,7 +92,7 @@ export interface Admin {
   /** @param snapshot - an `id` from `listSnapshots` */
   removeSnapshot(snapshot: string, fields?: None, options?: Call): Returns<"DeletedSnapshot">;
   listArchives(fields?: None, options?: Call): List<"Archive">;
-  /** For an archiver. */
+  /** Records an archiver's report about its archive. */
   reportArchive(fields: Fields<"ArchiveReport">, options?: Call): Returns<"ArchiveReceipt">;
   /** The base is complete when the archive no longer has a `base_request`. */
   requestArchiveBase(archive: string, fields?: None, options?: Call): Returns<"ArchiveReceipt">;
@@ -100,7 +100,7 @@ export interface Admin {
   getStandby(fields?: None, options?: Call): Returns<"Standby">;
   /** Makes the cluster reject writes until `promote`. */
   enterStandby(fields: Fields<"NewStandby">, options?: Call): Returns<"Standby">;
-  /** For the replayer of a standby, like the next two. */
+  /** Applies archived changes. A standby's replayer calls this method and the next two. */
   applyStandbyChanges(fields: Fields<"StandbyChanges">, options?: Call): Returns<"StandbyRevision">;
   changeStandbyKeyspace(fields: Fields<"StandbyKeyspace">, options?: Call): Returns<"StandbyRevision">;
   reportStandbyContact(fields: Fields<"ReplayerReport">, options?: Call): Returns<"StandbyRevision">;
@@ -137,15 +137,18 @@ export interface Admin {
   waitForOperation(operation: string, options?: Call): Returns<"Operation">;
 }
 
-/** The comparison of replicas. It is separate, so that implementations of `Admin` need not add it. */
-export interface ScrubAdmin {
+/**
+ * The admin API with the comparison of replicas: `kv.admin as ScrubAdmin`. The type is separate, so that test
+ * doubles of `Admin` and of `Kvorum` need not add its methods.
+ */
+export interface ScrubAdmin extends Admin {
   getScrub(fields?: None, options?: Call): Returns<"Scrub">;
   /** The scrub has ended when the `run` of `getScrub` is no longer running. */
   startScrub(fields?: Fields<"NewScrub">, options?: Call): Returns<"ScrubReceipt">;
   cancelScrub(fields?: None, options?: Call): Returns<"ScrubReceipt">;
 }
 
-type RoutedMethods = Omit<Admin, "waitForOperation"> & ScrubAdmin;
+type RoutedMethods = Omit<ScrubAdmin, "waitForOperation">;
 
 /**
  * Method and path. `*` stands for the first argument. A field named after `?` goes in the query instead of
@@ -271,7 +274,7 @@ export function adminMethodsOf(
   return Object.fromEntries(methods);
 }
 
-export function adminOf(caller: Caller): Admin & ScrubAdmin {
+export function adminOf(caller: Caller): ScrubAdmin {
   const rejecting: Record<string, Signature> = {
     waitForOperation: { operation: nameOrId, options: callOptions },
   };
@@ -279,7 +282,7 @@ export function adminOf(caller: Caller): Admin & ScrubAdmin {
     const subjects = path.includes("*") ? { [/(\w+)s\/\*/.exec(path)?.[1] ?? "id"]: nameOrId } : {};
     rejecting[name] = { ...subjects, fields: fieldsOf(hasBody), options: callOptions };
   }
-  const admin: Admin & ScrubAdmin = {
+  const admin: ScrubAdmin = {
     ...adminMethodsOf((request, options) => send(caller, request, options)),
     async waitForOperation(id, options = {}) {
       const deadline = new Deadline(caller, options);

@@ -1,6 +1,5 @@
-import { type Admin, adminOf, type ScrubAdmin } from "./admin.ts";
-import { clientMethods } from "./arguments/arguments.ts";
-import { addChecks, warnings } from "./arguments/check.ts";
+// A bundle has its modules in the order of these imports, and compresses better with related ones together.
+// biome-ignore-all assist/source/organizeImports: the imports go from the lowest layer to the highest
 import type {
   Key,
   Keys,
@@ -13,28 +12,31 @@ import type {
   Value,
   Write,
 } from "./base/types.ts";
+import { clientMethods } from "./arguments/arguments.ts";
+import { addChecks, warnings } from "./arguments/check.ts";
+import { type Admin, adminOf } from "./admin.ts";
+import { anyValue, bytes, type Codec } from "./values/codec.ts";
+import { type Addresses, callerFor, type KvorumOptions, optionsOf } from "./client-options.ts";
 import type { Caller } from "./calls/caller.ts";
 import { addSpans, type Space, spaceOf } from "./calls/space.ts";
-import { type Addresses, callerFor, type KvorumOptions, optionsOf } from "./client-options.ts";
-import { collectionSignature } from "./collections/arguments.ts";
-import { openCollection } from "./collections/collection.ts";
-import type { AnyIndexes, Collection, CollectionOptions } from "./collections/types.ts";
-import { grantLease } from "./coordination/lease.ts";
-import { acquireLock } from "./coordination/lock.ts";
-import { queueMethods } from "./jobs/arguments.ts";
-import { QueueStore } from "./jobs/store.ts";
-import type { QueueOptions } from "./jobs/types.ts";
+import { TypedKeys } from "./typed-keys.ts";
 import { type BatchResults, runBatch } from "./operations/batch.ts";
 import type { Operation } from "./operations/operations.ts";
 import { runTransaction, type Transaction, type TransactionResult } from "./operations/transaction.ts";
 import { type Undone, type UndoOptions, undo } from "./operations/undo.ts";
-import { JobQueue } from "./queues/queue.ts";
-import type { Queue } from "./queues/types.ts";
 import { openSnapshot, type Snapshot, type SnapshotOptions } from "./reads/snapshot.ts";
+import { grantLease } from "./coordination/lease.ts";
+import { acquireLock } from "./coordination/lock.ts";
 import { runCallback } from "./transactions/run.ts";
 import type { Tx, TxOptions } from "./transactions/types.ts";
-import { TypedKeys } from "./typed-keys.ts";
-import { anyValue, bytes, type Codec } from "./values/codec.ts";
+import { queueMethods } from "./jobs/arguments.ts";
+import { QueueStore } from "./jobs/store.ts";
+import type { QueueOptions } from "./jobs/types.ts";
+import { JobQueue } from "./queues/queue.ts";
+import type { Queue } from "./queues/types.ts";
+import { collectionSignature } from "./collections/arguments.ts";
+import { openCollection } from "./collections/collection.ts";
+import type { AnyIndexes, Collection, CollectionOptions } from "./collections/types.ts";
 
 export type { Addresses, KvorumOptions };
 
@@ -49,7 +51,7 @@ const callers = new WeakMap<object, Caller>();
  */
 export class Kvorum extends TypedKeys<Value> {
   readonly #space: Space;
-  #admin: (Admin & ScrubAdmin) | undefined;
+  #admin: Admin | undefined;
 
   static {
     addSpans(Kvorum.prototype, (kv) => kv.#space, "method", ["lock", "undo"]);
@@ -73,8 +75,8 @@ export class Kvorum extends TypedKeys<Value> {
     Object.defineProperty(this, warnings, { value: caller.seams.warn });
   }
 
-  /** The admin API: nodes, shards, keyspaces and cluster settings. */
-  get admin(): Admin & ScrubAdmin {
+  /** The admin API: nodes, shards, keyspaces and cluster settings. It is also a `ScrubAdmin`. */
+  get admin(): Admin {
     this.#admin ??= adminOf(this.#space.caller);
     return this.#admin;
   }

@@ -50,7 +50,7 @@ import { getMany } from "./operations/batch.ts";
 import { writeMany } from "./operations/many.ts";
 import { op, type PutOperationOptions } from "./operations/operations.ts";
 import { openLive } from "./reads/live.ts";
-import { Pages, type ScannedItem } from "./reads/scan.ts";
+import { PagedListing, type ScannedItem } from "./reads/scan.ts";
 import { type AnyChange, KeyWatch } from "./reads/watch.ts";
 import { jsonOf } from "./transport/http.ts";
 import { textOf } from "./values/bytes.ts";
@@ -207,7 +207,7 @@ export class TypedKeys<T> implements Keys<T> {
     const { reverse, keysOnly } = options;
     const query = { reverse, keys_only: keysOnly, ...freshness(options) };
     const target = `${path}/scan?${this.#prefix.scanQuery(range)}`;
-    return new Pages<Entry<T | undefined>>(caller, target, query, options, (item) =>
+    return new PagedListing<Entry<T | undefined>>(caller, target, query, options, (item) =>
       keysOnly ? bareEntry(this.#prefix.ownKey(item.key), item) : this.#entryOf(item, options),
     );
   }
@@ -239,7 +239,7 @@ export class TypedKeys<T> implements Keys<T> {
     const { since, until, by, action, type, order } = options;
     const query = { since, until, by, action, type, order } as Query;
     const target = `${path}/history?${this.#prefix.scanQuery(keys as Range)}`;
-    return new Pages(caller, target, query, options, async (item) => {
+    return new PagedListing(caller, target, query, options, async (item) => {
       const { content_type: _, ...version } = item;
       const entry =
         "value" in item ? await this.#entryOf(item, options) : { key: textOf(this.#prefix.ownKey(item.key)) };

@@ -87,7 +87,7 @@ export function is(
   };
 }
 
-/** For an option whose default is safe: an invalid value is ignored with a warning. */
+/** Checks an option whose default is safe: an invalid value is ignored with a warning. */
 export function lenient(expected: string, isValid: (value: unknown) => boolean): Check {
   return (value, name, warn) =>
     isValid(value) ? value : void warn(`${name} is ignored: it should be ${expected}`);
@@ -97,7 +97,7 @@ export function optional(check: Check): Check {
   return (value, name, warn) => (value === undefined ? value : check(value, name, warn));
 }
 
-/** For an option that other APIs let callers omit with null. */
+/** Checks an option that other APIs let callers omit with null. */
 export function nullable(check: Check): Check {
   return (value, name, warn) => (value === null ? undefined : check(value, name, warn));
 }
@@ -131,7 +131,7 @@ export function fields(
       if (value[field] !== undefined) warn(`${unknown} and ignored${expected}`);
     }
     const known: Fields = {};
-    // By the table's names, because the getters of a class are not enumerable.
+    // The loop follows the table's names, because the getters of a class are not enumerable.
     for (const [field, check] of checks) {
       const own = value[field] === undefined ? undefined : check(value[field], `${name}.${field}`, warn);
       if (own !== undefined) known[field] = own;
@@ -205,5 +205,5 @@ export function addChecks<T extends object>(
   return target;
 }
 
-/** For checks that never warn. */
+/** Discards a warning or an error. */
 export function ignore(): void {}

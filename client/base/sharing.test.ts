@@ -1,6 +1,6 @@
 /** A request that workerd cancels looks like one whose responses and timers never come. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { ClientSession } from "../calls/session.ts";
+import { WriteSession } from "../calls/session.ts";
 import { ServerClock } from "../jobs/clock.ts";
 import { Kvorum } from "../kvorum.ts";
 import { ClientFixture, problem } from "../testing/fixture.ts";
@@ -66,7 +66,7 @@ it("a transaction does not queue behind that of a cancelled request", async () =
 });
 
 it("R59: no session opens, whose watermark a cancelled write would hold back", () => {
-  const session = new ClientSession(() => "id");
+  const session = new WriteSession(() => "id");
   for (let i = 0; i < 100; i++) session.onOffer(0);
   expect(session.begin(1_000)).toBe(0);
 });

@@ -37,7 +37,7 @@ type Plain<V> = V extends Json
 
 /** Converts values of type `T` to and from their stored form. Its exceptions reach the caller unchanged. */
 export interface Codec<T> {
-  /** Stored with each value. */
+  /** The content type that is stored with each value. */
   readonly contentType: string;
   encode(value: T): string | Uint8Array | Promise<string | Uint8Array>;
   /** @param contentType - the content type that the value was stored with, possibly by another client */
@@ -236,7 +236,7 @@ export interface HistoryOptions extends Call, OnInvalid {
 
 /** A change in key history. A new TTL is a `put` with the value's old revision. */
 export type Version<T> = {
-  /** In the form of `Entry.key`. */
+  /** The key, in the form of `Entry.key`. */
   readonly key: string;
   /** The commit time, in µs since 1970. A read `at` it shows the change, and one at `time - 1` does not. */
   readonly time: number;
@@ -292,7 +292,7 @@ export type OrderedChange<T> =
       /** The commit time, in µs since 1970. Transactions come in the order of `time`, then of `id`. */
       readonly time: number;
       readonly id: string;
-      /** Its changes to the watched keys, in key order; empty if all of them were skipped. */
+      /** The transaction's changes to the watched keys, in key order; empty if all of them were skipped. */
       readonly changes: readonly KeyChange<T>[];
     };
 

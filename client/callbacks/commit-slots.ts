@@ -13,7 +13,7 @@ export interface Located {
 
 /** How the repeats of a call find its commit. */
 export interface Scope {
-  /** At least one. Two calls with the same idempotency key exclude each other if they share one of these. */
+  /** At least one key. Two calls with the same idempotency key exclude each other if they share a key. */
   readonly keys: readonly Located[];
   /** Commits with equal `keys` and `home` have their idempotency records in the same place. */
   readonly home: string;
@@ -50,7 +50,7 @@ export class CommitSlots {
   readonly #space: Space;
   readonly #deadline: Deadline;
   readonly #method: string;
-  /** Empty if the call has none. */
+  /** The call's idempotency key; empty if it has none. */
   readonly #id: string;
   #next = 0;
 

@@ -1,5 +1,4 @@
 import { msOf } from "../arguments/duration.ts";
-import { type Backoff, backoffMs } from "../base/backoff.ts";
 import { type Attempt, type Code, KvorumError } from "../base/errors.ts";
 import type { Seams } from "../base/seams.ts";
 import { noTracer, type Span, type Tracer } from "../base/tracer.ts";
@@ -19,13 +18,12 @@ import { type Failure, failureOfError, failureOfResponse } from "./failure.ts";
 import { hedge, type Tried } from "./hedge.ts";
 import { WriteIds } from "./ids.ts";
 import { Leaders, type Routed } from "./leaders.ts";
-import { ClientSession } from "./session.ts";
+import { addressOf, planRetry, type RetryPlan } from "./retry.ts";
+import { WriteSession } from "./session.ts";
 
 export type { Failure, Reply };
 export { replyOf };
 
-/** The pauses between rounds through all addresses. */
-const roundBackoff: Backoff = { minMs: 50, maxMs: 1_000 };
 /** The longest timeout that servers accept. */
 const serverMsMax = 60_000;
 /**
@@ -129,8 +127,8 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   readonly leaders: Leaders | undefined;
   readonly #options: CallerOptions<R>;
   readonly #ids: WriteIds;
-  readonly #session: ClientSession = new ClientSession(() => this.seams.hex(8));
-  /** One for each address, if calls share requests. */
+  readonly #session: WriteSession = new WriteSession(() => this.seams.hex(8));
+  /** The multiplexer of each address, if calls share requests. */
   readonly #multiplexers: readonly Multiplexer[];
   #first: number | undefined;
 
@@ -239,83 +237,78 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   ): Promise<T> {
     const { urls, retry } = this.#options;
     const { seams, goesOn } = state.policy ?? this.#options;
-    const hedging = state.policy?.hedging ?? retry;
     const { nowMs } = seams;
     const timeoutMs = this.timeoutMs(options);
-    const endMs = nowMs() + timeoutMs;
-    const isHedged = hedging && (urls.length === 1 || state.request.hedging);
-    let stepMs = isHedged ? stepMsOf(state.request, timeoutMs) : Infinity;
-    const first = leader ?? this.#firstAddress();
-    const retryAtMs: number[] = [];
-    const { sequence } = state;
+    const isHedged = (state.policy?.hedging ?? retry) && (urls.length === 1 || state.request.hedging);
+    let plan: RetryPlan | undefined = {
+      addresses: urls.length,
+      stepMs: isHedged ? stepMsOf(state.request, timeoutMs) : Infinity,
+      endMs: nowMs() + timeoutMs,
+      first: leader ?? this.#firstAddress(),
+      rotation: 0,
+      rounds: 0,
+    };
     try {
-      for (let rotation = 0, rounds = 0; ; rotation++) {
-        /** The address of the attempt with this index, at the current rotation. */
-        const addressOf = (index: number): number => (first + rotation + index) % urls.length;
+      for (;;) {
         const startMs = nowMs();
-        // Leave time for the remaining addresses of this round.
-        const shares = retry && !isHedged ? Math.min(sharesMax, urls.length - (rotation % urls.length)) : 1;
-        const shareMs = (endMs - startMs) / shares;
-        const attempt = (limit: Limit, index: number): Promise<Tried<T>> => {
-          if (index > 0) this.#options.fetch.onSilence?.(urls[addressOf(0)] ?? "", stepMs);
-          const serverMs = isExclusive(state.request) ? Math.min(limit.ms, stepMs) : limit.ms;
-          const outgoing = this.#outgoing(state, options, serverMs);
-          state.started += 1;
-          state.span?.note({ url: urls[addressOf(index)] ?? "", attempt: state.started });
-          return send(addressOf(index), outgoing, limit).catch((error: unknown) => {
-            options.signal?.throwIfAborted();
-            return doubting(outgoing, failureOfError(error));
-          });
-        };
-        const tried = await (stepMs >= shareMs
-          ? attempt({ ms: shareMs }, 0)
-          : hedge({
-              seams,
-              addresses: urls.length,
-              stepMs,
-              endMs,
-              attempt,
-              onFailure: (failure, index, ms) => {
-                const url = urls[addressOf(index)] ?? "";
-                state.note(failure, url, ms);
-                goesOn?.(failure, url);
-              },
-            }));
-        rotation += (tried.attempt ?? 0) % urls.length;
-        const at = addressOf(0);
-        const url = urls[at] ?? "";
+        const tried: Tried<T> = await this.#attempt(state, options, plan, startMs, send);
+        const at = addressOf(plan, tried.attempt);
         if ("result" in tried) {
           if (at !== leader) this.#first = at;
           return tried.result;
         }
+        const url = urls[at] ?? "";
         const tookMs = nowMs() - startMs;
         if (tried.cause === timedOut) this.#options.fetch.onSilence?.(url, tookMs);
-        // The server is alive, but needs more time.
-        else if (tried.problem && tookMs > stepMs / 2) stepMs *= 2;
         // A node that is cut off from the cluster still responds, but only with errors.
         if (tried.status >= 500) this.leaders?.onUnreachable(at);
         const isReplaced = this.#replacesId(state, options, tried.code);
         state.note(tried, url, tookMs);
         if (isReplaced) {
-          if (sequence > 0) this.#session.onRejected();
+          if (state.sequence > 0) this.#session.onRejected();
           state.id = this.#ids.next();
         } else if (!(goesOn?.(tried, url) ?? (retry && tried.retryable))) throw state.failure(tried, options);
-        retryAtMs[at] = nowMs() + tried.retryAfterMs;
-        // A token's rate holds for all addresses.
-        const isLimited = tried.code === "rate_limited";
-        const isRound = isLimited || (rotation + 1) % urls.length === 0;
-        const retryInMs = (retryAtMs[isLimited ? at : (at + 1) % urls.length] ?? 0) - nowMs();
-        const pauseMs = backoffMs(roundBackoff, rounds);
-        const waitMs = Math.max(retryInMs, isRound && !isReplaced ? this.jittered(pauseMs) : 0);
-        if (isRound) rounds += 1;
-        // After three attempts, a short last attempt would only turn `too_busy` into a timeout.
-        const leastMs = tried.code === "too_busy" && rotation > 1 ? tried.retryAfterMs : 0;
-        if (nowMs() + waitMs + leastMs >= endMs) throw state.failure(lastFailure(tried, isReplaced), options);
-        if (waitMs > 0) await pause(seams, waitMs, options.signal);
+        // A rejected ID is no sign of load, so its replacement needs no backoff.
+        plan = planRetry(plan, tried, tookMs, nowMs(), (ms) => (isReplaced ? 0 : this.jittered(ms)));
+        if (plan === undefined) throw state.failure(lastFailure(tried, isReplaced), options);
+        if (plan.waitMs) await pause(seams, plan.waitMs, options.signal);
       }
     } finally {
-      if (sequence > 0) this.#session.end(sequence);
+      if (state.sequence > 0) this.#session.end(state.sequence);
     }
+  }
+
+  /** Makes the planned attempt, and hedges it if the plan says so. */
+  #attempt<T>(
+    state: CallState,
+    options: CallOptions,
+    plan: RetryPlan,
+    startMs: number,
+    send: Send<T>,
+  ): Promise<Tried<T>> {
+    const { urls, retry } = this.#options;
+    const { seams, goesOn } = state.policy ?? this.#options;
+    const { addresses, stepMs, endMs, rotation } = plan;
+    const urlOf = (index: number): string => urls[addressOf(plan, index)] ?? "";
+    const attempt = (limit: Limit, index: number): Promise<Tried<T>> => {
+      if (index > 0) this.#options.fetch.onSilence?.(urlOf(0), stepMs);
+      const serverMs = isExclusive(state.request) ? Math.min(limit.ms, stepMs) : limit.ms;
+      const outgoing = this.#outgoing(state, options, serverMs);
+      state.started += 1;
+      state.span?.note({ url: urlOf(index), attempt: state.started });
+      return send(addressOf(plan, index), outgoing, limit).catch((error: unknown) => {
+        options.signal?.throwIfAborted();
+        return doubting(outgoing, failureOfError(error));
+      });
+    };
+    // An attempt that is not hedged leaves time for the remaining addresses of its round.
+    const shares = retry && stepMs === Infinity ? Math.min(sharesMax, addresses - (rotation % addresses)) : 1;
+    const shareMs = (endMs - startMs) / shares;
+    if (stepMs >= shareMs) return attempt({ ms: shareMs }, 0);
+    return hedge(seams, plan, attempt, (failure, index, ms) => {
+      state.note(failure, urlOf(index), ms);
+      goesOn?.(failure, urlOf(index));
+    });
   }
 
   /** Whether a failure with this code makes the call continue under a new idempotency key. */

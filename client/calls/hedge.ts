@@ -1,23 +1,10 @@
 import type { Seams } from "../base/seams.ts";
 import { type Limit, timedOut } from "../base/within.ts";
 import { type Failure, failureOfError } from "./failure.ts";
+import type { RetryPlan } from "./retry.ts";
 
 /** The outcome of one attempt. `attempt` is its index, if it was one of several hedged ones. */
 export type Tried<T> = ({ readonly result: T } | Failure) & { readonly attempt?: number };
-
-export interface HedgeOptions<T> {
-  readonly seams: Pick<Seams, "after" | "nowMs">;
-  /** The number of addresses. An attempt's index, modulo this, selects one. */
-  readonly addresses: number;
-  /** The time between the starts of two attempts. */
-  readonly stepMs: number;
-  /** When the call times out, in monotonic time. */
-  readonly endMs: number;
-  /** Makes the attempt with this index. It rejects only if the whole call must end. */
-  readonly attempt: (limit: Limit, index: number) => Promise<Tried<T>>;
-  /** Receives the failure of every attempt but the one that is returned, its index, and how long it took. */
-  readonly onFailure: (failure: Failure, index: number, ms: number) => void;
-}
 
 interface Hedge extends Limit {
   readonly index: number;
@@ -32,9 +19,15 @@ interface Hedge extends Limit {
  * from a slow call. The first result ends all others. A failure is returned only after all have ended, since
  * any may still be applied (R24). With several addresses, one that fails is followed by the next untried one
  * at once, and one with an attempt in flight is passed over.
+ * @param attempt - makes the attempt with this index. It rejects only if the whole call must end.
+ * @param onFailure - receives each failure but the returned one, with its attempt's index and duration
  */
-export function hedge<T>(options: HedgeOptions<T>): Promise<Tried<T>> {
-  const { seams, addresses, stepMs, endMs, attempt, onFailure } = options;
+export function hedge<T>(
+  seams: Pick<Seams, "after" | "nowMs">,
+  { addresses, stepMs, endMs }: RetryPlan,
+  attempt: (limit: Limit, index: number) => Promise<Tried<T>>,
+  onFailure: (failure: Failure, index: number, ms: number) => void,
+): Promise<Tried<T>> {
   return new Promise((resolve, reject) => {
     const hedges: Hedge[] = [];
     let cancelStep: (() => void) | undefined;

@@ -9,7 +9,7 @@ const callsMin = 50;
 const ageMsMin = 1_000;
 /** Others are fetched this many times less often. Reads give no sign that a leader has moved. */
 const freshFactor = 10;
-/** They must also have served this many calls: a refresh costs the servers as much as ten. */
+/** Routes serve this many calls before a periodic refresh, which costs the servers as much as ten. */
 const freshCallsMin = 500;
 
 /** Splits the path of a key request into the keyspace's path and the escaped key. */
@@ -43,7 +43,7 @@ export interface Route {
   readonly at: number | undefined;
   readonly shard: { leader: string | null };
   readonly keyspace: Keyspace;
-  /** False if the call may involve other shards too. */
+  /** Whether the call has one key. Otherwise it may involve other shards too. */
   readonly isForOneKey: boolean;
 }
 

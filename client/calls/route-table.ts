@@ -5,7 +5,7 @@ export class RouteTable {
   /** The most operations in a group of a batch; undefined if the server accepts no groups. */
   readonly groupOpsMax: number | undefined;
   readonly #slots: number | undefined;
-  /** In key order. */
+  /** The shards, in key order. */
   readonly #shards: { readonly start: string; leader: string | null }[];
 
   constructor({ partition, slots, shards, max_group_ops }: ApiType<"Routes">) {

@@ -13,7 +13,7 @@ const timeoutMsMax = 300_000;
  * Numbers the writes of a busy client, so that shards deduplicate their retries without storing a row for
  * each (R59; ADR 25). Each attempt carries the low watermark: the lowest number whose call has not ended.
  */
-export class ClientSession {
+export class WriteSession {
   readonly #newId: () => string;
   #id: string | undefined;
   #isOpen = false;

@@ -55,7 +55,7 @@ export async function callJson<T>(caller: Caller, request: Request, options?: Ca
   return jsonOf(await caller.call(request, options));
 }
 
-/** @param options - checked, so that a `Date` has become a string */
+/** @param options - the checked options, in which a `Date` has become a string */
 export function freshness({ consistency, at: time }: Read): Query {
   const at = time as string | number | undefined;
   if (typeof consistency !== "object") return { at, consistency };

@@ -5,6 +5,7 @@
  */
 
 import { KvorumError, timeoutError } from "../base/errors.ts";
+import { invariant } from "../base/invariant.ts";
 import { sharedByCalls } from "../base/sharing.ts";
 import { timedOut, within } from "../base/within.ts";
 import { OutsideWrites } from "../callbacks/outside-writes.ts";
@@ -13,6 +14,11 @@ import type { Declared } from "./layout.ts";
 
 /** The writes in flight for one client. */
 const writesMax = 128;
+/**
+ * The writes that may wait in one client. Programs load collections with one `Promise.all`, so the limit is
+ * near what Node's largest default heap can hold.
+ */
+const waitingWritesMax = 1_000_000;
 
 interface Admission {
   /** The writes that are in flight or wait. */
@@ -26,16 +32,23 @@ const admissionOf = sharedByCalls((): Admission => ({ started: 0, decided: 0, wa
 
 /**
  * Runs a write as a transaction, first come, first served. Its timeout starts when it has a permit.
- * @throws KvorumError `timeout` if it waits for that long and no other write is decided; the signal's reason
+ * @throws KvorumError `timeout` if it waits for that long and no other write is decided; `too_busy` if
+ *   `waitingMax` writes wait already; the signal's reason
  */
-export async function admit<T, R>(
-  { kv, caller, name }: Declared<T>,
+export async function admit<R>(
+  { kv, caller, name }: Pick<Declared<unknown>, "kv" | "caller" | "name">,
   write: (tx: Tx) => Promise<R>,
   options: TxOptions = {},
+  waitingMax: number = waitingWritesMax,
 ): Promise<R> {
   // The write around a nested one may hold a permit, and would never release it.
   if (OutsideWrites.isInCallback(caller)) return await kv.transaction(write, options);
   const own = admissionOf(caller);
+  invariant(own.waiting.length === Math.max(0, own.started - writesMax), "a permit is released once");
+  if (own.waiting.length >= waitingMax) {
+    const message = `${name}: ${waitingMax} writes are waiting; await earlier writes`;
+    throw new KvorumError("too_busy", message, { retryable: true, outcome: "not_applied" });
+  }
   own.started += 1;
   const mustWait = own.started > writesMax;
   const permit = mustWait ? new Promise<void>((resolve) => own.waiting.push(resolve)) : undefined;

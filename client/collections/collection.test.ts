@@ -1,7 +1,10 @@
 /** What scripted servers can show. `sim/kit/client-collections.test.ts` has the tests against a cluster. */
 import { expect, it } from "vitest";
 import type { Call } from "../base/types.ts";
+import { callerFor } from "../client-options.ts";
+import { clientOver } from "../kvorum.ts";
 import { ClientFixture } from "../testing/fixture.ts";
+import { admit } from "./admission.ts";
 import type { UniqueIndex } from "./types.ts";
 
 const definition = [{ name: "n", unique: true, generation: 1, state: "ready" }];
@@ -84,4 +87,16 @@ it("a write inside the function of another does not wait for a turn that the oth
   );
   expect(await fixture.settle(Promise.all(updates))).toEqual(Array(128).fill(null));
   expect(fixture.nowMs).toBe(0);
+});
+
+it("R24: a write beyond the limit of waiting writes does not run, and takes no permit", async () => {
+  const caller = callerFor({ seams: { after: () => () => {} } });
+  const own = { caller, kv: clientOver(caller, undefined), name: "c" };
+  let runs = 0;
+  const burst = () => Array.from({ length: 128 + 3 }, () => admit(own, async () => ++runs, {}, 2));
+  for (const round of [1, 2]) {
+    const rejected = (await Promise.allSettled(burst())).filter(({ status }) => status === "rejected");
+    expect(rejected).toMatchObject([{ reason: { code: "too_busy", outcome: "not_applied" } }]);
+    expect(runs).toBe(round * 130);
+  }
 });

@@ -73,8 +73,16 @@ export function openCollection<T>(own: Declared<T>): Collection<T> {
     dropIndex: (name: string, options?: Call) => dropIndex(own, name, options),
     checkIndexes: (options?: Call) => checkIndexes(own, options),
   };
-  addSpans(methods, () => subject, "method", ["get", "getMany", "count", "put", "delete"]);
-  addSpans(methods, () => subject, "method", ["buildIndex", "dropIndex", "checkIndexes"]);
+  addSpans(methods, () => subject, "method", [
+    "get",
+    "getMany",
+    "count",
+    "put",
+    "delete",
+    "buildIndex",
+    "dropIndex",
+    "checkIndexes",
+  ]);
   addSpans(methods, () => subject, "callback", ["update"]);
   const name = declaredName(own);
   const rejecting = { ...clientChecks.writes, ...maintenanceMethods(name) };

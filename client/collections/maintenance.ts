@@ -3,6 +3,7 @@
  * @module
  */
 import { KvorumError } from "../base/errors.ts";
+import { invariant } from "../base/invariant.ts";
 import type { Call, Entry, Scan } from "../base/types.ts";
 import { tuple } from "../values/tuple.ts";
 import { type Wanted, wantedOf } from "./index-values.ts";
@@ -164,6 +165,9 @@ function changeIndex<T>(
     const definition = stored ?? (await initialDefinition(own));
     const old = definition.find((one) => one.name === name);
     const index = change(old, definition);
+    // A dropped generation has lost entries, and writers no longer maintain it (R91).
+    if (old?.state === "dropped" && index.state !== "dropped")
+      invariant(index.generation !== old.generation, "a dropped index is built again");
     if (index !== old || !stored)
       root.put(definitionKey, [...definition.filter((one) => one !== old), index]);
     // A full keyspace accepts the definition only together with a delete (R85).

@@ -111,7 +111,7 @@ export async function preparePut<T>(
   checkReplacement(writer, prefix, key, warn);
   const contentType = contentTypeOf(codec, value);
   const encoding = encodeValue(writer, value, warn);
-  // After the encoding has started, so that an index's function cannot change the record to store.
+  // The indexes' functions run after the encoding has started, so they cannot change the stored record.
   const given = givenValues(own, value);
   // Without a copy, reused bytes would change the record but not its entries.
   const encoded = (await encoding).slice();

@@ -59,7 +59,7 @@ export class ServerClock {
 
   /**
    * Takes a reading from a response that has just arrived. The estimate changes as little as fits it.
-   * @param expires - of a key that the request has given `ttlMs`
+   * @param expires - the expiry time of a key that the request has given `ttlMs`
    * @param sentMs - the monotonic time before the request
    */
   note(expires: string | undefined, ttlMs: number, sentMs: number): void {

@@ -15,7 +15,7 @@ const separator = "\n--- stack ---\n";
 export interface JobError {
   /** The error and its causes. */
   readonly error: string;
-  /** Their stack traces, or empty. */
+  /** The stack traces of the error and its causes, or empty. */
   readonly stack: string;
 }
 

@@ -15,7 +15,7 @@ export const priorityMax = 9_999_999;
 /** The longest TTL that servers accept. With a delay of this length, a job's time keeps its 16 digits. */
 export const spanMsMax: number = 3_650 * 864e5;
 
-/** Exists in every partition of a paused queue. */
+/** The key that exists in every partition of a paused queue. */
 export const pausedKey = "paused";
 
 /**
@@ -28,7 +28,7 @@ export const unhintedDelayMsMax = 3_600_000;
 export interface JobName {
   /** When the job is due, or has failed: 16 digits of µs since 1970. */
   readonly time: string;
-  /** Unique, and the same in all states. It holds the job's origin and priority. */
+  /** The job's unique nonce, which is the same in all states. It holds the job's origin and priority. */
   readonly nonce: string;
   /** The producer's `traceparent`, or empty. */
   readonly trace: string;
@@ -37,7 +37,7 @@ export interface JobName {
   /** The job may have killed its last worker, so its next attempt runs alone. */
   readonly isSuspect: boolean;
   readonly attempts: number;
-  /** Empty if the nonce serves as the id. */
+  /** The job's id; empty if the nonce serves as the id. */
   readonly id: string;
 }
 
@@ -79,7 +79,7 @@ export function nonceField({ nonce, trace }: Pick<JobName, "nonce" | "trace">): 
   return trace ? `${nonce};${trace}` : nonce;
 }
 
-/** @param field - from `nonceField` */
+/** @param field - the result of `nonceField` */
 export function nonceIn(field: string): string {
   return field.replace(/;.*/s, "");
 }
@@ -91,7 +91,7 @@ export function formatName(name: JobName): string {
 
 /**
  * Never throws, so that a malformed key cannot block its queue.
- * @param key - without the partition's prefix
+ * @param key - a job's key, without the partition's prefix
  */
 export function parseName(key: string): JobName {
   const unranked = nameIn(key).replace(/^[-~]\d{7}\./, "");

@@ -80,7 +80,7 @@ export class Readings {
     const transaction = announced
       ? { if: [when.absent(announced)], then: [...probe, op.put(announced, "")], else: probe }
       : { then: probe };
-    // It is safe to repeat, and an idempotency key would depend on the client's wall clock.
+    // A reading is safe to repeat, and an idempotency key would depend on the client's wall clock.
     const { results } = await sendTransaction(this.#space, transaction, false, call);
     this.#clock.note(results[1]?.expires, probeTtlMs, sentMs);
     this.#succeeded = Math.max(this.#succeeded, number);

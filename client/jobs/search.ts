@@ -1,6 +1,6 @@
 import type { Call, Range } from "../base/types.ts";
 import type { Space } from "../calls/space.ts";
-import { Pages } from "../reads/scan.ts";
+import { PagedListing } from "../reads/scan.ts";
 import { textOf } from "../values/bytes.ts";
 import { KeyPrefix } from "../values/ranges.ts";
 import {
@@ -44,10 +44,10 @@ export async function partitionPrefixes({ space, prefixOf }: Located, call: Call
   return Array.from({ length: Math.max(1, ...keys.map(partitionsIn)) }, (_, i) => prefixOf(i));
 }
 
-function keysIn({ caller, path }: Space, prefix: string, range: Range, call: Call): Pages<string> {
+function keysIn({ caller, path }: Space, prefix: string, range: Range, call: Call): PagedListing<string> {
   const within = new KeyPrefix(prefix);
   const target = `${path}/scan?${within.scanQuery(range)}`;
-  return new Pages(caller, target, { keys_only: true }, call, ({ key }) => textOf(within.ownKey(key)));
+  return new PagedListing(caller, target, { keys_only: true }, call, ({ key }) => textOf(within.ownKey(key)));
 }
 
 /**
@@ -73,7 +73,7 @@ export class JobSearch {
     this.#call = call;
   }
 
-  /** @param key - of a job, without the partition's prefix */
+  /** @param key - a job's key, without the partition's prefix */
   matches(key: string): boolean {
     const name = parseName(key);
     return idOf(name) === this.#id && (this.#nonce ?? name.nonce) === name.nonce;

@@ -33,7 +33,7 @@ const announcedMax = 10_000;
 /** What the queues of one client share. */
 interface Shared {
   readonly clock: ServerClock;
-  /** By the keyspace and the key under `partitions/` that they create. */
+  /** The announcing readings, by the keyspace and the key under `partitions/` that they create. */
   readonly announcements: Map<string, Readings>;
 }
 const sharedByCaller = new WeakMap<Caller, Shared>();
@@ -82,7 +82,7 @@ export class QueueStore<T> {
     this.#announcedKey = `${this.prefixOf(0)}partitions/${partitions}`;
   }
 
-  /** Created on first use, because a queue may be opened at module scope, where workerd's clocks show 0. */
+  /** The client's shared state. It is created on first use: at module scope, workerd's clocks show 0. */
   get #shared(): Shared {
     const { caller } = this.space;
     return getOrCreate(sharedByCaller, caller, () => ({
@@ -153,7 +153,7 @@ export class QueueStore<T> {
     return { time, nonce, trace, used: 0, isSuspect: false, attempts, id };
   }
 
-  /** @param payload - from `encode` */
+  /** @param payload - the result of `encode` */
   addition(payload: Codec<Value>, options: AddOptions, span: Span): Addition {
     const { delay, id, idTtl = idTtlDefault } = options;
     const random = this.space.caller.seams.hex(8);

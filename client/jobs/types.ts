@@ -17,7 +17,7 @@ export interface QueueOptions {
    * Precedes the queue's keys, for a token that is limited to a prefix. It is part of the queue's identity.
    */
   readonly prefix?: string | undefined;
-  /** Needed to declare a schedule with a cron expression, and by the workers that add its jobs. */
+  /** Evaluates cron expressions. Both the process that declares such a schedule and the workers need it. */
   readonly cron?: CronFunction | undefined;
 }
 

@@ -10,9 +10,9 @@ export interface Transaction<
   Then extends readonly Operation<unknown>[],
   Else extends readonly Operation<unknown>[],
 > {
-  /** Created with `when`. `then` runs if all are met, or if there are none. */
+  /** The conditions, created with `when`. `then` runs if all are met, or if there are none. */
   readonly if?: readonly Condition[];
-  /** Created with `op`. */
+  /** The operations, created with `op`. */
   readonly then?: Then;
   readonly else?: Else;
 }

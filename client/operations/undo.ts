@@ -41,7 +41,7 @@ export type SkipReason =
 export interface Undone {
   readonly restored: number;
   readonly deleted: number;
-  /** They already had their earlier content. */
+  /** The keys that already had their earlier content. */
   readonly unchanged: number;
   readonly skipped: number;
   /** The first 1,000 of them. */
@@ -64,7 +64,7 @@ interface Page {
   readonly cursor: string | null;
 }
 
-/** @param options - checked, so that a `Date` has become a string */
+/** @param options - the checked options, in which a `Date` has become a string */
 export async function undo(space: Space, range: Range, options: UndoOptions): Promise<Undone> {
   const { action, since, until, by, type, dryRun, ...call } = options;
   const { all, ...bounds }: { readonly all?: true } = range as object;

@@ -29,7 +29,7 @@ type Outcome =
   | { readonly kind: "failed"; readonly error: unknown; readonly isFinal: boolean };
 
 /** One run of the handler, for a job under `active/`. */
-export class Attempt<T> {
+export class JobAttempt<T> {
   readonly #worker: Worker<T>;
   readonly #holder: Holder;
   readonly #stored: StoredJob;

@@ -1,3 +1,4 @@
+import { invariant } from "../base/invariant.ts";
 import { ignore } from "../arguments/check.ts";
 import { onAbort } from "../base/abort.ts";
 import type { Call } from "../base/types.ts";
@@ -8,15 +9,15 @@ import { when } from "../operations/operations.ts";
 import { KeyQueues } from "../transactions/queues.ts";
 import { Reservation } from "../transactions/reservation.ts";
 import { Alarm } from "./alarm.ts";
-import { Attempt } from "./attempt.ts";
+import { JobAttempt } from "./attempt.ts";
 import type { Worker } from "./context.ts";
 import { followPartition } from "./follow.ts";
 import { HeadReader } from "./head.ts";
 import { type Holder, jobLost } from "./holder.ts";
-import { Pace } from "./pace.ts";
+import { ClaimPace } from "./pace.ts";
 import { batchLimit, type StoredJob, type Terms } from "./partition.ts";
 import { type Allowance, readAllowance, unlimited } from "./rate.ts";
-import { Scheduler } from "./scheduler.ts";
+import { JobScheduler } from "./scheduler.ts";
 
 /** Claimed jobs that have found no slot after this time return to the queue. */
 const unstartedMs = 250;
@@ -46,7 +47,7 @@ export class Consumer<T> {
   readonly #ended = new AbortController();
   readonly #call: Call;
   readonly #reservations = new KeyQueues();
-  readonly #pace = new Pace();
+  readonly #pace = new ClaimPace();
   /** The slots that the consumer has taken for jobs that have not started. */
   #reserved = 0;
   #running = 0;
@@ -69,7 +70,7 @@ export class Consumer<T> {
     const forget = [stop, holder.lost].map((cause) =>
       onAbort(cause, () => this.#end(conflict("the worker was paused or cut off for longer than its ttl"))),
     );
-    const scheduler = new Scheduler(worker, holder.partition, alarm, this.#call, this.#end);
+    const scheduler = new JobScheduler(worker, holder.partition, alarm, this.#call, this.#end);
     followPartition(worker, holder, this.#call, alarm, scheduler).catch(this.#end);
     const mayClaim = (): boolean => alarm.isDue && !alarm.isPaused && slots.starting === 0;
     try {
@@ -137,7 +138,7 @@ export class Consumer<T> {
 
   /**
    * Chooses the next jobs, reserves slots for them, and sets the alarm for those that it leaves.
-   * @param ahead - how many of them may wait for a slot
+   * @param ahead - how many of the jobs may wait for a slot
    * @returns at most `wanted` jobs. A suspect is the only one.
    */
   async #select(wanted: number, ahead: number): Promise<StoredJob[]> {
@@ -193,6 +194,7 @@ export class Consumer<T> {
 
   /** What a claim of this many jobs requires and records, besides their moves. */
   #termsOf(allowance: Allowance, jobs: number): Terms {
+    invariant(jobs <= allowance.jobs, "a claim is within the rate");
     const { if: conditions = [], then = [] } = allowance.terms(jobs);
     return { if: [when.absent(this.#holder.partition.prefix + pausedKey), ...conditions], then };
   }
@@ -239,8 +241,10 @@ export class Consumer<T> {
     slots.starting += 1;
     try {
       await slots.until(() => this.#isHalted || (slots.isIdle && this.#reserve(slots.total)));
-      if (await this.#beginAlone(job, heldKey)) await this.#attempt(job, ignore);
-      else this.#giveBack(heldKey, job);
+      if (this.#reserved > 0 && (await this.#beginAlone(job, heldKey))) {
+        invariant(slots.free + slots.unsettled === 0, "a suspect runs alone");
+        await this.#attempt(job, ignore);
+      } else this.#giveBack(heldKey, job);
     } finally {
       slots.starting -= 1;
       this.#release();
@@ -272,7 +276,7 @@ export class Consumer<T> {
     const { slots } = this.#worker;
     this.#running += 1;
     slots.unsettled += 1;
-    await new Attempt(this.#worker, this.#holder, job).run(onEnd).catch(this.#end);
+    await new JobAttempt(this.#worker, this.#holder, job).run(onEnd).catch(this.#end);
     this.#running -= 1;
     slots.unsettled -= 1;
     slots.notify();

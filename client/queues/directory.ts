@@ -187,7 +187,7 @@ export class QueueDirectory {
 }
 
 /**
- * @param key - without `directoryPrefix`
+ * @param key - the key without `directoryPrefix`
  * @returns undefined if it is not the key of a queue
  */
 function queueOf(key: string): string | undefined {

@@ -5,7 +5,7 @@ import type { Worker } from "./context.ts";
 import type { Holder } from "./holder.ts";
 import { loss } from "./outcomes.ts";
 import { batchJobsMax, batchLimit, type Partition } from "./partition.ts";
-import type { Scheduler } from "./scheduler.ts";
+import type { JobScheduler } from "./scheduler.ts";
 import { recordPrefix } from "./schedules.ts";
 
 const followed = [
@@ -25,7 +25,7 @@ export async function followPartition<T>(
   holder: Holder,
   call: Call,
   alarm: Alarm<T>,
-  scheduler: Scheduler<T>,
+  scheduler: JobScheduler<T>,
 ): Promise<void> {
   const { partition } = holder;
   const workers = new Set<string>();

@@ -1,3 +1,4 @@
+import { invariant } from "../base/invariant.ts";
 import { ignore } from "../arguments/check.ts";
 import { spanOf } from "../arguments/duration.ts";
 import type { Call } from "../base/types.ts";
@@ -99,6 +100,8 @@ export class Holder implements Renewed {
 
   /** Moves a job of this holder. The moves that arrive during one commit share the next. */
   enqueue(move: Move): Promise<void> {
+    // The holder's key is the only condition of a completion, and it covers only these jobs (R92).
+    invariant(move.key.startsWith(`active/${this.id}/`), "this worker holds the job");
     const queued = this.#queued;
     const flush = async (): Promise<void> => {
       const moves = queued.splice(0);

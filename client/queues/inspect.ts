@@ -65,7 +65,7 @@ export async function countJobs<T>(queue: OpenQueue<T>, call?: Call): Promise<Qu
   const counts = { waiting: 0, delayed: 0, active: 0, failed: 0 };
   const partitions = await partitionsOf(queue, call);
   const now = `delayed/${formatTime(1_000 * (reportedMs(queue.store.space) + 1))}`;
-  // In the order that a job passes through the states, so that one which advances is not missed.
+  // The states are counted in the order that a job passes them, so that one which advances is not missed.
   const ranges = [
     ["delayed", { prefix: "delayed/", start: now }],
     ["waiting", { prefix: "delayed/", end: now }],

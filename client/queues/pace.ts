@@ -7,13 +7,13 @@ const aheadMs = 100;
 const growthMax = 16;
 
 /** Decides how many jobs a consumer claims ahead of its free slots. */
-export class Pace {
+export class ClaimPace {
   /** The jobs that have ended within `aheadMs` of their claim, since the last claim. */
   #quick = 0;
   /** The time from the claim of the last quick job to its end. */
   #quickMs = 0;
 
-  /** @param tookMs - from a job's claim to its end */
+  /** @param tookMs - the time from a job's claim to its end */
   note(tookMs: number): void {
     if (tookMs >= aheadMs) return;
     this.#quick += 1;

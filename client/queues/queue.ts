@@ -39,8 +39,12 @@ export class JobQueue<T> implements Queue<T> {
       const { space, name } = queue.#queue.store;
       return { ...space, collection: name };
     };
-    addSpans(JobQueue.prototype, subjectOf, "method", ["get", "cancel", "retry", "remove", "counts"]);
     addSpans(JobQueue.prototype, subjectOf, "method", [
+      "get",
+      "cancel",
+      "retry",
+      "remove",
+      "counts",
       "schedule",
       "unschedule",
       "pause",

@@ -31,7 +31,7 @@ interface Pending {
  * adds a job and advances the record on which it is conditional, so a period gets at most one job, and what
  * happens to that job does not affect the schedule (R97).
  */
-export class Scheduler<T> {
+export class JobScheduler<T> {
   readonly #worker: Worker<T>;
   readonly #partition: Partition;
   readonly #alarm: Alarm<T>;

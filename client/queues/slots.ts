@@ -1,3 +1,5 @@
+import { invariant } from "../base/invariant.ts";
+
 /** The concurrency that the partitions of one worker share, and the waits that depend on it. */
 export class Slots {
   declare readonly total: number;
@@ -38,6 +40,7 @@ export class Slots {
    * @param released - the slots that have become free
    */
   notify(released = 0): void {
+    invariant(this.free + released <= this.total, "a slot is released once");
     this.free += released;
     for (const check of this.#waiters) check();
   }

@@ -1,3 +1,4 @@
+import { ClientBug } from "../base/invariant.ts";
 import { ignore } from "../arguments/check.ts";
 import { msOf } from "../arguments/duration.ts";
 import { onAbort } from "../base/abort.ts";
@@ -108,6 +109,7 @@ async function serve<T>(worker: Worker<T>, index: number): Promise<void> {
       if (index === 0) await store.announce({ signal: stop });
       await new Consumer(worker, await Holder.create(worker, partition)).run();
     } catch (error) {
+      if (error instanceof ClientBug) throw error;
       if (stop.aborted) return;
       // The request, the token or the keyspace is wrong. After an unknown outcome, it may be the clock.
       if (KvorumError.is(error) && error.status >= 400 && error.status <= 404 && error.outcome !== "unknown")

@@ -55,7 +55,7 @@ export class Paged<E> implements Listing<E> {
 }
 
 /** A scan or history. Each page is a separate call, which any node can serve. */
-export class Pages<E> extends Paged<E> {
+export class PagedListing<E> extends Paged<E> {
   constructor(caller: Caller, path: string, query: Query, options: PageOptions, read: Reader<E>) {
     super(options, async (cursor, limit) => {
       const page = await callJson<{ items: ScannedItem[]; cursor: string | null }>(

@@ -58,7 +58,7 @@ export class TxBuffer {
   readonly gate: TxGate = new TxGate();
   readonly caller: Caller;
   readonly rewrite: Rewrite;
-  /** By the lease's id, or the lock's key and fence. */
+  /** The guards of the commit, by the lease's id, or the lock's key and fence. */
   readonly guards: Map<string, Guard> = new Map();
   /**
    * The ids of keys that unrelated transactions all read, and that hardly ever change. They are validated

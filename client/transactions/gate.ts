@@ -60,7 +60,7 @@ export class TxGate {
 
   /**
    * Tracks a read, or the work of a codec.
-   * @param isLazy - it starts only when it is awaited
+   * @param isLazy - the read starts only when it is awaited
    */
   read<T>(work: () => Promise<T>, isLazy = false): Promise<T> {
     let started: { readonly result: Promise<T>; readonly ended: Promise<unknown> } | undefined;

@@ -15,7 +15,7 @@ import { type Bounds, boundsOf, compare } from "../values/bounds.ts";
 import { textOf, toBytes } from "../values/bytes.ts";
 import { bytes } from "../values/codec.ts";
 import { type Item, type Stored, storedOf } from "../values/entry.ts";
-import { SharedSnapshots, type SnapshotShare } from "./snapshots.ts";
+import { TxSnapshots, type SnapshotShare } from "./snapshots.ts";
 
 /** The server's limit for the prefix of a snapshot. */
 const prefixBytesMax = 256;
@@ -28,7 +28,7 @@ const fixShare = 0.5;
 /** A read times out just before the call, so that the call fails with its error, which names the cause. */
 const readShare = 0.99;
 
-const snapshotsOf = sharedByCalls(() => new SharedSnapshots());
+const snapshotsOf = sharedByCalls(() => new TxSnapshots());
 
 /** A client in one keyspace. */
 export interface TxClient {
@@ -139,7 +139,7 @@ export class TxReads {
   readonly #ranges: KeyspaceRange[] = [];
   #conflicts = 0;
   #hadSnapshot = false;
-  readonly #snapshots: SharedSnapshots;
+  readonly #snapshots: TxSnapshots;
   /** The snapshots up to this request are older than the call, or have failed it. */
   #lastUnfit: number;
 

@@ -9,9 +9,9 @@ const conflictsBeforeReadQueues = 3;
 /** The ids of the keys of one run. */
 export interface Footprint {
   readonly read: readonly string[];
-  /** Empty if the callback threw. */
+  /** The written keys; empty if the callback threw. */
   readonly written: readonly string[];
-  /** Both read and written. */
+  /** The keys that were both read and written. */
   readonly updated: readonly string[];
   /** The keys that any number of transactions can use together, once one of them has created the key. */
   readonly shared: ReadonlySet<string>;

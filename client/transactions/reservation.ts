@@ -33,7 +33,7 @@ export class Reservation {
   readonly #deadline: Deadline;
   readonly #queues: KeyQueues;
   readonly #startMs: number;
-  /** Set while the server may have the reservation. */
+  /** The reservation's id, while the server may have the reservation. */
   #id: string | undefined;
   /** If the call needs another grant, a writer that does not queue has overtaken it. */
   #wasGranted = false;

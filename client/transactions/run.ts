@@ -58,14 +58,14 @@ interface Run<R> {
 
 /** What has become of a run. */
 type Verdict =
-  /** Its writes are committed, or its reads were current. */
+  /** The run's writes are committed, or its reads were current. */
   { readonly kind: "valid" } | { readonly kind: "guard-lost"; readonly error: KvorumError } | Invalid;
 
 type Invalid =
   | { readonly kind: "conflicted" }
-  /** It sent no commit, because that would probably have conflicted. */
+  /** The run sent no commit, because that would probably have conflicted. */
   | { readonly kind: "yielded" }
-  /** It has no writes, and has read more than one transaction can validate. */
+  /** The run has no writes, and has read more than one transaction can validate. */
   | { readonly kind: "too-large"; readonly error: KvorumError };
 
 const valid: Verdict = { kind: "valid" };
@@ -140,7 +140,7 @@ class TxCall<R> {
 
   /**
    * Commits the run, or validates it if it has no writes.
-   * @param callbackMs - how long its callback took
+   * @param callbackMs - how long the run's callback took
    */
   async #settle(buffer: TxBuffer, footprint: Footprint, callbackMs: number): Promise<Verdict> {
     if (footprint.mayQueue && this.#place === undefined) {

@@ -3,7 +3,7 @@ import type { Snapshot } from "../reads/snapshot.ts";
 /** One transaction's use of a snapshot. */
 export interface SnapshotShare {
   readonly opened: Promise<Snapshot>;
-  /** The value of `SharedSnapshots.requests` after the snapshot was requested. */
+  /** The value of `TxSnapshots.requests` after the snapshot was requested. */
   readonly request: number;
   /** Closes the snapshot if no other transaction uses it. Never throws. */
   leave(): Promise<void>;
@@ -14,7 +14,7 @@ export interface SnapshotShare {
  * share them. A transaction may use one that was requested after its own start, because that instant lies
  * within the call (R67).
  */
-export class SharedSnapshots {
+export class TxSnapshots {
   /** The number of snapshots requested so far. */
   requests = 0;
   readonly #latest = new Map<

@@ -157,8 +157,9 @@ export class TxRoot extends TxView<Value> implements Tx {
   readonly #keyspace: string;
 
   static {
-    addChecks(TxRoot.prototype, "tx.", (tx) => tx.#buffer.caller.seams.warn, { throwing: txRootMethods });
-    addChecks(TxRoot.prototype, "tx.", (tx) => tx.#buffer.caller.seams.warn, queueMethods);
+    addChecks(TxRoot.prototype, "tx.", (tx) => tx.#buffer.caller.seams.warn, {
+      throwing: { ...txRootMethods, ...queueMethods.throwing },
+    });
   }
 
   constructor(buffer: TxBuffer, keyspace: string) {

@@ -4,7 +4,7 @@ import { readVariable } from "./environment.ts";
 import type { HttpFetch } from "./http.ts";
 import { soon } from "./platform.ts";
 
-/** 24.8 days. A timer with a longer delay would fire immediately. */
+/** The longest delay, 24.8 days. A timer with a longer delay would fire immediately. */
 const delayMsMax = 2 ** 31 - 1;
 
 /** Random digits are drawn in blocks, because each call of `getRandomValues` costs microseconds. */

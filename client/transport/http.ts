@@ -5,7 +5,7 @@
 
 export interface HttpInit {
   readonly method: string;
-  /** Keyed by lower-case name. */
+  /** The headers, by lower-case name. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string | Uint8Array | null;
   readonly signal: AbortSignal;

@@ -54,7 +54,7 @@ export interface NetworkError {
   readonly code?: string;
   readonly message?: string;
   readonly syscall?: string;
-  /** One for each address of a name. */
+  /** The error of each address of a host name. */
   readonly errors?: readonly NetworkError[];
 }
 

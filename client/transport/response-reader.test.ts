@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
-import { ResponseReader } from "./response-reader.ts";
+import { HttpResponseReader } from "./response-reader.ts";
 
 function read(pieces: readonly string[], ends = false) {
   const seen = { status: 0, type: null as string | null, body: "" };
-  const reader = new ResponseReader({
+  const reader = new HttpResponseReader({
     onHead: (status, headers) => Object.assign(seen, { status, type: headers.get("content-type") }),
     onBody(bytes) {
       seen.body += Buffer.from(bytes).toString("latin1");

@@ -22,14 +22,14 @@ type State =
   | "complete";
 
 /** Parses one HTTP/1.1 response (RFC 9112) to a request other than `HEAD`, from pieces of any size. */
-export class ResponseReader {
+export class HttpResponseReader {
   /** False if the connection must not carry another request. */
   isReusable = true;
   readonly #handler: ResponseHandler;
   #state: State = "head";
   /** The received part of the head or of a line, as Latin-1. */
   #text = "";
-  /** Of the body or the chunk. */
+  /** The bytes that remain of the body or the chunk. */
   #leftBytes = 0;
 
   constructor(handler: ResponseHandler) {

@@ -8,7 +8,7 @@ import type { Socket } from "node:net";
 import { joined } from "../base/chunks.ts";
 import type { ChunkReader, HeadFields, HttpInit, HttpResponse } from "./http.ts";
 import { builtin, idleMs, isObserved, poolOf } from "./node-fetch.ts";
-import { type ResponseHandler, ResponseReader } from "./response-reader.ts";
+import { type ResponseHandler, HttpResponseReader } from "./response-reader.ts";
 
 const dataRoutes = "kv[/?]|txn[?]|scan[?]|count[?]|leases[/?]|multiplex$|routes$|(watch)[?]";
 const dataTarget = `v1(?:/ks/[^/?]+)?/(?:${dataRoutes})[!-~]*`;
@@ -24,12 +24,12 @@ const unreadBytesMax = 64 * 1024;
 const idleMarginMs = 1_000;
 
 /** The idle connections of each origin and pool, the most recently used last. */
-const pools = new Map<string, Connection[]>();
+const pools = new Map<string, PooledConnection[]>();
 /** All sockets read into this buffer, which each has consumed when its callback returns. */
 let readBuffer: Buffer | undefined;
 
 /**
- * It does not follow redirects.
+ * Sends a request on a pooled socket. It does not follow redirects.
  * @returns undefined if the request must go through `node:http`
  * @throws TypeError with the socket's error as its `cause`, like the global `fetch`
  */
@@ -78,7 +78,7 @@ export function connect({ protocol, hostname, port }: URL, onData: (bytes: Buffe
   return socket.setNoDelay().setKeepAlive(true, 1_000);
 }
 
-function connectionTo(origin: string, poolName: string): Connection {
+function connectionTo(origin: string, poolName: string): PooledConnection {
   const name = `${origin} ${poolName}`;
   let pool = pools.get(name);
   if (pool === undefined) {
@@ -89,18 +89,18 @@ function connectionTo(origin: string, poolName: string): Connection {
     if (performance.now() < idle.expiresMs) return idle;
     idle.close();
   }
-  return new Connection(new URL(origin), pool);
+  return new PooledConnection(new URL(origin), pool);
 }
 
 /** A connection that carries one request at a time. While it is idle, it does not keep the process alive. */
-class Connection {
+class PooledConnection {
   /** While it is idle: when it may not be used any more. */
   expiresMs = 0;
   readonly #socket: Socket;
-  readonly #pool: Connection[];
+  readonly #pool: PooledConnection[];
   #response: SocketResponse | undefined;
 
-  constructor(url: URL, pool: Connection[]) {
+  constructor(url: URL, pool: PooledConnection[]) {
     this.#pool = pool;
     this.#socket = connect(url, (bytes) => this.#onData(bytes));
     this.#socket.on("error", (error) => this.close(error));
@@ -167,9 +167,9 @@ class Connection {
 
 class SocketResponse implements HttpResponse, ChunkReader, ResponseHandler {
   status = 0;
-  /** Set before the response is returned. */
+  /** The headers, which are set before the response is returned. */
   declare headers: HeadFields;
-  readonly reader: ResponseReader = new ResponseReader(this);
+  readonly reader: HttpResponseReader = new HttpResponseReader(this);
   readonly abort = (): void => this.#connection.abort(this);
   /** Resumes the pending `read`. */
   wake: (() => void) | undefined;
@@ -177,7 +177,7 @@ class SocketResponse implements HttpResponse, ChunkReader, ResponseHandler {
   readonly #reject: (error: Error) => void;
   /** The unread parts of the body. Each has a buffer of its own. */
   readonly #chunks: Uint8Array<ArrayBuffer>[] = [];
-  readonly #connection: Connection;
+  readonly #connection: PooledConnection;
   readonly #isEndless: boolean;
   #unreadBytes = 0;
   #error: Error | undefined;
@@ -185,7 +185,7 @@ class SocketResponse implements HttpResponse, ChunkReader, ResponseHandler {
   constructor(
     resolve: (response: HttpResponse) => void,
     reject: (error: Error) => void,
-    connection: Connection,
+    connection: PooledConnection,
     isEndless: boolean,
   ) {
     this.#resolve = resolve;

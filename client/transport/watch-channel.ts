@@ -216,7 +216,7 @@ class Channel {
 /** The response to one watch on a channel. */
 class ChannelResponse implements HttpResponse, ChunkReader {
   status = 0;
-  /** Set before the response is returned. */
+  /** The headers, which are set before the response is returned. */
   declare headers: HeadFields;
   readonly resolve: (response: HttpResponse | undefined) => void;
   readonly #reject: (error: Error) => void;

@@ -39,7 +39,7 @@ class KeyEntry<T> implements Entry<T> {
     this.#key = key;
   }
 
-  /** Computed on demand, and not enumerable. */
+  /** The key's bytes. The property is computed on demand, and not enumerable. */
   get keyBytes(): Uint8Array {
     return toBytes(this.#key);
   }

@@ -27,7 +27,7 @@ export interface ObjectOrigin extends Part {
 
 export interface ArrayOrigin extends Part {
   readonly kind: "array";
-  /** Empty unless the array hides data. */
+  /** The array's elements; empty unless the array hides data. */
   readonly elements: readonly Element[];
 }
 

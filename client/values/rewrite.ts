@@ -64,7 +64,7 @@ export class Rewrite {
   readonly #deleted = new Set<string>();
   /** The large integers of each key that has any. */
   readonly #integers = new Map<string, readonly string[]>();
-  /** By the objects that were read, and by the values of their marks. */
+  /** The origins of values, by the objects that were read, and by the values of their marks. */
   readonly #traced = new Map<unknown, Traced>();
   readonly #marked = new Set<object>();
   #hasHidden = false;

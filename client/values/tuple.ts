@@ -13,7 +13,7 @@ import { isWellFormed } from "./bytes.ts";
 /** Types sort in this order, and the values of one type in their own. Strings sort by code point. */
 export type TuplePart = null | boolean | Date | bigint | number | string | Uint8Array;
 
-/** Added to a bigint, so that the stored form has no sign. */
+/** The offset that is added to a bigint, so that the stored form has no sign. */
 const bigintBias = 1n << 127n;
 
 /**

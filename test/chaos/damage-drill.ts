@@ -4,7 +4,7 @@
  */
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
-import { Kvorum } from "#client";
+import { Kvorum, type ScrubAdmin } from "#client";
 import { seededRandom } from "#runtime";
 import { flipBit } from "#storage/testing/flip-bit";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";
@@ -95,12 +95,12 @@ async function damage(cluster: Cluster, kv: Kvorum, member: Member, say: DrillOp
   for (let flip = 0; flip < flipsMax; flip++) {
     const path = flipBit(join(cluster.folder, name), ".sst", (bytes) => Math.floor(bytes / (2.7 + flip)));
     say(`flipped a bit in ${path}`);
-    await kv.admin.startScrub();
+    await (kv.admin as ScrubAdmin).startScrub();
     const outcome = await until(
       "the scrub ends",
       async () => {
         if (!member.running || (await member.metric("kvorum_storage_resets_total")) > 0) return "found";
-        const isOver = (await kv.admin.getScrub()).run?.state !== "running";
+        const isOver = (await (kv.admin as ScrubAdmin).getScrub()).run?.state !== "running";
         const isUnharmed =
           (await member.metric("kvorum_node_ready")) === 1 &&
           (await member.metric("kvorum_storage_resets_total")) === 0;
@@ -113,18 +113,18 @@ async function damage(cluster: Cluster, kv: Kvorum, member: Member, say: DrillOp
   throw new Error(`${name} has not noticed ${flipsMax} flipped bits`);
 }
 
-async function scrub(kv: Kvorum): Promise<Awaited<ReturnType<Kvorum["admin"]["getScrub"]>>> {
+async function scrub(kv: Kvorum): Promise<Awaited<ReturnType<ScrubAdmin["getScrub"]>>> {
   const untilIdle = () =>
     until(
       "the scrub ends",
       async () => {
-        const status = await kv.admin.getScrub();
+        const status = await (kv.admin as ScrubAdmin).getScrub();
         return status.run?.state !== "running" && status;
       },
       patience,
     );
   await untilIdle();
-  await kv.admin.startScrub();
+  await (kv.admin as ScrubAdmin).startScrub();
   return await untilIdle();
 }
 
