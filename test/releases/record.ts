@@ -9,6 +9,7 @@ import { root } from "../support/launcher/root.ts";
 import { Scope } from "../support/launcher/scope.ts";
 import { recordClient } from "./client-bundle.ts";
 import { type Contents, readKeys, readKeyspaces, readShards } from "./contents.ts";
+import { recordDeclarations } from "./declarations.ts";
 import { recordFeatures } from "./features-workload.ts";
 import { type SingleNode, startSingleNode } from "./single-node.ts";
 import { surfaceOf } from "./surface.ts";
@@ -50,6 +51,7 @@ async function record(scope: Scope, name: string, checkout: string): Promise<voi
     writeFileSync(join(target, "version-7.json"), `${JSON.stringify(version7)}\n`);
   }
   await recordClient(checkout, target);
+  recordDeclarations(checkout, target);
   writeFileSync(join(target, "surface.txt"), surface);
   writeFileSync(join(target, "contents.json"), `${JSON.stringify(contents)}\n`);
   execFileSync(join(root, "node_modules/.bin/biome"), ["format", "--write", target], { cwd: root });

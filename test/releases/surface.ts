@@ -123,10 +123,10 @@ async function addPackage(checkout: string, add: Add): Promise<void> {
 }
 
 /** The names that a declaration file exports. Types are not visible at run time. */
-function declaredNames(source: string): string[] {
+export function declaredNames(source: string): string[] {
   const lists = [...source.matchAll(/^export (?:type )?\{([^}]*)\}/gm)].map(([, list]) => list).join(",");
   const listed = lists.match(/\w+(?=\s*(?:,|$))/g) ?? [];
-  return [...listed, ...(source.match(/(?<=^export (?:interface|type) )\w+/gm) ?? [])];
+  return [...listed, ...(source.match(/(?<=^export (?:interface|type|declare \w+) )\w+/gm) ?? [])];
 }
 
 /** The keys of an object, or the methods and accessors of a class, including inherited ones. */

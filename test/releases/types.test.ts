@@ -1,0 +1,37 @@
+// @module-tag slow
+import { expect, it } from "vitest";
+import { root } from "../support/launcher/root.ts";
+import {
+  type Declarations,
+  declarationsOf,
+  incompatibilities,
+  recordedDeclarations,
+} from "./declarations.ts";
+import { releases } from "./list.ts";
+
+/** Release 0.7.0 is incompatible with some types of these releases, and no build can match both. */
+const beforeTheCheck = ["2427d1a", "c9b19ee", "8f93904", "406752c1"];
+
+it.each(releases)("programs and test doubles that compiled against %s still compile", (release) => {
+  const accepted = beforeTheCheck.includes(release) ? recordedDeclarations("98d3d571") : undefined;
+  expect(incompatibilities(recordedDeclarations(release), declarationsOf(root), accepted)).toEqual({});
+});
+
+it("the comparison reports each kind of incompatible change, and passes optional additions", () => {
+  const changes = {
+    Optional: ["{ a: T }", "{ a: T; b?: T }"],
+    Added: ["{ a: T }", "{ a: T; b: T }"],
+    Nested: ["{ get(): Promise<{ a: T }> }", "{ get(): Promise<{ a: T; b: T }> }"],
+    Removed: ["{ a: T; b?: T }", "{ a: T }"],
+    Loosened: ["{ a: T }", "{ a?: T }"],
+    Retyped: ["{ a: T }", "{ a: number }"],
+  };
+  const version = (at: number): Declarations => ({
+    "package.json": JSON.stringify({ type: "module", exports: { ".": { types: "./mod.d.ts" } } }),
+    "mod.d.ts": Object.entries(changes)
+      .map(([name, bodies]) => `export interface ${name}<T> ${bodies[at]}\n`)
+      .join(""),
+  });
+  const [, ...incompatible] = Object.keys(changes).map((name) => `kvorum ${name}`);
+  expect(Object.keys(incompatibilities(version(0), version(1)))).toEqual(incompatible);
+});
