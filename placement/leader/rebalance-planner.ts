@@ -69,8 +69,8 @@ export class RebalancePlanner {
   }
 
   #start(model: Model, maySplit: boolean): void {
+    if (this.#isAbandoned) this.#result = undefined;
     this.#isAbandoned = false;
-    this.#result = undefined;
     this.#task.run(planRequestedRebalance(model, maySplit), this.#clock.nowMs(), (plan) => {
       const id = this.#plans.remember(plan, model);
       this.#result = { id, plan, maySplit, finishedMs: this.#clock.nowMs() };

@@ -133,7 +133,7 @@ export class GroupModels {
 
   #sharedShards(): Model["shards"] {
     this.#shared ??= Object.assign(this.#shards.copy(), {
-      unsteady: [...this.#unsteady.values()].sort((a, b) => a.id - b.id),
+      unsteady: this.#unsteady.sorted(),
       cohorts: this.#cohorts.cohorts(),
     });
     return this.#shared;

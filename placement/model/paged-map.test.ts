@@ -16,7 +16,10 @@ it("a paged map and its copies behave like independent maps", () => {
       if (action === "copy") pairs.push({ paged: paged.copy(), plain: new Map(plain) });
       else for (const map of [paged, plain]) map[action](id, value);
     }
-    for (const { paged, plain } of pairs) expect(new Map(paged)).toEqual(plain);
+    for (const { paged, plain } of pairs) {
+      expect(new Map(paged)).toEqual(plain);
+      expect(paged.sorted()).toEqual([...plain].sort(([a], [b]) => a - b).map(([, value]) => value));
+    }
   });
   fc.assert(property, { numRuns: 30 });
 });

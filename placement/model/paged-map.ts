@@ -39,8 +39,10 @@ export class PagedMap<T> implements ReadonlyMap<number, T> {
   }
 
   delete(id: number): void {
+    if (!this.has(id)) return;
     const page = this.#writable(pageOf(id));
-    if (page.delete(id)) this.#size -= 1;
+    page.delete(id);
+    this.#size -= 1;
     if (page.size === 0) this.#pages.delete(pageOf(id));
   }
 
@@ -51,6 +53,18 @@ export class PagedMap<T> implements ReadonlyMap<number, T> {
     this.#pages.set(at, copy);
     this.#own.add(at);
     return copy;
+  }
+
+  /** Returns the values in the order of their ids. Only the pages need sorting. */
+  sorted(): T[] {
+    const values: T[] = [];
+    for (const [at, page] of [...this.#pages].sort((a, b) => a[0] - b[0])) {
+      for (let id = at * pageIds; id < (at + 1) * pageIds; id++) {
+        const value = page.get(id);
+        if (value !== undefined) values.push(value);
+      }
+    }
+    return values;
   }
 
   *keys(): MapIterator<number> {

@@ -133,6 +133,10 @@ function startCluster({ nodes, shards }: Size, clock: MeteredClock): ModelledClu
     bytesOf: () => shardBytes,
     settings: { down_after_ms: downAfterMs },
   });
+  // The modelled disk copies all rows of a cursor, where RocksDB takes a snapshot.
+  const { engine } = cluster.log;
+  const openCursor = engine.cursor.bind(engine);
+  engine.cursor = (...parameters) => clock.exclude(() => openCursor(...parameters));
   for (const shard of cluster.shards.filter(({ id }) => id % loadedEvery === 0)) {
     shard.load = { ...shard.load, writes: 10, reads: 40 };
     shard.update();

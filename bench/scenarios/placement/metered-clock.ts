@@ -35,6 +35,15 @@ export class MeteredClock extends VirtualClock {
     return super.after(this.nowMs() - super.nowMs() + delayMs, run);
   }
 
+  /** Runs work of the model that a real process would not do, without counting its time. */
+  exclude<T>(run: () => T): T {
+    const beforeMs = this.#stopwatch?.();
+    const result = run();
+    const resumed = startStopwatch();
+    if (beforeMs !== undefined) this.#stopwatch = () => beforeMs + resumed();
+    return result;
+  }
+
   /** Runs a callback of the process, and returns its time in ms. */
   meter(run: () => void): number {
     this.#freeAtMs = Math.max(this.#freeAtMs, super.nowMs());
