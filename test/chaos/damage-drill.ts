@@ -113,7 +113,8 @@ async function damage(cluster: Cluster, kv: Kvorum, member: Member, say: DrillOp
   throw new Error(`${name} has not noticed ${flipsMax} flipped bits`);
 }
 
-async function scrub(kv: Kvorum): Promise<Awaited<ReturnType<ScrubAdmin["getScrub"]>>> {
+/** Runs a scrub of all shards, after the one that may be running. */
+export async function scrub(kv: Kvorum): Promise<Awaited<ReturnType<ScrubAdmin["getScrub"]>>> {
   const untilIdle = () =>
     until(
       "the scrub ends",

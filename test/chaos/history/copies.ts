@@ -11,8 +11,9 @@ import type { Scope } from "../../support/launcher/scope.ts";
 import { until } from "../../support/wait.ts";
 import { bankSum, isExpectedUnderFaults, snapshotSum } from "../../support/workload/bank.ts";
 import { pause } from "../faults.ts";
+import type { Run } from "../run.ts";
+import { keyspaces } from "./keyspaces.ts";
 import type { PastReads } from "./past-reads.ts";
-import { keyspaces, type Run } from "./run.ts";
 import { differenceOf, readState, type State, sumOf } from "./states.ts";
 
 const restoresChecked = 10;

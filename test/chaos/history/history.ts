@@ -14,9 +14,10 @@ import type { BankOptions } from "../bank.ts";
 import { drawFault, killFaults } from "../faults.ts";
 import { reshape, reshapes } from "../reshape.ts";
 import { loggedErrors } from "../round.ts";
+import { Run } from "../run.ts";
 import { Copies, copyCounts } from "./copies.ts";
+import { keyspaceOf, keyspaces } from "./keyspaces.ts";
 import { PastReads } from "./past-reads.ts";
-import { keyspaceOf, keyspaces, Run } from "./run.ts";
 
 const nodesKilled = "nodes killed";
 const reshapeCount = (kind: string, partition: string): string => `${kind} in the ${partition} keyspace`;

@@ -4,7 +4,8 @@ import type { HttpClient } from "../../support/client/http.ts";
 import type { Cluster } from "../../support/launcher/cluster.ts";
 import { until } from "../../support/wait.ts";
 import { accountPrefix, bankSum } from "../../support/workload/bank.ts";
-import { keyspaces, type Run } from "./run.ts";
+import type { Run } from "../run.ts";
+import { keyspaces } from "./keyspaces.ts";
 import { differenceOf, Rejected, readState, type State, sumOf } from "./states.ts";
 
 const timesChecked = 200;

@@ -1,10 +1,6 @@
-/** What the parts of a history run share. @module */
+/** What the parts of a history run or a soak share. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import type { Random } from "#runtime";
-
-/** The bank's keyspaces, by partition. */
-export const keyspaceOf = { hash: "default", range: "ordered" } as const;
-export const keyspaces: readonly string[] = Object.values(keyspaceOf);
 
 /** How long faults go on after the run's duration, while a required kind has not happened. */
 const overtimeMs = 120_000;

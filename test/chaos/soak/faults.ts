@@ -1,0 +1,105 @@
+/** Kills, replaces and damages nodes in turn. @module */
+import { setTimeout as delay } from "node:timers/promises";
+import type { ScrubAdmin } from "#client";
+import { flipBit } from "#storage/testing/flip-bit";
+import { until } from "../../support/wait.ts";
+import { say } from "../drill.ts";
+import type { Run } from "../run.ts";
+import type { SoakCluster } from "./cluster.ts";
+import { hosts } from "./deployment.ts";
+import { judgedMinutesMin } from "./levels.ts";
+import { type Recording, steadyHost } from "./recording.ts";
+
+const outageMs = 15_000;
+/** A flipped bit does no harm if its block is cached, or holds no live row, so a table gets several. */
+const flipsPerTable = 8;
+const scrubsMax = 3;
+
+/** `offset` is the start of a fault within its round. The faults that copy a node's data get more time. */
+const faults = [
+  { kind: "kill", inject: kill, offset: 0.1 },
+  { kind: "replace", inject: replace, offset: 0.2 },
+  { kind: "damage", inject: damage, offset: 0.6 },
+];
+export const faultKinds: readonly string[] = faults.map(({ kind }) => kind);
+
+/** Each third of a run that is judged has one fault of each kind, so that the thirds are comparable. */
+export async function injectFaults(run: Run, cluster: SoakCluster, recording: Recording): Promise<void> {
+  const rounds = recording.options.minutes < judgedMinutesMin ? 1 : 3;
+  const schedule = Array.from({ length: rounds }, (_, round) =>
+    faults.map((fault) => ({ ...fault, round })),
+  ).flat();
+  let targets = hosts.filter((host) => host !== steadyHost);
+  for (const { kind, inject, offset, round } of schedule) {
+    await run.waitUntil(((round + offset) * run.durationMs) / rounds);
+    if (!run.goesOn) return;
+    await cluster.untilHealthy();
+    const host = await until("a node has data", () => firstWithData(cluster, targets));
+    targets = [...targets.filter((other) => other !== host), host];
+    const { name } = cluster.nodeOf(host);
+    const startMs = run.elapsedMs;
+    say(`${kind} ${name} on host ${host}`);
+    try {
+      await inject(cluster, host);
+      await cluster.untilHealthy();
+    } finally {
+      recording.addFault({ kind, host, startMs, endMs: run.elapsedMs });
+    }
+    run.count(kind);
+    say(`${kind} ${name}: healthy after ${Math.round((run.elapsedMs - startMs) / 1_000)} s`);
+  }
+}
+
+async function firstWithData(cluster: SoakCluster, targets: readonly number[]): Promise<number | undefined> {
+  const nodes = await cluster.operator.admin.listNodes();
+  const mostBytes = Math.max(...nodes.map(({ bytes }) => bytes ?? 0));
+  const names = nodes.filter(({ bytes }) => (bytes ?? 0) > mostBytes / 3).map(({ name }) => name);
+  return targets.find((host) => names.includes(cluster.nodeOf(host).name));
+}
+
+async function kill(cluster: SoakCluster, host: number): Promise<void> {
+  const member = cluster.nodeOf(host);
+  await member.kill();
+  await delay(outageMs);
+  member.start();
+}
+
+/** Follows the manual's steps for a host that has lost its disk. */
+async function replace(cluster: SoakCluster, host: number): Promise<void> {
+  const { admin } = cluster.operator;
+  const { name } = cluster.nodeOf(host);
+  const settings = await admin.getSettings();
+  await cluster.replaceNode(host);
+  await admin.changeSettings({ down_after_ms: outageMs });
+  await cluster.until(`${name} is down`, async () => (await admin.getNode(name)).liveness === "down");
+  await admin.removeNode(name, { force: true });
+  await admin.changeSettings(settings);
+}
+
+/** Resolves after the node has found the damage and has replaced its store (R104, R105). */
+async function damage(cluster: SoakCluster, host: number): Promise<void> {
+  const admin = cluster.operator.admin as ScrubAdmin;
+  const member = cluster.nodeOf(host);
+  const resets = "kvorum_storage_resets_total";
+  const before = await until(`${member.name} has metrics`, () => cluster.metricsOf(member));
+  const isScrubbing = async (): Promise<boolean> => (await admin.getScrub()).run?.state === "running";
+  for (let scrubs = 0; scrubs < scrubsMax; scrubs++) {
+    for (let flip = 1; flip <= flipsPerTable; flip++) {
+      const offsetOf = (bytes: number): number => Math.floor((bytes * flip) / (flipsPerTable + 1)) + scrubs;
+      // A compaction may delete the table between its listing and the flip.
+      await until("a bit is flipped", () => flipBit(cluster.deployment.dataOf(host), ".sst", offsetOf));
+    }
+    await admin.startScrub();
+    let isReset = false;
+    await cluster.until(`${member.name} replaces its store, or the scrub ends`, async () => {
+      const hasEnded = !(await isScrubbing());
+      const metrics = await cluster.metricsOf(member);
+      isReset = (metrics[resets] ?? 0) > (before[resets] ?? 0);
+      return isReset || (hasEnded && metrics["kvorum_node_ready"] === 1);
+    });
+    await until("the scrub is cancelled", async () => !(await isScrubbing()) || admin.cancelScrub());
+    if (isReset) return;
+    say(`a scrub has missed the flipped bits of ${member.name}`);
+  }
+  throw new Error(`${scrubsMax} scrubs have missed the flipped bits of ${member.name}`);
+}
