@@ -326,6 +326,7 @@ export class Placement {
         events: this.#ring,
         plans: leader.plans,
         planRebalance: (maySplit) => leader.rebalances.take(model, maySplit),
+        planDecommission: (node) => leader.rebalances.takeDecommission(model, node),
         loads: leader.loads,
         routers: () => leader.routers,
         command: (command, done) =>

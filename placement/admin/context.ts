@@ -23,6 +23,7 @@ export interface AdminContext {
   readonly plans: PlanCache;
   /** Returns a new plan in `plans`, or undefined while it is being computed. */
   readonly planRebalance: (maySplit: boolean) => { readonly id: string; readonly plan: Plan } | undefined;
+  readonly planDecommission: (node: NodeId) => ReturnType<AdminContext["planRebalance"]>;
   readonly loads: LoadHistory;
   /** The addresses of the stateless routers. */
   readonly routers: () => readonly string[];

@@ -3,11 +3,11 @@ import { transferableLeaders } from "../checkers/jobs.ts";
 import { isOn, shardsWhere } from "../model/cohorts.ts";
 import { halves, isVoter, type Model, type NodeModel } from "../model/model.ts";
 import { planDrain } from "../schedulers/drain-plan.ts";
-import { planDecommission, tasksOf } from "../schedulers/plans.ts";
+import { tasksOf } from "../schedulers/plans.ts";
 import { groupsOn } from "../state/state.ts";
 import { type AdminContext, type Respond, submit, takeNode } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
-import { blockersView, planView, respondWithPlan, takePlan } from "./rebalance.ts";
+import { blockersView, planPending, planView, respondWithPlan, takePlan } from "./rebalance.ts";
 import { drainWarnings, warningsField } from "./warnings.ts";
 
 const labelsMax = 32;
@@ -165,11 +165,12 @@ export function decommissionNode(context: AdminContext, parameters: Parameters, 
   if (row.membership !== "active" && row.membership !== "draining") {
     throw new AdminError("conflict", `${row.name} is ${row.membership}`);
   }
-  const plan =
+  const planned =
     requested === undefined
-      ? planDecommission(model, row.id)
-      : takePlan(context, requested, "decommission", row.id);
-  const planId = requested ?? context.plans.remember(plan, model);
+      ? context.planDecommission(row.id)
+      : { id: requested, plan: takePlan(context, requested, "decommission", row.id) };
+  if (planned === undefined) return respond(planPending);
+  const { id: planId, plan } = planned;
   if (dryRun) return respondWithPlan(model, planId, plan, respond);
   const body = planView(model, planId, plan);
   if (plan.blockers.length > 0) throw new AdminError("blocked", plan.reason, body);

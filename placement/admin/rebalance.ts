@@ -13,6 +13,11 @@ import { planWarnings, warningsField } from "./warnings.ts";
 /** The cluster version from which a job's task can be a split (R11). */
 const splitTasksSince = 8;
 
+export const planPending = {
+  kind: "pending",
+  detail: "the plan is still being computed: repeat the request",
+} as const;
+
 /** `{dry_run?, plan?, split?}` */
 export function rebalance(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
@@ -29,8 +34,7 @@ export function rebalance(context: AdminContext, parameters: Parameters, respond
     requested === undefined
       ? context.planRebalance(maySplit === true)
       : { id: requested, plan: takePlan(context, requested, "rebalance") };
-  if (planned === undefined)
-    return respond({ kind: "pending", detail: "the plan is still being computed: repeat the request" });
+  if (planned === undefined) return respond(planPending);
   const { id: planId, plan } = planned;
   if (maySplit !== undefined && maySplit !== (plan.splits !== undefined))
     throw new AdminError("conflict", `plan ${requested} was created ${maySplit ? "without" : "with"} split`);

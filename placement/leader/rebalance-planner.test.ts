@@ -82,3 +82,16 @@ it("plans and their distributions are the same from cohorts as from all shards",
   const plan = planRebalance(model);
   expect(distributionOf(model, plan)).toEqual(distributionOf(grown(), plan));
 });
+
+it("a large cluster plans a decommission in slices, and again after the loss of a target (R13)", () => {
+  const { planner, finish } = planning(grown());
+  finish();
+  const model = grown();
+  Object.defineProperty(model.shards, "size", { value: 50_000 });
+  expect(planner.takeDecommission(model, 1)).toBeUndefined();
+  finish();
+  Object.assign(model.nodes.get(7)!, { usable: false });
+  expect(planner.takeDecommission(model, 1)).toBeUndefined();
+  finish();
+  expect(planner.takeDecommission(model, 1)?.plan).toEqual(planDecommission(model, 1));
+});

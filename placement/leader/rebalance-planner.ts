@@ -1,6 +1,10 @@
+import type { NodeId } from "#proto";
 import type { Clock } from "#runtime";
+import { sampleShards } from "../model/cohorts.ts";
 import type { Model } from "../model/model.ts";
+import type { Steps } from "../model/steps.ts";
 import type { Plan, PlanCache } from "../schedulers/plan-cache.ts";
+import { decommissionInSteps, planDecommission } from "../schedulers/plans.ts";
 import { planRequestedRebalance } from "../schedulers/rebalance-plan.ts";
 import { SlicedTask } from "./sliced-task.ts";
 
@@ -12,13 +16,14 @@ const repeatMsMax = 2_000;
 interface Result {
   readonly id: string;
   readonly plan: Plan;
-  readonly maySplit: boolean;
+  /** Equal for the requests that the plan can serve. */
+  readonly key: string;
   readonly finishedMs: number;
 }
 
 /**
- * Plans requested rebalances in slices, one at a time (R13). In a large cluster a plan takes longer than an
- * attempt of its request, so the router repeats the request until the plan is ready.
+ * Plans requested rebalances and decommissions in slices, one at a time (R13). In a large cluster a plan
+ * takes longer than an attempt of its request, so the router repeats the request until the plan is ready.
  */
 export class RebalancePlanner {
   readonly #clock: Pick<Clock, "nowMs" | "after">;
@@ -46,14 +51,29 @@ export class RebalancePlanner {
 
   /** Returns a plan and its id in the cache, or undefined if the request must be repeated. */
   take(model: Model, maySplit: boolean): Pick<Result, "id" | "plan"> | undefined {
+    return this.#take(model, `rebalance ${maySplit}`, planRequestedRebalance(model, maySplit));
+  }
+
+  /** Like `take`. In a small cluster, the plan is ready at once. */
+  takeDecommission(model: Model, node: NodeId): Pick<Result, "id" | "plan"> | undefined {
+    if (model.shards.size <= sampleShards) {
+      const plan = planDecommission(model, node);
+      return { id: this.#plans.remember(plan, model), plan };
+    }
+    // The blockers depend on the nodes that remain, so a change of those needs a new plan.
+    const usable = [...model.nodes.values()].filter((one) => one.usable).map(({ row }) => row.id);
+    return this.#take(model, `decommission ${node} ${usable.join()}`, decommissionInSteps(model, node));
+  }
+
+  #take(model: Model, key: string, steps: Steps<Plan>): Result | undefined {
     this.#isAbandoned ||= !this.#isAwaited;
     this.#requestedMs = this.#clock.nowMs();
     // The first request accepts changes since its start, because it might otherwise never end.
     if (this.#isAbandoned && this.#result && this.#plans.find(this.#result.id, model).kind !== "plan")
       this.#result = undefined;
-    if (!this.#task.isRunning && this.#ready()?.maySplit !== maySplit) this.#start(model, maySplit);
+    if (!this.#task.isRunning && this.#ready()?.key !== key) this.#start(model, key, steps);
     const result = this.#ready();
-    if (result?.maySplit !== maySplit) return undefined;
+    if (result?.key !== key) return undefined;
     this.#result = undefined;
     return result;
   }
@@ -68,12 +88,12 @@ export class RebalancePlanner {
     return this.#result;
   }
 
-  #start(model: Model, maySplit: boolean): void {
+  #start(model: Model, key: string, steps: Steps<Plan>): void {
     if (this.#isAbandoned) this.#result = undefined;
     this.#isAbandoned = false;
-    this.#task.run(planRequestedRebalance(model, maySplit), this.#clock.nowMs(), (plan) => {
+    this.#task.run(steps, this.#clock.nowMs(), (plan) => {
       const id = this.#plans.remember(plan, model);
-      this.#result = { id, plan, maySplit, finishedMs: this.#clock.nowMs() };
+      this.#result = { id, plan, key, finishedMs: this.#clock.nowMs() };
     });
   }
 }

@@ -14,13 +14,18 @@ import {
   nameOf,
 } from "../model/model.ts";
 import { obstacleText, unusableNodes } from "../model/obstacles.ts";
-import { type Steps, visitInSteps } from "../model/steps.ts";
-import { applyWaitingMoves, buildLayout } from "../planner/build-layout.ts";
+import { complete, type Steps, visitInSteps } from "../model/steps.ts";
+import { applyWaitingMoves, buildLayout, layoutInSteps } from "../planner/build-layout.ts";
 import { type Layout, type LayoutShard, type ReplicaMove, spread } from "../planner/layout.ts";
 import type { Leadership } from "../planner/leader-moves.ts";
 import { leaderMovesByTier } from "../planner/leaders-by-tier.ts";
 import { regroupInSteps } from "../planner/regroup.ts";
-import { balanceInSteps, type Evacuation, evacuate, separateInSteps } from "../planner/replica-moves.ts";
+import {
+  balanceInSteps,
+  type Evacuation,
+  evacuateInSteps,
+  separateInSteps,
+} from "../planner/replica-moves.ts";
 import { planTierMoves } from "../planner/tier-moves.ts";
 import type { Task } from "../state/records.ts";
 import { tierOfNode } from "../state/tiers.ts";
@@ -210,22 +215,28 @@ function leaderless(model: Model, shards: readonly GroupModel[]): Blocker[] {
 
 /** Plans a move for every replica of a node, each to its best target. */
 export function planDecommission(model: Model, node: NodeId): Plan {
+  return complete(decommissionInSteps(model, node));
+}
+
+export function* decommissionInSteps(model: Model, node: NodeId): Steps<Plan> {
   const leaving = new Set([node]);
   const concurrent = [...model.state.jobs.values()].filter(
     (job) => job.kind === "decommission" && job.state === "running" && job.node !== node,
   );
   const selection = selectOn(model, [node, ...concurrent.flatMap((job) => job.node ?? [])]);
   const options = { background: false, leaving, select: () => selection };
+  yield;
   const full = buildLayout(model, { ...options, select: () => selectOn(model, []) });
   const nodes = new Map([...model.nodes].map(([id, n]) => [id, id === node ? { ...n, usable: false } : n]));
-  const layout = buildLayout({ ...model, nodes }, options);
+  const layout = yield* layoutInSteps({ ...model, nodes }, options);
   // Concurrent decommissions would otherwise choose the same targets.
   for (const job of concurrent) applyWaitingMoves(layout, job);
-  const evacuation = evacuate(layout, leaving);
+  const evacuation = yield* evacuateInSteps(layout, leaving, Number.POSITIVE_INFINITY);
   const name = nameOf(model, node);
   const steps = evacuation.moves.map((move) =>
     moveStep(model, move, `decommission ${name}: move shard ${move.shard} to ${nameOf(model, move.to)}`),
   );
+  yield;
   const blockers = decommissionBlockers(model, node, evacuation);
   return {
     kind: "decommission",
