@@ -59,7 +59,7 @@ it("requests no second part for a retry", async () => {
 it.each([
   ["line 12: .* checksum", linesOf("01").with(3, '{"key":"other","value":"v"}')],
   ["line 11: .* cut short", linesOf("01").slice(0, -1)],
-  ["the dump is gone", linesOf("01").with(3, '{"error":{"detail":"the dump is gone"}}')],
+  ["interrupted .* the dump is gone", linesOf("01").with(3, '{"error":{"detail":"the dump is gone"}}')],
   ["not a part", []],
 ])("commits only the parts before a failure, and ends the others (R80): %s", async (message, damaged) => {
   function* respond(start: string): Iterable<string> {

@@ -107,7 +107,7 @@ export class PartReader {
       return { kind: "item", row, revision: Number(fields["revision"]) };
     }
     const { sha256, keys, error } = fields;
-    if (error !== undefined) throw this.#damaged(plainText(asDocument(error)["detail"]));
+    if (error !== undefined) throw this.#damaged(plainText(asDocument(error)["detail"]), "was interrupted");
     this.#updateHash();
     if (keys !== this.#keys || sha256 !== this.#hash.digest("hex"))
       throw this.#damaged("its checksum does not match");
@@ -148,10 +148,10 @@ export class PartReader {
     throw this.#damaged("the checksum of its configuration does not match");
   }
 
-  #damaged(why: string): BackupError {
+  #damaged(why: string, state = "is damaged"): BackupError {
     const which = this.#head === undefined ? "" : ` in ${partText(this.#head, this.#head.start)}`;
     const place = this.#number === undefined ? this.#file : `${this.#file}, line ${this.#number}`;
-    return new BackupError("failed", `${place}: the backup is damaged${which}: ${why}`);
+    return new BackupError("failed", `${place}: the backup ${state}${which}: ${why}`);
   }
 }
 
