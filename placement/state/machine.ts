@@ -70,14 +70,15 @@ export class PlacementMachine implements StateMachine {
     const stampMicros = Math.max(leaderMicros, this.state.clockMicros + 1);
     const tables = new Tables(this.state, tx);
     tables.putClock(stampMicros);
-    const results = commands.map((command) => {
+    const applyOne = (command: Command): CommandResult => {
       if (command.name === "scrub.mark") this.#mark(command.check, entry.index, tx);
       // A report's age is measured by the wall clock, which stays below the stamps after a step back (R94).
       const atMicros = command.name === "archive.report" ? leaderMicros : stampMicros;
       const { result, events } = applyCommand(tables, command, atMicros);
       for (const event of events) this.#options.onEvent(event);
       return result;
-    });
+    };
+    const results = tables.coalescingJobs(() => commands.map(applyOne));
     this.#options.onShardsChanged?.(tables.changedShards);
     if (!commands.every(isOnlyRecord)) this.#options.onApplied();
     return results;

@@ -137,6 +137,8 @@ export class Tables {
   readonly changedShards: GroupId[] = [];
   readonly #tx: RowWriter;
   #writes = 0;
+  /** The jobs that have changed within `coalescingJobs`. */
+  #changedJobs: Set<number> | undefined;
 
   constructor(state: PlacementState, tx: RowWriter) {
     this.state = state;
@@ -283,7 +285,25 @@ export class Tables {
 
   putJob(row: JobRow): void {
     this.state.jobs.set(row.id, row);
-    this.#put(tables.job, row.id, row);
+    if (this.#changedJobs === undefined) return this.#put(tables.job, row.id, row);
+    this.#writes += 1;
+    this.#changedJobs.add(row.id);
+  }
+
+  /**
+   * Runs `apply`, and then writes each changed job once. A job's row holds thousands of tasks, and one entry
+   * can start or finish hundreds of them (R13).
+   */
+  coalescingJobs<T>(apply: () => T): T {
+    const changed = new Set<number>();
+    this.#changedJobs = changed;
+    const result = apply();
+    this.#changedJobs = undefined;
+    for (const id of changed) {
+      const row = this.state.jobs.get(id);
+      if (row !== undefined) this.putJob(row);
+    }
+    return result;
   }
 
   deleteJob(id: number): void {
