@@ -2,7 +2,7 @@ import { type Backoff, backoffMs } from "#client/shared";
 import { formatTime } from "#proto/times";
 import { DamageError } from "../archive/objects.ts";
 import { type Archive, openArchive } from "../archive/reader.ts";
-import { type Cluster, getCluster, sendJson } from "../base/cluster.ts";
+import { getCluster, sendJson } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError, ClusterError, isTransient } from "../base/errors.ts";
 import type { Store } from "../base/store.ts";

@@ -1,6 +1,6 @@
-import { invariant } from "../base/invariant.ts";
 import { ignore } from "../arguments/check.ts";
 import { onAbort } from "../base/abort.ts";
+import { invariant } from "../base/invariant.ts";
 import type { Call } from "../base/types.ts";
 import { Deadline } from "../callbacks/deadline.ts";
 import { conflict } from "../coordination/renewal.ts";

@@ -1,6 +1,6 @@
-import { invariant } from "../base/invariant.ts";
 import { ignore } from "../arguments/check.ts";
 import { spanOf } from "../arguments/duration.ts";
+import { invariant } from "../base/invariant.ts";
 import type { Call } from "../base/types.ts";
 import { conditionHeaders } from "../calls/space.ts";
 import { conflict, Renewal } from "../coordination/renewal.ts";

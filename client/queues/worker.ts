@@ -1,8 +1,8 @@
-import { ClientBug } from "../base/invariant.ts";
 import { ignore } from "../arguments/check.ts";
 import { msOf } from "../arguments/duration.ts";
 import { onAbort } from "../base/abort.ts";
 import { KvorumError } from "../base/errors.ts";
+import { ClientBug } from "../base/invariant.ts";
 import { sleep } from "../base/within.ts";
 import { renewableMs } from "../coordination/renewal.ts";
 import { describeError } from "../jobs/errors.ts";

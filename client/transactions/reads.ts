@@ -15,7 +15,7 @@ import { type Bounds, boundsOf, compare } from "../values/bounds.ts";
 import { textOf, toBytes } from "../values/bytes.ts";
 import { bytes } from "../values/codec.ts";
 import { type Item, type Stored, storedOf } from "../values/entry.ts";
-import { TxSnapshots, type SnapshotShare } from "./snapshots.ts";
+import { type SnapshotShare, TxSnapshots } from "./snapshots.ts";
 
 /** The server's limit for the prefix of a snapshot. */
 const prefixBytesMax = 256;

@@ -8,7 +8,7 @@ import type { Socket } from "node:net";
 import { joined } from "../base/chunks.ts";
 import type { ChunkReader, HeadFields, HttpInit, HttpResponse } from "./http.ts";
 import { builtin, idleMs, isObserved, poolOf } from "./node-fetch.ts";
-import { type ResponseHandler, HttpResponseReader } from "./response-reader.ts";
+import { HttpResponseReader, type ResponseHandler } from "./response-reader.ts";
 
 const dataRoutes = "kv[/?]|txn[?]|scan[?]|count[?]|leases[/?]|multiplex$|routes$|(watch)[?]";
 const dataTarget = `v1(?:/ks/[^/?]+)?/(?:${dataRoutes})[!-~]*`;

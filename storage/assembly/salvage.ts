@@ -48,9 +48,12 @@ export async function withDamagedStore<T>(
   const unlock = lockDirectory(dir);
   try {
     const engine = new SalvageEngine(openRocks(dir, options));
-    return await replayInto(engine.journaled, dir)
-      .then(() => read(engine))
-      .finally(() => closeDespiteDamage(engine));
+    try {
+      await replayInto(engine.journaled, dir);
+      return await read(engine);
+    } finally {
+      await closeDespiteDamage(engine);
+    }
   } finally {
     unlock();
   }
