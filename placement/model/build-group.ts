@@ -1,6 +1,6 @@
 import { isSameEpoch, type LoadReport, type NodeId, type ReplicaId } from "#proto";
 import { replicaLoads, sumOfLoads } from "./load.ts";
-import { type GroupModel, isCaughtUp, isVoter } from "./model.ts";
+import { type GroupModel, isVoter } from "./model.ts";
 import type { ReportedReplica } from "./reports.ts";
 import { continueTrouble, type Onset, type Trouble } from "./trouble.ts";
 
@@ -79,12 +79,8 @@ function workingOf(
 }
 
 /** See `Shards`. */
-export function isSteady(shard: GroupModel): boolean {
-  const { health, operation, descriptor, keyspace, lead } = shard;
-  if (health !== "healthy" || operation !== undefined || lead === undefined) return false;
+export function isSteady({ creation, operation, descriptor, lead }: GroupModel): boolean {
+  if (creation !== undefined || operation !== undefined || lead === undefined) return false;
   const { replicas, epoch } = descriptor;
-  const hasItsVoters =
-    replicas.length === keyspace?.replicas &&
-    replicas.every(({ role, replicaId }) => role === "voter" && isCaughtUp(shard, replicaId));
-  return hasItsVoters && isSameEpoch(lead.descriptor.epoch, epoch);
+  return replicas.every(({ role }) => role === "voter") && isSameEpoch(lead.descriptor.epoch, epoch);
 }

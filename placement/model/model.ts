@@ -98,8 +98,8 @@ export interface Cohort {
 
 /**
  * The shards by id, with a summary that spares most readers a visit of each. A shard is steady if it is
- * healthy, runs no operation, has exactly the voters that its keyspace requires, all caught up, and its
- * leader reports the recorded epoch. In a plain map, every shard counts as unsteady.
+ * created, runs no operation, has only voters, and has a leader that reports the recorded epoch. In a plain
+ * map, every shard counts as unsteady.
  */
 export interface Shards extends ReadonlyMap<GroupId, GroupModel> {
   /** In the order of their ids. */
@@ -137,7 +137,7 @@ export interface Model {
   readonly departures?: Departures;
 }
 
-/** The shards that may need a checker. Every other shard is steady: see `Shards`. */
+/** The shards that are changing or have no leader. Every other shard is steady: see `Shards`. */
 export function unsteadyShards({ shards }: Pick<Model, "shards">): readonly GroupModel[] {
   return shards.unsteady ?? [...shards.values()];
 }

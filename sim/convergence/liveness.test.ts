@@ -32,6 +32,7 @@ it("R13: a report visits no shard while a node is down", () => {
   const cluster = new ModelledCluster({ nodes: 3, shards: 8, settings: { down_after_ms: 5_000 } });
   cluster.node(3).kill();
   cluster.until("n3 is down", () => cluster.model?.nodes.get(3)?.liveness === "down");
+  expect(cluster.model?.shards.unsteady).toEqual([]);
   const walks = vi.spyOn(cluster.log.state.shards, "values");
   const walksPerReport = new Set<number>();
   cluster.network.around = (_at, cause, run) => {
