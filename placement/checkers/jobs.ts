@@ -13,6 +13,7 @@ import {
   nameOf,
 } from "../model/model.ts";
 import { isAutomatic, isRepairRunning, priorities, priorityOf } from "../model/priority.ts";
+import { hasJustLeft } from "../model/transfer-cooldowns.ts";
 import {
   beginMove,
   beginSplit,
@@ -239,6 +240,8 @@ function settle(
   const idle = isIdle(shard);
   if (action === "transfer_leader") {
     if (shard.leader?.nodeId === to) return { state: "done", detail: "" };
+    if (shard.leader?.nodeId !== from && hasJustLeft(model, id, to))
+      return { state: "done", detail: "skipped, because balancing has moved the leader since the plan" };
     if (idle && !held.includes(to)) return failed(`${nameOf(model, to)} has no replica of the shard`);
   } else if (action === "move" && idle && !held.includes(from)) {
     if (held.includes(to)) return { state: "done", detail: "" };

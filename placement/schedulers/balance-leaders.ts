@@ -12,11 +12,11 @@ import {
   settledAfterMs,
 } from "../model/model.ts";
 import { complete } from "../model/steps.ts";
+import { groupsInCooldown, hasJustLeft, targetsInCooldown } from "../model/transfer-cooldowns.ts";
 import type { LeaderMove, Leadership } from "../planner/leader-moves.ts";
 import { leaderMovesByTier } from "../planner/leaders-by-tier.ts";
 import type { Command } from "../state/commands.ts";
 import { tierOfNode } from "../state/tiers.ts";
-import { groupsInCooldown, hasJustLeft, targetsInCooldown } from "./transfer-cooldowns.ts";
 
 /** The maximum number of concurrent leader transfers. Each one pauses its shard briefly. */
 const transfersMax = 8;

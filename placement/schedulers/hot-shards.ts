@@ -9,10 +9,10 @@ import {
   type Model,
   nameOf,
 } from "../model/model.ts";
+import { groupsInCooldown, hasJustLeft, targetsInCooldown } from "../model/transfer-cooldowns.ts";
 import { beginTransfer } from "../operators/create.ts";
 import type { Command } from "../state/commands.ts";
 import { tierOfNode } from "../state/tiers.ts";
-import { groupsInCooldown, hasJustLeft, targetsInCooldown } from "./transfer-cooldowns.ts";
 
 /** A node is hot if its leaders serve at least this many requests per second, or half of `split_qps`, … */
 const hotPerSecond = 500;

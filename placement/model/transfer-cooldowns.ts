@@ -1,6 +1,6 @@
 /** What the schedulers of leaders leave alone after a transfer, so that none undoes or repeats it. @module */
 import type { GroupId, NodeId } from "#proto";
-import { ageOf, type Model } from "../model/model.ts";
+import { ageOf, type Model } from "./model.ts";
 
 const failureCooldownMs = 60_000;
 
