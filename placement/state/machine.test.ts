@@ -7,7 +7,7 @@ import type { Task } from "./records.ts";
 import { loadState } from "./tables.ts";
 
 it("R13: an entry writes a job's row once, however many of its tasks it finishes", () => {
-  const fixture = new MachineFixture({ partition: "range", shards: 1 });
+  const fixture = new MachineFixture({ partition: "range", shards: 1, replicas: 3 });
   const move: Task = { ...newTask, action: "move", shard: 1, from: 1, to: 2, bytes: 0, reason: "r" };
   const tasks = Array(20).fill(move);
   fixture.one({ name: "job.begin", job: { kind: "rebalance", reason: "r", shards: [], total: 20, tasks } });
