@@ -88,9 +88,12 @@ function findChain(
 ): Link[] | undefined {
   const byLeaders = [...counts].sort((a, b) => b[1] - a[1] || a[0] - b[0]);
   const fewest = byLeaders.at(-1)?.[1] ?? 0;
+  // The nodes of a failed search lead to no target of a later one, whose start has no more leaders.
+  const reached = new Map<NodeId, Link | undefined>();
   for (const [start, most] of byLeaders) {
     if (most - fewest < 2) return undefined;
-    const reached = new Map<NodeId, Link | undefined>([[start, undefined]]);
+    if (reached.has(start)) continue;
+    reached.set(start, undefined);
     for (let level = [start]; level.length > 0; level = nextLevel(level, reached, counts, led)) {
       const [best] = [...level].sort((a, b) => (counts.get(a) ?? 0) - (counts.get(b) ?? 0) || a - b);
       if (best !== undefined && most - (counts.get(best) ?? 0) >= 2) return linksTo(best, reached);

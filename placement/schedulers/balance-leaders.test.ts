@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
 import type { Model } from "../model/model.ts";
 import type { ReportedNode } from "../model/reports.ts";
+import { complete } from "../model/steps.ts";
 import { modelOf } from "../testing/model-fixture.ts";
 import { balanceLeaders } from "./balance-leaders.ts";
 
@@ -25,7 +26,7 @@ function transfers(upMs: number, lagOfShard1 = 0): number {
       }),
     ),
   };
-  return balanceLeaders(model).length;
+  return complete(balanceLeaders(model)).length;
 }
 
 it("a started node gets its share of the leaders over five seconds", () => {
@@ -41,7 +42,7 @@ it("a leader stays while it sends a snapshot", () => {
     3,
     [1, 2, 3].map((id) => ({ id, on: [1, 2, 3] })),
   );
-  expect(balanceLeaders(model)).not.toEqual([]);
+  expect(complete(balanceLeaders(model))).not.toEqual([]);
   for (const { lead } of model.shards.values()) Object.assign(lead!.peers[0]!, { state: "Snapshot" });
-  expect(balanceLeaders(model)).toEqual([]);
+  expect(complete(balanceLeaders(model))).toEqual([]);
 });

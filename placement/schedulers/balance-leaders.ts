@@ -1,7 +1,6 @@
 import type { NodeId } from "#proto";
 import { selectSample } from "../model/cohorts.ts";
 import {
-  type Checker,
   type GroupModel,
   isCaughtUp,
   isJoint,
@@ -11,7 +10,7 @@ import {
   representatives,
   settledAfterMs,
 } from "../model/model.ts";
-import { complete } from "../model/steps.ts";
+import type { Steps } from "../model/steps.ts";
 import { groupsInCooldown, hasJustLeft, targetsInCooldown } from "../model/transfer-cooldowns.ts";
 import type { LeaderMove, Leadership } from "../planner/leader-moves.ts";
 import { leaderMovesByTier } from "../planner/leaders-by-tier.ts";
@@ -34,7 +33,7 @@ const warmUpMs = 5_000;
 const catchUpMsMax = 60_000;
 
 /** Balances leader counts across the settled nodes of each tier. It plans nothing for a balanced cluster. */
-export const balanceLeaders: Checker = (model) => {
+export function* balanceLeaders(model: Model): Steps<Command[]> {
   if (!model.settings.rebalance_enabled || !model.warm) return [];
   const running = [...model.state.operations.values()].filter(
     (row) => row.kind === "transfer_leader" && row.state === "running",
@@ -66,13 +65,11 @@ export const balanceLeaders: Checker = (model) => {
     });
   }
   const share = Math.min(Math.floor(model.shards.size * transfersShare), transfersOfLargeMax);
-  const moves = complete(
-    leaderMovesByTier(
-      nodes,
-      (node) => tierOfNode(model.state, node),
-      leaderships,
-      Math.max(transfersMax, share),
-    ),
+  const moves = yield* leaderMovesByTier(
+    nodes,
+    (node) => tierOfNode(model.state, node),
+    leaderships,
+    Math.max(transfersMax, share),
   );
   if (moves.length === 0) return [];
   const room = roomOfStartedNodes(model, leaderships, nodes.length);
@@ -88,7 +85,7 @@ export const balanceLeaders: Checker = (model) => {
     const background = true;
     return [{ name: "operation.begin", kind: "transfer_leader", group, reason, steps, background }];
   });
-};
+}
 
 /** A plan prefers the first shards. The transfer of a busy one would undo the work of `balanceHotShards`. */
 function quietFirst(shards: readonly GroupModel[]): GroupModel[] {

@@ -158,7 +158,7 @@ describe("balance is judged within a tier", () => {
     );
     expect([
       ...complete(balanceReplicas(model)),
-      ...balanceLeaders(model),
+      ...complete(balanceLeaders(model)),
       ...balanceHotShards(model),
     ]).toEqual([]);
     expect(planRebalance(model)).toMatchObject({ steps: [], imbalance: { before: 0, after: 0 } });
@@ -173,7 +173,7 @@ describe("balance is judged within a tier", () => {
 
   it("and a shard with a warm replica is led from there", () => {
     const model = tiered(2, 1, many(3, 1, rotated([1, 2, 3])));
-    expect(reasonsOf(balanceLeaders(model))).toEqual([
+    expect(reasonsOf(complete(balanceLeaders(model)))).toEqual([
       "the leader is on cold node n3: transfer to warm node n1",
     ]);
   });

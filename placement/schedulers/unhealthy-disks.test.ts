@@ -149,7 +149,7 @@ describe("the target of a failed operation cools down (R39)", () => {
     const to = (agoMs: number): Set<number> => {
       const steps = [{ kind: "transfer", to: 62 } as const];
       const operations = [failed(agoMs, { kind: "transfer_leader", group: 6, steps })];
-      const commands = balanceLeaders(clusterOf({ shards, operations, nodes: 3 }));
+      const commands = complete(balanceLeaders(clusterOf({ shards, operations, nodes: 3 })));
       return new Set(
         commands.flatMap((c) => {
           const step = c.name === "operation.begin" ? c.steps[0] : undefined;
