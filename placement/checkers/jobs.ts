@@ -1,7 +1,7 @@
 import type { NodeId } from "#proto";
 import { plural } from "#runtime";
 import { lacksSuccessor, whyNoQuorum, whyNoTarget } from "../model/absence.ts";
-import { countShards, selectOn } from "../model/cohorts.ts";
+import { countShards, isOn, selectOn, shardsWhere } from "../model/cohorts.ts";
 import {
   ageOf,
   type Checker,
@@ -23,7 +23,7 @@ import {
   wasPreempted,
 } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
-import { buildLayout, failureCooldownMs } from "../planner/build-layout.ts";
+import { applyWaitingMoves, buildLayout, failureCooldownMs } from "../planner/build-layout.ts";
 import { needsDistinctHosts, sharesHost } from "../planner/failure-domains.ts";
 import { evacuate } from "../planner/replica-moves.ts";
 import type { Command } from "../state/commands.ts";
@@ -62,9 +62,9 @@ function progress(model: Model, job: JobRow, limiter: MoveLimiter): Command[] {
     return hasRunningTask ? [] : [{ name: "job.end", id, state: "cancelled", detail: yields }];
   if (isAutomatic(job) && isRepairRunning(model)) return [];
   const begun = beginTasks(model, job, limiter);
-  if (begun.length > 0 || job.tasks.some((task) => !isFinished(task))) return begun;
+  if (begun.length > 0 || hasRunningTask) return begun;
   if (job.kind === "decommission") return planRemainingMoves(model, job);
-  return isFixed && !awaitsMoves(job) ? [endOfPlan(job)] : [];
+  return isFixed && job.tasks.every(isFinished) && !awaitsMoves(job) ? [endOfPlan(job)] : [];
 }
 
 /** Whether a rebalance has only its splits so far. `planMovesAfterSplits` continues or ends it. */
@@ -302,18 +302,26 @@ export function taskBlocker(model: Model, task: Task, limiter: MoveLimiter): str
 }
 
 /**
- * Plans moves for the replicas that remain after a decommission's tasks, because some failed or shards were
- * added.
+ * Plans moves for a decommission's replicas that have no task, because one failed or shards were added. They
+ * do not wait for blocked tasks, unless they would give up a zone or host that the awaited node may keep.
  */
-function planRemainingMoves(model: Model, { id, node }: JobRow): Command[] {
+function planRemainingMoves(model: Model, job: JobRow): Command[] {
+  const { id, node } = job;
   if (node === undefined) return [];
+  const waiting = new Set(job.tasks.filter((task) => !isFinished(task)).map(({ shard }) => shard));
+  if (shardsWhere(model, isOn([node])).every((shard) => waiting.has(shard.id))) return [];
   const layout = buildLayout(model, {
     background: true,
     cooldownMs: decommissionCooldownMs,
     usesSpareSpace: true,
     select: () => selectOn(model, [node]),
   });
-  const { moves } = evacuate(layout, new Set([node]));
+  applyWaitingMoves(layout, job);
+  const keepsDomains = (shard: number): boolean =>
+    layout.conflicts(layout.on(shard)) <= layout.conflicts(layout.shards.get(shard)?.on ?? []);
+  const moves = evacuate(layout, new Set([node])).moves.filter(
+    ({ shard }) => waiting.size === 0 || (!waiting.has(shard) && keepsDomains(shard)),
+  );
   if (moves.length === 0) return [];
   const reason = `${nameOf(model, node)} is being decommissioned`;
   const tasks = moves.map((move): Task => ({ ...move, ...newTask, reason, action: "move" }));

@@ -22,6 +22,7 @@ describe("placement converges", { tags: ["slow"] }, () => {
     { seed: 507132060, subject: "a small imbalance that only a return would correct" },
     { seed: 11304675, subject: "copies that would fill a disk only together" },
     { seed: 377915291, subject: "a change of the replica count that must be retried" },
+    { seed: 589627018, subject: "a decommission whose shards split while other tasks are blocked" },
     { seed: 57253472, subject: "a planned transfer that starts after balancing has moved the leader" },
     { seed: 546814220, subject: "load that passes through a node on its way to a new one" },
     { seed: 887004888, subject: "a decommission whose bytes must pass through two nodes" },
