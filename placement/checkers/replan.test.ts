@@ -48,7 +48,10 @@ describe.each(["decommission", "rebalance", "scatter"] as const)("a %s (R107)", 
   });
 
   it("waits for a target that may be restarting", () => {
-    expect(checkJobs(withFault(planned(kind), silentFor(19_000)))).toEqual([]);
+    // Only the shards that have no task yet go elsewhere.
+    const others = { name: "job.extend", tasks: [2, 3, 4].map((shard) => ({ shard, to: 5 })) };
+    const commands = checkJobs(withFault(planned(kind), silentFor(19_000)));
+    expect(commands).toMatchObject(kind === "decommission" ? [others] : []);
   });
 
   it("keeps its plan if all nodes share one full disk", () => {
