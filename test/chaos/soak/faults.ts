@@ -32,7 +32,8 @@ export async function injectFaults(run: Run, cluster: SoakCluster, recording: Re
   let targets = hosts.filter((host) => host !== steadyHost);
   for (const { kind, inject, offset, round } of schedule) {
     await run.waitUntil(((round + offset) * run.durationMs) / rounds);
-    if (!run.goesOn) return;
+    if (run.violations.length > 0) return;
+    if (!run.goesOn) throw new Error(`the earlier faults left no time for the ${kind} of round ${round + 1}`);
     await cluster.untilHealthy();
     const host = await until("a node has data", () => firstWithData(cluster, targets));
     targets = [...targets.filter((other) => other !== host), host];
