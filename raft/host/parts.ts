@@ -86,7 +86,7 @@ export function makeParts(options: HostOptions): HostParts {
   const confChanges = new ConfChanges({ ...base, transfers, removed });
   const compactions = new ManualCompactions(base);
 
-  const catchUp = makeCatchUpParts({ ...base, compactions }, (group, to) => sender.abort(group, to));
+  const catchUp = makeCatchUpParts({ ...base, compactions }, (...args) => sender.abort(...args));
   const { finished, snapshotDelays, lagging, retention, lagLimits } = catchUp;
   const resumed = (): void => failStop.guarded(() => sender.resume());
   const sender = new SnapshotSender({ ...base, finished, resumed });
@@ -97,7 +97,7 @@ export function makeParts(options: HostOptions): HostParts {
   const diskSpace = new GroupDiskSpace({ ...base, transfers, lagLimits });
 
   const release = (group: Group): void => {
-    sender.abort(group);
+    sender.abort(group, "the replica is closed");
     receiver.discard(group.group);
     group.abandon("no_replica");
     group.machine.closed();
@@ -133,7 +133,7 @@ type CatchUpBase = HostOptions &
   Pick<HostParts, "failStop" | "scheduler" | "compactions">;
 
 /** The components for lagging followers. `abort` ends a snapshot, and `finished` takes its result. */
-function makeCatchUpParts(base: CatchUpBase, abort: (group: Group, to: ReplicaId) => void) {
+function makeCatchUpParts(base: CatchUpBase, abort: SnapshotSender["abort"]) {
   const { failStop, scheduler } = base;
   const report = (group: Group, to: ReplicaId, ok: boolean): void => {
     if (group.closed || failStop.stopped) return;
@@ -143,7 +143,7 @@ function makeCatchUpParts(base: CatchUpBase, abort: (group: Group, to: ReplicaId
   const snapshotDelays = new SnapshotDelays({
     ...base,
     ended: (group, to) => report(group, to, false),
-    abort,
+    abort: (group, to) => abort(group, "the follower needs only the log", to),
   });
   const finished = (group: Group, to: ReplicaId, ok: boolean): void => {
     if (!ok) {
@@ -153,7 +153,7 @@ function makeCatchUpParts(base: CatchUpBase, abort: (group: Group, to: ReplicaId
     report(group, to, ok);
   };
   const failSnapshot = (group: Group, to: ReplicaId): void => {
-    abort(group, to);
+    abort(group, "the log is too long", to);
     finished(group, to, false);
   };
   const lagging = new LaggingFollowers(base);

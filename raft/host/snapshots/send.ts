@@ -120,7 +120,7 @@ export class SnapshotSender {
     // core created the message, and under the older index the receiver would apply them twice.
     const meta = group.log.snapshot();
     if (meta === undefined) return;
-    this.abort(group, message.to);
+    this.abort(group, "a newer snapshot replaces it", message.to);
     const ranges = group.machine.snapshotRanges();
     this.#counter += 1;
     const id = `${this.#boot}:${this.#counter}`;
@@ -156,9 +156,9 @@ export class SnapshotSender {
   }
 
   /** Aborts a group's streams, to one replica or to all, without notifying the core. */
-  abort(group: Group, to?: ReplicaId): void {
+  abort(group: Group, reason: string, to?: ReplicaId): void {
     for (const sending of [...this.#sending.values()]) {
-      if (sending.group === group && (to === undefined || sending.to === to)) this.#drop(sending);
+      if (sending.group === group && (to === undefined || sending.to === to)) this.#abort(sending, reason);
     }
   }
 
@@ -205,10 +205,8 @@ export class SnapshotSender {
       const isBlocked = typeof sending.unsent === "object" && sending.unsent.isBlocked === true;
       const isFree = sending.acked === sending.sequence - 1 && !isBlocked;
       if (isFree && !sending.ended) sending.aliveMs = nowMs;
-      if (nowMs - sending.aliveMs > stalledMs || sending.group.closed) {
-        this.#drop(sending);
-        this.#finished(sending.group, sending.to, false);
-      }
+      if (sending.group.closed) this.#fail(sending, "the replica is closed");
+      else if (nowMs - sending.aliveMs > stalledMs) this.#fail(sending, "the follower does not respond");
     }
     this.resume();
   }
@@ -226,6 +224,18 @@ export class SnapshotSender {
   close(): void {
     this.#limiter.stop();
     for (const sending of [...this.#sending.values()]) this.#drop(sending);
+  }
+
+  #fail(sending: Sending, reason: string): void {
+    this.#abort(sending, reason);
+    this.#finished(sending.group, sending.to, false);
+  }
+
+  /** The next stream starts at the first row again, so the log says what was lost, and why. */
+  #abort(sending: Sending, reason: string): void {
+    const { group, to, ackedBytes } = sending;
+    this.#logger.info({ group: group.group, to, bytes: ackedBytes, reason }, "stopped sending a snapshot");
+    this.#drop(sending);
   }
 
   #drop(sending: Sending): void {
@@ -253,11 +263,7 @@ export class SnapshotSender {
         sending.unsent.isBlocked = true;
         return;
       }
-      if (result !== "queued") {
-        this.#drop(sending);
-        this.#finished(sending.group, sending.to, false);
-        return;
-      }
+      if (result !== "queued") return this.#fail(sending, `a chunk was not sent: ${result}`);
       sending.unsent = undefined;
       sending.inFlight.push({ sentAtMs: this.#clock.nowMs(), bytes: bytes.length });
       sending.sequence += 1;

@@ -337,7 +337,8 @@ export class TurnLoop {
       this.#parts.scheduler.enqueue(group);
     }
     // The follower would ignore the snapshot of an earlier term, and the stream holds back compaction (R9).
-    if (group.outgoing.any && group.role !== "leader") this.#parts.sender.abort(group);
+    if (group.outgoing.any && group.role !== "leader")
+      this.#parts.sender.abort(group, "this replica no longer leads");
     group.machine.leadershipChanged(group);
     this.#parts.onLeadershipChange?.(group);
   }
