@@ -1,5 +1,5 @@
 import { equalBytes, type NodeId, type Order, type ReplicaId } from "#proto";
-import { countShards } from "../model/cohorts.ts";
+import { leaderCounts } from "../model/cohorts.ts";
 import { samplingReplica } from "../model/load.ts";
 import {
   ageOf,
@@ -347,7 +347,7 @@ function chooseSuccessor(
   group: GroupModel,
   without: ReadonlySet<ReplicaId>,
 ): ReplicaId | undefined {
-  const leaders = (node: NodeId): number => countShards(model, (shard) => shard.leader?.nodeId === node);
+  const leaders = leaderCounts(model);
   const fit = group.descriptor.replicas
     .filter((r) => (r.role === "voter" || r.role === "incoming") && !without.has(r.replicaId))
     .filter((r) => isCaughtUp(group, r.replicaId) && model.nodes.get(r.nodeId)?.liveness === "up");
@@ -355,7 +355,7 @@ function chooseSuccessor(
     Number(!mayLead(model, nodeId)),
     Number(model.nodes.get(nodeId)?.settled !== true),
     Number(tierOfNode(model.state, nodeId) === "cold"),
-    leaders(nodeId),
+    leaders.get(nodeId) ?? 0,
     replicaId,
   ])?.replicaId;
 }

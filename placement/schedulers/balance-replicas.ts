@@ -127,7 +127,7 @@ export function* balanceReplicas(model: Model): Steps<readonly Command[]> {
   );
 }
 
-/** No leader reports such a shard's size for a moment, so the loads of its nodes seem lower than they are. */
+/** No leader reports such a shard's size for a moment, so a plan would rest on an assumed size. */
 function isChangingLeader(model: Model, shard: GroupModel): boolean {
   return shard.lead === undefined && shard.operation !== undefined && canHaveLeader(model, shard);
 }

@@ -3,7 +3,7 @@ import { plural, rounded } from "#runtime";
 import { hostConflict, newTask } from "../checkers/jobs.ts";
 import { placementVotersFor } from "../checkers/membership.ts";
 import { tooFewNodes } from "../checkers/replica-count.ts";
-import { countShards, leaderCounts, selectOn, selectPlanned, shardsWhere } from "../model/cohorts.ts";
+import { leaderCounts, selectOn, selectPlanned, shardsWhere } from "../model/cohorts.ts";
 import {
   canHaveLeader,
   canTakeLeaders,
@@ -343,7 +343,8 @@ export function planScatter(model: Model, shard: GroupModel): PlannedStep[] {
     const reason = `scatter shard ${shard.id}: move a replica from ${nameOf(model, from)} to ${nameOf(model, to)}`;
     steps.push(moveStep(model, layout.move({ shard: shard.id, from, to }), reason));
   }
-  const counts = (node: NodeId): number => countShards(model, ({ leader }) => leader?.nodeId === node);
+  const leaders = leaderCounts(model);
+  const counts = (node: NodeId): number => leaders.get(node) ?? 0;
   const from = shard.leader?.nodeId;
   const [to] = [...layout.on(shard.id)]
     .filter((node) => canTakeLeaders(model, node))
