@@ -28,6 +28,8 @@ RUN node dist/cli/commands/server/write-code-cache.js \
 
 # The data is in a subdirectory, because the root of a volume may belong to another user.
 ENV KVORUM_DATA=/var/lib/kvorum/data
+# With an arena for each thread, glibc keeps enough freed memory to exceed a small container's limit.
+ENV MALLOC_ARENA_MAX=2
 USER 1000:1000
 WORKDIR /var/lib/kvorum
 EXPOSE 7401

@@ -64,6 +64,7 @@ StartLimitIntervalSec=0
 User=kvorum
 StateDirectory=kvorum
 StateDirectoryMode=0700
+Environment=MALLOC_ARENA_MAX=2
 Environment=GLIBC_TUNABLES=glibc.malloc.hugetlb=1
 # Revisions and expiries follow the clock. Wait until it is synchronised, or until ${clockWaitUptimeSecondsMax} s after the boot.
 ExecStartPre=sh -c '${waitForClock}'

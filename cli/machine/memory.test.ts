@@ -27,6 +27,6 @@ it("--memory rejects a budget that storage cannot keep, and names the least", ()
 });
 
 it("a supervised node gets huge pages only if its budget has room for them", () => {
-  expect(allocatorEnvironment(memoryFlags(512 * mebibyte, 3))).toEqual({});
+  expect(allocatorEnvironment(memoryFlags(512 * mebibyte, 3))).toEqual({ MALLOC_ARENA_MAX: "2" });
   expect(allocatorEnvironment(memoryFlags(1024 * mebibyte, 3))).toHaveProperty("GLIBC_TUNABLES");
 });

@@ -43,11 +43,14 @@ export function memoryFlags(givenBytes: number | undefined, nodes: number): read
 }
 
 /**
- * Makes glibc use huge pages if the budget in a node's `flags` allows it: a node allocates and frees memory
- * constantly, and each new page costs a fault, but huge pages add about 100 MiB under load. glibc reads the
- * variable only at process start; other systems ignore it.
+ * Configures glibc's allocator for the budget in a node's `flags`. glibc reads the variables only at process
+ * start, so the systemd unit and the image set them too. Other systems ignore them.
+ *
+ * - Threads share two arenas. An arena keeps most of its peak size, so with one for each thread, resident
+ *   memory rises to the sum of all threads' peaks.
+ * - Huge pages save the faults of memory that is allocated and freed constantly, but add about 100 MiB.
  */
 export function allocatorEnvironment(flags: readonly string[]): Readonly<Record<string, string>> {
   const isSmall = Number(flags[flags.indexOf("--memory") + 1]) < roomyBytes;
-  return isSmall ? {} : { GLIBC_TUNABLES: "glibc.malloc.hugetlb=1" };
+  return { MALLOC_ARENA_MAX: "2", ...(isSmall ? {} : { GLIBC_TUNABLES: "glibc.malloc.hugetlb=1" }) };
 }

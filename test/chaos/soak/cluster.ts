@@ -146,7 +146,7 @@ export class SoakCluster {
       join(logFolder, `${name}.log`),
       [process.execPath, kvorumMain, "node", "--config", configuration, "--memory", `${this.#memoryMib}MiB`],
       readFileSync(this.deployment.authorityPath),
-      { environment: this.disk.environment },
+      { environment: { ...this.deployment.environmentOf(host), ...this.disk.environment } },
     );
     this.members[id - 1] = member;
     this.#nodes.set(host, member);

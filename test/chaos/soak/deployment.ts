@@ -43,6 +43,16 @@ export class Deployment {
     return join(this.#folder, `h${host}`, "etc");
   }
 
+  /** The variables of the node's systemd unit, without the huge pages that a small budget has no room for. */
+  environmentOf(host: number): Readonly<Record<string, string>> {
+    const unit = readFileSync(join(this.filesOf(host), "kvorum.service"), "utf8");
+    const variables = [...unit.matchAll(/^Environment=(\w+)=(.*)$/gm)].map(([, name, value]) => [
+      name,
+      value,
+    ]);
+    return Object.fromEntries(variables.filter(([name]) => name !== "GLIBC_TUNABLES"));
+  }
+
   dataOf(host: number): string {
     return join(this.#folder, `h${host}`, "data");
   }
