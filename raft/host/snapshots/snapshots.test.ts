@@ -363,7 +363,8 @@ describe("the sender of a stream", () => {
     term: number,
     rows: readonly Uint8Array[],
     isFull: () => boolean = () => false,
-  ): { readonly sender: SnapshotSender; readonly bodies: BulkMessage[] } {
+  ) {
+    const logged: unknown[] = [];
     const engine = openMemory(new MemoryDisk());
     const batch = engine.batch();
     for (const row of rows) batch.put("data", row, row);
@@ -381,7 +382,7 @@ describe("the sender of a stream", () => {
       engine,
       transport: { send } as unknown as Transport,
       clock,
-      logger: silentLogger,
+      logger: { ...silentLogger, info: (fields, message) => logged.push({ ...fields, message }) },
       limits: { ...defaultLimits, sliceRows: 1 },
       boot: "b",
       stats: { snapshotBytesSent: 0 },
@@ -403,7 +404,7 @@ describe("the sender of a stream", () => {
     const snapshot = { index: 20, term: 6, conf };
     sender.begin(group, 2, { kind: "snapshot", from: 1, to: 2, term, snapshot });
     expect(group.outgoing.lowestIndex).toBe(bodies.length > 0 ? 25 : Number.POSITIVE_INFINITY);
-    return { sender, bodies };
+    return { sender, bodies, clock, logged };
   }
 
   it("sends the index of the state that it reads, not the one in the core's message (R4)", () => {
@@ -527,6 +528,16 @@ describe("the sender of a stream", () => {
     sender.onMessage({ kind: "ack", id, sequence: 1 });
     expect(bodies.map((body) => body.kind === "chunk" && body.sequence)).toEqual([0, 1, 2]);
     expect(bodies.at(-1)).toMatchObject({ end: { chunks: 2 } });
+  });
+
+  it("logs why it stops, and how much the follower had received", () => {
+    const { sender, bodies, clock, logged } = sentOf("leader", 6, [Uint8Array.of(1), Uint8Array.of(2)]);
+    sender.onMessage({ kind: "ack", id: bodies[0]?.id ?? "", sequence: 0 });
+    const bytes = sender.bytesAcknowledged(1);
+    clock.advance(11_000);
+    sender.tick();
+    const reason = "the follower does not respond";
+    expect(logged.at(-1)).toEqual({ group: 1, to: 2, bytes, reason, message: "stopped sending a snapshot" });
   });
 
   it("ignores a request from an earlier leadership", () => {
