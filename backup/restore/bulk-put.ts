@@ -18,6 +18,7 @@ import {
 import { type Api, type Cluster, getSettings, longRequestMsMax, type Request } from "../base/cluster.ts";
 import { type Environment, type Timers, wallMs } from "../base/environment.ts";
 import { BackupError, ClusterError } from "../base/errors.ts";
+import { patientApi } from "../base/patient-api.ts";
 import type { JsonBytes, Row } from "../format/rows.ts";
 
 /** The cluster accepts 1,000 operations and 4 MiB in one batch. */
@@ -147,7 +148,7 @@ export async function putAll(
       const sent = open;
       const problems = await send(
         context.clock,
-        api,
+        patientApi(api),
         base,
         sent.map(([, row]) => row),
         () => sent.forEach(([i]) => void markUnknown(i)),
@@ -291,15 +292,15 @@ function singlePut(base: string, row: Row, nowMs: number): Request {
 async function heldAmong(api: Api, base: string, writes: readonly Write[]): Promise<ReadonlySet<Write>> {
   const gets = writes.map(({ key }) => ({ get: { key } }));
   // A response is most often lost because the cluster is slow, and these reads cost more than the writes did.
-  const patient: Api = {
+  const unhurried: Api = {
     ...api,
     call: (request) => api.call({ ...request, defaultTimeoutMs: longRequestMsMax }),
   };
-  const results = writes.length > 1 ? await runBatch(patient, base, () => gets) : [];
+  const results = writes.length > 1 ? await runBatch(unhurried, base, () => gets) : [];
   const held = new Set<Write>();
   for (const [i, write] of writes.entries()) {
     const found = results[i]?.["value"] as JsonBytes | null | undefined;
-    if (found === undefined ? await holds(api, base, write) : leaves(write, found)) held.add(write);
+    if (found === undefined ? await holds(unhurried, base, write) : leaves(write, found)) held.add(write);
   }
   return held;
 }

@@ -6,6 +6,7 @@
 import { asDocument, bytesOf, type Document } from "#proto/responses";
 import { type Api, pagesOf } from "../base/cluster.ts";
 import { BackupError } from "../base/errors.ts";
+import { patientApi } from "../base/patient-api.ts";
 import type { JsonBytes, Row } from "../format/rows.ts";
 import { type Pacing, pauseOrThrow, runBatch } from "./bulk-put.ts";
 
@@ -52,7 +53,7 @@ export class StoredRows {
   /** @param base - the keyspace's path */
   constructor(pacing: Pacing, api: Api, base: string) {
     this.#pacing = pacing;
-    this.#api = api;
+    this.#api = patientApi(api);
     this.#base = base;
   }
 
