@@ -57,6 +57,7 @@ async function soak(scope: Scope): Promise<readonly string[]> {
   await data.load(cluster.operator);
   say(`restarting the nodes with ${memoryMib} MiB`);
   await cluster.restart(memoryMib);
+  await warmUpSteadyNode(cluster);
   const archive = new Archive(scope, cluster, { folder, logFolder: out, keepMs, baseEveryMs: 3 * keepMs });
   const run = new Run(durationMs, [...faultKinds, ...progressCounts]);
   cluster.disk.setDelays({ readMs: 1, syncMs: 2 });
@@ -77,6 +78,24 @@ async function configure({ admin }: Kvorum): Promise<void> {
     watch_keep_ms: keepMs,
     idempotency_keep_ms: keepMs,
     split_bytes: Math.min(splitBytes, Math.floor(dataMib / shardsMin) * mebibyte),
+  });
+}
+
+/**
+ * Moves a replica to the node whose growth is judged. Its first copy starts a thread and takes about 40 MiB,
+ * which would look like growth if placement happened to choose the node only late in the run.
+ */
+async function warmUpSteadyNode(cluster: SoakCluster): Promise<void> {
+  const { admin } = cluster.operator;
+  const to = cluster.nodeOf(steadyHost).name;
+  say(`moving a replica to ${to}`);
+  await cluster.until(`${to} has received a replica`, async () => {
+    const shards = await admin.listShards({ keyspace: "default" });
+    const shard = shards.find(({ replicas }) => replicas.every(({ node }) => node !== to));
+    const from = shard?.replicas[0]?.node;
+    if (shard === undefined || from === undefined) return false;
+    const { operation } = await admin.moveReplica(shard.id, { from, to });
+    return operation !== undefined && (await admin.waitForOperation(operation)).state === "done";
   });
 }
 
