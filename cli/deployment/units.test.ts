@@ -6,6 +6,7 @@ import { expect, it, onTestFinished } from "vitest";
 import { permanentExitCode } from "../args/flags.ts";
 import { resolve } from "../args/setting.ts";
 import { commands } from "../commands/catalog.ts";
+import { allocatorEnvironment, memoryFlags } from "../machine/memory.ts";
 import { archiveServiceUnit, natsUnit, nodeUnit } from "./units.ts";
 
 const host = { host: "2001:db8::1", nodeId: 1, nodes: 1 };
@@ -81,4 +82,9 @@ it.each([
     sleep: "echo | tee -a slept",
   });
   expect([status, stdout.length]).toEqual([0, seconds]);
+});
+
+it("a node's unit configures the allocator as a supervisor does", () => {
+  const variables = Object.fromEntries(wordsOf(units.node, "Environment").map((word) => word.split(/=(.*)/)));
+  expect(variables).toMatchObject(allocatorEnvironment(memoryFlags(2 ** 30, 1)));
 });

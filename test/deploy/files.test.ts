@@ -43,3 +43,8 @@ it("the chart and the guides' commands name the package's version", () => {
       new Set([`kvorum-${version}.tgz`]),
     );
 });
+
+it("the image limits glibc's arenas, as the memory budget assumes", () => {
+  const lastStage = read("deploy/Dockerfile").split("\nFROM ").at(-1);
+  expect(lastStage).toContain("\nENV MALLOC_ARENA_MAX=2\n");
+});
