@@ -7,13 +7,10 @@
 import type { MessagePort } from "node:worker_threads";
 import type { DiskRead, KeyRead, RangeRead } from "../disk-reader.ts";
 import type { Family } from "../engine.ts";
-import type { Binding, NativeColumn, NativeIterator, NativeOptions } from "./rocks-binding.ts";
+import type { NativeColumn, NativeIterator } from "./rocks-binding.ts";
+import type { SharedDatabase, Sharing } from "./shared-database.ts";
 
-export interface ReaderSetup {
-  readonly library: string;
-  /** The path and the options of the open database, which the thread shares. */
-  readonly path: string;
-  readonly options: NativeOptions;
+export interface ReaderSetup extends Sharing {
   readonly openEnd: string;
   readonly waitMsMin: number;
   /** A request ends with the row that reaches this time or size, so that others get their turn. */
@@ -39,7 +36,8 @@ export type ReaderResponse = string | ArrayBuffer;
 
 /** Responds to each request, in order. */
 // biome-ignore lint/complexity/noExcessiveLinesPerFunction: its text is a whole program, with its helpers
-export function serveReads(port: MessagePort, binding: Binding, setup: ReaderSetup): void {
+export function serveReads(port: MessagePort, database: SharedDatabase, setup: ReaderSetup): void {
+  const { binding } = database;
   const { constants } = binding;
   // A scan that has paid for its seek reads at least one block.
   const blockBytes = 4096;
@@ -64,8 +62,7 @@ export function serveReads(port: MessagePort, binding: Binding, setup: ReaderSet
   function columnOf(family: Family): NativeColumn {
     const open = columns.get(family);
     if (open !== undefined) return open;
-    const column = new binding.Database();
-    column.open(setup.path, { ...setup.options, name: family });
+    const column = database.open(family);
     column.setDefaultKeyBuffer(keys);
     column.setDefaultValueBuffer(values);
     column.setIteratorState(Buffer.from(lengths.buffer));

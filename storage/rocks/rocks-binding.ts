@@ -102,6 +102,8 @@ export interface Binding {
   /** Creates a file, and locks it with `flock`. Returns the lock's token, or 0 if the lock is held. */
   tryFileLock(path: string): number;
   fileLockRelease(token: number): void;
+  /** The databases that any thread has open through this copy of the library. */
+  registryStatus(): readonly { readonly path: string }[];
   /** Settings of the whole process. The sizes take effect at once, also on open databases. */
   config(settings: {
     readonly occValidation?: "serial";
@@ -111,15 +113,20 @@ export interface Binding {
 }
 
 let loaded: Binding | undefined;
+let foundPath: string | undefined;
+
+/** The library of this process. An installation can add or remove a copy while a node runs (R110). */
+export function libraryPath(): string | undefined {
+  foundPath ??= findLibrary(currentPlatform());
+  return foundPath;
+}
 
 /**
  * Loads the library on first use, so that the client and in-memory clusters run on every platform.
  * @throws StorageError `open_failed`, whose message says what is missing
  */
 export function loadBinding(): Binding {
-  if (loaded !== undefined) return loaded;
-  const platform = currentPlatform();
-  loaded = loadLibrary(platform, findLibrary(platform));
+  loaded ??= loadLibrary(currentPlatform(), libraryPath());
   return loaded;
 }
 

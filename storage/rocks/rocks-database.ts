@@ -6,9 +6,15 @@ import { byFamily, type Family } from "../engine.ts";
 import { damageOf, StorageError } from "../errors.ts";
 import { writeBufferBytesFor } from "../limits/memory-plan.ts";
 import { writeBufferNumberMax } from "../limits/write-pressure.ts";
-import { type Binding, loadBinding, type NativeColumn, type NativeOptions } from "./rocks-binding.ts";
+import {
+  type Binding,
+  libraryPath,
+  loadBinding,
+  type NativeColumn,
+  type NativeOptions,
+} from "./rocks-binding.ts";
 import { RocksColumn } from "./rocks-column.ts";
-import { currentPlatform, findLibrary } from "./rocks-platform.ts";
+import type { Sharing } from "./shared-database.ts";
 
 /**
  * The name of an empty column family. RocksDB opens a database only if the caller lists all its families, so
@@ -107,8 +113,8 @@ export class RocksDatabase {
   };
 
   /** What another thread needs to open this database too. */
-  get sharing(): { readonly library: string; readonly path: string; readonly options: NativeOptions } {
-    return { library: findLibrary(currentPlatform()) as string, path: this.#path, options: this.#options() };
+  get sharing(): Sharing {
+    return { library: libraryPath() as string, path: this.#path, options: this.#options() };
   }
 
   get isOpen(): boolean {

@@ -5,13 +5,10 @@
  */
 import type { MessagePort } from "node:worker_threads";
 import type { Family } from "../engine.ts";
-import type { Binding, NativeColumn, NativeOptions } from "./rocks-binding.ts";
+import type { NativeColumn } from "./rocks-binding.ts";
+import type { SharedDatabase, Sharing } from "./shared-database.ts";
 
-export interface IngestSetup {
-  readonly library: string;
-  /** The path and the options of the open database, which the thread shares. */
-  readonly path: string;
-  readonly options: NativeOptions;
+export interface IngestSetup extends Sharing {
   readonly commitAttemptsMax: number;
 }
 
@@ -27,20 +24,20 @@ export interface PackedRows {
 export type IngestResponse = string | null;
 
 /** Writes the rows of each request atomically, and responds in order. */
-export function serveIngests(port: MessagePort, binding: Binding, setup: IngestSetup): void {
+export function serveIngests(port: MessagePort, database: SharedDatabase, setup: IngestSetup): void {
+  const { binding } = database;
   const columns = new Map<Family, NativeColumn>();
 
   function columnOf(family: Family): NativeColumn {
     const open = columns.get(family);
     if (open !== undefined) return open;
-    const column = new binding.Database();
-    column.open(setup.path, { ...setup.options, name: family });
+    const column = database.open(family);
     columns.set(family, column);
     return column;
   }
 
   /** `RocksDatabase.write` explains the attempts. */
-  function write(rows: PackedRows, attempt: number): IngestResponse {
+  function write(rows: PackedRows, attempt: number): void {
     const { family, bytes, offsets } = rows;
     const field = (at: number): Uint8Array => bytes.subarray(offsets[at], offsets[at + 1]);
     const column = columnOf(family);
@@ -49,19 +46,24 @@ export function serveIngests(port: MessagePort, binding: Binding, setup: IngestS
     try {
       for (let at = 0; at + 2 < offsets.length; at += 2) column.putSync(field(at), field(at + 1), id);
       transaction.commitSync();
-      return null;
     } catch (error) {
       transaction.abort();
-      const { code, message } = error as NodeJS.ErrnoException;
-      return code === "ERR_TRY_AGAIN" && attempt < setup.commitAttemptsMax
-        ? write(rows, attempt + 1)
-        : message;
+      const { code } = error as NodeJS.ErrnoException;
+      if (code !== "ERR_TRY_AGAIN" || attempt === setup.commitAttemptsMax) throw error;
+      write(rows, attempt + 1);
     }
   }
 
   port.on("message", (request: PackedRows | "stop") => {
-    if (request !== "stop") return port.postMessage(write(request, 1));
-    for (const column of columns.values()) column.close();
-    port.close();
+    if (request === "stop") {
+      for (const column of columns.values()) column.close();
+      return port.close();
+    }
+    try {
+      write(request, 1);
+    } catch (error) {
+      return port.postMessage((error as Error).message);
+    }
+    port.postMessage(null);
   });
 }

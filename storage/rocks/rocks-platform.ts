@@ -2,7 +2,7 @@
  * Finds the prebuilt RocksDB library of this platform (ADR 33).
  * @module
  */
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 
@@ -41,10 +41,10 @@ function copyPathOf(platform: string): string {
   return fileURLToPath(new URL(`rocksdb-js-${libraryVersion}-${platform}.node`, import.meta.url));
 }
 
-/** The path of the library, or undefined if it is not installed. */
+/** The real path of the library, or undefined if it is not installed. */
 export function findLibrary(platform: string): string | undefined {
   const copy = copyPathOf(platform);
-  if (existsSync(copy)) return copy;
+  if (existsSync(copy)) return realpathSync(copy);
   try {
     const path = createRequire(import.meta.url).resolve(packageOf(platform));
     // The native calls may differ between versions, and another one may belong to the user's project.

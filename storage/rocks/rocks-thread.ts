@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import { type MessagePort, Worker } from "node:worker_threads";
-import type { Binding } from "./rocks-binding.ts";
+import { joinDatabase, type SharedDatabase, type Sharing } from "./shared-database.ts";
 
 /** A thread keeps no object between requests, so a larger heap would only hold garbage. */
 const resourceLimits = { maxYoungGenerationSizeMb: 2 };
@@ -9,7 +9,7 @@ const resourceLimits = { maxYoungGenerationSizeMb: 2 };
  * A worker thread that shares the database of the main thread, and responds to each request in order. It
  * keeps the process alive only while busy.
  */
-export class RocksThread<Setup extends { readonly library: string }, Request, Response> {
+export class RocksThread<Setup extends Sharing, Request, Response> {
   readonly #worker: Worker;
   /** The callbacks of the requests in flight, oldest first. */
   readonly #pending: ((response: Response) => void)[] = [];
@@ -19,13 +19,14 @@ export class RocksThread<Setup extends { readonly library: string }, Request, Re
    * @param failure - the error that stops the node if the thread fails, as its requests would never end (R8)
    */
   constructor(
-    serve: (port: MessagePort, binding: Binding, setup: Setup) => void,
+    serve: (port: MessagePort, database: SharedDatabase, setup: Setup) => void,
     setup: Setup,
     failure: (cause: Error) => Error,
   ) {
     const program = `
       const { parentPort, workerData } = require("node:worker_threads");
-      (${serve})(parentPort, require(workerData.library), workerData);`;
+      const database = (${joinDatabase})(workerData, require("node:fs").realpathSync);
+      (${serve})(parentPort, database, workerData);`;
     this.#worker = new Worker(program, {
       eval: true,
       workerData: setup,

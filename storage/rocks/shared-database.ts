@@ -1,0 +1,45 @@
+/**
+ * How a thread joins the database of the main thread (R110). The library shares a database by its real path,
+ * within one loaded copy of the library. Any other `open` starts a second instance, which RocksDB's lock does
+ * not prevent within a process, and the two instances delete each other's files.
+ * @module
+ */
+import type { Family } from "../engine.ts";
+import type { Binding, NativeColumn, NativeOptions } from "./rocks-binding.ts";
+
+export interface Sharing {
+  /** The path from which the main thread has loaded the library. The file may no longer exist. */
+  readonly library: string;
+  /** The real path of the database when it was opened. */
+  readonly path: string;
+  readonly options: NativeOptions;
+}
+
+export interface SharedDatabase {
+  readonly binding: Binding;
+  /** @throws Error if the database's directory has moved */
+  open(family: Family): NativeColumn;
+}
+
+/**
+ * Runs in a thread from its source text, so it must use nothing of this module but types.
+ * @throws Error if the thread has not received the main thread's copy of the library
+ */
+export function joinDatabase(sharing: Sharing, realPathOf: (path: string) => string): SharedDatabase {
+  const { library, path, options } = sharing;
+  const addon = { exports: {} as Binding };
+  // Unlike `require`, the system's loader finds a loaded library by name, after an upgrade has deleted it.
+  process.dlopen(addon, library);
+  const binding = addon.exports;
+  if (!binding.registryStatus().some((open) => open.path === path))
+    throw new Error(`${library} is not the library that has opened the database: restart the node`);
+  return {
+    binding,
+    open(family) {
+      if (realPathOf(path) !== path) throw new Error(`${path} was moved while it was open: restart the node`);
+      const column = new binding.Database();
+      column.open(path, { ...options, name: family });
+      return column;
+    },
+  };
+}

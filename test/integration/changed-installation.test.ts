@@ -1,0 +1,76 @@
+/** Changes the files under an open store, before its reader and its ingester start their threads. */
+import { execFile } from "node:child_process";
+import { cpSync, readdirSync, realpathSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { expect, it } from "vitest";
+import { root } from "../support/launcher/root.ts";
+import { testScope } from "../support/launcher/test-scope.ts";
+
+const scope = testScope();
+
+const programOf = (beforeOpen: string, whileOpen: string) => `
+  import fs from "node:fs";
+  import { promisify } from "node:util";
+  import { realClock, silentLogger } from "#runtime";
+  import { openRocks } from "./dist/storage/rocks/rocks.js";
+  import { currentPlatform, findLibrary, libraryVersion } from "./dist/storage/rocks/rocks-platform.js";
+
+  const installed = findLibrary(currentPlatform());
+  const name = "rocksdb-js-" + libraryVersion + "-" + currentPlatform() + ".node";
+  const copy = process.cwd() + "/dist/storage/rocks/" + name;
+  ${beforeOpen};
+  const engine = openRocks("data", { clock: realClock(), logger: silentLogger });
+  ${whileOpen};
+  for (const method of ["ingest", "write"]) {
+    const batch = engine.batch();
+    batch.put("data", Buffer.from(method), Buffer.from("row"));
+    await promisify(engine[method].bind(engine))(batch, { sync: false });
+  }
+  const reads = ["ingest", "write"].map((key) => ({ family: "data", key }));
+  const { thread } = engine.reader.placeCursor();
+  const results = await new Promise((resolve) => thread.send({ kind: "read", reads }, resolve));
+  console.log("thread: " + results.map(({ rows }) => rows.at(-1)));
+  console.log("main: " + reads.map(({ key }) => engine.get("data", Buffer.from(key))));
+  await engine.close();`;
+
+/** Runs the program in a copy of the build. RocksDB starts a new log file for each instance. */
+async function run(beforeOpen: string, whileOpen: string): Promise<{ output: string; instances: number }> {
+  const cwd = realpathSync(scope.folder());
+  const filter = (path: string) => !/\.(node|map|ts)$/.test(path);
+  for (const path of ["package.json", "dist/storage", "dist/runtime"])
+    cpSync(join(root, path), join(cwd, path), { recursive: true, filter });
+  for (const path of ["node_modules", "dist/vendor"]) symlinkSync(join(root, path), join(cwd, path));
+  writeFileSync(join(cwd, "program.mjs"), programOf(beforeOpen, whileOpen));
+  const output = await promisify(execFile)(process.execPath, ["program.mjs"], { cwd }).then(
+    ({ stdout }) => stdout,
+    ({ stderr }) => stderr,
+  );
+  const logs = readdirSync(join(cwd, "data/rocksdb")).filter((name) => name.startsWith("LOG"));
+  return { output, instances: logs.length };
+}
+
+const addCopy = "fs.copyFileSync(installed, copy)";
+
+it.each([
+  ["added", "", addCopy],
+  ["deleted", addCopy, "fs.rmSync(copy)"],
+  ["replaced", addCopy, `fs.rmSync(copy); ${addCopy}`],
+])("R110: threads share the database after a copy of the library is %s", async (_, beforeOpen, whileOpen) => {
+  const output = "thread: row,row\nmain: row,row\n";
+  expect(await run(beforeOpen, whileOpen)).toEqual({ output, instances: 1 });
+});
+
+it("R110: a thread does not open a directory that was moved", async () => {
+  const result = await run("", 'fs.renameSync("data", "moved"); fs.symlinkSync("moved", "data")');
+  expect(result).toEqual({ output: expect.stringContaining("rocksdb was moved while it was"), instances: 1 });
+});
+
+it("R110: a thread that receives another copy of the library opens nothing", async () => {
+  const loadsCopy = `
+    const { RocksDatabase: { prototype } } = await import("./dist/storage/rocks/rocks-database.js");
+    const { get } = Object.getOwnPropertyDescriptor(prototype, "sharing");
+    Object.defineProperty(prototype, "sharing", { get() { return { ...get.call(this), library: copy }; } })`;
+  const result = await run(loadsCopy, addCopy);
+  expect(result).toEqual({ output: expect.stringContaining(".node is not the library"), instances: 1 });
+});
