@@ -92,6 +92,7 @@ export async function moveRowsToTables(kv: Kvorum, name: string): Promise<void> 
 /** Resolves after the node has found the damage. */
 async function damage(cluster: Cluster, kv: Kvorum, member: Member, say: DrillOptions["say"]): Promise<void> {
   const { name } = member;
+  member.expectsDamage = true;
   for (let flip = 0; flip < flipsMax; flip++) {
     const path = flipBit(join(cluster.folder, name), ".sst", (bytes) => Math.floor(bytes / (2.7 + flip)));
     say(`flipped a bit in ${path}`);

@@ -39,6 +39,8 @@ it("R105: the only node keeps its damaged store, and its readable keys can be sa
     until(text, async () => (await node.client.call("GET", "/readyz")).body.includes(text));
   await untilItSays("kvorum salvage");
   expect(await node.metric("kvorum_storage_damaged")).toBe(1);
+  expect(node.unexpectedDamage).toMatch(/^n1 found damage: .*Corruption/);
+  node.expectsDamage = true;
   await node.kill();
   node.start();
   await untilItSays("the store is damaged");

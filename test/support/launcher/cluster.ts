@@ -1,4 +1,4 @@
-import { mkdirSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type NatsServer, startNatsServer } from "#transport";
 import { isCaughtUp, type ShardView, shardsOf, type Tolerance } from "../client/admin.ts";
@@ -48,6 +48,8 @@ export class Member {
   readonly name: string;
   readonly client: HttpClient;
   readonly logPath: string;
+  /** A test that damages the store sets this. */
+  expectsDamage = false;
   #command: readonly string[];
   readonly #place: NodeEnvironment;
   #process: ManagedProcess | undefined;
@@ -110,6 +112,14 @@ export class Member {
     if (this.#process === undefined || this.running || this.#told) return undefined;
     const { code, signal } = this.#process.exit ?? { code: null, signal: null };
     return `${this.name} exited unexpectedly (${signal ?? code}): ${this.process.logTail}`;
+  }
+
+  /** Describes damage that no test has caused. The node repairs it, so only its log shows it afterwards. */
+  get unexpectedDamage(): string | undefined {
+    if (this.expectsDamage || !existsSync(this.logPath)) return undefined;
+    const lines = readFileSync(this.logPath, "utf8").split("\n");
+    const report = lines.find((line) => line.includes('"msg":"the store is damaged"'));
+    return report === undefined ? undefined : `${this.name} found damage: ${report}`;
   }
 
   /** The value of a metric's first series, or 0 if it has none. */
@@ -282,16 +292,14 @@ export class Cluster {
     await Promise.all([...this.members.map((member) => member.kill()), this.nats.kill()]);
   }
 
-  /** @throws Error if a node or router had exited by itself */
+  /** @throws Error if a node or router had exited by itself, or has found unexpected damage */
   async end(): Promise<void> {
     const all = [...this.members, ...this.#routers];
-    const unexpectedExits = all.flatMap(({ unexpectedExit }) =>
-      unexpectedExit === undefined ? [] : [unexpectedExit],
-    );
+    const failures = all.flatMap((member) => member.unexpectedExit ?? member.unexpectedDamage ?? []);
     for (const { client } of all) client.close();
     await Promise.all(all.map((member) => member.kill()));
     await this.nats.stop();
-    if (unexpectedExits.length > 0) throw new Error(unexpectedExits.join("\n"));
+    if (failures.length > 0) throw new Error(failures.join("\n"));
   }
 }
 
