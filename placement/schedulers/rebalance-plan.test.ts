@@ -85,6 +85,7 @@ describe("a requested rebalance", () => {
     ["are balanced across 3 nodes", grown(3, 6)],
     ["2 nodes stay empty; kvorum rebalance --split", grown(5, 1)],
     ["no possible split would help", grown(3, 1, {}, 1)],
+    ["shard 1 is changing its leader", withShards(grown(4, 1), ({ leader: _, lead: __, ...rest }) => rest)],
     ["kept in different zones", grown(4, 24, { labels: (id) => ({ zone: "abca".charAt(id - 1) }) })],
     ["too little disk space; 1 node stays empty", withNode(grown(4, 24), 4, { reported: disk(0.13) })],
   ])("says: %s", (text, model) => {

@@ -70,7 +70,10 @@ function obstacleOf({ blockers }: Plan, layout: Layout): string {
     if (!apart.some((shard) => tier.allowsMove(shard, from, to)))
       return "the least loaded node has too little disk space";
   }
-  return blockers.length > 0
-    ? "some nodes or shards are blocked"
-    : "the shards are few or unequal, and no possible split would help";
+  if (blockers.length > 0) return "some nodes or shards are blocked";
+  // Only a leader reports whether its shard can be split.
+  const electing = [...layout.shards.values()].find(({ leader }) => leader === undefined);
+  if (electing !== undefined)
+    return `shard ${electing.id} is changing its leader; rebalance again after that`;
+  return "the shards are few or unequal, and no possible split would help";
 }
