@@ -2,8 +2,7 @@ import { processIo } from "./process-io.ts";
 import { run } from "./run.ts";
 
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
-  // A closed pipe, as in `kvorum scan
-  // head`, is not an error.
+  // A closed pipe, as in `kvorum scan | head`, is not an error.
   if (error.code === "EPIPE") process.exit(0);
   process.stderr.write(`kvorum: stdout: ${error.message}\n`);
   process.exit(1);

@@ -81,9 +81,8 @@ function checkArguments(command: Command, args: readonly string[]): void {
   if (missing?.startsWith("<")) throw new UsageError(`${command.name}: ${missing} is missing`);
   const isOpen = command.args.at(-1)?.includes("...") === true;
   if (args.length > command.args.length && !isOpen) {
-    throw new UsageError(
-      `${command.name}: too many arguments: ${args.slice(command.args.length).map(withoutPassword).join(" ")}`,
-    );
+    const extra = args.slice(command.args.length).map(withoutPassword).join(" ");
+    throw new UsageError(`${command.name}: too many arguments: ${extra}: see kvorum ${command.name} --help`);
   }
   for (const [at, arg] of args.entries()) {
     const declared = command.args[at] ?? command.args.at(-1);

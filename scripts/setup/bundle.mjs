@@ -41,6 +41,8 @@ async function bundle(entry, file, output) {
       minify: false,
       target: "esnext",
       rolldownOptions: {
+        // A busy machine is no reason for a warning.
+        checks: { pluginTimings: false },
         external: Object.keys(output.paths ?? {}),
         output: {
           ...output,

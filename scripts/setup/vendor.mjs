@@ -57,6 +57,8 @@ async function compile(specifiers) {
       target: "esnext",
       license: { fileName: "LICENSES.md" },
       rolldownOptions: {
+        // A busy machine is no reason for a warning.
+        checks: { pluginTimings: false },
         input: Object.fromEntries(specifiers.map((name) => [name, entryPrefix + name + entrySuffix])),
         output: {
           entryFileNames: "[name].js",

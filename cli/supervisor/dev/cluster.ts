@@ -87,8 +87,9 @@ async function checkPortsFree(plan: DevPlan): Promise<void> {
   const used = await portsInUse([...http, plan.natsPort]);
   if (used.length === 0) return;
   const flag = used.every((port) => port === plan.natsPort) ? "--nats-port" : "--http-port";
+  const [noun, verb] = used.length === 1 ? ["port", "is"] : ["ports", "are"];
   throw new DevFailure(
-    `port ${used.join(", ")} on 127.0.0.1 is in use, perhaps by another cluster: stop it, or pass another ${flag}`,
+    `${noun} ${used.join(", ")} on 127.0.0.1 ${verb} in use, perhaps by another cluster: stop it, or pass another ${flag}`,
   );
 }
 
