@@ -9,17 +9,25 @@ function packageFolder(): string {
   return folder;
 }
 
+/** The files are read once, because an upgrade replaces them while this build still runs. */
+let build: { readonly version: string; readonly commit: string | null } | undefined;
+
+function readBuild(): NonNullable<typeof build> {
+  const folder = packageFolder();
+  const { version }: { version: string } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
+  const commitPath = join(folder, "dist/commit.txt");
+  return { version, commit: (existsSync(commitPath) && readFileSync(commitPath, "utf8").trim()) || null };
+}
+
 export function packageVersion(): string {
-  const manifest: { version: string } = JSON.parse(
-    readFileSync(join(packageFolder(), "package.json"), "utf8"),
-  );
-  return manifest.version;
+  build ??= readBuild();
+  return build.version;
 }
 
 /** The commit that scripts/setup/commit.mjs recorded, or null for a build from sources without one. */
 export function buildCommit(): string | null {
-  const path = join(packageFolder(), "dist/commit.txt");
-  return (existsSync(path) && readFileSync(path, "utf8").trim()) || null;
+  build ??= readBuild();
+  return build.commit;
 }
 
 /**

@@ -6,8 +6,7 @@
  */
 import type { MessagePort } from "node:worker_threads";
 import type { DiskRead, KeyRead, RangeRead } from "../disk-reader.ts";
-import type { Family } from "../engine.ts";
-import type { NativeColumn, NativeIterator } from "./rocks-binding.ts";
+import type { NativeIterator } from "./rocks-binding.ts";
 import type { SharedDatabase, Sharing } from "./shared-database.ts";
 
 export interface ReaderSetup extends Sharing {
@@ -37,7 +36,7 @@ export type ReaderResponse = string | ArrayBuffer;
 /** Responds to each request, in order. */
 // biome-ignore lint/complexity/noExcessiveLinesPerFunction: its text is a whole program, with its helpers
 export function serveReads(port: MessagePort, database: SharedDatabase, setup: ReaderSetup): void {
-  const { binding } = database;
+  const { binding, columns } = database;
   const { constants } = binding;
   // A scan that has paid for its seek reads at least one block.
   const blockBytes = 4096;
@@ -50,7 +49,6 @@ export function serveReads(port: MessagePort, database: SharedDatabase, setup: R
   const keys = Buffer.allocUnsafeSlow(2 * setup.requestBytesMax);
   const values = Buffer.allocUnsafeSlow(2 * setup.requestBytesMax);
   const lengths = new Uint32Array(new ArrayBuffer(8));
-  const columns = new Map<Family, NativeColumn>();
   const cursors = new Map<number, NativeIterator>();
   let response = Buffer.allocUnsafeSlow(2 * setup.requestBytesMax);
   let responseBytes = 0;
@@ -59,15 +57,10 @@ export function serveReads(port: MessagePort, database: SharedDatabase, setup: R
   let lastMs = 0;
   let waits = 0;
 
-  function columnOf(family: Family): NativeColumn {
-    const open = columns.get(family);
-    if (open !== undefined) return open;
-    const column = database.open(family);
+  for (const column of Object.values(columns)) {
     column.setDefaultKeyBuffer(keys);
     column.setDefaultValueBuffer(values);
     column.setIteratorState(Buffer.from(lengths.buffer));
-    columns.set(family, column);
-    return column;
   }
 
   function noteCall(): void {
@@ -94,7 +87,7 @@ export function serveReads(port: MessagePort, database: SharedDatabase, setup: R
   }
 
   function readKey({ family, key }: KeyRead): void {
-    const found = columnOf(family).getSync(Buffer.from(key, "latin1"), 0);
+    const found = columns[family].getSync(Buffer.from(key, "latin1"), 0);
     noteCall();
     if (typeof found === "number") addField(values, found);
     else if (found !== undefined) addField(found, found.length);
@@ -110,7 +103,7 @@ export function serveReads(port: MessagePort, database: SharedDatabase, setup: R
     if (keys.write(bounds, "latin1") < bounds.length) throw new Error("the bounds of a range are too long");
     const flags = constants.ITERATOR_INCLUDE_VALUES_FLAG | (reverse ? constants.ITERATOR_REVERSE_FLAG : 0);
     const options = iterators[kind];
-    return new binding.Iterator(columnOf(family), flags, start.length, start.length, bounds.length, options);
+    return new binding.Iterator(columns[family], flags, start.length, start.length, bounds.length, options);
   }
 
   /** @returns the size of the row; undefined at the end */
@@ -167,7 +160,7 @@ export function serveReads(port: MessagePort, database: SharedDatabase, setup: R
         return;
       default:
         for (const iterator of cursors.values()) iterator.return();
-        for (const column of columns.values()) column.close();
+        for (const column of Object.values(columns)) column.close();
         port.close();
     }
   }

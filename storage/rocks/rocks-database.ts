@@ -2,7 +2,7 @@ import { existsSync, realpathSync } from "node:fs";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { emptyDirectory } from "../disk/file-system.ts";
 import { openFilesLimit, tableFilesMax } from "../disk/open-files.ts";
-import { byFamily, type Family } from "../engine.ts";
+import { byFamily, type Family, families } from "../engine.ts";
 import { damageOf, StorageError } from "../errors.ts";
 import { writeBufferBytesFor } from "../limits/memory-plan.ts";
 import { writeBufferNumberMax } from "../limits/write-pressure.ts";
@@ -114,7 +114,7 @@ export class RocksDatabase {
 
   /** What another thread needs to open this database too. */
   get sharing(): Sharing {
-    return { library: libraryPath() as string, path: this.#path, options: this.#options() };
+    return { library: libraryPath() as string, path: this.#path, options: this.#options(), families };
   }
 
   get isOpen(): boolean {

@@ -5,7 +5,6 @@
  */
 import type { MessagePort } from "node:worker_threads";
 import type { Family } from "../engine.ts";
-import type { NativeColumn } from "./rocks-binding.ts";
 import type { SharedDatabase, Sharing } from "./shared-database.ts";
 
 export interface IngestSetup extends Sharing {
@@ -25,45 +24,31 @@ export type IngestResponse = string | null;
 
 /** Writes the rows of each request atomically, and responds in order. */
 export function serveIngests(port: MessagePort, database: SharedDatabase, setup: IngestSetup): void {
-  const { binding } = database;
-  const columns = new Map<Family, NativeColumn>();
-
-  function columnOf(family: Family): NativeColumn {
-    const open = columns.get(family);
-    if (open !== undefined) return open;
-    const column = database.open(family);
-    columns.set(family, column);
-    return column;
-  }
+  const { binding, columns } = database;
 
   /** `RocksDatabase.write` explains the attempts. */
-  function write(rows: PackedRows, attempt: number): void {
+  function write(rows: PackedRows, attempt: number): IngestResponse {
     const { family, bytes, offsets } = rows;
     const field = (at: number): Uint8Array => bytes.subarray(offsets[at], offsets[at + 1]);
-    const column = columnOf(family);
+    const column = columns[family];
     const transaction = new binding.Transaction(column, { disableSnapshot: true });
     const { id } = transaction;
     try {
       for (let at = 0; at + 2 < offsets.length; at += 2) column.putSync(field(at), field(at + 1), id);
       transaction.commitSync();
+      return null;
     } catch (error) {
       transaction.abort();
-      const { code } = error as NodeJS.ErrnoException;
-      if (code !== "ERR_TRY_AGAIN" || attempt === setup.commitAttemptsMax) throw error;
-      write(rows, attempt + 1);
+      const { code, message } = error as NodeJS.ErrnoException;
+      return code === "ERR_TRY_AGAIN" && attempt < setup.commitAttemptsMax
+        ? write(rows, attempt + 1)
+        : message;
     }
   }
 
   port.on("message", (request: PackedRows | "stop") => {
-    if (request === "stop") {
-      for (const column of columns.values()) column.close();
-      return port.close();
-    }
-    try {
-      write(request, 1);
-    } catch (error) {
-      return port.postMessage((error as Error).message);
-    }
-    port.postMessage(null);
+    if (request !== "stop") return port.postMessage(write(request, 1));
+    for (const column of Object.values(columns)) column.close();
+    port.close();
   });
 }

@@ -13,33 +13,33 @@ export interface Sharing {
   /** The real path of the database when it was opened. */
   readonly path: string;
   readonly options: NativeOptions;
+  readonly families: readonly Family[];
 }
 
 export interface SharedDatabase {
   readonly binding: Binding;
-  /** @throws Error if the database's directory has moved */
-  open(family: Family): NativeColumn;
+  /** The thread's own handles, which it must close. */
+  readonly columns: Readonly<Record<Family, NativeColumn>>;
 }
 
 /**
  * Runs in a thread from its source text, so it must use nothing of this module but types.
- * @throws Error if the thread has not received the main thread's copy of the library
+ * @throws Error if the thread has not received the main thread's copy of the library, or if the database's
+ *   directory has moved
  */
 export function joinDatabase(sharing: Sharing, realPathOf: (path: string) => string): SharedDatabase {
-  const { library, path, options } = sharing;
+  const { library, path, options, families } = sharing;
   const addon = { exports: {} as Binding };
   // Unlike `require`, the system's loader finds a loaded library by name, after an upgrade has deleted it.
   process.dlopen(addon, library);
   const binding = addon.exports;
   if (!binding.registryStatus().some((open) => open.path === path))
     throw new Error(`${library} is not the library that has opened the database: restart the node`);
-  return {
-    binding,
-    open(family) {
-      if (realPathOf(path) !== path) throw new Error(`${path} was moved while it was open: restart the node`);
-      const column = new binding.Database();
-      column.open(path, { ...options, name: family });
-      return column;
-    },
-  };
+  if (realPathOf(path) !== path) throw new Error(`${path} was moved while it was open: restart the node`);
+  const columns = {} as Record<Family, NativeColumn>;
+  for (const name of families) {
+    columns[name] = new binding.Database();
+    columns[name].open(path, { ...options, name });
+  }
+  return { binding, columns };
 }

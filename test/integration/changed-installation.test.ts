@@ -38,7 +38,7 @@ const programOf = (beforeOpen: string, whileOpen: string) => `
 async function run(beforeOpen: string, whileOpen: string): Promise<{ output: string; instances: number }> {
   const cwd = realpathSync(scope.folder());
   const filter = (path: string) => !/\.(node|map|ts)$/.test(path);
-  for (const path of ["package.json", "dist/storage", "dist/runtime"])
+  for (const path of ["package.json", "dist/storage", "dist/runtime", "dist/node/config"])
     cpSync(join(root, path), join(cwd, path), { recursive: true, filter });
   for (const path of ["node_modules", "dist/vendor"]) symlinkSync(join(root, path), join(cwd, path));
   writeFileSync(join(cwd, "program.mjs"), programOf(beforeOpen, whileOpen));
@@ -61,9 +61,12 @@ it.each([
   expect(await run(beforeOpen, whileOpen)).toEqual({ output, instances: 1 });
 });
 
-it("R110: a thread does not open a directory that was moved", async () => {
-  const result = await run("", 'fs.renameSync("data", "moved"); fs.symlinkSync("moved", "data")');
-  expect(result).toEqual({ output: expect.stringContaining("rocksdb was moved while it was"), instances: 1 });
+it.each([
+  ["the ingesting thread", ""],
+  ["a reader thread", "engine.reader.placeCursor(); await new Promise(() => {})"],
+])("R110: %s ends the process if the directory was moved", async (thread, start) => {
+  const result = await run("", `fs.renameSync("data", "moved"); fs.symlinkSync("moved", "data"); ${start}`);
+  expect(result).toEqual({ output: expect.stringMatching(`${thread} failed: .* was moved`), instances: 1 });
 });
 
 it("R110: a thread that receives another copy of the library opens nothing", async () => {
@@ -73,4 +76,11 @@ it("R110: a thread that receives another copy of the library opens nothing", asy
     Object.defineProperty(prototype, "sharing", { get() { return { ...get.call(this), library: copy }; } })`;
   const result = await run(loadsCopy, addCopy);
   expect(result).toEqual({ output: expect.stringContaining(".node is not the library"), instances: 1 });
+});
+
+it("a process keeps reporting the build that it has started with", async () => {
+  const record = (commit: string) => `fs.writeFileSync("dist/commit.txt", "${commit}")`;
+  const report = 'console.log((await import("./dist/node/config/version.js")).buildVersion())';
+  const { output } = await run(`${record("old")}; ${report}`, `${record("new")}; ${report}`);
+  expect(output.match(/\+\w+/g)).toEqual(["+old", "+old"]);
 });
