@@ -15,6 +15,8 @@ const files = [
   // These depend on details of `node:http`, which differ between versions.
   "router/http/",
   "client/transport/",
+  // This depends on how worker threads load a native library (R110).
+  "test/integration/changed-installation.test.ts",
 ];
 
 /**
