@@ -129,6 +129,8 @@ class CutCall extends ReplicaReadCall<CutResponse> {
     this.recordResponse(attempt, response.clockMicros);
     if (!("end" in response)) return this.onRejection(attempt, response.result);
     if (attempt.route.leader !== attempt.node) this.context.cache.setLeader(attempt.shard, attempt.node);
+    // A new leader wakes the shard's calls, which can expire or cancel this one.
+    if (this.finished) return;
     this.end();
     this.done(response);
   }
