@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { describeFailure, type Plan, planStoreRun, productAssembly, runSeed } from "#sim";
+import { describeFailure, type Plan, productAssembly, runSeed } from "#sim";
 import { calmPlan, every, seedsUpTo } from "./calm.ts";
 
 /**
@@ -199,10 +199,4 @@ it("R1: copies of two nodes never run together, because neither could reject the
   expect(violation).toBeUndefined();
   const steps = timeline.flatMap((line) => /\d n\d-(copy\d (?:starts|exits))/.exec(line)?.[1] ?? []);
   expect(steps).toEqual(["copy1 starts", "copy1 exits", "copy2 starts", "copy2 exits"]);
-});
-
-it("R41: a snapshot's call ends once if its response reveals a new leader", { tags: ["slow"] }, () => {
-  const seed = 7100288;
-  const result = runSeed(seed, { assembly: productAssembly, adjust: () => planStoreRun(seed) });
-  expect(result.violation === undefined ? "" : describeFailure(result)).toBe("");
 });

@@ -176,7 +176,11 @@ export abstract class Call extends ShardCall {
 
   /** Sends the next attempt or sets the timer. Called only before the deadline and outside a backoff. */
   protected abstract decide(route: RouteEntry, nowMs: number): void;
-  /** @throws ProtocolError if the response is malformed */
+  /**
+   * Ends or advances the call. A change to the route cache wakes the shard's calls at once, so this one may
+   * expire, or another may cancel it. After such a change, check `finished` before ending the call (R41).
+   * @throws ProtocolError if the response is malformed
+   */
   protected abstract handleResponse(attempt: Attempt, message: Uint8Array, start: number, end: number): void;
   protected abstract onMalformed(attempt: Attempt): void;
   protected abstract onNoResponse(attempt: Attempt, reason: RpcFailure, sent: boolean): void;
