@@ -1,4 +1,5 @@
 import type { Context, Run } from "../command.ts";
+import { tooManyArguments } from "./parse.ts";
 import type { Setting } from "./setting.ts";
 import { UsageError } from "./setting.ts";
 
@@ -33,12 +34,9 @@ export function withActions(
       throw new UsageError(`${name}: unknown action ${JSON.stringify(action)}: expected one of ${known}`);
     }
     const full = action === undefined ? name : `${name} ${action}`;
-    if (found.names === undefined ? which !== "" : which === "") {
-      throw new UsageError(
-        found.names === undefined ? `${full}: too many arguments` : `${full}: missing ${found.names}`,
-      );
-    }
-    if (more.length > 0 && found.many !== true) throw new UsageError(`${full}: too many arguments`);
+    if (found.names === undefined && which !== "") throw tooManyArguments(full, [which, ...more]);
+    if (found.names !== undefined && which === "") throw new UsageError(`${full}: missing ${found.names}`);
+    if (more.length > 0 && found.many !== true) throw tooManyArguments(full, more);
     for (const setting of own) {
       if (found.flags.includes(setting) || values.source(setting) !== "flag") continue;
       throw new UsageError(`${full}: --${setting.flag} does not apply`);

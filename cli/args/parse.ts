@@ -80,13 +80,17 @@ function checkArguments(command: Command, args: readonly string[]): void {
   const missing = command.args[args.length];
   if (missing?.startsWith("<")) throw new UsageError(`${command.name}: ${missing} is missing`);
   const isOpen = command.args.at(-1)?.includes("...") === true;
-  if (args.length > command.args.length && !isOpen) {
-    const extra = args.slice(command.args.length).map(withoutPassword).join(" ");
-    throw new UsageError(`${command.name}: too many arguments: ${extra}: see kvorum ${command.name} --help`);
-  }
+  if (args.length > command.args.length && !isOpen)
+    throw tooManyArguments(command.name, args.slice(command.args.length));
   for (const [at, arg] of args.entries()) {
     const declared = command.args[at] ?? command.args.at(-1);
     // Only a value can be empty. An empty path would name the working directory.
     if (arg === "" && declared !== "[value]") throw new UsageError(`${command.name}: ${declared} is empty`);
   }
+}
+
+/** @param name - the command, with its action if it has one */
+export function tooManyArguments(name: string, extra: readonly string[]): UsageError {
+  const listed = extra.map(withoutPassword).join(" ");
+  return new UsageError(`${name}: too many arguments: ${listed}: see kvorum ${name} --help`);
 }

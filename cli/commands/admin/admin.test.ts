@@ -135,7 +135,7 @@ describe("actions become requests", () => {
     { argv: "config set split_bytes=1MB", names: "split_bytes" },
     { argv: "config set down_after_ms=1m30", names: "down_after_ms" },
     { argv: "config set split_qps=1s", names: "split_qps" },
-    { argv: "config get a b", names: "too many" },
+    { argv: "config get a b", names: "too many arguments: b: see kvorum config get --help" },
     { argv: "rebalance --force", names: "--force" },
   ])("kvorum $argv: 2, names $names", async ({ argv, names }) => {
     const { code, err } = await fixture.kvorum(argv.split(" "));

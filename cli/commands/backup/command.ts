@@ -1,5 +1,6 @@
 import { isArchive, isUrl } from "#backup";
 import { at, consistent } from "../../args/flags.ts";
+import { tooManyArguments } from "../../args/parse.ts";
 import { type Setting, UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
 import { follow, followSettings } from "./flags.ts";
@@ -19,7 +20,7 @@ export const backupCommand: Run = async (context) => {
     if (given !== undefined) throw new UsageError(`backup: --${given.flag} ${why}`);
   };
   if (verified !== undefined) {
-    if (target !== "verify") throw new UsageError(`backup: too many arguments: ${verified}`);
+    if (target !== "verify") throw tooManyArguments("backup", [verified]);
     reject([...followSettings, at, consistent], "does not apply to verify");
     return (await import("./verify.ts")).verify(context, verified);
   }

@@ -107,7 +107,7 @@ describe("kvorum backup", () => {
   const keys = { AWS_ACCESS_KEY_ID: "secret-id", AWS_SECRET_ACCESS_KEY: "secret" };
 
   it.each<[string, string, Record<string, string>?]>([
-    ["a b", "too many arguments"],
+    ["a b", "too many arguments: b: see kvorum backup --help"],
     ["a --keep 1d", "--keep needs --follow"],
     ["a --follow --consistent", "does not apply"],
     ["a --follow --interval 1ms", "from 200ms"],
