@@ -1,9 +1,8 @@
 /** Changes the files under an open store, before its reader and its ingester start their threads. */
-import { execFile } from "node:child_process";
 import { cpSync, readdirSync, realpathSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { promisify } from "node:util";
 import { expect, it } from "vitest";
+import { runCommand } from "../support/launcher/command.ts";
 import { root } from "../support/launcher/root.ts";
 import { testScope } from "../support/launcher/test-scope.ts";
 
@@ -42,12 +41,9 @@ async function run(beforeOpen: string, whileOpen: string): Promise<{ output: str
     cpSync(join(root, path), join(cwd, path), { recursive: true, filter });
   for (const path of ["node_modules", "dist/vendor"]) symlinkSync(join(root, path), join(cwd, path));
   writeFileSync(join(cwd, "program.mjs"), programOf(beforeOpen, whileOpen));
-  const output = await promisify(execFile)(process.execPath, ["program.mjs"], { cwd }).then(
-    ({ stdout }) => stdout,
-    ({ stderr }) => stderr,
-  );
+  const { code, out, err } = await runCommand(process.execPath, ["program.mjs"], { folder: cwd });
   const logs = readdirSync(join(cwd, "data/rocksdb")).filter((name) => name.startsWith("LOG"));
-  return { output, instances: logs.length };
+  return { output: code === 0 ? out : err, instances: logs.length };
 }
 
 const addCopy = "fs.copyFileSync(installed, copy)";
