@@ -2,12 +2,12 @@ import { createHash, randomBytes } from "node:crypto";
 import { existsSync, readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";
-import { header, revisionOf, textOf } from "../support/client/http.ts";
+import { revisionOf, textOf } from "../support/client/http.ts";
+import { readOwnReplica } from "../support/client/local-read.ts";
 import { printFigure } from "../support/figures.ts";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";
 import { traceSyncs, tracingUnavailable } from "../support/launcher/syncs.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
-import { until } from "../support/wait.ts";
 
 /** The tests share one cluster, and each leaves it healthy. */
 const scope = fileScope();
@@ -155,12 +155,7 @@ it("values of 1 MiB are replicated, and a follower that was down while the log w
   expect(installed).toBeGreaterThan(0);
 
   for (const [key, { sum, revision }] of sums) {
-    const read = `/v1/kv/${key}?consistency=stale&min_revision=${revision}`;
-    const reply = await until(`${key} is there`, async () => {
-      const answer = await n3.client.call("GET", read);
-      return answer.status === 200 && answer;
-    });
-    expect(header(reply, "kvorum-served-by")).toBe("n3");
+    const reply = await readOwnReplica(n3, key, revision);
     expect(createHash("sha256").update(reply.body).digest("hex"), key).toBe(sum);
   }
 });

@@ -2,6 +2,7 @@ import { beforeAll, expect, it } from "vitest";
 import { seededRandom } from "#runtime";
 import { busiestLeader, leadersPerNode } from "../support/client/admin.ts";
 import { header } from "../support/client/http.ts";
+import { readOwnReplica } from "../support/client/local-read.ts";
 import { Operator } from "../support/client/operator.ts";
 import { printFigure, spread } from "../support/figures.ts";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";
@@ -92,16 +93,11 @@ beforeAll(async () => {
 });
 
 it("the node catches up: its own replicas have each shard's last write", async () => {
-  // A stale read is served by the nearest replica.
   for (const key of load.recorder.history.registers) {
     const last = load.recorder.history.of(key).findLast(({ response }) => response?.kind === "put");
     if (!key.startsWith("probe/") || last?.response?.kind !== "put") continue;
-    const path = `/v1/kv/${key}?consistency=stale&min_revision=${last.response.revision}`;
-    const reply = await victim.client.call("GET", path);
-    expect({ status: reply.status, by: header(reply, "kvorum-served-by") }, key).toEqual({
-      status: 200,
-      by: victim.name,
-    });
+    const reply = await readOwnReplica(victim, key, last.response.revision);
+    expect(reply.status, key).toBe(200);
     expect(header(reply, "kvorum-staleness-ms")).toBeDefined();
   }
 });
