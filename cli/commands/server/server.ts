@@ -24,6 +24,7 @@ import { letHeapGrow } from "./heap.ts";
 import { serveUntilStopped } from "./lifecycle.ts";
 import { stderrLogger } from "./logger.ts";
 import { natsAccess } from "./nats-access.ts";
+import { optimiseEarly } from "./optimiser.ts";
 
 /**
  * Internal: the file descriptor of the pipe through which a supervisor stops its nodes, and learns that they
@@ -207,6 +208,7 @@ function serve(
       const announce = (): void => void pipe?.write("started\n");
       const running = await start(server, announce);
       announce();
+      optimiseEarly(clock);
       return running;
     },
     signals: process,
