@@ -1,5 +1,5 @@
 import type { Context, Run } from "../command.ts";
-import { tooManyArguments } from "./parse.ts";
+import { tooManyArguments, withoutPassword } from "./parse.ts";
 import type { Setting } from "./setting.ts";
 import { UsageError } from "./setting.ts";
 
@@ -31,7 +31,8 @@ export function withActions(
     const found = action === undefined ? bare : Object.hasOwn(actions, action) ? actions[action] : undefined;
     if (found === undefined) {
       const known = Object.keys(actions).join(", ");
-      throw new UsageError(`${name}: unknown action ${JSON.stringify(action)}: expected one of ${known}`);
+      const given = JSON.stringify(withoutPassword(action ?? ""));
+      throw new UsageError(`${name}: unknown action ${given}: expected one of ${known}`);
     }
     const full = action === undefined ? name : `${name} ${action}`;
     if (found.names === undefined && which !== "") throw tooManyArguments(full, [which, ...more]);

@@ -26,7 +26,7 @@ export function parseArguments(argv: readonly string[], commands: readonly Comma
   if (name === "help") return parseArguments([...words.slice(0, 1), "--help"], commands);
   const command = commands.find((each) => each.name === name);
   if (command === undefined)
-    throw new UsageError(`unknown command ${JSON.stringify(name)}: see kvorum --help`);
+    throw new UsageError(`unknown command ${JSON.stringify(withoutPassword(name))}: see kvorum --help`);
   const args: string[] = [];
   const flags = new Map<string, string[]>();
   let passed: readonly string[] = [];
@@ -46,7 +46,7 @@ export function parseArguments(argv: readonly string[], commands: readonly Comma
 }
 
 /** Masks the credentials of a URL in a word that an error repeats. */
-function withoutPassword(word: string): string {
+export function withoutPassword(word: string): string {
   return word.replace(/:\/\/.*@/s, "://***@");
 }
 

@@ -11,6 +11,7 @@ import {
 } from "#backup";
 import { openAdmin } from "../../api/admin.ts";
 import { print } from "../../api/documents.ts";
+import { withoutPassword } from "../../args/parse.ts";
 import { UsageError } from "../../args/setting.ts";
 import { formatTime, timeResolver } from "../../args/times.ts";
 import type { Context, Run } from "../../command.ts";
@@ -24,7 +25,9 @@ import { archiveSource, confirmed, drainUntil, whileLoading } from "./flags.ts";
 export const standby: Run = async (context) => {
   const [action] = context.args;
   if (action !== undefined && action !== "enter")
-    throw new UsageError(`standby: unknown action ${JSON.stringify(action)}; expected enter`);
+    throw new UsageError(
+      `standby: unknown action ${JSON.stringify(withoutPassword(action))}; expected enter`,
+    );
   const environment = environmentOf(context);
   const status = await fetchStatus(environment.cluster);
   if (action === undefined) return print(context, status, () => `${describeStatus(status)}\n`);
