@@ -8,7 +8,7 @@ export const timedOut: unique symbol = Symbol("timed out");
 export interface Limit {
   readonly ms: number;
   /** Makes the attempt time out now. The attempt sets this. */
-  expire?: () => void;
+  expire?: (() => void) | undefined;
 }
 
 /** Node creates a signal when it is first read, which costs more than all the rest of `within`. */

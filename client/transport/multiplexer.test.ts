@@ -1,6 +1,9 @@
 import { describe, expect, it } from "vitest";
+import type { Limit } from "../base/within.ts";
 import { type Behaviour, ClientFixture, problem } from "../testing/fixture.ts";
+import { defaultSeams } from "./defaults.ts";
 import { encodeFrames, multiplexType } from "./frames.ts";
+import { Multiplexer } from "./multiplexer.ts";
 
 const written = (index: number, revision: number): Uint8Array =>
   encodeFrames([{ head: `${index} 200\r\n`, body: JSON.stringify({ revision }) }]);
@@ -18,6 +21,17 @@ describe("concurrent calls", () => {
     const results = await f.settle(Promise.all([f.kv.put("a", 1), f.kv.put("b", 2)]));
     expect(results).toMatchObject([{ revision: 10 }, { revision: 11 }]);
     expect(f.trail).toEqual(["n1 POST /v1/multiplex"]);
+  });
+
+  it("leave no object literal that holds the call or its response, since V8 may pretenure those", async () => {
+    const body = Buffer.concat([written(0, 10), written(1, 11)]);
+    const fetch = async () => new Response(body, { headers: { "content-type": multiplexType } });
+    const multiplexer = new Multiplexer("http://n1", { seams: defaultSeams, fetch, token: () => undefined });
+    const request = { method: "GET", target: "/v1/kv/a", headers: {}, body: null };
+    const limits: Limit[] = [{ ms: 60_000 }, { ms: 60_000 }];
+    const replies = await Promise.all(limits.map((limit) => multiplexer.send(request, limit, undefined)));
+    expect(limits.map(({ expire }) => expire)).toEqual([undefined, undefined]);
+    for (const reply of replies) expect(reply.constructor).not.toBe(Object);
   });
 
   it("are split at the server's limit, and a large value travels alone", async () => {

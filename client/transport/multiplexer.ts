@@ -76,6 +76,20 @@ class Pending {
   }
 }
 
+/** The response in one frame. It is a class for the same reason as `Pending`. */
+class FrameReply implements Reply {
+  declare readonly status: number;
+  declare readonly headers: HeadFields;
+  declare readonly body: Uint8Array;
+
+  constructor(head: string, body: Uint8Array) {
+    this.status = Number.parseInt(head.slice(head.indexOf(" ")), 10);
+    this.headers = new HeadFields(head);
+    // The copy keeps a value that the program retains from holding the whole chunk in memory.
+    this.body = new Uint8Array(body);
+  }
+}
+
 /** One HTTP request. It is aborted once no attempt waits for it. */
 interface Flight {
   readonly control: AbortController;
@@ -125,6 +139,8 @@ export class Multiplexer {
       const settle: Pending["settle"] = (result) => {
         if (pending.isSettled) return;
         pending.isSettled = true;
+        // A limit in the old generation would otherwise keep the whole call alive.
+        limit.expire = undefined;
         if (pending.flight) pending.flight.waiting -= 1;
         if (!pending.flight?.scans.some(({ isSettled }) => !isSettled)) pending.flight?.release?.();
         cancel();
@@ -236,12 +252,8 @@ export class Multiplexer {
   async #deliver(response: HttpResponse, attempts: readonly Pending[], flight: Flight): Promise<void> {
     const reader = response.body?.getReader();
     const frames = new FrameReader();
-    const onFrame = (head: string, body: Uint8Array): void => {
-      const status = Number.parseInt(head.slice(head.indexOf(" ")), 10);
-      // The copy keeps a value that the program retains from holding the whole chunk in memory.
-      const reply = { status, headers: new HeadFields(head), body: new Uint8Array(body) };
-      attempts[Number.parseInt(head, 10)]?.settle(reply);
-    };
+    const onFrame = (head: string, body: Uint8Array): void =>
+      attempts[Number.parseInt(head, 10)]?.settle(new FrameReply(head, body));
     while (flight.waiting > 0) {
       const chunk = (await reader?.read())?.value;
       if (chunk === undefined) throw new TypeError("the response ended before all calls had a result");
