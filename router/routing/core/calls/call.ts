@@ -177,7 +177,7 @@ export abstract class Call extends ShardCall {
   /** Sends the next attempt or sets the timer. Called only before the deadline and outside a backoff. */
   protected abstract decide(route: RouteEntry, nowMs: number): void;
   /**
-   * Ends or advances the call. A change to the route cache wakes the shard's calls at once, so this one may
+   * Ends or advances the call. A change of the cached leader wakes the shard's calls at once, so this one may
    * expire, or another may cancel it. After such a change, check `finished` before ending the call (R41).
    * @throws ProtocolError if the response is malformed
    */
