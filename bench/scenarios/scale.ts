@@ -34,6 +34,7 @@ export interface ScaleSample {
 const callsOf = ({ clientCalls }: ScaleOptions): readonly ClientCall[] =>
   clientCalls.filter((call) => call === "put" || call === "get");
 const inFlightPerNode = 64;
+const warmUpTurns = 4;
 /** Three nodes have the default 16 shards. */
 export const shardsFor = (nodes: number): number => Math.round((16 * nodes) / 3);
 
@@ -47,7 +48,7 @@ export async function measureScale(
   const clientCalls = callsOf(options);
   const targets = [];
   for (const nodes of options.scaleNodes) {
-    log(`${nodes} nodes: writing ${keys} keys, and warming up`);
+    log(`${nodes} nodes: writing ${keys} keys`);
     const kvorum = await start(nodes);
     await fill(kvorum, options);
     const application = new Application({
@@ -66,12 +67,16 @@ export async function measureScale(
         seed,
         serverPids: [],
       });
-    const eachMs = (options.clientWarmUpSeconds * 1000 * nodes) / 3 / clientCalls.length;
-    for (const call of clientCalls) await run(call, eachMs, "warm-up");
     const nodePids = (await new Admin(kvorum).nodes()).flatMap(({ pid }) => pid ?? []);
     const nats = processTree(kvorum.supervisor).filter(({ name }) => name === "nats-server");
     targets.push({ nodes, kvorum, run, pids: [...nats.map(({ pid }) => pid), ...nodePids] });
   }
+  log("warming up");
+  // The clusters take turns, because a Node process that is idle for long loses compiled code.
+  const msPerNode = (options.clientWarmUpSeconds * 1000) / 3 / clientCalls.length / warmUpTurns;
+  for (let turn = 1; turn <= warmUpTurns; turn++)
+    for (const call of clientCalls)
+      for (const { nodes, run } of targets) await run(call, msPerNode * nodes, "warm-up");
   const samples: ScaleSample[] = [];
   for (const call of clientCalls) {
     for (let repetition = 1; repetition <= repetitions; repetition++) {

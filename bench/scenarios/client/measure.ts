@@ -56,14 +56,14 @@ export async function measureClients(
   );
   // Lone and concurrent calls run different code. Both kinds of transfer run the same.
   const warmed = cells.filter(({ call }) => call !== "hot-transfer");
-  for (const { running, application } of targets) {
-    log(`${labelOf(running)}: writing ${keys} keys, and warming up`);
-    await fill(running, options);
-    const callMs = (options.clientWarmUpSeconds * 1000) / new Set(warmed.map(({ call }) => call)).size;
-    for (const cell of warmed.toReversed()) {
-      const eachMs = callMs / warmed.filter(({ call }) => call === cell.call).length;
+  log(`writing ${keys} keys to each system, and warming up`);
+  for (const { running } of targets) await fill(running, options);
+  const callMs = (options.clientWarmUpSeconds * 1000) / new Set(warmed.map(({ call }) => call)).size;
+  // The systems take turns, because a Node process that is idle for long loses compiled code.
+  for (const cell of warmed.toReversed()) {
+    const eachMs = callMs / warmed.filter(({ call }) => call === cell.call).length;
+    for (const { application } of targets)
       await application.run({ ...cell, warmUpMs: eachMs, measureMs: 0, seed: "warm-up", serverPids: [] });
-    }
   }
   const samples: ClientSample[] = [];
   for (let repetition = 1; repetition <= repetitions; repetition++) {
