@@ -272,12 +272,13 @@ describe("time, randomness and I/O (R37)", () => {
   });
 });
 
-// With lower thresholds for optimisation, V8's compiler took half of a new idle node's CPU time (ADR 61).
+// A flag affects the whole process, so each needs a measured gain (ADR 61).
 it("only the listed files of the product change V8's flags", () => {
   const sources = files.filter((file) => !testing.test(file) && !/^(test|bench)\/|\/testing\//.test(file));
   expect(sources.filter((file) => read(file).includes("setFlagsFromString")).toSorted()).toEqual([
     "cli/commands/server/bundle.ts",
     "cli/commands/server/heap.ts",
+    "cli/commands/server/optimiser.ts",
     "cli/process-io.ts",
   ]);
 });
