@@ -29,7 +29,7 @@ const recorded = releases.filter((release) => existsSync(join(here, release, "fe
 const scope = fileScope();
 
 it("has the recordings", () => {
-  expect(recorded).toEqual(expect.arrayContaining(["406752c1", "98d3d571"]));
+  expect(recorded).toEqual(expect.arrayContaining(["406752c1", "98d3d571", "814d362c"]));
 });
 
 // The tests of a release share its cluster. Those that only read come first.

@@ -14,6 +14,7 @@ import { recordFeatures } from "./features-workload.ts";
 import { type SingleNode, startSingleNode } from "./single-node.ts";
 import { surfaceOf } from "./surface.ts";
 import { recordVersion7, version7Parts } from "./version-7-workload.ts";
+import { recordVersion8 } from "./version-8-workload.ts";
 import { Workload } from "./workload.ts";
 
 const usage = "usage: node dist/test/releases/record.js NAME CHECKOUT (of the release, built there)";
@@ -40,6 +41,9 @@ async function record(scope: Scope, name: string, checkout: string): Promise<voi
   const version7Folder = scope.folder();
   const hasVersion7 = surface.includes("route /v1/admin/archives:");
   const version7 = hasVersion7 ? await recordVersion7(scope, checkout, version7Folder) : undefined;
+  const version8Folder = scope.folder();
+  const hasVersion8 = surface.includes("route /v1/admin/scrub:");
+  const version8 = hasVersion8 ? await recordVersion8(scope, checkout, version8Folder) : undefined;
   mkdirSync(target);
   pack(join(target, "stored.tar.gz"), folder, parts);
   if (features !== undefined) {
@@ -49,6 +53,10 @@ async function record(scope: Scope, name: string, checkout: string): Promise<voi
   if (version7 !== undefined) {
     pack(join(target, "version-7.tar.gz"), version7Folder, version7Parts);
     writeFileSync(join(target, "version-7.json"), `${JSON.stringify(version7)}\n`);
+  }
+  if (version8 !== undefined) {
+    pack(join(target, "version-8.tar.gz"), version8Folder, ["n1"]);
+    writeFileSync(join(target, "version-8.json"), `${JSON.stringify(version8)}\n`);
   }
   await recordClient(checkout, target);
   recordDeclarations(checkout, target);

@@ -16,7 +16,9 @@ const read = (...path: string[]): string => readFileSync(join(here, ...path), "u
 const scope = fileScope();
 
 it("has the recordings", () => {
-  expect(releases).toEqual(expect.arrayContaining(["2427d1a", "c9b19ee", "8f93904", "406752c1", "98d3d571"]));
+  expect(releases).toEqual(
+    expect.arrayContaining(["2427d1a", "c9b19ee", "8f93904", "406752c1", "98d3d571", "814d362c"]),
+  );
 });
 
 it("the comparison of surfaces passes additions and reports removals", () => {

@@ -21,7 +21,7 @@ const recorded = releases.filter((release) => existsSync(join(here, release, "ve
 const scope = fileScope();
 
 it("has the recordings", () => {
-  expect(recorded).toContain("98d3d571");
+  expect(recorded).toEqual(expect.arrayContaining(["98d3d571", "814d362c"]));
 });
 
 // The tests of a release share its cluster. Those that only read come first.
