@@ -27,6 +27,11 @@ export interface Io {
   readFile(path: string): Promise<Uint8Array>;
   /** Calls `run` on every SIGINT, SIGTERM and SIGHUP. */
   onStop(run: () => void): void;
+  /**
+   * Treats all further output as a log, which drops lines instead of waiting for a slow reader (R41). For a
+   * command that runs until it is stopped.
+   */
+  useAsLog?(): void;
   /** Collects garbage sooner, so that the memory of a long stream stays near its live size. */
   limitHeapGrowth?(): Promise<void>;
 }

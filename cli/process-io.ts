@@ -2,15 +2,20 @@ import { createReadStream } from "node:fs";
 import { readFile } from "node:fs/promises";
 import type { Writable } from "node:stream";
 import type { Io } from "./command.ts";
+import { LogOutput } from "./log-output.ts";
 
 /** The real terminal, pipes, files and clock. */
 export function processIo(): Io {
   const { stdout, stderr } = process;
+  let logs: { readonly out: LogOutput; readonly err: LogOutput } | undefined;
   return {
-    out: (text) => void stdout.write(text),
-    err: (text) => void stderr.write(text),
+    out: (text) => void (logs?.out ?? stdout).write(text),
+    err: (text) => void (logs?.err ?? stderr).write(text),
     flushed: async () => {
-      await Promise.all([emptied(stdout), emptied(stderr)]);
+      if (logs === undefined) await Promise.all([emptied(stdout), emptied(stderr)]);
+    },
+    useAsLog() {
+      logs ??= { out: new LogOutput(stdout, droppedNotice), err: new LogOutput(stderr, droppedNotice) };
     },
     outIsTerminal: stdout.isTTY === true,
     outRows: () => stdout.rows || undefined,
@@ -29,6 +34,10 @@ export function processIo(): Io {
       for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, run);
     },
   };
+}
+
+function droppedNotice(dropped: number): string {
+  return `kvorum: warning: log lines were dropped, because they could not be written: ${dropped}\n`;
 }
 
 /** Waits for earlier writes, which a full pipe delays. main.ts handles write errors before this resolves. */

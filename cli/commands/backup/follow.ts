@@ -17,6 +17,7 @@ const dayMs = 86_400_000;
 export const followCluster: Run = async (context) => {
   const { args, values, io } = context;
   await io.limitHeapGrowth?.();
+  io.useAsLog?.();
   const keepMs = values.get(keep);
   const options: ArchiverOptions = {
     intervalMs: values.get(interval, 500),

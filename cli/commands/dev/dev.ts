@@ -15,9 +15,12 @@ import { type DevOptions, runDev } from "../../supervisor/dev/cluster.ts";
 
 const defaultDataDir = "data";
 
-const start: Run = ({ values, passed, environment, io }) =>
+const start: Run = ({ values, passed, environment, io }) => {
+  const options = devOptions(values, passed);
+  io.useAsLog?.();
   // With a program to run, stdout is reserved for its output.
-  supervise(devOptions(values, passed), environment, passed.length > 0 ? io.err : io.out);
+  return supervise(options, environment, passed.length > 0 ? io.err : io.out);
+};
 
 const add: Action = {
   flags: [set.devData, set.config],

@@ -20,6 +20,7 @@ export const host: Run = async ({ values, environment, io }) => {
   const memory = memoryFlags(values.get(set.memory), planned.length);
   const nodes = planned.map((node) => ({ ...node, flags: [...node.flags, ...memory] }));
   await checkAddressesFree(nodes);
+  io.useAsLog?.();
   const logger = stderrLogger({
     level: values.get(set.logLevel, "info"),
     pretty: values.get(set.logPretty, false),

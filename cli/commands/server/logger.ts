@@ -1,7 +1,7 @@
-import { writeSync } from "node:fs";
 import { pino } from "pino";
 import { boundText } from "#proto/responses";
 import type { Logger } from "#runtime";
+import { LogOutput } from "../../log-output.ts";
 
 export type LogLevel = "debug" | "info" | "warn" | "error";
 
@@ -13,10 +13,10 @@ export interface LogOptions {
   readonly fields: object;
 }
 
-/** Logs to stderr with pino. Writes are synchronous, so that the last lines before an exit are not lost. */
+/** Logs to stderr with pino. It drops lines while their reader is slow or gone (R41). */
 export function stderrLogger(
   { level, pretty, fields }: LogOptions,
-  write: (line: string) => void = writeAll,
+  write: (line: string) => void = stderrWriter({ level, pretty, fields }),
 ): Logger {
   // A reader of JSON keeps the last of two equal keys, so a peer's `node` would hide which node wrote the
   // line.
@@ -49,13 +49,13 @@ function withBytesAsText(value: unknown, depth = 0): unknown {
   return Object.fromEntries(members);
 }
 
-/** Drops the line if the reader is slow or gone, so that logging cannot stall or crash the node. */
-function writeAll(line: string): void {
-  try {
-    writeSync(2, line);
-  } catch {
-    // EAGAIN on a full pipe, EPIPE on a closed one.
-  }
+function stderrWriter({ pretty, fields }: LogOptions): (line: string) => void {
+  const output = new LogOutput(process.stderr, (dropped) => {
+    const msg = "log lines were dropped, because they could not be written";
+    const line = `${JSON.stringify({ level: "warn", time: Date.now(), ...fields, dropped, msg })}\n`;
+    return pretty ? prettyLine(line) : line;
+  });
+  return (line) => output.write(line);
 }
 
 /** @param line - a log line as pino writes it */

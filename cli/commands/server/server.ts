@@ -183,6 +183,7 @@ function serve(
 ): Promise<number> {
   const { environment, io } = context;
   const { logger } = options;
+  io.useAsLog?.();
   const clock = realClock();
   // The state after such an error is unknown: exit, and let the next start recover from the disk (R8, R108).
   const abort = (error: unknown, what: string): never => {

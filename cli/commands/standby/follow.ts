@@ -37,6 +37,7 @@ export const restoreAndFollow: Run = async (context) => {
     withConfiguration: values.get(withConfiguration, false),
   };
   const { store } = await openArchiveStore(context, source, "replayer");
+  context.io.useAsLog?.();
   const promoted = await new Replayer(environmentOf(context), store, options).run();
   if (promoted !== undefined) context.io.out(promoted);
   return exitCodes.ok;
