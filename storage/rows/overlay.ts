@@ -7,9 +7,10 @@ import { SortedMap } from "./sorted-map.ts";
 /** Sorting a family's changes costs about as much as this many scans that visit them all. */
 const unsortedScansMax = 16;
 
-const preloadedBytesMax = 32 * 2 ** 20;
+/** For each family. */
+const preloadedBytesMax = 8 * 2 ** 20;
 /** The keys that are preloaded between two checks of that limit. */
-const keysPerStep = 16;
+const keysPerStep = 4;
 
 type Changes = Map<string, Change>;
 
@@ -18,6 +19,7 @@ interface Index {
   readonly changes: Changes;
   /** Rows of the engine that `preload` has read. */
   readonly preloaded: Changes;
+  preloadedBytes: number;
   count: number;
   scans: number;
   /** The same changes, once the family is scanned often. */
@@ -31,12 +33,13 @@ interface Index {
 export class OverlayBatch implements Batch {
   /** The underlying batch, which is passed to `Engine.write`. */
   readonly batch: Batch;
+  /** The bytes of all values that were read through the overlay so far. */
+  readBytes = 0;
   readonly #engine: Engine;
   /** All changes. A family is indexed only when it is read, because most never are. */
   readonly #families: Family[] = [];
   readonly #keys: Uint8Array[] = [];
   readonly #values: (Uint8Array | undefined)[] = [];
-  #preloadedBytes = 0;
   readonly #indexes: { [F in Family]?: Index } = {};
 
   /** @param batch - by default a new one; the overlay does not see changes that it already holds */
@@ -73,6 +76,7 @@ export class OverlayBatch implements Batch {
     this.#indexes[family] ??= {
       changes: new Map(),
       preloaded: new Map(),
+      preloadedBytes: 0,
       count: 0,
       scans: 0,
       sorted: undefined,
@@ -90,6 +94,12 @@ export class OverlayBatch implements Batch {
   }
 
   get(family: Family, key: Uint8Array): Uint8Array | undefined {
+    const value = this.#find(family, key);
+    this.readBytes += value?.length ?? 0;
+    return value;
+  }
+
+  #find(family: Family, key: Uint8Array): Uint8Array | undefined {
     const { changes, preloaded } = this.#indexOf(family);
     if (changes.size === 0 && preloaded.size === 0) return this.#engine.get(family, key);
     const text = keyText(key);
@@ -102,32 +112,43 @@ export class OverlayBatch implements Batch {
    * beyond `preloadedBytesMax` are left out.
    */
   preload(family: Family, keys: readonly Uint8Array[]): void {
-    const { changes, preloaded } = this.#indexOf(family);
+    const index = this.#indexOf(family);
+    const { changes, preloaded } = index;
     const distinct = new Map(keys.map((key) => [keyText(key), key]));
     const unknown = [...distinct].filter(([text]) => !changes.has(text) && !preloaded.has(text));
     const steps: (typeof unknown)[] = [];
     for (let at = 0; at < unknown.length; at += keysPerStep) steps.push(unknown.slice(at, at + keysPerStep));
     readEach(steps, (step) => {
-      if (this.#preloadedBytes > preloadedBytesMax) return;
+      if (index.preloadedBytes > preloadedBytesMax) return;
       const values = this.#engine.getMany(
         family,
         step.map(([, key]) => key),
       );
       for (const [at, [text, key]] of step.entries()) {
         preloaded.set(text, { text, key, value: values[at] });
-        this.#preloadedBytes += values[at]?.length ?? 0;
+        const bytes = values[at]?.length ?? 0;
+        index.preloadedBytes += bytes;
+        this.readBytes += bytes;
       }
     });
   }
 
   /** Frees the preloaded rows. Must follow any other write to the engine. */
   dropPreloaded(): void {
-    for (const index of Object.values(this.#indexes)) if (index.preloaded.size > 0) index.preloaded.clear();
-    this.#preloadedBytes = 0;
+    for (const index of Object.values(this.#indexes)) {
+      if (index.preloaded.size > 0) index.preloaded.clear();
+      index.preloadedBytes = 0;
+    }
   }
 
   /** Like `Engine.scan`, with the batch's changes. */
   scan(range: Range, options: ScanOptions): Rows {
+    const page = this.#page(range, options);
+    for (const { length } of page.rows) this.readBytes += length;
+    return page;
+  }
+
+  #page(range: Range, options: ScanOptions): Rows {
     const { limit, reverse = false } = options;
     const changes = this.changesIn(range);
     if (changes.length === 0) return this.#engine.scan(range, options);

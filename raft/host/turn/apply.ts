@@ -11,6 +11,13 @@ import type { SplitChildren } from "../replicas/split-children.ts";
 import type { TakeOver } from "../types.ts";
 import { Prefetcher } from "./prefetcher.ts";
 
+interface Duty {
+  readonly group: Group;
+  readonly ready: Ready;
+}
+
+const noGroups: readonly Group[] = [];
+
 /** Applies committed entries to the state machines and passes the results to the proposers. */
 export class Applier {
   readonly #engine: Engine;
@@ -21,6 +28,8 @@ export class Applier {
   readonly #confChanges: ConfChanges;
   readonly #children: SplitChildren;
   readonly #takeover: MergeTakeover;
+  /** The groups that a full turn has passed over, in the order in which they have waited. */
+  readonly #passedOver: Set<Group> = new Set();
 
   constructor(parts: {
     readonly engine: Engine;
@@ -45,19 +54,33 @@ export class Applier {
   /**
    * Applies the committed entries of all groups to the turn's batch and queues the callbacks. The core
    * returns only entries that are locally durable (R2), so the callbacks need not wait for this turn's write.
+   * @returns the groups whose entries did not fit the turn (R115). The caller resumes them once the batch is
+   * written, so that rewritten rows cannot accumulate in memory.
    */
-  applyCommitted(duties: readonly { readonly group: Group; readonly ready: Ready }[], batch: Batch): void {
+  applyCommitted(duties: readonly Duty[], batch: Batch): readonly Group[] {
     let tx: OverlayBatch | undefined;
-    for (const { group, ready } of duties) {
+    let paused = noGroups;
+    for (const { group, ready } of this.#inOrderOfWaiting(duties)) {
       if (group.closed || group.installing) continue;
       const { committed, readStates } = ready;
       if (committed.length > 0) {
         tx ??= new OverlayBatch(this.#engine, batch);
-        this.#applyInMemory(group, committed, tx);
+        if (!this.#applyInMemory(group, committed, tx)) paused = [...paused, group];
       }
       for (const read of readStates) group.reads.confirm(read.context, read.index);
     }
     this.#prefetcher.endTurn();
+    return paused;
+  }
+
+  /** Puts the groups that were passed over first, so that a busy group cannot starve them. */
+  #inOrderOfWaiting(duties: readonly Duty[]): readonly Duty[] {
+    if (this.#passedOver.size === 0) return duties;
+    for (const group of this.#passedOver)
+      if (group.closed || group.installing) this.#passedOver.delete(group);
+    const places = new Map([...this.#passedOver].map((group, at) => [group, at]));
+    const placeOf = ({ group }: Duty): number => places.get(group) ?? places.size;
+    return [...duties].sort((a, b) => placeOf(a) - placeOf(b));
   }
 
   /** Applies all `entries` to `tx`, even if that waits for the disk. */
@@ -67,13 +90,19 @@ export class Applier {
     this.#checkpoint(group, tx);
   }
 
-  #applyInMemory(group: Group, entries: readonly Entry[], tx: OverlayBatch): void {
+  /** @returns false if entries remain because the turn is full */
+  #applyInMemory(group: Group, entries: readonly Entry[], tx: OverlayBatch): boolean {
     const takeOver = this.#takeover.forBatch(tx);
     const apply = (entry: Entry): void => this.#applyEntry(group, entry, tx, takeOver);
-    const rest = this.#prefetcher.applyInMemory(group, entries, tx, apply);
-    if (rest.length < entries.length) this.#checkpoint(group, tx);
+    const { rest, isTurnFull } = this.#prefetcher.applyInMemory(group, entries, tx, apply);
+    if (rest.length < entries.length) {
+      this.#checkpoint(group, tx);
+      this.#passedOver.delete(group);
+    }
+    if (isTurnFull) this.#passedOver.add(group);
     if (rest.length > 0) group.backlog.postpone(rest, this.#clock.nowMs());
     else group.core.step({ kind: "applied", index: group.applied });
+    return !isTurnFull;
   }
 
   #applyEntry(group: Group, entry: Entry, tx: OverlayBatch, takeOver: TakeOver): void {

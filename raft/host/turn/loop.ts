@@ -75,6 +75,8 @@ interface Written {
   readonly readys: readonly GroupReady[];
   readonly creations: readonly Creation[];
   readonly removals: readonly Removal[];
+  /** The groups whose committed entries did not fit the turn. */
+  readonly paused: readonly Group[];
 }
 
 /**
@@ -142,9 +144,9 @@ export class TurnLoop {
     const readys = this.#gather();
     for (const { group, ready } of readys) this.#postNow(group, ready.sendNow, ticked);
     const batch = engine.batch();
-    applier.applyCommitted(readys, batch);
+    const paused = applier.applyCommitted(readys, batch);
     if (failStop.stopped) return;
-    this.#write(readys, batch);
+    this.#write(readys, paused, batch);
     if (failStop.stopped) return;
     this.#parts.children.open();
     for (const { group } of readys) {
@@ -234,14 +236,20 @@ export class TurnLoop {
   }
 
   /** Adds the log entries, hard states, creations and removals of all groups to the batch, and submits it. */
-  #write(readys: readonly GroupReady[], batch: Batch): void {
+  #write(readys: readonly GroupReady[], paused: readonly Group[], batch: Batch): void {
     const { compactions, removals, creations, writer } = this.#parts;
     const mustSync = this.#collect(readys, batch);
     compactions.collect(batch);
     const removed = removals.collect(batch);
     const created = creations.collect(batch);
-    const written: Written = { readys: readys.filter(waitsForWrite), creations: created, removals: removed };
-    const sync = mustSync || created.length > 0 || removed.length > 0;
+    const written: Written = {
+      readys: readys.filter(waitsForWrite),
+      creations: created,
+      removals: removed,
+      paused,
+    };
+    // Rows leave the journal's memory only after a sync.
+    const sync = mustSync || paused.length > 0 || created.length > 0 || removed.length > 0;
     writer.writeTurn(batch, sync, () => {
       if (this.#working) this.#written.push(written);
       else this.#writtenBetweenTurns(written);
@@ -295,11 +303,16 @@ export class TurnLoop {
   }
 
   /** Called once a turn's batch and all earlier ones are written, and synced where required. */
-  #onWritten({ readys, creations, removals }: Written): void {
+  #onWritten({ readys, creations, removals, paused }: Written): void {
     for (const { group, ready } of readys) {
       if (group.closed) continue;
       if (ready.snapshot === undefined) this.#acknowledge(group, ready);
       else this.#parts.installs.run(group, () => this.#installed(group, ready));
+    }
+    for (const group of paused) {
+      group.backlog.resume();
+      this.#parts.scheduler.enqueue(group);
+      this.schedule();
     }
     this.#parts.creations.written(creations);
     this.#parts.removals.written(removals);

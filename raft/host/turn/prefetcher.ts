@@ -6,6 +6,8 @@ import { withinBytes } from "../log/log-store.ts";
 
 /** The entries that share a fetch. All of them wait for its end. */
 const entryBytesMax = 512 * 1024;
+/** A turn starts no further entry after its entries and their dry runs have read this much (R115). */
+const turnReadBytesMax: number = 32 * 2 ** 20;
 
 export interface PrefetcherParts {
   readonly engine: Engine;
@@ -18,6 +20,13 @@ interface Prefetch {
   readonly first: number;
   readonly last: number;
 }
+
+interface Remaining {
+  readonly rest: readonly Entry[];
+  readonly isTurnFull: boolean;
+}
+
+const noneRemaining: Remaining = { rest: [], isTurnFull: false };
 
 /**
  * Postpones the apply of a group until the rows of its next entry are in memory (R101). The group keeps
@@ -33,18 +42,20 @@ export class Prefetcher {
   }
 
   /**
-   * Passes entries to `apply`, in order, up to the first whose rows are not in memory.
-   * @returns the entries that remain. The group is resumed when their rows have arrived.
+   * Passes entries to `apply`, in order, until the turn is full or the rows of one are not in memory.
+   * @returns the entries that remain. Unless the turn is full, the group is resumed when their rows have
+   * arrived.
    */
   applyInMemory(
     group: Group,
     entries: readonly Entry[],
     tx: OverlayBatch,
     apply: (entry: Entry) => void,
-  ): readonly Entry[] {
+  ): Remaining {
     const completed = this.#completed.get(group);
     const rowFetch = completed?.rowFetch ?? this.#parts.engine.fetches.begin();
     for (const [at, entry] of entries.entries()) {
+      if (tx.readBytes >= turnReadBytesMax) return { rest: entries.slice(at), isTurnFull: true };
       // Another fetch for the same entry would reach the same limit.
       const mayBlock = rowFetch.isExhausted && entry.index === completed?.first;
       if (!mayBlock && rowFetch.attempt(() => prefetch(group, entry, tx)) === missed) {
@@ -53,12 +64,12 @@ export class Prefetcher {
         const next = continues ? completed : this.#begin(group, withinBytes(rest, entryBytesMax), tx);
         if (next !== undefined) {
           this.#wait(group, next);
-          return rest;
+          return { rest, isTurnFull: false };
         }
       }
       rowFetch.run(() => apply(entry));
     }
-    return [];
+    return noneRemaining;
   }
 
   /** Frees the rows of this turn, also those of groups that have closed or accepted a snapshot. */
@@ -74,7 +85,11 @@ export class Prefetcher {
    */
   #begin(group: Group, entries: readonly Entry[], tx: OverlayBatch): Prefetch | undefined {
     const rowFetch = this.#parts.engine.fetches.begin();
-    const result = rowFetch.attempt(() => readEach(entries, (entry) => prefetch(group, entry, tx)));
+    const result = rowFetch.attempt(() =>
+      readEach(entries, (entry) => {
+        if (entry === entries[0] || tx.readBytes < turnReadBytesMax) prefetch(group, entry, tx);
+      }),
+    );
     const first = (entries[0] as Entry).index;
     return result === missed ? { rowFetch, first, last: first + entries.length - 1 } : undefined;
   }
