@@ -127,6 +127,14 @@ export {
   type LeaseMembers,
   leaseKeysMax,
 } from "./leases/members.ts";
+export {
+  type ApplyLimit,
+  applySliceBytes,
+  boundedEntriesSince,
+  isUnlimitedTxn,
+  txnLoadedBytesMax,
+  txnRewrittenBytesMax,
+} from "./log/apply-limits.ts";
 export { type ClientWrite, clientSessionsSince, idempotencyKeyOf } from "./log/client-write.ts";
 export {
   type Attempt,
@@ -152,6 +160,7 @@ export {
   hasAttribution,
   hasClientIdentity,
   isCompact,
+  isPut,
   type KvCommand,
   type KvOperation,
   operationTags,
@@ -163,6 +172,7 @@ export {
   type Decided,
   decodeCommitResponse,
   encodeCommitResponse,
+  type OverLimit,
   type Receipt,
   type Resolution,
   type Voted,

@@ -7,6 +7,7 @@ export { validateMergeStep } from "./apply/merge.ts";
 export { ShardState } from "./apply/shard-state.ts";
 export { validateSplit } from "./apply/split.ts";
 export { ShardStateMachine } from "./apply/state-machine.ts";
+export { deferredWrite } from "./apply/write.ts";
 export { snapshotSettingsOf } from "./service/cut-handler.ts";
 export { ShardService } from "./service/service.ts";
 export type { ShardSettings } from "./service/write-handler.ts";

@@ -1,4 +1,5 @@
 import { encode, FieldReader } from "../codec/msgpack.ts";
+import { type ApplyLimit, applyLimits } from "./apply-limits.ts";
 import {
   addressFields,
   optionalFailure,
@@ -69,6 +70,12 @@ export interface Decided {
   readonly commitMicros?: number | undefined;
 }
 
+/** A transaction, a prepare or a decide was rejected, because of the size of its keys' values (R115). */
+export interface OverLimit {
+  readonly kind: "over_limit";
+  readonly limit: ApplyLimit;
+}
+
 /**
  * The response to a commit step, a transaction or a delete slice. The first two share the records of
  * idempotency keys, so after a split or a merge either can replay the response of the other.
@@ -85,7 +92,8 @@ export type CommitResponse =
   | { readonly kind: "finished"; readonly receipt?: Receipt }
   | ({ readonly kind: "resolved" } & Resolution)
   | { readonly kind: "forgotten" }
-  | Sliced;
+  | Sliced
+  | OverLimit;
 
 /** Above the tags of `TxnResponse`. */
 const tags = {
@@ -97,6 +105,7 @@ const tags = {
   resolved: 21,
   forgotten: 22,
   sliced: 23,
+  over_limit: 24,
 } as const;
 
 export function encodeCommitResponse(response: CommitResponse): Uint8Array {
@@ -132,6 +141,8 @@ export function encodeCommitResponse(response: CommitResponse): Uint8Array {
         response.locked,
         response.rest ?? null,
       ]);
+    case "over_limit":
+      return encode([tags.over_limit, response.limit]);
     case "read_limit":
     case "forgotten":
       return encode([tags[response.kind]]);
@@ -175,6 +186,8 @@ export function decodeCommitResponse(bytes: Uint8Array): CommitResponse {
         locked: f.list((key) => new FieldReader([key], "locked key").bytes()),
         rest: f.optional((r) => r.bytes()),
       };
+    case tags.over_limit:
+      return { kind: "over_limit", limit: f.choice(applyLimits) };
     case tags.read_limit:
       return { kind: "read_limit" };
     default:

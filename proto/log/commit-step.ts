@@ -84,6 +84,11 @@ export interface TxnTry {
   readonly part: TxnPart;
   /** Present if the transaction gets a commit time. */
   readonly provenance?: Provenance | undefined;
+  /**
+   * With `provenance`: the limits of stored values do not apply to the part (R115). Earlier builds ignore the
+   * field, and have no such limits.
+   */
+  readonly isUnlimited?: true | undefined;
 }
 
 /** Locks a part and votes. */
@@ -166,13 +171,18 @@ export function stepMinClusterVersion(step: CommitStep): number {
 function stepFields(step: CommitStep): readonly unknown[] {
   switch (step.kind) {
     case "prepare": {
-      const timed = step.provenance === undefined ? [] : [provenanceFields(step.provenance)];
+      const { provenance, isUnlimited } = step;
+      const timed =
+        provenance === undefined ? [] : [provenanceFields(provenance), ...optionFields(isUnlimited)];
       return [...tryFields(step), addressFields(step.home), step.isSole, ...timed];
     }
     case "decide": {
       const { length, checksum } = step.fingerprint;
-      const { votes, parts, provenance, votedMicros = 0 } = step;
-      const timed = provenance === undefined ? [] : [provenanceFields(provenance), votedMicros];
+      const { votes, parts, provenance, votedMicros = 0, isUnlimited } = step;
+      const timed =
+        provenance === undefined
+          ? []
+          : [provenanceFields(provenance), votedMicros, ...optionFields(isUnlimited)];
       return [...tryFields(step), voteFields(votes), parts.map(addressFields), length, checksum, ...timed];
     }
     case "finish": {
@@ -202,7 +212,19 @@ export function decodeCommitStep(bytes: Uint8Array): CommitStep {
       const home = readAddress(f.any());
       const isSole = f.boolean();
       const provenance = f.optional((r) => readProvenance(r.any()));
-      return { kind: "prepare", txnId, ticket, priority, hasElse, part, home, isSole, provenance };
+      const isUnlimited = readOption(f) || undefined;
+      return {
+        kind: "prepare",
+        txnId,
+        ticket,
+        priority,
+        hasElse,
+        part,
+        home,
+        isSole,
+        provenance,
+        isUnlimited,
+      };
     }
     case tags.decide: {
       const { txnId, ticket, priority, hasElse, part } = readTry(f);
@@ -211,6 +233,7 @@ export function decodeCommitStep(bytes: Uint8Array): CommitStep {
       const fingerprint = { length: f.integer(), checksum: f.integer() };
       const provenance = f.optional((r) => readProvenance(r.any()));
       const votedMicros = provenance && readTimeMicros(f);
+      const isUnlimited = readOption(f) || undefined;
       return {
         kind: "decide",
         txnId,
@@ -223,6 +246,7 @@ export function decodeCommitStep(bytes: Uint8Array): CommitStep {
         fingerprint,
         provenance,
         votedMicros,
+        isUnlimited,
       };
     }
     case tags.finish: {

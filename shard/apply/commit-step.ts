@@ -48,10 +48,13 @@ export function evaluateStep(
   }
 }
 
-/** Applies the leader's own finish or forget. Has no effect on a frozen shard. */
+/**
+ * Applies the leader's own finish or forget. Has no effect on a frozen shard. The leader repeats a finish
+ * that has had none.
+ */
 export function applySettle(shard: ShardState, command: SettleCommand, { tx }: ApplyContext): ClockResult {
   if (shard.frozen === undefined) {
-    if (command.kind === "finish") finish(shard, command, command.key, tx);
+    if (command.kind === "finish") shard.budget.settle(() => finish(shard, command, command.key, tx));
     else shard.transactions.forget(command.txnId, tx);
   }
   return { clockMicros: shard.clockMicros };

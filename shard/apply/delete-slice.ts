@@ -39,6 +39,7 @@ export function evaluateDeleteSlice(
   const locked = new Set(written.filter((name) => before === undefined || name < before));
   const free: StoredRow[] = [];
   for (const [i, key] of keys.entries()) {
+    shard.budget.charge((rows[i] as Uint8Array).length);
     if (isLocked(shard, key)) locked.add(latin1Of(key));
     else free.push({ key, row: rows[i] as Uint8Array });
   }

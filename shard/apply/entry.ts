@@ -4,10 +4,14 @@ import { ByteWriter, FieldReader, ProtocolError, readU32, readU64 } from "#proto
 export interface ShardEntry {
   readonly stampMicros: number;
   readonly commands: readonly Uint8Array[];
+  /** Apply limits the stored values that the commands load (R115). Needs `boundedEntriesSince`. */
+  readonly isBounded?: boolean;
 }
 
 /** `u8 format | u64 timestamp`, then for each command `u32 length | bytes`; little-endian. */
 const format = 2;
+/** The same layout, for a bounded entry. */
+const boundedFormat = 3;
 const headerBytes = 9;
 const lengthBytes = 4;
 /** The first byte of a legacy entry, which is a MessagePack array of three elements. */
@@ -15,8 +19,8 @@ const legacyFormat = 0x93;
 
 const writer = new ByteWriter();
 
-export function encodeEntry({ stampMicros, commands }: ShardEntry): Uint8Array {
-  writer.u8(format);
+export function encodeEntry({ stampMicros, commands, isBounded }: ShardEntry): Uint8Array {
+  writer.u8(isBounded === true ? boundedFormat : format);
   // Even a broken clock's timestamp must decode on every replica; apply then rejects the commands.
   writer.u64(Math.min(Math.max(0, Math.floor(stampMicros)), Number.MAX_SAFE_INTEGER));
   for (const command of commands) {
@@ -33,7 +37,8 @@ export function encodeEntry({ stampMicros, commands }: ShardEntry): Uint8Array {
 export function decodeEntry(data: Uint8Array): ShardEntry {
   if (data[0] === legacyFormat) return decodeLegacyEntry(data);
   const stampMicros = readU64(data, 1);
-  if (data[0] !== format || data.length < headerBytes || !Number.isSafeInteger(stampMicros))
+  const isBounded = data[0] === boundedFormat;
+  if ((data[0] !== format && !isBounded) || data.length < headerBytes || !Number.isSafeInteger(stampMicros))
     throw new ProtocolError("shard entry: unknown format");
   const commands: Uint8Array[] = [];
   for (let at = headerBytes; at < data.length; ) {
@@ -42,7 +47,7 @@ export function decodeEntry(data: Uint8Array): ShardEntry {
     if (at > data.length) throw new ProtocolError("shard entry: truncated");
     commands.push(data.subarray(start, at));
   }
-  return { stampMicros, commands };
+  return { stampMicros, commands, isBounded };
 }
 
 function decodeLegacyEntry(data: Uint8Array): ShardEntry {

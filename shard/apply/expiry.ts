@@ -1,10 +1,14 @@
 import type { ExpireCommand, WatermarkCommand } from "#proto";
 import { keyFootprint } from "../transactions/footprint.ts";
 import type { ApplyContext, ClockResult, ExpireApplied } from "./command.ts";
+import { chargeDeletions } from "./cost.ts";
 import type { ShardState } from "./shard-state.ts";
 import { TxnEvaluator } from "./txn.ts";
 
-/** Deletes keys whose TTL has ended (R26). Skips keys that are locked (R44) or belong to another shard. */
+/**
+ * Deletes keys whose TTL has ended (R26). Skips keys that are locked (R44), belong to another shard or exceed
+ * a slice (R115). The leader finds them in the TTL index again.
+ */
 export function applyExpire(
   shard: ShardState,
   { keyspace, keys }: ExpireCommand,
@@ -14,7 +18,9 @@ export function applyExpire(
     shard.frozen === undefined
       ? keys.filter(({ key }) => shard.holds(keyspace, key) && !isLocked(shard, key))
       : [];
-  const expired = new TxnEvaluator(shard, keyspace, tx, stampMicros).deleteExpired(held);
+  const expired = new TxnEvaluator(shard, keyspace, tx, stampMicros).deleteExpired(
+    chargeDeletions(shard, held, tx),
+  );
   return { clockMicros: shard.clockMicros, expired };
 }
 

@@ -12,6 +12,7 @@ import {
   txnReadBytesMax,
 } from "#proto";
 import type { OverlayBatch } from "#storage";
+import { chargePart } from "./cost.ts";
 import { lockStatus } from "./locks.ts";
 import { originOf, PartEvaluator } from "./part.ts";
 import type { ShardState } from "./shard-state.ts";
@@ -43,6 +44,8 @@ export function decide(
     return { kind: "stale_ticket", abortedThrough: transactions.abortedThrough };
   const part = new PartEvaluator(shard, step.part, tx, wallMicros);
   if (!part.isHeld) return { kind: "cross_shard" };
+  const limit = chargePart(shard, step, tx);
+  if (limit !== undefined) return { kind: "over_limit", limit };
   const status = lockStatus(shard, command, tx);
   if (status !== "free") return status === "locked" ? status : aborted;
   part.deleteHidden();

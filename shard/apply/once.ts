@@ -14,6 +14,7 @@ import {
   commandKey,
   commandKeyspace,
   decodedTxn,
+  encodeCommitResponse,
   encodeTxnResponse,
   type IdempotencyRejection,
   idempotencyKeyOf,
@@ -25,6 +26,7 @@ import { idempotencyRowOf } from "../dedup/idempotency/record-row.ts";
 import type { IdempotentRequest } from "../dedup/idempotency/records.ts";
 import type { Effect } from "../dedup/sessions/effect.ts";
 import { hashOfKey } from "../dedup/sessions/page.ts";
+import type { Allowance } from "./cost.ts";
 import type { ShardState } from "./shard-state.ts";
 import { TxnEvaluator } from "./txn.ts";
 
@@ -34,15 +36,16 @@ export function evaluateOnce(
   command: Uint8Array,
   tx: OverlayBatch,
   wallMicros: number,
+  allowance: Allowance,
 ): Effect {
   const client = commandClientWrite(command);
-  if (client !== undefined) return evaluateInClientSession(shard, command, tx, wallMicros, client);
+  if (client !== undefined) return evaluateInClientSession(shard, command, tx, wallMicros, allowance, client);
   const id = commandId(command);
-  if (id.length === 0) return evaluate(shard, command, tx, wallMicros);
+  if (id.length === 0) return evaluate(shard, command, tx, wallMicros, allowance);
   const request = requestOf(command, id);
   const known = findRow(shard, tx, request, wallMicros);
   if (known !== undefined) return known;
-  const effect = evaluate(shard, command, tx, wallMicros);
+  const effect = evaluate(shard, command, tx, wallMicros, allowance);
   shard.idempotency.record(tx, request, responseOf(effect), shard.clockMicros);
   return effect;
 }
@@ -53,6 +56,7 @@ function evaluateInClientSession(
   command: Uint8Array,
   tx: OverlayBatch,
   wallMicros: number,
+  allowance: Allowance,
   write: ClientWrite,
 ): Effect {
   const { clients } = shard;
@@ -67,13 +71,19 @@ function evaluateInClientSession(
   const wallMs = wallMicros / 1_000;
   const reason = clients.checkStart(write, wallMs);
   if (reason !== undefined) return rejection(shard, reason);
-  const effect = evaluate(shard, command, tx, wallMicros);
+  const effect = evaluate(shard, command, tx, wallMicros, allowance);
   if (!clients.record(write, keyHash, effect, wallMs))
     shard.idempotency.record(tx, overflowOf(command, write), responseOf(effect), shard.clockMicros);
   return effect;
 }
 
-function evaluate(shard: ShardState, command: Uint8Array, tx: OverlayBatch, wallMicros: number): Effect {
+function evaluate(
+  shard: ShardState,
+  command: Uint8Array,
+  tx: OverlayBatch,
+  wallMicros: number,
+  allowance: Allowance,
+): Effect {
   const evaluator = new TxnEvaluator(
     shard,
     commandKeyspace(command),
@@ -83,7 +93,10 @@ function evaluate(shard: ShardState, command: Uint8Array, tx: OverlayBatch, wall
   );
   if (isCompact(command)) return evaluator.runCompact(command, commandKey(command));
   const txn = decodedTxn(command);
-  return txnEffect(shard, encodeTxnResponse(evaluator.run(txn), txn.mode), false);
+  const response = evaluator.run(txn, allowance);
+  const encoded =
+    response.kind === "over_limit" ? encodeCommitResponse(response) : encodeTxnResponse(response, txn.mode);
+  return txnEffect(shard, encoded, false);
 }
 
 /** Whether a retry of the command would be served from a record, and therefore needs no disk space. */

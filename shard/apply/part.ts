@@ -90,6 +90,7 @@ export class PartEvaluator {
     const { txn, ranges } = this.#part;
     const counter = new KeyCounter(this.#tx, this.#keyspace, this.#shard.watermarkMs, txnReadBytesMax);
     const counts = ranges.map((range) => counter.count(range));
+    this.#shard.budget.charge(counter.bytes);
     if (counter.isOverLimit) return undefined;
     const countsHold = ranges.every(({ count }, i) => count === undefined || count === counts[i]);
     const holds = countsHold && this.#evaluator().holds(txn.if);

@@ -14,6 +14,7 @@ import {
 } from "#proto";
 import type { OverlayBatch } from "#storage";
 import { receiptRequest } from "../transactions/receipts.ts";
+import { chargeOps, chargePart } from "./cost.ts";
 import { lockStatus } from "./locks.ts";
 import { originOf, PartEvaluator } from "./part.ts";
 import type { ShardState } from "./shard-state.ts";
@@ -41,6 +42,8 @@ export function prepare(
   const key = commandKey(command);
   const part = new PartEvaluator(shard, step.part, tx, wallMicros);
   if (!part.isHeld) return { kind: "cross_shard" };
+  const limit = chargePart(shard, step, tx);
+  if (limit !== undefined) return { kind: "over_limit", limit };
   const status = lockStatus(shard, command, tx);
   if (status === "locked" || shard.transactions.part(step.txnId, key) !== undefined) return "locked";
   if (status === "outdated") return finalVote;
@@ -80,6 +83,7 @@ export function finish(
     const known = idempotency.find(tx, request, { clockMicros: shard.clockMicros, wallMicros: 0 });
     return known?.kind === "done" ? known.response : noReceipt;
   }
+  chargeOps(shard, part.prepare.part.txn[verdict], tx);
   const { provenance } = part.prepare;
   if (commitMicros !== undefined) shard.reachCommitTime(commitMicros);
   const origin = originOf(provenance, txnId, commitMicros);

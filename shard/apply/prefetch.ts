@@ -8,14 +8,13 @@ import {
   commandCondition,
   commandKey,
   commandStep,
-  commandTag,
   commandTxn,
   decodeDeleteSlice,
   decodedTxn,
   type ExpireCommand,
   type Finish,
   hasBasicEncoding,
-  operationTags,
+  isPut,
   type Purge,
   type SettleCommand,
   type Txn,
@@ -34,17 +33,16 @@ import { hasEntryBetween, markOf } from "../store/ttl-index.ts";
 import { isStored } from "../store/user-rows.ts";
 import { hiddenKeys, purgeVersions } from "../store/version-purge.ts";
 import { receiptRequest } from "../transactions/receipts.ts";
+import { isBlindCompact, readsEveryKey } from "./cost.ts";
 import { recordRowOf } from "./once.ts";
 import type { ShardState } from "./shard-state.ts";
 
 export function prefetchCompact(shard: ShardState, command: Uint8Array, rows: NeededRows): void {
   needRecord(shard, command, rows);
-  const condition = commandCondition(command);
-  const isPut = commandTag(command) === operationTags.put;
-  if (isPut && condition === undefined && !readsEveryKey(shard)) return;
+  if (isBlindCompact(shard, command)) return;
   const key = commandKey(command);
-  if (isPut) needChange(shard, key, rows);
-  else needOp(shard, { kind: "delete", key, condition: condition ?? {} }, rows);
+  if (isPut(command)) needChange(shard, key, rows);
+  else needOp(shard, { kind: "delete", key, condition: commandCondition(command) ?? {} }, rows);
 }
 
 export function prefetchTxn(shard: ShardState, command: Uint8Array, rows: NeededRows): void {
@@ -92,16 +90,11 @@ export function prefetchPurge(shard: ShardState, purge: Purge, rows: NeededRows)
   if (!shard.holds(range.keyspace, purge.span.start)) return;
   if (watermarkMs > 0)
     for (const key of hiddenKeys(rows, range, purge, watermarkMs).keys) needChange(shard, key, rows);
-  purgeVersions(rows, range, purge);
+  purgeVersions(rows, range, purge, false);
 }
 
 export function prefetchCut(shard: ShardState, command: CutCommand, rows: NeededRows): void {
   if ("names" in command) shard.cuts.prefetchSweep(rows, shard.currentDescriptor);
-}
-
-/** Whether even an unconditional put reads the row that it replaces. */
-function readsEveryKey({ versions, cuts, watermarkMs }: ShardState): boolean {
-  return versions.isActive || cuts.isActive || watermarkMs > 0;
 }
 
 function needRecord(shard: ShardState, command: Uint8Array, rows: NeededRows): void {
@@ -148,7 +141,7 @@ function needOp(shard: ShardState, op: TxnOp, rows: NeededRows): void {
   if (condition?.latestChangeMicros !== undefined)
     isLatestChange(rows, keyspace, key, condition.latestChangeMicros);
   // Only the delete of an absent key looks for its versions.
-  if (mayDelete && !isStored(rows.batch, keyspace, key))
+  if (mayDelete && !isStored(rows.stored, keyspace, key))
     hasVersionBetween(rows, keyspace, key, sinceMicros, Number.POSITIVE_INFINITY);
 }
 

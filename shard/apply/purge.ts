@@ -13,7 +13,10 @@ export function applyPurge(shard: ShardState, purge: Purge, at: ApplyContext): P
   const end = shard.watermarkMs > 0 ? deleteHidden(shard, purge, at) : undefined;
   const slice = end === undefined ? purge : { ...purge, span: { ...purge.span, end } };
   shard.versions.noteRemoval();
-  return { clockMicros: shard.clockMicros, purged: { rest: purgeVersions(at.tx, range, slice) ?? end } };
+  return {
+    clockMicros: shard.clockMicros,
+    purged: { rest: purgeVersions(at.tx, range, slice, shard.budget.isBounded) ?? end },
+  };
 }
 
 /**

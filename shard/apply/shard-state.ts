@@ -32,6 +32,7 @@ import {
 import { TransactionState } from "../transactions/transaction-state.ts";
 import { VersionTable } from "../versions/version-table.ts";
 import { CutTable } from "./cut-table.ts";
+import { EntryBudget } from "./entry-budget.ts";
 
 /** How many ids of merged shards are kept. A snapshot may overwrite a leftover replica of one of them. */
 const mergedIdsMax = 1_024;
@@ -72,6 +73,8 @@ export class ShardState {
   readonly transactions: TransactionState;
   readonly cuts: CutTable;
   readonly versions: VersionTable;
+  /** Of the entry that is being applied, or else of the last one. It is never stored. */
+  readonly budget: EntryBudget = new EntryBudget();
   readonly #engine: Engine;
   readonly #locate: Locate;
   readonly #clockRow: Uint8Array;

@@ -1,4 +1,5 @@
 import {
+  boundedEntriesSince,
   commandTag,
   type GroupId,
   type NodeId,
@@ -37,6 +38,7 @@ interface DecodedCommand {
 interface DecodedEntry {
   readonly data: Uint8Array;
   readonly stampMicros: number;
+  readonly isBounded: boolean;
   readonly commands: readonly DecodedCommand[];
 }
 
@@ -65,6 +67,8 @@ export interface ShardMachineOptions {
   readonly sibling?: (group: GroupId) => ShardState | undefined;
   /** The log commands that this build supports. */
   readonly commands?: CommandTable;
+  /** Decides the format of new entries (R11). Default: 1. */
+  readonly clusterVersion?: () => number;
 }
 
 /** The leader, as of the last turn that changed it. */
@@ -85,6 +89,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   readonly #observer: ShardObserver | undefined;
   readonly #sibling: (group: GroupId) => ShardState | undefined;
   readonly #commands: CommandTable;
+  readonly #clusterVersion: () => number;
   #leadership: Leadership = { isLeader: false, term: 0 };
   #childInits: ChildInit[] = [];
   #appliedBytes = 0;
@@ -101,6 +106,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     this.#observer = options.observer;
     this.#sibling = options.sibling ?? (() => undefined);
     this.#commands = options.commands ?? knownCommands;
+    this.#clusterVersion = options.clusterVersion ?? (() => 1);
   }
 
   get leadership(): Leadership {
@@ -113,14 +119,16 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   }
 
   encodeEntry(commands: readonly Uint8Array[]): Uint8Array {
-    return encodeEntry({ stampMicros: this.#clock.wallMicros(), commands });
+    const isBounded = this.#clusterVersion() >= boundedEntriesSince;
+    return encodeEntry({ stampMicros: this.#clock.wallMicros(), commands, isBounded });
   }
 
   /** @throws InvariantError if the entry does not decode; skipping it would make replicas diverge (R11) */
   apply(entry: Entry, tx: OverlayBatch, takeOver?: TakeOver): readonly CommandResult[] {
     this.#appliedBytes += entry.data.length;
     try {
-      const { stampMicros, commands } = this.#takeUnapplied(entry.data) ?? this.#decodeEntry(entry.data);
+      const { stampMicros, commands, isBounded } =
+        this.#takeUnapplied(entry.data) ?? this.#decodeEntry(entry.data);
       if (stampMicros > timeMicrosMax) return commands.map(() => this.#rejectForClock());
       const at: ApplyContext = {
         entry,
@@ -132,6 +140,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
         onScrubMark: this.#observer?.onScrubMark,
         childInits: this.#childInits,
       };
+      this.budget.begin(isBounded);
       const results = commands.map(({ command, content }) => {
         this.nextTimestamp(stampMicros);
         return command.apply(this, content, at);
@@ -159,9 +168,9 @@ export class ShardStateMachine extends ShardState implements StateMachine {
           ages: this.agesAt(micros),
         });
       },
-      () => rows.preload(),
+      () => rows.preload(this.budget.isSpent),
     );
-    rows.preload();
+    rows.preload(this.budget.isSpent);
   }
 
   writtenKeys(entry: Entry): readonly Uint8Array[] | undefined {
@@ -217,8 +226,8 @@ export class ShardStateMachine extends ShardState implements StateMachine {
 
   /** @throws ProtocolError */
   #decodeEntry(data: Uint8Array): DecodedEntry {
-    const { stampMicros, commands } = decodeEntry(data);
-    return { data, stampMicros, commands: commands.map((bytes) => this.#decodeCommand(bytes)) };
+    const { stampMicros, commands, isBounded = false } = decodeEntry(data);
+    return { data, stampMicros, isBounded, commands: commands.map((bytes) => this.#decodeCommand(bytes)) };
   }
 
   #decodeCommand(bytes: Uint8Array): DecodedCommand {

@@ -13,6 +13,7 @@ import {
   latin1Of,
   lifetimeOf,
   noAttribution,
+  type OverLimit,
   operationTags,
   type PutOp,
   type StoredValue,
@@ -32,6 +33,7 @@ import type { OverlayBatch } from "#storage";
 import type { Effect } from "../dedup/sessions/effect.ts";
 import { isLatestChange } from "../store/latest-change.ts";
 import { type Origin, type StoredRow, WriteSet } from "../store/write-set.ts";
+import type { Allowance } from "./cost.ts";
 import { changeMembers, evict, leaseFields } from "./leases.ts";
 import type { ShardState } from "./shard-state.ts";
 
@@ -76,9 +78,11 @@ export class TxnEvaluator {
   }
 
   /** Runs a transaction. A failure is a response like any other, and is recorded for retries (R22). */
-  run(txn: Txn): TxnResponse {
+  run(txn: Txn, allowance: Allowance): TxnResponse | OverLimit {
     if (!txnKeys(txn).every((key) => this.#shard.holds(this.#keyspace, key))) return { kind: "cross_shard" };
-    if (txn.mode === "independent") return this.#runIndependent(txn.then);
+    if (typeof allowance === "string") return { kind: "over_limit", limit: allowance };
+    if (txn.mode === "independent")
+      return this.#runIndependent(allowance === undefined ? txn.then : txn.then.slice(0, allowance));
     const succeeded = this.holds(txn.if);
     const isBestEffort = succeeded && txn.mode === "best_effort";
     const { results, rejection } = this.stage(succeeded ? txn.then : txn.else, isBestEffort, 0);

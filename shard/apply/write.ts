@@ -18,6 +18,7 @@ import { hashOfKey } from "../dedup/sessions/page.ts";
 import type { KnownWrite } from "../dedup/sessions/sessions.ts";
 import type { ApplyContext } from "./command.ts";
 import { evaluateStep } from "./commit-step.ts";
+import { chargeOps, chargeTxn, isBlindCompact } from "./cost.ts";
 import { evaluateDeleteSlice } from "./delete-slice.ts";
 import { lockedEffect, lockStatus } from "./locks.ts";
 import { evaluateOnce } from "./once.ts";
@@ -30,6 +31,11 @@ const reusedSequence: WriteResult = {
 };
 /** The caller already has an outcome, so this response has no receiver and must not report one. */
 const lateDuplicate: WriteResult = { kind: "unknown" };
+/** The write was neither evaluated nor recorded, and the leader proposes it again (R115). */
+export const deferredWrite: WriteResult = {
+  kind: "not_now",
+  detail: "earlier writes of the log entry have loaded too many bytes of stored values",
+};
 
 /** Applies a router's write: a compact put or delete, a transaction, a commit step or a slice of a delete. */
 export function applyWrite(shard: ShardState, command: Uint8Array, at: ApplyContext): WriteResponse {
@@ -37,7 +43,7 @@ export function applyWrite(shard: ShardState, command: Uint8Array, at: ApplyCont
   return { clockMicros: shard.clockMicros, result };
 }
 
-/** Checks the router session, range, deadline and epoch, in that order, then evaluates (R22, R23). */
+/** Checks the router session, range, deadline, epoch and budget, in that order, then evaluates (R22, R23). */
 function checkAndEvaluate(
   shard: ShardState,
   command: Uint8Array,
@@ -56,6 +62,7 @@ function checkAndEvaluate(
   if (current !== undefined && !shard.holds(keyspace, key)) return { kind: "epoch_mismatch", current };
   if (shard.clockMicros > attempt.deadlineMicros) return { kind: "deadline" };
   if (current !== undefined) return { kind: "epoch_mismatch", current };
+  if (shard.budget.isSpent) return deferredWrite;
 
   const effect = evaluateWrite(shard, command, key, tx, stampMicros);
   shard.record(attempt, keyHash, effect);
@@ -75,16 +82,20 @@ function evaluateWrite(
   const wallMicros = watermarkMs > 0 ? Math.max(stampMicros, (watermarkMs + 1) * 1000) : stampMicros;
   if (tag === operationTags.step) return evaluateStep(shard, command, tx, wallMicros);
   if (tag === operationTags.slice) return evaluateDeleteSlice(shard, command, tx, wallMicros);
+  const isTxn = tag === operationTags.txn;
+  const allowance = isTxn ? chargeTxn(shard, decodedTxn(command), tx) : undefined;
+  // A rejection changes no key, so it need not wait for locks.
+  if (typeof allowance === "string") return evaluateOnce(shard, command, tx, wallMicros, allowance);
+  if (!isTxn && !isBlindCompact(shard, command)) chargeOps(shard, [{ kind: "delete", key }], tx);
   const status = lockStatus(shard, command, tx);
   if (status === "locked") return lockedEffect(shard);
-  const isTxn = tag === operationTags.txn;
   const keyspace = commandKeyspace(command);
   if (watermarkMs > 0 && status === "free") {
-    const keys = isTxn ? txnKeys(decodedTxn(command)) : [key];
+    const keys = isTxn ? txnKeys(decodedTxn(command)).slice(0, allowance) : [key];
     new TxnEvaluator(shard, keyspace, tx, stampMicros).deleteHidden(keys);
   }
   return isTxn || hasClientIdentity(command)
-    ? evaluateOnce(shard, command, tx, wallMicros)
+    ? evaluateOnce(shard, command, tx, wallMicros, allowance)
     : new TxnEvaluator(shard, keyspace, tx, wallMicros, commandAttribution(command)).runCompact(command, key);
 }
 

@@ -81,6 +81,7 @@ export class LocalShards implements StateMachineFactory {
   readonly #expiry: ShardObserver;
   readonly #events: ShardEvents;
   readonly #commands: CommandTable;
+  readonly #clusterVersion: () => number;
   readonly #shards: Map<GroupId, LocalShard> = new Map();
   readonly #led: Set<GroupId> = new Set();
 
@@ -93,12 +94,14 @@ export class LocalShards implements StateMachineFactory {
     clock: Clock,
     expiry: ShardObserver,
     events: ShardEvents,
+    clusterVersion: () => number,
     commands: readonly LogCommand[] = logCommands,
   ) {
     this.#engine = engine;
     this.#clock = clock;
     this.#expiry = expiry;
     this.#events = events;
+    this.#clusterVersion = clusterVersion;
     this.#commands = commandsByTag(commands);
     this.endedLeases = new EndedLeases(engine, clock, {
       groups: () => this.led(),
@@ -133,6 +136,7 @@ export class LocalShards implements StateMachineFactory {
       locate: (keyspace, key) => this.#locate(keyspace, key),
       sibling: (other) => this.#shards.get(other)?.machine,
       commands: this.#commands,
+      clusterVersion: this.#clusterVersion,
     });
     machine.transactions.onChange = () => this.#events.locksChanged(machine);
     machine.versions.onChange = () => this.#events.versionsChanged(group);

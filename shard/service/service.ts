@@ -138,7 +138,7 @@ export class ShardService implements StateMachineFactory {
       versionsChanged: (group) => this.#versionKeeper.check(group),
       onScrubMark: options.onScrubMark,
     };
-    this.#shards = new LocalShards(engine, clock, this.#expiry, events, commands);
+    this.#shards = new LocalShards(engine, clock, this.#expiry, events, options.clusterVersion, commands);
     this.pauses = new WritePauses(clock);
     const maintenance: MaintenanceContext = {
       shards: this.#shards,

@@ -32,6 +32,7 @@ import type { GroupHost, ProposeOutcome } from "#raft/host";
 import type { Clock } from "#runtime";
 import type { Responder } from "#transport";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
+import { deferredWrite } from "../apply/write.ts";
 import type { Locking } from "../locking/locking.ts";
 import { type AdmissionQueue, WriteAdmission } from "./admission.ts";
 import type { SnapshotSettings } from "./cut-handler.ts";
@@ -265,12 +266,15 @@ export class WriteHandler {
     const queue = this.#admission.queueOf(command.length);
     const permit = queue.occupy(command.length);
     const proposedAtMs = queue.startTimer();
-    this.#host.propose(group, command, (outcome) => {
+    const onOutcome = (outcome: ProposeOutcome): void => {
+      if (outcome.kind === "applied" && (outcome.result as WriteResponse).result === deferredWrite)
+        return this.#host.propose(group, command, onOutcome);
       done?.();
       queue.release(permit, proposedAtMs);
       if (outcome.kind === "applied") this.#respond(write, outcome.result as WriteResponse, outcome.index);
       else this.#reject(write, resultOf(outcome));
-    });
+    };
+    this.#host.propose(group, command, onOutcome);
   }
 
   /** @param index - of the entry that has applied the write */

@@ -32,6 +32,11 @@ export class Budget {
     this.#rows -= 8;
   }
 
+  /** Counts bytes that a visit has read beside its row. */
+  spendBytes(bytes: number): void {
+    this.#bytes -= bytes;
+  }
+
   /**
    * Visits rows until the budget is spent.
    * @returns the last one, or undefined if the range ended first

@@ -1,19 +1,33 @@
+import { applySliceBytes } from "#proto";
 import { type Family, type OverlayBatch, type Range, type Rows, readEach, type ScanOptions } from "#storage";
 import type { RowBatch } from "./ranges.ts";
+
+/** Values of the default maximum size fill a slice with this many keys. */
+const firstKeys = 8;
 
 /**
  * The batch of a dry run, which finds the rows that a command will read (R101). It discards writes. It
  * reports every key as absent and notes it, so that one attempt finds all keys. Scans are real, and can miss.
+ * After it has read as much as an entry may load, it reports no more rows (R115).
  */
 export class NeededRows implements RowBatch {
-  /** The turn's batch, for a read whose result decides what else is needed. */
-  readonly batch: OverlayBatch;
+  /** The real rows, for a read whose result decides what else is needed. */
+  readonly stored: Pick<RowBatch, "get"> = {
+    get: (family, key) => (this.#isSpent ? undefined : this.#batch.get(family, key)),
+  };
   /** The idempotency records that the commands may add, which decide the length of the sweep. */
   records = 0;
   readonly #keys: Map<Family, Uint8Array[]> = new Map();
+  readonly #batch: OverlayBatch;
+  readonly #readBytesBefore: number;
 
   constructor(batch: OverlayBatch) {
-    this.batch = batch;
+    this.#batch = batch;
+    this.#readBytesBefore = batch.readBytes;
+  }
+
+  get #isSpent(): boolean {
+    return this.#batch.readBytes - this.#readBytesBefore >= applySliceBytes;
   }
 
   get(family: Family, key: Uint8Array): undefined {
@@ -24,17 +38,23 @@ export class NeededRows implements RowBatch {
   }
 
   scan(range: Range, options: ScanOptions): Rows {
-    return this.batch.scan(range, options);
+    return this.#isSpent ? { rows: [], finished: true } : this.#batch.scan(range, options);
   }
 
   put(): void {}
 
   delete(): void {}
 
-  /** Reads the noted keys into the batch, in place of those of the previous entry. */
-  preload(): void {
+  /**
+   * Reads the noted keys into the batch, in place of those of the previous entry.
+   * @param expectsLargeRows - the first rows are fetched alone, because the entry may have no use for more
+   */
+  preload(expectsLargeRows: boolean): void {
     if (this.#keys.size === 0) return;
-    this.batch.dropPreloaded();
-    readEach(this.#keys, ([family, keys]) => this.batch.preload(family, keys));
+    this.#batch.dropPreloaded();
+    readEach(this.#keys, ([family, keys]) => {
+      if (expectsLargeRows) this.#batch.preload(family, keys.slice(0, firstKeys));
+      this.#batch.preload(family, keys);
+    });
   }
 }

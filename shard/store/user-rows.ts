@@ -1,4 +1,4 @@
-import { dataKey, encodedKeyOf, expiryOfRow, revisionOfRow } from "#proto";
+import { dataKey, encodedKeyOf, expiryOfRow, revisionOfRow, rowWithoutValue } from "#proto";
 import type { Engine, RangeCursor } from "#storage";
 import { dataRange, type KeyRange } from "./owned-rows.ts";
 
@@ -46,6 +46,22 @@ export function storedExpiryMs(rows: Pick<Engine, "get">, keyspace: number, key:
  */
 export function storedRevision(rows: Pick<Engine, "get">, keyspace: number, key: Uint8Array): number {
   return revisionOfRow(rows.get("data", dataKey(keyspace, key)));
+}
+
+/**
+ * The length of the stored value and the end of its TTL, hidden or not; 0 and infinite without a value.
+ * @throws ProtocolError
+ */
+export function storedValueSize(
+  rows: Pick<Engine, "get">,
+  keyspace: number,
+  key: Uint8Array,
+): { readonly bytes: number; readonly expiresMs: number } {
+  const row = rows.get("data", dataKey(keyspace, key));
+  return {
+    bytes: row === undefined ? 0 : row.length - rowWithoutValue(row).length,
+    expiresMs: expiryOfRow(row),
+  };
 }
 
 /** Whether the key has a row, hidden or not. */

@@ -5,14 +5,13 @@
  * row.
  * @module
  */
-import { expiryOfRow, keyAfter, type Purge } from "#proto";
+import { dataKey, expiryOfRow, keyAfter, type Purge } from "#proto";
 import type { Budget } from "./budget.ts";
 import { type KeyRange, versionsRange } from "./owned-rows.ts";
 import { isSameKey, keyOfSaved } from "./past-rows.ts";
 import type { RowBatch } from "./ranges.ts";
 import { walkLiveRows } from "./slice-keys.ts";
 import { walkSelection } from "./slot-spans.ts";
-import { isStored } from "./user-rows.ts";
 import { budgetOf } from "./version-sweep.ts";
 import { withoutPrevious } from "./versions.ts";
 
@@ -23,12 +22,18 @@ type Row = readonly [row: Uint8Array, value: Uint8Array];
 /**
  * Purges a bounded number of rows (R13).
  * @param shard - holds the start of the span
+ * @param isBounded - the live rows that it reads count too (R115)
  * @returns the encoded key at which the span continues; undefined at its end
  */
-export function purgeVersions(batch: RowBatch, shard: KeyRange, purge: Purge): Uint8Array | undefined {
+export function purgeVersions(
+  batch: RowBatch,
+  shard: KeyRange,
+  purge: Purge,
+  isBounded: boolean,
+): Uint8Array | undefined {
   const budget = budgetOf(slices);
   return walkSelection(shard, purge, budget, {
-    visit: (keys) => purgeKeys(batch, keys, budget),
+    visit: (keys) => purgeKeys(batch, keys, budget, isBounded),
     scan: (keys, options) => batch.scan(versionsRange(keys), options),
     keyOf: keyOfSaved,
   });
@@ -52,20 +57,29 @@ export function hiddenKeys(
 }
 
 /** @returns the key at which to continue, if the budget ends first */
-function purgeKeys(batch: RowBatch, keys: KeyRange, budget: Budget): Uint8Array | undefined {
+function purgeKeys(
+  batch: RowBatch,
+  keys: KeyRange,
+  budget: Budget,
+  isBounded: boolean,
+): Uint8Array | undefined {
+  const purgeChain = (rows: Row[]): void => {
+    const liveBytes = purgeNewest(batch, keys.keyspace, rows.reverse());
+    if (isBounded) budget.spendBytes(liveBytes);
+  };
   let chain: Row[] = [];
   let hasPurged = false;
   const last = budget.walk(batch, versionsRange(keys), (row, value) => {
     const [first] = chain[0] ?? [];
     if (first !== undefined && !isSameKey(first, row)) {
-      purgeNewest(batch, keys.keyspace, chain.reverse());
+      purgeChain(chain);
       chain = [];
       hasPurged = true;
     }
     chain.push([row, value]);
   });
   if (last !== undefined) return hasPurged ? keyOfSaved(last) : purgeLongChain(batch, keys, keyOfSaved(last));
-  purgeNewest(batch, keys.keyspace, chain.reverse());
+  purgeChain(chain);
   return undefined;
 }
 
@@ -81,10 +95,16 @@ function purgeLongChain(batch: RowBatch, keys: KeyRange, key: Uint8Array): Uint8
   return last === undefined ? keyAfter(key) : key;
 }
 
-/** @param rows - the newest versions of one key, newest first */
-function purgeNewest(batch: RowBatch, keyspace: number, rows: readonly Row[]): void {
+/**
+ * @param rows - the newest versions of one key, newest first
+ * @returns the size of the key's live row
+ */
+function purgeNewest(batch: RowBatch, keyspace: number, rows: readonly Row[]): number {
+  const [newest] = rows[0] ?? [];
+  const live = newest && batch.get("data", dataKey(keyspace, keyOfSaved(newest)));
   for (const [i, [row, value]] of rows.entries()) {
-    if (i === 0 && isStored(batch, keyspace, keyOfSaved(row))) batch.put("meta", row, withoutPrevious(value));
+    if (i === 0 && live !== undefined) batch.put("meta", row, withoutPrevious(value));
     else batch.delete("meta", row);
   }
+  return live?.length ?? 0;
 }

@@ -13,6 +13,7 @@ import { oldRouters } from "./old-routers.ts";
 import { recovery } from "./recovery.ts";
 import { redisWatch } from "./redis-watch.ts";
 import { type Focus, runFocused } from "./run.ts";
+import { slices } from "./slices.ts";
 import { splitQuorum } from "./split-quorum.ts";
 import { tenants } from "./tenants.ts";
 import { storedTokens } from "./tokens.ts";
@@ -50,6 +51,9 @@ it("R62: a Consul lock can be acquired after its lock delay, and not before", ()
     "acquires rejected after the holder's end",
     "locks acquired after the delay of a destroyed holder",
   ]));
+
+it("R115: writes that are applied in slices, or by a later entry, are applied once", () =>
+  expectExercised(slices, ["batches applied in slices", "writes left to a later entry"]));
 
 it("R74: EXEC never commits after a watched key was modified", () =>
   expectExercised(redisWatch, [

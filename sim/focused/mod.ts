@@ -14,6 +14,7 @@ import { recovery } from "./recovery.ts";
 import { redisWatch } from "./redis-watch.ts";
 import { reservations } from "./reservations.ts";
 import { type Focus, runFocused } from "./run.ts";
+import { slices } from "./slices.ts";
 import { splitQuorum } from "./split-quorum.ts";
 import { tenants } from "./tenants.ts";
 import { storedTokens } from "./tokens.ts";
@@ -26,6 +27,7 @@ export const focuses: readonly Focus[] = [
   storedTokens,
   reservations,
   largeRanges,
+  slices,
   tenants,
   splitQuorum,
   catchUp,

@@ -1,4 +1,5 @@
 import {
+  type ApplyLimit,
   type Attribution,
   type ClientWrite,
   clientSessionsSince,
@@ -9,6 +10,8 @@ import {
   type Txn,
   txnItems,
   txnKeys,
+  txnLoadedBytesMax,
+  txnRewrittenBytesMax,
 } from "#proto";
 import type { Failure } from "./outcome.ts";
 import type { RouteCache } from "./routes/route-cache.ts";
@@ -85,6 +88,12 @@ export const idRejections: Readonly<Record<IdempotencyRejection, TxnRejection>> 
     detail: "the time in this Idempotency-Key (a UUIDv7) or Kvorum-Session is more than 60 s in the future",
     outcome: "not_applied",
   },
+};
+
+/** Explains why a shard rejected a transaction for the size of its keys' values (R115). */
+export const overLimitDetails: Readonly<Record<ApplyLimit, string>> = {
+  loaded: `the conditions and operations load more than ${txnLoadedBytesMax / 2 ** 20} MiB of stored values in one shard: divide the transaction`,
+  rewritten: `the transaction rewrites more than ${txnRewrittenBytesMax / 2 ** 20} MiB of stored values in one shard, including the copies for key history and open snapshots: divide the transaction`,
 };
 
 /** Explains why a shard rejected a transaction that may not span shards. */

@@ -1,6 +1,7 @@
 import {
   type Code,
   type Fingerprint,
+  isUnlimitedTxn,
   type LockHolder,
   type Provenance,
   systemKeyspace,
@@ -22,6 +23,7 @@ import {
 } from "../../core/outcome.ts";
 import { type Procedure, wait } from "../../core/procedure.ts";
 import type { RouteEntry } from "../../core/routes/route-map.ts";
+import { overLimitDetails } from "../../core/txn.ts";
 import type { WriteIdentity } from "../../core/write-identity.ts";
 import { Completion } from "./completion.ts";
 import { fingerprintOfRequest, homeOf, type Plan, planOf, type Resolved, type Target } from "./plan.ts";
@@ -147,6 +149,7 @@ export class Coordinator {
       identity,
       hasOptions,
       provenance,
+      isUnlimited: advancesPosition(txn.request) || isUnlimitedTxn(txn.request) || undefined,
       leftMs: this.#leftMs,
       mayDecide,
       isRebuild,
@@ -195,6 +198,9 @@ export class Coordinator {
       case "locked":
       case "cross_shard":
         return yield* this.#backOff(response, ended);
+      case "over_limit":
+        ended.abort();
+        return this.#failed("request_too_large", overLimitDetails[response.limit]);
       case "read_limit":
         ended.abort();
         return this.#failed(

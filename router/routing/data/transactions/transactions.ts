@@ -14,16 +14,17 @@ import type { Context } from "../../core/calls/call.ts";
 import type { InFlightPermit } from "../../core/calls/in-flight.ts";
 import { type Responded, WriteCall } from "../../core/calls/write-call.ts";
 import { type Failure, failureOf, type TxnOutcome, unexpectedResponse } from "../../core/outcome.ts";
-import { type Procedure, run } from "../../core/procedure.ts";
+import { type Procedure, run, wait } from "../../core/procedure.ts";
 import type { KeyspaceLookup } from "../../core/routes/keyspace-lookup.ts";
 import { encodedIn, type KeyspaceRoutes } from "../../core/routes/route-map.ts";
-import { crossShardDetail, type TxnIntent } from "../../core/txn.ts";
+import { crossShardDetail, overLimitDetails, type TxnIntent } from "../../core/txn.ts";
 import { isReadOnly, provenanceOf } from "../../core/txn-request.ts";
 import { attributionIn, entryIdentityOf, identityOf } from "../../core/write-identity.ts";
 import { Completion } from "./completion.ts";
 import type { CoordinatorSpec } from "./coordinator.ts";
 import { neutralKeyspace } from "./plan.ts";
 import { coordinate, replayRecord } from "./scope.ts";
+import { continueSlices } from "./slices.ts";
 import { StepSender } from "./step-sender.ts";
 import { ValidatedReads } from "./validated-reads.ts";
 
@@ -64,16 +65,16 @@ export class Transactions {
 
   run(given: Admitted): void {
     if (given.intent.onlyReplays === true) return this.#replay(given);
-    if (!isReadOnly(given.intent.txn)) return this.#runInLog(given);
+    if (!isReadOnly(given.intent.txn)) return this.#runAll(given);
     const admitted = withoutIdentity(given);
     const { intent, timeoutMs } = admitted;
     const sources = this.#canSpan(admitted) ? this.reads.sourcesOf(intent) : undefined;
-    if (sources === undefined) return this.#runInLog(admitted);
+    if (sources === undefined) return this.#runAll(admitted);
     const { clock } = this.#context;
     const startMs = clock.nowMs();
     run(this.reads.run(intent, sources, startMs + readsShare * timeoutMs), (outcome) => {
       if (outcome === undefined && !this.sender.isClosed)
-        return this.#runInLog({ ...admitted, timeoutMs: startMs + timeoutMs - clock.nowMs() });
+        return this.#runAll({ ...admitted, timeoutMs: startMs + timeoutMs - clock.nowMs() });
       admitted.permit.release();
       admitted.done(outcome ?? this.sender.shuttingDown());
     });
@@ -86,6 +87,31 @@ export class Transactions {
       permit.release();
       done(outcome);
     });
+  }
+
+  /** Runs a transaction in the log, with further commands if its shard runs only a slice of it (R115). */
+  #runAll(admitted: Admitted): void {
+    const { intent, timeoutMs, permit, done } = admitted;
+    const { mode, then: ops } = intent.txn;
+    if (mode !== "independent" || ops.length === 1) return this.#runInLog(admitted);
+    const { clock, inFlight } = this.#context;
+    const deadlineMs = clock.nowMs() + timeoutMs;
+    // Each call releases its permit.
+    const execute = (slice: TxnIntent): Procedure<TxnOutcome> =>
+      wait((executed) =>
+        this.#runInLog({
+          ...admitted,
+          intent: slice,
+          timeoutMs: Math.max(1, deadlineMs - clock.nowMs()),
+          permit: inFlight.join(permit.bytes),
+          done: executed,
+        }),
+      );
+    const onFirst = (first: TxnOutcome): void => {
+      if (first.kind !== "applied" || first.results.length >= ops.length) done(first);
+      else run(continueSlices(intent, first, execute), done);
+    };
+    this.#runInLog({ ...admitted, done: onFirst });
   }
 
   #runInLog(admitted: Admitted): void {
@@ -137,6 +163,9 @@ export class Transactions {
       const { txn: request, omitsResults } = intent;
       const decision = { request, home, decided: response, served, deadlineMs, omitsResults };
       new Completion(this.#context, this.sender, decision, done).start();
+    } else if (response.kind === "over_limit") {
+      const detail = overLimitDetails[response.limit];
+      done({ ...failureOf(stats, "request_too_large", detail, served), outcome: "not_applied" });
     } else if (response.kind !== "cross_shard") {
       done(unexpectedResponse(stats, response.kind, served));
     } else if (this.#canSpan(admitted)) {

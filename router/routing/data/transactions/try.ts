@@ -32,6 +32,7 @@ export interface TrySpec extends Pick<TxnTry, "txnId" | "ticket" | "priority"> {
   /** The cluster version allows the steps' options. */
   readonly hasOptions: boolean;
   readonly provenance: Provenance | undefined;
+  readonly isUnlimited: true | undefined;
   readonly leftMs: () => number;
   readonly isRebuild: boolean | undefined;
   readonly mayDecide: MayDecide | undefined;
@@ -112,6 +113,7 @@ export class Try {
           hasElse,
           part: own,
           provenance,
+          isUnlimited: this.#spec.isUnlimited,
           home,
           isSole,
         };
@@ -172,6 +174,7 @@ export class Try {
       hasElse: request.else.length > 0,
       part,
       provenance,
+      isUnlimited: this.#spec.isUnlimited,
       votes,
       parts,
       fingerprint,
