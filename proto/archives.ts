@@ -2,6 +2,7 @@
  * What archivers, replayers and the cluster agree on about the health of archives (R94).
  * @module
  */
+import { formatTimeToMs } from "./times.ts";
 
 /** The cluster version from which placement records archives, and a standby its replayer's contact. */
 export const archivesSince = 7;
@@ -19,7 +20,22 @@ export const archiveLimits = {
   silentMs: 60_000,
   lagMsMax: 120_000,
   checkAgeMsMax: 900_000,
+  /** An archive that ends further in the future is reported as ahead. */
+  aheadMsMax: 60_000,
 } as const;
+
+/** Whether the latest time of an archive is in the future of a wall clock (R114). */
+export function isArchiveAhead(endMicros: number, wallMicros: number): boolean {
+  return endMicros - wallMicros > archiveLimits.aheadMsMax * 1_000;
+}
+
+/** Says what the times of an archive that is ahead affect. */
+export function archiveAheadText(endMicros: number): string {
+  const what = `its commit times are ahead of the clock, at ${formatTimeToMs(endMicros)}`;
+  const effect =
+    "a restore to an earlier time lacks the writes since they jumped, which are also pruned late";
+  return `${what}: ${effect}; a restore of the latest state is not affected`;
+}
 
 /**
  * The id under which the cluster lists an archive. A report must have the whole id, which only a reader of

@@ -7,9 +7,11 @@
 export { type ApiType, apiSchemas, type SchemaName } from "./api/schemas.ts";
 export { archiverMetrics } from "./archiver-metrics.ts";
 export {
+  archiveAheadText,
   archiveLimits,
   archiveReportEveryMs,
   archivesSince,
+  isArchiveAhead,
   reportText,
   shortArchiveId,
 } from "./archives.ts";

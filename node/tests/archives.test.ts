@@ -71,6 +71,7 @@ describe("the cluster's record of an archive (R94)", () => {
     [{ check_age_ms: 1_200_000 }, "unchecked", "20 min ago"],
     [{ damaged: true, loss: { time: 9, detail: "x is missing" } }, "damaged", "x is missing"],
     [{ error: "pruning: denied" }, "ok", "pruning: denied"],
+    [{ restorable: { from: 7, to: 4e15 } }, "ok", "ahead of the clock, at 2096-10-02"],
     [{ stopped: true }, "stopped", `kvorum archives forget ${id}`],
   ])("judges %j as %s", async (fields, state, problem) => {
     await report(fields);

@@ -2,7 +2,14 @@
  * Judges an archive's health, which the command line and the dashboard repeat (R94).
  * @module
  */
-import { type ApiType, archiveLimits, formatTimeToMs, shortArchiveId } from "#proto";
+import {
+  type ApiType,
+  archiveAheadText,
+  archiveLimits,
+  formatTimeToMs,
+  isArchiveAhead,
+  shortArchiveId,
+} from "#proto";
 import type { Model } from "../model/model.ts";
 import type { ArchiveReport, ArchiveRow } from "../state/records.ts";
 
@@ -61,6 +68,10 @@ function healthOf(report: ArchiveReport, nowMicros: number): Health {
   if (checkAgeMs === undefined) return failing("unchecked", "its first check is not complete");
   if (checkAgeMs > archiveLimits.checkAgeMsMax)
     return failing("unchecked", `its last check was ${Math.round(checkAgeMs / 60_000)} min ago`);
+  if (isArchiveAhead(restorable.to, nowMicros)) {
+    const lost = loss === undefined ? "" : `; it has lost an object: ${loss.detail}`;
+    return failing("ok", `${archiveAheadText(restorable.to)}${lost}`);
+  }
   if (loss !== undefined && nowMicros - loss.time < lossShownMicros)
     return failing("ok", `it lost an object at about ${formatTimeToMs(loss.time)}: ${loss.detail}`);
   return error === undefined ? { state: "ok" } : { state: "ok", problem: error };
