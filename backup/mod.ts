@@ -6,6 +6,7 @@ export { rangeText, type TimeRange } from "./archive/archive-index.ts";
 export { type Checked, checkArchive } from "./archive/check.ts";
 export { gzipInThreadPool, segmentName } from "./archive/objects.ts";
 export { openArchive } from "./archive/reader.ts";
+export { aheadWarning } from "./archive/warnings.ts";
 export type { ArchiverOptions } from "./archiver/appender.ts";
 export { Archiver } from "./archiver/archiver.ts";
 export { serveMetrics } from "./archiver/metrics-server.ts";

@@ -21,6 +21,8 @@ export interface Base {
   readonly bytes: number;
   /** The checksum of the base's manifest. */
   readonly sha256: string;
+  /** The retention clock when the index first named the base (R114). Earlier releases omit it. */
+  readonly recordedMicros?: number;
   /** Present after an archiver has found an object missing that the base needs. */
   readonly cut?: Cut;
 }
@@ -70,6 +72,8 @@ export interface Span {
     readonly untilMicros: number;
     /** After this time the keyspace is deleted, or belongs to another span. */
     readonly goneMicros: number;
+    /** The retention clock when the span ended (R114). Earlier releases omit it. */
+    readonly recordedMicros?: number;
   };
   /** The span's bases, oldest first. */
   readonly bases: readonly Base[];
@@ -229,7 +233,7 @@ function isSpan(value: unknown): boolean {
     (tier === undefined || tier === "cold" || tier === "auto") &&
     typeof cause === "string" &&
     Object.hasOwn(causes, cause) &&
-    (end === undefined || hasCounts(end, "untilMicros", "goneMicros")) &&
+    (end === undefined || (hasCounts(end, "untilMicros", "goneMicros") && hasValidStamp(end))) &&
     isListOf(bases, isBase)
   );
 }
@@ -241,8 +245,13 @@ function isBase(value: unknown): boolean {
     typeof name === "string" &&
     segmentOfBase(name) !== undefined &&
     typeof sha256 === "string" &&
+    hasValidStamp(value) &&
     (cut === undefined || hasCounts(cut, "untilMicros", "segment"))
   );
+}
+
+function hasValidStamp(value: unknown): boolean {
+  return isCount(asDocument(value)["recordedMicros"] ?? 0);
 }
 
 function isListOf(value: unknown, isItem: (item: unknown) => boolean): boolean {

@@ -2,7 +2,7 @@ import type { Environment } from "../base/environment.ts";
 import { DamageError } from "./objects.ts";
 import { rejectIfPruned } from "./pruned.ts";
 import type { Archive, Plan } from "./reader.ts";
-import { warningsOf } from "./warnings.ts";
+import { aheadWarning, warningsOf } from "./warnings.ts";
 
 /**
  * Runs `read` on the plan for a time. After damage it runs `read` again, on a plan with an older base, if the
@@ -13,7 +13,7 @@ import { warningsOf } from "./warnings.ts";
  * @throws BackupError; if the time cannot be restored, it lists those that can
  */
 export async function readIntactPlan<Result>(
-  { log }: Pick<Environment, "log">,
+  { clock, log }: Pick<Environment, "clock" | "log">,
   archive: Archive,
   at: number | "latest",
   only: string | undefined,
@@ -28,6 +28,8 @@ export async function readIntactPlan<Result>(
       const result = await read(plan);
       for (const { object, why } of avoided) log(`warning: ${object} ${why}; using an older base`);
       for (const warning of warningsOf(archive, plan, at)) log(`warning: ${warning}`);
+      const ahead = at === "latest" ? undefined : aheadWarning(archive, clock.wallMicros());
+      if (ahead !== undefined) log(`warning: ${ahead}`);
       return result;
     } catch (error) {
       // Without a plan, the damage before it explains why the time is not restorable.

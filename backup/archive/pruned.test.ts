@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { VirtualClock } from "#runtime";
 import { ArchiveFixture, MemoryStore } from "../testing/archive-fixture.ts";
 import { readIntactPlan } from "./intact-plan.ts";
 import { DamageError, segmentName } from "./objects.ts";
@@ -23,7 +24,13 @@ async function build(): Promise<{ store: MemoryStore; prune: () => Promise<void>
 }
 
 function readLatest(archive: Archive): Promise<number> {
-  return readIntactPlan({ log: () => {} }, archive, "latest", undefined, async (plan) => plan.timeMicros);
+  return readIntactPlan(
+    { clock: new VirtualClock(), log: () => {} },
+    archive,
+    "latest",
+    undefined,
+    async (plan) => plan.timeMicros,
+  );
 }
 
 describe("pruning beside a reader (R80)", () => {

@@ -24,6 +24,8 @@ export interface SegmentHead {
   readonly writer: string;
   /** The longest time for which the writer means to write no further segment; 0 if it has stopped. */
   readonly pauseMs: number;
+  /** The reading of the archive's retention clock (R114). Earlier releases omit it. */
+  readonly retentionMicros?: number | undefined;
 }
 
 export interface Segment {
@@ -106,9 +108,10 @@ export function transactionsOf(store: Store, { head, lines }: Segment): readonly
 
 function isHead(value: unknown): value is SegmentHead {
   const { archive, segment, previous, afterMicros, untilMicros, index, writer, pauseMs } = asDocument(value);
+  const { retentionMicros = 0 } = asDocument(value);
   return (
     [archive, previous, writer].every((text) => typeof text === "string") &&
-    [segment, afterMicros, untilMicros, index, pauseMs].every(isCount) &&
+    [segment, afterMicros, untilMicros, index, pauseMs, retentionMicros].every(isCount) &&
     Number(afterMicros) <= Number(untilMicros) &&
     Number(index) > 0 &&
     Number(index) <= Number(segment)

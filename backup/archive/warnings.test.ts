@@ -1,4 +1,5 @@
 import { expect, it } from "vitest";
+import { VirtualClock } from "#runtime";
 import { ArchiveFixture, MemoryStore } from "../testing/archive-fixture.ts";
 import { readIntactPlan } from "./intact-plan.ts";
 import { openArchive } from "./reader.ts";
@@ -14,7 +15,7 @@ async function archived(keyspace?: string): Promise<ArchiveFixture> {
 async function warnings({ store }: ArchiveFixture, at: number | "latest", only?: string): Promise<string> {
   const lines: string[] = [];
   await readIntactPlan(
-    { log: (line) => lines.push(line) },
+    { clock: new VirtualClock(), log: (line) => lines.push(line) },
     await openArchive(store),
     at,
     only,

@@ -2,6 +2,7 @@
  * What a user must know of an archive before relying on one of its states (R94).
  * @module
  */
+import { archiveAheadText, isArchiveAhead } from "#proto";
 import { formatTime } from "#proto/times";
 import { liveSpans } from "./index-changes.ts";
 import type { Archive, Plan } from "./reader.ts";
@@ -10,6 +11,14 @@ const keyspacesNamedMax = 8;
 
 export function partialText(location: string, keyspace: string): string {
   return `${location} is a partial archive: it holds only keyspace ${keyspace}`;
+}
+
+/** @returns nothing unless the archive's times are in the future of the wall clock (R114) */
+export function aheadWarning({ store, tail }: Archive, wallMicros: number): string | undefined {
+  const endMicros = tail?.head.untilMicros ?? 0;
+  return isArchiveAhead(endMicros, wallMicros)
+    ? `${store.location}: ${archiveAheadText(endMicros)}`
+    : undefined;
 }
 
 /** @param at - the time that was requested for the plan */

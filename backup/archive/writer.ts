@@ -42,13 +42,11 @@ export async function ensureArchive(store: Store, wanted: Omit<Marker, "archive"
   return marker;
 }
 
-export interface SegmentContent {
-  readonly untilMicros: number;
+export interface SegmentContent extends Pick<SegmentHead, "untilMicros" | "pauseMs" | "retentionMicros"> {
   /** The lines of all transactions since the previous segment, in order. */
   readonly lines: readonly string[];
   /** The index after this segment. Every base that it names must be durable. */
   readonly index: ArchiveIndex;
-  readonly pauseMs: number;
 }
 
 /** Appends segments. Of several writers that try the same number, one succeeds (R80). */
@@ -101,7 +99,7 @@ export class SegmentWriter {
    * After a StoreError, the caller must repeat the call with the same content, which may have been stored.
    * @returns false if another writer has taken the number
    */
-  async append({ untilMicros, lines, index, pauseMs }: SegmentContent): Promise<boolean> {
+  async append({ untilMicros, lines, index, ...fields }: SegmentContent): Promise<boolean> {
     invariant(untilMicros >= this.untilMicros, "the archived time never decreases (R80)");
     const tail = this.#tail;
     const segment = this.segment + 1;
@@ -115,7 +113,7 @@ export class SegmentWriter {
       untilMicros,
       index: isKept ? tail.head.index : segment,
       writer: this.#writer,
-      pauseMs,
+      ...fields,
     };
     const { bytes, sha256 } = seal([
       JSON.stringify(head),

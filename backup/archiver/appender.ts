@@ -1,3 +1,4 @@
+import { archiveAheadText, isArchiveAhead } from "#proto";
 import { formatTime } from "#proto/times";
 import { plural, type Random } from "#runtime";
 import {
@@ -17,6 +18,7 @@ import { Alignment, highestClock } from "./alignment.ts";
 import { type BaseEnvironment, BaseJob } from "./base-job.ts";
 import type { Expected } from "./checker.ts";
 import { FeedBuffer, type FeedOwner, mergedLines } from "./feed-buffer.ts";
+import { Retention } from "./retention.ts";
 import { FatalError } from "./retries.ts";
 import { type SweepScope, sweep } from "./sweep.ts";
 
@@ -76,6 +78,7 @@ export class Appender {
   readonly #parts: AppenderParts;
   readonly #writer: SegmentWriter;
   readonly #alignment: Alignment;
+  readonly #retention: Retention;
   /** The feed of each span, by the span's id. */
   readonly #feeds = new Map<number, FeedBuffer>();
   readonly #jobs = new Map<number, BaseJob>();
@@ -84,6 +87,8 @@ export class Appender {
   #pauseMs = 0;
   #appendedMs = Number.NEGATIVE_INFINITY;
   #hasGarbage = true;
+  /** Whether the archive's times are in the future of the wall clock. */
+  #isAhead = false;
   /** The losses that no segment records yet, each with the end of the archive when it was found. */
   readonly #losses: { readonly loss: Loss; readonly untilMicros: number }[] = [];
   /** An open request for bases, with the names of the bases that had begun before it. */
@@ -96,6 +101,7 @@ export class Appender {
     this.#parts = parts;
     this.#writer = writer;
     this.#alignment = new Alignment(parts.source);
+    this.#retention = new Retention(parts.clock, writer.tail);
     this.#takenMicros = writer.untilMicros;
     this.safeMs = parts.clock.nowMs();
     this.#prunedMicros = writer.index.cluster === "" ? undefined : writer.index.startMicros;
@@ -155,9 +161,9 @@ export class Appender {
     // Changes after the previous survey may belong to a keyspace that has no feed yet, or to another history.
     const lines = hasSameSpans ? this.#take(round.resolvedMicros) : [];
     const losses = this.#losses.length;
-    const index = hasSameSpans
-      ? this.#pruned(this.#withLosses(this.#withBases(round)))
-      : this.#withLosses(round.index);
+    const changed = this.#withLosses(hasSameSpans ? this.#withBases(round) : round.index);
+    const stamped = this.#retention.stamped(changed);
+    const index = hasSameSpans ? this.#pruned(stamped) : stamped;
     const untilMicros = this.#takenMicros;
     const hasNews = lines.length > 0 || index !== before;
     const isDue = untilMicros > this.#writer.untilMicros && clock.nowMs() - this.#appendedMs >= this.#pauseMs;
@@ -171,6 +177,7 @@ export class Appender {
         lines,
         index,
         pauseMs: isLast ? 0 : Math.max(intervalMs, this.#pauseMs),
+        retentionMicros: this.#retention.nowMicros,
       };
       if (!(await retries.run("a segment", () => this.#writer.append(content)))) return false;
       this.#losses.splice(0, losses);
@@ -190,6 +197,7 @@ export class Appender {
     retries.hasWorked ||= this.safeMicros > 0 && round.resolvedMicros > 0;
     this.#matchFeeds(round.compacted);
     if (isLast) return true;
+    this.#updateAhead();
     this.#startBases();
     const feeds = [...this.#feeds.values()];
     this.#alignment.run(feeds, this.#writer.index, this.#takenMicros).catch(this.#parts.fail);
@@ -270,17 +278,21 @@ export class Appender {
     return this.#losses.reduce((next, { loss, untilMicros }) => recordLoss(next, loss, untilMicros), index);
   }
 
-  /**
-   * Prunes the index. Ages count from the end of the archive, so that a wrong clock of this machine prunes
-   * nothing.
-   */
   #pruned(index: ArchiveIndex): ArchiveIndex {
     const { keepMs } = this.#parts;
     if (keepMs === undefined) return index;
     const untilMicros = this.#takenMicros;
     const started = [...this.#jobs.values()].map(({ start }) => start.segment);
     const neededSegment = Math.min(this.#writer.segment + 1, ...started);
-    return prune(index, { untilMicros, keptMicros: untilMicros - keepMs * 1_000, neededSegment });
+    const keptMicros = this.#retention.keptMicros(index, untilMicros, keepMs);
+    return prune(index, { untilMicros, keptMicros, neededSegment });
+  }
+
+  #updateAhead(): void {
+    const { clock, log, store } = this.#parts;
+    const wasAhead = this.#isAhead;
+    this.#isAhead = isArchiveAhead(this.#takenMicros, clock.wallMicros());
+    if (this.#isAhead && !wasAhead) log(`warning: ${store.location}: ${archiveAheadText(this.#takenMicros)}`);
   }
 
   #updateSafeTime(): void {
@@ -355,11 +367,20 @@ export class Appender {
     return false;
   }
 
+  #isBaseDue(span: Span): boolean {
+    const base = this.#currentBase(span);
+    if (base === undefined) return true;
+    const everyMicros = this.#parts.baseEveryMs * 1_000;
+    if (this.#takenMicros - base.timeMicros >= everyMicros) return true;
+    // Commit times that are ahead of the wall clock advance only by entries, and so measure no age.
+    return this.#isAhead && this.#retention.nowMicros - (base.recordedMicros ?? 0) >= everyMicros;
+  }
+
   #startBases(): void {
-    const { baseEveryMs, random, wake, fail } = this.#parts;
+    const { random, wake, fail } = this.#parts;
     const lastOf = (span: Span): number => this.#currentBase(span)?.timeMicros ?? 0;
     for (const span of liveSpans(this.coverage.index).toSorted((a, b) => lastOf(a) - lastOf(b))) {
-      if (lastOf(span) > 0 && this.#takenMicros - lastOf(span) < baseEveryMs * 1_000) return;
+      if (!this.#isBaseDue(span)) continue;
       const isFirst = span.bases.every(({ cut }) => cut !== undefined);
       if (this.#jobs.size >= (isFirst ? firstBasesMax : 1)) continue;
       const afterMicros = this.#feeds.get(span.id)?.resolvedMicros ?? 0;

@@ -46,6 +46,7 @@ export class ModelCluster implements Source {
   readonly #random: Random;
   #lastKeyspace = 0;
   #transactions = 0;
+  #raisedMicros = 0;
 
   constructor(clock: VirtualClock, random: Random) {
     this.#clock = clock;
@@ -60,6 +61,15 @@ export class ModelCluster implements Source {
   /** The times at which the state changed. */
   get times(): readonly number[] {
     return this.#states.map(({ micros }) => micros);
+  }
+
+  /** Puts the commit times ahead of the wall clock. Until that reaches them, only the feeds advance them. */
+  raise(micros: number): void {
+    this.#raisedMicros = this.#clock.wallMicros() + micros;
+  }
+
+  get #commitMicros(): number {
+    return Math.max(this.#clock.wallMicros(), this.#raisedMicros);
   }
 
   stateAt(at: number): State {
@@ -78,7 +88,7 @@ export class ModelCluster implements Source {
 
   /** Commits a transaction just after the present, which no feed has reported as resolved. */
   write(changes: readonly ModelChange[]): void {
-    const [time, id] = [this.#clock.wallMicros() + 1, String(++this.#transactions)];
+    const [time, id] = [this.#commitMicros + 1, String(++this.#transactions)];
     for (const [name, { rows, log }] of this.#keyspaces) {
       const own = changes.filter(({ keyspace }) => keyspace === name);
       for (const { key, value, lease } of own) {
@@ -95,7 +105,7 @@ export class ModelCluster implements Source {
 
   compact(name: string): void {
     const keyspace = this.#keyspaces.get(name);
-    if (keyspace !== undefined) keyspace.keptMicros = this.#clock.wallMicros() + 1;
+    if (keyspace !== undefined) keyspace.keptMicros = this.#commitMicros + 1;
   }
 
   /** Loses one row of each keyspace. */
@@ -139,8 +149,8 @@ export class ModelCluster implements Source {
     isHurried: boolean,
   ): Promise<AsyncIterable<readonly string[]>> {
     const keyspace = await this.#find(name);
-    keyspace.keptMicros ??= this.#clock.wallMicros();
-    return this.#events(name, keyspace, afterMicros ?? this.#clock.wallMicros(), isHurried);
+    keyspace.keptMicros ??= this.#commitMicros;
+    return this.#events(name, keyspace, afterMicros ?? this.#commitMicros, isHurried);
   }
 
   async *#events(
@@ -150,7 +160,7 @@ export class ModelCluster implements Source {
     isHurried: boolean,
   ): AsyncIterable<readonly string[]> {
     let progressAtMs = 0;
-    for (let after = startMicros, time = after; ; time = this.#clock.wallMicros()) {
+    for (let after = startMicros, time = after; ; time = this.#commitMicros) {
       if (this.#keyspaces.get(name) !== keyspace) throw failure("unavailable");
       if (after < (keyspace.keptMicros ?? 0)) throw failure("compacted");
       const burst = keyspace.log.filter((one) => one.time > after && one.time <= time);
@@ -168,6 +178,7 @@ export class ModelCluster implements Source {
         yield [JSON.stringify({ type: "progress", time: after })];
       }
       await sleep(this.#clock, tickMs);
+      this.#raisedMicros += 1;
     }
   }
 
@@ -180,7 +191,7 @@ export class ModelCluster implements Source {
       keyspace: name,
       start,
       end: start === "" ? "6d" : "",
-      revision: this.#clock.wallMicros() + 1,
+      revision: this.#commitMicros + 1,
     };
     return this.#stream(
       partLines(
@@ -216,7 +227,7 @@ export class ModelCluster implements Source {
 
   #record(): void {
     const entries = [...this.#keyspaces].map(([name, { rows }]) => [name, Object.fromEntries(rows)]);
-    this.#states.push({ micros: this.#clock.wallMicros() + 1, state: Object.fromEntries(entries) });
+    this.#states.push({ micros: this.#commitMicros + 1, state: Object.fromEntries(entries) });
   }
 }
 

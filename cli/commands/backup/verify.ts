@@ -1,4 +1,5 @@
 import {
+  aheadWarning,
   backupSections,
   type Checked,
   checkArchive,
@@ -30,6 +31,9 @@ export async function verify(context: Context, source: string): Promise<number> 
   };
   const used = keyring && [...keyring.used].sort();
   const { ranges, gaps, keyspaces, damage, damaged, bases, segments, transactions } = checked;
+  const { clock, log } = environmentOf(context);
+  const ahead = aheadWarning(archive, clock.wallMicros());
+  if (ahead !== undefined) log(`warning: ${ahead}`);
   const times = ({ fromMicros, toMicros }: TimeRange): object => ({ from: fromMicros, to: toMicros });
   const document = {
     ranges: ranges.map(times),
@@ -39,6 +43,7 @@ export async function verify(context: Context, source: string): Promise<number> 
     encryption_keys: used,
     lost: checked.lost || undefined,
     partial: checked.keyspace,
+    ahead: ahead === undefined ? undefined : true,
   };
   print(
     context,

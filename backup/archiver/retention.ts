@@ -1,0 +1,67 @@
+import type { ArchiveIndex, Span } from "../archive/archive-index.ts";
+import type { Tail } from "../archive/segments.ts";
+import type { Timers } from "../base/environment.ts";
+
+/**
+ * Decides which times may be pruned (R114). Commit times and wall clocks can all be ahead at once, so ages
+ * are also measured on the *retention clock*, which advances only with the monotonic clock of the active
+ * archiver. Each segment stores its reading, and the next archiver continues from there. The clock therefore
+ * never gains on true time, and loses the periods without an archiver.
+ */
+export class Retention {
+  readonly #clock: Timers;
+  readonly #offsetMicros: number;
+  /** What a release without a retention clock has stored before this time ages from its commit time. */
+  readonly #inheritedMicros: number;
+
+  constructor(clock: Timers, tail: Tail | undefined) {
+    const { retentionMicros, untilMicros = Number.POSITIVE_INFINITY } = tail?.head ?? {};
+    const startMicros = retentionMicros ?? Math.min(clock.wallMicros(), untilMicros);
+    this.#clock = clock;
+    this.#offsetMicros = startMicros - clock.nowMs() * 1_000;
+    this.#inheritedMicros = tail !== undefined && retentionMicros === undefined ? startMicros : 0;
+  }
+
+  /** The reading of the retention clock. */
+  get nowMicros(): number {
+    return Math.max(0, Math.floor(this.#offsetMicros + this.#clock.nowMs() * 1_000));
+  }
+
+  /** Gives each new base, and each new end of a span, its `recordedMicros`. Without any, returns `index`. */
+  stamped(index: ArchiveIndex): ArchiveIndex {
+    if (index.spans.flatMap(marksOf).every(({ recordedMicros }) => recordedMicros !== undefined))
+      return index;
+    const stampOf = (micros: number): number => (micros < this.#inheritedMicros ? micros : this.nowMicros);
+    const spans = index.spans.map(({ bases, end, ...span }) => ({
+      ...span,
+      ...(end && { end: { recordedMicros: stampOf(end.goneMicros), ...end } }),
+      bases: bases.map((base) => ({ recordedMicros: stampOf(base.timeMicros), ...base })),
+    }));
+    return { ...index, spans };
+  }
+
+  /**
+   * The commit time before which everything is older than `keepMs` by the archive's times, by the wall clock
+   * and by the retention clock.
+   * @param endMicros - the latest archived time
+   */
+  keptMicros(index: ArchiveIndex, endMicros: number, keepMs: number): number {
+    const keepMicros = keepMs * 1_000;
+    const limitMicros = this.nowMicros - keepMicros;
+    const agedMicros = index.spans
+      .flatMap(marksOf)
+      .filter(({ recordedMicros }) => recordedMicros !== undefined && recordedMicros <= limitMicros)
+      .reduce((micros, { timeMicros }) => Math.max(micros, timeMicros), 0);
+    return Math.min(endMicros - keepMicros, this.#clock.wallMicros() - keepMicros, agedMicros);
+  }
+}
+
+/** A commit time from which on the archive needs less, with the retention clock when that was recorded. */
+interface Mark {
+  readonly timeMicros: number;
+  readonly recordedMicros?: number;
+}
+
+function marksOf({ bases, end }: Span): readonly Mark[] {
+  return end === undefined ? bases : [...bases, { ...end, timeMicros: end.goneMicros + 1 }];
+}
