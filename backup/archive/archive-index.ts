@@ -123,26 +123,36 @@ export interface Coverage {
   readonly index: ArchiveIndex;
   /** The end of the last segment. */
   readonly untilMicros: number;
+  /** The spans that are archived beyond that end. */
+  readonly backlogs?: readonly { readonly span: number; readonly untilMicros: number }[] | undefined;
   /** The latest time that a base can serve, if damage limits it. */
   readonly limitOf?: (base: Base) => number;
 }
 
 /** The coverage without the times that the recorded losses have taken. */
 export function recordedCoverage(index: ArchiveIndex, untilMicros: number): Coverage {
-  return { index, untilMicros, limitOf: ({ cut }) => cut?.untilMicros ?? untilMicros };
+  return { index, untilMicros, limitOf: ({ cut }) => cut?.untilMicros ?? Number.MAX_SAFE_INTEGER };
 }
 
 /** The times that a base and the segments after it restore. The range may be empty. */
-export function rangeOfBase({ index, untilMicros, limitOf }: Coverage, span: Span, base: Base): TimeRange {
+export function rangeOfBase(coverage: Coverage, span: Span, base: Base): TimeRange {
+  const { index, untilMicros, backlogs, limitOf } = coverage;
+  const backlog = backlogs?.find((one) => one.span === span.id);
+  const endMicros = backlog?.untilMicros ?? Math.min(span.end?.untilMicros ?? untilMicros, untilMicros);
   return {
     fromMicros: Math.max(base.timeMicros, index.startMicros, span.afterMicros + 1),
-    toMicros: Math.min(span.end?.untilMicros ?? untilMicros, limitOf?.(base) ?? untilMicros),
+    toMicros: Math.min(endMicros, limitOf?.(base) ?? endMicros),
   };
 }
 
 /** The times at which the keyspace of a span is a part of the state. */
 export function lifeOf({ afterMicros, end }: Span): TimeRange {
   return { fromMicros: afterMicros + 1, toMicros: end?.goneMicros ?? Number.MAX_SAFE_INTEGER };
+}
+
+/** The latest archived time of any keyspace. */
+export function endOf({ untilMicros, backlogs = [] }: Coverage): number {
+  return Math.max(untilMicros, ...backlogs.map((backlog) => backlog.untilMicros));
 }
 
 /** The restorable times of one keyspace, or else of all together. Ascending. */
@@ -152,7 +162,8 @@ export function rangesOf(coverage: Coverage, keyspace?: string): readonly TimeRa
   if (keyspace === undefined) return subtract(all, unrestorable(coverage));
   const spans = index.spans.filter((span) => span.keyspace.name === keyspace);
   const covered = spans.flatMap((span) => span.bases.map((base) => rangeOfBase(coverage, span, base)));
-  return subtract(all, subtract(all, covered));
+  const own = { ...all, toMicros: endOf(coverage) };
+  return subtract(own, subtract(own, covered));
 }
 
 /** The periods after the first restorable time in which not all keyspaces can be restored. */
@@ -254,7 +265,7 @@ function hasValidStamp(value: unknown): boolean {
   return isCount(asDocument(value)["recordedMicros"] ?? 0);
 }
 
-function isListOf(value: unknown, isItem: (item: unknown) => boolean): boolean {
+export function isListOf(value: unknown, isItem: (item: unknown) => boolean): boolean {
   return Array.isArray(value) && value.every(isItem);
 }
 

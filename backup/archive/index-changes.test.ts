@@ -18,6 +18,7 @@ it.each([
 ])("R80: if a keyspace %s, the gap covers the error of the clocks", async (_, lastKeyspace, keyspaces) => {
   const at = (untilMicros: number, micros: number) => ({
     untilMicros,
+    backlogEndOf: () => 0,
     compacted: new Set<number>(),
     only: undefined,
     presentMicros: async () => micros,

@@ -36,6 +36,13 @@ export function addBase(index: ArchiveIndex, id: number, base: Base): ArchiveInd
   return changeSpan(index, id, { bases: [...bases, base] });
 }
 
+/** Notes that the log has the changes of a span up to a time, if that span has ended with a backlog. */
+export function extendSpan(index: ArchiveIndex, id: number, untilMicros: number): ArchiveIndex {
+  const end = index.spans.find((span) => span.id === id)?.end;
+  if (end === undefined || end.untilMicros >= untilMicros) return index;
+  return changeSpan(index, id, { end: { ...end, untilMicros } });
+}
+
 /**
  * Drops the bases and spans that only times before `keptMicros` need. The latest restorable time is always
  * kept, however old it is (R80).
@@ -84,6 +91,8 @@ export interface Survey {
 export interface Findings {
   /** The time up to which the index is known to be right. */
   readonly untilMicros: number;
+  /** The end of a span's backlog; 0 without one. */
+  readonly backlogEndOf: (span: number) => number;
   /** The spans whose feeds cannot continue. */
   readonly compacted: ReadonlySet<number>;
   /** The only keyspace that the archive holds, if it is limited to one. */
@@ -133,10 +142,11 @@ export async function reconcile(
       continue;
     }
     const isDeleted = keyspace === undefined || (!isSame && !isRecovered);
-    const goneMicros = isDeleted ? await deletedMicros() : untilMicros;
+    const endMicros = Math.max(untilMicros, findings.backlogEndOf(span.id));
+    const goneMicros = Math.max(endMicros, isDeleted ? await deletedMicros() : 0);
     next = changeSpan(next, span.id, { end: { untilMicros, goneMicros } });
     const cause = isRecovered ? "recovered" : isSame ? "compacted" : "created";
-    if (keyspace !== undefined) next = startSpan(next, keyspace, cause, untilMicros);
+    if (keyspace !== undefined) next = startSpan(next, keyspace, cause, endMicros);
   }
   for (const keyspace of listed.values()) {
     if ((only ?? keyspace.name) === keyspace.name)

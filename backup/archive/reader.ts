@@ -7,6 +7,7 @@ import {
   type Base,
   type Coverage,
   emptyIndex,
+  endOf,
   type Gap,
   gapsOf,
   includes,
@@ -22,6 +23,7 @@ import { findLostMarker } from "./lost-marker.ts";
 import { DamageError, type Marker, markerName, readAhead, readMarker, segmentName } from "./objects.ts";
 import {
   type ArchivedTransaction,
+  backlogOf,
   checkChain,
   decodeSegment,
   findTail,
@@ -56,6 +58,16 @@ export interface Plan {
   readonly timeMicros: number;
   readonly keyspaces: readonly PlannedKeyspace[];
   /** The keyspace to which the plan is limited. */
+  readonly only: string | undefined;
+}
+
+/** The transactions that a read wants: those above `afterMicros` and up to `untilMicros`. */
+interface Period {
+  /** No earlier segment has one of them. */
+  readonly first: number;
+  readonly afterMicros: number;
+  readonly untilMicros: number;
+  /** The keyspace whose restorable times an error lists. */
   readonly only: string | undefined;
 }
 
@@ -116,6 +128,11 @@ export class Archive {
   /** The end of the archive, as of the last `refresh`. It is not necessarily restorable. */
   get tail(): Tail | undefined {
     return this.#tail;
+  }
+
+  /** The latest archived time of any keyspace. It is after the tail's while a keyspace is behind. */
+  get endMicros(): number {
+    return endOf(this.#coverage);
   }
 
   /** The damage that hides the latest segments, if any. */
@@ -229,7 +246,8 @@ export class Archive {
     if (this.#tailDamage !== undefined && isAtEnd) throw this.#noted(this.#tailDamage, only, () => {});
     const lastMicros = ranges.at(-1)?.toMicros;
     // Damage must not turn `latest` into an earlier time.
-    const intact = rangesOf({ index: this.index, untilMicros: this.#coverage.untilMicros }, only).at(-1);
+    const { limitOf: _, ...undamaged } = this.#coverage;
+    const intact = rangesOf(undamaged, only).at(-1);
     if (at === "latest" && lastMicros !== undefined && lastMicros === intact?.toMicros) return lastMicros;
     const micros = at === "latest" ? intact?.toMicros : at;
     if (micros === undefined)
@@ -263,7 +281,12 @@ export class Archive {
     if (bases.length === 0) return;
     const afterMicros = Math.min(...bases.map((base) => base.afterMicros));
     const first = Math.min(...bases.map((base) => base.segment));
-    for await (const found of this.#read(first, afterMicros, timeMicros, only)) {
+    // Only a plan of one keyspace can be later than the log.
+    const span = keyspaces[0]?.span ?? 0;
+    for await (const found of this.#readWithBacklog(
+      { first, afterMicros, untilMicros: timeMicros, only },
+      span,
+    )) {
       const needed = found.flatMap((transaction) => {
         const isNeeded = (span: number): boolean => transaction.timeMicros > (after.get(span) ?? timeMicros);
         const changes = transaction.changes.filter(({ span }) => isNeeded(span));
@@ -285,7 +308,7 @@ export class Archive {
     if (afterMicros >= untilMicros) return;
     if (untilMicros > this.#coverage.untilMicros)
       throw new BackupError("failed", `${this.store.location} ends before ${formatTime(untilMicros)}`);
-    yield* this.#read(await this.#locate(afterMicros), afterMicros, untilMicros, undefined);
+    yield* this.#read({ first: await this.#locate(afterMicros), afterMicros, untilMicros, only: undefined });
   }
 
   /** Reads every segment of the index, and yields the damage. */
@@ -297,6 +320,7 @@ export class Archive {
       try {
         const segment = decodeSegment(this.store, this.id, number, bytes);
         if (previous !== undefined) checkChain(this.store, previous, segment);
+        for (const backlog of segment.head.backlogs ?? []) backlogOf(this.store, segment.head, backlog);
         yield transactionsOf(this.store, segment);
         previous = segment;
         reachedMicros = segment.head.untilMicros;
@@ -310,11 +334,19 @@ export class Archive {
     }
   }
 
+  async *#readWithBacklog(period: Period, span: number): AsyncIterable<readonly ArchivedTransaction[]> {
+    const { untilMicros: loggedMicros = 0, backlogs } = this.#tail?.head ?? {};
+    const backlog = backlogs?.find((one) => one.span === span);
+    if (backlog === undefined || period.untilMicros <= loggedMicros) return yield* this.#read(period);
+    if (period.afterMicros < loggedMicros) yield* this.#read({ ...period, untilMicros: loggedMicros });
+    const first = Math.max(period.first, backlog.firstSegment);
+    yield* this.#read({ ...period, first, afterMicros: Math.max(period.afterMicros, loggedMicros) }, span);
+  }
+
+  /** @param backlogSpan - reads the backlog of this span in place of the log */
   async *#read(
-    first: number,
-    afterMicros: number,
-    untilMicros: number,
-    only: string | undefined,
+    { first, afterMicros, untilMicros, only }: Period,
+    backlogSpan?: number,
   ): AsyncIterable<readonly ArchivedTransaction[]> {
     let previous = this.#cursor?.head.segment === first - 1 ? this.#cursor : undefined;
     let number = first;
@@ -337,12 +369,15 @@ export class Archive {
           throw new BackupError("failed", `${what}${this.#advice(only)}`);
         }
         const period = { fromMicros: afterMicros + 1, toMicros: untilMicros };
-        const found = transactionsOf(this.store, segment).filter((one) => includes(period, one.timeMicros));
+        const backlog = head.backlogs?.find(({ span }) => span === backlogSpan);
+        const all =
+          backlog === undefined ? transactionsOf(this.store, segment) : backlogOf(this.store, head, backlog);
+        const found = all.filter((one) => includes(period, one.timeMicros));
         this.lastWriteMicros = Math.max(this.lastWriteMicros, found.at(-1)?.timeMicros ?? 0);
         if (found.length > 0) yield found;
         previous = { head, sha256, index: undefined };
         this.#cursor = previous;
-        if (head.untilMicros >= untilMicros) return;
+        if ((backlog ?? head).untilMicros >= untilMicros) return;
         number += 1;
       }
       throw replaced();
@@ -394,7 +429,8 @@ export class Archive {
         if (number >= segment) limitMicros = Math.min(limitMicros, Math.max(reachedMicros, afterMicros));
       return limitMicros;
     };
-    return { index: this.index, untilMicros: this.#tail?.head.untilMicros ?? 0, limitOf };
+    const { untilMicros = 0, backlogs } = this.#tail?.head ?? {};
+    return { index: this.index, untilMicros, backlogs, limitOf };
   }
 
   /** If `error` is damage, records it by `note`, and adds the times that remain to the message. */
@@ -408,7 +444,7 @@ export class Archive {
     // The objects of other times were not read, so the losses that the index records count too.
     const { limitOf, ...coverage } = this.#coverage;
     const recordedLimitOf = (base: Base): number =>
-      Math.min(limitOf(base), base.cut?.untilMicros ?? coverage.untilMicros);
+      Math.min(limitOf(base), base.cut?.untilMicros ?? Number.MAX_SAFE_INTEGER);
     const ranges = rangesOf({ ...coverage, limitOf: recordedLimitOf }, only);
     if (ranges.length === 0) return "\n  no time can be restored";
     const omitted = ranges.length - rangesShownMax;

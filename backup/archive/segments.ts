@@ -6,8 +6,16 @@
 import { asDocument, documentsOf } from "#proto/responses";
 import type { Store } from "../base/store.ts";
 import { type JsonBytes, parseRow, type Row } from "../format/rows.ts";
-import { type ArchiveIndex, isIndex } from "./archive-index.ts";
-import { DamageError, documentOf, isCount, segmentName, segmentNumberOf, unseal } from "./objects.ts";
+import { type ArchiveIndex, isIndex, isListOf } from "./archive-index.ts";
+import {
+  asDamage,
+  DamageError,
+  documentOf,
+  isCount,
+  segmentName,
+  segmentNumberOf,
+  unseal,
+} from "./objects.ts";
 
 export interface SegmentHead {
   /** The id of the archive. */
@@ -26,6 +34,30 @@ export interface SegmentHead {
   readonly pauseMs: number;
   /** The reading of the archive's retention clock (R114). Earlier releases omit it. */
   readonly retentionMicros?: number | undefined;
+  /** Present while a keyspace is behind the others. Earlier releases ignore it. */
+  readonly backlogs?: readonly Backlog[] | undefined;
+}
+
+/** One keyspace's changes of a transaction. */
+export interface TransactionPart {
+  readonly timeMicros: number;
+  readonly id: string;
+  /** As `transactionLine` takes them. */
+  readonly changes: string;
+}
+
+/**
+ * The changes of one span beyond the end of the archive. They restore that keyspace alone, until later
+ * segments repeat them among the transactions of all keyspaces.
+ */
+export interface Backlog {
+  readonly span: number;
+  /** No earlier segment has a part of the backlog. */
+  readonly firstSegment: number;
+  /** This segment has the span's transactions above `afterMicros`, up to and including `untilMicros`. */
+  readonly afterMicros: number;
+  readonly untilMicros: number;
+  readonly transactions: readonly TransactionPart[];
 }
 
 export interface Segment {
@@ -83,7 +115,24 @@ export function checkChain(store: Store, previous: Omit<Segment, "lines">, { hea
 }
 
 /** @throws DamageError */
-export function transactionsOf(store: Store, { head, lines }: Segment): readonly ArchivedTransaction[] {
+export function backlogOf(
+  store: Store,
+  { segment }: SegmentHead,
+  backlog: Backlog,
+): readonly ArchivedTransaction[] {
+  const lines = backlog.transactions.map(({ timeMicros, id, changes }) =>
+    transactionLine(timeMicros, id, changes),
+  );
+  return transactionsOf(store, { head: { ...backlog, segment }, lines });
+}
+
+interface Lines {
+  readonly head: Pick<SegmentHead, "segment" | "afterMicros" | "untilMicros">;
+  readonly lines: readonly string[];
+}
+
+/** @throws DamageError */
+export function transactionsOf(store: Store, { head, lines }: Lines): readonly ArchivedTransaction[] {
   const invalid = (why: string): DamageError =>
     new DamageError(store, segmentName(head.segment), `has an invalid transaction: ${why}`);
   let lastMicros = head.afterMicros + 1;
@@ -108,14 +157,34 @@ export function transactionsOf(store: Store, { head, lines }: Segment): readonly
 
 function isHead(value: unknown): value is SegmentHead {
   const { archive, segment, previous, afterMicros, untilMicros, index, writer, pauseMs } = asDocument(value);
-  const { retentionMicros = 0 } = asDocument(value);
+  const { retentionMicros = 0, backlogs = [] } = asDocument(value);
   return (
     [archive, previous, writer].every((text) => typeof text === "string") &&
     [segment, afterMicros, untilMicros, index, pauseMs, retentionMicros].every(isCount) &&
     Number(afterMicros) <= Number(untilMicros) &&
+    isListOf(backlogs, isBacklog) &&
     Number(index) > 0 &&
     Number(index) <= Number(segment)
   );
+}
+
+function isBacklog(value: unknown): boolean {
+  const isPart = (part: unknown): boolean => {
+    const { timeMicros, id, changes } = asDocument(part);
+    return isCount(timeMicros) && typeof id === "string" && typeof changes === "string";
+  };
+  const { span, firstSegment, afterMicros, untilMicros, transactions } = asDocument(value);
+  return [span, firstSegment, afterMicros, untilMicros].every(isCount) && isListOf(transactions, isPart);
+}
+
+/** The time at which a segment ends; 0 if the segment is damaged. */
+export async function segmentEnd(store: Store, archive: string, number: number): Promise<number> {
+  try {
+    return decodeSegment(store, archive, number, await store.read(segmentName(number))).head.untilMicros;
+  } catch (error) {
+    asDamage(error);
+    return 0;
+  }
 }
 
 /** The numbers of the stored segments. A folder is listed only when the consumer gets to it. */

@@ -13,9 +13,16 @@ export function partialText(location: string, keyspace: string): string {
   return `${location} is a partial archive: it holds only keyspace ${keyspace}`;
 }
 
+/** @param names - the keyspaces that keep the archive from a later state of all keyspaces */
+export function behindText(names: readonly string[]): string {
+  const more = names.length > keyspacesNamedMax ? " and others" : "";
+  const listed = `${names.slice(0, keyspacesNamedMax).join(", ")}${more}`;
+  const what = names.length === 1 ? `keyspace ${listed} is` : `keyspaces ${listed} are`;
+  return `${what} behind; the others are still archived, and restore --keyspace has their later writes`;
+}
+
 /** @returns nothing unless the archive's times are in the future of the wall clock (R114) */
-export function aheadWarning({ store, tail }: Archive, wallMicros: number): string | undefined {
-  const endMicros = tail?.head.untilMicros ?? 0;
+export function aheadWarning({ store, endMicros }: Archive, wallMicros: number): string | undefined {
   return isArchiveAhead(endMicros, wallMicros)
     ? `${store.location}: ${archiveAheadText(endMicros)}`
     : undefined;
@@ -27,7 +34,7 @@ export function warningsOf(archive: Archive, plan: Plan, at: number | "latest"):
   const { keyspace } = archive.marker;
   const isPartial = keyspace !== undefined && plan.only === undefined;
   const partial = isPartial ? [partialText(store.location, keyspace)] : [];
-  const endMicros = archive.tail?.head.untilMicros ?? 0;
+  const endMicros = plan.only === undefined ? archive.endMicros : (archive.tail?.head.untilMicros ?? 0);
   if (at !== "latest" || plan.timeMicros >= endMicros) return partial;
   return [...partial, earlierText(archive, plan, endMicros)];
 }

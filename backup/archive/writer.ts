@@ -42,7 +42,8 @@ export async function ensureArchive(store: Store, wanted: Omit<Marker, "archive"
   return marker;
 }
 
-export interface SegmentContent extends Pick<SegmentHead, "untilMicros" | "pauseMs" | "retentionMicros"> {
+export interface SegmentContent
+  extends Pick<SegmentHead, "untilMicros" | "pauseMs" | "retentionMicros" | "backlogs"> {
   /** The lines of all transactions since the previous segment, in order. */
   readonly lines: readonly string[];
   /** The index after this segment. Every base that it names must be durable. */

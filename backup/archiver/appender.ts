@@ -9,22 +9,29 @@ import {
   recordedCoverage,
   type Span,
 } from "../archive/archive-index.ts";
-import { addBase, liveSpans, prune, reconcile, type Survey } from "../archive/index-changes.ts";
+import { addBase, extendSpan, liveSpans, prune, reconcile, type Survey } from "../archive/index-changes.ts";
 import { type Loss, recordLoss } from "../archive/losses.ts";
-import { baseName } from "../archive/objects.ts";
+import { asDamage, baseName, segmentNumberOf } from "../archive/objects.ts";
+import { segmentEnd, type TransactionPart } from "../archive/segments.ts";
+import { behindText } from "../archive/warnings.ts";
 import type { SegmentWriter } from "../archive/writer.ts";
 import { sleep, type Timers } from "../base/environment.ts";
 import { Alignment, highestClock } from "./alignment.ts";
+import { Backlogs } from "./backlogs.ts";
 import { type BaseEnvironment, BaseJob } from "./base-job.ts";
 import type { Expected } from "./checker.ts";
-import { FeedBuffer, type FeedOwner, mergedLines } from "./feed-buffer.ts";
+import {
+  bufferedSizeMax,
+  FeedBuffer,
+  type FeedOwner,
+  mergedLines,
+  smallFeedSize,
+  stalledMs,
+} from "./feed-buffer.ts";
 import { Retention } from "./retention.ts";
 import { FatalError } from "./retries.ts";
 import { type SweepScope, sweep } from "./sweep.ts";
 
-/** Feeds pause while together they buffer this many characters, except those that buffer little. */
-const bufferedSizeMax = 8 * 2 ** 20;
-const smallFeedSize = 128 * 2 ** 10;
 /** Without changes, the pause between two segments doubles up to this. */
 const idlePauseMsMax = 30_000;
 /** Limit of concurrent first bases, each of which ends a gap. A periodic base waits for all others. */
@@ -55,6 +62,8 @@ export interface AppenderParts extends ArchiverOptions, BaseEnvironment {
 /** What a round may archive. It is fixed before the survey, which then proves that nothing is missing. */
 interface Round {
   readonly resolvedMicros: number;
+  /** The resolved time of each feed. */
+  readonly resolved: ReadonlyMap<FeedBuffer, number>;
   readonly compacted: ReadonlySet<number>;
   readonly finished: readonly (readonly [number, BaseJob])[];
   /** The index after the survey. */
@@ -75,10 +84,13 @@ export class Appender {
   isRestorable = false;
   /** The id of the latest request for bases that has been served. */
   servedRequest: number | undefined;
+  /** The keyspaces whose feeds stand still while others are archived. */
+  behind: readonly string[] = [];
   readonly #parts: AppenderParts;
   readonly #writer: SegmentWriter;
   readonly #alignment: Alignment;
   readonly #retention: Retention;
+  readonly #backlogs: Backlogs;
   /** The feed of each span, by the span's id. */
   readonly #feeds = new Map<number, FeedBuffer>();
   readonly #jobs = new Map<number, BaseJob>();
@@ -102,6 +114,7 @@ export class Appender {
     this.#writer = writer;
     this.#alignment = new Alignment(parts.source);
     this.#retention = new Retention(parts.clock, writer.tail);
+    this.#backlogs = new Backlogs(writer.tail);
     this.#takenMicros = writer.untilMicros;
     this.safeMs = parts.clock.nowMs();
     this.#prunedMicros = writer.index.cluster === "" ? undefined : writer.index.startMicros;
@@ -154,19 +167,26 @@ export class Appender {
    */
   async round(isLast: boolean): Promise<boolean> {
     const { clock, retries, intervalMs } = this.#parts;
-    const round = await retries.run("the list of keyspaces", () => this.#survey());
+    const broken = await this.#loadBacklogs();
+    const round = await retries.run("the list of keyspaces", () => this.#survey(broken));
     const before = this.#writer.index;
     const hasSameSpans =
       round.index.lastSpan === before.lastSpan && liveSpans(round.index).length === liveSpans(before).length;
     // Changes after the previous survey may belong to a keyspace that has no feed yet, or to another history.
-    const lines = hasSameSpans ? this.#take(round.resolvedMicros) : [];
+    const { lines, index: taken } = hasSameSpans ? this.#take(round) : { lines: [], index: round.index };
+    if (hasSameSpans && this.#needsBacklogs) this.#extendBacklogs(round);
+    for (const feed of this.#feeds.values()) feed.resume();
+    const backlogs = this.#backlogs.records;
     const losses = this.#losses.length;
-    const changed = this.#withLosses(hasSameSpans ? this.#withBases(round) : round.index);
+    const changed = this.#withLosses(hasSameSpans ? this.#withBases(taken, round) : taken);
     const stamped = this.#retention.stamped(changed);
     const index = hasSameSpans ? this.#pruned(stamped) : stamped;
     const untilMicros = this.#takenMicros;
-    const hasNews = lines.length > 0 || index !== before;
-    const isDue = untilMicros > this.#writer.untilMicros && clock.nowMs() - this.#appendedMs >= this.#pauseMs;
+    const hasChanges = lines.length > 0 || backlogs?.some(({ transactions }) => transactions.length > 0);
+    const hasNews = hasChanges === true || index !== before;
+    const hasAdvanced =
+      untilMicros > this.#writer.untilMicros || backlogs?.some((one) => one.untilMicros > one.afterMicros);
+    const isDue = hasAdvanced === true && clock.nowMs() - this.#appendedMs >= this.#pauseMs;
     if (hasNews || isDue || (isLast && this.#pauseMs > 0)) {
       this.#pauseMs = Math.min(
         2 * (hasNews ? intervalMs : Math.max(intervalMs, this.#pauseMs)),
@@ -178,8 +198,10 @@ export class Appender {
         index,
         pauseMs: isLast ? 0 : Math.max(intervalMs, this.#pauseMs),
         retentionMicros: this.#retention.nowMicros,
+        backlogs,
       };
       if (!(await retries.run("a segment", () => this.#writer.append(content)))) return false;
+      this.#backlogs.markStored();
       this.#losses.splice(0, losses);
       for (const [span] of round.finished) if (hasSameSpans) this.#jobs.delete(span);
       this.#updateHealth();
@@ -198,9 +220,10 @@ export class Appender {
     this.#matchFeeds(round.compacted);
     if (isLast) return true;
     this.#updateAhead();
+    this.#updateBehind();
     this.#startBases();
-    const feeds = [...this.#feeds.values()];
-    this.#alignment.run(feeds, this.#writer.index, this.#takenMicros).catch(this.#parts.fail);
+    const feeds = [...this.#feeds.values()].filter(({ isStalled }) => !isStalled);
+    this.#alignment.run(feeds, this.#writer.index, this.#endMicros).catch(this.#parts.fail);
     return true;
   }
 
@@ -222,25 +245,76 @@ export class Appender {
       : Math.min(...[...this.#feeds.values()].map((feed) => feed.resolvedMicros));
   }
 
+  /** The latest time that any keyspace has taken. */
+  get #endMicros(): number {
+    return Math.max(this.#takenMicros, this.#backlogs.endMicros);
+  }
+
+  /** The time up to which the transactions of a span are taken, into the log or into its backlog. */
+  #endOf(span: number): number {
+    return Math.max(this.#takenMicros, this.#backlogs.endOf(span));
+  }
+
+  /** Whether the log cannot take the latest transactions soon: a feed stands still, or is catching up. */
+  get #needsBacklogs(): boolean {
+    const isCatchingUp = this.#endMicros - this.#takenMicros > stalledMs * 1_000;
+    return isCatchingUp || [...this.#feeds.values()].some(({ isStalled }) => isStalled);
+  }
+
+  /**
+   * Reads back the backlogs that the log can now take.
+   * @returns the spans that cannot continue, because damage has taken a part of their backlogs
+   */
+  async #loadBacklogs(): Promise<readonly number[]> {
+    const { store, retries, wake } = this.#parts;
+    const { tail } = this.#writer;
+    const { spans } = this.#backlogs;
+    const wantedMicros = this.#resolvedMicros;
+    if (tail === undefined || spans.length === 0) return [];
+    const damage = await retries.run("the backlogs", () =>
+      this.#backlogs.load(store, tail, this.#takenMicros, wantedMicros).catch(asDamage),
+    );
+    if (damage === undefined) {
+      if (this.#backlogs.loadedMicros < wantedMicros) wake();
+      return [];
+    }
+    this.#backlogs.clear();
+    const segment = segmentNumberOf(damage.object) ?? 0;
+    const reachedMicros = await retries.run("the backlogs", () =>
+      segmentEnd(store, tail.head.archive, segment - 1),
+    );
+    this.noteLoss({ kind: "segment", segment, reachedMicros, detail: `${damage.object} ${damage.why}` });
+    return spans;
+  }
+
   /**
    * A transaction up to the resolved time had committed before the survey began, so the survey lists each
    * keyspace that it wrote, or shows that one was deleted (R80).
    */
-  async #survey(): Promise<Round> {
+  async #survey(broken: readonly number[]): Promise<Round> {
     const { source, keyspace: only } = this.#parts;
     const resolvedMicros = this.#resolvedMicros;
-    const compacted = new Set(
-      [...this.#feeds.values()].flatMap((feed) => (feed.isCompacted ? [feed.span] : [])),
-    );
+    const feeds = [...this.#feeds.values()];
+    const resolved = new Map(feeds.map((feed) => [feed, feed.resolvedMicros]));
+    const compacted = new Set([...broken, ...feeds.flatMap((feed) => (feed.isCompacted ? [feed.span] : []))]);
     const finished = [...this.#jobs].filter(([span, job]) => job.base !== undefined && !compacted.has(span));
     const survey = await source.survey();
     await this.#checkSource(survey);
     const presentMicros = (): Promise<number> => source.nowMicros();
     const archived = survey.keyspaces.map(({ name }) => name).filter((name) => (only ?? name) === name);
     const highestMicros = (): Promise<number> => highestClock(source, archived);
-    const findings = { untilMicros: this.#takenMicros, compacted, only, presentMicros, highestMicros };
+    const backlogEndOf = (span: number): number => this.#backlogs.endOf(span);
+    const findings = {
+      untilMicros: this.#takenMicros,
+      backlogEndOf,
+      compacted,
+      only,
+      presentMicros,
+      highestMicros,
+    };
     return {
       resolvedMicros,
+      resolved,
       compacted,
       finished,
       index: await reconcile(this.#writer.index, survey, findings),
@@ -255,19 +329,40 @@ export class Appender {
     throw new FatalError("failed", `${what}: check --url, or use another destination`);
   }
 
-  #take(resolvedMicros: number): readonly string[] {
-    const afterMicros = this.#takenMicros;
-    this.#takenMicros = Math.max(afterMicros, resolvedMicros);
-    const feeds = [...this.#feeds.values()];
-    // A new feed can start before the end of the archive. Its base covers those changes.
-    const taken = feeds
-      .flatMap((feed) => feed.take(this.#takenMicros))
-      .filter((one) => one.timeMicros > afterMicros);
-    for (const feed of feeds) feed.resume();
-    return mergedLines(taken);
+  /** Advances the log to the time up to which the transactions of all keyspaces are at hand. */
+  #take(round: Round): { readonly lines: readonly string[]; readonly index: ArchiveIndex } {
+    const backlogs = this.#backlogs;
+    const untilMicros = Math.max(this.#takenMicros, Math.min(round.resolvedMicros, backlogs.loadedMicros));
+    const index = backlogs.spans.reduce(
+      (next, span) => extendSpan(next, span, Math.min(untilMicros, backlogs.endOf(span))),
+      round.index,
+    );
+    const received = [...this.#feeds.values()].flatMap((feed) => this.#takeFrom(feed, untilMicros));
+    this.#takenMicros = untilMicros;
+    return { lines: mergedLines([...backlogs.take(untilMicros), ...received]), index };
   }
 
-  #withBases({ index, finished }: Round): ArchiveIndex {
+  #takeFrom(feed: FeedBuffer, untilMicros: number): readonly TransactionPart[] {
+    const afterMicros = this.#endOf(feed.span);
+    // A new feed can start before the end of the archive. Its base covers those changes.
+    return feed.take(untilMicros).filter(({ timeMicros }) => timeMicros > afterMicros);
+  }
+
+  /** Takes from each feed what the log cannot take yet. */
+  #extendBacklogs({ resolved }: Round): void {
+    const segment = this.#writer.segment + 1;
+    for (const [feed, untilMicros] of resolved) {
+      const afterMicros = this.#endOf(feed.span);
+      if (untilMicros > afterMicros)
+        this.#backlogs.add(
+          feed.span,
+          { segment, afterMicros, untilMicros },
+          this.#takeFrom(feed, untilMicros),
+        );
+    }
+  }
+
+  #withBases(index: ArchiveIndex, { finished }: Round): ArchiveIndex {
     return finished.reduce((next, [span, job]) => {
       // A loss may have cancelled the job during the survey.
       return job.base === undefined || this.#jobs.get(span) !== job ? next : addBase(next, span, job.base);
@@ -283,22 +378,37 @@ export class Appender {
     if (keepMs === undefined) return index;
     const untilMicros = this.#takenMicros;
     const started = [...this.#jobs.values()].map(({ start }) => start.segment);
-    const neededSegment = Math.min(this.#writer.segment + 1, ...started);
-    const keptMicros = this.#retention.keptMicros(index, untilMicros, keepMs);
+    const neededSegment = Math.min(this.#writer.segment + 1, this.#backlogs.firstSegment, ...started);
+    const keptMicros = this.#retention.keptMicros(index, this.#endMicros, keepMs);
     return prune(index, { untilMicros, keptMicros, neededSegment });
   }
 
   #updateAhead(): void {
     const { clock, log, store } = this.#parts;
     const wasAhead = this.#isAhead;
-    this.#isAhead = isArchiveAhead(this.#takenMicros, clock.wallMicros());
-    if (this.#isAhead && !wasAhead) log(`warning: ${store.location}: ${archiveAheadText(this.#takenMicros)}`);
+    this.#isAhead = isArchiveAhead(this.#endMicros, clock.wallMicros());
+    if (this.#isAhead && !wasAhead) log(`warning: ${store.location}: ${archiveAheadText(this.#endMicros)}`);
+  }
+
+  #updateBehind(): void {
+    const { log } = this.#parts;
+    const hasBacklogs = this.#backlogs.spans.length > 0;
+    const feeds = [...this.#feeds.values()];
+    if (feeds.every(({ isStalled }) => isStalled)) return;
+    // A keyspace stays behind until the log has caught up with the backlogs.
+    const isBehind = ({ keyspace, isStalled }: FeedBuffer): boolean =>
+      isStalled || this.behind.includes(keyspace);
+    const behind = hasBacklogs ? feeds.filter(isBehind).map(({ keyspace }) => keyspace) : [];
+    for (const name of behind.filter((one) => !this.behind.includes(one)))
+      log(`warning: ${behindText([name])}`);
+    if (this.behind.length > 0 && behind.length === 0) log("no keyspace is behind any more");
+    this.behind = behind;
   }
 
   #updateSafeTime(): void {
     const coverage = recordedCoverage(this.coverage.index, this.#takenMicros);
     this.safeMicros = rangesOf(coverage, this.#parts.keyspace).at(-1)?.toMicros ?? 0;
-    if (this.safeMicros < this.#takenMicros) return;
+    if (this.safeMicros < this.#endMicros) return;
     const drainedMs = [...this.#feeds.values()].map((feed) => feed.drainedMs);
     this.safeMs = Math.min(this.#parts.clock.nowMs(), ...drainedMs);
   }
@@ -335,7 +445,7 @@ export class Appender {
     };
     for (const span of spans.values()) {
       if (this.#feeds.has(span.id)) continue;
-      const feed = new FeedBuffer(span, this.#takenMicros, owner);
+      const feed = new FeedBuffer(span, this.#endOf(span.id), owner);
       this.#feeds.set(span.id, feed);
       feed.run().catch(this.#parts.fail);
     }
@@ -361,9 +471,9 @@ export class Appender {
    * that segment.
    */
   #hasRoom(feed: FeedBuffer): boolean {
-    if (feed.size < smallFeedSize || feed.resolvedMicros <= this.#takenMicros) return true;
+    if (feed.size < smallFeedSize || feed.resolvedMicros <= this.#endOf(feed.span)) return true;
     if ([...this.#feeds.values()].reduce((sum, { size }) => sum + size, 0) < bufferedSizeMax) return true;
-    if (feed.resolvedMicros === this.#resolvedMicros) this.#parts.wake();
+    if (feed.resolvedMicros === this.#resolvedMicros || this.#needsBacklogs) this.#parts.wake();
     return false;
   }
 
@@ -371,7 +481,7 @@ export class Appender {
     const base = this.#currentBase(span);
     if (base === undefined) return true;
     const everyMicros = this.#parts.baseEveryMs * 1_000;
-    if (this.#takenMicros - base.timeMicros >= everyMicros) return true;
+    if (this.#endOf(span.id) - base.timeMicros >= everyMicros) return true;
     // Commit times that are ahead of the wall clock advance only by entries, and so measure no age.
     return this.#isAhead && this.#retention.nowMicros - (base.recordedMicros ?? 0) >= everyMicros;
   }
@@ -379,12 +489,18 @@ export class Appender {
   #startBases(): void {
     const { random, wake, fail } = this.#parts;
     const lastOf = (span: Span): number => this.#currentBase(span)?.timeMicros ?? 0;
+    // The base of a keyspace with an unavailable shard cannot finish, and must not keep others waiting.
+    const isAvailable = (span: number): boolean => this.#feeds.get(span)?.isStalled === false;
     for (const span of liveSpans(this.coverage.index).toSorted((a, b) => lastOf(a) - lastOf(b))) {
       if (!this.#isBaseDue(span)) continue;
       const isFirst = span.bases.every(({ cut }) => cut !== undefined);
-      if (this.#jobs.size >= (isFirst ? firstBasesMax : 1)) continue;
+      if (
+        !isAvailable(span.id) ||
+        [...this.#jobs.keys()].filter(isAvailable).length >= (isFirst ? firstBasesMax : 1)
+      )
+        continue;
       const afterMicros = this.#feeds.get(span.id)?.resolvedMicros ?? 0;
-      if (this.#jobs.has(span.id) || afterMicros === 0 || afterMicros < this.#takenMicros) continue;
+      if (this.#jobs.has(span.id) || afterMicros === 0 || afterMicros < this.#endOf(span.id)) continue;
       const segment = this.#writer.segment + 1;
       const job = new BaseJob(span.keyspace.name, {
         name: baseName(segment, random.hex(8)),
@@ -435,7 +551,8 @@ export class Appender {
       const say = (text: string): void => log(`keyspace ${keyspace.name}: ${text}`);
       if (old === undefined && cause !== "started")
         say(`${cause}; the archive has a gap until its next base`);
-      if (end !== undefined && old?.end === undefined) say(`archived up to ${formatTime(end.untilMicros)}`);
+      if (end !== undefined && old?.end === undefined)
+        say(`archived up to ${formatTime(Math.max(end.untilMicros, this.#backlogs.endOf(id)))}`);
       if (base !== undefined && base.name !== old?.bases.at(-1)?.name)
         say(
           `stored a base of ${plural(base.keys, "key")}, which restores times from ${formatTime(base.timeMicros)}`,

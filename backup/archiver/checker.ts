@@ -11,7 +11,7 @@ import {
   readMarker,
   segmentName,
 } from "../archive/objects.ts";
-import { decodeSegment } from "../archive/segments.ts";
+import { segmentEnd } from "../archive/segments.ts";
 import type { Timers } from "../base/environment.ts";
 import type { Store } from "../base/store.ts";
 import { FatalError, type Retries } from "./retries.ts";
@@ -146,7 +146,7 @@ export class Checker {
   }
 
   async #checkFolder(folder: number): Promise<void> {
-    const { expected, onLoss } = this.#parts;
+    const { store, marker, expected, onLoss } = this.#parts;
     const first = folder * segmentsPerFolder;
     // A segment that is appended during the listing need not be in it.
     const last = Math.min(first + segmentsPerFolder - 1, expected().lastSegment);
@@ -156,21 +156,9 @@ export class Checker {
     for (let segment = first; segment <= last; segment++) {
       const name = segmentName(segment);
       if (listed.has(name) || nextNeeded(segment) !== segment || !(await this.#isMissing(name))) continue;
-      const reachedMicros = await this.#endOf(segment - 1);
+      const reachedMicros = await this.#request(() => segmentEnd(store, marker.id, segment - 1));
       if (nextNeeded(segment) === segment)
         onLoss({ kind: "segment", segment, reachedMicros, detail: `${name} is missing` });
-    }
-  }
-
-  /** The time at which a segment ends; 0 if the segment is damaged. */
-  async #endOf(segment: number): Promise<number> {
-    const { store, marker } = this.#parts;
-    const bytes = await this.#request(() => store.read(segmentName(segment)));
-    try {
-      return decodeSegment(store, marker.id, segment, bytes).head.untilMicros;
-    } catch (error) {
-      asDamage(error);
-      return 0;
     }
   }
 

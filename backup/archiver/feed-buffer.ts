@@ -1,15 +1,18 @@
 import { type Document, describeProblem, documentsOf } from "#proto/responses";
 import type { Span } from "../archive/archive-index.ts";
 import { documentOf, isCount } from "../archive/objects.ts";
-import { transactionLine } from "../archive/segments.ts";
+import { type TransactionPart, transactionLine } from "../archive/segments.ts";
 import type { Timers } from "../base/environment.ts";
 import { BackupError, ClusterError } from "../base/errors.ts";
 import { parseRow } from "../format/rows.ts";
 import type { Retries } from "./retries.ts";
 import type { Source } from "./source.ts";
 
-/** A feed whose time stands still for this long is opened again, on another node. */
-const stalledMs = 10_000;
+/** Feeds pause while together they buffer this many characters, except those that buffer little. */
+export const bufferedSizeMax: number = 8 * 2 ** 20;
+export const smallFeedSize: number = 128 * 2 ** 10;
+/** A feed whose time stands still for this long is opened again on another node, and holds up no other. */
+export const stalledMs = 10_000;
 /**
  * An idle feed has an event this often. A longer wait is a pause for the token's byte rate (R85), and the
  * event that ends it may repeat the time from before the pause, so the excess does not count as a stall.
@@ -22,11 +25,7 @@ const hurryEveryMs = 1_000;
 /** The memory of a buffered transaction besides its text. */
 const overheadSize = 100;
 
-/** One keyspace's changes of a transaction. */
-export interface Buffered {
-  readonly timeMicros: number;
-  readonly id: string;
-  readonly changes: string;
+interface Buffered extends TransactionPart {
   /** When the changes arrived, on the monotonic clock. */
   readonly receivedMs: number;
 }
@@ -65,17 +64,20 @@ export class FeedBuffer {
   #hurriedMs: number;
   /** When the cluster last sent an event; before the first, when the feed was created. */
   #receivedMs: number;
+  /** When the feed last advanced or resumed; infinite while it is paused. */
+  #advancedMs: number;
   #hurriedOthersMs = Number.NEGATIVE_INFINITY;
   /** Ends the wait for the next lines of a connection that is not hurried. */
   #interrupt = (): void => {};
 
-  /** @param untilMicros - the end of the archive */
+  /** @param untilMicros - the time up to which the span is archived */
   constructor({ id, keyspace, bases }: Span, untilMicros: number, owner: FeedOwner) {
     this.span = id;
     this.keyspace = keyspace.name;
     this.#owner = owner;
     this.#hurriedMs = owner.clock.nowMs();
     this.#receivedMs = owner.clock.nowMs();
+    this.#advancedMs = owner.clock.nowMs();
     // No restore needs a change from before the span's first base.
     this.#afterMicros = bases[0] === undefined ? undefined : Math.max(untilMicros, bases[0].afterMicros);
   }
@@ -88,6 +90,11 @@ export class FeedBuffer {
   /** The monotonic time before which the feed has received nothing that is still buffered. */
   get drainedMs(): number {
     return this.#buffered[0]?.receivedMs ?? this.#receivedMs;
+  }
+
+  /** Whether the cluster has not advanced the feed for long, as when a shard has no quorum. */
+  get isStalled(): boolean {
+    return this.#owner.clock.nowMs() - this.#advancedMs >= stalledMs;
   }
 
   /** Resolves when the feed is closed or compacted. */
@@ -122,7 +129,7 @@ export class FeedBuffer {
   }
 
   /** Removes the transactions up to `untilMicros`. */
-  take(untilMicros: number): readonly Buffered[] {
+  take(untilMicros: number): readonly TransactionPart[] {
     const taken = this.#buffered.splice(0, this.#countUpTo(untilMicros));
     this.size -= sizeOf(taken);
     return taken;
@@ -154,8 +161,10 @@ export class FeedBuffer {
         if (next === undefined || this.#isClosed) return;
         if (next.done === true) throw new BackupError("unavailable", "the response ended");
         if (this.#receive(next.value)) {
+          this.#advancedMs = Number.POSITIVE_INFINITY;
           while (!this.#isClosed && !this.#owner.hasRoom(this))
             await new Promise<void>((resolve) => (this.#resume = resolve));
+          this.#advancedMs = clock.nowMs();
           stillMs = 0;
         } else stillMs += Math.min(clock.nowMs() - waitedFromMs, eventGapMsMax);
         if (stillMs >= stalledMs)
@@ -233,8 +242,8 @@ export class FeedBuffer {
  * unless they are independent and have the same time (R75).
  * @param buffered - the transactions of one feed after another
  */
-export function mergedLines(buffered: readonly Buffered[]): readonly string[] {
-  const whole = new Map<string, Buffered>();
+export function mergedLines(buffered: readonly TransactionPart[]): readonly string[] {
+  const whole = new Map<string, TransactionPart>();
   for (const part of buffered.toSorted((a, b) => a.timeMicros - b.timeMicros)) {
     const identity = `${part.timeMicros} ${part.id}`;
     const other = whole.get(identity);
@@ -246,7 +255,7 @@ export function mergedLines(buffered: readonly Buffered[]): readonly string[] {
   return [...whole.values()].map(({ timeMicros, id, changes }) => transactionLine(timeMicros, id, changes));
 }
 
-function sizeOf(transactions: readonly Buffered[]): number {
+export function sizeOf(transactions: readonly TransactionPart[]): number {
   return transactions.reduce((sum, { changes }) => sum + changes.length + overheadSize, 0);
 }
 

@@ -47,7 +47,8 @@ export async function tailAfterLostIndex(archive: Archive): Promise<{ tail: Tail
       : bridgeLostIndex(known.index, reachedMicros, head.untilMicros);
   const first = (known?.head.segment ?? 0) + 1;
   const loss = { kind: "segment", segment: first, reachedMicros, detail: `${missing} is missing` } as const;
-  return { tail: { head, sha256, index }, loss };
+  // All spans have ended before their backlogs.
+  return { tail: { head: { ...head, backlogs: undefined }, sha256, index }, loss };
 }
 
 /**

@@ -1,5 +1,6 @@
 import { reportText } from "#proto";
 import type { Marker } from "../archive/objects.ts";
+import { behindText } from "../archive/warnings.ts";
 import { sleep } from "../base/environment.ts";
 import type { Appender, AppenderParts } from "./appender.ts";
 import { Checker } from "./checker.ts";
@@ -57,8 +58,8 @@ export class Supervision {
    */
   afterRound(): void {
     if (this.#summary === undefined) this.#checker.run().catch(this.#parts.fail);
-    const { isDamaged, isRestorable, servedRequest } = this.#appender;
-    const summary = `${isDamaged} ${isRestorable} ${servedRequest} ${this.checkAgeMs === undefined}`;
+    const { isDamaged, isRestorable, servedRequest, behind } = this.#appender;
+    const summary = `${isDamaged} ${isRestorable} ${servedRequest} ${behind} ${this.checkAgeMs === undefined}`;
     if (summary !== this.#summary) this.#reporter.hurry();
     this.#summary = summary;
   }
@@ -74,10 +75,13 @@ export class Supervision {
 
   #report(): Report {
     const { marker, location, retries } = this.#parts;
-    const { coverage, isDamaged, servedRequest } = this.#appender;
+    const { coverage, isDamaged, servedRequest, behind } = this.#appender;
     const { checkAgeMs } = this;
     const lagMs = Math.round(this.#parts.lagMs());
-    const error = retries.lastingError ?? (lagMs > explainedLagMs ? retries.lastError : "");
+    const failure = retries.lastingError ?? (lagMs > explainedLagMs ? retries.lastError : "");
+    const error = [behind.length === 0 ? "" : behindText(behind), failure]
+      .filter((text) => text !== "")
+      .join("; ");
     return {
       archive: marker.id,
       cluster: coverage.index.cluster,

@@ -37,7 +37,7 @@ export function archiveSections(
           ...(await contentOf(context.clock, plan, rows)),
           archive: archive.id,
           lacksLaterWrites: at === "latest" && laterKeyspaces(archive, plan).length > 0,
-          lastRevision: Math.max(revision, archive.tail?.head.untilMicros ?? 0),
+          lastRevision: Math.max(revision, archive.endMicros),
           isConsistent: true,
           configuration: configurationOf(archive),
         };

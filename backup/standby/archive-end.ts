@@ -60,7 +60,7 @@ export async function catchUp(
   if (finding.kind === "unknown")
     warnings.push(`any writes that the archive has after ${position} will be lost: ${finding.why}`);
   else if (finding.restorableMicros < finding.endMicros) {
-    const gap = `the archive ends at ${formatTime(finding.endMicros)}, in a gap`;
+    const gap = `the archive ends at ${formatTime(finding.endMicros)}, in a gap or with a keyspace behind`;
     warnings.push(
       `${gap}, so its writes after ${position} will be lost; kvorum backup verify shows the cause`,
     );
@@ -124,15 +124,15 @@ async function readEnd({ clock }: Environment, status: Status, options: CatchUpO
  */
 async function compare(archive: Archive, { position }: Status): Promise<Finding> {
   const { time = 0, archive: followed } = position ?? {};
-  const { id, store, index, tail, tailDamage } = archive;
+  const { id, store, index, tail, tailDamage, endMicros } = archive;
   if (id !== followed)
     throw new BackupError(
       "failed",
       `this standby follows archive ${followed}, but ${store.location} is ${id}`,
     );
   if (tailDamage !== undefined) throw tailDamage;
-  const endMicros = tail?.head.untilMicros ?? 0;
-  if (endMicros < time) throw new BackupError("failed", `${store.location} ends before the standby's time`);
+  if ((tail?.head.untilMicros ?? 0) < time)
+    throw new BackupError("failed", `${store.location} ends before the standby's time`);
   const restorableMicros = archive.restorableRanges().at(-1)?.toMicros ?? 0;
   const behind = { kind: "behind", restorableMicros } as const;
   const isLater = (micros = 0): boolean => time <= micros && micros < restorableMicros;

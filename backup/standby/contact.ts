@@ -88,7 +88,7 @@ export class Contact {
     return {
       location: reportText(this.#location),
       ...(keyspace === undefined ? {} : { keyspace }),
-      end: archive.tail?.head.untilMicros ?? 0,
+      end: archive.endMicros,
       restorable_end: archive.restorableRanges().at(-1)?.toMicros ?? 0,
       ...(archive.lastWriteMicros === 0 ? {} : { last_write: archive.lastWriteMicros }),
       read_age_ms: Math.round(this.#context.clock.nowMs() - atMs),

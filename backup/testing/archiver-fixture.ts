@@ -128,7 +128,7 @@ export class Fixture {
     for (const { name, ranges: own } of [{ name: undefined, ranges }, ...keyspaces]) {
       for (const range of own) {
         const within = this.cluster.times.filter((micros) => includes(range, micros));
-        const some = name === undefined && within.length > 0 ? [pick(this.random, within)] : [];
+        const some = within.length > 0 ? [pick(this.random, within)] : [];
         for (const at of [range.fromMicros, ...some, range.toMicros]) {
           const state = this.cluster.stateAt(at);
           checkEqual(await stateAt(archive, at, name), name === undefined ? state : { [name]: state[name] });

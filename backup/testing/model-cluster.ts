@@ -30,6 +30,8 @@ const idleProgressMs = 4_000;
 export class ModelCluster implements Source {
   cluster = "c";
   isDown = false;
+  /** The keyspaces with a shard that has no quorum. They serve no feed and no part. */
+  readonly unavailable: Set<string> = new Set();
   /** The probability that a request fails, or that a stream breaks at a line. */
   faults = 0;
   /** Characters of transactions that feeds have delivered. */
@@ -103,9 +105,9 @@ export class ModelCluster implements Source {
     this.#record();
   }
 
-  compact(name: string): void {
+  compact(name: string, untilMicros: number = this.#commitMicros + 1): void {
     const keyspace = this.#keyspaces.get(name);
-    if (keyspace !== undefined) keyspace.keptMicros = this.#commitMicros + 1;
+    if (keyspace !== undefined) keyspace.keptMicros = untilMicros;
   }
 
   /** Loses one row of each keyspace. */
@@ -162,6 +164,7 @@ export class ModelCluster implements Source {
     let progressAtMs = 0;
     for (let after = startMicros, time = after; ; time = this.#commitMicros) {
       if (this.#keyspaces.get(name) !== keyspace) throw failure("unavailable");
+      if (this.unavailable.has(name)) throw failure("unavailable");
       if (after < (keyspace.keptMicros ?? 0)) throw failure("compacted");
       const burst = keyspace.log.filter((one) => one.time > after && one.time <= time);
       for (const transaction of burst) {
@@ -213,6 +216,7 @@ export class ModelCluster implements Source {
     await this.#request();
     const keyspace = this.#keyspaces.get(name);
     if (keyspace === undefined) throw failure("no_such_keyspace");
+    if (this.unavailable.has(name)) throw failure("unavailable");
     return keyspace;
   }
 
