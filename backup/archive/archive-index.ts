@@ -21,7 +21,7 @@ export interface Base {
   readonly bytes: number;
   /** The checksum of the base's manifest. */
   readonly sha256: string;
-  /** The retention clock when the index first named the base (R114). Earlier releases omit it. */
+  /** The retention clock when the archive reached `timeMicros` (R114). Earlier releases omit it. */
   readonly recordedMicros?: number;
   /** Present after an archiver has found an object missing that the base needs. */
   readonly cut?: Cut;
@@ -72,7 +72,7 @@ export interface Span {
     readonly untilMicros: number;
     /** After this time the keyspace is deleted, or belongs to another span. */
     readonly goneMicros: number;
-    /** The retention clock when the span ended (R114). Earlier releases omit it. */
+    /** The retention clock when the archive passed `goneMicros` (R114). Earlier releases omit it. */
     readonly recordedMicros?: number;
   };
   /** The span's bases, oldest first. */

@@ -179,7 +179,7 @@ export class Appender {
     const backlogs = this.#backlogs.records;
     const losses = this.#losses.length;
     const changed = this.#withLosses(hasSameSpans ? this.#withBases(taken, round) : taken);
-    const stamped = this.#retention.stamped(changed);
+    const stamped = this.#retention.stamped(changed, this.#takenMicros);
     const index = hasSameSpans ? this.#pruned(stamped) : stamped;
     const untilMicros = this.#takenMicros;
     const hasChanges = lines.length > 0 || backlogs?.some(({ transactions }) => transactions.length > 0);
@@ -483,7 +483,8 @@ export class Appender {
     const everyMicros = this.#parts.baseEveryMs * 1_000;
     if (this.#endOf(span.id) - base.timeMicros >= everyMicros) return true;
     // Commit times that are ahead of the wall clock advance only by entries, and so measure no age.
-    return this.#isAhead && this.#retention.nowMicros - (base.recordedMicros ?? 0) >= everyMicros;
+    const { nowMicros } = this.#retention;
+    return this.#isAhead && nowMicros - (base.recordedMicros ?? nowMicros) >= everyMicros;
   }
 
   #startBases(): void {

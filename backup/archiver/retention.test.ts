@@ -106,5 +106,5 @@ it.each([
     { nowMs: () => 7, wallMicros: () => wallMicros, after: () => () => {} },
     tail,
   );
-  expect(Math.max(0, retention.keptMicros(retention.stamped(index), endMicros, 6_000))).toBe(kept);
+  expect(Math.max(0, retention.keptMicros(retention.stamped(index, endMicros), endMicros, 6_000))).toBe(kept);
 });

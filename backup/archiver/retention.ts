@@ -27,15 +27,23 @@ export class Retention {
     return Math.max(0, Math.floor(this.#offsetMicros + this.#clock.nowMs() * 1_000));
   }
 
-  /** Gives each new base, and each new end of a span, its `recordedMicros`. Without any, returns `index`. */
-  stamped(index: ArchiveIndex): ArchiveIndex {
-    if (index.spans.flatMap(marksOf).every(({ recordedMicros }) => recordedMicros !== undefined))
-      return index;
-    const stampOf = (micros: number): number => (micros < this.#inheritedMicros ? micros : this.nowMicros);
+  /**
+   * Sets the `recordedMicros` of each base and each end of a span that the archive has newly reached. Every
+   * transaction up to such a time has committed by now. Without any, it returns `index`.
+   * @param untilMicros - the end of the archive
+   */
+  stamped(index: ArchiveIndex, untilMicros: number): ArchiveIndex {
+    const isDue = ({ timeMicros, recordedMicros }: Mark): boolean =>
+      recordedMicros === undefined && timeMicros <= untilMicros;
+    if (!index.spans.flatMap(marksOf).some(isDue)) return index;
+    const stampOf = (mark: Mark): Pick<Mark, "recordedMicros"> => {
+      if (!isDue(mark)) return {};
+      return { recordedMicros: mark.timeMicros < this.#inheritedMicros ? mark.timeMicros : this.nowMicros };
+    };
     const spans = index.spans.map(({ bases, end, ...span }) => ({
       ...span,
-      ...(end && { end: { recordedMicros: stampOf(end.goneMicros), ...end } }),
-      bases: bases.map((base) => ({ recordedMicros: stampOf(base.timeMicros), ...base })),
+      ...(end && { end: { ...end, ...stampOf(markOf(end)) } }),
+      bases: bases.map((base) => ({ ...base, ...stampOf(base) })),
     }));
     return { ...index, spans };
   }
@@ -56,12 +64,16 @@ export class Retention {
   }
 }
 
-/** A commit time from which on the archive needs less, with the retention clock when that was recorded. */
+/** A commit time from which on the archive needs less, with the retention clock when it was reached. */
 interface Mark {
   readonly timeMicros: number;
   readonly recordedMicros?: number;
 }
 
 function marksOf({ bases, end }: Span): readonly Mark[] {
-  return end === undefined ? bases : [...bases, { ...end, timeMicros: end.goneMicros + 1 }];
+  return end === undefined ? bases : [...bases, markOf(end)];
+}
+
+function markOf(end: NonNullable<Span["end"]>): Mark {
+  return { ...end, timeMicros: end.goneMicros + 1 };
 }
