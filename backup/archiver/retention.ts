@@ -55,12 +55,17 @@ export class Retention {
    */
   keptMicros(index: ArchiveIndex, endMicros: number, keepMs: number): number {
     const keepMicros = keepMs * 1_000;
-    const limitMicros = this.nowMicros - keepMicros;
-    const agedMicros = index.spans
+    const agedMicros = this.agedMicros(index, keepMs);
+    return Math.min(endMicros - keepMicros, this.#clock.wallMicros() - keepMicros, agedMicros);
+  }
+
+  /** The latest commit time that the archive is known to have reached `ageMs` ago; 0 if there is none. */
+  agedMicros({ spans }: ArchiveIndex, ageMs: number): number {
+    const limitMicros = this.nowMicros - ageMs * 1_000;
+    return spans
       .flatMap(marksOf)
       .filter(({ recordedMicros }) => recordedMicros !== undefined && recordedMicros <= limitMicros)
       .reduce((micros, { timeMicros }) => Math.max(micros, timeMicros), 0);
-    return Math.min(endMicros - keepMicros, this.#clock.wallMicros() - keepMicros, agedMicros);
   }
 }
 

@@ -118,6 +118,8 @@ const simulations = [
   ],
   ["split-quorum", "splits that followers pass by a snapshot", [sim, "--focus", "split-quorum"]],
   ["archive", "an archive, a standby and a restore", [sim, "--focus", "archive"]],
+  ["archive-clocks", "an archive's pruning while clocks step", [sim, "--focus", "archive-clocks"]],
+  ["archive-outage", "an archive beside a shard without a quorum", [sim, "--focus", "archive-outage"]],
   ["damage", "damaged stores", [sim, "--focus", "damage"]],
   ["packets", "damaged packets", ["dist/node/packets/main.js"]],
 ] as const;

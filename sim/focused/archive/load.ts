@@ -17,19 +17,28 @@ const keys = ["1", "5", "D", "M", "a", "k", "s", "z"];
 const timeoutMs = 500;
 const hourMs = 3_600_000;
 
+interface LoadOptions {
+  /** Default: true. */
+  readonly hasTtls?: boolean;
+  /** The keyspaces that are written. Default: all. */
+  readonly keyspaces?: readonly string[];
+}
+
 export class Load {
   readonly #run: FocusedRun;
   readonly #source: Timeline;
+  readonly #options: LoadOptions;
   #values = 0;
 
-  constructor(run: FocusedRun, source: Timeline) {
+  constructor(run: FocusedRun, source: Timeline, options: LoadOptions = {}) {
+    this.#options = options;
     this.#run = run;
     this.#source = source;
   }
 
   /** Changes one to three keys of any keyspaces. Independent operations share their commit time. */
   async write(random: Random, cluster: SimCluster = this.#run.cluster): Promise<TxnOutcome | undefined> {
-    const names = this.#source.liveNames;
+    const names = this.#options.keyspaces ?? this.#source.liveNames;
     const isIndependent = random.chance(0.25);
     const home = cluster === this.#run.cluster ? pickOne(random, names) : "default";
     const then = pickSome(random, keys, 1 + random.below(3)).map((key) => ({
@@ -46,7 +55,8 @@ export class Load {
   }
 
   #operation(random: Random, key: Uint8Array): TxnRequest["then"][number] {
-    const kind = weighted(random, { put: 6, ending: 2, delete: 2, touch: 1 });
+    const ttls = this.#options.hasTtls === false ? 0 : 1;
+    const kind = weighted(random, { put: 6, ending: 2 * ttls, delete: 2, touch: ttls });
     const lifetime = { kind: "for", ms: pickOne(random, [300, hourMs]) } as const;
     if (kind === "delete") return { kind, key };
     if (kind === "touch") return { kind, key, lifetime };
