@@ -3,7 +3,9 @@
  * @module
  */
 import type { Experiment } from "../mutants/hunt.ts";
+import { archiveClocks } from "./archive/clocks.ts";
 import { archive } from "./archive/mod.ts";
+import { archiveOutage } from "./archive/outage.ts";
 import { catchUp } from "./catch-up.ts";
 import { damage } from "./damage.ts";
 import { emptyShards } from "./empty-shards.ts";
@@ -32,6 +34,8 @@ export const focuses: readonly Focus[] = [
   splitQuorum,
   catchUp,
   archive,
+  archiveClocks,
+  archiveOutage,
   damage,
   emptyShards,
 ];
