@@ -9,7 +9,8 @@ import { parseRow, type Row } from "./rows.ts";
 /**
  * The backup format. A backup is a sequence of parts, each a snapshot of one shard as `/v1/backup` returns
  * it: a header line, one line per key, and a trailer with the key count and the SHA-256 of the preceding
- * lines. A final line marks the backup as complete.
+ * lines. A final line marks the backup as complete. In a stream, a line withdraws the parts of a keyspace
+ * that was deleted before its last one.
  * @module
  */
 
@@ -45,10 +46,14 @@ export type PartLine =
   | { readonly kind: "item"; readonly row: Row; readonly revision: number }
   /** The trailer: the part is complete and its checksum matches. */
   | { readonly kind: "end"; readonly keys: number }
+  /** The preceding parts of this keyspace do not belong to the backup. */
+  | { readonly kind: "withdrawn"; readonly keyspace: string }
   /** The last line of a complete backup. */
   | {
       readonly kind: "complete";
       readonly parts: number;
+      /** The keyspaces that were deleted while the backup ran, and that it lacks. */
+      readonly omitted: readonly string[];
       /** All parts show one point in time. */
       readonly isConsistent: boolean;
       /** The cluster's configuration, which earlier releases omit. */
@@ -58,6 +63,10 @@ export type PartLine =
 /** The last line of a backup has this checksum of its configuration, as each part has one of its rows. */
 export function checksumOf(configuration: unknown): string {
   return createHash("sha256").update(JSON.stringify(configuration)).digest("hex");
+}
+
+export function omissionText(keyspace: string): string {
+  return `the backup omits keyspace ${keyspace}, which was deleted while the backup ran`;
 }
 
 /** Rows are hashed in runs of this many characters, because a call costs more than the hash of a row. */
@@ -83,11 +92,20 @@ export class PartReader {
     const fields = documentIn(text);
     if (fields === undefined) throw this.#damaged("the line is not JSON, or is cut short");
     if (this.#head === undefined) {
-      const { complete, parts } = fields;
+      const { complete, parts, omitted = [], withdrawn } = fields;
+      if (typeof withdrawn === "string") return { kind: "withdrawn", keyspace: withdrawn };
       if (typeof complete === "boolean") {
         if (typeof parts !== "number") throw this.#damaged("the number of parts is invalid");
+        if (!Array.isArray(omitted) || !omitted.every((name) => typeof name === "string" && isName(name)))
+          throw this.#damaged("the list of omitted keyspaces is invalid");
         const isConsistent = documentsOf(fields["keyspaces"]).every(({ consistent }) => consistent === true);
-        return { kind: "complete", parts, isConsistent, configuration: this.#configurationIn(fields) };
+        return {
+          kind: "complete",
+          parts,
+          omitted,
+          isConsistent,
+          configuration: this.#configurationIn(fields),
+        };
       }
       if (fields["key"] !== undefined)
         throw this.#damaged("a key precedes the header; for an export, use kvorum import");
@@ -179,6 +197,8 @@ function documentIn(line: string): Document | undefined {
 export class PartOrder {
   #last: PartHead | undefined;
   #parts = 0;
+  /** The number of parts before the last keyspace. */
+  #earlierParts = 0;
 
   /**
    * @param file - the part's own file, if it has one
@@ -188,8 +208,20 @@ export class PartOrder {
     const previous = this.#last === undefined || this.#last.end === "" ? { ...head, end: "" } : this.#last;
     if (head.start !== previous.end || head.keyspace !== previous.keyspace)
       throw missingAfter(previous, file);
+    if (head.start === "") this.#earlierParts = this.#parts;
     this.#last = head;
     this.#parts += 1;
+  }
+
+  /**
+   * Forgets the parts of the last keyspace.
+   * @throws BackupError unless that is `keyspace`, and is incomplete
+   */
+  withdraw(keyspace: string): void {
+    if (this.#last?.keyspace !== keyspace || this.#last.end === "")
+      throw new BackupError("failed", "the backup is damaged: it withdraws parts that it does not have");
+    this.#last = undefined;
+    this.#parts = this.#earlierParts;
   }
 
   /**

@@ -5,13 +5,13 @@
 import { join } from "node:path";
 import { asDocument, documentsOf, plainText } from "#proto/responses";
 import { decodeLines, decodeText, type TextLine } from "#runtime";
-import type { Environment, Timers } from "../base/environment.ts";
+import type { Environment } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
 import type { Files } from "../base/files.ts";
 import { Spool } from "../base/spool.ts";
 import { decrypted } from "../encryption/encrypted-files.ts";
 import type { Keyring } from "../encryption/keyring.ts";
-import { type PartLine, PartOrder, PartReader } from "../format/parts.ts";
+import { omissionText, type PartLine, PartOrder, PartReader } from "../format/parts.ts";
 import { completeName, partsIn } from "../single/part-files.ts";
 import { type Selection, selectsKey, selectsKeyspace } from "./options.ts";
 import { SavedKeyspace } from "./saved-keyspace.ts";
@@ -57,7 +57,7 @@ export function backupSections(context: Environment, backup: SavedBackup, select
     return { name, chunks: decrypted(name, chunks, keyring, () => warnOfPlain(name)) };
   };
   return async function* (onKeys) {
-    const survey = new Survey(context.clock, selection, onKeys);
+    const survey = new Survey(context, selection, onKeys);
     if (location === "-") return yield* streamSections(context, backup, openStream(undefined), survey);
     const kind = await files.kindOf(location);
     if (kind === undefined) throw new BackupError("failed", `${location}: no such directory or file`);
@@ -158,6 +158,10 @@ async function* streamSections(
     reader.end();
     survey.end();
     if (!isPartwise) yield section();
+    else if (survey.withdrawn.length > 0) {
+      const what = `only a part of ${survey.withdrawn.join(", ")} was restored, because of --stream`;
+      throw new BackupError("failed", `${what}; all other keyspaces are complete`);
+    }
   } finally {
     await spool.clear();
   }
@@ -172,15 +176,19 @@ async function* parse(name: string, input: AsyncIterable<readonly TextLine[]>): 
 /**
  * The selected rows. A batch ends with its part, so that it concerns one shard of a keyspace of this shape.
  */
-async function* rowsOf(content: Content, selection: Selection): AsyncIterable<SavedRows | undefined> {
+async function* rowsOf(
+  content: Content,
+  selection: Selection,
+  withdrawn: readonly string[],
+): AsyncIterable<SavedRows | undefined> {
   let keyspace = "";
   for await (const lines of content) {
     let rows: SavedRow[] = [];
     for (const line of lines) {
       if (line.kind === "head") ({ keyspace } = line.head);
       else if (line.kind === "item") {
-        if (selectsKeyspace(selection, keyspace) && selectsKey(selection, line.row.key))
-          rows.push(savedRowOf(line.row, line.revision));
+        const isWanted = selectsKeyspace(selection, keyspace) && !withdrawn.includes(keyspace);
+        if (isWanted && selectsKey(selection, line.row.key)) rows.push(savedRowOf(line.row, line.revision));
       } else {
         yield* [{ keyspace, rows }, undefined];
         rows = [];
@@ -193,7 +201,9 @@ async function* rowsOf(content: Content, selection: Selection): AsyncIterable<Sa
 /** Checks that no part is missing, and collects the facts about each keyspace. */
 class Survey {
   selectedKeys = 0;
-  readonly #clock: Timers;
+  /** The selected keyspaces whose parts the backup has withdrawn. */
+  readonly withdrawn: string[] = [];
+  readonly #context: Environment;
   readonly #selection: Selection;
   readonly #onKeys: (keys: number) => void;
   readonly #order = new PartOrder();
@@ -202,11 +212,13 @@ class Survey {
   #times: readonly string[] = [];
   #lastRevision = 0;
   #unreportedKeys = 0;
+  /** The keys of the last keyspace. */
+  #lastKeys = 0;
   /** The backup's closing line, if it is the last line that was added. */
   #complete: Extract<PartLine, { kind: "complete" }> | undefined;
 
-  constructor(clock: Timers, selection: Selection, onKeys: (keys: number) => void) {
-    this.#clock = clock;
+  constructor(context: Environment, selection: Selection, onKeys: (keys: number) => void) {
+    this.#context = context;
     this.#selection = selection;
     this.#onKeys = onKeys;
   }
@@ -215,25 +227,36 @@ class Survey {
     this.#complete = line.kind === "complete" ? line : undefined;
     const last = this.#keyspaces.at(-1);
     if (line.kind === "complete") this.#order.end(line.parts);
+    else if (line.kind === "withdrawn") this.#withdraw(line.keyspace);
     else if (line.kind === "item" && last !== undefined) {
       const isSelected =
         selectsKeyspace(this.#selection, last.name) && selectsKey(this.#selection, line.row.key);
       last.addRow(line.row, isSelected);
       if (isSelected) this.selectedKeys += 1;
       this.#unreportedKeys += 1;
+      this.#lastKeys += 1;
       if (this.#unreportedKeys === reportedKeysMax) this.#report();
     } else if (line.kind === "end") this.#report();
     else if (line.kind === "head") {
       const { head } = line;
       this.#order.add(head, file);
+      if (head.start === "") this.#lastKeys = 0;
       // The revision of a part is its shard's clock.
       if (head.revision > this.#lastRevision) this.#lastRevision = head.revision;
-      if (head.start === "" || last === undefined) this.#keyspaces.push(new SavedKeyspace(this.#clock, head));
+      if (head.start === "" || last === undefined)
+        this.#keyspaces.push(new SavedKeyspace(this.#context.clock, head));
       else last.addPart(head);
       if (!selectsKeyspace(this.#selection, head.keyspace)) return;
       const times = [...new Set([...this.#times, plainText(head.at)])].sort();
       this.#times = times.filter((_, i) => i === 0 || i === times.length - 1);
     }
+  }
+
+  #withdraw(keyspace: string): void {
+    this.#order.withdraw(keyspace);
+    this.#keyspaces.pop();
+    this.#onKeys(-this.#lastKeys);
+    if (selectsKeyspace(this.#selection, keyspace)) this.withdrawn.push(keyspace);
   }
 
   /**
@@ -242,12 +265,13 @@ class Survey {
    */
   takeSection(contents: readonly (() => Content)[]): Section {
     const selection = this.#selection;
-    const shards = contents.map((content) => () => rowsOf(content(), selection));
+    const shards = contents.map((content) => () => rowsOf(content(), selection, this.withdrawn));
     return {
       asOf: this.#times.join(" to "),
       lastRevision: this.#lastRevision,
       isConsistent: this.#complete?.isConsistent === true,
       configuration: this.#complete?.configuration,
+      omitted: this.#complete?.omitted ?? [],
       keyspaces: this.#keyspaces.splice(0).filter(({ name }) => selectsKeyspace(selection, name)),
       isSorted: false,
       shards,
@@ -264,5 +288,7 @@ class Survey {
 
   end(): void {
     if (this.#complete === undefined) throw new BackupError("failed", "the backup is cut short");
+    for (const name of this.#complete.omitted)
+      if (selectsKeyspace(this.#selection, name)) this.#context.log(`warning: ${omissionText(name)}`);
   }
 }

@@ -41,6 +41,8 @@ export interface Section {
   /** Whether the content is the state at one time. */
   readonly isConsistent: boolean;
   readonly configuration: Configuration | undefined;
+  /** The keyspaces that a single backup lacks, because they were deleted while it ran. */
+  readonly omitted?: readonly string[];
   readonly keyspaces: readonly SourceKeyspace[];
   /** Whether the rows come in the order of the keyspaces' names, and then of their keys. */
   readonly isSorted: boolean;

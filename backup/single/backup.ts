@@ -18,6 +18,7 @@ import {
   partsAtOnce,
 } from "./keyspace-backup.ts";
 import { completeName, partsIn } from "./part-files.ts";
+import { SelectedKeyspaces } from "./selected-keyspaces.ts";
 
 export interface BackupOptions {
   /** The only keyspace to back up; undefined for all. */
@@ -30,6 +31,19 @@ export interface BackupOptions {
   readonly keyring?: Keyring | undefined;
 }
 
+/** What a finished backup holds. */
+export interface Backup {
+  readonly keyspaces: readonly BackedUp[];
+  /** The keyspaces that it lacks, because they were deleted while it ran. */
+  readonly omitted: readonly string[];
+}
+
+interface Sink {
+  readonly take: PartSink;
+  /** Declares that the parts of a keyspace, which are the last ones taken, do not belong to the backup. */
+  readonly withdraw: (keyspace: string) => Promise<void>;
+}
+
 /**
  * Writes a backup to a directory, or resumes an unfinished one there.
  * @throws BackupError
@@ -38,12 +52,14 @@ export async function backUpToFolder(
   context: BackupEnvironment,
   folder: string,
   options: BackupOptions,
-): Promise<readonly BackedUp[]> {
+): Promise<Backup> {
   const files = encryptedFiles(context.files, options.keyring);
   const complete = join(folder, completeName);
   if ((await files.kindOf(complete)) !== undefined)
     throw new BackupError("failed", `${folder} already holds a complete backup: use another directory`);
-  const done = await backUp({ ...context, files }, options, folder, async () => {});
+  // The parts of an omitted keyspace stay, as its only remains. A restore reads only the listed keyspaces.
+  const sink = { take: async () => {}, withdraw: async () => {} };
+  const done = await backUp({ ...context, files }, options, folder, sink);
   const last = completeLine(done, await readConfiguration(context, options));
   await files.write(`${complete}.unfinished`, [last]);
   await files.rename(`${complete}.unfinished`, complete);
@@ -63,9 +79,12 @@ export async function backUpToStream(
   const folder = await files.createTemporaryFolder();
   try {
     await writeEncrypted(options.keyring, output, async (write) => {
-      const done = await backUp({ ...context, files }, options, folder, async (path) => {
-        for await (const chunk of files.read(path)) await write(chunk);
-        await files.remove(path);
+      const done = await backUp({ ...context, files }, options, folder, {
+        take: async (path) => {
+          for await (const chunk of files.read(path)) await write(chunk);
+          await files.remove(path);
+        },
+        withdraw: (keyspace) => write(Buffer.from(`${JSON.stringify({ withdrawn: keyspace })}\n`)),
       });
       await write(Buffer.from(completeLine(done, await readConfiguration(context, options))));
     });
@@ -75,10 +94,11 @@ export async function backUpToStream(
 }
 
 /** The last line of a backup, and the content of the file that marks one as complete. */
-export function completeLine(keyspaces: readonly BackedUp[], configuration?: Configuration): string {
+export function completeLine({ keyspaces, omitted }: Backup, configuration?: Configuration): string {
   const parts = keyspaces.reduce((sum, one) => sum + one.parts, 0);
   const checked = configuration && { configuration, configuration_sha256: checksumOf(configuration) };
-  return `${JSON.stringify({ complete: true, parts, keyspaces, ...checked })}\n`;
+  const lacking = omitted.length === 0 ? {} : { omitted };
+  return `${JSON.stringify({ complete: true, parts, keyspaces, ...lacking, ...checked })}\n`;
 }
 
 /** Reads the cluster's configuration. A failure is only a warning, because the keys matter more. */
@@ -101,38 +121,56 @@ async function backUp(
   context: BackupEnvironment,
   options: BackupOptions,
   folder: string,
-  take: PartSink,
-): Promise<readonly BackedUp[]> {
+  sink: Sink,
+): Promise<Backup> {
   const { cluster, clock } = context;
   const api = cluster.open();
   const spread = openSpread(cluster, partsAtOnce);
-  const wanted = options.keyspace;
-  const all = await listKeyspaces(api);
-  const names = all.flatMap(({ name }) => (name === undefined ? [] : [name]));
-  if (wanted !== undefined && !names.includes(wanted))
-    throw new BackupError("notFound", `keyspace ${wanted} does not exist`);
-  const chosen = wanted === undefined ? names : [wanted];
-  for (const name of names) await checkKey(context.files, join(folder, name));
-  const backUpAll = async (state: Query): Promise<readonly BackedUp[]> => {
-    const done: BackedUp[] = [];
-    for (const name of chosen) {
-      const job = { api: spread, name, folder: join(folder, name), take, state };
-      done.push(await new KeyspaceBackup(context, job).run());
+  const selected = await SelectedKeyspaces.list(context, options.keyspace);
+  for (const name of selected.listed) await checkKey(context.files, join(folder, name));
+  const backUpAll = async (state: Query): Promise<Backup> => {
+    const keyspaces: BackedUp[] = [];
+    for (const name of selected.names) {
+      const job = { api: spread, name, folder: join(folder, name), take: sink.take, state };
+      const backup = new KeyspaceBackup(context, job);
+      const done = await selected.unlessDeleted(
+        () => [name],
+        () => backup.run(),
+      );
+      if (done !== undefined) keyspaces.push(done);
+      else if (backup.hasParts) await sink.withdraw(name);
     }
-    return done;
+    return { keyspaces, omitted: selected.omitted };
   };
-  const backUpInstant = async (state: Query, ms: number): Promise<readonly BackedUp[]> => {
+  const backUpInstant = async (state: Query, ms: number): Promise<Backup> => {
     const at = new Date(ms).toISOString();
-    for (const name of chosen) await discardParts(context, join(folder, name));
-    return (await backUpAll(state)).map((one) => ({ ...one, from: at, to: at, consistent: true }));
+    for (const name of selected.names) await discardParts(context, join(folder, name));
+    const { keyspaces, omitted } = await backUpAll(state);
+    return { keyspaces: keyspaces.map((one) => ({ ...one, from: at, to: at, consistent: true })), omitted };
   };
   const micros = await options.pastMicros();
   if (micros !== undefined) {
-    for (const name of chosen) await checkReadable(api, name, micros);
+    for (const name of selected.names)
+      await selected.unlessDeleted(
+        () => [name],
+        () => checkReadable(api, name, micros),
+      );
     return backUpInstant({ at: String(micros) }, micros / 1_000);
   }
   if (!options.isConsistent) return backUpAll({});
-  return cluster.withSnapshot(chosen, (snapshot) => backUpInstant({ snapshot }, wallMs(clock)));
+  for (;;) {
+    // Only a snapshot that has not opened is tried again, because a stream cannot take its parts back.
+    let isOpen = false;
+    const done = await selected.unlessDeleted(
+      () => (isOpen ? [] : selected.names),
+      () =>
+        cluster.withSnapshot(selected.names, (snapshot) => {
+          isOpen = true;
+          return backUpInstant({ snapshot }, wallMs(clock));
+        }),
+    );
+    if (done !== undefined) return done;
+  }
 }
 
 /**

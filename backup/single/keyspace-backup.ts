@@ -16,6 +16,7 @@ export const partsAtOnce = 3;
 /** Back-off before each retry of a part. A retry reads the whole part again. */
 const partBackoff: Backoff = { minMs: 200, maxMs: 5_000, growth: 5 };
 const partRetriesMax = 3;
+const finalCodes = ["snapshot_gone", "compacted", "no_such_keyspace"];
 
 export interface BackedUp {
   readonly keyspace: string;
@@ -77,6 +78,10 @@ export class KeyspaceBackup {
     return { keyspace: name, ...this.#sum };
   }
 
+  get hasParts(): boolean {
+    return this.#last !== undefined;
+  }
+
   get #isComplete(): boolean {
     return this.#last?.end === "";
   }
@@ -88,7 +93,7 @@ export class KeyspaceBackup {
       try {
         return await this.#copy(retries > 0);
       } catch (error) {
-        const isFinal = this.#isAdding || hasCode(error, "snapshot_gone") || hasCode(error, "compacted");
+        const isFinal = this.#isAdding || finalCodes.some((code) => hasCode(error, code));
         if (retries === partRetriesMax || isFinal || !(error instanceof BackupError)) throw error;
         log(`${this.#job.name}: ${error.message}; retrying`);
         await sleep(backoffMs(partBackoff, retries));

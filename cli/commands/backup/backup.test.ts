@@ -114,7 +114,7 @@ describe("kvorum backup", () => {
     fixture.requests.length = 0;
     const done = await fixture.kvorum(["backup", folder, "--consistent"]);
     expect(done).toMatchObject({ code: 0, err: expect.stringContaining("replacing the 1 part") });
-    expect(urls().slice(1)).toEqual([
+    expect(urls().slice(2)).toEqual([
       "/v1/snapshots",
       "/v1/backup?snapshot=s1",
       "/v1/backup?part=62&snapshot=s1",
@@ -157,7 +157,7 @@ describe("kvorum backup", () => {
   it("--consistent does not try again after a rejection", async () => {
     opening(() => problem(403, "forbidden"));
     expect((await fixture.kvorum(["backup", folder, "--consistent"])).code).toBe(1);
-    expect(urls().slice(1)).toEqual(["/v1/snapshots"]);
+    expect(urls().filter((url) => !url.startsWith("/v1/admin"))).toEqual(["/v1/snapshots"]);
   });
 
   it("writes the same to stdout", async () => {
@@ -197,6 +197,40 @@ describe("kvorum backup", () => {
     const err = code === 0 ? "" : expect.stringContaining("was recovered or re-created");
     expect(await fixture.kvorum(["backup", folder, "--keyspace", "default"])).toMatchObject({ code, err });
     expect(readdirSync(folder).includes("backup.json")).toBe(code === 0);
+  });
+
+  /** `default` is served up to its second part, and `users` whole. */
+  function deleting(clusterAfter: string): (request: MockRequest) => MockResponse {
+    let isDeleted = false;
+    return (request) => {
+      isDeleted ||= request.url.includes("part=");
+      if (request.url === "/v1/admin/cluster")
+        return { body: JSON.stringify({ cluster_id: isDeleted ? clusterAfter : "c" }) };
+      if (request.url.includes("part=")) return problem(404, "no_such_keyspace");
+      if (isDeleted && request.url === "/v1/admin/keyspaces") return { body: '{"items":[{"name":"users"}]}' };
+      return serving(request);
+    };
+  }
+
+  it.each(["a directory", "a stream"])(
+    "saves the others to %s after a keyspace is deleted (R81)",
+    async (kind) => {
+      fixture.respond = deleting("c");
+      const source = join(folder, "backup");
+      const warning = expect.stringContaining("the backup omits keyspace default");
+      const { code, out, err } = await fixture.kvorum(["backup", kind === "a stream" ? "-" : source]);
+      expect([code, err]).toEqual([0, warning]);
+      if (kind === "a stream") writeFileSync(source, out);
+      const verified = await fixture.kvorum(["backup", "verify", source, "--json"]);
+      expect(verified).toMatchObject({ code: 0, err: warning });
+      expect(JSON.parse(verified.out)).toMatchObject({ keyspaces: ["users"], keys: 0, omitted: ["default"] });
+    },
+  );
+
+  it("does not take another cluster's lack of a keyspace for a deletion (R81)", async () => {
+    fixture.respond = deleting("other");
+    expect(await fixture.kvorum(["backup", folder])).toMatchObject({ code: 3 });
+    expect(readdirSync(folder)).not.toContain("backup.json");
   });
 
   it("fails for a keyspace that does not exist", async () => {

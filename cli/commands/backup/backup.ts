@@ -30,9 +30,10 @@ export const backup: Run = async (context) => {
     return exitCodes.ok;
   }
   const done = await backUpToFolder(environment, target, options);
-  const lines = done.map(({ keyspace: name, parts, keys, from, to }) => {
+  const lines = done.keyspaces.map(({ keyspace: name, parts, keys, from, to }) => {
     return `${name}: ${plural(keys, "key")} in ${plural(parts, "part")}, as of ${from}${from === to ? "" : ` to ${to}`}\n`;
   });
+  for (const name of done.omitted) lines.push(`${name}: omitted, because it was deleted during the backup\n`);
   io.out(values.get(json, false) ? completeLine(done) : lines.join(""));
   return exitCodes.ok;
 };

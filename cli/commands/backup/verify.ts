@@ -97,7 +97,9 @@ async function verifyBackup(context: Context, source: string): Promise<number> {
   const backup = await savedBackupOf(context, source);
   const sections = backupSections(environmentOf(context), backup, {});
   let contents = "";
-  for await (const { keyspaces, asOf, configuration } of sections(count)) {
+  let omitted: readonly string[] | undefined;
+  for await (const { keyspaces, asOf, configuration, omitted: lacking = [] } of sections(count)) {
+    if (lacking.length > 0) omitted = lacking;
     contents = configurationLine(configuration);
     found.keyspaces.push(...keyspaces.map(({ name }) => name));
     found.as_of = asOf;
@@ -105,5 +107,9 @@ async function verifyBackup(context: Context, source: string): Promise<number> {
   const { keyspaces, keys, as_of: asOf } = found;
   const used = backup.keyring && [...backup.keyring.used].sort();
   const summary = `intact: ${plural(keys, "key")} of ${keyspaces.join(", ")}, as of ${asOf}\n`;
-  return print(context, { ...found, encryption_keys: used }, () => summary + contents + keyLines(used));
+  return print(
+    context,
+    { ...found, omitted, encryption_keys: used },
+    () => summary + contents + keyLines(used),
+  );
 }

@@ -1,0 +1,86 @@
+import type { Received } from "#proto/responses";
+import { getCluster, listKeyspaces } from "../base/cluster.ts";
+import type { Environment } from "../base/environment.ts";
+import { BackupError } from "../base/errors.ts";
+import { omissionText } from "../format/parts.ts";
+
+/** The keyspaces that a backup saves. One that is deleted meanwhile is omitted (R81). */
+export class SelectedKeyspaces {
+  /** The keyspaces that were deleted before the backup had all their parts. */
+  readonly omitted: string[] = [];
+  /** All keyspaces of the cluster at the start. */
+  readonly listed: readonly string[];
+  readonly #context: Environment;
+  readonly #serials: ReadonlyMap<string, number | undefined>;
+  readonly #only: string | undefined;
+  readonly #clusterId: unknown;
+
+  private constructor(
+    context: Environment,
+    all: readonly Received<"Keyspace">[],
+    only: string | undefined,
+    clusterId: unknown,
+  ) {
+    this.#context = context;
+    this.#serials = serialsOf(all);
+    this.#only = only;
+    this.#clusterId = clusterId;
+    this.listed = [...this.#serials.keys()];
+  }
+
+  /**
+   * @param only - the only keyspace to save. Its deletion fails the backup.
+   * @throws BackupError
+   */
+  static async list(context: Environment, only: string | undefined): Promise<SelectedKeyspaces> {
+    const all = await listKeyspaces(context.cluster.open());
+    if (only !== undefined && !all.some(({ name }) => name === only))
+      throw new BackupError("notFound", `keyspace ${only} does not exist`);
+    const status = only === undefined ? await getCluster(context.cluster).catch(asUndefined) : undefined;
+    return new SelectedKeyspaces(context, all, only, status?.cluster_id);
+  }
+
+  get names(): readonly string[] {
+    return this.#only === undefined
+      ? this.listed.filter((name) => !this.omitted.includes(name))
+      : [this.#only];
+  }
+
+  /**
+   * Runs a step. A deletion shows as any of several errors, so the cluster's list decides whether a failure
+   * is one.
+   * @param needs - the keyspaces whose deletion would explain a failure. It is called after the failure.
+   * @returns undefined if it has failed, and one of these keyspaces is deleted and now omitted
+   */
+  async unlessDeleted<T>(needs: () => readonly string[], step: () => Promise<T>): Promise<T | undefined> {
+    try {
+      return await step();
+    } catch (error) {
+      const names = needs();
+      if (!(error instanceof BackupError) || this.#only !== undefined || names.length === 0) throw error;
+      const deleted = (await this.#deletedOf(names).catch(asUndefined)) ?? [];
+      if (deleted.length === 0) throw error;
+      this.omitted.push(...deleted);
+      for (const name of deleted) this.#context.log(`warning: ${omissionText(name)}`);
+      return undefined;
+    }
+  }
+
+  async #deletedOf(names: readonly string[]): Promise<readonly string[]> {
+    const { cluster } = this.#context;
+    const serials = serialsOf(await listKeyspaces(cluster.open()));
+    // A recovered or another cluster has other keyspaces, although none was deleted.
+    if ((await getCluster(cluster)).cluster_id !== this.#clusterId) return [];
+    return names.filter((name) => !serials.has(name) || serials.get(name) !== this.#serials.get(name));
+  }
+}
+
+/** The serial distinguishes a re-created keyspace from its predecessor. */
+function serialsOf(all: readonly Received<"Keyspace">[]): ReadonlyMap<string, number | undefined> {
+  return new Map(all.flatMap(({ name, serial }) => (name === undefined ? [] : [[name, serial]])));
+}
+
+function asUndefined(error: unknown): undefined {
+  if (error instanceof BackupError) return undefined;
+  throw error;
+}
