@@ -25,22 +25,24 @@ export function* continueSlices(
   const requestId = identityOf(intent)?.id;
   let results = first.results;
   let { attempts, replayed } = first;
-  let end = ops.length;
+  // The shard fetches the rows of all operations of a command, also of those beyond its slice.
+  let opsMax = 2 * results.length;
   while (results.length < ops.length) {
     const start = results.length;
+    const end = Math.min(start + opsMax, ops.length);
     const id = requestId && derivedIdempotencyKey(requestId, Buffer.from(`slice ${start} ${end}`));
     const txn = { ...intent.txn, then: ops.slice(start, end) };
     const outcome = yield* execute({ ...intent, txn, id, client: undefined });
     attempts += outcome.attempts;
     if (outcome.kind === "failed" && outcome.code === "cross_shard" && end - start > 1) {
       // A split has separated the keys.
-      end = start + Math.ceil((end - start) / 2);
+      opsMax = Math.ceil((end - start) / 2);
       continue;
     }
     if (outcome.kind !== "applied") return interrupted({ ...outcome, attempts }, start, ops);
     results = withinReadLimit([...results, ...outcome.results]);
     replayed &&= outcome.replayed;
-    if (results.length === end) end = ops.length;
+    opsMax = 2 * outcome.results.length;
   }
   return { ...first, results, attempts, replayed };
 }
