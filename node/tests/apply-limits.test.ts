@@ -1,7 +1,8 @@
 // @module-tag slow
 import { beforeAll, expect, it } from "vitest";
-import { emptyTxn, noBytes, prefixEnd, type TxnOp } from "#proto";
+import { emptyTxn, keyBytesMax, leaseKeysMax, noBytes, prefixEnd, type TxnOp } from "#proto";
 import type { UndoOutcome } from "#router/routing";
+import { hourMs, LeaseCluster, put as leasedPut } from "../testing/leases.ts";
 import { bytes, of, TxnCluster } from "../testing/txn-cluster.ts";
 
 const value = Buffer.alloc(8 * 2 ** 20);
@@ -79,4 +80,16 @@ it("R78, R115: an undo reverts a transaction whose keys have grown beyond the li
   const intent = { keyspace: "default", range, sinceMicros, by: "bad", isDryRun: false, timeoutMs: 30_000 };
   const page = cluster.wait<UndoOutcome>("undo", (done) => cluster.front.services.undo(intent, done));
   expect(page).toMatchObject({ keys: Array(9).fill({ result: "deleted" }) });
+});
+
+it("R115: a list whose check exceeds the limit of loaded bytes is pruned in halves", () => {
+  const leased = new LeaseCluster();
+  leased.admin("keyspaces.create", { name: "gone", shards: 1 });
+  const full = leased.grant(hourMs);
+  const keys = Array.from({ length: leaseKeysMax }, (_, i) => `${i}`.padEnd(keyBytesMax, "k"));
+  const attach = { then: keys.map((key) => leasedPut(key, { lease: full, keyspace: "gone" })) };
+  leased.until("the keys are attached", () => leased.execute(attach).kind === "applied");
+  leased.admin("keyspaces.delete", { name: "gone" });
+  leased.clock.advance(1_000);
+  expect(leased.attach(full, ["new"])).toMatchObject({ kind: "applied" });
 });

@@ -1,6 +1,14 @@
 import { decodeMember, encodeMember, type LeaseId, type LeaseMember, latin1Of, leaseRowKey } from "#proto";
 import { invariant } from "#runtime";
-import { all, type Procedure, ProcedureFailure, run } from "../../core/procedure.ts";
+import {
+  all,
+  attempt,
+  isFailure,
+  orFail,
+  type Procedure,
+  ProcedureFailure,
+  run,
+} from "../../core/procedure.ts";
 import { Calls, type LeaseBackend, type LeaseReads } from "./calls.ts";
 import { type CheckedMember, checkMember, readMembers } from "./members.ts";
 import { NamedQueues } from "./named-queues.ts";
@@ -88,9 +96,20 @@ export class Pruner {
             ({ kind: "revision", key, revision: list.revision } as const),
       );
       const ops = [{ kind: "members", key, add: [], remove: removed.map(encodeMember) } as const];
-      if ((yield* new Calls(this.#backend, writeTimeoutMs).execute({ if: conditions, then: ops })).succeeded)
-        return;
+      const calls = new Calls(this.#backend, writeTimeoutMs);
+      const result = yield* attempt(calls.execute({ if: conditions, then: ops }));
+      if (isFailure(result) && result.code === "request_too_large" && removed.length > 1)
+        return yield* this.#pruneInHalves(lease, removed);
+      if (orFail(result).succeeded) return;
     }
+  }
+
+  /** Each condition loads a value, and a shard limits their sum (R115). */
+  *#pruneInHalves(lease: LeaseId, members: readonly LeaseMember[]): Procedure {
+    const names = members.map((member) => latin1Of(encodeMember(member)));
+    const half = Math.ceil(names.length / 2);
+    yield* this.#prune(lease, new Set(names.slice(0, half)));
+    yield* this.#prune(lease, new Set(names.slice(half)));
   }
 
   /** A key that cannot be read stays listed, and does not keep the others from being removed. */
