@@ -94,13 +94,13 @@ async function play(run: FocusedRun, steps: readonly Step[]): Promise<void> {
       source.timeline.liveNames.includes("second") ? undefined : "it does not",
     );
   }
+  watchPruning(run, source);
   const load = new Load(run, source.timeline, { hasTtls: false });
   run.startClients("writers", 1, 150, async (own) => void (await load.write(own)));
   source.archivers.start();
   await source.until("a time is restorable", (archive) => latestOf(archive) > 0);
   const firstMicros = source.lastMicros;
   await source.until("pruning begins", ({ index }) => index.startMicros > firstMicros);
-  watchPruning(run, source);
 
   for (const step of steps) {
     stepClocks(run, source, random, step);
@@ -149,13 +149,18 @@ function watchPruning(run: FocusedRun, source: ArchivedSource): void {
   /** For each write, a true time at which it had not committed yet. */
   const absentMs = new Map<Transaction, number>();
   let checkedMs = Number.NEGATIVE_INFINITY;
+  /** The start of the new archive. Earlier writes were never in it. */
+  let firstMicros: number | undefined;
   run.startClients("check of the pruning", 1, checkEveryMs, async () => {
     for (const transaction of source.timeline.ledger.transactions)
       if (!absentMs.has(transaction)) absentMs.set(transaction, checkedMs);
     checkedMs = run.nowMs;
-    const startMicros = (await source.read())?.index.startMicros ?? 0;
+    const archive = await source.read();
+    if (archive?.tail === undefined) return;
+    const { startMicros } = archive.index;
+    firstMicros ??= startMicros;
     for (const [{ micros }, ms] of absentMs) {
-      if (checkedMs - ms >= keepMs || micros > startMicros) continue;
+      if (checkedMs - ms >= keepMs || micros <= firstMicros || micros > startMicros) continue;
       const what = `the archive starts at ${startMicros}, but the write at ${micros} is at most ${checkedMs - ms} ms old`;
       throw new Violation("no time within --keep is pruned", what);
     }
