@@ -83,7 +83,7 @@ async function phases(run: FocusedRun): Promise<void> {
   };
   await run.form();
   let rounds = 0;
-  run.startClients("counters", 6, 5, async (random) => void (await playRound(run, random, ++rounds)));
+  run.startClients("counters", 6, 20, async (random) => void (await playRound(run, random, ++rounds)));
   await run.injectFaults();
   await run.heal();
   const random = run.world.random.fork("slices");
@@ -91,7 +91,7 @@ async function phases(run: FocusedRun): Promise<void> {
 }
 
 /**
- * Increments counters of its own in one batch, repeats that batch, and increments them once more.
+ * Creates counters of its own, increments them in a long batch, repeats that, and increments them once more.
  * @returns undefined if faults have ended the round early
  */
 async function playRound(run: FocusedRun, random: Random, round: number): Promise<true | undefined> {
@@ -102,12 +102,15 @@ async function playRound(run: FocusedRun, random: Random, round: number): Promis
     counts.set(name, (counts.get(name) ?? 0) + 1);
     return counts.get(name) ?? 0;
   };
+  const all = [...new Set(names)];
+  // An absent key costs nothing, so the counters must exist before the long batch.
+  const created = all.map(count);
   const expected = names.map(count);
-  const last = [...counts.keys()];
   const batches = [
+    { id: `create-${round}`, names: all, expected: created },
     { id: `first-${round}`, names, expected },
     { id: `first-${round}`, names, expected },
-    { id: `last-${round}`, names: last, expected: last.map(count) },
+    { id: `last-${round}`, names: all, expected: all.map(count) },
   ];
   for (const batch of batches) {
     const outcome = await increment(run, random, batch.id, batch.names);
