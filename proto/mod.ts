@@ -108,6 +108,7 @@ export {
   revisionOfRow,
   rowWithoutValue,
   type StoredValue,
+  valueBytesOfRow,
   valueRowOf,
 } from "./keys/value-row.ts";
 export {

@@ -95,6 +95,12 @@ export function rowWithoutValue(row: Uint8Array): Uint8Array {
   return row.subarray(0, typeAt + (row[typeAt - 1] ?? 0));
 }
 
+/** The length of the row's value. */
+export function valueBytesOfRow(row: Uint8Array): number {
+  const typeAt = headBytes(row[0]) + 1;
+  return Math.max(0, row.length - typeAt - (row[typeAt - 1] ?? 0));
+}
+
 /**
  * Reads only the revision; 0 for an absent row.
  * @throws ProtocolError

@@ -1,4 +1,4 @@
-import { dataKey, encodedKeyOf, expiryOfRow, revisionOfRow, rowWithoutValue } from "#proto";
+import { dataKey, encodedKeyOf, expiryOfRow, revisionOfRow, valueBytesOfRow } from "#proto";
 import type { Engine, RangeCursor } from "#storage";
 import { dataRange, type KeyRange } from "./owned-rows.ts";
 
@@ -57,11 +57,21 @@ export function storedValueSize(
   keyspace: number,
   key: Uint8Array,
 ): { readonly bytes: number; readonly expiresMs: number } {
-  const row = rows.get("data", dataKey(keyspace, key));
-  return {
-    bytes: row === undefined ? 0 : row.length - rowWithoutValue(row).length,
-    expiresMs: expiryOfRow(row),
-  };
+  const row = rows.get("data", transientDataKey(keyspace, key));
+  return { bytes: row === undefined ? 0 : valueBytesOfRow(row), expiresMs: expiryOfRow(row) };
+}
+
+/** One reusable buffer for each length of a short key. */
+const transientKeys: (Buffer | undefined)[] = Array.from({ length: 256 }, () => undefined);
+
+/** Like `dataKey`, but valid only until the next call. It saves an allocation on every replica. */
+function transientDataKey(keyspace: number, key: Uint8Array): Uint8Array {
+  if (key.length >= transientKeys.length) return dataKey(keyspace, key);
+  const row = transientKeys[key.length] ?? Buffer.alloc(4 + key.length);
+  transientKeys[key.length] = row;
+  row.writeUInt32BE(keyspace, 0);
+  row.set(key, 4);
+  return row;
 }
 
 /** Whether the key has a row, hidden or not. */
