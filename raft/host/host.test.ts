@@ -49,6 +49,18 @@ describe("a group over three hosts", () => {
 });
 
 describe("failover", () => {
+  it("R111: a proposal ends as unknown while its group has no quorum, and may still be applied", () => {
+    const h = withLeaders();
+    h.run(1_000);
+    const leader = h.leaderOf(1) ?? 0;
+    const [first = 0, second = 0] = three.filter((node) => node !== leader);
+    for (const node of [first, second]) h.crash(node);
+    const outcome = h.wait("outcome", (done) => h.host(leader).propose(1, Buffer.from("x"), done));
+    expect(outcome).toEqual({ kind: "unknown" });
+    h.boot(first);
+    h.until("the command is applied", () => h.machine(first, 1).commands().includes("x"));
+  });
+
   it("another leader takes over after a crash and nothing acknowledged is lost", () => {
     const h = withLeaders();
     h.run(1_000);

@@ -116,8 +116,8 @@ export interface GroupView {
  * - `applied`: `result` is the value that `apply` returned for the command.
  * - `refused`: never appended.
  * - `dropped`: appended but overwritten by another leader's entry, so never applied.
- * - `unknown`: this replica does not know the outcome, because a snapshot covered the entry or the replica
- *   closed.
+ * - `unknown`: this replica does not know the outcome, because a snapshot covered the entry, the replica
+ *   closed, or the group has no leader (R111). The entry may still be applied.
  */
 export type ProposeOutcome =
   | { readonly kind: "applied"; readonly result: unknown; readonly index: number }

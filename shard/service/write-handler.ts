@@ -270,7 +270,7 @@ export class WriteHandler {
       if (outcome.kind === "applied" && (outcome.result as WriteResponse).result === deferredWrite)
         return this.#host.propose(group, command, onOutcome);
       done?.();
-      queue.release(permit, proposedAtMs);
+      queue.release(permit, outcome.kind === "applied" ? proposedAtMs : undefined);
       if (outcome.kind === "applied") this.#respond(write, outcome.result as WriteResponse, outcome.index);
       else this.#reject(write, resultOf(outcome));
     };

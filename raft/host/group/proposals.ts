@@ -136,7 +136,12 @@ export class Proposals {
       this.#callbacks.add(() => done(rejected));
     this.#commands = [];
     this.#confChanges = [];
-    this.#resolveAll(this.#waiters.takeAll(), { kind: "unknown" });
+    this.abandonAppended();
+  }
+
+  /** Resolves the appended proposals as `unknown`. They may still commit. */
+  abandonAppended(): void {
+    if (this.#waiters.size > 0) this.#resolveAll(this.#waiters.takeAll(), { kind: "unknown" });
   }
 
   #resolveAll(waiters: readonly EntryWaiter[], outcome: ProposeOutcome): void {

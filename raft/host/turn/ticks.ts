@@ -3,6 +3,7 @@ import type { LagLimits } from "../catch-up/lag-limits.ts";
 import type { LaggingFollowers } from "../catch-up/lagging-followers.ts";
 import type { LogRetention } from "../catch-up/log-retention.ts";
 import type { HostTiming } from "../config.ts";
+import type { Group } from "../group/group.ts";
 import type { Scheduler } from "../group/scheduler.ts";
 import type { Failover } from "../liveness/failover.ts";
 import type { Health } from "../liveness/health.ts";
@@ -88,6 +89,7 @@ export class Ticks {
     for (const group of scheduler.active) {
       if (group.installing) continue;
       diskSpace.pauseFullFollowers(group);
+      this.#abandonIfLeaderless(group, nowMs);
       // Quiesce before the tick, which may send a heartbeat.
       if (quiescing.quiesceIfIdle(group, nowMs) || failover.queue.defer(group)) continue;
       // Every third tick triples the timeouts of a follower that should not lead (R35, R39), and of a
@@ -98,6 +100,16 @@ export class Ticks {
     }
     heartbeats.refreshIfChanged();
     if (nowMs - this.#lastHousekeepingMs >= housekeepingEveryMs) this.#housekeeping(nowMs);
+  }
+
+  /**
+   * Only a leader decides an appended entry. Without a quorum there is none for an unlimited time, and the
+   * proposers would keep the permits that they share with other groups (R111). A transfer takes less than a
+   * lease, so its outcomes are still awaited.
+   */
+  #abandonIfLeaderless({ leadership, proposals }: Group, nowMs: number): void {
+    const { leaderlessSinceMs = nowMs } = leadership;
+    if (nowMs - leaderlessSinceMs >= this.#parts.timing.leaseMs) proposals.abandonAppended();
   }
 
   #housekeeping(nowMs: number): void {
