@@ -1,18 +1,14 @@
 import { describe, expect, it } from "vitest";
 import { InvariantError } from "./invariant.ts";
 import { VirtualClock } from "./virtual-clock.ts";
-import { type Job, type Permit, WorkQueue, type WorkQueueOptions } from "./work-queue.ts";
+import { type Job, type Permit, WorkQueue } from "./work-queue.ts";
 
 /** A queue with a capacity of 10, whose jobs run until the test releases them. */
 class Fixture {
   readonly clock = new VirtualClock();
-  readonly queue: WorkQueue;
+  readonly queue = new WorkQueue(this.clock, 10);
   readonly permits = new Map<string, Permit>();
   readonly rejected: string[] = [];
-
-  constructor(stuckJobs: WorkQueueOptions["stuckJobs"] = "count") {
-    this.queue = new WorkQueue(this.clock, { capacity: 10, stuckJobs });
-  }
 
   get started(): string[] {
     return [...this.permits.keys()];
@@ -90,40 +86,5 @@ describe("a work queue", () => {
     for (let i = 0; i < 50_000; i++) f.queue.submit({ size: () => 10, start: (permit) => permit.release() });
     f.release("first");
     expect(f.queue.isIdle).toBe(true);
-  });
-});
-
-describe("stuck jobs", () => {
-  it("keep a capacity that stands for memory", () => {
-    const f = new Fixture("count");
-    f.submit("stuck", 10);
-    f.submit("next", 10);
-    f.clock.advance(60_000);
-    expect(f.started).toEqual(["stuck"]);
-  });
-
-  it("R90: otherwise stop counting after a silence, however old the jobs that make progress are", () => {
-    const f = new Fixture("do not count");
-    f.submit("slow", 10);
-    f.submit("next", 10);
-    for (let i = 0; i < 20; i++) {
-      f.clock.advance(90);
-      f.permits.get("slow")?.progress();
-    }
-    expect(f.started).toEqual(["slow"]);
-    f.clock.advance(100);
-    f.release("slow");
-    expect([f.started, f.queue.used]).toEqual([["slow", "next"], 10]);
-  });
-
-  it("R90: count again with their next response, which doubles the silence", () => {
-    const f = new Fixture("do not count");
-    for (const name of ["a", "b", "c"]) f.submit(name, 10);
-    f.clock.advance(100);
-    f.permits.get("a")?.progress();
-    f.clock.advance(199);
-    expect([f.started, f.queue.used]).toEqual([["a", "b"], 20]);
-    f.clock.advance(1);
-    expect(f.started).toEqual(["a", "b", "c"]);
   });
 });

@@ -1,17 +1,6 @@
 import type { Cancel, Clock } from "./clock.ts";
 import { invariant } from "./invariant.ts";
 
-/**
- * If no started job makes progress for this long, they are all stuck: they wait for an election, a lock or a
- * distant node, and use no capacity. The age of a job cannot show that, because overload makes every job old.
- */
-const silenceMsMin = 100;
-/**
- * A machine that is short of CPU falls silent too. Each silence that ends with a response therefore doubles
- * the time, up to this, until no job waits.
- */
-const silenceMsMax = 1_600;
-
 /** Work for a queue. Unless it is withdrawn, the queue calls one of `start` and `reject`, once. */
 export interface Job {
   /** The job continues started work, so it precedes the jobs that do not. */
@@ -26,12 +15,6 @@ export interface Job {
   readonly reject?: (() => void) | undefined;
 }
 
-export interface WorkQueueOptions {
-  readonly capacity: number;
-  /** Whether stuck jobs go on occupying the capacity, as they must if it stands for memory. */
-  readonly stuckJobs: "count" | "do not count";
-}
-
 /**
  * Starts jobs in arrival order, and keeps the total size of the started ones within a capacity. A job that
  * exceeds the capacity runs alone. The owner bounds the number of jobs that wait.
@@ -40,30 +23,20 @@ export class WorkQueue {
   /** Limit of the started jobs' total size. A higher one takes effect at the next release or `dispatch`. */
   capacity: number;
   readonly #clock: Clock;
-  readonly #discountsStuck: boolean;
   /** The waiting jobs in arrival order, each with the timer of its deadline. */
   readonly #waiting = new Map<Job, Cancel | undefined>();
-  /**
-   * The started jobs that count against the capacity. After a period without progress, an empty object
-   * replaces this one. The permits of the stuck jobs refer to the old object, and so no longer count.
-   */
-  #occupancy: Occupancy = { jobs: 0, size: 0 };
-  #progressMs = 0;
-  #silenceMs = silenceMsMin;
-  /** The length of the last period without progress after which the started jobs stopped counting. */
-  #lastSilenceMs = 0;
+  #startedJobs = 0;
+  #used = 0;
   #isDispatching = false;
-  #isWatching = false;
 
-  constructor(clock: Clock, { capacity, stuckJobs }: WorkQueueOptions) {
+  constructor(clock: Clock, capacity: number) {
     this.#clock = clock;
     this.capacity = capacity;
-    this.#discountsStuck = stuckJobs === "do not count";
   }
 
-  /** The total size of the started jobs that count. */
+  /** The total size of the started jobs. */
   get used(): number {
-    return this.#occupancy.size;
+    return this.#used;
   }
 
   get waitingJobs(): number {
@@ -71,7 +44,7 @@ export class WorkQueue {
   }
 
   get isIdle(): boolean {
-    return this.#occupancy.jobs === 0 && this.#waiting.size === 0;
+    return this.#startedJobs === 0 && this.#waiting.size === 0;
   }
 
   /** Whether a job of this size would start at once. */
@@ -107,36 +80,31 @@ export class WorkQueue {
 
   /** Counts work that starts now, whatever the capacity. */
   occupy(size: number): Permit {
-    if (this.#discountsStuck) this.#progressMs = this.#clock.nowMs();
-    return new Permit(this, this.#occupancy, size);
+    this.#startedJobs += 1;
+    this.#used += size;
+    return new Permit(this, size);
+  }
+
+  /** @internal A permit has been released. */
+  free(size: number): void {
+    this.#startedJobs -= 1;
+    this.#used -= size;
+    this.dispatch();
   }
 
   /** Starts the jobs that fit. It does not recurse, although a job may end or submit another in `start`. */
   dispatch(): void {
-    if (this.#isDispatching) return;
+    if (this.#isDispatching || this.#waiting.size === 0) return;
     this.#isDispatching = true;
     try {
-      if (this.#waiting.size > 0) this.#startWaiting();
+      this.#startWaiting();
     } finally {
       this.#isDispatching = false;
     }
-    if (this.#waiting.size === 0) this.#silenceMs = silenceMsMin;
-    else if (this.#discountsStuck) this.#watchForSilence();
-  }
-
-  /**
-   * @internal A job has made progress.
-   * @returns the occupancy in which it counts from now on
-   */
-  noteProgress(counted: Occupancy): Occupancy {
-    this.#progressMs = this.#clock.nowMs();
-    const wasStuck = counted !== this.#occupancy;
-    if (wasStuck) this.#silenceMs = Math.min(2 * this.#lastSilenceMs, silenceMsMax);
-    return this.#occupancy;
   }
 
   #hasRoomFor(size: number): boolean {
-    return this.#occupancy.jobs === 0 || this.#occupancy.size + size <= this.capacity;
+    return this.#startedJobs === 0 || this.#used + size <= this.capacity;
   }
 
   #moveUrgentFirst(): void {
@@ -155,69 +123,28 @@ export class WorkQueue {
       job.start(this.occupy(size));
     }
   }
-
-  #watchForSilence(): void {
-    if (this.#isWatching) return;
-    this.#isWatching = true;
-    const clock = this.#clock;
-    const check = (): void => {
-      this.#isWatching = false;
-      if (clock.nowMs() - this.#progressMs >= this.#silenceMs) {
-        this.#lastSilenceMs = this.#silenceMs;
-        this.#occupancy = { jobs: 0, size: 0 };
-      }
-      this.dispatch();
-    };
-    // After a stall of the event loop, first read the responses that are waiting in the socket (R15).
-    clock.after(Math.max(1, this.#progressMs + this.#silenceMs - clock.nowMs()), () => clock.soon(check));
-  }
-}
-
-/** The number and the total size of some started jobs. */
-interface Occupancy {
-  jobs: number;
-  size: number;
 }
 
 /** A started job's part of a queue's capacity. Its holder releases it exactly once. */
 export class Permit {
   readonly size: number;
-  readonly #queue: WorkQueue;
-  /** Where the job is counted. Undefined after the release. */
-  #occupancy: Occupancy | undefined;
+  /** Undefined after the release. */
+  #queue: WorkQueue | undefined;
 
-  constructor(queue: WorkQueue, occupancy: Occupancy, size: number) {
+  constructor(queue: WorkQueue, size: number) {
     this.#queue = queue;
     this.size = size;
-    this.#moveTo(occupancy);
   }
 
   get isReleased(): boolean {
-    return this.#occupancy === undefined;
-  }
-
-  /** Reports that a response has arrived. A job that was stuck counts again. */
-  progress(): void {
-    if (this.#occupancy !== undefined) this.#moveTo(this.#queue.noteProgress(this.#occupancy));
+    return this.#queue === undefined;
   }
 
   /** Frees the job's part of the capacity, and starts the next jobs before it returns. */
   release(): void {
-    invariant(!this.isReleased, "a permit is released once");
-    this.#moveTo(undefined);
-    this.#queue.dispatch();
-  }
-
-  #moveTo(next: Occupancy | undefined): void {
-    const previous = this.#occupancy;
-    if (previous !== undefined) {
-      previous.jobs -= 1;
-      previous.size -= this.size;
-    }
-    if (next !== undefined) {
-      next.jobs += 1;
-      next.size += this.size;
-    }
-    this.#occupancy = next;
+    const queue = this.#queue;
+    invariant(queue !== undefined, "a permit is released once");
+    this.#queue = undefined;
+    queue.free(this.size);
   }
 }

@@ -122,7 +122,7 @@ export const dataSchemas = {
   },
   WatchEvents: {
     description:
-      "Server-sent events: `put` (`key`, `value`, `revision`, `content_type`, `expires`), `delete` and `expire` (`key`, `revision`), `progress`, and `problem` before the server ends the stream. The id of an event is a token that resumes the watch after it. With `order=commit`, changes come in `transaction` events (`time`, `id`, `changes`), each with a `type` that may also be `touch`, and `progress` has the `time` up to which all transactions were delivered",
+      "Server-sent events: `put` (`key`, `value`, `revision`, `content_type`, `expires`), `delete` and `expire` (`key`, `revision`), `progress`, and `problem` before the server ends the stream. The id of an event is a token that resumes the watch after it. With `order=commit`, changes come in `transaction` events (`time`, `id`, `changes`), each with a `type` that may also be `touch`, and `progress` has the `time` up to which all transactions were delivered. While shards are unavailable, `progress` has `behind`: for each its `shard`, and in a range keyspace the `start` and `end` of its watched keys, unless they are unbounded",
     type: "string",
     contentMediaType: "text/event-stream",
   },
@@ -164,6 +164,10 @@ export const dataSchemas = {
         description:
           "For too_busy: the mechanism that rejected the request, such as `sharing` or `large_reads`. A later release may add names",
         type: "string",
+      },
+      unavailable_shard: {
+        description: "The shard that the request has waited for in vain, because it has no leader",
+        type: "integer",
       },
       earliest: {
         description: "For compacted, of a read at a time: the earliest commit time that can be read",

@@ -257,6 +257,8 @@ export interface ShardReadParams {
   readonly cut?: string | undefined;
   /** Reads the rows at this time instead of the live ones. Only in a linearizable read without a cut. */
   readonly past?: PastTime | undefined;
+  /** Only in a scan: a lock that is not released promptly is reported as a `timeout` with its holder. */
+  readonly reportsLock?: boolean | undefined;
 }
 
 /** A request to read one key. */
@@ -280,7 +282,7 @@ export type ReadResult =
   | { readonly kind: "not_leader"; readonly leader?: NodeId }
   | { readonly kind: "no_replica" }
   | TooBusy
-  /** `holder` is set if the read was waiting for a lock. */
+  /** `holder` is set if the read was waiting for a lock. Its deadline may not have passed then (R111). */
   | { readonly kind: "timeout"; readonly holder?: LockHolder | undefined };
 
 export interface ReadResponse {

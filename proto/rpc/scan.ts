@@ -123,12 +123,11 @@ export function encodeScanRequest(r: ScanRequest): Uint8Array {
   ]);
 }
 
-function trailingFields({ cut, past, countOnly, others }: ScanRequest): readonly unknown[] {
+function trailingFields({ cut, past, countOnly, others, reportsLock }: ScanRequest): readonly unknown[] {
   const state = past === undefined ? [cut ?? null, null] : [null, pastFields(past)];
-  if (others !== undefined) {
-    const shards = others.map(({ shard, version, start, end }) => [shard, version, start, end]);
-    return [...state, countOnly ?? null, shards];
-  }
+  const shards = others?.map(({ shard, version, start, end }) => [shard, version, start, end]);
+  if (reportsLock === true) return [...state, countOnly ?? null, shards ?? null, true];
+  if (shards !== undefined) return [...state, countOnly ?? null, shards];
   if (countOnly === true) return [...state, true];
   return past !== undefined ? state : cut === undefined ? [] : [cut];
 }
@@ -166,6 +165,7 @@ export function decodeScanRequest(bytes: Uint8Array): ScanRequest {
     past: f.optional(readPast),
     countOnly: f.optional((r) => r.boolean()),
     others: f.optional(readOthers),
+    reportsLock: f.optional((r) => r.boolean()),
   };
 }
 

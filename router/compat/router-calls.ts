@@ -17,6 +17,7 @@ import {
   type RangeDeleteOutcome,
   type ReadIntent,
   type ReadOutcome,
+  type Requested,
   type ScanIntent,
   type ScanOutcome,
   type TxnIntent,
@@ -28,7 +29,10 @@ import { type Clock, plural } from "#runtime";
 type WithoutTimeout<Intent> = Omit<Intent, "timeoutMs">;
 export type Succeeded<Outcome> = Exclude<Outcome, Failure>;
 
-type CallingExchange = Pick<ServerExchange, "timeoutMs" | "keepEndedCall" | "hasClientEnded" | "isRebuild">;
+type CallingExchange = Pick<
+  ServerExchange,
+  "timeoutMs" | "keepEndedCall" | "hasClientEnded" | "isRebuild" | "beginWait"
+>;
 
 type LeaseMethod = "grant" | "renew" | "revoke" | "find" | "list";
 type IntentOf<Method extends LeaseMethod> = Parameters<LeaseApi[Method]>[0];
@@ -77,9 +81,14 @@ export class RouterCalls {
     return Math.max(1, Math.floor(this.#deadlineMs - this.#clock.nowMs()));
   }
 
+  /** The fields that every call of the request carries. */
+  get #common(): Requested & { readonly timeoutMs: number } {
+    return { timeoutMs: this.leftMs, requester: this.#exchange };
+  }
+
   /** @throws Problem */
   read(intent: WithoutTimeout<ReadIntent>): Promise<Succeeded<ReadOutcome>> {
-    return this.#call<ReadOutcome>((done) => this.#router.read({ ...intent, timeoutMs: this.leftMs }, done));
+    return this.#call<ReadOutcome>((done) => this.#router.read({ ...intent, ...this.#common }, done));
   }
 
   /**
@@ -87,7 +96,7 @@ export class RouterCalls {
    * @throws Problem
    */
   write(keyspace: string, op: TxnOp): Promise<Succeeded<OpOutcome>> {
-    const request = { keyspace, ops: [op], ...this.#author, timeoutMs: this.leftMs };
+    const request = { keyspace, ops: [op], ...this.#author, ...this.#common };
     return this.#call<OpOutcome>((done) => executeOps(this.#router, request, done));
   }
 
@@ -97,7 +106,7 @@ export class RouterCalls {
    */
   async run(intent: WithoutTimeout<TxnIntent>): Promise<TxnResult & { kind: "applied" }> {
     const outcome = await this.#call<TxnOutcome>((done) =>
-      this.#router.execute({ ...intent, ...this.#author, timeoutMs: this.leftMs }, done),
+      this.#router.execute({ ...intent, ...this.#author, ...this.#common }, done),
     );
     if (outcome.kind === "applied") return outcome;
     if (outcome.rejection.reason === "precondition_failed")
@@ -109,7 +118,7 @@ export class RouterCalls {
 
   /** @throws Problem */
   scan(intent: WithoutTimeout<ScanIntent>): Promise<Succeeded<ScanOutcome>> {
-    const timed = { ...intent, timeoutMs: this.leftMs, isAbandoned: () => this.#exchange.hasClientEnded() };
+    const timed = { ...intent, ...this.#common, isAbandoned: () => this.#exchange.hasClientEnded() };
     return this.#call<ScanOutcome>((done) => this.#router.scan(timed, done));
   }
 
@@ -121,7 +130,7 @@ export class RouterCalls {
     method: Method,
     intent: WithoutTimeout<IntentOf<Method>>,
   ): Promise<Succeeded<OutcomeOf<Method>>> {
-    const timed = { ...intent, timeoutMs: this.leftMs } as IntentOf<Method>;
+    const timed = { ...intent, ...this.#common } as IntentOf<Method>;
     return this.#call<OutcomeOf<Method>>((done) => this.#leases[method](timed, done));
   }
 
@@ -134,7 +143,7 @@ export class RouterCalls {
     onDeleted: (done: { count: number; action: string | undefined }) => void,
   ): Promise<number> {
     const { deleted, rest, action } = await this.#call<RangeDeleteOutcome>((done) =>
-      this.#router.deleteRange({ ...intent, ...this.#author, timeoutMs: this.leftMs }, done),
+      this.#router.deleteRange({ ...intent, ...this.#author, ...this.#common }, done),
     );
     onDeleted({ count: deleted, action });
     if (rest === undefined) return deleted;

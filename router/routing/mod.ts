@@ -22,6 +22,7 @@ export { beforeWindow } from "./core/admission/past-window.ts";
 export { type ReadPermit, subjectOf } from "./core/admission/read-admission.ts";
 export { fitsReserve, Places } from "./core/admission/reserve.ts";
 export type { AdminOutcome } from "./core/calls/admin-call.ts";
+export type { Requested, Requester, RouterLimits } from "./core/calls/in-flight.ts";
 export type { ReadSpec } from "./core/calls/replica-read-call.ts";
 export type { CallTiming } from "./core/calls/timing.ts";
 export type {
@@ -62,6 +63,7 @@ export type {
 export { confirmReads, isUnchanged, type Reading } from "./data/transactions/confirm-reads.ts";
 export {
   BaseWatch,
+  type BehindRange,
   type WatchEvent,
   type WatchedChange,
   type WatchListener,

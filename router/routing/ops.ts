@@ -30,7 +30,17 @@ const none = [] as const;
  */
 export function executeOps(
   router: Pick<Router, "read" | "execute">,
-  { keyspace, ops, timeoutMs, id, client, attribution, isRebuild, freshness = linearizable }: OpsRequest,
+  {
+    keyspace,
+    ops,
+    timeoutMs,
+    id,
+    client,
+    attribution,
+    isRebuild,
+    requester,
+    freshness = linearizable,
+  }: OpsRequest,
   done: (outcome: OpOutcome, index: number) => void,
 ): void {
   const first = ops[0];
@@ -38,11 +48,11 @@ export function executeOps(
     const onRead = (outcome: OpOutcome): void => {
       for (let i = 0; i < ops.length; i++) done(outcome, i);
     };
-    router.read({ keyspace, key: first.key, timeoutMs, ...freshness }, onRead, ops.length);
+    router.read({ keyspace, key: first.key, timeoutMs, ...freshness, requester }, onRead, ops.length);
     return;
   }
   const txn = { if: none, then: ops, else: none, mode: "independent" } as const;
-  router.execute({ keyspace, txn, timeoutMs, id, client, attribution, isRebuild }, (outcome) => {
+  router.execute({ keyspace, txn, timeoutMs, id, client, attribution, isRebuild, requester }, (outcome) => {
     const isRejected = rejectedAmong(outcome, ops);
     if (isRejected !== undefined) {
       const others = ops.flatMap((op, i) => (isRejected(op) ? [] : [i]));
@@ -54,6 +64,7 @@ export function executeOps(
         client,
         attribution,
         isRebuild,
+        requester,
       };
       for (const [i, op] of ops.entries()) if (isRejected(op)) done(outcomeOfOp(outcome, i), i);
       executeOps(router, request, (own, i) => done(own, others[i] ?? 0));
@@ -76,7 +87,8 @@ interface BulkAccess {
   readonly cache: Pick<RouteCache, "keyspace" | "lookup">;
 }
 
-interface BulkRequest extends Pick<TxnIntent, "keyspace" | "timeoutMs" | "attribution" | "isRebuild"> {
+interface BulkRequest
+  extends Pick<TxnIntent, "keyspace" | "timeoutMs" | "attribution" | "isRebuild" | "requester"> {
   /** Puts without a lease, and deletes. No two have the same key. */
   readonly ops: readonly TxnOp[];
 }
@@ -88,14 +100,21 @@ interface BulkRequest extends Pick<TxnIntent, "keyspace" | "timeoutMs" | "attrib
  */
 export function executeInBulk(
   { router, clock, cache }: BulkAccess,
-  { keyspace, ops, timeoutMs, attribution, isRebuild }: BulkRequest,
+  { keyspace, ops, timeoutMs, attribution, isRebuild, requester }: BulkRequest,
   done: (outcome: OpOutcome, op: TxnOp) => void,
 ): void {
   const deadlineMs = clock.nowMs() + timeoutMs;
   const command = (txn: Txn): Procedure<TxnOutcome> =>
     wait((executed) =>
       router.execute(
-        { keyspace, txn, attribution, isRebuild, timeoutMs: Math.max(1, deadlineMs - clock.nowMs()) },
+        {
+          keyspace,
+          txn,
+          attribution,
+          isRebuild,
+          requester,
+          timeoutMs: Math.max(1, deadlineMs - clock.nowMs()),
+        },
         executed,
       ),
     );
@@ -120,7 +139,7 @@ interface GroupRequest extends BulkRequest {
  */
 export function executeGroup(
   { router, clock }: { readonly router: Pick<Router, "execute" | "stats">; readonly clock: Clock },
-  { keyspace, ops, start, id: batchId, timeoutMs, attribution, isRebuild }: GroupRequest,
+  { keyspace, ops, start, id: batchId, timeoutMs, attribution, isRebuild, requester }: GroupRequest,
   done: (outcome: OpOutcome, position: number) => void,
 ): void {
   const deadlineMs = clock.nowMs() + timeoutMs;
@@ -130,6 +149,7 @@ export function executeGroup(
     id,
     attribution,
     isRebuild,
+    requester,
     timeoutMs: Math.max(1, deadlineMs - clock.nowMs()),
   });
   const executeEach = (): void => {

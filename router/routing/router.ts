@@ -16,12 +16,14 @@ import { type Patience, ReadAdmission, type ReadPermit, subjectOf } from "./core
 import { sizeLimitFailure } from "./core/admission/size-gate.ts";
 import { fenceFailure, isForeignWrite, standbyFailure } from "./core/admission/standby-gate.ts";
 import { type Admin, AdminCall, type AdminOutcome } from "./core/calls/admin-call.ts";
+import { shardAwaiter } from "./core/calls/await-shard.ts";
 import type { Context } from "./core/calls/call.ts";
 import {
   defaultRouterLimits,
   InFlight,
   type InFlightPermit,
   inFlightFullText,
+  type Requested,
   type RouterLimits,
 } from "./core/calls/in-flight.ts";
 import { PeerHints } from "./core/calls/peers.ts";
@@ -154,6 +156,7 @@ export class Router {
       resends: new RetryBudget(),
       ended: { current: undefined },
       clocks: new ObservedClocks(() => this.context),
+      awaitShard: shardAwaiter(() => this.context),
       clusterVersion: this.clusterVersion,
       self: options.self,
     };
@@ -259,7 +262,11 @@ export class Router {
     }
     const bytes = overheadBytes + txnBytes(intent.txn);
     const names = keyspacesOf(intent.txn, intent.keyspace);
-    const first = { keyspace: names[0] ?? intent.keyspace, timeoutMs: intent.timeoutMs };
+    const first = {
+      keyspace: names[0] ?? intent.keyspace,
+      timeoutMs: intent.timeoutMs,
+      requester: intent.requester,
+    };
     this.#admit(first, bytes, reject, (keyspace, timeoutMs, permit) => {
       this.transactions.run({ intent, names, keyspace, timeoutMs, permit, maySpan, done });
     });
@@ -353,24 +360,24 @@ export class Router {
 
   /** Deletes a range, not atomically. It may stop early; `rest` then says where to continue. */
   deleteRange(intent: RangeDeleteIntent, done: (outcome: RangeDeleteOutcome) => void): void {
-    const { keyspace, isRebuild } = intent;
+    const { keyspace, isRebuild, requester } = intent;
     const unlessFenced = (reject: (failure: Failure) => void, proceed: () => void): void => {
       const failure = fenceFailure(this.context.cache, isRebuild);
       if (failure === undefined) proceed();
       else reject(failure);
     };
     const access: KeyspaceAccess = {
-      scan: (params, timeoutMs, found) => this.scan({ ...params, keyspace, timeoutMs }, found),
+      scan: (params, timeoutMs, found) => this.scan({ ...params, keyspace, timeoutMs, requester }, found),
       execute: (write, timeoutMs, executed) =>
         unlessFenced(executed, () =>
-          this.#execute({ ...write, keyspace, timeoutMs, isRebuild }, false, executed),
+          this.#execute({ ...write, keyspace, timeoutMs, isRebuild, requester }, false, executed),
         ),
       hasSlices: () => this.clusterVersion() >= deleteSlicesSince,
       deleteSlice: (write, timeoutMs, deleted) => {
         this.stats.writes++;
         const reject = (failure: Failure): void => deleted({ ...failure, outcome: "not_applied" });
         unlessFenced(reject, () =>
-          this.#admit({ keyspace, timeoutMs }, overheadBytes, reject, (_, leftMs, permit) =>
+          this.#admit({ keyspace, timeoutMs, requester }, overheadBytes, reject, (_, leftMs, permit) =>
             sendSlice(this.context, { ...write, isRebuild }, leftMs, permit, deleted),
           ),
         );
@@ -444,13 +451,13 @@ export class Router {
 
   /** Admits a request and resolves its keyspace. `start` must release the permit, or pass it on. */
   #admit(
-    intent: { readonly keyspace: string; readonly timeoutMs: number },
+    intent: Requested & { readonly keyspace: string; readonly timeoutMs: number },
     bytes: number,
     reject: (failure: Failure) => void,
     start: (keyspace: KeyspaceRoutes, timeoutMs: number, permit: InFlightPermit) => void,
   ): void {
     const { cache, inFlight } = this.context;
-    const permit = inFlight.admit(bytes);
+    const permit = inFlight.admit(bytes, intent.requester);
     if (permit === undefined) {
       reject(tooBusy(this.stats, "router_in_flight", inFlightFullText));
       return;
@@ -483,6 +490,7 @@ export class Router {
       timeoutMs,
       isAbandoned,
       isPaced,
+      requester: permit,
       start: (readPermit, leftMs) =>
         start(readPermit, leftMs, (outcome) => {
           try {

@@ -3,9 +3,12 @@ import type { Clock } from "#runtime";
 import type { Part } from "../transactions/transaction-state.ts";
 
 /** A leader resolves a part within about 1.25 s, so an older one has a home that does not respond. */
-const stalledMicros = 2_000_000;
+export const stalledMs = 2_000;
 
-/** Describes the part whose lock a request could not get, so that the router can name the cause. */
+/**
+ * Describes the part whose lock a request could not get. If it is stalled, the router lets the request wait
+ * for its home instead (R111).
+ */
 export function holderOf({ prepare, wallMicros }: Part, clock: Clock): LockHolder {
-  return { home: prepare.home, isStalled: clock.wallMicros() - wallMicros > stalledMicros };
+  return { home: prepare.home, isStalled: clock.wallMicros() - wallMicros > stalledMs * 1_000 };
 }

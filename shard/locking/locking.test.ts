@@ -10,7 +10,7 @@ import { Locking } from "./locking.ts";
 
 /** A leader on which transaction "t" has locked "k". Waiting requests are reported in `events`. */
 class Leader extends ReplicaFixture {
-  readonly time = new VirtualClock();
+  readonly time = new VirtualClock(0);
   readonly locking = new Locking(
     this.engine,
     this.time,
@@ -33,10 +33,10 @@ class Leader extends ReplicaFixture {
     return testCommand(step === undefined ? { attempt } : { attempt, operation: stepOperation(step) });
   }
 
-  write(command: KvCommand): void {
+  write(command: KvCommand, timeoutMs = 1_000): void {
     this.locking.writes.enter(this.machine, {
       command: encodeCommand(command),
-      timeoutMs: 1_000,
+      timeoutMs,
       propose: () => this.events.push("proposed"),
       reject: ({ kind }) => this.events.push(kind),
     });
@@ -79,9 +79,23 @@ it("a waiting read is rejected when its replica is closed", () => {
   expect(leader.events).toEqual(["no_replica"]);
 });
 
+it("R111: reads and writes do not stay at a lock that has stalled, and none begins to wait there", () => {
+  const leader = new Leader();
+  leader.time.advance(100);
+  leader.write(leader.command(), 60_000);
+  leader.read(60_000);
+  leader.time.advance(2_100);
+  expect(leader.events).toEqual(["proposed", "resumed"]);
+  leader.write(leader.command(), 60_000);
+  leader.read(60_000);
+  expect(leader.events.slice(2)).toEqual(["proposed", "timeout"]);
+});
+
 it("R53: a split does not wait for a stalled part, and leaves the waiting writes in place", () => {
   const leader = new Leader();
+  leader.time.advance(1_500);
   leader.write(leader.command());
+  leader.time.advance(600);
   leader.locking.writes.drain(leader.machine, () => leader.events.push("drained"));
   leader.one(2, leader.command({ kind: "finish", txnId: "t", verdict: "abort" }));
   leader.locking.changed(leader.machine);

@@ -4,7 +4,7 @@ import type { ShardStateMachine } from "../apply/state-machine.ts";
 import type { Footprint } from "../transactions/footprint.ts";
 import { delaysExpiry } from "../transactions/lock-table.ts";
 import type { Part } from "../transactions/transaction-state.ts";
-import { holderOf } from "./holder.ts";
+import { holderOf, stalledMs } from "./holder.ts";
 import type { LockStats } from "./stats.ts";
 import { reserveMsMax, type WriteWaits } from "./write-waits.ts";
 
@@ -12,6 +12,8 @@ import { reserveMsMax, type WriteWaits } from "./write-waits.ts";
 const waitersMax = 16_384;
 /** A wait ends this long before the caller's deadline, so that the caller learns the cause. */
 const rejectionMarginMs = 100;
+/** The wait of a read that has a place in its router's queue. Most locks last a few milliseconds. */
+const reportAfterMs = 100;
 
 /** What a read remembers between its waits. */
 export interface LockWait {
@@ -31,6 +33,8 @@ export interface BlockedRead {
    */
   readonly reserves: Footprint | undefined;
   readonly timeoutMs: number;
+  /** The router wants to know of a long wait, and then sends the read again (R111). */
+  readonly reportsLock?: boolean | undefined;
   readonly earlier: LockWait | undefined;
   /**
    * The shard's clock at the read's first check; by default, its present clock. Parts that were prepared
@@ -87,10 +91,13 @@ export class ReadWaits {
   }
 
   /**
-   * Waits until no part blocks the read.
+   * Waits until no part blocks the read. A stalled part may last as long as an outage, so its readers are
+   * rejected, and wait in their routers (R111).
    * @param first - a part that blocks the read now
    */
   wait(read: BlockedRead, first: Part): void {
+    const holder = holderOf(first, this.#clock);
+    if (holder.isStalled) return read.reject({ kind: "timeout", holder });
     if (this.#count >= waitersMax)
       return read.reject({
         kind: "too_busy",
@@ -118,17 +125,19 @@ export class ReadWaits {
       else part = next;
     };
     const leftMs = Math.max(0, wait.untilMs - this.#clock.nowMs());
-    const mayLapse = reserves !== undefined && leftMs > reserveMsMax;
+    const periodMs = reserves === undefined ? stalledMs : reserveMsMax;
     const waiter = { check, close: () => reject({ kind: "no_replica" }) };
-    const leave = this.#enter(machine, waiter, mayLapse ? reserveMsMax : leftMs, () => {
+    const leave = this.#enter(machine, waiter, Math.min(leftMs, periodMs), () => {
+      if (leftMs <= periodMs) reject({ kind: "timeout", holder: holderOf(part, this.#clock) });
+      else if (reserves === undefined) resume(wait);
       // After its reservation has lapsed, the read waits for the present parts without one.
-      if (mayLapse) resume({ ...wait, sinceMicros: machine.clockMicros });
-      else reject({ kind: "timeout", holder: holderOf(part, this.#clock) });
+      else resume({ ...wait, sinceMicros: machine.clockMicros });
     });
   }
 
-  #begin({ machine, timeoutMs, checkedMicros = machine.clockMicros }: BlockedRead): LockWait {
-    const untilMs = this.#clock.nowMs() + timeoutMs - Math.min(rejectionMarginMs, timeoutMs / 4);
+  #begin({ machine, timeoutMs, reportsLock, checkedMicros = machine.clockMicros }: BlockedRead): LockWait {
+    const leftMs = timeoutMs - Math.min(rejectionMarginMs, timeoutMs / 4);
+    const untilMs = this.#clock.nowMs() + (reportsLock === true ? Math.min(leftMs, reportAfterMs) : leftMs);
     return { sinceMicros: checkedMicros, untilMs };
   }
 

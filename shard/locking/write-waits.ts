@@ -14,7 +14,7 @@ import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { hashOfKey } from "../dedup/sessions/page.ts";
 import { accessOf } from "../transactions/access.ts";
 import type { Footprint } from "../transactions/footprint.ts";
-import { holderOf } from "./holder.ts";
+import { holderOf, stalledMs } from "./holder.ts";
 import { type Contender, LockQueue, type Ruling } from "./lock-queue.ts";
 import type { LockStats } from "./stats.ts";
 
@@ -25,8 +25,6 @@ const waitingBytesMax = 64 * 2 ** 20;
 const drainMsMax = 500;
 /** How long a scan keeps new prepares out, so that a part whose home fails cannot block the whole range. */
 export const reserveMsMax = 2_000;
-/** A part of this age waits for an unresponsive home, so draining would only delay other transactions. */
-const stalledMicros = 3_000_000;
 
 /** A validated command at the leader. Exactly one of its methods is called, once. */
 export interface ContendingWrite {
@@ -90,9 +88,8 @@ export class WriteWaits {
   /** Runs `then` once the shard has no parts, or when waiting for that has become pointless. */
   drain(machine: ShardStateMachine, then: () => void): void {
     const queue = this.#queueOf(machine);
-    const stalledBefore = this.#clock.wallMicros() - stalledMicros;
-    const isStalled = [...machine.transactions.locks.holders].some((part) => part.wallMicros < stalledBefore);
-    if (queue.isDrained || isStalled) {
+    // Draining would only delay other transactions.
+    if (queue.isDrained || this.stalledHolder(machine) !== undefined) {
       this.#dropIfIdle(queue);
       return then();
     }
@@ -148,6 +145,15 @@ export class WriteWaits {
     return release;
   }
 
+  /** Describes a part of the shard that waits for an unresponsive home, if there is one. */
+  stalledHolder({ transactions }: ShardStateMachine): LockHolder | undefined {
+    for (const part of transactions.locks.holders) {
+      const holder = holderOf(part, this.#clock);
+      if (holder.isStalled) return holder;
+    }
+    return undefined;
+  }
+
   /** Describes a transaction whose lock is in the way of a command, if there is one. */
   holderAgainst(
     { transactions, watermarkMs }: ShardStateMachine,
@@ -193,21 +199,35 @@ export class WriteWaits {
 
   #wait(queue: LockQueue<Waiter>, waiter: Waiter): void {
     const { write } = waiter;
-    if (write.timeoutMs <= 0) return this.#act(queue, waiter, "die");
+    if (write.timeoutMs <= 0 || this.#isStalled(queue, waiter)) return this.#act(queue, waiter, "die");
     if (queue.waiting.size >= waitersMax || this.#waitingBytes >= waitingBytesMax)
       return write.reject({
         kind: "too_busy",
         rejectedBy: "lock_waits",
         detail: "too many writes are waiting for locks",
       });
-    const cancel = this.#clock.after(write.timeoutMs, () => {
-      this.#act(queue, waiter, "die");
-      this.changed(queue.machine);
-    });
-    waiter.wait = { sinceMs: this.#clock.nowMs(), cancel };
+    waiter.wait = { sinceMs: this.#clock.nowMs(), cancel: this.#giveUpLater(queue, waiter, write.timeoutMs) };
     queue.waiting.add(waiter);
     this.#waitingBytes += write.command.length;
     this.#stats.waits += 1;
+  }
+
+  /** Ends a wait after `leftMs`, or once the lock has turned out to be stalled. */
+  #giveUpLater(queue: LockQueue<Waiter>, waiter: Waiter, leftMs: number): Cancel {
+    let cancel = this.#clock.after(Math.min(leftMs, stalledMs), () => {
+      if (leftMs > stalledMs && !this.#isStalled(queue, waiter)) {
+        cancel = this.#giveUpLater(queue, waiter, leftMs - stalledMs);
+        return;
+      }
+      this.#act(queue, waiter, "die");
+      this.changed(queue.machine);
+    });
+    return () => cancel();
+  }
+
+  /** Such a lock may last as long as an outage, so the write waits in its router instead (R111). */
+  #isStalled({ machine }: LockQueue<Waiter>, { write }: Waiter): boolean {
+    return this.holderAgainst(machine, write.command)?.isStalled === true;
   }
 
   /**

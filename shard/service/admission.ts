@@ -55,7 +55,7 @@ export class AdmissionQueue {
   constructor(clock: Clock, share: number) {
     this.#clock = clock;
     this.#share = share;
-    this.#queue = new WorkQueue(clock, { capacity: Number.POSITIVE_INFINITY, stuckJobs: "count" });
+    this.#queue = new WorkQueue(clock, Number.POSITIVE_INFINITY);
   }
 
   get bytes(): number {
@@ -104,7 +104,7 @@ export class AdmissionQueue {
     return this.#queue.used > limitBytesMin / 2 ? this.#clock.nowMs() : undefined;
   }
 
-  /** Releases a write that has an outcome. */
+  /** @param proposedAtMs - undefined if the time that the write has taken says nothing about the load */
   release(permit: Permit, proposedAtMs: number | undefined): void {
     if (proposedAtMs !== undefined) this.#adjustLimit(permit.size, proposedAtMs);
     permit.release();

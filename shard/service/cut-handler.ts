@@ -40,7 +40,7 @@ export function snapshotSettingsOf(settings: Settings): SnapshotSettings {
 }
 
 export interface CutHandlerOptions {
-  readonly locks: Pick<WriteWaits, "exclude">;
+  readonly locks: Pick<WriteWaits, "exclude" | "stalledHolder">;
   readonly shards: LocalShards;
   readonly pauses: WritePauses;
   readonly settings: () => SnapshotSettings;
@@ -111,6 +111,9 @@ export class CutHandler {
     const { openMax, keepBytes } = settings();
     switch (step.kind) {
       case "probe": {
+        // A drain would keep the shard's other transactions out in vain (R111).
+        const holder = this.#options.locks.stalledHolder(machine);
+        if (holder !== undefined) return reject(pending, { kind: "timeout", holder });
         const times = { waitMs: pauses.waitMs(group), stepMs: this.#stepMs(step.shards) };
         return respond(pending, { kind: "probed", ...times, ...this.#countOf(machine, step) });
       }

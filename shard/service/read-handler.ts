@@ -178,6 +178,7 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
         footprint,
         reserves,
         timeoutMs: read.request.timeoutMs,
+        reportsLock: read.request.reportsLock,
         earlier: read.lockWait,
         checkedMicros,
         resume: (lockWait, release) => this.#resume({ ...read, lockWait, rowFetch: undefined }, release),

@@ -178,10 +178,9 @@ describe("a scan page that meets a later part", () => {
     expect(f.await(younger)).toMatchObject(voted);
   });
 
-  it("R68: lets the writers pass again if that part stalls, and names its home in the end", () => {
+  it("R68: lets the writers pass again if that part stalls, and names its home", () => {
     const { f, scan, write } = blockedAgain();
     expect(f.await(write("younger"))).toMatchObject(voted);
-    expect(scan.result).toBeUndefined();
     expect(f.await(write("next", undefined, false))).toMatchObject(voted);
     expect(f.await(scan)).toMatchObject({
       kind: "timeout",

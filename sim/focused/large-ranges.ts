@@ -47,6 +47,7 @@ export const largeRanges: Focus = {
         const permit = {
           hasWaited: false,
           isLarge: false,
+          beginWait: () => true,
           countPage() {},
           countValue() {},
           countFailure() {},

@@ -122,9 +122,9 @@ function observeListener(listener: WatchListener, noteActivity: () => void): Wat
       noteActivity();
       return listener.event(event, token);
     },
-    ended: (code, detail) => {
+    ended: (...cause) => {
       noteActivity();
-      listener.ended(code, detail);
+      listener.ended(...cause);
     },
   };
 }

@@ -56,11 +56,8 @@ export class ConsulService extends CompatService {
   }
 
   /** @throws Problem */
-  protected override async serve(
-    { permissions }: ServerExchange,
-    handle: () => Promise<void>,
-  ): Promise<void> {
-    const { name } = permissions.principal;
+  protected override async serve(exchange: ServerExchange, handle: () => Promise<void>): Promise<void> {
+    const { name } = exchange.permissions.principal;
     const { limit, count } = this.#requests;
     const used = count - this.#blocking.count;
     const own = this.#requests.heldBy(name) - this.#blocking.countOf(name);
@@ -75,6 +72,7 @@ export class ConsulService extends CompatService {
         },
       );
     const free = this.#requests.take(name);
+    exchange.onWait = free;
     try {
       await handle();
     } catch (error) {

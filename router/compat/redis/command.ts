@@ -1,5 +1,5 @@
 import type { TxnCompare, TxnOp, TxnOpResult } from "#proto";
-import type { Failure } from "#router/routing";
+import type { Failure, Requested } from "#router/routing";
 import type { Reply } from "./reply.ts";
 
 /** The command name, then its arguments. Their number has been checked against the arity. */
@@ -8,7 +8,7 @@ export type Arguments = readonly Buffer[];
 export const noValue: Buffer = Buffer.alloc(0);
 
 /** Receives the reply to one command. */
-export interface Responder {
+export interface Responder extends Requested {
   /** Called exactly once. */
   respond(reply: Reply): void;
   /** Accounts for additional bytes that are held until the reply is complete. */

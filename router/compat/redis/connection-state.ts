@@ -214,7 +214,11 @@ export class RedisConnectionState {
       start: () => {
         this.#isWaiting = false;
         this.#account = account;
-        this.#run(name, command, responder, (reply) => {
+        const beginWait = (): boolean => {
+          request.job?.leaveWindow();
+          return true;
+        };
+        this.#run(name, command, { ...responder, requester: { beginWait } }, (reply) => {
           account.sent(bytesOf(reply));
           account.complete(request, !(reply instanceof ReplyError));
           respond(reply);
@@ -243,11 +247,11 @@ export class RedisConnectionState {
   #run(
     name: string,
     command: Command,
-    { reserve, isBlocking }: Responder,
+    { reserve, isBlocking, requester }: Responder,
     respond: Responder["respond"],
   ): void {
     try {
-      this.#serve(name, command, { respond, reserve, isBlocking });
+      this.#serve(name, command, { respond, reserve, isBlocking, requester });
     } catch (error) {
       respond(this.#reject(name, rejectionOf(error), true));
     }

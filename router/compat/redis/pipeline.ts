@@ -17,7 +17,7 @@ import {
   tooMuchUnreadText,
   type UnreadResponses,
 } from "#router/http";
-import { confirmReads, type Failure, type ReadSpec, type TxnOutcome } from "#router/routing";
+import { confirmReads, type Failure, type ReadSpec, type Requester, type TxnOutcome } from "#router/routing";
 import type { Clock } from "#runtime";
 import { type KeyWork, type OpResult, type Responder, replyBytesMax } from "./command.ts";
 import { type Databases, timeoutMs } from "./databases.ts";
@@ -256,15 +256,23 @@ export class Pipeline {
     const { ops } = task;
     let open = ops.length;
     let isDeferred = false;
-    databases.perform(database, { ops, freshness, attribution }, (outcome, index) => {
-      // All gets of a task share one outcome.
-      if (task.isRead && index === 0) isDeferred = !this.#admit(task, outcome, deadlineMs);
-      if (isDeferred) return;
-      const place = task.slots[index];
-      if (place !== undefined && "pending" in place) take(place.pending, place.index, outcome);
-      open -= 1;
-      if (open === 0) this.#sequence.finished(task);
-    });
+    const beginWait: Requester["beginWait"] = (budget) =>
+      task.slots.every(
+        (place) => "run" in place || place.pending.responder.requester?.beginWait(budget) !== false,
+      );
+    databases.perform(
+      database,
+      { ops, freshness, attribution, requester: { beginWait } },
+      (outcome, index) => {
+        // All gets of a task share one outcome.
+        if (task.isRead && index === 0) isDeferred = !this.#admit(task, outcome, deadlineMs);
+        if (isDeferred) return;
+        const place = task.slots[index];
+        if (place !== undefined && "pending" in place) take(place.pending, place.index, outcome);
+        open -= 1;
+        if (open === 0) this.#sequence.finished(task);
+      },
+    );
   }
 
   /**

@@ -160,6 +160,7 @@ class Batch {
       subject: subjectOf("batch", keyspace, folderOf(first.key)),
       timeoutMs,
       isAbandoned: () => exchange.hasClientEnded(),
+      requester: exchange,
       start: (permit) => {
         this.#permit = permit;
         this.start();
@@ -170,16 +171,21 @@ class Batch {
 
   start(): void {
     const { operations, keyspace, timeoutMs, id, attribution, groups, isRebuild } = this.#request;
+    const requester = this.#request.exchange;
     if (groups !== undefined) {
       const take = (outcome: OpOutcome, position: number): void => this.#take(position, outcome);
       for (const group of groups)
-        executeGroup(this.#options, { ...group, keyspace, timeoutMs, id, attribution, isRebuild }, take);
+        executeGroup(
+          this.#options,
+          { ...group, keyspace, timeoutMs, id, attribution, isRebuild, requester },
+          take,
+        );
       return;
     }
     const bulk = this.#request.isBulk && id === undefined ? bulkOpsOf(operations) : undefined;
     if (bulk !== undefined) {
       const positions = new Map(bulk.map((op, position) => [op, position]));
-      const request = { keyspace, ops: bulk, timeoutMs, attribution, isRebuild };
+      const request = { keyspace, ops: bulk, timeoutMs, attribution, isRebuild, requester };
       executeInBulk(this.#options, request, (outcome, op) => this.#take(positions.get(op) ?? 0, outcome));
       return;
     }
@@ -195,6 +201,7 @@ class Batch {
     if (this.#isDeferred) return;
     const { router, clock } = this.#options;
     const { keyspace, id: batchId, attribution, freshness, isRebuild } = this.#request;
+    const requester = this.#permit ?? this.#request.exchange;
     const timeoutMs = Math.floor(this.#deadlineMs - clock.nowMs());
     const { ops, slots } = task;
     let open = ops.length;
@@ -205,7 +212,11 @@ class Batch {
     };
     const id = batchId === undefined ? undefined : batchIdempotencyKey(batchId, slots[0] ?? 0);
     if (timeoutMs >= 1)
-      executeOps(router, { keyspace, ops, timeoutMs, id, attribution, freshness, isRebuild }, done);
+      executeOps(
+        router,
+        { keyspace, ops, timeoutMs, id, attribution, freshness, isRebuild, requester },
+        done,
+      );
     else for (const index of ops.keys()) done(noTimeLeft, index);
   }
 

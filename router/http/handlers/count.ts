@@ -83,8 +83,8 @@ function readRound(
     size: round,
     timeoutMs: intent.timeoutMs,
     isUrgent: false,
-    read: ({ limit, shardsAtOnce, isPaced }, done) =>
-      router.count({ ...intent, limit, shardsAtOnce, isPaced }, (outcome) => {
+    read: ({ limit, shardsAtOnce, isPaced, requester }, done) =>
+      router.count({ ...intent, limit, shardsAtOnce, isPaced, requester }, (outcome) => {
         take(outcome);
         done(outcome.kind === "failed" ? undefined : outcome.count * keyCostBytes);
       }),

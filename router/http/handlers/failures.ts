@@ -84,12 +84,13 @@ export function problemOfRejection({ reason, revision }: TxnOpRejection, head: s
 }
 
 export function problemOf(failure: Failure, head: string): Problem {
-  const { code, detail, outcome, retryAfterMs, rejectedBy, earliestMicros } = failure;
+  const { code, detail, outcome, retryAfterMs, rejectedBy, earliestMicros, unavailableShard } = failure;
   return new Problem(code, detail, {
     head,
     ...(outcome === undefined ? {} : { outcome }),
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
     ...(rejectedBy === undefined ? {} : { rejectedBy }),
     ...(earliestMicros === undefined ? {} : { fields: { earliest: earliestMicros } }),
+    ...(unavailableShard === undefined ? {} : { fields: { unavailable_shard: unavailableShard } }),
   });
 }

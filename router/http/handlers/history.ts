@@ -53,7 +53,16 @@ export function serveHistory(exchange: Exchange, { router, nodeName }: HistoryOp
   const position = cursor === undefined ? undefined : readPosition(cursor, order);
   const bytes = query.take("encoding") === "base64" ? base64OfBytes : jsonOfBytes;
   const isAbandoned = (): boolean => exchange.hasClientEnded();
-  const intent = { keyspace, range, untilMicros, position, timeoutMs, isAbandoned, ...selection };
+  const intent = {
+    keyspace,
+    range,
+    untilMicros,
+    position,
+    timeoutMs,
+    isAbandoned,
+    requester: exchange,
+    ...selection,
+  };
   router.versions(intent, (outcome) => {
     if (outcome.kind === "failed") return exchange.fail(problemOf(outcome, servedHead(outcome, nodeName)));
     const { versions, rest, earliestMicros: earliest } = outcome;

@@ -40,7 +40,17 @@ export class KeyHandlers {
     authorise(permissions, "read", key);
     const condition = parseConditions(exchange.headers);
     const { consistency, maxStalenessMs, minRevision, snapshot, at } = readFreshness(query);
-    const intent = { keyspace, key, timeoutMs, consistency, maxStalenessMs, minRevision, snapshot, at };
+    const intent = {
+      keyspace,
+      key,
+      timeoutMs,
+      consistency,
+      maxStalenessMs,
+      minRevision,
+      snapshot,
+      at,
+      requester: exchange,
+    };
     this.#options.router.read(intent, (outcome) => this.#respondToRead(exchange, condition, outcome));
   }
 
@@ -93,7 +103,17 @@ export class KeyHandlers {
     const attribution = readAttribution(exchange);
     if (exchange.audit?.holds(() => this.#execute(exchange, request, op, purge))) return;
     const { isRebuild } = exchange;
-    executeOps(router, { keyspace, ops: [op], timeoutMs, id, client, attribution, isRebuild }, (outcome) => {
+    const intent = {
+      keyspace,
+      ops: [op],
+      timeoutMs,
+      id,
+      client,
+      attribution,
+      isRebuild,
+      requester: exchange,
+    };
+    executeOps(router, intent, (outcome) => {
       exchange.audit?.note({ count: keysChangedBy(outcome) });
       const offer = sessionsOffer(id, router);
       if (purge === undefined || outcome.kind !== "deleted")

@@ -52,7 +52,7 @@ export class LeaseHandlers {
   /** @throws Problem if the request is invalid */
   renew(exchange: Exchange): void {
     const timeoutMs = begin(exchange, "write");
-    this.#leases.renew({ lease: leaseOf(exchange), timeoutMs }, (outcome) => {
+    this.#leases.renew({ lease: leaseOf(exchange), timeoutMs, requester: exchange }, (outcome) => {
       if (outcome.kind === "failed") fail(exchange, outcome);
       else exchange.json(200, "", { expires: leaseJson(outcome).expires });
     });
@@ -66,7 +66,13 @@ export class LeaseHandlers {
         "bad_parameter",
         `field "ttl": the TTL of a lease must be at least ${leaseTtlMsMin}ms`,
       );
-    const intent = { ttlMs, id: scopedKey(exchange), owner: leaseOwnerOf(exchange.permissions), timeoutMs };
+    const intent = {
+      ttlMs,
+      id: scopedKey(exchange),
+      owner: leaseOwnerOf(exchange.permissions),
+      timeoutMs,
+      requester: exchange,
+    };
     this.#leases.grant(intent, (outcome) => {
       if (outcome.kind === "failed") return fail(exchange, outcome);
       const { id, expires } = leaseJson(outcome);
@@ -82,7 +88,7 @@ export class LeaseHandlers {
     if (after !== undefined && !isLeaseId(after))
       throw badParameter("cursor", "must be the cursor of a page of leases");
     const limit = query.take("limit") ?? pageItems;
-    this.#leases.list({ after, limit, countsKeys: true, timeoutMs }, (outcome) => {
+    this.#leases.list({ after, limit, countsKeys: true, timeoutMs, requester: exchange }, (outcome) => {
       if (outcome.kind === "failed") return fail(exchange, outcome);
       const items = outcome.leases.map((lease) => ({ ...leaseJson(lease), key_count: lease.keyCount }));
       exchange.json(200, noStore, { items, cursor: outcome.next ?? null });
@@ -91,7 +97,7 @@ export class LeaseHandlers {
 
   #show(exchange: Exchange): void {
     const timeoutMs = begin(exchange, "read");
-    this.#leases.show({ lease: leaseOf(exchange), timeoutMs }, (outcome) => {
+    this.#leases.show({ lease: leaseOf(exchange), timeoutMs, requester: exchange }, (outcome) => {
       if (outcome.kind === "failed") return fail(exchange, outcome);
       if (!outcome.keys.every((member) => allows(exchange.permissions, "read", member)))
         return exchange.fail(
@@ -104,7 +110,12 @@ export class LeaseHandlers {
 
   #revoke(exchange: Exchange): void {
     const timeoutMs = begin(exchange, "write");
-    const intent = { lease: leaseOf(exchange), mayDelete: deletableBy(exchange.permissions), timeoutMs };
+    const intent = {
+      lease: leaseOf(exchange),
+      mayDelete: deletableBy(exchange.permissions),
+      timeoutMs,
+      requester: exchange,
+    };
     this.#leases.revoke(intent, (outcome) => {
       if (outcome.kind === "failed") fail(exchange, outcome);
       else exchange.json(200, "", { deleted: outcome.existed });

@@ -103,8 +103,8 @@ export function readChunk(
     size: intent,
     timeoutMs: intent.timeoutMs,
     isUrgent,
-    read: ({ limit, maxBytes, shardsAtOnce, isPaced }, done) =>
-      router.scan({ shardsAtOnce, isPaced, ...intent, limit, maxBytes }, (outcome) => {
+    read: ({ limit, maxBytes, shardsAtOnce, isPaced, requester }, done) =>
+      router.scan({ shardsAtOnce, isPaced, requester, ...intent, limit, maxBytes }, (outcome) => {
         // Formatting the items is part of the chunk's work.
         take(outcome, limit < intent.limit || maxBytes < intent.maxBytes);
         done(outcome.kind === "failed" ? undefined : bytesOfItems(outcome.items));

@@ -99,7 +99,14 @@ export class ScanHandler {
     const page = readDeletePage(exchange, query);
     authoriseRange(permissions, "write", page.range);
     const whenPermitted = exchange.audit?.start();
-    const intent = { keyspace, ...page, timeoutMs, whenPermitted, isRebuild: exchange.isRebuild };
+    const intent = {
+      keyspace,
+      ...page,
+      timeoutMs,
+      whenPermitted,
+      isRebuild: exchange.isRebuild,
+      requester: exchange,
+    };
     this.#options.router.deleteRange(intent, (outcome) => {
       if (outcome.kind === "failed") return this.#fail(exchange, outcome);
       const { deleted, rest, action } = outcome;

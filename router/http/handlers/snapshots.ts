@@ -65,7 +65,7 @@ export class SnapshotHandlers {
     const backupOf = isBackup ? fingerprintOf(exchange.permissions) : undefined;
     const { snapshots } = this.#options.router;
     const owner = shortHashOf(exchange.permissions.principal.name);
-    snapshots.open({ ...scope, ttlMs, backupOf, owner, timeoutMs }, (outcome) => {
+    snapshots.open({ ...scope, ttlMs, backupOf, owner, timeoutMs, requester: exchange }, (outcome) => {
       if (outcome.kind === "failed") return this.#fail(exchange, outcome);
       const { id, expiresMs } = outcome;
       // The caller has gone without the id, so the snapshot would take a place until its TTL ends.

@@ -47,7 +47,16 @@ export class TransactionHandler {
     const id =
       reservation === undefined ? undefined : readReservationId(reservation, 'parameter "reservation"');
     const { isRebuild } = exchange;
-    const intent = { keyspace, txn, timeoutMs, attribution, omitsResults, isRebuild, ...identity };
+    const intent = {
+      keyspace,
+      txn,
+      timeoutMs,
+      attribution,
+      omitsResults,
+      isRebuild,
+      requester: exchange,
+      ...identity,
+    };
     const execute = (passed: TxnIntent): void =>
       router.execute(passed, (outcome) => {
         if (id !== undefined) services.reservations.release(id);

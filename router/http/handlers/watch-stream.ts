@@ -1,5 +1,5 @@
 import type { Change, Code } from "#proto";
-import type { WatchEvent, WatchedChange, WatchListener } from "#router/routing";
+import type { BehindRange, WatchEvent, WatchedChange, WatchListener } from "#router/routing";
 import type { Cancel, Clock } from "#runtime";
 import { Problem, problemFields } from "../api/problem.ts";
 import { jsonOfBytes } from "../request/byte-values.ts";
@@ -117,10 +117,12 @@ export class WatchStream implements WatchListener {
   }
 
   /** An error before the first event is an ordinary error response. A later one becomes the last event. */
-  ended(code: Code, detail: string): void {
+  ended(code: Code, detail: string, unavailableShard?: number): void {
     const retryAfterMs = code === "unavailable" ? { retryAfterMs: 1_000 } : {};
     const named = code === "bad_parameter" ? `${this.#options.source}: ${detail}` : detail;
-    this.#fail(new Problem(code, named, retryAfterMs));
+    this.#fail(
+      new Problem(code, named, { ...retryAfterMs, fields: { unavailable_shard: unavailableShard } }),
+    );
   }
 
   #fail(problem: Problem): void {
@@ -180,8 +182,13 @@ export class WatchStream implements WatchListener {
   /** @returns the event's type, and its other fields as JSON */
   #describe(event: WatchEvent): readonly [string, string] {
     const { values } = this.#options;
-    if (event.kind === "progress")
-      return ["progress", JSON.stringify({ time: event.timeMicros, ready: event.ready || undefined })];
+    if (event.kind === "progress") {
+      const { timeMicros: time, ready, behind } = event;
+      return [
+        "progress",
+        JSON.stringify({ time, ready: ready || undefined, behind: behind?.map(behindFields) }),
+      ];
+    }
     if (event.kind === "transaction") {
       const changes = event.changes.map((watched) => {
         const { kind, keptRevision } = watched.change;
@@ -199,6 +206,12 @@ export class WatchStream implements WatchListener {
     }
     return [change.kind, text];
   }
+}
+
+/** An empty bound is none. */
+function behindFields({ shard, keys }: BehindRange): Readonly<Record<string, unknown>> {
+  const boundOf = (key: Uint8Array | undefined): unknown => (key?.length ? jsonOfBytes(key) : undefined);
+  return { shard, start: boundOf(keys?.start), end: boundOf(keys?.end) };
 }
 
 function changeFields({ change, key }: WatchedChange, values: boolean): Readonly<Record<string, unknown>> {

@@ -14,3 +14,15 @@ it("large bodies cannot use up the budget for small ones (R41)", () => {
   budget.release(holders[0]!);
   expect(budget.usedBytes).toBe(1_000);
 });
+
+it("R111: the bodies of requests that wait for an unavailable shard are counted apart", () => {
+  const budget = new BodyBudget(new VirtualClock());
+  const holders = Array.from({ length: 4 }, () => ({ reservedBytes: 0 }));
+  for (const holder of holders) budget.take(holder, 250_000);
+  expect(budget.fits(500_000, 1_000_000)).toBe(false);
+  expect(holders.map((holder) => budget.beginWait(holder, 750_000))).toEqual([true, true, true, false]);
+  expect(budget.fits(500_000, 1_000_000)).toBe(true);
+  expect(budget.usedBytes).toBe(1_000_000);
+  for (const holder of holders) budget.release(holder);
+  expect(budget.usedBytes).toBe(0);
+});

@@ -8,6 +8,8 @@ import type { Registered } from "../api/resources.ts";
 /** Holds a reservation in the budget. */
 export interface Holder {
   reservedBytes: number;
+  /** The request has waited for an unavailable shard, and its bytes are counted apart (R111). */
+  hasWaited?: boolean;
   /** Must not change while bytes are reserved. Absent if the request is not authenticated yet. */
   readonly permissions?: { readonly principal: Principal } | undefined;
 }
@@ -41,6 +43,7 @@ interface PrincipalBytes {
 export class BodyBudget {
   readonly #clock: Clock;
   #usedBytes = 0;
+  #waitingBytes = 0;
   /** The time at which each incomplete body began to arrive, in ms. */
   readonly #receiving = new Map<Receiver, number>();
   readonly #byPrincipal = new Map<string, PrincipalBytes>();
@@ -53,8 +56,9 @@ export class BodyBudget {
     this.#clock = clock;
   }
 
+  /** Includes the bytes of waiting requests. */
   get usedBytes(): number {
-    return this.#usedBytes;
+    return this.#usedBytes + this.#waitingBytes;
   }
 
   /**
@@ -72,7 +76,24 @@ export class BodyBudget {
 
   /** @returns false if the bytes do not fit */
   reserve(holder: Holder, bytes: number, limitBytes: number): boolean {
-    if (!this.fits(bytes, limitBytes, holder.reservedBytes, holder.permissions?.principal)) return false;
+    const fits =
+      holder.hasWaited === true
+        ? this.#waitingBytes + bytes <= limitBytes
+        : this.fits(bytes, limitBytes, holder.reservedBytes, holder.permissions?.principal);
+    if (fits) this.take(holder, bytes);
+    return fits;
+  }
+
+  /**
+   * Moves a reservation to the budget for requests that wait for an unavailable shard (R111).
+   * @returns false if it does not fit
+   */
+  beginWait(holder: Holder, waitingBytesMax: number): boolean {
+    const bytes = holder.reservedBytes;
+    if (holder.hasWaited === true) return true;
+    if (this.#waitingBytes > 0 && this.#waitingBytes + bytes > waitingBytesMax) return false;
+    this.release(holder);
+    holder.hasWaited = true;
     this.take(holder, bytes);
     return true;
   }
@@ -126,8 +147,12 @@ export class BodyBudget {
   /** Reserves unconditionally. Only for bytes that have arrived, never for an announced length (R41). */
   take(holder: Holder, bytes: number): void {
     if (bytes === 0) return;
-    this.#usedBytes += bytes;
     holder.reservedBytes += bytes;
+    if (holder.hasWaited === true) {
+      this.#waitingBytes += bytes;
+      return;
+    }
+    this.#usedBytes += bytes;
     if (holder.permissions === undefined) return;
     this.#attributedBytes += bytes;
     this.#bytesOf(holder.permissions.principal).bytes += bytes;

@@ -7,6 +7,8 @@ import type {
   AuditLog,
   CallTiming,
   Failure,
+  Requester,
+  RouterLimits,
   Work,
 } from "#router/routing";
 import { type Clock, type Logger, reportException } from "#runtime";
@@ -75,7 +77,7 @@ export interface RequestFields {
  * A `head` is a string of header lines in wire format, each ending in CRLF. Untrusted text must pass through
  * `fieldValue` before it is added to one.
  */
-export abstract class Exchange implements AccountedRequest {
+export abstract class Exchange implements AccountedRequest, Requester {
   readonly method: string;
   readonly headers: IncomingHttpHeaders;
   readonly contentType: string | undefined;
@@ -90,6 +92,9 @@ export abstract class Exchange implements AccountedRequest {
   allowedOrigin: string | undefined = undefined;
   /** Bytes reserved in the body budget. */
   reservedBytes = 0;
+  hasWaited = false;
+  /** Frees what the request's handler holds, once it waits for an unavailable shard. */
+  onWait: (() => void) | undefined = undefined;
   /** Runs the handler again; absent if the request may change something. */
   serveAgain: (() => void) | undefined = undefined;
   /** See `DeferredRead.isBlocking`. */
@@ -333,6 +338,13 @@ export abstract class Exchange implements AccountedRequest {
   reserve(bytes: number, limitBytes: number): boolean {
     // Nothing would release a reservation made after the response.
     return !this.#ended && this.#options.budget.reserve(this, bytes, limitBytes);
+  }
+
+  beginWait({ bytes }: RouterLimits): boolean {
+    if (!this.#options.budget.beginWait(this, bytes)) return false;
+    this.job?.leaveWindow();
+    this.onWait?.();
+    return true;
   }
 
   /** Releases the request's reservation, after the response or a disconnect. */

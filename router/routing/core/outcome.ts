@@ -31,6 +31,10 @@ export interface Failure extends Served {
   readonly retryAfterMs?: number;
   /** For `too_busy`: the mechanism that rejected the request. */
   readonly rejectedBy?: OverloadMechanism;
+  /** The shard whose outage has caused the failure (R111). */
+  readonly unavailableShard?: GroupId;
+  /** The request has failed before its deadline, because too many others wait for unavailable shards. */
+  readonly isOverWaitBudget?: true;
   /** For `compacted`: the start of the window of key history, in µs since 1970. */
   readonly earliestMicros?: number;
 }

@@ -13,13 +13,14 @@ import {
   txnLoadedBytesMax,
   txnRewrittenBytesMax,
 } from "#proto";
+import type { Requested } from "./calls/in-flight.ts";
 import type { Failure } from "./outcome.ts";
 import type { RouteCache } from "./routes/route-cache.ts";
 import { encodedIn, type KeyspaceRoutes } from "./routes/route-map.ts";
 import type { TxnRequest } from "./txn-request.ts";
 
 /** The argument of `Router.execute`. Keys are user keys, not encoded ones. */
-export interface TxnIntent {
+export interface TxnIntent extends Requested {
   /** The keyspace of the conditions and operations that name none. */
   readonly keyspace: string;
   readonly txn: TxnRequest;

@@ -2,7 +2,10 @@ import { type Clock, type Job, type Permit, WorkQueue } from "#runtime";
 
 /** A unit occupies the window for at least this long, which limits work that ends as soon as it starts. */
 const unitMsMin = 1;
-/** The most time that a job adds to the load. Beyond it, the job has probably waited for a lock. */
+/**
+ * The most time for which a job counts, in the load and in the window. The window protects latencies of
+ * milliseconds, and one long request, such as a range delete, must not close it for its whole duration.
+ */
 const unitMsMax = 250;
 /** The longest pause after a job that exceeds the window. */
 const pauseMsMax = 100;
@@ -24,6 +27,8 @@ export interface Load {
 export class PacedQueue {
   readonly #clock: Clock;
   readonly #queue: WorkQueue;
+  /** The permits of the jobs that occupy the window, with their start times, oldest first. */
+  readonly #running = new Map<Permit, number>();
   /** Units times the ms for which they were in flight, since the last `takeLoad`. */
   #unitMs = 0;
   /** When the window will have made up for the work that was charged. */
@@ -32,7 +37,7 @@ export class PacedQueue {
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.#queue = new WorkQueue(clock, { capacity: Number.POSITIVE_INFINITY, stuckJobs: "do not count" });
+    this.#queue = new WorkQueue(clock, Number.POSITIVE_INFINITY);
   }
 
   /** The window, in units. It is infinite unless some principal is limited. */
@@ -45,7 +50,7 @@ export class PacedQueue {
     if (this.#queue.waitingJobs > 0) this.#clock.soon(() => this.#queue.dispatch());
   }
 
-  /** @param job - it ends with `finish`, which releases its permit */
+  /** @param job - it calls `begin` when it starts, and ends with `finish`, which releases its permit */
   submit(job: Job): void {
     const queue = this.#queue;
     const units = job.size();
@@ -55,9 +60,20 @@ export class PacedQueue {
     else queue.submit(job);
   }
 
+  begin(permit: Permit, nowMs: number): void {
+    this.#running.set(permit, nowMs);
+  }
+
+  /** Takes a job out of the window before its end. */
+  leave(permit: Permit): void {
+    if (this.#running.delete(permit)) this.#releaseAfter(0, permit);
+  }
+
   finish(permit: Permit, tookMs: number): void {
     const { size } = permit;
+    const hasLeft = !this.#running.delete(permit);
     this.count(size, tookMs);
+    if (hasLeft) return;
     if (!Number.isFinite(this.window)) return this.#releaseAfter(0, permit);
     const occupiedMs = Math.max(unitMsMin, tookMs) * Math.max(1, size / this.window);
     this.#releaseAfter(Math.min(pauseMsMax, occupiedMs - tookMs), permit);
@@ -84,6 +100,11 @@ export class PacedQueue {
 
   /** Ends a period. */
   takeLoad(periodMs: number): Load {
+    const nowMs = this.#clock.nowMs();
+    for (const [permit, startMs] of this.#running) {
+      if (nowMs - startMs < unitMsMax) break;
+      this.leave(permit);
+    }
     const { waitingJobs } = this.#queue;
     const counted = this.#unitMs / periodMs + waitingJobs;
     // A client that is held back leaves its further requests in its socket, where they cannot be counted.

@@ -1,5 +1,6 @@
 import type { OverloadMechanism } from "#proto";
 import { type Clock, invariant, type Job, type Permit } from "#runtime";
+import type { Requested } from "../../core/calls/in-flight.ts";
 import type { Failure } from "../../core/outcome.ts";
 import type { PageSize } from "../../data/scan/scan-merge.ts";
 import { Activity } from "./activity.ts";
@@ -121,7 +122,7 @@ export class Share {
     if (job === undefined) return;
     request.job = undefined;
     const endMs = nowMs ?? this.context.clock.nowMs();
-    const tookMs = job.finish(endMs, isServed);
+    const tookMs = job.finish(endMs);
     // The duration of a range request depends on its range more than on the load.
     if (work === "range") return;
     this.activity.respond(endMs);
@@ -153,7 +154,10 @@ export class Share {
     this.#scans.submit({
       isUrgent: chunk.isUrgent,
       size: () => rangeUnits,
-      start: (permit) => this.#read(chunk, this.#chunkSize(chunk.size), permit),
+      start: (permit) => {
+        this.#scans.begin(permit, this.context.clock.nowMs());
+        this.#read(chunk, this.#chunkSize(chunk.size, permit), permit);
+      },
       reject: () => chunk.reject(this.countRejection()),
       waitMsMax: () => this.countHold(chunk.timeoutMs),
     });
@@ -168,7 +172,6 @@ export class Share {
       const tookMs = nowMs - startMs;
       this.activity.respond(nowMs);
       if (bytes !== undefined) {
-        permit?.progress();
         this.#scans.count(bytes / unitBytesOfItems, tookMs);
         this.signals.other.add(tookMs);
       }
@@ -203,11 +206,16 @@ export class Share {
   }
 
   /** A light request that met the reads of all shards together would wait for all of them. */
-  #chunkSize(wanted: PageSize): ChunkSize {
+  #chunkSize(wanted: PageSize, permit: Permit): ChunkSize {
     const window = Math.floor(this.#requests.window);
     const units = Math.max(chunkUnitsMin, window);
+    const beginWait = (): boolean => {
+      this.#scans.leave(permit);
+      return true;
+    };
     return {
       isPaced: true,
+      requester: { beginWait },
       shardsAtOnce: Math.max(1, Math.floor(window / unitsOfShard)),
       limit: Math.min(wanted.limit, units * chunkOfUnit.limit),
       maxBytes: Math.min(wanted.maxBytes, units * chunkOfUnit.maxBytes),
@@ -255,16 +263,21 @@ export class RequestJob implements Job {
   start(permit: Permit): void {
     this.#permit = permit;
     this.#startMs = this.#share.context.clock.nowMs();
+    this.#queue.begin(permit, this.#startMs);
     this.#share.heldBytes -= this.#bytes;
     this.#request.job = this;
     this.#share.owner.start(this.#request, this.#bytes);
   }
 
+  /** Frees the request's place in the window, because it waits for an unavailable shard (R111). */
+  leaveWindow(): void {
+    if (this.#permit !== undefined) this.#queue.leave(this.#permit);
+  }
+
   /** @returns the time since its start, in ms */
-  finish(nowMs: number, isServed: boolean): number {
+  finish(nowMs: number): number {
     invariant(this.#permit !== undefined, "a request knows its job only after the start");
     const tookMs = nowMs - this.#startMs;
-    if (isServed) this.#permit.progress();
     this.#queue.finish(this.#permit, tookMs);
     return tookMs;
   }
@@ -284,7 +297,7 @@ export function isSmallRenewal({ isRenewal }: SharedRequest, bytes: number): boo
   return isRenewal && bytes <= unitBytesOfItems;
 }
 
-export interface ChunkSize extends PageSize {
+export interface ChunkSize extends PageSize, Requested {
   /** The chunk has passed the queue of its share, and passes no other in this router. */
   readonly isPaced?: boolean;
   /** How many shards are read at a time. Default: all. */

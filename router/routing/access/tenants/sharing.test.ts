@@ -28,6 +28,8 @@ interface Shape {
   readonly work?: Work;
   /** The request never ends, as at a shard without a quorum. */
   readonly isStuck?: boolean;
+  /** Its router knows that. */
+  readonly isWaiting?: boolean;
   readonly timeoutMs?: number;
 }
 
@@ -86,7 +88,7 @@ class Fixture {
 
   send(
     name: string,
-    { isRenewal = false, work = "write", isStuck, timeoutMs = 5_000 }: Shape = {},
+    { isRenewal = false, work = "write", isStuck, isWaiting, timeoutMs = 5_000 }: Shape = {},
     then = (): void => {},
   ): void {
     const { clock, inFlight } = this;
@@ -101,6 +103,7 @@ class Fixture {
           account.complete(request);
           return request.reject({ kind: "failed", code: "too_busy", detail: "full", attempts: 0 });
         }
+        if (isWaiting === true) request.job?.leaveWindow();
         if (isStuck === true) return;
         this.work(0.5, () => {
           permit.release();
@@ -375,6 +378,14 @@ describe("R86: sharing a process", () => {
   it("serves a limited principal's other requests while some are stuck", () => {
     const f = limited();
     for (let i = 0; i < 8; i++) f.send("flood", { isStuck: true });
+    f.run(2_000);
+    expect(f.served("flood")).toBeGreaterThan(capacity / 4 / 2);
+  });
+
+  it("R111: serves a limited principal while a stream of its requests waits for an unavailable shard", () => {
+    const f = limited();
+    for (let ms = 0; ms < 2_000; ms += 10)
+      f.clock.after(ms, () => f.send("flood", { isStuck: true, isWaiting: true }));
     f.run(2_000);
     expect(f.served("flood")).toBeGreaterThan(capacity / 4 / 2);
   });

@@ -178,12 +178,12 @@ describe("R90: large reads", () => {
     expect([fixture.router.inFlight, fixture.router.inFlightBytes]).toEqual([0, 0]);
   });
 
-  it("that wait for unresponsive shards do not keep others waiting until their deadline", () => {
+  it("that wait for silent shards do not keep others waiting until their deadline", () => {
     const fixture = new Scanned();
     for (let i = 0; i < 6; i++) fixture.scan("down", () => {});
     const kinds: string[] = [];
     fixture.scan("small", ({ kind }) => kinds.push(kind));
-    fixture.clock.advance(250);
+    fixture.clock.advance(1_000);
     expect(kinds).toEqual(["scanned"]);
   });
 

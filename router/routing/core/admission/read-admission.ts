@@ -1,5 +1,6 @@
 import { latin1Of } from "#proto";
 import { type Cancel, type Clock, type Job, type Permit, WorkQueue } from "#runtime";
+import type { Requested, Requester, RouterLimits } from "../calls/in-flight.ts";
 import { type Failure, failureOf, type RouterStats, tooBusy } from "../outcome.ts";
 
 /** The work in progress in each queue. It keeps a node busy, and takes it about 100 ms. */
@@ -28,7 +29,7 @@ const abandonedAfterMs = 250;
 const retryAfterMs = 2_000;
 
 /** The caller of a read that may have to wait. */
-export interface Patience {
+export interface Patience extends Requested {
   readonly timeoutMs: number;
   /** Whether the caller has gone. If so, a read that has waited is rejected instead of started. */
   readonly isAbandoned?: (() => boolean) | undefined;
@@ -36,8 +37,8 @@ export interface Patience {
   readonly isPaced?: boolean | undefined;
 }
 
-/** An admitted read. */
-export interface ReadPermit {
+/** An admitted read. It leaves its queue while it waits for a shard, and then queues again (R111). */
+export interface ReadPermit extends Requester {
   /** The read has waited for others, so a slow response means a busy replica rather than a failed one. */
   readonly hasWaited: boolean;
   /** The last reads of its subject were large. */
@@ -130,10 +131,10 @@ export class ReadAdmission {
   }
 
   #startAtOnce(read: QueuedRead): void {
-    const { subject, timeoutMs } = read;
+    const { subject, timeoutMs, requester } = read;
     const isLarge = this.#largeSubjects.has(subject);
     const learn = (bytes: number): void => this.#learn(subject, bytes);
-    read.start(new Meter(undefined, { hasWaited: false, isLarge }, learn), timeoutMs);
+    read.start(new Meter(undefined, { hasWaited: false, isLarge, requester }, learn), timeoutMs);
   }
 
   #submit(read: QueuedRead, queue: ReadQueue, arrivedMs: number): void {
@@ -152,6 +153,7 @@ export class ReadAdmission {
     };
     queue.submit({
       subject,
+      requester: read.requester,
       start,
       measured: (bytes) => this.#learn(subject, bytes),
       waitMsMax: () => timeoutMs / 2 - waitedMs(),
@@ -187,7 +189,7 @@ function nextEstimate(estimateBytes: number, bytes: number): number {
 }
 
 /** A read in one queue. */
-interface ReadJob extends Pick<Job, "waitMsMax" | "reject"> {
+interface ReadJob extends Pick<Job, "waitMsMax" | "reject">, Requested {
   readonly subject?: string;
   start(permit: ReadPermit): void;
   /** Receives the size of the read, if a shard has responded. */
@@ -206,28 +208,31 @@ class ReadQueue {
   constructor(clock: Clock, isLarge: boolean) {
     this.#clock = clock;
     this.#isLarge = isLarge;
-    this.#queue = new WorkQueue(clock, { capacity: windowBytes, stuckJobs: "do not count" });
+    this.#queue = new WorkQueue(clock, windowBytes);
   }
 
   /** @returns a function that withdraws the read while it waits */
   submit(read: ReadJob): Cancel {
-    const { subject } = read;
-    if (this.#queue.isIdle) this.#estimateBytes = this.#estimateAfterIdle(subject);
+    const { subject, requester } = read;
     const learn = (bytes: number): void => {
       this.#estimateBytes = nextEstimate(this.#estimateBytes, bytes);
       if (subject !== undefined) this.#last = { subject, atMs: this.#clock.nowMs() };
       read.measured(bytes);
     };
     let hasWaited = false;
-    const job: Job = {
-      waitMsMax: read.waitMsMax,
-      reject: read.reject,
-      // Two reads always fit, so that one uses the thread while the other waits for the network.
-      size: () => Math.min(this.#estimateBytes, windowBytes / 2),
-      start: (permit) => read.start(new Meter(permit, { hasWaited, isLarge: this.#isLarge }, learn)),
-    };
-    this.#queue.submit(job);
+    const requeue: Place["requeue"] = (start) => this.#enqueue(subject, { start });
+    const start = (permit: Permit): void =>
+      read.start(new Meter({ permit, requeue }, { hasWaited, isLarge: this.#isLarge, requester }, learn));
+    const withdraw = this.#enqueue(subject, { waitMsMax: read.waitMsMax, reject: read.reject, start });
     hasWaited = true;
+    return withdraw;
+  }
+
+  #enqueue(subject: string | undefined, given: Omit<Job, "size">): Cancel {
+    if (this.#queue.isIdle) this.#estimateBytes = this.#estimateAfterIdle(subject);
+    // Two reads always fit, so that one uses the thread while the other waits for the network.
+    const job = { size: () => Math.min(this.#estimateBytes, windowBytes / 2), ...given };
+    this.#queue.submit(job);
     return () => this.#queue.withdraw(job);
   }
 
@@ -244,48 +249,95 @@ class ReadQueue {
   }
 }
 
+/** A read's place in its queue. */
+interface Place {
+  /** Undefined while the read waits for a shard or for its turn, and after its end. */
+  permit: Permit | undefined;
+  /** @returns a function that withdraws the read while it waits */
+  requeue(start: (permit: Permit) => void): Cancel;
+}
+
+/** A read that has queued again: the calls that continue at its turn, and the function that withdraws it. */
+interface Requeued {
+  readonly resumes: (() => void)[];
+  withdraw?: Cancel;
+}
+
 /** Adds up the work of one read. */
 class Meter implements ReadPermit {
   readonly hasWaited: boolean;
   readonly isLarge: boolean;
-  #permit: Permit | undefined;
+  readonly #place: Place | undefined;
+  readonly #requester: Requester | undefined;
+  /** The read's calls that wait for a shard. */
+  #waitingCalls = 0;
+  #requeued: Requeued | undefined;
+  #isReleased = false;
   readonly #learn: (bytes: number) => void;
   #bytes = 0;
   #hasFailed = false;
 
   constructor(
-    permit: Permit | undefined,
-    { hasWaited, isLarge }: Pick<ReadPermit, "hasWaited" | "isLarge">,
+    place: Place | undefined,
+    { hasWaited, isLarge, requester }: Pick<ReadPermit, "hasWaited" | "isLarge"> & Requested,
     learn: (bytes: number) => void,
   ) {
     this.hasWaited = hasWaited;
     this.isLarge = isLarge;
-    this.#permit = permit;
+    this.#place = place;
+    this.#requester = requester;
     this.#learn = learn;
   }
 
   countPage(rows: number, bytes: number): void {
-    this.#add(pageCostBytes + rows * rowCostBytes + bytes);
+    this.#bytes += pageCostBytes + rows * rowCostBytes + bytes;
   }
 
   countValue(bytes: number): void {
-    this.#add(rowCostBytes + bytes);
+    this.#bytes += rowCostBytes + bytes;
   }
 
   countFailure(): void {
     this.#hasFailed = true;
   }
 
-  #add(bytes: number): void {
-    this.#bytes += bytes;
-    this.#permit?.progress();
+  beginWait(budget: RouterLimits): boolean {
+    if (this.#requester?.beginWait(budget) === false) return false;
+    this.#waitingCalls += 1;
+    this.#leaveQueue();
+    return true;
+  }
+
+  /** The reads of an outage would otherwise all run at once after it (R90). */
+  endWait(resume: () => void): void {
+    const place = this.#place;
+    this.#waitingCalls -= 1;
+    if (place === undefined || this.#waitingCalls > 0 || this.#isReleased) return resume();
+    if (this.#requeued !== undefined) return void this.#requeued.resumes.push(resume);
+    const requeued: Requeued = { resumes: [resume] };
+    this.#requeued = requeued;
+    requeued.withdraw = place.requeue((permit) => {
+      this.#requeued = undefined;
+      place.permit = permit;
+      if (this.#waitingCalls > 0) this.#leaveQueue();
+      for (const next of requeued.resumes) next();
+    });
   }
 
   release(): void {
     if (this.#bytes > 0 && !this.#hasFailed) this.#learn(this.#bytes);
     this.#bytes = 0;
-    const permit = this.#permit;
-    this.#permit = undefined;
+    this.#isReleased = true;
+    this.#requeued?.withdraw?.();
+    // A batch that releases its permit early still has calls, which must end.
+    for (const resume of this.#requeued?.resumes.splice(0) ?? []) resume();
+    this.#leaveQueue();
+  }
+
+  #leaveQueue(): void {
+    const place = this.#place;
+    const permit = place?.permit;
+    if (place !== undefined) place.permit = undefined;
     permit?.release();
   }
 }

@@ -4,19 +4,28 @@ import {
   type ByteWriter,
   type GroupId,
   type LeaderTiming,
+  type LockHolder,
   type NodeId,
   ProtocolError,
   relayMethod,
   relayStatus,
 } from "#proto";
-import { type Backoff, backoffMs, type Clock, jittered, type Logger, type Random } from "#runtime";
+import {
+  type Backoff,
+  backoffMs,
+  type Cancel,
+  type Clock,
+  jittered,
+  type Logger,
+  type Random,
+} from "#runtime";
 import { Request, type Rpc, type RpcFailure } from "#transport";
 import type { ReadAdmission } from "../admission/read-admission.ts";
-import type { RouterStats, Served } from "../outcome.ts";
+import type { Failure, RouterStats, Served } from "../outcome.ts";
 import type { RouteCache } from "../routes/route-cache.ts";
 import type { KeyspaceRoutes, RouteEntry } from "../routes/route-map.ts";
 import type { KeyTraffic } from "../traffic/key-traffic.ts";
-import type { InFlight, InFlightPermit } from "./in-flight.ts";
+import type { InFlight, InFlightPermit, Requester } from "./in-flight.ts";
 import type { PeerHints } from "./peers.ts";
 import type { RetryBudget } from "./retry-budget.ts";
 import { type CallsByShard, ShardCall, type ShardCalls } from "./shard-calls.ts";
@@ -32,6 +41,32 @@ const routeWaitMs = 50;
 const backoff: Backoff = { minMs: 10, maxMs: 250 };
 /** Attempts per call. With backoff, only the longest deadlines allow this many. */
 export const attemptsMax = 200;
+
+/** A call whose lock waits for an unavailable home checks this often whether the lock has gone anyway. */
+export const homeWaitMs = 1_000;
+
+/** An encoded key, which locates a shard. */
+export interface ShardAddress {
+  readonly keyspace: KeyspaceRoutes;
+  readonly key: Uint8Array;
+}
+
+/** Waits until a shard serves a linearizable read, as a call of `requester` does (R111). */
+export type AwaitShard = (
+  address: ShardAddress,
+  timeoutMs: number,
+  requester: Requester | undefined,
+  done: (failure: Failure | undefined) => void,
+) => Cancel;
+
+/** What a call waits for, other than a response or a backoff (R111). */
+type Wait =
+  /** The end of its shard's outage. The waiting calls take turns to probe the shard. */
+  | { readonly kind: "outage"; readonly calls: ShardCalls }
+  /** The outage has ended, and the call's request waits for its place in a queue. */
+  | { readonly kind: "queue" }
+  /** The home of the transaction that has locked its key. */
+  | { readonly kind: "home"; cancel?: Cancel };
 
 /** What a router knows of the clocks of all shards. */
 export interface ShardClocks {
@@ -60,6 +95,7 @@ export interface Context {
   readonly resends: RetryBudget;
   readonly ended: EndedCall;
   readonly clocks: ShardClocks;
+  readonly awaitShard: AwaitShard;
   readonly clusterVersion: () => number;
   /** This process's node; undefined in a stateless router. */
   readonly self: NodeId | undefined;
@@ -150,6 +186,9 @@ export abstract class Call extends ShardCall {
   protected lostAttempts = 0;
   /** The attempt whose response is being handled. */
   #responded: Attempt | undefined;
+  #wait: Wait | undefined;
+  /** What the call's failure reports, if an unavailable shard causes it. */
+  #outage: Pick<Failure, "unavailableShard" | "isOverWaitBudget"> | undefined;
 
   /**
    * @param key - encoded
@@ -185,6 +224,11 @@ export abstract class Call extends ShardCall {
   protected abstract onMalformed(attempt: Attempt): void;
   protected abstract onNoResponse(attempt: Attempt, reason: RpcFailure, sent: boolean): void;
 
+  /** False while a replica may serve the call without a quorum. */
+  protected get needsQuorum(): boolean {
+    return true;
+  }
+
   override run(): void {
     this.advance();
   }
@@ -212,9 +256,114 @@ export abstract class Call extends ShardCall {
       this.shardCalls = this.context.shards.of(route.shard.id);
       this.shardCalls.enter(this);
     }
+    if (!this.#followOutage(this.shardCalls, nowMs)) return;
     if (nowMs < this.#notBeforeMs) this.wakeAt(this.#notBeforeMs);
     else if (this.attempts >= attemptsMax) this.wakeAt(this.deadlineMs);
     else this.decide(route, nowMs);
+  }
+
+  /**
+   * Begins or ends the call's wait, as its shard's circuit breaker says.
+   * @returns false if the call must send nothing now
+   */
+  #followOutage(calls: ShardCalls, nowMs: number): boolean {
+    const outage = this.needsQuorum ? calls.breaker.outage(nowMs) : "none";
+    const wait = this.#wait;
+    if (wait === undefined) return outage === "none" || this.#beginWait(calls, outage);
+    if (wait.kind === "outage" && wait.calls === calls && outage !== "none") return true;
+    this.wakeAt(this.deadlineMs);
+    if (wait.kind === "outage") this.#endWait(wait.calls);
+    return false;
+  }
+
+  #beginWait(calls: ShardCalls, outage: "short" | "long"): boolean {
+    // Only a waiting call probes the shard, so the first one may exceed the small budget.
+    const budget = this.context.inFlight.waitBudget(calls.waiting === 0 ? "short" : outage);
+    this.#wait = { kind: "outage", calls };
+    this.#outage = { unavailableShard: calls.shard };
+    calls.waiting += 1;
+    if (!this.#permit.beginWait(budget)) this.#failOverBudget(calls.shard);
+    return !this.finished;
+  }
+
+  #endWait(calls: ShardCalls): void {
+    calls.waiting -= 1;
+    this.#wait = { kind: "queue" };
+    this.#outage = undefined;
+    this.#permit.endWait(() => this.#resume());
+  }
+
+  #resume(): void {
+    this.#wait = undefined;
+    this.advance();
+  }
+
+  #failOverBudget(shard: GroupId): void {
+    this.#outage = { unavailableShard: shard, isOverWaitBudget: true };
+    this.expire("too many requests are waiting for unavailable shards");
+    this.context.ended.current = undefined;
+  }
+
+  /** Whether the call waits for the end of its shard's outage. */
+  protected get isWaiting(): boolean {
+    return this.#wait?.kind === "outage";
+  }
+
+  /** Lets the call wait at its replica without its request's place in any queue, if the budget has room. */
+  protected leaveQueues(): void {
+    this.#permit.beginWait(this.context.inFlight.waitBudget("short"));
+  }
+
+  /** Retries the call once the home of a stalled transaction serves, because only that frees the lock. */
+  protected awaitHome({ home }: LockHolder): void {
+    const { awaitShard, cache } = this.context;
+    const keyspace = cache.keyspaceById(home.keyspace);
+    this.backOff();
+    if (keyspace === undefined || this.#wait !== undefined) return this.advance();
+    const wait: Wait = { kind: "home" };
+    this.#wait = wait;
+    this.wakeAt(this.deadlineMs);
+    wait.cancel = awaitShard({ keyspace, key: home.key }, homeWaitMs, this.#permit, (failure) => {
+      const shard = failure?.unavailableShard;
+      this.#outage = shard === undefined ? undefined : { unavailableShard: shard };
+      if (shard !== undefined && failure?.isOverWaitBudget === true) this.#failOverBudget(shard);
+      else this.#resume();
+    });
+  }
+
+  /** Records that the call has found no leader that serves it. */
+  protected recordMiss({ leader }: RouteEntry, nowMs: number): void {
+    const calls = this.shardCalls;
+    if (calls === undefined) return;
+    const before = calls.breaker.outage(nowMs);
+    calls.breaker.recordMiss(nowMs);
+    if (before === "none" && calls.breaker.outage(nowMs) !== "none") this.#wakeOthers(calls);
+    // A suspicion lapses each second, and all waiting writes would then be sent to the failed leader again.
+    if (leader !== undefined && calls.breaker.outage(nowMs) === "long")
+      this.context.cache.clearLeader(calls.shard, leader);
+  }
+
+  /** Records a response that the shard gives only while it has a leader. The waiting calls continue. */
+  protected recordAvailable(): void {
+    const calls = this.shardCalls;
+    if (calls === undefined) return;
+    calls.breaker.close();
+    this.#outage = undefined;
+    if (calls.waiting > 0) this.#wakeOthers(calls);
+  }
+
+  /** Advances the shard's other calls at the next tick, so that none runs within this one. */
+  #wakeOthers({ calls }: ShardCalls): void {
+    const { clock, wheel } = this.context;
+    for (const call of calls) if (call !== this) wheel.set(call, clock.nowMs());
+  }
+
+  /** Names the unavailable shard in a failure of the call, if one has caused it. */
+  protected withOutage(failure: Failure): Failure {
+    const outage = this.#outage;
+    if (outage === undefined) return failure;
+    const detail = `shard ${outage.unavailableShard} is unavailable: ${failure.detail}`;
+    return { ...failure, ...outage, detail };
   }
 
   /** @internal */
@@ -377,6 +526,8 @@ export abstract class Call extends ShardCall {
     this.context.ended.current = this;
     wheel.clear(this);
     this.shardCalls?.leave(this);
+    if (this.#wait?.kind === "outage") this.#wait.calls.waiting -= 1;
+    else if (this.#wait?.kind === "home") this.#wait.cancel?.();
     for (let open = this.latest; open !== undefined; open = open.older) rpc.forget(open);
     this.#permit.release();
   }

@@ -12,7 +12,37 @@ export const defaultRouterLimits: RouterLimits = { requests: 20_000, bytes: 64 *
 
 export const inFlightFullText = "this router has too many requests or bytes in flight";
 
-/** What all permits of a router hold. Only a permit changes it. */
+/**
+ * The budget for requests that wait for a shard whose outage is not short. It has this many permits, and this
+ * share of the limit of bytes. More callers would only occupy their own connections and queues.
+ */
+const longWaitsMax = 32;
+const longWaitsShare = 1 / 16;
+/** A request and its calls have a permit each, and the calls of an admitted request are not limited. */
+const permitsPerRequest = 2;
+
+/**
+ * The request on whose behalf a call is made. While the call waits for an unavailable shard, the request must
+ * hold nothing that other shards need (R111). Each layer that holds something implements this interface, and
+ * passes both methods on to its own requester.
+ */
+export interface Requester {
+  /**
+   * Releases the request's places in queues, and moves its memory to the budget for waiting requests, where
+   * it stays until the request ends. Each call of the request that begins to wait calls it.
+   * @returns false if the budget has no room. Nothing has changed then.
+   */
+  beginWait(budget: RouterLimits): boolean;
+  /** A call has stopped waiting. Calls `resume`, at once or later, when it may continue. */
+  endWait?(resume: () => void): void;
+}
+
+/** An intent whose caller holds something while it is served. */
+export interface Requested {
+  readonly requester?: Requester | undefined;
+}
+
+/** What some permits of a router hold. Only a permit changes it. */
 interface Totals {
   requests: number;
   bytes: number;
@@ -20,36 +50,50 @@ interface Totals {
 
 /**
  * Admission control: limits the requests and bytes in flight in a router. Each request holds a permit until
- * it ends.
+ * it ends. Requests that wait for an unavailable shard are counted apart (R111).
  */
 export class InFlight {
   limits: RouterLimits;
   /** Raises the limits by their reserves. The accounts then keep the largest users out of those (R86). */
   hasReserve = false;
-  readonly #totals: Totals = { requests: 0, bytes: 0 };
+  readonly #active: Totals = { requests: 0, bytes: 0 };
+  readonly #waiting: Totals = { requests: 0, bytes: 0 };
 
   constructor(limits: RouterLimits) {
     this.limits = limits;
   }
 
+  /** All permits, including the waiting ones. */
   get requests(): number {
-    return this.#totals.requests;
+    return this.#active.requests + this.#waiting.requests;
   }
 
   get bytes(): number {
-    return this.#totals.bytes;
+    return this.#active.bytes + this.#waiting.bytes;
+  }
+
+  /**
+   * The budget for the requests that wait. For a short wait it holds all that the router admits, so that an
+   * election fails no request.
+   */
+  waitBudget(wait: "short" | "long"): RouterLimits {
+    const { requests, bytes } = this.limits;
+    if (wait === "long") return { requests: longWaitsMax, bytes: bytes * longWaitsShare };
+    const scale = 1 + reserveShare;
+    return { requests: requests * scale * permitsPerRequest, bytes: bytes * scale };
   }
 
   /** @returns undefined at a limit. An oversized request is admitted if nothing else is in flight. */
-  admit(bytes: number): InFlightPermit | undefined {
-    if (this.requests >= this.limits.requests * this.#scale) return undefined;
-    if (this.requests > 0 && !this.#hasRoomFor(bytes)) return undefined;
-    return new InFlightPermit(this.#totals, bytes);
+  admit(bytes: number, requester?: Requester): InFlightPermit | undefined {
+    const active = this.#active;
+    if (active.requests >= this.limits.requests * this.#scale) return undefined;
+    if (active.requests > 0 && !this.#hasRoomFor(active, bytes)) return undefined;
+    return this.join(bytes, requester);
   }
 
   /** Counts a sub-request or a continuation of an admitted request. Never rejects. */
-  join(bytes = 0): InFlightPermit {
-    return new InFlightPermit(this.#totals, bytes);
+  join(bytes = 0, requester?: Requester): InFlightPermit {
+    return new InFlightPermit(this.#active, this.#waiting, bytes, requester);
   }
 
   /**
@@ -57,18 +101,19 @@ export class InFlight {
    * @returns false if that would exceed the limit and other requests hold bytes too
    */
   grow(permit: InFlightPermit, bytes: number): boolean {
-    if (this.bytes > permit.bytes && !this.#hasRoomFor(bytes)) return false;
+    const totals = permit.hasWaited ? this.#waiting : this.#active;
+    if (totals.bytes > permit.bytes && !this.#hasRoomFor(totals, bytes)) return false;
     permit.add(bytes);
     return true;
   }
 
   /** Whether a further request would need the reserve. */
   isAtLimit(bytes: number): boolean {
-    return this.requests >= this.limits.requests || this.bytes + bytes > this.limits.bytes;
+    return this.#active.requests >= this.limits.requests || this.#active.bytes + bytes > this.limits.bytes;
   }
 
-  #hasRoomFor(bytes: number): boolean {
-    return this.bytes + bytes <= this.limits.bytes * this.#scale;
+  #hasRoomFor(totals: Totals, bytes: number): boolean {
+    return totals.bytes + bytes <= this.limits.bytes * this.#scale;
   }
 
   get #scale(): number {
@@ -80,34 +125,70 @@ export class InFlight {
  * One request in flight, with its bytes. Its holder releases it exactly once, or passes it on. A second
  * release would let the router exceed its limits permanently.
  */
-export class InFlightPermit {
+export class InFlightPermit implements Requester {
   /** The totals in which the permit counts; undefined after the release. */
   #totals: Totals | undefined;
+  readonly #waiting: Totals;
+  readonly #requester: Requester | undefined;
   #bytes: number;
 
-  constructor(totals: Totals, bytes: number) {
-    this.#totals = totals;
+  constructor(active: Totals, waiting: Totals, bytes: number, requester: Requester | undefined) {
+    this.#totals = active;
+    this.#waiting = waiting;
+    this.#requester = requester;
     this.#bytes = bytes;
-    totals.requests += 1;
-    totals.bytes += bytes;
+    count(active, 1, bytes);
   }
 
   get bytes(): number {
     return this.#bytes;
   }
 
+  /** Whether the permit counts in the budget for waiting requests. */
+  get hasWaited(): boolean {
+    return this.#totals === this.#waiting;
+  }
+
   /** @internal `InFlight.grow` checks the limit first. */
   add(bytes: number): void {
     invariant(this.#totals !== undefined, "a released permit takes no more bytes (R41)");
-    this.#totals.bytes += bytes;
+    count(this.#totals, 0, bytes);
     this.#bytes += bytes;
   }
 
-  release(): void {
-    const totals = this.#totals;
-    invariant(totals !== undefined, "a permit is released once (R41)");
-    this.#totals = undefined;
-    totals.requests -= 1;
-    totals.bytes -= this.#bytes;
+  beginWait(budget: RouterLimits): boolean {
+    const active = this.#totals;
+    const waiting = this.#waiting;
+    // A call may outlast its request, as the finish of a transaction does.
+    if (active === undefined) return true;
+    if (active === waiting) return this.#requester?.beginWait(budget) ?? true;
+    const isFull = waiting.requests >= budget.requests || waiting.bytes + this.#bytes > budget.bytes;
+    if (isFull && waiting.requests > 0) return false;
+    // The permit moves first, because the requester may start other requests when it leaves a queue.
+    this.#moveTo(waiting);
+    if (this.#requester?.beginWait(budget) ?? true) return true;
+    this.#moveTo(active);
+    return false;
   }
+
+  endWait(resume: () => void): void {
+    if (this.#totals === undefined || this.#requester?.endWait === undefined) resume();
+    else this.#requester.endWait(resume);
+  }
+
+  release(): void {
+    this.#moveTo(undefined);
+  }
+
+  #moveTo(next: Totals | undefined): void {
+    invariant(this.#totals !== undefined, "a permit is released once (R41)");
+    count(this.#totals, -1, -this.#bytes);
+    if (next !== undefined) count(next, 1, this.#bytes);
+    this.#totals = next;
+  }
+}
+
+function count(totals: Totals, requests: number, bytes: number): void {
+  totals.requests += requests;
+  totals.bytes += bytes;
 }

@@ -34,7 +34,6 @@ export class ReadCall extends ReplicaReadCall<ReadOutcome> {
     const { clockMicros, result } = readReadResponse(message, start, end);
     this.recordResponse(attempt, clockMicros);
     if (result.kind !== "found" && result.kind !== "absent") return this.onRejection(attempt, result);
-    this.context.hedges.recordResponse();
     const valueBytes = result.kind === "found" ? result.stored.value.length : 0;
     this.context.traffic.countValue(this.keyspace.descriptor.name, this.#userKey, valueBytes, false);
     const { shard, node: servedBy } = attempt;
@@ -45,7 +44,7 @@ export class ReadCall extends ReplicaReadCall<ReadOutcome> {
         : { kind: "absent", clockMicros, shard, servedBy, attempts };
     // A stale read that fell back to linearizable has no staleness.
     if (this.spec.consistency === "stale") outcome.stalenessMs = result.stalenessMs ?? 0;
-    this.end();
+    this.succeed();
     this.done(outcome);
   }
 }

@@ -2,6 +2,7 @@ import {
   type Code,
   type Consistency,
   formatTime,
+  type LockHolder,
   type NodeId,
   type OverloadMechanism,
   type ReadRejection,
@@ -13,7 +14,8 @@ import { type Failure, failureOf, snapshotGoneText, tooBusy } from "../outcome.t
 import type { KeyspaceRoutes, RouteEntry } from "../routes/route-map.ts";
 import { cutNameOf } from "../routes/snapshot-id.ts";
 import { Attempt, Call, type Context } from "./call.ts";
-import type { InFlightPermit } from "./in-flight.ts";
+import { readProbeMs } from "./circuit-breaker.ts";
+import type { InFlightPermit, Requested } from "./in-flight.ts";
 import { lockCause } from "./lock-cause.ts";
 import { chooseReplica } from "./replica-choice.ts";
 
@@ -22,7 +24,10 @@ const busyMax = 3;
 /** A read waits for a time that is at most this far ahead of the leader's wall clock. */
 const aheadMsMax = 2_000;
 
-export interface ReadSpec {
+/** A replica ends a wait for a lock at most this long before the deadline. */
+const lockMarginMs = 100;
+
+export interface ReadSpec extends Requested {
   readonly consistency: Consistency;
   readonly maxStalenessMs?: number | undefined;
   readonly minRevision?: number | undefined;
@@ -46,6 +51,10 @@ export abstract class ReplicaReadCall<Outcome> extends Call {
   /** Replicas that rejected the read. Reset when none is left to try. */
   #rejectedBy: readonly NodeId[] = noNodes;
   #busyRejections = 0;
+  /** Every replica has failed the read at least once. */
+  #hasFailedRound = false;
+  /** A replica has reported that the read waits for a lock. */
+  protected hasMetLock = false;
   /** What the router knows of the time of a read at one, since a leader has found it in the future. */
   #future: "unknown" | "surveying" | "reached" = "unknown";
 
@@ -75,8 +84,24 @@ export abstract class ReplicaReadCall<Outcome> extends Call {
     // The first call of a scan to fail cancels the others.
     if (this.finished) return;
     const message = this.lastError === "" ? detail : `${detail}: ${this.lastError}`;
-    const silent = this.latest !== undefined || this.lostAttempts > 0;
+    const silent = this.latest !== undefined || this.lostAttempts > 0 || this.hasMetLock;
     this.#fail(silent ? "timeout" : "unavailable", message);
+  }
+
+  /** Any replica serves a stale read, and a read at a time that it has reached. */
+  get #maySkipLeader(): boolean {
+    return this.#consistency === "stale" || this.spec.at !== undefined;
+  }
+
+  protected override get needsQuorum(): boolean {
+    return this.#hasFailedRound || !this.#maySkipLeader;
+  }
+
+  /** Ends the call after a response with data. The caller then calls `done`. */
+  protected succeed(): void {
+    this.context.hedges.recordResponse();
+    if (!this.#maySkipLeader) this.recordAvailable();
+    this.end();
   }
 
   /** The request fields that all kinds of read share. */
@@ -123,7 +148,14 @@ export abstract class ReplicaReadCall<Outcome> extends Call {
     const isExcluded = (node: NodeId): boolean =>
       this.#rejectedBy.includes(node) || this.latestTo(node, route) !== undefined;
     const node = chooseReplica(this.context, route, this.#consistency, isExcluded);
+    const hasLeader = route.leader !== undefined && !peers.isSuspect(route.leader);
+    const isNewRound = this.#rejectedBy.length === 0;
+    if (this.isWaiting && isNewRound && node !== undefined && !this.shardCalls?.breaker.takeReadProbe(nowMs))
+      return this.wakeAt(nowMs + readProbeMs);
+    const isRejectedByAll = node === undefined && latest === undefined;
+    if (this.attempts > 0 && (isRejectedByAll || !hasLeader)) this.recordMiss(route, nowMs);
     if (node === undefined) {
+      this.#hasFailedRound = true;
       this.#rejectedBy = noNodes;
       this.backOff();
       if (latest !== undefined) this.wakeAt(nowMs + retryTimeoutMs);
@@ -188,15 +220,28 @@ export abstract class ReplicaReadCall<Outcome> extends Call {
         this.#tryAnother(attempt, "the replica has moved");
         return;
       case "too_busy":
+        if (!this.#maySkipLeader) this.recordAvailable();
         this.#onTooBusy(attempt, result.rejectedBy ?? "replica", result.detail);
         return;
       default:
-        // The replica has waited until just before the deadline, and any other would meet the same lock.
-        if (result.holder !== undefined) return this.#fail("timeout", lockCause(cache, result.holder));
+        if (result.holder !== undefined) return this.onLocked(result.holder);
         this.lostAttempts += 1;
         this.#tryAnother(attempt, "the shard's leader is not responding");
         return;
     }
+    this.advance();
+  }
+
+  /** Handles a replica's report of a lock. Any other replica would meet the same one. */
+  protected onLocked(holder: LockHolder): void {
+    const { cache, clock } = this.context;
+    if (!this.#maySkipLeader) this.recordAvailable();
+    this.lastError = lockCause(cache, holder);
+    if (this.deadlineMs - clock.nowMs() <= lockMarginMs) return this.#fail("timeout", this.lastError);
+    this.hasMetLock = true;
+    this.#rejectedBy = noNodes;
+    if (holder.isStalled) return this.awaitHome(holder);
+    this.leaveQueues();
     this.advance();
   }
 
@@ -239,7 +284,7 @@ export abstract class ReplicaReadCall<Outcome> extends Call {
   }
 
   #fail(code: Code, detail: string): void {
-    const failure = failureOf(this.context.stats, code, detail, this.served());
+    const failure = this.withOutage(failureOf(this.context.stats, code, detail, this.served()));
     this.end();
     this.done(failure);
   }

@@ -1,5 +1,6 @@
 import type { GroupId } from "#proto";
 import { type Backoff, backoffMs, jittered, type Random } from "#runtime";
+import { CircuitBreaker } from "./circuit-breaker.ts";
 import { RouterSession } from "./router-session.ts";
 import { WheelTimer } from "./timer-wheel.ts";
 
@@ -19,9 +20,12 @@ export abstract class ShardCall extends WheelTimer {
   abstract expire(detail: string): void;
 }
 
-/** The calls in flight to one shard, with their router session and leader-probe state. */
+/** The calls in flight to one shard, with their router session, leader-probe state and circuit breaker. */
 export class ShardCalls {
   readonly shard: GroupId;
+  readonly breaker: CircuitBreaker = new CircuitBreaker();
+  /** The number of calls that wait for the end of an outage. */
+  waiting = 0;
   readonly #random: Random;
   #first: ShardCall | undefined;
   #session: RouterSession | undefined;
@@ -83,8 +87,9 @@ export class ShardCalls {
     this.rotation += 1;
   }
 
-  /** Resets the probe backoff, because the leader is known. */
+  /** Resets the probe backoff and ends an outage, because the leader is known. */
   found(): void {
+    this.breaker.close();
     this.#doublings = 0;
   }
 }
@@ -105,6 +110,10 @@ export class CallsByShard {
       this.#shards.set(shard, calls);
     }
     return calls;
+  }
+
+  isUnavailable(shard: GroupId, nowMs: number): boolean {
+    return (this.#shards.get(shard)?.breaker.outage(nowMs) ?? "none") !== "none";
   }
 
   /** Advances all calls to `shard`, after a leader change. */

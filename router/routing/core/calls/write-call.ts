@@ -17,6 +17,7 @@ import {
   standbyText,
   type TxnResult,
   type WriteResponse,
+  type WriteResult,
 } from "#proto";
 import type { RpcFailure } from "#transport";
 import { failureOf, type Served, type TxnOutcome } from "../outcome.ts";
@@ -39,6 +40,15 @@ const fullPauseMsMin = 5;
 export const lastAttemptMs = 50;
 /** Shards keep the record of an unacknowledged write for at least this long past its deadline (R23). */
 const recordRetentionMicros = 600_000_000;
+
+/** The results that do not show that the shard has a leader that serves the key. */
+const leaderlessKinds: ReadonlySet<WriteResult["kind"]> = new Set([
+  "not_leader",
+  "no_replica",
+  "epoch_mismatch",
+  "dropped",
+  "unknown",
+]);
 
 /** A shard's response that is not the outcome of a transaction. Only a commit step is told of `locked`. */
 export interface Responded extends Served {
@@ -171,6 +181,7 @@ export class WriteCall extends Call {
   #probe(route: RouteEntry, nowMs: number): void {
     const calls = this.shardCalls;
     if (calls === undefined) return;
+    this.recordMiss(route, nowMs);
     this.lastError ||= "the shard's leader is unknown or not responding";
     const node = nowMs >= calls.nextProbeMs ? this.#probeTarget(route, calls.rotation, nowMs) : undefined;
     if (node !== undefined) calls.recordProbe(nowMs, this.#learnsOfSuccessor(route));
@@ -258,7 +269,8 @@ export class WriteCall extends Call {
 
   #handleResult(attempt: Attempt, { clockMicros, result }: WriteResponse): void {
     this.#lastCode = "unavailable";
-    const { cache } = this.context;
+    const { cache, clock } = this.context;
+    if (!leaderlessKinds.has(result.kind)) this.recordAvailable();
     switch (result.kind) {
       case "put":
       case "deleted":
@@ -299,7 +311,10 @@ export class WriteCall extends Call {
         return;
       case "epoch_mismatch":
         this.lastError = "the shard is being split or merged";
-        if (!this.repairRoutes(attempt, result.current)) this.backOff();
+        if (this.repairRoutes(attempt, result.current)) break;
+        // A frozen shard stays so while the other shard of its merge is unavailable.
+        this.recordMiss(attempt.route, clock.nowMs());
+        this.backOff();
         break;
       case "not_leader":
         this.lastError = "the shard has no known leader";
@@ -366,7 +381,9 @@ export class WriteCall extends Call {
     this.#session?.close(this.#sequence);
     this.#session = undefined;
     this.#lastCode = "contention";
-    this.#retryAfterBackoff(lockCause(this.context.cache, holder));
+    this.lastError = lockCause(this.context.cache, holder);
+    if (holder?.isStalled === true) this.awaitHome(holder);
+    else this.#retryAfterBackoff(this.lastError);
   }
 
   #succeeded({ route, shard, target: node }: Attempt): void {
@@ -448,7 +465,7 @@ export class WriteCall extends Call {
     const { stats } = this.context;
     const outcome = this.#outcome;
     if (outcome === "unknown") stats.unknownOutcomes++;
-    const failure = { ...failureOf(stats, code, detail, this.served(attempt)), outcome };
+    const failure = { ...this.withOutage(failureOf(stats, code, detail, this.served(attempt))), outcome };
     this.#finish(code === "too_busy" ? { ...failure, rejectedBy: this.#rejectedBy } : failure);
   }
 

@@ -217,7 +217,7 @@ export class Listing {
     const params = { order, by, action, kinds, rows, sinceMicros, keys, afterKey: undefined, ...own };
     const leftMs = this.#deadlineMs - clock.nowMs();
     const slice = yield* wait<SliceOutcome>((done) =>
-      new VersionsCall(context, this.#keyspace, params, leftMs, done).advance(),
+      new VersionsCall(context, this.#keyspace, params, leftMs, done, this.#readPermit).advance(),
     );
     if (isFailure(slice)) return slice;
     this.#readPermit.countPage(

@@ -58,7 +58,7 @@ export function* purge(
       if (response.rest === undefined) return { kind: "purged", rest: undefined };
       start = response.rest;
       hasProgress = true;
-    } else if (leftMs() <= 0 || isClosed() || response.code === "too_busy") {
+    } else if (leftMs() <= 0 || isClosed() || response.code === "too_busy" || response.isOverWaitBudget) {
       return hasProgress ? { kind: "purged", rest: start } : response;
     }
   }

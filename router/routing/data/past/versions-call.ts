@@ -8,6 +8,7 @@ import {
   versionsMethod,
 } from "#proto";
 import type { Attempt, Context } from "../../core/calls/call.ts";
+import type { Requester } from "../../core/calls/in-flight.ts";
 import { type ReadSpec, ReplicaReadCall } from "../../core/calls/replica-read-call.ts";
 import type { Failure, Served } from "../../core/outcome.ts";
 import type { KeyspaceRoutes } from "../../core/routes/route-map.ts";
@@ -26,9 +27,10 @@ export class VersionsCall extends ReplicaReadCall<SliceOutcome> {
     params: SliceParams,
     timeoutMs: number,
     done: (outcome: SliceOutcome) => void,
+    requester?: Requester,
   ) {
     const spec = { consistency: "linearizable", at: params.at, isFloor: params.isFloor } as const;
-    super(context, keyspace, params.from.key, spec, timeoutMs, context.inFlight.join(), done);
+    super(context, keyspace, params.from.key, spec, timeoutMs, context.inFlight.join(0, requester), done);
     this.#params = params;
   }
 
@@ -40,8 +42,7 @@ export class VersionsCall extends ReplicaReadCall<SliceOutcome> {
     const { clockMicros, result } = readVersionsResponse(message, start, end);
     this.recordResponse(attempt, clockMicros);
     if (result.kind !== "versions") return this.onRejection(attempt, result);
-    this.context.hedges.recordResponse();
-    this.end();
+    this.succeed();
     this.done({ ...result, ...this.served(attempt) });
   }
 }

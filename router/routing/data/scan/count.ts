@@ -74,7 +74,14 @@ export function* countRound(
   const parts = intent.parts ? checked(intent.parts, descriptor, range) : wholeOf(descriptor, range);
   divide(parts, width, (key) => context.cache.lookup(keyspace, key)?.shard.end);
   const active = parts.slice(0, width);
-  const spec = { ...intent, reverse: false, keysOnly: true, countOnly: true, hasWaited: permit.hasWaited };
+  const spec = {
+    ...intent,
+    reverse: false,
+    keysOnly: true,
+    countOnly: true,
+    hasWaited: permit.hasWaited,
+    requester: permit,
+  };
   const size = { limit: Math.ceil(intent.limit / active.length), maxBytes: pageBytesMax, strict: false };
 
   const paramsOf = (part: CountPart): PageParams => {

@@ -60,7 +60,7 @@ export class DeletePace {
     this.#deadlineMs = context.clock.nowMs() + timeoutMs;
     this.#sliceKeys = fixedSliceKeys ?? sliceKeysDefault;
     this.#isSizeFixed = fixedSliceKeys !== undefined;
-    this.#queue = new WorkQueue(context.clock, { capacity: this.#windowKeys, stuckJobs: "do not count" });
+    this.#queue = new WorkQueue(context.clock, this.#windowKeys);
   }
 
   /** The limit of the next slice. */
@@ -87,7 +87,6 @@ export class DeletePace {
 
   /** Sends a command, unless it could time out: its outcome would be unknown, and the count with it (R24). */
   *send<Outcome>(
-    permit: Permit,
     start: (timeoutMs: number, done: (outcome: Outcome | Failure) => void) => void,
   ): Procedure<Outcome | Failure> {
     const { clock, cache } = this.#context;
@@ -95,7 +94,6 @@ export class DeletePace {
     if (this.leftMs <= (hasProgress ? (1 - sendingShare) * this.#timeoutMs : 0)) return outOfTime;
     const startMs = clock.nowMs();
     const outcome = yield* wait<Outcome | Failure>((done) => start(this.leftMs, done));
-    permit.progress();
     if (isFailure(outcome)) return outcome;
     this.#latestMs = clock.nowMs() - startMs;
     this.#fastestMs = Math.min(this.#fastestMs, this.#latestMs);

@@ -50,8 +50,7 @@ export class DumpCall extends ReplicaReadCall<DumpOutcome> {
     const response = readOpenedDump(message, start, end);
     this.recordResponse(attempt, response.clockMicros);
     if ("result" in response) return this.onRejection(attempt, response.result);
-    this.context.hedges.recordResponse();
-    this.end();
+    this.succeed();
     this.done({
       kind: "opened",
       keyspace: this.keyspace.descriptor,

@@ -41,7 +41,7 @@ export class PageCall extends ReplicaReadCall<PageOutcome> {
     timeoutMs: number,
     done: (outcome: PageOutcome) => void,
   ) {
-    super(context, keyspace, params.start, scan, timeoutMs, context.inFlight.join(), done);
+    super(context, keyspace, params.start, scan, timeoutMs, context.inFlight.join(0, scan.requester), done);
     this.#scan = scan;
     this.#params = params;
   }
@@ -56,7 +56,9 @@ export class PageCall extends ReplicaReadCall<PageOutcome> {
 
   protected appendRequest(attempt: Attempt, to: ByteWriter, others: readonly OtherShard[] | undefined): void {
     const { reverse, keysOnly, countOnly } = this.#scan;
-    const options = { reverse, keysOnly, countOnly, others };
+    // A page that holds a place in a queue must not wait for a lock without the router's knowledge (R111).
+    const reportsLock = this.#scan.requester !== undefined && !this.hasMetLock;
+    const options = { reverse, keysOnly, countOnly, others, reportsLock };
     const request = Object.assign(this.requestOf(attempt), this.#params, options);
     to.bytes(encodeScanRequest(request));
   }
@@ -68,8 +70,7 @@ export class PageCall extends ReplicaReadCall<PageOutcome> {
   protected take(attempt: Attempt, { clockMicros, result }: ScanResponse): void {
     this.recordResponse(attempt, clockMicros);
     if (result.kind !== "page") return this.onRejection(attempt, result);
-    this.context.hedges.recordResponse();
-    this.end();
+    this.succeed();
     this.done({ clockMicros, ...result, ...this.served(attempt) });
   }
 }

@@ -153,12 +153,6 @@ describe("R90: a large range delete without slices", () => {
     expect(result).toMatchObject({ most: 6, outcome: { deleted: 1_024 } });
   });
 
-  it("goes on beside a command that waits for a lock", () => {
-    const { clock, sent } = deleteRound((command) => (command === 0 ? 5_000 : 5));
-    clock.advance(150);
-    expect(sent()).toBe(8);
-  });
-
   it("R24: sends no command that could time out, and reports its progress", () => {
     const { clock, result } = deleteRound(() => 10, 52);
     clock.advance(52);

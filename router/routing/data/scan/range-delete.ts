@@ -10,6 +10,7 @@ import {
 } from "#proto";
 import type { Permit } from "#runtime";
 import type { Context } from "../../core/calls/call.ts";
+import type { Requested } from "../../core/calls/in-flight.ts";
 import type {
   Failure,
   RangeDeleteOutcome,
@@ -43,7 +44,7 @@ const namedKeyCost = 2;
 /** A cursor must fit into the head of a request. A shortened position is merely an earlier one. */
 const positionBytesMax = 128;
 
-export interface RangeDeleteIntent {
+export interface RangeDeleteIntent extends Requested {
   readonly keyspace: string;
   /** User keys, not encoded. */
   readonly range: KeyRange;
@@ -177,7 +178,7 @@ export class RangeDelete {
 
   *#execute(write: Pick<TxnIntent, "txn" | "attribution">): Procedure<TxnOutcome> {
     const permit = yield* this.#pace.admit(() => namedKeyCost * write.txn.then.length);
-    const outcome = yield* this.#pace.send<TxnOutcome>(permit, (timeoutMs, done) =>
+    const outcome = yield* this.#pace.send<TxnOutcome>((timeoutMs, done) =>
       this.#access.execute(write, timeoutMs, done),
     );
     permit.release();
@@ -221,7 +222,7 @@ export class RangeDelete {
     permit: Permit,
   ): Procedure<Sliced | undefined> {
     const write = { routes, slice, attribution: this.#attribution() };
-    const outcome = yield* this.#pace.send<SliceOutcome>(permit, (timeoutMs, done) =>
+    const outcome = yield* this.#pace.send<SliceOutcome>((timeoutMs, done) =>
       this.#access.deleteSlice(write, timeoutMs, done),
     );
     this.#contributions.add(outcome);

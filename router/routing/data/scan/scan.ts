@@ -50,7 +50,7 @@ export class Scan {
   ) {
     this.#context = context;
     this.#keyspace = keyspace;
-    this.#params = readPermit.hasWaited ? { ...params, hasWaited: true } : params;
+    this.#params = { ...params, hasWaited: readPermit.hasWaited, requester: readPermit };
     this.#deadlineMs = context.clock.nowMs() + timeoutMs;
     this.#permit = permit;
     this.#readPermit = readPermit;
@@ -113,8 +113,8 @@ export class Scan {
     const { range, reverse } = this.#params;
     const page = this.#merge.page(this.#params);
     const { rest } = page;
-    const isStuck = rest !== undefined && equalBytes(rest, reverse ? range.end : range.start);
-    if (!isStuck) return this.#finish(page);
+    const hasProgress = rest === undefined || !equalBytes(rest, reverse ? range.end : range.start);
+    if (hasProgress) return this.#finish(page);
     this.#end();
     this.#done({ ...failure, attempts: this.#attempts + failure.attempts });
   }

@@ -80,6 +80,7 @@ export function fanOut(
 ): void {
   const calls = new Set<CutCall>();
   const results: SpanResult[] = [];
+  let overBudget: Failure | undefined;
   const leftMs = (): number => deadlineMs - context.clock.nowMs();
   const finish = (outcome: FanOutOutcome): void => {
     for (const call of calls) call.cancel();
@@ -89,17 +90,23 @@ export function fanOut(
   const create = ({ span, step }: SpanStep): CutCall => {
     const call = new CutCall(context, span, step, Math.min(leftMs(), callMsMax), (response) => {
       calls.delete(call);
-      if (!("end" in response))
-        return leftMs() > 0 && !isClosed() ? create({ span, step }).advance() : finish(response);
+      if (!("end" in response)) return onFailure({ span, step }, response);
       const { end, result } = response;
       const isShort = end.length > 0 && rangesOverlap(end, noBytes, span.start, span.end);
       results.push({ span: isShort ? { ...span, end } : span, result });
       if (stopsIfVoid && result.kind === "void") finish({ kind: "served", results });
       else if (isShort) create({ span: { ...span, start: end }, step }).advance();
-      else if (calls.size === 0) finish({ kind: "served", results });
+      else if (calls.size === 0) finish(overBudget ?? { kind: "served", results });
     });
     calls.add(call);
     return call;
+  };
+  const onFailure = (failed: SpanStep, failure: Failure): void => {
+    if (leftMs() <= 0 || isClosed()) return finish(failure);
+    if (failure.isOverWaitBudget !== true) return create(failed).advance();
+    // The other shards still take the step, or they would keep a snapshot that is being closed (R111).
+    overBudget = failure;
+    if (calls.size === 0) finish(failure);
   };
   for (const call of steps.map(create)) call.advance();
 }
@@ -131,6 +138,7 @@ class CutCall extends ReplicaReadCall<CutResponse> {
     if (attempt.route.leader !== attempt.node) this.context.cache.setLeader(attempt.shard, attempt.node);
     // A new leader wakes the shard's calls, which can expire or cancel this one.
     if (this.finished) return;
+    this.recordAvailable();
     this.end();
     this.done(response);
   }

@@ -11,8 +11,9 @@ import {
   snapshotTtlMsMax,
   systemKeyspace,
 } from "#proto";
+import { awaitShards } from "../../core/calls/await-shard.ts";
 import type { Context } from "../../core/calls/call.ts";
-import { inFlightFullText } from "../../core/calls/in-flight.ts";
+import { inFlightFullText, type Requested } from "../../core/calls/in-flight.ts";
 import { type Failure, failureOf, snapshotGoneText, tooBusy } from "../../core/outcome.ts";
 import { type Procedure, ProcedureFailure, run, wait } from "../../core/procedure.ts";
 import type { KeyspaceLookup } from "../../core/routes/keyspace-lookup.ts";
@@ -23,7 +24,7 @@ import { type FanOutOutcome, fanOut, type SpanResult, spansOf } from "./fan-out.
 import { type ListedSnapshot, snapshotsIn } from "./listing.ts";
 import { type OpenOutcome, SnapshotOpener } from "./opener.ts";
 
-export interface OpenIntent {
+export interface OpenIntent extends Requested {
   readonly keyspaces: readonly string[];
   /** User keys. Default: all. */
   readonly range?: KeyRange;
@@ -154,7 +155,7 @@ export class Snapshots {
   }
 
   *#open(
-    { keyspaces, ttlMs, timeoutMs }: OpenIntent,
+    { keyspaces, ttlMs, timeoutMs, requester }: OpenIntent,
     range: KeyRange,
     ownership: CutOwnership,
   ): Procedure<OpenOutcome> {
@@ -162,6 +163,11 @@ export class Snapshots {
     const deadlineMs = clock.nowMs() + timeoutMs;
     const found: KeyspaceRoutes[] = [];
     for (const name of keyspaces) found.push(yield* this.#find(name, deadlineMs));
+    const addresses = found
+      .flatMap((keyspace) => spansOf(keyspace, range))
+      .map(({ keyspace, start }) => ({ keyspace, key: start }));
+    const failure = yield* awaitShards(this.#context, addresses, deadlineMs, requester);
+    if (failure !== undefined) return { ...failure, code: "unavailable", retryAfterMs: 1_000 };
     const opener = this.#openerOf(found, range, ownership);
     return yield* wait<OpenOutcome>((done) => opener.add(ttlMs, deadlineMs - clock.nowMs(), done));
   }

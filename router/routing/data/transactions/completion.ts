@@ -1,13 +1,14 @@
 import type { Decided, Receipt, TxnOpResult } from "#proto";
 import { invariant } from "#runtime";
 import type { Context } from "../../core/calls/call.ts";
+import type { Requested } from "../../core/calls/in-flight.ts";
 import { failureOf, type Served, type TxnOutcome } from "../../core/outcome.ts";
 import type { TxnRequest } from "../../core/txn-request.ts";
 import type { Target } from "./plan.ts";
 import { backgroundMs, type StepResult, type StepSender } from "./step-sender.ts";
 
 /** A decision, from this request's own decide or replayed under its idempotency key. */
-export interface Decision {
+export interface Decision extends Requested {
   readonly request: TxnRequest;
   readonly home: Target;
   readonly decided: Decided;
@@ -54,10 +55,12 @@ export class Completion {
     const timeoutMs = this.#missingResults > 0 ? leftMs : Math.max(leftMs, backgroundMs);
     const skipsReceipt = this.#decision.skipsReceipts || undefined;
     const finish = { kind: "finish", txnId, verdict, commitMicros, skipsReceipt } as const;
+    const { requester } = this.#decision;
     for (const part of parts) {
       const target = this.#sender.targetOf(part);
       if (target === undefined) this.#onFinished(undefined);
-      else this.#sender.send(target, finish, timeoutMs, (result) => this.#onFinished(result));
+      else
+        this.#sender.send({ ...target, requester }, finish, timeoutMs, (result) => this.#onFinished(result));
     }
     this.#respondIfComplete();
   }

@@ -11,7 +11,9 @@ import {
 } from "#proto";
 import { type Backoff, backoffMs, jittered } from "#runtime";
 import { advancesPosition } from "../../core/admission/standby-gate.ts";
-import type { Context } from "../../core/calls/call.ts";
+import { awaitShards } from "../../core/calls/await-shard.ts";
+import { type Context, homeWaitMs } from "../../core/calls/call.ts";
+import type { Requested } from "../../core/calls/in-flight.ts";
 import { lockCause } from "../../core/calls/lock-cause.ts";
 import { lastAttemptMs } from "../../core/calls/write-call.ts";
 import {
@@ -49,7 +51,7 @@ interface Setback {
   readonly holder?: LockHolder | undefined;
 }
 
-export interface CoordinatorSpec {
+export interface CoordinatorSpec extends Requested {
   readonly txn: Resolved;
   readonly identity: WriteIdentity | undefined;
   readonly deadlineMs: number;
@@ -106,9 +108,10 @@ export class Coordinator {
     return this.#sender.shuttingDown();
   }
 
-  #isLeaderUp({ leader }: RouteEntry): boolean {
-    const { self, peers } = this.#context;
-    return leader !== undefined && (leader === self || peers.isKnownUp(leader));
+  #isLeaderUp({ leader, shard }: RouteEntry): boolean {
+    const { self, peers, shards, clock } = this.#context;
+    if (leader === undefined || shards.isUnavailable(shard.id, clock.nowMs())) return false;
+    return leader === self || peers.isKnownUp(leader);
   }
 
   /**
@@ -117,7 +120,8 @@ export class Coordinator {
    */
   *#probeHome({ home }: Plan): Procedure<Failure | undefined> {
     const probe = { kind: "resolve", txnId: "probe", ticket: probeTicket } as const;
-    const result = yield* this.#sender.call(this.#home, probe, this.#leftMs());
+    const target = { ...this.#home, requester: this.#spec.requester };
+    const result = yield* this.#sender.call(target, probe, this.#leftMs());
     this.#attempts += result.attempts;
     if (result.kind !== "failed") return undefined;
     const detail = `the transaction's home, shard ${home.route.shard.id}: ${result.detail}`;
@@ -136,7 +140,9 @@ export class Coordinator {
       const failure = yield* this.#probeHome(plan);
       if (failure !== undefined) return failure;
     }
-    const { txn, identity, hasOptions, provenance, mayDecide, isRebuild } = this.#spec;
+    const { txn, identity, hasOptions, provenance, mayDecide, isRebuild, deadlineMs, requester } = this.#spec;
+    const unavailable = yield* awaitShards(this.#context, plan.others, deadlineMs, requester);
+    if (unavailable !== undefined) return { ...undecided(unavailable), ...this.#served(unavailable) };
     const txnId = this.#context.random.hex(12);
     const ticket = Math.max(plan.home.route.clockMicros, this.#abortedThrough + 1, probeTicket + 1);
     const current = new Try(this.#sender, {
@@ -153,6 +159,7 @@ export class Coordinator {
       leftMs: this.#leftMs,
       mayDecide,
       isRebuild,
+      requester,
     });
     return yield* this.#conclude(current, txnId, yield* current.run());
   }
@@ -175,7 +182,7 @@ export class Coordinator {
     switch (response.kind) {
       case "decided": {
         if (response.txnId !== txnId || response.parts.length === 0) ended.abort();
-        const { txn, deadlineMs, identity, hasOptions, omitsResults } = this.#spec;
+        const { txn, deadlineMs, identity, hasOptions, omitsResults, requester } = this.#spec;
         const skipsReceipts = hasOptions && (identity === undefined || omitsResults === true);
         const request = txn.request;
         const home = this.#home;
@@ -187,6 +194,7 @@ export class Coordinator {
           deadlineMs,
           omitsResults,
           skipsReceipts,
+          requester,
         };
         return yield* wait<TxnOutcome>((done) =>
           new Completion(this.#context, this.#sender, decision, done).start(),
@@ -229,10 +237,25 @@ export class Coordinator {
         this.#sender.after(Math.max(0, Math.min(backoff.maxMs, this.#leftMs())), done);
       });
     const [code, detail] = setbacks[kind];
-    if (this.#leftMs() < pauseMs + lastAttemptMs)
-      return this.#failed(code, holder?.isStalled === true ? lockCause(cache, holder) : detail);
+    const isStalled = holder?.isStalled === true;
+    const outage = isStalled ? yield* this.#awaitHomeOf(holder) : {};
+    if (outage.isOverWaitBudget === true || this.#leftMs() < pauseMs + lastAttemptMs)
+      return { ...this.#failed(code, isStalled ? lockCause(cache, holder) : detail), ...outage };
     yield* wait((done) => this.#sender.after(pauseMs, done));
     return undefined;
+  }
+
+  /** Waits for the home of a stalled transaction, because only that frees its locks (R111). */
+  *#awaitHomeOf({ home }: LockHolder): Procedure<Pick<Failure, "unavailableShard" | "isOverWaitBudget">> {
+    const target = this.#sender.targetOf(home);
+    if (target === undefined || this.#sender.isClosed) return {};
+    const timeoutMs = Math.min(homeWaitMs, this.#leftMs() - lastAttemptMs);
+    const failure = yield* wait<Failure | undefined>((done) =>
+      this.#context.awaitShard(target, timeoutMs, this.#spec.requester, done),
+    );
+    if (failure?.unavailableShard === undefined) return {};
+    const { unavailableShard, isOverWaitBudget } = failure;
+    return isOverWaitBudget ? { unavailableShard, isOverWaitBudget } : { unavailableShard };
   }
 
   #served({ shard, servedBy, replayed = false }: StepResult): Served & { readonly replayed: boolean } {

@@ -190,7 +190,10 @@ class BoundTransaction {
   *#decideNothing(target: Target, id: string, purpose: Purpose): Procedure<StepResult> {
     const { context, sender } = this.#through;
     const step = emptyDecide(purpose, this.#fingerprint);
-    const result = yield* sender.call(target, step, this.#spec.deadlineMs - context.clock.nowMs(), { id });
+    const { deadlineMs, requester } = this.#spec;
+    const result = yield* sender.call({ ...target, requester }, step, deadlineMs - context.clock.nowMs(), {
+      id,
+    });
     this.#attempts += result.attempts;
     return result;
   }

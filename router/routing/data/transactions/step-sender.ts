@@ -1,6 +1,7 @@
 import { type CommitStep, encodeCommitStep, type PartAddress } from "#proto";
 import type { Cancel } from "#runtime";
 import type { Context } from "../../core/calls/call.ts";
+import type { Requested } from "../../core/calls/in-flight.ts";
 import { type Responded, WriteCall } from "../../core/calls/write-call.ts";
 import { type Failure, failureOf, type TxnOutcome } from "../../core/outcome.ts";
 import { type Procedure, wait } from "../../core/procedure.ts";
@@ -20,12 +21,14 @@ const drainPollMs = 5;
 
 export type StepResult = TxnOutcome | Responded;
 
-export interface StepTarget extends Target {
+export interface StepTarget extends Target, Requested {
   /** Set for the prepares and the decide of a rebuild. The other steps pass in any state (R95). */
   readonly isRebuild?: boolean;
 }
 
-/** Sends commit steps. They belong to admitted requests, or free locks, so none is rejected (R56). */
+/**
+ * Sends commit steps. They belong to admitted requests, or free locks, so none is rejected for load (R56).
+ */
 export class StepSender {
   readonly #context: Context;
   /** The commit records to delete, by home shard. */
@@ -43,7 +46,7 @@ export class StepSender {
 
   /** Sends a step under one sequence number, so that it is applied at most once (R49). */
   send(
-    { keyspace, key, isRebuild = false }: StepTarget,
+    { keyspace, key, isRebuild = false, requester }: StepTarget,
     step: CommitStep,
     timeoutMs: number,
     done: (result: StepResult) => void,
@@ -66,7 +69,7 @@ export class StepSender {
       key,
       operation,
       timeoutMs,
-      context.inFlight.join(),
+      context.inFlight.join(0, requester),
       end,
       end,
     );

@@ -72,7 +72,8 @@ export class Transactions {
     if (sources === undefined) return this.#runAll(admitted);
     const { clock } = this.#context;
     const startMs = clock.nowMs();
-    run(this.reads.run(intent, sources, startMs + readsShare * timeoutMs), (outcome) => {
+    const reading = { ...intent, requester: admitted.permit };
+    run(this.reads.run(reading, sources, startMs + readsShare * timeoutMs), (outcome) => {
       if (outcome === undefined && !this.sender.isClosed)
         return this.#runAll({ ...admitted, timeoutMs: startMs + timeoutMs - clock.nowMs() });
       admitted.permit.release();
@@ -103,7 +104,7 @@ export class Transactions {
           ...admitted,
           intent: slice,
           timeoutMs: Math.max(1, deadlineMs - clock.nowMs()),
-          permit: inFlight.join(permit.bytes),
+          permit: inFlight.join(permit.bytes, intent.requester),
           done: executed,
         }),
       );
@@ -170,7 +171,7 @@ export class Transactions {
       done(unexpectedResponse(stats, response.kind, served));
     } else if (this.#canSpan(admitted)) {
       // The call has released the first permit.
-      this.#coordinate({ ...admitted, permit: inFlight.join(permit.bytes) }, deadlineMs);
+      this.#coordinate({ ...admitted, permit: inFlight.join(permit.bytes, intent.requester) }, deadlineMs);
     } else {
       const detail = crossShardDetail(intent.txn, keyspace, cache);
       done({ ...failureOf(stats, "cross_shard", detail, served), outcome: "not_applied" });
@@ -219,6 +220,7 @@ export class Transactions {
       deadlineMs,
       omitsResults,
       isRebuild,
+      requester: admitted.permit,
       hasOptions: provenance !== undefined,
       provenance,
     });

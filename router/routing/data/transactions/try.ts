@@ -12,6 +12,7 @@ import {
   type Voted,
 } from "#proto";
 import { invariant } from "#runtime";
+import type { Requested } from "../../core/calls/in-flight.ts";
 import { type Procedure, wait } from "../../core/procedure.ts";
 import type { TxnRequest } from "../../core/txn-request.ts";
 import type { WriteIdentity } from "../../core/write-identity.ts";
@@ -24,7 +25,7 @@ export const emptyPart: TxnPart = { txn: emptyTxn, ranges: [], positions: { then
 /** Waits for a step that runs beside the prepares. No decide is sent unless it returns true (R70). */
 export type MayDecide = () => Procedure<boolean>;
 
-export interface TrySpec extends Pick<TxnTry, "txnId" | "ticket" | "priority"> {
+export interface TrySpec extends Pick<TxnTry, "txnId" | "ticket" | "priority">, Requested {
   readonly request: TxnRequest;
   readonly plan: Plan;
   readonly identity: WriteIdentity | undefined;
@@ -185,8 +186,9 @@ export class Try {
     return { kind: "decide", result };
   }
 
-  #targetOf(part: Part): StepTarget {
-    return this.#spec.isRebuild === true ? { ...part, isRebuild: true } : part;
+  #targetOf({ keyspace, key }: Part): StepTarget {
+    const { isRebuild = false, requester } = this.#spec;
+    return { keyspace, key, isRebuild, requester };
   }
 
   #encoded({ txn, positions }: Part, planned: readonly CountedRange[]): TxnPart {

@@ -65,7 +65,8 @@ export class ValidatedReads {
     sources: ReadonlyMap<string, Source>,
     deadlineMs: number,
   ): Procedure<TxnOutcome | undefined> {
-    const attempt = { sources, deadlineMs, permit: this.#context.inFlight.join(), requests: 0 };
+    const permit = this.#context.inFlight.join(0, intent.requester);
+    const attempt = { sources, deadlineMs, permit, requests: 0 };
     const outcome = yield* this.#readTwice(intent, attempt);
     attempt.permit.release();
     return outcome;
@@ -130,7 +131,7 @@ export class ValidatedReads {
     invariant(source !== undefined, "only keys of the transaction are read");
     const timeoutMs = attempt.deadlineMs - context.clock.nowMs();
     if (timeoutMs <= 0) return done(undefined);
-    const permit = context.inFlight.join();
+    const permit = context.inFlight.join(0, attempt.permit);
     new ReadCall(context, source.keyspace, source.key, linearizable, timeoutMs, permit, (outcome) => {
       attempt.requests += outcome.attempts;
       done(outcome.kind === "failed" ? undefined : outcome);

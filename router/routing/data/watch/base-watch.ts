@@ -22,6 +22,24 @@ import type { CursorOwner, CursorStart, ShardCursor } from "./shard-cursor.ts";
 export const progressEveryMs = 4_000;
 /** Limits the cursors that poll on their own at once, because their responses are buffered in memory. */
 const readsMax = 4;
+/** A cursor is *behind* once its shard has failed it for this long, which is longer than an election. */
+const behindAfterMs = 2_000;
+/**
+ * A watch that can deliver nothing ends after this long. Its node may be cut off, and the client then finds
+ * another.
+ */
+const unavailableAfterMs = 60_000;
+/** The interval at which a watch that is opening looks for unavailable shards. */
+export const openingCheckMs = 250;
+
+const shardsNamedMax = 4;
+
+/** Watched keys whose changes are delayed, because their shard is unavailable (R111). */
+export interface BehindRange {
+  readonly shard: GroupId;
+  /** User keys. Absent in a hash keyspace, where a shard's keys form no range. */
+  readonly keys?: KeyRange;
+}
 
 export interface WatchedChange {
   readonly change: Change;
@@ -37,7 +55,13 @@ export type WatchEvent =
    * `ready` signals the end of the initial state. An ordered watch has delivered every transaction up to
    * `timeMicros`.
    */
-  | { readonly kind: "progress"; readonly ready: boolean; readonly timeMicros?: number };
+  | {
+      readonly kind: "progress";
+      readonly ready: boolean;
+      readonly timeMicros?: number;
+      /** Absent if no shard is behind. */
+      readonly behind?: readonly BehindRange[];
+    };
 
 /** Receives a watch's events. The first event is a `progress`. `ended` is called at most once, and last. */
 export interface WatchListener {
@@ -48,7 +72,7 @@ export interface WatchListener {
    * @returns false to pause delivery until `resume` (backpressure)
    */
   event(event: WatchEvent, token: string): boolean;
-  ended(code: Code, detail: string): void;
+  ended(code: Code, detail: string, unavailableShard?: GroupId): void;
 }
 
 export interface WatchScope extends Pick<CursorOwner, "context" | "feeds" | "routes"> {
@@ -138,10 +162,10 @@ export abstract class BaseWatch extends WheelTimer implements CursorOwner {
     this.advance();
   }
 
-  fail(code: Code, detail: string): void {
+  fail(code: Code, detail: string, unavailableShard?: GroupId): void {
     if (this.isClosed) return;
     this.close();
-    this.listener.ended(code, detail);
+    this.listener.ended(code, detail, unavailableShard);
   }
 
   /** Ends the watch without notifying the listener. */
@@ -187,8 +211,10 @@ export abstract class BaseWatch extends WheelTimer implements CursorOwner {
     for (const cursor of this.cursors) if (mayRead(cursor)) cursor.follow();
     const idle = this.cursors.filter(mayRead);
     if (idle.length === 0) return;
-    let busy = this.cursors.filter((cursor) => cursor.isReading).length;
-    let polling = this.cursors.filter((cursor) => cursor.isPolling).length;
+    // The poll of an unavailable shard buffers nothing, and must not keep the others from catching up (R111).
+    const served = this.cursors.filter(({ failure }) => failure === undefined);
+    let busy = served.filter((cursor) => cursor.isReading).length;
+    let polling = served.filter((cursor) => cursor.isPolling).length;
     for (const cursor of idle.sort((a, b) => a.upTo - b.upTo)) {
       // Always allow one poll: buffered cursors may be waiting for this one, and would otherwise deadlock.
       if (cursor.state !== "starting" && busy >= readsMax && polling > 0) continue;
@@ -196,6 +222,55 @@ export abstract class BaseWatch extends WheelTimer implements CursorOwner {
       busy += 1;
       polling += 1;
     }
+  }
+
+  /** The cursors whose shards are unavailable. */
+  protected behindCursors(): readonly ShardCursor[] {
+    return this.cursors.filter(
+      (cursor) => this.#hasFailedFor(cursor, behindAfterMs) || this.#isInLongOutage(cursor),
+    );
+  }
+
+  #hasFailedFor({ failure }: ShardCursor, ms: number): boolean {
+    return failure !== undefined && this.context.clock.nowMs() - failure.sinceMs >= ms;
+  }
+
+  #isInLongOutage({ shard, failure }: ShardCursor): boolean {
+    const { clock, shards } = this.context;
+    return failure !== undefined && shards.of(shard).breaker.outage(clock.nowMs()) === "long";
+  }
+
+  /** The field of a progress event that reports these cursors as behind. */
+  protected behindField(cursors: readonly ShardCursor[]): { readonly behind?: readonly BehindRange[] } {
+    if (cursors.length === 0) return {};
+    const isRange = this.routes.descriptor.partition === "range";
+    return { behind: cursors.map(({ shard, range }) => (isRange ? { shard, keys: range } : { shard })) };
+  }
+
+  /** Ends the watch if at least `count` of its shards have been unavailable for long. */
+  protected failIfUnavailable(count: number): void {
+    const behind = this.cursors.filter((cursor) => this.#hasFailedFor(cursor, unavailableAfterMs));
+    if (behind.length >= count) this.#failFor(behind[0]);
+  }
+
+  /**
+   * Ends a watch that cannot open during a long outage, so that such watches do not fill the places for open
+   * streams (R111).
+   */
+  protected failIfBlockedByOutage(): void {
+    this.#failFor(this.cursors.find((cursor) => this.#isInLongOutage(cursor)));
+  }
+
+  #failFor(cursor: ShardCursor | undefined): void {
+    if (cursor === undefined) return;
+    this.fail("unavailable", `shard ${cursor.shard} is unavailable: ${cursor.failure?.detail}`, cursor.shard);
+  }
+
+  /** Names the shards that have kept the watch from opening until its deadline. */
+  protected describeShards(cursors: readonly ShardCursor[]): string {
+    const ids = [...new Set(cursors.map(({ shard }) => shard))];
+    const more = ids.length > shardsNamedMax ? " and others" : "";
+    return `${ids.length > 1 ? "shards" : "shard"} ${ids.slice(0, shardsNamedMax).join(", ")}${more}`;
   }
 
   protected withUserKey(change: Change): WatchedChange {

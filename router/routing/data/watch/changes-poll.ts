@@ -23,8 +23,8 @@ import type { KeyspaceRoutes, RouteEntry } from "../../core/routes/route-map.ts"
 const graceMs = 1_000;
 /** The pause between rounds through a shard's replicas. */
 const backoff: Backoff = { minMs: 10, maxMs: 500 };
-/** The poll fails if no replica has served it for this long. */
-const unavailableAfterMs = 30_000;
+/** The most requests that have timed out and are still awaited. */
+const overdueMax = 16;
 
 export interface PollScope {
   readonly context: Context;
@@ -35,7 +35,13 @@ export interface PollScope {
 export type PreferredReplica = "leader" | "nearest";
 
 /** A poll in flight. Its `done` is called once, unless it is cancelled. */
-export type Poll = Pick<ChangesPoll, "cancel">;
+export type Poll = Pick<ChangesPoll, "cancel" | "failure">;
+
+/** Every replica of a shard has failed a poll that began at `sinceMs`, and none has served it since. */
+export interface PollFailure {
+  readonly sinceMs: number;
+  readonly detail: string;
+}
 
 /** The fields of a poll that do not depend on the shard. */
 export interface PollParams extends Omit<ChangesRequest, "shard" | "version" | "keyspace" | "start" | "end"> {
@@ -46,15 +52,14 @@ export interface PollParams extends Omit<ChangesRequest, "shard" | "version" | "
 export type PollResult =
   | Extract<ChangesResult, { kind: "changes" | "before" | "merged" | "no_log" | "compacted" }>
   /** The shard has split, merged or gone. The route cache has been updated. */
-  | { readonly kind: "moved" }
-  | { readonly kind: "unavailable"; readonly detail: string };
+  | { readonly kind: "moved" };
 
 type PollState =
   | { readonly kind: "waiting"; readonly request: Request; readonly node: NodeId; readonly sentAtMs: number }
   /** Every replica has failed the poll, or the shard has no route. */
   | { readonly kind: "pausing" | "ended" };
 
-/** One long poll for a shard's changes. Tries one replica after another. */
+/** One long poll for a shard's changes. Tries one replica after another, until it is cancelled. */
 export class ChangesPoll extends WheelTimer {
   readonly #context: Context;
   readonly #routes: KeyspaceRoutes;
@@ -69,7 +74,7 @@ export class ChangesPoll extends WheelTimer {
   #rejectedBy: NodeId[] = [];
   /**
    * Requests that have timed out. Their changes are still accepted; otherwise no poll could succeed while
-   * responses take longer than `graceMs` (R39). `unavailableAfterMs` limits their number.
+   * responses take longer than `graceMs` (R39).
    */
   readonly #overdue: Request[] = [];
   #pauses = 0;
@@ -93,6 +98,10 @@ export class ChangesPoll extends WheelTimer {
     this.#send();
   }
 
+  get failure(): PollFailure | undefined {
+    return this.#pauses === 0 ? undefined : { sinceMs: this.#sinceMs, detail: this.#lastError };
+  }
+
   cancel(): void {
     this.#context.wheel.clear(this);
     if (this.#state.kind === "waiting") this.#context.rpc.forget(this.#state.request);
@@ -101,15 +110,24 @@ export class ChangesPoll extends WheelTimer {
   }
 
   override run(): void {
-    const { cache, peers } = this.#context;
+    const { cache, peers, rpc } = this.#context;
     const state = this.#state;
     if (state.kind === "waiting") {
       this.#overdue.push(state.request);
+      for (const oldest of this.#overdue.splice(0, this.#overdue.length - overdueMax)) rpc.forget(oldest);
       peers.recordTimeout(state.node, state.sentAtMs);
       this.#tryAnother(state.node, "the shard's replicas are not responding");
     } else if (cache.shard(this.#shard) === undefined && this.#routes.isWhole)
       this.#finish({ kind: "moved" });
-    else this.#send();
+    else if (this.#mayRetry()) this.#send();
+    else this.#sleep();
+  }
+
+  /** During an outage, the polls of thousands of watches take turns with the shard's reads (R111). */
+  #mayRetry(): boolean {
+    const { clock, shards } = this.#context;
+    const nowMs = clock.nowMs();
+    return !shards.isUnavailable(this.#shard, nowMs) || shards.of(this.#shard).breaker.takeReadProbe(nowMs);
   }
 
   #send(): void {
@@ -118,7 +136,7 @@ export class ChangesPoll extends WheelTimer {
     const nowMs = clock.nowMs();
     const route = cache.shard(this.#shard);
     const node = route && this.#chooseReplica(route);
-    if (route === undefined || node === undefined) return this.#pause(nowMs);
+    if (route === undefined || node === undefined) return this.#pause(route, nowMs);
     const { range, ...rest } = this.#params;
     const { version } = route.shard.epoch;
     const of = { shard: this.#shard, version, keyspace: this.#routes.descriptor.id };
@@ -144,16 +162,21 @@ export class ChangesPoll extends WheelTimer {
     return chooseReplica(this.#context, route, consistency, isRejected);
   }
 
-  #pause(nowMs: number): void {
-    const { cache, random, wheel } = this.#context;
-    if (nowMs - this.#sinceMs >= unavailableAfterMs)
-      return this.#finish({ kind: "unavailable", detail: this.#lastError });
+  #pause(route: RouteEntry | undefined, nowMs: number): void {
+    const { cache, peers, shards } = this.#context;
+    const hasLeader = route?.leader !== undefined && !peers.isSuspect(route.leader);
+    if (route !== undefined && !hasLeader) shards.of(this.#shard).breaker.recordMiss(nowMs);
     this.#state = { kind: "pausing" };
     this.#rejectedBy = [];
     cache.refresh();
+    this.#sleep();
+  }
+
+  #sleep(): void {
+    const { clock, random, wheel } = this.#context;
     const pauseMs = jittered(backoffMs(backoff, this.#pauses), random);
     this.#pauses += 1;
-    wheel.set(this, nowMs + pauseMs);
+    wheel.set(this, clock.nowMs() + pauseMs);
   }
 
   #tryAnother(node: NodeId, reason: string): void {

@@ -8,7 +8,7 @@ import {
 } from "#proto";
 import { invariant } from "#runtime";
 import { WheelTimer } from "../../core/calls/timer-wheel.ts";
-import { ChangesPoll, type Poll, type PollResult, type PollScope } from "./changes-poll.ts";
+import { ChangesPoll, type Poll, type PollFailure, type PollResult, type PollScope } from "./changes-poll.ts";
 import type { PollFilter } from "./poll-filter.ts";
 import { coveringRange } from "./range-index.ts";
 import { commonRange, hullOf } from "./selection.ts";
@@ -94,6 +94,8 @@ export class Feed extends WheelTimer {
   #lastBumpMs = Number.NEGATIVE_INFINITY;
   /** Since the last response. */
   #leaderChanges = 0;
+  /** The failure of a poll that has been replaced since the last response. */
+  #earlierFailure: PollFailure | undefined;
 
   constructor(owner: FeedOwner, shard: GroupId, upTo: number) {
     super();
@@ -115,6 +117,10 @@ export class Feed extends WheelTimer {
   /** The epoch version that the shard had at `upTo`. Undefined unless it has reported that revision. */
   get reachedVersion(): number | undefined {
     return this.#reachedVersion;
+  }
+
+  get failure(): PollFailure | undefined {
+    return this.#earlierFailure ?? (this.#state.kind === "polling" ? this.#state.poll.failure : undefined);
   }
 
   /** Notes that the shard has reported `revision` as its present one, at epoch `version`. */
@@ -213,6 +219,7 @@ export class Feed extends WheelTimer {
   /** Starts a new poll. Cancelling the current one is safe, because polls do not change any key. */
   #poll(wanted: Coverage): void {
     invariant(this.#state.kind !== "ended", "a feed that has ended polls no more");
+    this.#earlierFailure = this.failure;
     if (this.#state.kind === "polling") this.#state.poll.cancel();
     const { context, isOrdered } = this.#owner;
     const coverage = this.#isOutdated(wanted) ? this.#exactCoverage() : wanted;
@@ -237,6 +244,7 @@ export class Feed extends WheelTimer {
     const poll = new ChangesPoll(this.#owner, this.shard, "leader", params, (result) => {
       if (floor) this.#bumpAtMs = undefined;
       this.#leaderChanges = 0;
+      this.#earlierFailure = undefined;
       this.#state = { kind: "pausing", coverage };
       if (result.kind !== "changes") return this.drop();
       // Only the head of the log is certain to follow the split or merge that began this version.

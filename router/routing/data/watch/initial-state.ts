@@ -151,7 +151,13 @@ export class InitialPage {
     const owner = this.#owner;
     const { context, routes, values } = owner;
     const { hasWaited } = permit;
-    const scan = { consistency: "linearizable", reverse: false, keysOnly: !values, hasWaited } as const;
+    const scan = {
+      consistency: "linearizable",
+      reverse: false,
+      keysOnly: !values,
+      hasWaited,
+      requester: permit,
+    } as const;
     const call = new PageCall(context, routes, scan, this.#params, pageTimeoutMs, (outcome) => {
       if (outcome.kind === "failed") owner.fail("unavailable", outcome.detail);
       else {

@@ -18,7 +18,12 @@ export function pollEarlierLog(
   /** The shards that lack the log, and their epoch versions then. Only a merge can give it to them. */
   const without = new Map<GroupId, number>();
   let poll = send(nextShard() ?? log);
-  return { cancel: () => poll.cancel() };
+  return {
+    cancel: () => poll.cancel(),
+    get failure() {
+      return poll.failure;
+    },
+  };
 
   function send(shard: GroupId): Poll {
     return new ChangesPoll(scope, shard, "nearest", params, (result) => {

@@ -89,6 +89,35 @@ export class PositionTracker {
     return others.filter(({ lastDelivered }) => lastDelivered > floor).length < listedShardsMax;
   }
 
+  /**
+   * Whether each cursor's position is its shard's in the last result of `positionOf`, or else the low
+   * watermark, without regard to splits and merges.
+   */
+  isDirect(cursors: readonly CursorPosition[], { floor }: WatchPosition): boolean {
+    return !this.#isOrdered && (cursors.length <= listedShardsMax || !this.#hasSavedAbove(floor));
+  }
+
+  /** Whether the cursor's position alone says what it has delivered. */
+  isPastLastLog({ upTo }: CursorPosition): boolean {
+    return upTo >= (this.#last?.revision ?? 0);
+  }
+
+  /**
+   * Adds a cursor that has been outside the low watermark, if a token can then describe it.
+   * @returns whether it was added
+   */
+  tryAdd(cursors: readonly CursorPosition[], added: CursorPosition): boolean {
+    if (added.mayReadParent || !this.isPastLastLog(added)) return false;
+    const { floor, shardPositions } = this.positionOf(cursors);
+    const hasRoom = shardPositions.size < listedShardsMax || added.lastDelivered <= floor;
+    if (this.#isOrdered || added.upTo < floor || !hasRoom) return false;
+    const saved = new Map(shardPositions);
+    if (added.lastDelivered > floor) saved.set(added.shard, added.lastDelivered);
+    else saved.delete(added.shard);
+    this.#saved = saved;
+    return true;
+  }
+
   /** Records the change that `canDeliver` has just allowed. */
   recordDelivered(revision: number, log: GroupId): void {
     if (this.#isOrdered) this.#last = { revision, log };

@@ -1,6 +1,6 @@
 import { type Change, type Code, containsRange, type GroupId, inRange, type KeyRange } from "#proto";
 import { invariant } from "#runtime";
-import { ChangesPoll, type Poll, type PollResult, type PollScope } from "./changes-poll.ts";
+import { ChangesPoll, type Poll, type PollFailure, type PollResult, type PollScope } from "./changes-poll.ts";
 import type { Feed, Subscriber } from "./feed.ts";
 import type { Feeds } from "./feeds.ts";
 import { pollEarlierLog } from "./log-poll.ts";
@@ -50,6 +50,7 @@ interface LogSearch {
  * | ---------------------- | --------------------------------------- | ------------------------ |
  * | starting               | the shard reports its revision          | caught-up                |
  * | locating               | a referral settles the token's revision | resuming                 |
+ * | locating               | the watch opens without the shard       | resuming                 |
  * | any that polls         | changes from an earlier owner's log     | inheriting               |
  * | any that polls         | changes from the own shard's log        | catching-up or caught-up |
  * | catching-up, caught-up | a referral                              | inheriting               |
@@ -99,6 +100,8 @@ export class ShardCursor implements CursorPosition, Subscriber {
   #resolvedMicros = 0;
   #received: Received;
   #poll: Poll | undefined;
+  /** The failure of a poll that has been cancelled since the last response. */
+  #earlierFailure: PollFailure | undefined;
   #waitMs = 0;
   /** Set if the cursor started at the present: the shard's revision and epoch version then. */
   #started: { readonly revision: number; readonly version: number } | undefined;
@@ -166,6 +169,12 @@ export class ShardCursor implements CursorPosition, Subscriber {
 
   get isPolling(): boolean {
     return this.#poll !== undefined;
+  }
+
+  /** Set while no replica of the shard serves the cursor or its feed. */
+  get failure(): PollFailure | undefined {
+    if (this.#state.kind === "following") return this.#state.feed.failure;
+    return this.#earlierFailure ?? this.#poll?.failure;
   }
 
   /** The cursor holds a response of its own in memory, or is waiting for one. */
@@ -303,6 +312,7 @@ export class ShardCursor implements CursorPosition, Subscriber {
   }
 
   #cancelPoll(): void {
+    this.#earlierFailure ??= this.#poll?.failure;
     this.#poll?.cancel();
     this.#poll = undefined;
   }
@@ -325,11 +335,20 @@ export class ShardCursor implements CursorPosition, Subscriber {
     this.#started = { revision, version: this.version };
   }
 
+  /** Gives a cursor that has not started the revision that its keys have in the token. */
+  resumeAfter(revision: number): void {
+    invariant(!this.hasStarted, "a cursor that has started keeps its position (R27)");
+    this.#cancelPoll();
+    this.#upTo = revision;
+    this.#state = { kind: "resuming", mayReadMerged: false };
+  }
+
   /** Subscribes to the feed if the cursor has caught up with it. */
   follow(): void {
     if (this.#state.kind !== "caught-up" || Number.isFinite(this.#limit)) return;
     const { ownFrom } = this.#state;
     const feed = this.#owner.feeds.join(this.shard, this.#upTo, this);
+    this.#earlierFailure = undefined;
     this.#state = feed ? { kind: "following", ownFrom, feed } : { kind: "catching-up", ownFrom };
     if (this.#started !== undefined) feed?.noteReached(this.#started.revision, this.#started.version);
   }
@@ -364,12 +383,11 @@ export class ShardCursor implements CursorPosition, Subscriber {
   /** After `moved`, the watch has replaced this cursor or soon will. Until then, the poll is repeated. */
   #onResponse(result: PollResult): void {
     this.#poll = undefined;
+    this.#earlierFailure = undefined;
     if (result.kind === "changes") this.#onChanges(result);
     else if (result.kind === "before" || result.kind === "merged") this.#onReferral(result);
     else if (result.kind === "compacted")
       this.#owner.fail("compacted", `shard ${this.shard} no longer retains the requested changes`);
-    else if (result.kind === "unavailable")
-      this.#owner.fail("unavailable", `shard ${this.shard}: ${result.detail}`);
     this.#owner.advance();
   }
 

@@ -34,7 +34,13 @@ export class SharedStart {
     const waiter = { range, done };
     const waiters = this.#queued;
     waiters.add(waiter);
-    return { cancel: () => this.#cancel(waiters, waiter) };
+    const sent = (): Poll | undefined => this.#sent?.poll;
+    return {
+      cancel: () => this.#cancel(waiters, waiter),
+      get failure() {
+        return sent()?.failure;
+      },
+    };
   }
 
   /** A split or merge cancels all waiters of a request, whose range the shard may no longer serve. */

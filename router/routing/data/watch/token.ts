@@ -1,5 +1,6 @@
 import { ByteReader, ByteWriter, type GroupId, ProtocolError } from "#proto";
 import { originMin } from "../../core/routes/origin.ts";
+import { heldBackMax } from "./held-back.ts";
 import type { KeyPosition } from "./key-iterator.ts";
 import type { WatchPosition } from "./position-tracker.ts";
 import { fingerprintBytes } from "./selection.ts";
@@ -16,8 +17,41 @@ export interface TokenContent {
   readonly origin?: number | undefined;
   /** Progress through the initial state, while that is being delivered. */
   readonly iterator?: KeyPosition | undefined;
+  /** Absent below `layoutsSince`. */
+  readonly layout?: TokenLayout | undefined;
 }
 
+/** The cluster version from which a token has its layout. */
+export const layoutsSince = 9;
+
+/** What lets a watch resume while some of its shards are unavailable (R111). */
+export interface TokenLayout {
+  /** See `digestOf`. */
+  readonly digest: number;
+  /** See `PositionTracker.isDirect`. */
+  readonly isDirect: boolean;
+  /** The positions of the shards that `position` does not cover. */
+  readonly heldBack: ReadonlyMap<GroupId, number>;
+}
+
+/** A 32-bit hash of the shards of a watch and their epoch versions, which every split or merge changes. */
+export function digestOf(cursors: readonly { readonly shard: GroupId; readonly version: number }[]): number {
+  let hash = 0;
+  let previous: GroupId | undefined;
+  for (const { shard, version } of cursors) {
+    if (shard !== previous) hash = mixed(mixed(hash, shard), version);
+    previous = shard;
+  }
+  return hash >>> 0;
+}
+
+function mixed(hash: number, value: number): number {
+  const product = Math.imul(hash ^ value, 0x9e3779b1);
+  return product ^ (product >>> 15);
+}
+
+/** The first byte of a token with a layout. Ordered watches use 5 and 6. */
+const layoutFormat = 7;
 const formats = { changes: 1, initial: 2 } as const;
 /** Added to the format if the position has a `lastLog`. Builds of cluster version 4 reject such a token. */
 const withLastLog = 2;
@@ -27,11 +61,17 @@ const withLastLog = 2;
  * and `lastLog` as varints. The initial format adds the range index and the next key. A very long key is
  * truncated to fit (see `mayBeTruncated`).
  *
+ * A layout precedes all that: its format byte, its digest, `isDirect`, and the held-back positions.
+ *
  * The origin is written as the position of a shard that does not exist. Builds of cluster version 4 skip it,
  * so they can resume from the token. A watch resumed from one of their tokens may briefly need all pairs, and
  * then omits the origin.
  */
-export function encodeToken(selection: Uint8Array, { position, origin, iterator }: TokenContent): string {
+export function encodeToken(
+  selection: Uint8Array,
+  { position, origin, iterator, layout }: TokenContent,
+): string {
+  if (layout !== undefined) writeLayout(layout);
   const { floor, shardPositions, lastLog } = position;
   const hasOrigin = origin !== undefined && shardPositions.size < pairsMax;
   const format = iterator === undefined ? formats.changes : formats.initial;
@@ -49,6 +89,29 @@ export function encodeToken(selection: Uint8Array, { position, origin, iterator 
   }
   if (lastLog !== undefined) writeNumber(lastLog);
   return endToken(writer, iterator);
+}
+
+function writeLayout({ digest, isDirect, heldBack }: TokenLayout): void {
+  writer.u8(layoutFormat);
+  writer.u32(digest);
+  writer.u8(isDirect ? 1 : 0);
+  writer.u8(heldBack.size);
+  for (const [shard, revision] of heldBack) {
+    writeNumber(shard);
+    writeNumber(revision);
+  }
+}
+
+/** @throws ProtocolError */
+function readLayout(bytes: ByteReader): TokenLayout {
+  const digest = bytes.u32();
+  const isDirect = bytes.u8() === 1;
+  const count = bytes.u8();
+  const heldBack = new Map<GroupId, number>();
+  for (let i = 0; i < count; i++) heldBack.set(readNumber(bytes), readNumber(bytes));
+  if (count > heldBackMax || ![...heldBack.values()].every(Number.isSafeInteger))
+    throw new ProtocolError("watch token: invalid held-back positions");
+  return { digest, isDirect, heldBack };
 }
 
 /** Appends the progress through the initial state, if there is any, and returns the token. */
@@ -91,7 +154,9 @@ export function decodeWith<T>(read: (bytes: ByteReader) => T | undefined, token:
 }
 
 function read(bytes: ByteReader): DecodedToken | undefined {
-  const first = bytes.u8();
+  let first = bytes.u8();
+  const layout = first === layoutFormat ? { layout: readLayout(bytes) } : undefined;
+  if (layout !== undefined) first = bytes.u8();
   const format = first > formats.initial ? first - withLastLog : first;
   if (format !== formats.changes && format !== formats.initial) return undefined;
   const selection = bytes.bytes(fingerprintBytes);
@@ -105,7 +170,7 @@ function read(bytes: ByteReader): DecodedToken | undefined {
   const origin = [...shardPositions.keys()].find((shard) => shard >= originMin);
   if (origin !== undefined) shardPositions.delete(origin);
   const position = { floor, shardPositions, ...(format === first ? {} : { lastLog: readNumber(bytes) }) };
-  const content = { selection, position, origin };
+  const content = { selection, position, origin, ...layout };
   if (format === formats.changes) return bytes.remaining === 0 ? content : undefined;
   return { ...content, iterator: { range: bytes.u8(), next: bytes.bytes(bytes.remaining) } };
 }

@@ -1,6 +1,7 @@
 import { emptyTxn, type LeaseMember, type StoredValue, systemKeyspace, type TxnResult } from "#proto";
 import type { Clock } from "#runtime";
 import type { Admin, AdminOutcome } from "../../core/calls/admin-call.ts";
+import type { Requested, Requester } from "../../core/calls/in-flight.ts";
 import type { ReadOutcome, ScanOutcome, Served, TxnOutcome } from "../../core/outcome.ts";
 import { orFail, type Procedure, ProcedureFailure, rejection, wait } from "../../core/procedure.ts";
 import type { TxnIntent } from "../../core/txn.ts";
@@ -12,7 +13,7 @@ export interface LeaseBackend {
   readonly clock: Clock;
   execute(intent: TxnIntent, done: (outcome: TxnOutcome) => void): void;
   read(
-    intent: { keyspace: string; key: Uint8Array; consistency: "linearizable"; timeoutMs: number },
+    intent: Requested & { keyspace: string; key: Uint8Array; consistency: "linearizable"; timeoutMs: number },
     done: (outcome: ReadOutcome) => void,
   ): void;
   scan(
@@ -31,8 +32,10 @@ export type LeaseReads = Pick<Calls, "read" | "keyspaces">;
 export class Calls {
   readonly backend: LeaseBackend;
   readonly #deadlineMs: number;
+  readonly #requester: Requester | undefined;
 
-  constructor(backend: LeaseBackend, timeoutMs: number) {
+  constructor(backend: LeaseBackend, timeoutMs: number, requester?: Requester) {
+    this.#requester = requester;
     this.backend = backend;
     this.#deadlineMs = backend.clock.nowMs() + timeoutMs;
   }
@@ -57,7 +60,13 @@ export class Calls {
    * @returns undefined if the key is absent
    */
   *read(key: Uint8Array, keyspace: string = systemKeyspace): Procedure<StoredValue | undefined> {
-    const intent = { keyspace, key, consistency: "linearizable", timeoutMs: this.timeoutMs() } as const;
+    const intent = {
+      keyspace,
+      key,
+      consistency: "linearizable",
+      timeoutMs: this.timeoutMs(),
+      requester: this.#requester,
+    } as const;
     return storedOf(yield* wait<ReadOutcome>((done) => this.backend.read(intent, done)));
   }
 
@@ -80,6 +89,7 @@ export class Calls {
       keyspace: systemKeyspace,
       txn: { ...emptyTxn, ...txn },
       ...options,
+      requester: this.#requester,
       timeoutMs: this.timeoutMs(),
     };
     return wait((done) => this.backend.execute(intent, done));

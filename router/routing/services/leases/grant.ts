@@ -11,6 +11,7 @@ import {
   timeOfId,
 } from "#proto";
 import type { Random } from "#runtime";
+import type { Requested } from "../../core/calls/in-flight.ts";
 import { isIdempotencyConflict } from "../../core/outcome.ts";
 import {
   attempt,
@@ -25,7 +26,7 @@ import type { Calls } from "./calls.ts";
 import type { LeaseLimit, LeaseOwner } from "./limit.ts";
 import { decodeLease, encodeLease, findLease, type Lease } from "./rows.ts";
 
-export interface GrantIntent extends Pick<Lease, "ttlMs" | "session"> {
+export interface GrantIntent extends Pick<Lease, "ttlMs" | "session">, Requested {
   /** How long the lease's keys stay in lock delay after it has ended. Default: 0. */
   readonly lockDelayMs?: number;
   /** Without it, no limit applies to the lease. */

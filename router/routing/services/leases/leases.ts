@@ -8,6 +8,7 @@ import {
 } from "#proto";
 import type { Random } from "#runtime";
 import { standbyFailure } from "../../core/admission/standby-gate.ts";
+import type { Requested } from "../../core/calls/in-flight.ts";
 import type { Failure, TxnOutcome } from "../../core/outcome.ts";
 import { type Procedure, rejection, run } from "../../core/procedure.ts";
 import type { RouteCache } from "../../core/routes/route-cache.ts";
@@ -25,7 +26,7 @@ import { decodeLease, findLease, type Lease, leaseRange } from "./rows.ts";
 import { scanRows } from "./scan-rows.ts";
 import { SharedReads } from "./shared-reads.ts";
 
-export interface LeaseIntent {
+export interface LeaseIntent extends Requested {
   readonly lease: LeaseId;
   readonly timeoutMs: number;
 }
@@ -35,7 +36,7 @@ export interface RevokeIntent extends LeaseIntent {
   readonly mayDelete?: ((member: LeaseMember) => boolean) | undefined;
 }
 
-export interface ListIntent {
+export interface ListIntent extends Requested {
   /** Lists the leases whose id is greater. */
   readonly after?: LeaseId | undefined;
   readonly limit: number;
@@ -147,12 +148,12 @@ export class Leases {
   }
 
   #run<Outcome>(
-    { timeoutMs }: { readonly timeoutMs: number },
+    { timeoutMs, requester }: Requested & { readonly timeoutMs: number },
     procedure: (calls: Calls) => Procedure<Outcome | Failure>,
     done: (outcome: Outcome | Failure) => void,
   ): void {
     if (this.#options.clusterVersion() >= leasesSince)
-      return run(procedure(new Calls(this.#options, timeoutMs)), done);
+      return run(procedure(new Calls(this.#options, timeoutMs, requester)), done);
     const detail = `leases need cluster version ${leasesSince}: upgrade every node and router`;
     done(rejection("unavailable", detail).failure);
   }

@@ -233,7 +233,9 @@ export class Reaper {
 
   #probe(cleanup: Cleanup, member: LeaseMember, release: () => void): void {
     run(readIfListed(new Calls(this.#backend, laterTimeoutMs), cleanup.lease, member), (failure) => {
-      release();
+      // A failure at once would otherwise let all leases of the shard probe it in each period.
+      if (failure?.isOverWaitBudget === true) this.#after(retryMs, release);
+      else release();
       if (failure === undefined) this.#due.add("", cleanup);
       else this.#retry(cleanup, failure);
     });

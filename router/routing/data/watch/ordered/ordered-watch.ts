@@ -2,6 +2,7 @@ import { type Change, type CommitId, compareBytes, type ShardDescriptor } from "
 import { type Backoff, backoffMs, invariant } from "#runtime";
 import {
   BaseWatch,
+  openingCheckMs,
   type WatchEvent,
   type WatchListener,
   type WatchScope,
@@ -35,7 +36,6 @@ const idleMicros = 50_000;
 const progressAfterMs = 250;
 /** How far a start that no shard has reached may be ahead of this process's clock, in µs. */
 const aheadMicrosMax = 5_000_000;
-const shardsNamedMax = 4;
 
 export interface OrderedScope extends WatchScope {
   readonly bumps: ClockBumps;
@@ -301,7 +301,7 @@ export class OrderedWatch extends BaseWatch {
     if (ready) this.#readyMicros = 0;
     const timeMicros = wholeTimeAt(this.#last);
     if (timeMicros >= this.#uncoveredMicros) this.#uncoveredMicros = 0;
-    this.#send({ kind: "progress", ready, timeMicros });
+    this.#send({ kind: "progress", ready, timeMicros, ...this.behindField(this.behindCursors()) });
   }
 
   #send(event: WatchEvent): void {
@@ -345,6 +345,7 @@ export class OrderedWatch extends BaseWatch {
       this.#progressAtMs = Number.POSITIVE_INFINITY;
     }
     if (this.#tickAtMs <= nowMs) this.#tick(nowMs);
+    else if (this.#phase !== "open") this.failIfBlockedByOutage();
     this.#setTimer();
     this.advance();
   }
@@ -352,6 +353,7 @@ export class OrderedWatch extends BaseWatch {
   #tick(nowMs: number): void {
     if (this.#phase !== "open") return this.fail("timeout", `${this.#obstacle()} before the deadline`);
     const { progressMs } = this.#spec;
+    this.failIfUnavailable(1);
     if (!this.isFull && this.#pages === undefined) this.#bumpIdleShards();
     this.#tickMicros = this.#resolvedMicros;
     this.#tickAtMs = nowMs + progressMs;
@@ -373,11 +375,9 @@ export class OrderedWatch extends BaseWatch {
   #obstacle(): string {
     const silent = this.cursors.filter(({ hasStarted, isPolling }) => !hasStarted && isPolling);
     const behind = this.cursors.filter(({ resolvedMicros }) => resolvedMicros < this.#last.timeMicros);
-    const ids = [...new Set((silent.length > 0 ? silent : behind).map(({ shard }) => shard))];
-    if (ids.length === 0) return "the routes of the keyspace were not complete";
-    const more = ids.length > shardsNamedMax ? " and others" : "";
-    const shards = `${ids.length > 1 ? "shards" : "shard"} ${ids.slice(0, shardsNamedMax).join(", ")}${more}`;
-    return `${shards} ${silent.length > 0 ? "did not respond" : "did not reach the start of the watch"}`;
+    if (silent.length > 0) return `${this.describeShards(silent)} did not respond`;
+    if (behind.length > 0) return `${this.describeShards(behind)} did not reach the start of the watch`;
+    return "the routes of the keyspace were not complete";
   }
 
   /** Bumps the shards that are not resolved up to `micros`. */
@@ -391,7 +391,7 @@ export class OrderedWatch extends BaseWatch {
   #setTimer(): void {
     const atMs = Math.min(
       this.#tickAtMs,
-      this.#progressAtMs,
+      this.#phase === "open" ? this.#progressAtMs : this.context.clock.nowMs() + openingCheckMs,
       this.#overdue?.atMs ?? Number.POSITIVE_INFINITY,
     );
     if (!this.isClosed) this.context.wheel.set(this, atMs);
