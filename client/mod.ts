@@ -9,6 +9,7 @@ export type { Fetch, Seams } from "./base/seams.ts";
 export type { Span, SpanFacts, Traced, Tracer } from "./base/tracer.ts";
 export type {
   Attach,
+  BehindRange,
   Call,
   Change,
   Consistency,

@@ -300,6 +300,7 @@ const watching: Table<WatchOptions & Ordered> = {
   initial: flag,
   order: optional(is('"commit"', (given) => given === "commit")),
   onCompacted: lenient('"reset" or "throw"', (given) => given === "reset" || given === "throw"),
+  onBehind: optional(callback),
 };
 
 export const lifetime: Table<Pick<Write, "ttl"> & KeepTtl & Attach> = { ttl, keepTtl: flag, lease };

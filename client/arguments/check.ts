@@ -6,6 +6,7 @@
 
 import { badParameter } from "../base/errors.ts";
 import { getOrCreate } from "../base/maps.ts";
+import { onOutage } from "../base/outage.ts";
 
 /** Reports an argument that is accepted although it is probably a mistake. */
 export type Warn = (message: string, isEvent?: boolean) => void;
@@ -18,7 +19,7 @@ export type Warn = (message: string, isEvent?: boolean) => void;
  */
 export type Check = (value: unknown, name: string, warn: Warn, first?: unknown) => unknown;
 
-export type Fields = Record<string, unknown>;
+export type Fields = Record<string | symbol, unknown>;
 
 /** A check for each field of `T`, so that the compiler rejects a table that misses one. */
 export type Table<T> = { readonly [Name in keyof T]-?: Check };
@@ -131,6 +132,7 @@ export function fields(
       if (value[field] !== undefined) warn(`${unknown} and ignored${expected}`);
     }
     const known: Fields = {};
+    if (onOutage in value) known[onOutage] = value[onOutage];
     // The loop follows the table's names, because the getters of a class are not enumerable.
     for (const [field, check] of checks) {
       const own = value[field] === undefined ? undefined : check(value[field], `${name}.${field}`, warn);

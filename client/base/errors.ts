@@ -26,6 +26,7 @@ export interface ErrorFacts {
   readonly outcome?: Outcome | undefined;
   readonly requestId?: string | undefined;
   readonly rejectedBy?: string | undefined;
+  readonly unavailableShard?: number | undefined;
   readonly attempts?: readonly Attempt[];
   readonly issues?: readonly Issue[];
   readonly key?: string | undefined;
@@ -51,6 +52,8 @@ export class KvorumError<C extends Code = Code> extends Error {
   declare readonly requestId: string | undefined;
   /** For `too_busy`: the mechanism that rejected the last attempt, if the server names it. */
   declare readonly rejectedBy: string | undefined;
+  /** The shard that the last attempt has waited for in vain, because it has no leader. */
+  declare readonly unavailableShard?: number | undefined;
   declare readonly attempts: readonly Attempt[];
   /** For `invalid_value`: the problems that the schema reported. */
   declare readonly issues: readonly Issue[];
@@ -79,6 +82,7 @@ export class KvorumError<C extends Code = Code> extends Error {
     this.outcome = facts.outcome;
     this.requestId = facts.requestId;
     this.rejectedBy = facts.rejectedBy;
+    this.unavailableShard = facts.unavailableShard;
     this.attempts = facts.attempts ?? [];
     this.issues = facts.issues ?? [];
     this.key = facts.key;

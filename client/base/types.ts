@@ -261,6 +261,22 @@ export interface WatchOptions extends Call, OnInvalid {
    * - `throw`: the watch fails with `compacted`.
    */
   readonly onCompacted?: "reset" | "throw" | undefined;
+  /**
+   * Called when the changes of some watched keys are delayed because their shards are unavailable, and with
+   * an empty list after that. No change is lost meanwhile. Default: a warning.
+   */
+  readonly onBehind?: ((ranges: readonly BehindRange[]) => void) | undefined;
+}
+
+/** Watched keys whose shard is unavailable. */
+export interface BehindRange {
+  readonly shard: number;
+  /**
+   * The bounds of the keys, in the form of `Entry.key`; `end` is exclusive. They include the prefix of a
+   * view. A bound is absent if there is none, and both are in a hash keyspace.
+   */
+  readonly start?: string;
+  readonly end?: string;
 }
 
 /** An event of a watch. */
@@ -338,7 +354,10 @@ export interface Live<T> extends ReadonlyMap<string, Entry<T>>, Disposable {
    * @returns a function that removes the listener
    */
   onChange(listener: (key: string, entry: Entry<T> | undefined) => void): () => void;
-  /** While it is `reconnecting`, the map may be outdated. A silent connection counts as lost after 12 s. */
+  /**
+   * While it is `reconnecting`, the map may be outdated: it has no connection, or a shard of its keys is
+   * unavailable. A silent connection counts as lost after 12 s.
+   */
   readonly status: LiveStatus;
   /**
    * @param listener - called for each change of `status`

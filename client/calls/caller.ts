@@ -1,5 +1,6 @@
 import { msOf } from "../arguments/duration.ts";
 import { type Attempt, type Code, KvorumError } from "../base/errors.ts";
+import { type OutageOption, onOutage } from "../base/outage.ts";
 import type { Seams } from "../base/seams.ts";
 import { noTracer, type Span, type Tracer } from "../base/tracer.ts";
 import type { Call, Write } from "../base/types.ts";
@@ -97,7 +98,7 @@ export interface CallPolicy<R> extends Required<Pick<CallerOptions<R>, "seams" |
   readonly hedging: boolean;
 }
 
-export interface CallOptions extends Call {
+export interface CallOptions extends Call, OutageOption {
   readonly idempotencyKey?: string | undefined;
   readonly action?: string | undefined;
 }
@@ -173,8 +174,12 @@ export class Caller<R extends HttpResponse = HttpResponse> {
       const reply = await (multiplexer && mayShare
         ? multiplexer.send(outgoing, limit, signal)
         : this.#sendAlone(at, outgoing, limit, signal, replyOf));
-      if (!isResult(request, options, reply))
-        return doubting(outgoing, failureOfResponse(reply.status, reply.body));
+      if (!isResult(request, options, reply)) {
+        const failure = failureOfResponse(reply.status, reply.body);
+        // The failure of a hedged attempt is returned only after the others have ended.
+        mayWait(failure, options);
+        return doubting(outgoing, failure);
+      }
       if (isShortScan && multiplexer) multiplexer.acceptsScans = !!reply.headers.get("kvorum-multiplex");
       if (route && request.once) this.leaders?.onWritten(route, reply.headers.get("kvorum-served-by"));
       if (state.id && reply.headers.get("kvorum-sessions")) this.#session.onOffer(this.seams.nowMs());
@@ -264,6 +269,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         if (tried.status >= 500) this.leaders?.onUnreachable(at);
         const isReplaced = this.#replacesId(state, options, tried.code);
         state.note(tried, url, tookMs);
+        if (!mayWait(tried, options)) throw state.failure(tried, options);
         if (isReplaced) {
           if (state.sequence > 0) this.#session.onRejected();
           state.id = this.#ids.next();
@@ -397,6 +403,10 @@ export class Caller<R extends HttpResponse = HttpResponse> {
  * @throws as `Multiplexer.send` does
  */
 type Send<T> = (at: number, outgoing: Outgoing, limit: Limit) => Promise<Tried<T>>;
+
+function mayWait({ unavailableShard }: Failure, options: CallOptions): boolean {
+  return unavailableShard === undefined || options[onOutage]?.() !== false;
+}
 
 function doubting({ isInDoubt }: Outgoing, failure: Failure): Failure {
   return isInDoubt ? { ...failure, outcome: "unknown" } : failure;

@@ -18,6 +18,7 @@ export interface Failure {
   readonly retryAfterMs: number;
   readonly requestId?: string | undefined;
   readonly rejectedBy?: string | undefined;
+  readonly unavailableShard?: number | undefined;
   readonly cause?: unknown;
   /** The server's problem document; absent if there was no response. */
   readonly problem?: Problem;
@@ -59,6 +60,7 @@ function failureOfProblem(status: number, problem: Problem): Failure {
     retryAfterMs: problem.retry_after_ms ?? 0,
     requestId: problem.request_id,
     rejectedBy: problem.rejected_by,
+    unavailableShard: problem.unavailable_shard,
     problem,
   };
 }

@@ -6,6 +6,7 @@
 
 import { KvorumError, timeoutError } from "../base/errors.ts";
 import { invariant } from "../base/invariant.ts";
+import { type OutageOption, onOutage } from "../base/outage.ts";
 import { sharedByCalls } from "../base/sharing.ts";
 import { timedOut, within } from "../base/within.ts";
 import { OutsideWrites } from "../callbacks/outside-writes.ts";
@@ -19,16 +20,20 @@ const writesMax = 128;
  * near what Node's largest default heap can hold.
  */
 const waitingWritesMax = 1_000_000;
+/** The writes that may wait for unavailable shards in one client, without a permit (R111). */
+const outageWritesMax = 1_024;
 
 interface Admission {
   /** The writes that are in flight or wait. */
   started: number;
-  /** The writes that have succeeded or were duplicates, which shows that the cluster responds. */
+  /** The writes that have succeeded, were duplicates or have met an outage. Each shows that nodes respond. */
   decided: number;
+  /** The writes that have given up their permit, and wait for an unavailable shard. */
+  inOutage: number;
   readonly waiting: (() => void)[];
 }
 
-const admissionOf = sharedByCalls((): Admission => ({ started: 0, decided: 0, waiting: [] }));
+const admissionOf = sharedByCalls((): Admission => ({ started: 0, decided: 0, inOutage: 0, waiting: [] }));
 
 /**
  * Runs a write as a transaction, first come, first served. Its timeout starts when it has a permit.
@@ -52,6 +57,25 @@ export async function admit<R>(
   own.started += 1;
   const mustWait = own.started > writesMax;
   const permit = mustWait ? new Promise<void>((resolve) => own.waiting.push(resolve)) : undefined;
+  const passPermitOn = (): void => {
+    own.started -= 1;
+    own.waiting.shift()?.();
+  };
+  let state: "admitted" | "in outage" | "rejected" | "ended" = "admitted";
+  const leaveQueue = (): boolean => {
+    if (state !== "admitted") return state === "in outage";
+    own.decided += 1;
+    state = own.inOutage < outageWritesMax ? "in outage" : "rejected";
+    if (state === "in outage") own.inOutage += 1;
+    passPermitOn();
+    return state === "in outage";
+  };
+  const end = (): void => {
+    if (state === "in outage") own.inOutage -= 1;
+    // A write that has given up keeps its place, and passes the permit on.
+    if (state === "admitted") void Promise.resolve(permit).then(passPermitOn);
+    state = "ended";
+  };
   try {
     while (permit !== undefined) {
       const { decided } = own;
@@ -63,17 +87,14 @@ export async function admit<R>(
         if (own.decided === decided) throw timeoutError(`${name}: earlier writes are stalled`, "not_applied");
       }
     }
-    const result = await kv.transaction(write, options);
+    const call: TxOptions & OutageOption = { ...options, [onOutage]: leaveQueue };
+    const result = await kv.transaction(write, call);
     own.decided += 1;
     return result;
   } catch (error) {
     if (KvorumError.is(error, "duplicate")) own.decided += 1;
     throw error;
   } finally {
-    // A write that has given up keeps its place, and passes the permit on.
-    void Promise.resolve(permit).then(() => {
-      own.started -= 1;
-      own.waiting.shift()?.();
-    });
+    end();
   }
 }

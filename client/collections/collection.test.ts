@@ -1,5 +1,5 @@
 /** What scripted servers can show. `sim/kit/client-collections.test.ts` has the tests against a cluster. */
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import type { Call } from "../base/types.ts";
 import { callerFor } from "../client-options.ts";
 import { clientOver } from "../kvorum.ts";
@@ -100,3 +100,35 @@ it("R24: a write beyond the limit of waiting writes does not run, and takes no p
     expect(runs).toBe(round * 130);
   }
 });
+
+it.each(["put", "delete"])(
+  "R111: a %s that waits for an unavailable shard leaves its permit to others, within a limit",
+  async (method) => {
+    const fixture = new ClientFixture({ urls: "http://n1", batching: false, timeout: "10s" });
+    const outage = { code: "unavailable", retryable: true, retry_after_ms: 3_000, unavailable_shard: 7 };
+    fixture.answer = ({ what }) => {
+      if (what.includes("dead")) return { status: 503, body: outage };
+      if (what.includes("/txn")) return { body: { succeeded: true, results: [] } };
+      return { status: 404, headers: { "kvorum-code": "not_found" }, body: { code: "not_found" } };
+    };
+    const endOf = (write: Promise<unknown>) =>
+      write
+        .then(
+          () => "ok",
+          (error) => `shard ${error.unavailableShard}`,
+        )
+        .then((result) => `${result} ${fixture.nowMs === 0 ? "at once" : "later"}`);
+    const dead = fixture.kv.collection("dead");
+    const ends = Array.from({ length: 1_024 + 1 }, (_, i) =>
+      endOf(method === "put" ? dead.put(`k${i}`, 1) : dead.delete(`k${i}`)),
+    );
+    await new Promise((resolve) => setImmediate(resolve));
+    ends.push(endOf(fixture.kv.collection("healthy").delete("k")));
+    await vi.waitFor(() => expect(fixture.trail.some((sent) => sent.includes("healthy"))).toBe(true), 60_000);
+    expect(await fixture.settle(Promise.all(ends))).toEqual([
+      ...Array(1_024).fill("shard 7 later"),
+      "shard 7 at once",
+      "ok at once",
+    ]);
+  },
+);

@@ -2,6 +2,8 @@
  * Changes a record and its index entries inside a transaction (R91).
  * @module
  */
+import { type OutageOption, onOutage } from "../base/outage.ts";
+import type { Call } from "../base/types.ts";
 import type { Tx, TxKeys } from "../transactions/types.ts";
 import { TxRoot } from "../transactions/view.ts";
 import { toBytes } from "../values/bytes.ts";
@@ -24,9 +26,11 @@ import type { Updater } from "./types.ts";
  */
 export async function define<T>(own: Declared<T>): Promise<void> {
   const { root } = viewsOf(own);
+  // The writes hold their permits meanwhile, so they must meet an outage themselves (R111).
+  const call: Call & OutageOption = { [onOutage]: () => false };
   try {
-    if (!(await root.get(definitionKey)))
-      await root.put(definitionKey, await initialDefinition(own), { ifAbsent: true });
+    if (!(await root.get(definitionKey, call)))
+      await root.put(definitionKey, await initialDefinition(own), { ...call, ifAbsent: true });
   } catch {
     // The write reports a failure that lasts.
   }

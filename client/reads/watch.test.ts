@@ -51,6 +51,29 @@ describe("a watch", () => {
     expect([watch.token, fixture.open]).toEqual(["t2", 0]);
   });
 
+  it("R111: reports each change of the ranges that are behind, and yields no event for it", async () => {
+    const fixture = new ClientFixture();
+    const behind = [{ shard: 7, start: "a/m" }];
+    const late = line("progress", "t0", { behind });
+    answering(fixture, {
+      pieces: [begun, late, put("t1", "a/b"), late, begun, put("t2", "a/z")],
+      stays: true,
+    });
+    const reports: unknown[] = [];
+    const watch = fixture.kv.watch({ prefix: "a/" }, { onBehind: (ranges) => reports.push(ranges) });
+    expect(await next(fixture, watch, 3)).toEqual(["ready", "put a/b=x", "put a/z=x"]);
+    expect(reports).toEqual([behind, []]);
+  });
+
+  it("R111: reports a shard without which it cannot resume", async () => {
+    const fixture = new ClientFixture({ urls: "http://n1", retry: false });
+    const outage = { status: 503, body: { code: "unavailable", unavailable_shard: 7 } };
+    answering(fixture, { pieces: [begun] }, outage, outage, { pieces: [begun, put("t1", "a")], stays: true });
+    const reports: unknown[] = [];
+    await next(fixture, fixture.kv.watch({ prefix: "a" }, { onBehind: (ranges) => reports.push(ranges) }), 2);
+    expect(reports).toEqual([[{ shard: 7 }], []]);
+  });
+
   it("opens although every server needs longer than its share of the timeout", async () => {
     const fixture = new ClientFixture();
     fixture.answer = () => ({ afterMs: 8_000, pieces: [begun], stays: true });

@@ -2,6 +2,7 @@ import { onAbort } from "../base/abort.ts";
 import { badParameter, KvorumError } from "../base/errors.ts";
 import type { Seams } from "../base/seams.ts";
 import type {
+  BehindRange,
   Change,
   Entry,
   Key,
@@ -16,7 +17,7 @@ import { pause } from "../base/within.ts";
 import { errorOfProblem, type Problem } from "../calls/failure.ts";
 import type { Space } from "../calls/space.ts";
 import type { HttpResponse } from "../transport/http.ts";
-import { type JsonBytes, textOf, toBytes } from "../values/bytes.ts";
+import { fromJson, type JsonBytes, textOf, toBytes } from "../values/bytes.ts";
 import type { ScannedItem } from "./scan.ts";
 
 /** Servers send an event at least every 5 s. A connection that is idle for this long is presumed dead. */
@@ -31,6 +32,11 @@ interface Line extends ScannedItem, Omit<Problem, "type" | "revision"> {
   readonly type: KeyChange<unknown>["type"] | "transaction" | "reset" | "progress" | "problem";
   readonly token: string;
   readonly ready?: boolean;
+  readonly behind?: readonly {
+    readonly shard: number;
+    readonly start?: JsonBytes;
+    readonly end?: JsonBytes;
+  }[];
   /** The fields of a transaction. A `progress` in commit order has `time` too. */
   readonly time?: number;
   readonly id?: string;
@@ -58,6 +64,8 @@ export class KeyWatch<T> implements Watch<T, AnyChange<T>> {
   readonly #selector: string;
   readonly #options: WatchOptions & Partial<Ordered>;
   readonly #reading: Reading<T>;
+  /** The last report of the ranges that are behind; empty if none is. */
+  #behind = "";
 
   constructor(space: Space, selector: string, options: WatchOptions & Partial<Ordered>, reading: Reading<T>) {
     this.#space = space;
@@ -132,6 +140,24 @@ export class KeyWatch<T> implements Watch<T, AnyChange<T>> {
     return entry && { type: type === "touch" ? type : "put", entry };
   }
 
+  #report(behind: NonNullable<Line["behind"]>): void {
+    const text = behind.length === 0 ? "" : JSON.stringify(behind);
+    if (text === this.#behind) return;
+    this.#behind = text;
+    const shards = behind.map(({ shard }) => shard).join(", ");
+    const { onBehind } = this.#options;
+    const ranges = behind.map(
+      ({ shard, start, end }): BehindRange => ({
+        shard,
+        ...(start !== undefined && { start: textOf(fromJson(start)) }),
+        ...(end !== undefined && { end: textOf(fromJson(end)) }),
+      }),
+    );
+    if (onBehind) onBehind(ranges);
+    else if (shards)
+      this.#space.caller.seams.warn?.(`watch: changes are delayed in unavailable shards: ${shards}`, true);
+  }
+
   async *#lines(signal: AbortSignal): AsyncGenerator<Line> {
     const { caller, path } = this.#space;
     const { onCompacted, order } = this.#options;
@@ -154,7 +180,8 @@ export class KeyWatch<T> implements Watch<T, AnyChange<T>> {
           if (order && line.type === "progress" && !line.time)
             throw badParameter("watch: the server ignores order; upgrade it");
           this.token = line.token;
-          this.onStatus?.("connected");
+          if (line.type === "progress") this.#report(line.behind ?? []);
+          this.onStatus?.(this.#behind ? "reconnecting" : "connected");
           yield line;
         }
       } catch (error) {
@@ -164,6 +191,8 @@ export class KeyWatch<T> implements Watch<T, AnyChange<T>> {
           this.token = undefined;
           initial = true;
         } else if (!hasConnected || !error.retryable) throw error;
+        // The watch cannot resume without the shard, so all its keys are behind.
+        else if (error.unavailableShard !== undefined) this.#report([{ shard: error.unavailableShard }]);
       }
       this.onStatus?.("reconnecting");
       await pause(caller.seams, caller.jittered(pauseMs), signal);

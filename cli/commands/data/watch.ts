@@ -58,6 +58,7 @@ async function* eventsOf(context: Context, signal: AbortSignal): AsyncIterable<D
   /** In commit order, the keys are a state that existed only from `ready` on, so it is reported. */
   let isReadyDue = isInitial && range.order !== undefined;
   let isLost = false;
+  let behind = "";
   while (!signal.aborted) {
     try {
       for await (const lines of await openApi(context).lines({ method: "GET", path, query }, true)) {
@@ -72,6 +73,10 @@ async function* eventsOf(context: Context, signal: AbortSignal): AsyncIterable<D
             isReadyDue = false;
             yield { type: "ready", token, time: event["time"] };
           }
+          if (type === "progress" && behindText(event) !== behind) {
+            behind = behindText(event);
+            io.err(`kvorum: ${behind || "all shards are available again"}\n`);
+          }
           if (typeof token === "string") query = { ...range, from: token };
         }
       }
@@ -83,6 +88,13 @@ async function* eventsOf(context: Context, signal: AbortSignal): AsyncIterable<D
     }
     await io.sleep(pauseMs);
   }
+}
+
+/** Describes the unavailable shards that a progress event reports; empty if there are none. */
+function behindText({ behind }: Document): string {
+  if (!Array.isArray(behind) || behind.length === 0) return "";
+  const shards = behind.map((range) => asDocument(range)["shard"]).join(", ");
+  return `changes are delayed in unavailable shards: ${shards}`;
 }
 
 function rangeOf({ values, args }: Context): Query {
