@@ -25,8 +25,8 @@ describe("plans", () => {
     { name: "mixed", plan: planMixedRun },
     { name: "transactions", plan: planStoreRun },
     { name: "founding", plan: (seed: number) => ({ partition: foundingPartition(seed) }) },
-    // These runs arrange which keys a split gives to the child, which needs them in order.
-    ...focuses.filter(({ name }) => name !== "split-quorum" && name !== "empty-shards"),
+    // These runs arrange which keys a shard has, which needs them in order.
+    ...focuses.filter(({ name }) => !["split-quorum", "empty-shards", "dead-shard"].includes(name)),
   ])("of the $name runs have a range keyspace as often as a hash keyspace", ({ plan }) => {
     const ranges = plans.filter(({ seed }) => plan(seed).partition === "range");
     expect(ranges.length / plans.length).toBeCloseTo(0.5, 1);

@@ -8,6 +8,7 @@ import { describeFailure } from "../report.ts";
 import { runSeed } from "../run.ts";
 import { archive } from "./archive/mod.ts";
 import { damage } from "./damage.ts";
+import { deadShard } from "./dead-shard/mod.ts";
 import { lockDelay } from "./lock-delay.ts";
 import { oldRouters } from "./old-routers.ts";
 import { recovery } from "./recovery.ts";
@@ -45,6 +46,9 @@ it("R58: the version waits for an old router, which later cannot join and breaks
 
 it("R104, R105: a damaged node routes requests, and is rebuilt under load", () =>
   expectExercised(damage, ["scans through a damaged node"]));
+
+it("R111: healthy shards serve every kind of call beside shards without a quorum", () =>
+  expectExercised(deadShard, ["healthy: scan", "healthy: transaction"]));
 
 it("R62: a Consul lock can be acquired after its lock delay, and not before", () =>
   expectExercised(lockDelay, [

@@ -8,6 +8,7 @@ import { archive } from "./archive/mod.ts";
 import { archiveOutage } from "./archive/outage.ts";
 import { catchUp } from "./catch-up.ts";
 import { damage } from "./damage.ts";
+import { deadShard } from "./dead-shard/mod.ts";
 import { emptyShards } from "./empty-shards.ts";
 import { largeRanges } from "./large-ranges.ts";
 import { lockDelay } from "./lock-delay.ts";
@@ -37,6 +38,7 @@ export const focuses: readonly Focus[] = [
   archiveClocks,
   archiveOutage,
   damage,
+  deadShard,
   emptyShards,
 ];
 
