@@ -9,6 +9,7 @@ const drills = new Map<string | undefined, () => Promise<unknown>>([
   ["catch-up", () => import("./catch-up.ts")],
   ["counter", () => import("./counter.ts")],
   ["damage", () => import("./damage.ts")],
+  ["dead-shard", () => import("./dead-shard.ts")],
   ["growth", () => import("./growth.ts")],
 ]);
 

@@ -82,6 +82,13 @@ export function releaseParts(minutes: number): readonly Part[] {
       commands: [[node, chaos, "growth"]],
       limitMinutes: 15,
     },
+    {
+      name: "dead-shard",
+      summary: "Load a shard without a quorum for 5 min, beside healthy ones",
+      needs: [natsServer],
+      commands: [[node, chaos, "dead-shard"]],
+      limitMinutes: 10,
+    },
     ...chaosParts(minutes),
   ];
 }
@@ -109,6 +116,7 @@ const simulations = [
   ["tokens", "stored tokens", [sim, "--focus", "tokens"]],
   ["reservations", "reservations", [sim, "--focus", "reservations"]],
   ["large-ranges", "large scans and range deletes", [sim, "--focus", "large-ranges"]],
+  ["dead-shard", "load on a shard without a quorum", [sim, "--focus", "dead-shard"]],
   ["tenants", "rates and sharing", [sim, "--focus", "tenants"]],
   ["catch-up", "followers that catch up under load", [sim, "--focus", "catch-up"]],
   [

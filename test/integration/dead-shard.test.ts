@@ -1,0 +1,13 @@
+// @module-tag slow
+// test project: timing
+import { expect, it } from "vitest";
+import { deadShardDrill } from "../chaos/dead-shard-drill.ts";
+import { testScope } from "../support/launcher/test-scope.ts";
+
+const scope = testScope();
+
+it("R111: a shard without a quorum stops no write, scan or watch of its leader's other shards", async () => {
+  expect(await deadShardDrill(scope, { outageMs: 10_000, inflightMib: 8, pace: 3, say: () => {} })).toEqual(
+    [],
+  );
+});
