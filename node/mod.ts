@@ -8,6 +8,8 @@ export { assembleNode } from "./assembly/assemble.ts";
 export { AssembledNode } from "./assembly/node.ts";
 export type { AssembleOptions } from "./assembly/options.ts";
 export { AssembledRouter, assembleRouter } from "./assembly/router.ts";
+export { ClusterClock } from "./clock/cluster-clock.ts";
+export { ClockSteps } from "./clock/steps.ts";
 export { awaitRelease, type Release } from "./damage/release.ts";
 export { type Identity, readIdentity } from "./identity/identity.ts";
 export { readSequence } from "./lineage/history.ts";

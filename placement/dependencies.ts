@@ -146,6 +146,10 @@ export interface PlacementDependencies {
   readonly rpc: Pick<Rpc, "call" | "serve">;
   readonly joins: Pick<JoinExchange, "serve">;
   readonly clock: Clock;
+  /** The system clock, which placement judges (R25). Defaults to the wall time of `clock`. */
+  readonly systemMicros?: () => number;
+  /** How far `clock` has stepped forward within the last `withinMs` (R113). Defaults to 0. */
+  readonly steppedMs?: (withinMs: number) => number;
   readonly logger: Logger;
   readonly info: NodeInfo;
   /** The cluster version that this node last persisted. */

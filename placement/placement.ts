@@ -84,6 +84,7 @@ export class Placement {
     const machine: PlacementMachine = new PlacementMachine({
       engine: this.#parts.engine,
       clock: this.#parts.clock,
+      steppedMs: this.#parts.steppedMs,
       onApplied: () => {
         this.#leader?.changed();
         this.#tokens.changed();

@@ -7,6 +7,9 @@ import type { FieldReader } from "./codec/msgpack.ts";
  */
 export const supportedClusterVersion = 9;
 
+/** From this version on, every node responds to polls of its clock, and entries carry steps (R112, R113). */
+export const clusterClockSince = 9;
+
 /** Returns an error message if this build is too old for the cluster, and undefined otherwise. */
 export function buildTooOldError(supports: number, clusterVersion: number): string | undefined {
   if (supports >= clusterVersion) return undefined;

@@ -15,7 +15,7 @@ export {
   reportText,
   shortArchiveId,
 } from "./archives.ts";
-export { buildTooOldError, supportedClusterVersion } from "./cluster-version.ts";
+export { buildTooOldError, clusterClockSince, supportedClusterVersion } from "./cluster-version.ts";
 export { ByteReader } from "./codec/byte-reader.ts";
 export { ByteWriter } from "./codec/byte-writer.ts";
 export {
@@ -254,6 +254,7 @@ export {
   historyMsMax,
   historyMsMin,
   readHistoryLimits,
+  type TrimVersions,
   trimSlicesMax,
   trimVersionsTag,
 } from "./log/history-limits.ts";

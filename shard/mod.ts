@@ -8,6 +8,7 @@ export { ShardState } from "./apply/shard-state.ts";
 export { validateSplit } from "./apply/split.ts";
 export { ShardStateMachine } from "./apply/state-machine.ts";
 export { deferredWrite } from "./apply/write.ts";
+export { TimeWatermark } from "./dedup/time-watermark.ts";
 export { snapshotSettingsOf } from "./service/cut-handler.ts";
 export { ShardService } from "./service/service.ts";
 export type { ShardSettings } from "./service/write-handler.ts";

@@ -1,6 +1,8 @@
-import { buildTooOldError, isName } from "#proto";
+import { addressOf, buildTooOldError, isName } from "#proto";
 import { defaultTiming } from "#raft/host";
 import type { Cancel } from "#runtime";
+import { ClusterClock } from "../clock/cluster-clock.ts";
+import { readStoredMicros } from "../clock/steps.ts";
 import { type Member, readIdentity, whyNotOwner } from "../identity/identity.ts";
 import { leftBehindText } from "../identity/other-clusters.ts";
 import { NodeLineageCheck } from "../lineage/check.ts";
@@ -51,7 +53,7 @@ export function assembleNode(options: AssembleOptions, done: (result: AssembleRe
 
 /**
  * Runs the node after its lineage check has found no sign that the data directory is a copy or out of date
- * (R1).
+ * (R1). Its clock is compared with the other nodes' meanwhile (R112).
  */
 function startMember(
   options: AssembleOptions,
@@ -63,14 +65,21 @@ function startMember(
   const roundMs = (options.timing?.heartbeatMs ?? defaultTiming.heartbeatMs) / 2;
   // Another process of this node may end, and a full disk may get space, but this mark stays.
   const isPermanent = readOutdatedBy(options.engine, identity) !== undefined;
+  const storedMicros = readStoredMicros(options.engine);
+  const clock = new ClusterClock({ ...options, self: addressOf(identity.nodeId), storedMicros });
   let isStarted = false;
   lineage.start(entry.isNew ? undefined : roundMs, (rejection) => {
-    if (rejection !== undefined) return done({ ok: false, rejection, isPermanent });
+    if (rejection !== undefined) {
+      clock.close();
+      return done({ ok: false, rejection, isPermanent });
+    }
     isStarted = true;
-    done({ ok: true, node: new AssembledNode(options, identity, lineage, entry) });
+    done({ ok: true, node: new AssembledNode({ ...options, clock }, identity, lineage, entry) });
   });
   return () => {
-    if (!isStarted) lineage.kill();
+    if (isStarted) return;
+    lineage.kill();
+    clock.close();
   };
 }
 

@@ -1,7 +1,8 @@
 import { type JoinOutcome, probeCluster, requestToJoin } from "#placement";
-import { addressOf, type Charter, coreLabel, type NodeId } from "#proto";
+import { type Address, addressOf, type Charter, coreLabel, type NodeId } from "#proto";
 import { type Cancel, invariant } from "#runtime";
 import { JoinExchange } from "#transport";
+import { ClusterClock } from "../clock/cluster-clock.ts";
 import { clusterIdOf } from "../founding/charter.ts";
 import { Founding } from "../founding/founding.ts";
 import { firstClusterId } from "../identity/cluster-ids.ts";
@@ -43,6 +44,7 @@ export class Enrollment {
   readonly #options: AssembleOptions;
   readonly #stored: Joining | undefined;
   readonly #base: Pick<Identity, "cluster" | "name" | "nonce">;
+  readonly #self: Address;
   readonly #joins: JoinExchange;
   readonly #events: EnrollmentEvents;
   #cancel: Cancel = () => {};
@@ -56,6 +58,7 @@ export class Enrollment {
     const self = nodeId === undefined ? randomAddress : addressOf(nodeId);
     this.#options = options;
     this.#stored = stored;
+    this.#self = self;
     this.#base = { cluster, name, nonce: stored?.nonce ?? random.hex(16) };
     this.#joins = new JoinExchange({ clusterName: cluster, self, wire, logger });
     this.#events = events;
@@ -118,8 +121,10 @@ export class Enrollment {
   }
 
   #found(spec: NonNullable<AssembleOptions["founding"]>): void {
-    const { name, http, labels, nodeId, version, clock, random } = this.#options;
+    const { name, http, labels, nodeId, version, random } = this.#options;
     const { nonce } = this.#base;
+    // The charter's time starts placement's clock, so the candidates compare their clocks (R112).
+    const clock = new ClusterClock({ ...this.#options, self: this.#self });
     const terms = { ...spec, version, supports: supportedVersionOf(this.#options) };
     const founding = new Founding({
       self: { name, nonce, http, labels, terms, ...(nodeId === undefined ? {} : { id: nodeId }) },
@@ -131,11 +136,15 @@ export class Enrollment {
       onWaiting: (why, missingFounders) => this.#wait(why, missingFounders),
       onFounded: (charter) => this.#becomeFounder(charter),
       onCluster: () => {
+        clock.close();
         this.#wait("the cluster exists, and this node is joining it");
         this.#save({ kind: "joining", ...this.#base, hasSeenCluster: true }, () => this.#join());
       },
     });
-    this.#cancel = () => founding.stop();
+    this.#cancel = () => {
+      founding.stop();
+      clock.close();
+    };
     founding.start();
   }
 

@@ -32,6 +32,8 @@ import type { Cancel } from "#runtime";
 import { allVersionBytes, initialRows, ShardService, type ShardSettings, snapshotSettingsOf } from "#shard";
 import { StorageError } from "#storage";
 import { JoinExchange, Mesh, Rpc, windowsFor } from "#transport";
+import type { ClusterClock } from "../clock/cluster-clock.ts";
+import { ClockSteps } from "../clock/steps.ts";
 import { PermanentError } from "../config/permanent-error.ts";
 import { awaitRelease, damagedText } from "../damage/release.ts";
 import { clusterIdOf } from "../founding/charter.ts";
@@ -67,6 +69,7 @@ export class AssembledNode {
   readonly nodeId: NodeId;
   readonly clusterId: ClusterId;
   readonly boot: BootId;
+  readonly clock: ClusterClock;
   readonly engine: NodeEngine;
   readonly disk: DiskKeeper;
   readonly mesh: Mesh;
@@ -80,6 +83,7 @@ export class AssembledNode {
   readonly #options: AssembleOptions;
   readonly #identity: Member;
   readonly #lineage: NodeLineageCheck;
+  readonly #clockSteps: ClockSteps;
   readonly #joins: JoinExchange;
   readonly #reservations: ReservationQueue;
   readonly #others: OtherClusters;
@@ -97,7 +101,7 @@ export class AssembledNode {
   #cancelRelease: Cancel = () => {};
 
   constructor(
-    options: AssembleOptions,
+    options: AssembleOptions & { readonly clock: ClusterClock },
     identity: Member,
     lineage: NodeLineageCheck,
     { members, isNew }: Entry,
@@ -112,6 +116,8 @@ export class AssembledNode {
     this.boot = lineage.boot;
     const ballast = options.disk?.ballast;
     this.engine = new NodeEngine({ engine: options.engine, history: lineage.history, ballast, clock });
+    this.clock = clock;
+    this.#clockSteps = new ClockSteps(this.engine, clock);
     const timing = { ...defaultTiming, ...options.timing };
     this.mesh = this.#makeMesh(timing);
     this.rpc = new Rpc({ transport: this.mesh, boot: this.boot, clock, logger });
@@ -146,6 +152,7 @@ export class AssembledNode {
       clock,
       settings,
       clusterVersion,
+      steppedMs: (withinMs) => this.#clockSteps.steppedMs(withinMs),
       origin: {
         clusterId: this.clusterId,
         recoveredMicros: (keyspace) => this.routes.keyspaceById(keyspace)?.descriptor.recoveredMicros,
@@ -232,6 +239,7 @@ export class AssembledNode {
       logger,
       timing,
       limits: this.#hostLimits(),
+      isClockCompared: () => this.clock.isCompared,
       isCold: () => this.placement.tier === "cold",
       factory: {
         make: (group, replica) => {
@@ -277,6 +285,8 @@ export class AssembledNode {
       joins: this.#joins,
       clock,
       logger,
+      systemMicros: () => this.clock.system.wallMicros(),
+      steppedMs: (withinMs) => this.#clockSteps.steppedMs(withinMs),
       info: this.#info(),
       clusterVersion: this.#identity.clusterVersion,
       capacity: () => this.#capacity(),
@@ -374,6 +384,11 @@ export class AssembledNode {
 
   #start(): void {
     this.#lineage.onFatal({ halt: () => this.#halt(), report: this.#options.onFatal });
+    this.clock.follow(() => ({
+      nodes: Math.max(this.routes.nodes.length, this.placement.knownNodes.length),
+      clusterVersion: this.clusterVersion(),
+      skewMsMax: this.settings.max_clock_skew_ms,
+    }));
     this.routes.onChange(() => this.#reapLeases());
     this.routes.onChange(() =>
       this.shards.keyspacesChanged(this.routes.keyspaces().map((k) => k.descriptor)),
@@ -565,6 +580,7 @@ export class AssembledNode {
     if (this.#stopped) return;
     this.#stopped = true;
     this.#cancelRelease();
+    this.clock.close();
     this.routes.close();
     this.services.close();
     this.router.close();
@@ -578,6 +594,7 @@ export class AssembledNode {
   #endReplicas(endHost: () => void): void {
     this.#cancelSearch();
     this.#cancelUndrain();
+    this.#clockSteps.close();
     this.#readiness?.stop();
     this.#others.stop();
     this.disk.stop();

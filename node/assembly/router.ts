@@ -3,6 +3,7 @@ import { type Address, addressOf, defaultSettings, type NodeId, type Settings } 
 import { Registration, RouteCache, Router, Services } from "#router/routing";
 import type { Clock, Logger, Random } from "#runtime";
 import { JoinExchange, Mesh, Rpc, type TransportLimits, type Wire, windowsFor } from "#transport";
+import { ClusterClock } from "../clock/cluster-clock.ts";
 import { RouterGuard } from "../recovery/router-guard.ts";
 import { routesNotReadyReasons } from "./readiness.ts";
 
@@ -27,22 +28,26 @@ export function assembleRouter(
   options: AssembleRouterOptions,
   done: (router: AssembledRouter) => void,
 ): () => void {
-  const { cluster, name, wire, clock, random, logger } = options;
+  const { cluster, name, wire, random, logger } = options;
   const self = `x${name ?? random.hex(8)}`;
+  const clock = new ClusterClock({ ...options, self, isRouter: true });
+  let isStarted = false;
   const joins = new JoinExchange({ clusterName: cluster, self, wire, logger });
   const cancel = joinAsRouter({ joins, clock }, Number.POSITIVE_INFINITY, (welcome) => {
     joins.close();
-    if (welcome !== undefined) {
-      done(new AssembledRouter(options, self, welcome));
-    }
+    if (welcome === undefined) return;
+    isStarted = true;
+    done(new AssembledRouter({ ...options, clock }, self, welcome));
   });
   return () => {
     cancel();
     joins.close();
+    if (!isStarted) clock.close();
   };
 }
 
 export class AssembledRouter {
+  readonly clock: ClusterClock;
   readonly mesh: Mesh;
   readonly rpc: Rpc;
   readonly routes: RouteCache;
@@ -56,12 +61,13 @@ export class AssembledRouter {
   #stopped = false;
 
   constructor(
-    options: AssembleRouterOptions,
+    options: AssembleRouterOptions & { readonly clock: ClusterClock },
     self: Address,
     { clusterId, members, clusterVersion }: RouterWelcome,
   ) {
     const { cluster, wire, clock, random, logger, transportLimits: limits } = options;
     const boot = random.hex(6);
+    this.clock = clock;
     this.#transportLimits = limits;
     this.#clusterVersion = clusterVersion;
     this.mesh = new Mesh({
@@ -114,6 +120,11 @@ export class AssembledRouter {
       },
     });
     this.mesh.handle("event", (from, body) => this.routes.onEvent(from, body));
+    clock.follow(() => ({
+      nodes: this.routes.nodes.length,
+      clusterVersion: this.#clusterVersion,
+      skewMsMax: this.#settings.max_clock_skew_ms,
+    }));
     this.routes.start();
     this.#registration.start();
   }
@@ -135,6 +146,7 @@ export class AssembledRouter {
 
   notReadyReasons(): readonly string[] {
     if (this.#stopped) return ["the router has stopped"];
+    if (!this.clock.isCompared) return ["no node has responded to the comparison of clocks"];
     const reasons = [...routesNotReadyReasons(this.routes), ...this.#guard.notReadyReasons()];
     return reasons.length > 0 ? reasons : this.services.tokens.notReadyReasons();
   }
@@ -154,6 +166,7 @@ export class AssembledRouter {
   kill(): void {
     if (this.#stopped) return;
     this.#stopped = true;
+    this.clock.close();
     this.#guard.close();
     this.#registration.close();
     this.routes.close();

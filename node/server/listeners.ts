@@ -12,7 +12,7 @@ import {
   type HttpServerOptions,
   type MetricValues,
 } from "#router/http";
-import { cryptoRandom, realClock } from "#runtime";
+import { cryptoRandom } from "#runtime";
 import type { ServerSelector } from "#transport";
 import { healthValues } from "../assembly/health.ts";
 import { localView } from "../assembly/local-view.ts";
@@ -59,8 +59,7 @@ export async function startListeners(
 ): Promise<Listeners> {
   const { http, consulHttp, logger, corsOrigins, hosts } = options;
   const assembled = backend.kind === "node" ? backend.node : backend.router;
-  const { router, services, clusterVersion } = assembled;
-  const clock = realClock();
+  const { router, services, clusterVersion, clock } = assembled;
   const ownView = () => (backend.kind === "node" ? localView(backend.node, backend.name, clock) : undefined);
   const monitored = { name: backend.name, service: assembled, clock, localView: ownView };
   const { monitor, slowLog } = monitorWithSlowLog(monitored, options, credentials.tls !== undefined);
@@ -121,7 +120,7 @@ export async function startListeners(
   };
   const stopWatching =
     options.watchesCredentials === true
-      ? watchCredentials({ files: options, clock, logger, current: () => current, replace })
+      ? watchCredentials({ files: options, clock: clock.system, logger, current: () => current, replace })
       : undefined;
   return {
     url: `${credentials.tls === undefined ? "http" : "https"}://${addressText({ host: http.host, port })}`,

@@ -184,7 +184,7 @@ export class Agent {
       baseTerm: base?.term ?? 0,
       baseSequence: base?.sequence ?? 0,
       ...(base === undefined ? { info } : {}),
-      wallMicros: clock.wallMicros(),
+      wallMicros: this.#parts.systemMicros?.() ?? clock.wallMicros(),
       ...disk,
       ...(ailment === undefined ? {} : { ailment }),
       routes: routes.version(),

@@ -1,4 +1,5 @@
 import {
+  clusterClockSince,
   decodeConfContext,
   encode,
   FieldReader,
@@ -12,7 +13,7 @@ import type { ConfChange, ConfState, Entry } from "#raft/core";
 import type { GroupView, ScrubMark, StateMachine } from "#raft/host";
 import type { Clock } from "#runtime";
 import type { Engine, OverlayBatch, Range } from "#storage";
-import { applyCommand } from "./apply/apply.ts";
+import { applyCommand, idempotencyRetentionMicros } from "./apply/apply.ts";
 import { isScrubCommand } from "./apply/scrubs.ts";
 import { type Command, type CommandResult, decodeCommand } from "./commands.ts";
 import type { NewEvent } from "./events.ts";
@@ -20,7 +21,7 @@ import { descriptorOf } from "./scrubs.ts";
 import { ownDescriptor, type PlacementState } from "./state.ts";
 import { loadState, placementRange, scrubbedRanges, Tables } from "./tables.ts";
 
-/** The format version of an entry's data: `[format, timestamp in µs, [command…]]`. */
+/** The format version of an entry's data: `[format, timestamp in µs, [command…], steady time in µs?]`. */
 const entryFormat = 1;
 
 /** The fixed initial state of every new group (R5). As in TiKV, its log starts after this index and term. */
@@ -30,6 +31,8 @@ export const firstTerm = 5;
 export interface MachineOptions {
   readonly engine: Engine;
   readonly clock: Clock;
+  /** How far `clock` has stepped forward within the last `withinMs` (R113). */
+  readonly steppedMs?: ((withinMs: number) => number) | undefined;
   /** Called after an entry is applied. It runs inside the host's turn, so it must defer any real work. */
   readonly onApplied: () => void;
   /** Called before that, with the shards whose rows the entry has written or deleted. */
@@ -52,7 +55,13 @@ export class PlacementMachine implements StateMachine {
   }
 
   encodeEntry(commands: readonly Uint8Array[]): Uint8Array {
-    return encodeEntry(this.#options.clock.wallMicros(), commands);
+    const { clock, steppedMs } = this.#options;
+    const { cluster, settings } = this.state;
+    const wallMicros = clock.wallMicros();
+    if ((cluster?.version ?? 1) < clusterClockSince) return encodeEntry(wallMicros, commands);
+    const keepMs = Math.max(settings.audit_keep_ms, idempotencyRetentionMicros / 1_000);
+    const steppedMicros = Math.ceil((steppedMs?.(keepMs) ?? 0) * 1_000);
+    return encodeEntry(wallMicros, commands, Math.max(0, wallMicros - steppedMicros));
   }
 
   canDecode(data: Uint8Array): boolean {
@@ -66,10 +75,11 @@ export class PlacementMachine implements StateMachine {
   }
 
   apply(entry: Entry, tx: OverlayBatch): readonly CommandResult[] {
-    const { leaderMicros, commands } = decodeEntry(entry.data);
+    const { leaderMicros, commands, steadyMicros } = decodeEntry(entry.data);
     const stampMicros = Math.max(leaderMicros, this.state.clockMicros + 1);
     const tables = new Tables(this.state, tx);
     tables.putClock(stampMicros);
+    tables.steadyMicros = steadyMicros;
     const applyOne = (command: Command): CommandResult => {
       if (command.name === "scrub.mark") this.#mark(command.check, entry.index, tx);
       // A report's age is measured by the wall clock, which stays below the stamps after a step back (R94).
@@ -131,14 +141,19 @@ function isOnlyRecord(command: Command): boolean {
   return command.name === "archive.report" || (command.name === "audit" && command.command === undefined);
 }
 
-export function encodeEntry(stampMicros: number, commands: readonly Uint8Array[]): Uint8Array {
-  return encode([entryFormat, stampMicros, commands]);
+export function encodeEntry(
+  stampMicros: number,
+  commands: readonly Uint8Array[],
+  steadyMicros?: number,
+): Uint8Array {
+  return encode([entryFormat, stampMicros, commands, ...(steadyMicros === undefined ? [] : [steadyMicros])]);
 }
 
 /** @throws ProtocolError */
 export function decodeEntry(data: Uint8Array): {
   readonly leaderMicros: number;
   readonly commands: readonly Command[];
+  readonly steadyMicros?: number;
 } {
   const f = FieldReader.of(data, "placement entry");
   const format = f.integer();
@@ -147,7 +162,7 @@ export function decodeEntry(data: Uint8Array): {
   const commands = f.list((element) =>
     decodeCommand(new FieldReader([element], "placement command").bytes()),
   );
-  return { leaderMicros, commands };
+  return { leaderMicros, commands, ...f.optional((r) => ({ steadyMicros: r.integer() })) };
 }
 
 /**

@@ -132,6 +132,11 @@ export interface RowWriter {
 
 /** Updates the in-memory state and its rows together, so that they cannot diverge. */
 export class Tables {
+  /**
+   * The leader's wall clock at the entry, without its recent steps forward. Records age by it (R113). Entries
+   * below `clusterClockSince` lack it, and their records age by the timestamp.
+   */
+  steadyMicros: number | undefined;
   readonly state: PlacementState;
   /** The shards whose rows have been written or deleted. */
   readonly changedShards: GroupId[] = [];

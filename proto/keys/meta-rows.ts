@@ -16,6 +16,7 @@ export const metaTags = {
   storageGarbage: 0x08,
   nodeIsNew: 0x09,
   hostSplits: 0x0a,
+  nodeClock: 0x0b,
   shardState: 0x10,
   shardDedup: 0x11,
   shardIdempotency: 0x12,

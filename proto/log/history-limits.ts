@@ -46,16 +46,19 @@ export function decodeHistoryLimits(bytes: Uint8Array): HistoryLimits {
 }
 
 /** Continues the sweep of a shard's old versions, or raises the start of its window and begins one. */
-export function encodeTrimVersions(slices: number): Uint8Array {
-  return encode([trimVersionsTag, slices]);
+export interface TrimVersions {
+  readonly slices: number;
+  /** The leader's wall clock without its recent steps forward. Versions age by it (R113). */
+  readonly steadyMicros?: number | undefined;
 }
 
-/**
- * @returns the number of slices.
- * @throws ProtocolError
- */
-export function decodeTrimVersions(bytes: Uint8Array): number {
+export function encodeTrimVersions(slices: number, steadyMicros?: number): Uint8Array {
+  return encode([trimVersionsTag, slices, ...(steadyMicros === undefined ? [] : [steadyMicros])]);
+}
+
+/** @throws ProtocolError */
+export function decodeTrimVersions(bytes: Uint8Array): TrimVersions {
   const f = FieldReader.of(bytes, "trim");
   f.choice([trimVersionsTag]);
-  return Math.min(f.integer(1), trimSlicesMax);
+  return { slices: Math.min(f.integer(1), trimSlicesMax), steadyMicros: f.optional((r) => r.integer()) };
 }

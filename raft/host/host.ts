@@ -116,6 +116,11 @@ export class Host implements GroupHost {
       group.proposals.reject([done], "uncommitted_limit");
       return this.#parts.scheduler.schedule();
     }
+    // The entry would carry an unchecked clock. A sole voter does not wait, because it needs no other node.
+    if (this.#options.isClockCompared?.() === false && group.core.conf.voters.length > 1) {
+      group.proposals.reject([done], "no_leader");
+      return this.#parts.scheduler.schedule();
+    }
     this.#parts.stats.commandsProposed += 1;
     // A quiesced group has had no tick since a follower's disk filled.
     if (group.quiesced) this.#parts.diskSpace.pauseFullFollowers(group);

@@ -25,6 +25,8 @@ export interface HostOptions {
   readonly onLeadershipChange?: (view: GroupView) => void;
   /** Whether this node is in the cold tier, where a slow disk is expected (R39). Defaults to never. */
   readonly isCold?: () => boolean;
+  /** False until this node's clock was compared with another node's (R112). Defaults to always. */
+  readonly isClockCompared?: () => boolean;
   readonly makeCore?: MakeCore;
 }
 

@@ -1,6 +1,7 @@
 import {
   checkedCommand,
   clientSessionsSince,
+  clusterClockSince,
   commandKey,
   commandStep,
   commitStepsSince,
@@ -43,6 +44,7 @@ import {
   snapshotsSince,
   splitTag,
   stepMinClusterVersion,
+  type TrimVersions,
   trimVersionsTag,
   txnKeys,
   txnMinClusterVersion,
@@ -207,12 +209,15 @@ export const logCommands: readonly LogCommand[] = [
     tag: trimVersionsTag,
     name: "trim versions",
     since: commitTimesSince,
+    sinceOf: (bytes) =>
+      decodeTrimVersions(bytes).steadyMicros === undefined ? commitTimesSince : clusterClockSince,
     read: decodeTrimVersions,
-    prefetch: (shard, slices: number, rows) =>
+    prefetch: (shard, { slices }: TrimVersions, rows) =>
       shard.versions.prefetchTrim(rows, shard.currentDescriptor, slices),
     writtenKeys: () => [],
-    apply: (shard, slices: number, { tx, stampMicros }) => {
-      if (shard.frozen === undefined) shard.versions.trim(tx, shard.currentDescriptor, slices, stampMicros);
+    apply: (shard, { slices, steadyMicros }: TrimVersions, { tx, stampMicros }) => {
+      const nowMicros = Math.min(stampMicros, steadyMicros ?? stampMicros);
+      if (shard.frozen === undefined) shard.versions.trim(tx, shard.currentDescriptor, slices, nowMicros);
       return { clockMicros: shard.clockMicros };
     },
   },

@@ -14,6 +14,7 @@ import { ClientSessionTable } from "../dedup/clients/clients.ts";
 import { IdempotencyRecords } from "../dedup/idempotency/records.ts";
 import type { Effect } from "../dedup/sessions/effect.ts";
 import { RouterSessionTable } from "../dedup/sessions/sessions.ts";
+import type { EntryTime } from "../dedup/time-watermark.ts";
 import {
   loadClock,
   loadDescriptor,
@@ -327,6 +328,13 @@ export class ShardState {
     if (this.#frozen !== undefined) return;
     this.#isClockRecorded = true;
     this.nextTimestamp(floorMicros);
+  }
+
+  /** Precedes the commands of each entry. A frozen shard's state must not change. */
+  protected beginEntry(time: EntryTime | undefined): void {
+    const isFrozen = this.#frozen !== undefined;
+    this.clients.beginEntry(time, isFrozen);
+    this.idempotency.beginEntry(time, isFrozen);
   }
 
   /** Whether old records are pruned when the clock advances to this time. */

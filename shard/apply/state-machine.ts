@@ -13,6 +13,7 @@ import type { ConfChange, ConfState, Entry } from "#raft/core";
 import type { ChildInit, GroupView, StateMachine, TakeOver } from "#raft/host";
 import { type Clock, InvariantError, pushed } from "#runtime";
 import { type Engine, type OverlayBatch, type Range, readEach, withReadAhead } from "#storage";
+import type { EntryTime } from "../dedup/time-watermark.ts";
 import { NeededRows } from "../store/needed-rows.ts";
 import { ownedRanges } from "../store/owned-rows.ts";
 import { hashRows } from "../store/ranges.ts";
@@ -39,6 +40,7 @@ interface DecodedEntry {
   readonly data: Uint8Array;
   readonly stampMicros: number;
   readonly isBounded: boolean;
+  readonly time: EntryTime | undefined;
   readonly commands: readonly DecodedCommand[];
 }
 
@@ -59,8 +61,10 @@ export interface ShardMachineOptions {
   readonly group: GroupId;
   readonly replica: ReplicaId;
   readonly engine: Engine;
-  /** A leader's timestamps come from its own wall clock, never from messages (R25). */
+  /** A leader's timestamps come from its node's clock, never from the timestamps of entries (R25). */
   readonly clock: Clock;
+  /** The `steppedS` of a new entry. */
+  readonly steppedS?: () => number;
   readonly observer?: ShardObserver;
   readonly locate?: Locate;
   /** Returns the state of another shard on this node, for a merge. */
@@ -86,6 +90,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   readonly #replica: ReplicaId;
   readonly #engine: Engine;
   readonly #clock: Clock;
+  readonly #steppedS: ShardMachineOptions["steppedS"];
   readonly #observer: ShardObserver | undefined;
   readonly #sibling: (group: GroupId) => ShardState | undefined;
   readonly #commands: CommandTable;
@@ -102,6 +107,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     super(options.group, options.engine, options.locate, options.observer);
     this.#engine = options.engine;
     this.#clock = options.clock;
+    this.#steppedS = options.steppedS;
     this.#replica = options.replica;
     this.#observer = options.observer;
     this.#sibling = options.sibling ?? (() => undefined);
@@ -120,16 +126,18 @@ export class ShardStateMachine extends ShardState implements StateMachine {
 
   encodeEntry(commands: readonly Uint8Array[]): Uint8Array {
     const isBounded = this.#clusterVersion() >= boundedEntriesSince;
-    return encodeEntry({ stampMicros: this.#clock.wallMicros(), commands, isBounded });
+    const stampMicros = this.#clock.wallMicros();
+    return encodeEntry({ stampMicros, commands, isBounded, steppedS: this.#steppedS?.() });
   }
 
   /** @throws InvariantError if the entry does not decode; skipping it would make replicas diverge (R11) */
   apply(entry: Entry, tx: OverlayBatch, takeOver?: TakeOver): readonly CommandResult[] {
     this.#appliedBytes += entry.data.length;
     try {
-      const { stampMicros, commands, isBounded } =
+      const { stampMicros, time, commands, isBounded } =
         this.#takeUnapplied(entry.data) ?? this.#decodeEntry(entry.data);
       if (stampMicros > timeMicrosMax) return commands.map(() => this.#rejectForClock());
+      this.beginEntry(time);
       const at: ApplyContext = {
         entry,
         stampMicros,
@@ -226,8 +234,11 @@ export class ShardStateMachine extends ShardState implements StateMachine {
 
   /** @throws ProtocolError */
   #decodeEntry(data: Uint8Array): DecodedEntry {
-    const { stampMicros, commands, isBounded = false } = decodeEntry(data);
-    return { data, stampMicros, isBounded, commands: commands.map((bytes) => this.#decodeCommand(bytes)) };
+    const { stampMicros, steppedS, commands, isBounded = false } = decodeEntry(data);
+    const steadyMicros = stampMicros - (steppedS ?? 0) * 1_000_000;
+    const time = steppedS === undefined ? undefined : { wallMicros: stampMicros, steadyMicros };
+    const decoded = commands.map((bytes) => this.#decodeCommand(bytes));
+    return { data, stampMicros, time, isBounded, commands: decoded };
   }
 
   #decodeCommand(bytes: Uint8Array): DecodedCommand {

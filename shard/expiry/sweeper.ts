@@ -15,7 +15,7 @@ const idleRatio = 3;
 const fetchesMax = 16;
 /** The wall clock has jumped if it gains this much on the monotonic clock between two readings. */
 const jumpMs = 500;
-/** The time that placement needs to decide whether a clock that jumped is correct (R25). */
+/** Holders renew their locks within this time. Below version 9, placement judges the clock in it (R25). */
 const jumpIgnoredMs = 3_000;
 
 /**
@@ -181,8 +181,7 @@ export class ExpirySweeper implements ShardObserver {
   }
 
   /**
-   * The wall clock, ignoring a forward jump until placement has judged it. A jump would end TTLs, and so
-   * locks, early.
+   * The wall clock, ignoring a forward jump for `jumpIgnoredMs`. A jump would end TTLs, and so locks, early.
    */
   #trustedWallMs(): number {
     const nowMs = this.#clock.nowMs();

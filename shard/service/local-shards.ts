@@ -82,11 +82,13 @@ export class LocalShards implements StateMachineFactory {
   readonly #events: ShardEvents;
   readonly #commands: CommandTable;
   readonly #clusterVersion: () => number;
+  readonly #steppedS: () => number;
   readonly #shards: Map<GroupId, LocalShard> = new Map();
   readonly #led: Set<GroupId> = new Set();
 
   /**
    * @param expiry - receives the events of all state machines
+   * @param steppedS - that of a new entry
    * @param commands - the log commands that this build supports
    */
   constructor(
@@ -95,6 +97,7 @@ export class LocalShards implements StateMachineFactory {
     expiry: ShardObserver,
     events: ShardEvents,
     clusterVersion: () => number,
+    steppedS: () => number,
     commands: readonly LogCommand[] = logCommands,
   ) {
     this.#engine = engine;
@@ -102,6 +105,7 @@ export class LocalShards implements StateMachineFactory {
     this.#expiry = expiry;
     this.#events = events;
     this.#clusterVersion = clusterVersion;
+    this.#steppedS = steppedS;
     this.#commands = commandsByTag(commands);
     this.endedLeases = new EndedLeases(engine, clock, {
       groups: () => this.led(),
@@ -115,6 +119,7 @@ export class LocalShards implements StateMachineFactory {
       replica,
       engine: this.#engine,
       clock: this.#clock,
+      steppedS: this.#steppedS,
       observer: {
         leadershipChanged: (changed, view) => this.#leadershipChanged(changed, view),
         closed: (gone) => this.#closed(gone),

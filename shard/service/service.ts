@@ -26,6 +26,7 @@ import type { Rpc } from "#transport";
 import type { ClockResult, LogCommand } from "../apply/command.ts";
 import { watermarkSince } from "../apply/command-table.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
+import { stepProofMs } from "../dedup/time-watermark.ts";
 import type { ExpiryLog } from "../expiry/led-shard.ts";
 import { OverdueReads } from "../expiry/overdue-reads.ts";
 import { ExpirySweeper } from "../expiry/sweeper.ts";
@@ -80,6 +81,8 @@ export interface ShardServiceOptions {
   readonly settings: ShardSettings;
   /** The version that all nodes support (R11). */
   readonly clusterVersion: () => number;
+  /** How far `clock` has stepped forward within the last `withinMs` (R113). Defaults to 0. */
+  readonly steppedMs?: (withinMs: number) => number;
   /** Without routes, the cluster counts as open, and not as a standby. */
   readonly routes?: GateRoutes;
   /** Without it, cuts from before a recovery stay until their TTL ends. */
@@ -138,7 +141,9 @@ export class ShardService implements StateMachineFactory {
       versionsChanged: (group) => this.#versionKeeper.check(group),
       onScrubMark: options.onScrubMark,
     };
-    this.#shards = new LocalShards(engine, clock, this.#expiry, events, options.clusterVersion, commands);
+    const { clusterVersion, steppedMs = () => 0 } = options;
+    const steppedS = (): number => Math.ceil(steppedMs(stepProofMs) / 1_000);
+    this.#shards = new LocalShards(engine, clock, this.#expiry, events, clusterVersion, steppedS, commands);
     this.pauses = new WritePauses(clock);
     const maintenance: MaintenanceContext = {
       shards: this.#shards,
@@ -150,7 +155,7 @@ export class ShardService implements StateMachineFactory {
     };
     this.#changeLogCleaner = new ChangeLogCleaner(maintenance);
     this.#cutCleaner = new CutCleaner(maintenance, options.origin);
-    this.#versionKeeper = new VersionKeeper(maintenance);
+    this.#versionKeeper = new VersionKeeper(maintenance, { clusterVersion, steppedMs });
     this.#versionKeeper.setKeepBytes(this.#settings.historyKeepBytes);
     this.locking = new Locking(
       engine,

@@ -1,4 +1,5 @@
 import {
+  clusterClockSince,
   encodeHistoryLimits,
   encodeTrimVersions,
   type GroupId,
@@ -19,6 +20,13 @@ const ageWaitMs = { min: 250, max: 60_000 } as const;
 /** A sweep visits this many times as much as the writes have saved meanwhile, so that it outruns them. */
 const sweepLead = 4;
 
+/** What the keeper needs to know about the node's clock. */
+interface KeeperTime {
+  readonly clusterVersion: () => number;
+  /** How far the wall clock has stepped forward within the last `withinMs`. */
+  readonly steppedMs: (withinMs: number) => number;
+}
+
 /**
  * Proposes the entries of key history in the shards that this node leads: the limits, if they differ from the
  * routes and the settings, and the sweeps of old versions. It has no timer while no such shard has versions.
@@ -26,6 +34,7 @@ const sweepLead = 4;
 export class VersionKeeper {
   readonly #shards: MaintenanceContext["shards"];
   readonly #clock: Clock;
+  readonly #time: KeeperTime;
   #keyspaces: ReadonlyMap<number, KeyspaceDescriptor> = new Map();
   #keepBytes: number | undefined;
   readonly #limits: MaintenanceQueue;
@@ -34,7 +43,8 @@ export class VersionKeeper {
   readonly #savedBefore = new WeakMap<VersionTable, VersionTable["saved"]>();
   readonly #checkTimer: EarliestTimer;
 
-  constructor(context: MaintenanceContext) {
+  constructor(context: MaintenanceContext, time: KeeperTime) {
+    this.#time = time;
     this.#shards = context.shards;
     this.#clock = context.clock;
     this.#limits = new MaintenanceQueue(context, {
@@ -71,7 +81,7 @@ export class VersionKeeper {
     const machine = this.#shards.find(group)?.machine;
     if (machine?.leadership.isLeader !== true) return;
     if (this.#newLimits(machine) !== undefined) this.#limits.add(group);
-    const waitMs = (machine.versions.trimDueMicros - this.#clock.wallMicros()) / 1_000;
+    const waitMs = (machine.versions.trimDueMicros - this.#steadyMicros(machine.versions)) / 1_000;
     if (waitMs <= 0) this.#trims.add(group, sliceEveryMs);
     else if (Number.isFinite(waitMs))
       this.#checkTimer.schedule(Math.min(Math.max(Math.ceil(waitMs), ageWaitMs.min), ageWaitMs.max));
@@ -100,7 +110,8 @@ export class VersionKeeper {
   }
 
   #trimCommand({ versions }: ShardStateMachine): Uint8Array | undefined {
-    if (versions.trimDueMicros > this.#clock.wallMicros()) return undefined;
+    const steadyMicros = this.#steadyMicros(versions);
+    if (versions.trimDueMicros > steadyMicros) return undefined;
     const { saved } = versions;
     const before = (versions.isSweeping ? this.#savedBefore.get(versions) : undefined) ?? saved;
     this.#savedBefore.set(versions, { ...saved });
@@ -108,7 +119,18 @@ export class VersionKeeper {
       (saved.rows - before.rows) / versionSlice.rows,
       (saved.bytes - before.bytes) / versionSlice.bytes,
     );
-    return encodeTrimVersions(Math.min(2 + Math.floor(sweepLead * savedSlices), trimSlicesMax));
+    const slices = Math.min(2 + Math.floor(sweepLead * savedSlices), trimSlicesMax);
+    const isKnown = this.#time.clusterVersion() >= clusterClockSince;
+    return encodeTrimVersions(slices, isKnown ? steadyMicros : undefined);
+  }
+
+  /**
+   * The time by which versions age. It omits a step of the wall clock until that has lasted as long as the
+   * window, when the monotonic clock too shows that all earlier versions are old enough (R113).
+   */
+  #steadyMicros({ limits }: VersionTable): number {
+    const steppedMicros = Math.ceil(this.#time.steppedMs(limits?.keepMs ?? 0) * 1_000);
+    return Math.max(0, this.#clock.wallMicros() - steppedMicros);
   }
 
   /** The limits that the shard should have, unless it has them or this node's routes are older. */

@@ -74,6 +74,8 @@ export class ReplicaFixture {
   observer: ShardObserver | undefined;
   /** The number of row changes of all entries. */
   rowsWritten = 0;
+  /** Of the following entries. Without it, they have the format of cluster versions below 9. */
+  steppedS: number | undefined;
   #index = 10;
 
   constructor(descriptor: ShardDescriptor = testDescriptor, engine: Engine = openMemory(new MemoryDisk())) {
@@ -109,6 +111,8 @@ export class ReplicaFixture {
     return this.applyData(
       encodeEntry({
         stampMicros,
+        isBounded: this.steppedS !== undefined,
+        steppedS: this.steppedS,
         commands: commands.map((c) => (c instanceof Uint8Array ? c : encodeCommand(c))),
       }),
     );

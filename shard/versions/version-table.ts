@@ -159,7 +159,7 @@ export class VersionTable {
 
   /**
    * Continues the sweep by some slices (R13), or begins one if it is due.
-   * @param wallMicros - the leader's wall clock. The shard's own may be ahead (R25).
+   * @param wallMicros - the leader's wall clock, without recent steps (R113). The shard's own may be ahead.
    */
   trim(batch: OverlayBatch, shard: KeyRange, slices: number, wallMicros: number): void {
     if (wallMicros < this.trimDueMicros) return;

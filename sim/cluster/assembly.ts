@@ -46,6 +46,8 @@ export interface NodeParts extends ProcessParts {
 
 /** A process with a router: a node or a stateless router. */
 export interface RouterProcess {
+  /** The time that the process uses, which differs from a wrong system clock (R112). */
+  readonly clock: Clock;
   readonly router: Router;
   readonly services: Services;
   readonly routes: RouteCache;

@@ -69,6 +69,7 @@ export const productAssembly: Assembly = {
           ok: true,
           process: {
             nodeId,
+            clock: node.clock,
             host,
             shards: node.shards,
             router,
@@ -95,6 +96,7 @@ export const productAssembly: Assembly = {
       done({
         ok: true,
         process: {
+          clock: assembled.clock,
           router,
           services,
           routes,

@@ -287,7 +287,8 @@ export class SimNode implements Endpoint {
           machine instanceof ShardStateMachine
             ? new CommitProbe(new LedgerProbe(mutated, machine, monitor), machine, group, monitor)
             : mutated;
-        return new MachineProbe(probed, group, this.name, monitor, () => boot.clock.wallMicros());
+        const wallMicros = (): number => (boot.process ?? boot).clock.wallMicros();
+        return new MachineProbe(probed, group, this.name, monitor, wallMicros);
       },
     };
   }

@@ -3,7 +3,7 @@
  * is newer, and cannot decode what version 5 added to the shards' responses.
  * @module
  */
-import { AssembledRouter } from "#node";
+import { AssembledRouter, ClusterClock } from "#node";
 import { joinAsRouter } from "#placement";
 import {
   decode,
@@ -35,7 +35,8 @@ export function oldRouterAssembly(observer: OldRouterObserver): Assembly["router
     joinAsRouter({ joins: { request }, clock }, Number.POSITIVE_INFINITY, (welcome) => {
       joins.close();
       if (welcome === undefined) return;
-      const assembled = new AssembledRouter(parts, self, { ...welcome, clusterVersion: oldVersion });
+      const own = { ...parts, clock: new ClusterClock({ ...parts, self, isRouter: true }) };
+      const assembled = new AssembledRouter(own, self, { ...welcome, clusterVersion: oldVersion });
       registerWithoutVersion(assembled.rpc, observer);
       rejectNewResponses(assembled.rpc, observer);
       const { router, services, routes } = assembled;
@@ -44,7 +45,8 @@ export function oldRouterAssembly(observer: OldRouterObserver): Assembly["router
         kill();
         stopped();
       };
-      done({ ok: true, process: { router, services, routes, ready: () => assembled.ready(), stop, kill } });
+      const ready = (): boolean => assembled.ready();
+      done({ ok: true, process: { clock: own.clock, router, services, routes, ready, stop, kill } });
     });
   };
 }

@@ -51,8 +51,8 @@ class MergesTimestamps extends MachineWrapper {
   }
 
   override encodeEntry(commands: readonly Uint8Array[]): Uint8Array {
-    const { stampMicros, commands: encoded } = decodeEntry(super.encodeEntry(commands));
-    return encodeEntry({ stampMicros: Math.max(stampMicros, this.#highestMicros + 1), commands: encoded });
+    const entry = decodeEntry(super.encodeEntry(commands));
+    return encodeEntry({ ...entry, stampMicros: Math.max(entry.stampMicros, this.#highestMicros + 1) });
   }
 }
 

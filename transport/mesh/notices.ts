@@ -10,6 +10,8 @@ export interface NoticesOptions {
   readonly clusterName: string;
   readonly self: Address;
   readonly wire: Wire;
+  /** Set on a stateless router, which NATS may deny that subscription. Only nodes may have it (R30). */
+  readonly ignoresBroadcasts?: boolean;
   /** Also receives what this process sends to its own address or to all nodes. */
   readonly onNotice: (from: Address, body: Uint8Array) => void;
 }
@@ -31,7 +33,8 @@ export class Notices {
       const body = plainView(asBuffer(data), header.length, data.length - header.length);
       if (isAddress(from)) onNotice(from, body);
     };
-    this.#subscriptions = [self, joinAddress].map((address) =>
+    const addresses = options.ignoresBroadcasts === true ? [self] : [self, joinAddress];
+    this.#subscriptions = addresses.map((address) =>
       wire.subscribe(inboxSubject("main", clusterName, address), receive),
     );
   }

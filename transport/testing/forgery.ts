@@ -97,7 +97,12 @@ export function withBoot(packet: Uint8Array): Buffer {
   return forged;
 }
 
-/** Makes the process behind `wire` look like one without a lineage check, which exchanges no notices. */
+/** Whether the packet belongs to a poll of the clocks. Its topic follows four bytes of headers. */
+export function isClockNotice(data: Uint8Array): boolean {
+  return isNotice(data) && Buffer.from(data.subarray(4, 9)).toString("latin1") === "clock";
+}
+
+/** Makes the process behind `wire` look like one without a lineage check, which lacks its notices. */
 export function withoutLineageCheck(wire: Wire): Wire {
   return {
     get connected() {
@@ -110,13 +115,14 @@ export function withoutLineageCheck(wire: Wire): Wire {
       return wire.maxPayloadBytes;
     },
     publish: (subject, data, reply) => {
+      if (isClockNotice(data)) return wire.publish(subject, data, reply);
       if (isNotice(data)) return wire.connected;
       data[1] = (data[1] ?? 0) & ~flagLineage;
       return wire.publish(subject, data, reply);
     },
     subscribe: (pattern, handler) =>
       wire.subscribe(pattern, (subject, data, noResponders) => {
-        if (!isNotice(data)) handler(subject, data, noResponders);
+        if (!isNotice(data) || isClockNotice(data)) handler(subject, data, noResponders);
       }),
     onStatus: (handler) => wire.onStatus(handler),
     close: () => wire.close(),

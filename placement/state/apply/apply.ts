@@ -27,7 +27,7 @@ import { setKeyspaceTier, setShardsQuiet, setShardsTier } from "./tiers.ts";
 import { applyTokenCommand } from "./tokens.ts";
 
 /** How long, and how many, idempotency records are kept. */
-const idempotencyRetentionMicros = 24 * 3_600_000_000;
+export const idempotencyRetentionMicros: number = 24 * 3_600_000_000;
 export const idempotencyRowsMax = 1_000;
 
 /**
@@ -174,7 +174,8 @@ function audited(tables: Tables, { entries, command }: CommandOf<"audit">, stamp
 /** Applies a command at most once per idempotency key. No rejection is recorded: a retry may succeed. */
 function once(tables: Tables, c: CommandOf<"once">, stampMicros: number): Applied {
   const known = tables.state.once.get(c.key);
-  if (known !== undefined && known.atMicros + idempotencyRetentionMicros > stampMicros) {
+  const expiredMicros = (tables.steadyMicros ?? stampMicros) - idempotencyRetentionMicros;
+  if (known !== undefined && known.atMicros > expiredMicros) {
     return known.fingerprint === c.fingerprint
       ? { result: { ok: true, value: known.value, replayed: true }, events: [] }
       : { result: { ok: false, mismatch: true, detail: mismatchDetail(c.key) }, events: [] };
@@ -189,7 +190,7 @@ function once(tables: Tables, c: CommandOf<"once">, stampMicros: number): Applie
   tables.putIdempotencyRow({ key, sequence, atMicros: stampMicros, fingerprint, status, body, value });
   rows.sort((a, b) => a.sequence - b.sequence);
   for (const [i, row] of rows.entries()) {
-    if (row.atMicros + idempotencyRetentionMicros <= stampMicros || i < rows.length + 1 - idempotencyRowsMax)
+    if (row.atMicros <= expiredMicros || i < rows.length + 1 - idempotencyRowsMax)
       tables.deleteIdempotencyRow(row);
   }
   return applied;

@@ -2,7 +2,8 @@ import { expect, it } from "vitest";
 import type { AuditEntry } from "#proto";
 import { MachineFixture } from "../../testing/machine-fixture.ts";
 import { checkClusterVersion } from "../command-versions.ts";
-import type { Command } from "../commands.ts";
+import { type Command, encodeCommand } from "../commands.ts";
+import { encodeEntry } from "../machine.ts";
 
 const newFixture = (): MachineFixture => new MachineFixture({ shards: 1, replicas: 1, partition: "hash" });
 const entry = (key: string, more: Partial<AuditEntry> = {}): AuditEntry => ({
@@ -84,4 +85,14 @@ it("R11: records and their settings need cluster version 6", () => {
     expect(checkClusterVersion(command, 5)).toContain("needs cluster version 6");
     expect(checkClusterVersion(command, 6)).toBeUndefined();
   }
+});
+
+it.each([
+  { entries: "with a steady time", steadyMicros: 3_000, kept: ["old", "new"] },
+  { entries: "of 0.8.0", steadyMicros: undefined, kept: ["new"] },
+])("R113: after a step of the clock by two years, entries $entries keep $kept", ({ steadyMicros, kept }) => {
+  const f = newFixture();
+  f.entry([append(entry("old"))]);
+  f.raw(encodeEntry(730 * 86_400_000_000, [encodeCommand(append(entry("new")))], steadyMicros));
+  expect(keys(f)).toEqual(kept);
 });

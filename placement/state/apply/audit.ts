@@ -16,7 +16,7 @@ export function recordAudit(tables: Tables, entries: readonly AuditEntry[], stam
       tables.putAuditRow({ ...row, entry: { ...entry, type: row.entry.type, by: row.entry.by } });
   }
   for (let removals = 0; removals < removalsMax; removals++) {
-    const row = excessRow(tables.state, stampMicros);
+    const row = excessRow(tables.state, tables.steadyMicros ?? stampMicros);
     if (row === undefined || row.id === audit.nextId - 1) return;
     tables.deleteAuditRow(row);
   }
@@ -26,13 +26,13 @@ export function isAuditRowExpired({ settings }: PlacementState, row: AuditRow, n
   return row.storedMicros + settings.audit_keep_ms * 1_000 <= nowMicros;
 }
 
-function excessRow(state: PlacementState, stampMicros: number): AuditRow | undefined {
+function excessRow(state: PlacementState, nowMicros: number): AuditRow | undefined {
   const { audit, settings } = state;
   const full = auditTypes.find((type) => {
     const { records, bytes } = audit.usageOf(type);
     return records > settings.audit_keep_records || bytes > settings.audit_keep_bytes;
   });
   const { oldest } = audit;
-  if (oldest !== undefined && isAuditRowExpired(state, oldest, stampMicros)) return oldest;
+  if (oldest !== undefined && isAuditRowExpired(state, oldest, nowMicros)) return oldest;
   return full === undefined ? undefined : audit.victimOf(full);
 }

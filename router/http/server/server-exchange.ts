@@ -231,6 +231,8 @@ export class ServerExchange extends Exchange implements ChunkedResponse, OpenStr
 
   #writeHead(status: number, head: string, last: boolean): void {
     const fields = fieldsOf(head);
+    // node:http would use the system clock, and clients take the time of their keys from this field (R112).
+    fields.push("Date", new Date(this.clock.wallMicros() / 1_000).toUTCString());
     if (last) fields.push("Connection", "close");
     this.response.writeHead(status, fields);
   }

@@ -49,6 +49,8 @@ export async function serveWhileWaiting(options: WaitingServerOptions): Promise<
   };
   const handle = (request: IncomingMessage, response: ServerResponse): void => {
     const problem = problemOf(request);
+    // No other node has checked this clock, and clients would take the time of their keys from it (R112).
+    response.sendDate = false;
     response.setHeader("Cache-Control", "no-store").setHeader("Connection", "close");
     if (problem === undefined) {
       response.writeHead(200, { "Content-Type": "application/json" }).end('{"status":"ok"}');

@@ -1,8 +1,16 @@
-import { type ClientWrite, encode, type GroupId, type IdempotencyRejection, keyAfter } from "#proto";
+import {
+  type ClientWrite,
+  compareBytes,
+  encode,
+  type GroupId,
+  type IdempotencyRejection,
+  keyAfter,
+} from "#proto";
 import type { Engine } from "#storage";
 import { allRows } from "../../store/ranges.ts";
 import { loadPart, type RowsCopy, type RowWriter, stateParts, stateRow } from "../../store/state-rows.ts";
 import type { Effect } from "../sessions/effect.ts";
+import { aheadMsMax, type EntryTime, TimeWatermark } from "../time-watermark.ts";
 import { type ClientPage, clientPageRow, decodeClientPage, encodeClientPage } from "./page.ts";
 import { ClientSession } from "./session.ts";
 
@@ -18,7 +26,7 @@ export const clientLimits = {
   /** A session is deleted this long after the start of its latest write. */
   idleMs: 600_000,
   /** How far the start of a write may be ahead of the leader's wall clock. */
-  aheadMs: 60_000,
+  aheadMs: aheadMsMax as number,
 } as const;
 
 const format = 1;
@@ -27,7 +35,7 @@ const format = 1;
  * Deduplicates the retries of clients, through whichever routers they arrive (R59; ADR 25). For each session
  * it keeps a low watermark and the records from there on, in memory; `checkpoint` writes the changed pages.
  *
- * Safety depends on no clock: a session is deleted only together with raising `#forgottenMs` to its latest
+ * A session is deleted only together with raising the watermark `#forgotten` to the start of its latest
  * write, and a write up to that time is never evaluated. No session is evicted for another, so clients cannot
  * affect each other's guarantee.
  */
@@ -37,8 +45,10 @@ export class ClientSessionTable {
   readonly #changed: Set<ClientPage> = new Set();
   /** The number of records in all sessions. */
   #records = 0;
-  /** The latest start of a write in a deleted session, in ms since 1970. */
-  #forgottenMs = 0;
+  /** The latest start of a write in a deleted session. */
+  readonly #forgotten = new TimeWatermark();
+  /** The time of the entry that is being applied. */
+  #time: EntryTime | undefined;
   /** Writes that started earlier may have an idempotency row: the table had no place for their session. */
   #rowsBeforeMs = 0;
   #areTimesChanged = false;
@@ -49,6 +59,12 @@ export class ClientSessionTable {
 
   get size(): { readonly sessions: number; readonly records: number } {
     return { sessions: this.#sessions.size, records: this.#records };
+  }
+
+  beginEntry(time: EntryTime | undefined, isFrozen: boolean): void {
+    this.#time = time;
+    if (time !== undefined && !isFrozen && this.#forgotten.follow(time.wallMicros))
+      this.#areTimesChanged = true;
   }
 
   /** Returns the recorded effect of the write, or the reason why the session excludes it, or undefined. */
@@ -68,8 +84,10 @@ export class ClientSessionTable {
 
   /** Returns the reason why a write without a record must not be evaluated, if any. */
   checkStart({ startedMs }: ClientWrite, wallMs: number): IdempotencyRejection | undefined {
-    if (startedMs <= this.#forgottenMs) return "expired";
-    return startedMs > wallMs + clientLimits.aheadMs ? "ahead" : undefined;
+    if (startedMs <= this.#forgotten.ms) return "expired";
+    const nowMs = this.#time === undefined ? wallMs : this.#time.wallMicros / 1_000;
+    if (startedMs <= nowMs + clientLimits.aheadMs) return undefined;
+    return this.#forgotten.mayCover(startedMs) ? "expired" : "ahead";
   }
 
   /** @returns false if a limit is reached; the caller must then store an idempotency row */
@@ -96,8 +114,9 @@ export class ClientSessionTable {
     return undefined;
   }
 
-  /** Deletes the sessions that are idle at `nowMs`. */
-  prune(nowMs: number): void {
+  /** Deletes the sessions that are idle at `clockMs`, and by the entry's steady time too (R113). */
+  prune(clockMs: number): void {
+    const nowMs = this.#time === undefined ? clockMs : Math.min(clockMs, this.#time.steadyMicros / 1_000);
     for (const [name, session] of this.#sessions) {
       if (session.latestMs + clientLimits.idleMs >= nowMs) continue;
       this.#raiseTimes(session.latestMs, 0);
@@ -109,7 +128,10 @@ export class ClientSessionTable {
 
   /** Merges another shard's table: the higher of each number, and all unacknowledged records. */
   absorb(other: ClientSessionTable): void {
-    this.#raiseTimes(other.#forgottenMs, other.#rowsBeforeMs);
+    const before = this.#encodeTimes();
+    this.#forgotten.absorb(other.#forgotten, this.#time);
+    this.#rowsBeforeMs = Math.max(this.#rowsBeforeMs, other.#rowsBeforeMs);
+    if (compareBytes(before, this.#encodeTimes()) !== 0) this.#areTimesChanged = true;
     for (const [name, { lowWatermark, latestMs, rowsBelow, pages }] of other.#sessions) {
       const session = this.#sessions.get(name) ?? this.#add(name);
       this.#records -= session.size;
@@ -135,7 +157,7 @@ export class ClientSessionTable {
 
   /** Copies the current state for the children of a split. */
   copy(): RowsCopy {
-    const times = this.#forgottenMs + this.#rowsBeforeMs === 0 ? undefined : this.#encodeTimes();
+    const times = this.#forgotten.isSet || this.#rowsBeforeMs > 0 ? this.#encodeTimes() : undefined;
     const known = [...this.#sessions].flatMap(([name, { pages }]) =>
       pages.map((page) => ({ name, number: page.number, value: encodeClientPage(page) })),
     );
@@ -148,8 +170,9 @@ export class ClientSessionTable {
   /** @throws ProtocolError */
   load(engine: Engine): void {
     const times = loadPart(engine, this.#group, stateParts.clients);
-    this.#forgottenMs = times?.integer() ?? 0;
+    const forgottenMs = times?.integer() ?? 0;
     this.#rowsBeforeMs = times?.integer() ?? 0;
+    this.#forgotten.load(forgottenMs, times);
     this.#areTimesChanged = false;
     this.#sessions.clear();
     this.#changed.clear();
@@ -170,13 +193,14 @@ export class ClientSessionTable {
   }
 
   #raiseTimes(forgottenMs: number, rowsBeforeMs: number): void {
-    if (forgottenMs <= this.#forgottenMs && rowsBeforeMs <= this.#rowsBeforeMs) return;
-    this.#forgottenMs = Math.max(this.#forgottenMs, forgottenMs);
+    if (forgottenMs <= this.#forgotten.ms && rowsBeforeMs <= this.#rowsBeforeMs) return;
+    this.#forgotten.raise(forgottenMs);
     this.#rowsBeforeMs = Math.max(this.#rowsBeforeMs, rowsBeforeMs);
     this.#areTimesChanged = true;
   }
 
   #encodeTimes(): Uint8Array {
-    return encode([format, this.#forgottenMs, this.#rowsBeforeMs]);
+    const suspension = this.#forgotten.suspension();
+    return encode([format, this.#forgotten.ms, this.#rowsBeforeMs, ...(suspension ? [suspension] : [])]);
   }
 }

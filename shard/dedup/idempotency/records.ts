@@ -15,6 +15,7 @@ import type { Engine, OverlayBatch, Rows } from "#storage";
 import { idempotencyRange } from "../../store/owned-rows.ts";
 import type { RowSource } from "../../store/ranges.ts";
 import { type RowsCopy, type RowWriter, stateParts, stateRow } from "../../store/state-rows.ts";
+import { aheadMsMax, type EntryTime, TimeWatermark } from "../time-watermark.ts";
 import { countedBytes, LargeResults } from "./large-results.ts";
 import { decodeRecord, encodeRecord, idOfRow } from "./record-row.ts";
 import { RecordWindow } from "./window.ts";
@@ -38,8 +39,6 @@ export type KnownKey =
   | { readonly kind: "rejected"; readonly reason: IdempotencyRejection };
 
 const format = 1;
-/** How far the time in a client's id may be ahead of the shard's clock. */
-const aheadMsMax = 60_000;
 /** Rows swept for each new record. More than one, so that expired rows do not accumulate. */
 const rowsPerRecord = 4;
 /** Rows swept for each minute of the shard's clock, even without new records. */
@@ -59,8 +58,10 @@ export class IdempotencyRecords {
   readonly #window: RecordWindow = new RecordWindow();
   readonly #large: LargeResults = new LargeResults();
   #limits: IdempotencyLimits = initialIdempotencyLimits;
-  /** The latest time in the id of a deleted record, in ms since 1970. */
-  #lowWatermarkMs = 0;
+  /** The latest time in the id of a deleted record. */
+  readonly #lowWatermark = new TimeWatermark();
+  /** The time of the entry that is being applied. */
+  #time: EntryTime | undefined;
   /** Rows up to this time are deleted, except those whose ids carry a later time. */
   #sweptMicros = 0;
   /** The next row to sweep; empty between two passes. */
@@ -88,6 +89,11 @@ export class IdempotencyRecords {
     return Math.min(this.#limits.keepMs * 1_000, clockMicros - cutoffMicros);
   }
 
+  beginEntry(time: EntryTime | undefined, isFrozen: boolean): void {
+    this.#time = time;
+    if (time !== undefined && !isFrozen && this.#lowWatermark.follow(time.wallMicros)) this.#isDirty = true;
+  }
+
   /** Returns undefined if the request is new and may be applied. */
   find(
     tx: Pick<OverlayBatch, "get">,
@@ -106,10 +112,16 @@ export class IdempotencyRecords {
     }
     const createdMs = timeOfId(id);
     if (createdMs === undefined) return undefined;
-    if (createdMs * 1_000 > now.clockMicros + aheadMsMax * 1_000)
-      return { kind: "rejected", reason: "ahead" };
+    const time = this.#time;
+    if (createdMs * 1_000 > (time?.wallMicros ?? now.clockMicros) + aheadMsMax * 1_000) {
+      // `ahead` tells the caller that no attempt was applied.
+      const mayBeRetry =
+        time !== undefined && (record !== undefined || this.#lowWatermark.mayCover(createdMs));
+      return { kind: "rejected", reason: mayBeRetry ? "expired" : "ahead" };
+    }
     // Use the wall clock: the shard's clock may have jumped ahead of all clients, and never goes back (R25).
-    const lowWatermarkMs = Math.max(this.#lowWatermarkMs, now.wallMicros / 1_000 - this.#limits.keepMs);
+    const nowMs = (time?.steadyMicros ?? now.wallMicros) / 1_000;
+    const lowWatermarkMs = Math.max(this.#lowWatermark.ms, nowMs - this.#limits.keepMs);
     return record !== undefined || createdMs <= lowWatermarkMs
       ? { kind: "rejected", reason: "expired" }
       : undefined;
@@ -207,20 +219,36 @@ export class IdempotencyRecords {
     const { cutoffMicros } = this.#window;
     const createdMs = timeOfId(idOfRow(row)) ?? 0;
     const record = decodeRecord(value);
-    if (record.atMicros <= cutoffMicros && createdMs * 1_000 <= cutoffMicros) {
+    if (record.atMicros <= cutoffMicros && createdMs * 1_000 <= this.#deletableMicros) {
       tx.delete("meta", row);
-      this.#lowWatermarkMs = Math.max(this.#lowWatermarkMs, createdMs);
+      this.#lowWatermark.raise(createdMs);
     } else if (record.response.length > 0 && this.#large.hasExpired(record))
       tx.put("meta", row, encodeRecord({ ...record, response: noBytes }));
   }
 
+  /**
+   * The latest time in an id whose record may be deleted. A cutoff that is ahead of the steady time says
+   * nothing about the clients' clocks, so the limit then stays well behind that time (R113).
+   */
+  get #deletableMicros(): number {
+    const { cutoffMicros } = this.#window;
+    const time = this.#time;
+    if (time === undefined || cutoffMicros <= time.steadyMicros) return cutoffMicros;
+    return time.steadyMicros - aheadMsMax * 1_000;
+  }
+
   #expiredMicros(clockMicros: number): number {
-    return Math.max(this.#window.cutoffMicros, clockMicros - this.#limits.keepMs * 1_000);
+    return Math.max(this.#window.cutoffMicros, this.#agedMicros(clockMicros));
+  }
+
+  /** Records up to this time are too old, by the shard's clock and by the steady time (R113). */
+  #agedMicros(clockMicros: number): number {
+    return Math.min(clockMicros, this.#time?.steadyMicros ?? clockMicros) - this.#limits.keepMs * 1_000;
   }
 
   #shrink(clockMicros: number): void {
-    const { keepMs, keepPerShard } = this.#limits;
-    this.#window.shrink(clockMicros - keepMs * 1_000, keepPerShard);
+    const { keepPerShard } = this.#limits;
+    this.#window.shrink(this.#agedMicros(clockMicros), keepPerShard);
     this.#large.window.shrink(this.#window.cutoffMicros, keepPerShard);
     this.#isDirty = true;
   }
@@ -230,7 +258,7 @@ export class IdempotencyRecords {
     this.#window.absorb(other.#window);
     this.#large.absorb(other.#large);
     if (other.#limits.separatesResults === true) this.#limits = { ...this.#limits, separatesResults: true };
-    this.#lowWatermarkMs = Math.max(this.#lowWatermarkMs, other.#lowWatermarkMs);
+    this.#lowWatermark.absorb(other.#lowWatermark, this.#time);
     this.#sweptMicros = Math.min(this.#sweptMicros, other.#sweptMicros);
     this.#sweepRow = noBytes;
     this.#isDirty = true;
@@ -254,18 +282,21 @@ export class IdempotencyRecords {
   #encode(sweepRow: Uint8Array): Uint8Array {
     const { keepMs, keepPerShard, separatesResults } = this.#limits;
     const { cutoffMicros, buckets } = this.#window;
+    const large = separatesResults === true ? this.#large.fields() : undefined;
+    const suspension = this.#lowWatermark.suspension();
+    const optional = suspension === undefined ? [...(large ? [large] : [])] : [large ?? null, suspension];
     return encode([
       format,
       keepMs,
       keepPerShard,
-      this.#lowWatermarkMs,
+      this.#lowWatermark.ms,
       this.#sweptMicros,
       sweepRow,
       this.#passCutoffMicros,
       this.#dueRows,
       cutoffMicros,
       buckets,
-      ...(separatesResults === true ? [this.#large.fields()] : []),
+      ...optional,
     ]);
   }
 
@@ -276,7 +307,7 @@ export class IdempotencyRecords {
     f?.choice([format]);
     this.#limits =
       f === undefined ? initialIdempotencyLimits : { keepMs: f.integer(1), keepPerShard: f.integer(1) };
-    this.#lowWatermarkMs = f?.integer() ?? 0;
+    const lowWatermarkMs = f?.integer() ?? 0;
     this.#sweptMicros = f?.integer() ?? 0;
     this.#sweepRow = f?.bytes() ?? noBytes;
     this.#passCutoffMicros = f?.integer() ?? 0;
@@ -289,6 +320,7 @@ export class IdempotencyRecords {
     const large = f?.optional((r) => new FieldReader(r.any(), "large results"));
     if (large !== undefined) this.#limits = { ...this.#limits, separatesResults: true };
     this.#large.load(large);
+    this.#lowWatermark.load(lowWatermarkMs, f);
     this.#isDirty = false;
   }
 }

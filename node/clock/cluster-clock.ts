@@ -1,0 +1,254 @@
+import { type Address, clusterClockSince, defaultSettings } from "#proto";
+import type { Cancel, Clock, Logger, Random } from "#runtime";
+import { Notices, type Wire } from "#transport";
+import { type ClockMessage, decodeClockMessage, encodeClockMessage } from "./messages.ts";
+import { agrees, type Choice, chooseTime, type Reading } from "./vote.ts";
+
+/** The duration of a poll. Polls follow each other while the system clock is not the confirmed time. */
+const pollMs = 500;
+/** The pause between two polls otherwise. A step of any node's clock ends it early. */
+const pauseMs = 10_000;
+/** A slower response says too little about a clock. */
+const roundTripMsMax = 4_000;
+/** Bounds what notices from invented addresses can make a process keep (R40). */
+const peersMax = 1_000;
+
+export interface ClusterClockParts {
+  readonly cluster: string;
+  readonly self: Address;
+  /** A stateless router follows the nodes, and its own clock has no vote. */
+  readonly isRouter?: boolean;
+  readonly wire: Wire;
+  /** The system clock. */
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  /** The last time that this node has stored. */
+  readonly storedMicros?: number | undefined;
+}
+
+/** What a process knows about its cluster. */
+export interface ClockMembership {
+  /** 0 while the number is unknown. */
+  readonly nodes: number;
+  readonly clusterVersion: number;
+  readonly skewMsMax: number;
+}
+
+/** One request to all nodes, and the responses that have arrived since. */
+interface Poll {
+  readonly readings: Map<Address, Reading>;
+  /** The nodes that have received a second request. */
+  readonly repeated: Set<Address>;
+  /** The largest cluster that a response has reported. */
+  nodes: number;
+}
+
+/**
+ * The clock of a node or router. Its wall time is the system clock while that agrees with most nodes, and
+ * otherwise their time, continued by the monotonic clock (R112). All components read it, so a wrong system
+ * clock reaches no timestamp, deadline, expiry or `Date` header.
+ *
+ * Each reading compares the system clock with the monotonic one, so a step has no effect before a poll of
+ * the nodes has confirmed it.
+ */
+export class ClusterClock implements Clock {
+  readonly system: Clock;
+  readonly #parts: ClusterClockParts;
+  readonly #process: string;
+  readonly #notices: Notices;
+  #membership: () => ClockMembership = () => unknownMembership;
+  #skewMsMax = unknownMembership.skewMsMax;
+  #choice: Choice;
+  #hasReading = false;
+  #isCorrecting = false;
+  #state: Poll | "paused" | "due" | "closed" = "due";
+  #cancelTimer: Cancel = () => {};
+
+  constructor(parts: ClusterClockParts) {
+    const { cluster: clusterName, self, wire, clock, random, isRouter = false } = parts;
+    this.system = clock;
+    this.#parts = parts;
+    this.#process = random.hex(6);
+    this.#choice = { offsetMs: this.#systemOffsetMs(), isConfirmed: false };
+    const onNotice = (from: Address, body: Uint8Array): void => this.#receive(from, body);
+    this.#notices = new Notices({ clusterName, self, wire, onNotice, ignoresBroadcasts: isRouter });
+    this.#poll();
+  }
+
+  nowMs(): number {
+    return this.system.nowMs();
+  }
+
+  wallMicros(): number {
+    const systemMicros = this.system.wallMicros();
+    const chosenMs = this.system.nowMs() + this.#choice.offsetMs;
+    if (Math.abs(systemMicros / 1_000 - chosenMs) <= this.#skewMsMax) return systemMicros;
+    this.#endPause();
+    return Math.floor(chosenMs * 1_000);
+  }
+
+  after(delayMs: number, run: () => void): Cancel {
+    return this.system.after(delayMs, run);
+  }
+
+  soon(run: () => void): void {
+    this.system.soon(run);
+  }
+
+  idleMs(): number {
+    return this.system.idleMs();
+  }
+
+  /** How far the system clock is ahead of the time in use; 0 while it is that time. */
+  get systemAheadMs(): number {
+    const aheadMs = this.#systemOffsetMs() - this.#choice.offsetMs;
+    return Math.abs(aheadMs) > this.#skewMsMax ? aheadMs : 0;
+  }
+
+  /** Whether the time was compared with another node's, or no other node is certain to respond. */
+  get isCompared(): boolean {
+    return this.#hasReading || this.#choice.isConfirmed || !this.#doAllRespond;
+  }
+
+  /** Sets the source of the membership, which is read for each decision. */
+  follow(membership: () => ClockMembership): void {
+    this.#membership = membership;
+  }
+
+  /** The time continues, but follows no further step. */
+  close(): void {
+    if (this.#state === "closed") return;
+    this.#state = "closed";
+    this.#cancelTimer();
+    this.#notices.close();
+  }
+
+  get #doAllRespond(): boolean {
+    return this.#membership().clusterVersion >= clusterClockSince;
+  }
+
+  #systemOffsetMs(): number {
+    return this.system.wallMicros() / 1_000 - this.system.nowMs();
+  }
+
+  #endPause(): void {
+    if (this.#state !== "paused") return;
+    this.#state = "due";
+    this.#schedule(0, () => this.#poll());
+  }
+
+  #schedule(delayMs: number, run: () => void): void {
+    this.#cancelTimer();
+    this.#cancelTimer = this.system.after(delayMs, run);
+  }
+
+  #poll(): void {
+    const poll: Poll = { readings: new Map(), repeated: new Set(), nodes: 0 };
+    this.#state = poll;
+    this.#schedule(pollMs, () => this.#endPoll(poll));
+    this.#notices.broadcast(this.#request());
+    // A single node is its own majority.
+    if (this.#choice.isConfirmed) this.#decide(poll);
+  }
+
+  #endPoll(poll: Poll): void {
+    // Nodes of a build up to 0.8.0 never respond, so they must not count towards a majority.
+    this.#decide(poll, { countsSilentNodes: this.#doAllRespond });
+    const isComplete = 2 * (poll.readings.size + 1) > this.#membership().nodes || !this.#doAllRespond;
+    if (!this.#choice.isConfirmed || this.#isCorrecting || !isComplete) return this.#poll();
+    this.#state = "paused";
+    this.#schedule(pauseMs, () => this.#poll());
+  }
+
+  #request(): Uint8Array {
+    const id = { process: this.#process, sentMs: this.system.nowMs() };
+    const systemMicros = this.#parts.isRouter === true ? undefined : this.system.wallMicros();
+    return encodeClockMessage({ kind: "request", id, systemMicros });
+  }
+
+  #receive(from: Address, body: Uint8Array): void {
+    if (from === this.#parts.self || this.#state === "closed") return;
+    const message = decodeClockMessage(body);
+    if (message?.kind === "response") this.#onResponse(from, message);
+    else if (message !== undefined && this.#parts.isRouter !== true) this.#onRequest(from, message);
+  }
+
+  #onRequest(from: Address, { id, systemMicros }: Extract<ClockMessage, { kind: "request" }>): void {
+    const response: ClockMessage = {
+      kind: "response",
+      id,
+      systemMicros: this.system.wallMicros(),
+      nodes: this.#membership().nodes,
+      confirmedMicros: this.#choice.isConfirmed ? this.wallMicros() : undefined,
+    };
+    this.#notices.send(from, encodeClockMessage(response));
+    if (systemMicros !== undefined) this.#noteClockOf(from, systemMicros / 1_000 - this.system.nowMs());
+  }
+
+  /**
+   * Measures a node's clock again if its request suggests that it has started or stepped. The request itself
+   * is no reading, because its delay is unknown.
+   */
+  #noteClockOf(node: Address, offsetMs: number): void {
+    const poll = this.#state;
+    if (typeof poll === "string") {
+      if (Math.abs(offsetMs - this.#choice.offsetMs) > this.#skewMsMax) this.#endPause();
+      return;
+    }
+    const reading = poll.readings.get(node);
+    const isKnown = reading !== undefined && agrees(reading, offsetMs, this.#skewMsMax);
+    if (isKnown || poll.repeated.has(node) || poll.repeated.size >= peersMax) return;
+    poll.repeated.add(node);
+    this.#notices.send(node, this.#request());
+  }
+
+  #onResponse(from: Address, response: Extract<ClockMessage, { kind: "response" }>): void {
+    const { id, systemMicros, confirmedMicros, nodes } = response;
+    const poll = this.#state;
+    if (typeof poll === "string" || id.process !== this.#process || poll.readings.size >= peersMax) return;
+    const roundTripMs = this.system.nowMs() - id.sentMs;
+    if (!(roundTripMs >= 0 && roundTripMs <= roundTripMsMax)) return;
+    const errorMs = roundTripMs / 2;
+    const atMs = id.sentMs + errorMs;
+    const confirmedMs = confirmedMicros === undefined ? undefined : confirmedMicros / 1_000 - atMs;
+    poll.readings.set(from, { offsetMs: systemMicros / 1_000 - atMs, errorMs, confirmedMs });
+    poll.nodes = Math.max(poll.nodes, nodes);
+    this.#hasReading = true;
+    this.#decide(poll);
+  }
+
+  #decide(poll: Poll, { countsSilentNodes = true } = {}): void {
+    const { isRouter, storedMicros = 0 } = this.#parts;
+    const membership = this.#membership();
+    const systemMs = this.#systemOffsetMs();
+    const own = { offsetMs: systemMs, errorMs: 0 };
+    const readings = [...poll.readings.values()];
+    // A router's clock decides only if no node can respond.
+    if (isRouter !== true || (readings.length === 0 && !countsSilentNodes)) readings.push(own);
+    const known = Math.max(membership.nodes, poll.nodes) || Number.POSITIVE_INFINITY;
+    const nodes = Math.max(readings.length, countsSilentNodes ? known : 0);
+    const storedMs = storedMicros / 1_000 - this.system.nowMs();
+    const { skewMsMax } = membership;
+    this.#skewMsMax = skewMsMax;
+    this.#choice = chooseTime(this.#choice, { systemMs, readings, nodes, skewMsMax, storedMs });
+    this.#logCorrection();
+  }
+
+  #logCorrection(): void {
+    const aheadMs = Math.round(this.systemAheadMs);
+    if (this.#isCorrecting === (aheadMs !== 0)) return;
+    this.#isCorrecting = aheadMs !== 0;
+    const { logger } = this.#parts;
+    if (this.#isCorrecting)
+      logger.warn({ aheadMs }, "ignoring the system clock, which most nodes do not confirm");
+    else logger.info({}, "using the system clock again");
+  }
+}
+
+/** Until a process knows better, it assumes nodes that respond, and so confirms nothing by itself. */
+const unknownMembership: ClockMembership = {
+  nodes: 0,
+  clusterVersion: clusterClockSince,
+  skewMsMax: defaultSettings.max_clock_skew_ms,
+};

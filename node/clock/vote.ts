@@ -1,0 +1,63 @@
+/**
+ * Chooses the time of a process from readings of the nodes' system clocks (R112). It does no I/O. Every time
+ * is an *offset*: a wall clock minus the monotonic clock of this process, in ms.
+ * @module
+ */
+
+/** A reading of one node's system clock. */
+export interface Reading {
+  readonly offsetMs: number;
+  /** Half of the round trip that has measured it. */
+  readonly errorMs: number;
+  /** The time that the node uses, if a majority has confirmed it. */
+  readonly confirmedMs?: number | undefined;
+}
+
+/** The time that a process uses. */
+export interface Choice {
+  readonly offsetMs: number;
+  /** Whether a majority of the nodes has had this time, now or earlier. */
+  readonly isConfirmed: boolean;
+}
+
+export interface Vote {
+  /** The system clock of this process. It is also among `readings`, unless the process is a router. */
+  readonly systemMs: number;
+  readonly readings: readonly Reading[];
+  /** The number of nodes of which a majority is needed; infinite while it is unknown. */
+  readonly nodes: number;
+  readonly skewMsMax: number;
+  /** The last time that this node has stored. A correct clock is not earlier. */
+  readonly storedMs: number;
+}
+
+export function agrees(reading: Reading, offsetMs: number, skewMsMax: number): boolean {
+  return Math.abs(reading.offsetMs - offsetMs) <= skewMsMax + reading.errorMs;
+}
+
+/**
+ * Returns the time of a majority, preferably by the own system clock. Without a majority, a confirmed time
+ * continues: the own one, or else that of a peer. If there is none, as at the start of a whole cluster, the
+ * time of the most readings is used provisionally.
+ */
+export function chooseTime(current: Choice, vote: Vote): Choice {
+  const { systemMs, readings, nodes, skewMsMax } = vote;
+  const votesFor = (offsetMs: number): number =>
+    readings.filter((reading) => agrees(reading, offsetMs, skewMsMax)).length;
+  const offsets = readings.map(({ offsetMs }) => offsetMs);
+  const majorityMs = [systemMs, current.offsetMs, ...offsets].find((each) => 2 * votesFor(each) > nodes);
+  if (majorityMs !== undefined) return { offsetMs: majorityMs, isConfirmed: true };
+  if (current.isConfirmed) return current;
+  const peerMs = readings.find(({ confirmedMs }) => confirmedMs !== undefined)?.confirmedMs;
+  if (peerMs !== undefined) return { offsetMs: peerMs, isConfirmed: true };
+  if (offsets.length === 0) return current;
+  const votesMax = Math.max(...offsets.map(votesFor));
+  const tied = offsets.filter((offsetMs) => votesFor(offsetMs) === votesMax);
+  return { offsetMs: breakTie(tied, vote), isConfirmed: false };
+}
+
+/** Prefers the earliest plausible time, because a shard's clock never returns from a later one. */
+function breakTie(offsets: readonly number[], { storedMs, skewMsMax }: Vote): number {
+  const plausible = offsets.filter((offsetMs) => offsetMs + skewMsMax >= storedMs);
+  return plausible.length > 0 ? Math.min(...plausible) : Math.max(...offsets);
+}
