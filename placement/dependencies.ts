@@ -15,6 +15,7 @@ import type {
   RouteDelta,
   RouteVersion,
   Settings,
+  ShardClocks,
   ShardDescriptor,
   ShardRates,
   SplitCommand,
@@ -91,6 +92,7 @@ export interface Capacity {
   readonly ailment?: DiskCondition | undefined;
   /** The size of the data in memory. */
   readonly cachedBytes?: number;
+  readonly shardClocks?: ShardClocks;
 }
 
 /** This node's route cache. */

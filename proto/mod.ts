@@ -420,6 +420,7 @@ export {
   type PeerReport,
   type ReplicaReport,
   type ReportReply,
+  type ShardClocks,
   type ShardRates,
   type SplitHint,
   temperatureOf,

@@ -226,6 +226,30 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: kvorum_shard_clock_ahead_seconds{job="kvorum", instance="a"}
+        values: 0x10 28800-60x20
+      - series: kvorum_system_clock_error_seconds{job="kvorum", instance="a"}
+        values: 0x10 -3600x10 0x10
+    alert_rule_test:
+      - { alertname: KvorumShardClockAhead, eval_time: 10m }
+      - alertname: KvorumShardClockAhead
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum }
+            exp_annotations:
+              summary: "A shard's clock is ahead: reads, undos and restores at a wall-clock time miss its later writes."
+              runbook: docs/guides/monitoring.md#kvorumshardclockahead
+      - alertname: KvorumSystemClockWrong
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a }
+            exp_annotations:
+              summary: a ignores its system clock, which most nodes do not confirm.
+              runbook: docs/guides/monitoring.md#kvorumsystemclockwrong
+      - { alertname: KvorumSystemClockWrong, eval_time: 30m }
+
+  - interval: 1m
+    input_series:
       - series: kvorum_token_table_age_seconds{job="kvorum", instance="a"}
         values: 1x10 61+60x10
     alert_rule_test:

@@ -111,6 +111,20 @@ groups:
         annotations:
           summary: Some shards have had no full check for twice the scrub interval.
           runbook: docs/guides/monitoring.md#kvorumscruboverdue
+      - alert: KvorumShardClockAhead
+        expr: max by (job, namespace) (kvorum_shard_clock_ahead_seconds{job=~".*kvorum.*"}) > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A shard's clock is ahead: reads, undos and restores at a wall-clock time miss its later writes."
+          runbook: docs/guides/monitoring.md#kvorumshardclockahead
+      - alert: KvorumSystemClockWrong
+        expr: abs(kvorum_system_clock_error_seconds{job=~".*kvorum.*"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} ignores its system clock, which most nodes do not confirm."
+          runbook: docs/guides/monitoring.md#kvorumsystemclockwrong
       - alert: KvorumTokensStale
         expr: kvorum_token_table_age_seconds{job=~".*kvorum.*"} > 60
         for: 2m

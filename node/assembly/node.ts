@@ -347,6 +347,7 @@ export class AssembledNode {
       bytes: this.#storedBytes(),
       fsyncP99Ms: this.engine.syncP99Ms,
       ailment: this.host.ailment,
+      shardClocks: this.shards.clocks,
       cachedBytes: Math.round(row.usedBytes + (block?.usedBytes ?? 0)),
     };
   }

@@ -93,6 +93,7 @@ export function nodeValues(node: AssembledNode, memoryBytes: number): MetricValu
     kvorum_transaction_parts: lockStats.parts,
     kvorum_transaction_commit_records: lockStats.commitRecords,
     kvorum_idempotency_window_seconds: shards.idempotencyWindowMs / 1000,
+    kvorum_shard_clock_ahead_seconds: shards.clocks.aheadMs / 1000,
     kvorum_history_bytes: historyStats.bytes,
     kvorum_history_window_seconds: historyStats.windowMs / 1000,
     kvorum_history_limited_shards: historyStats.limitedShards,

@@ -27,6 +27,7 @@ import { findKeyspace } from "../state/state.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
 import { archiveViews } from "./archive-views.ts";
 import { canLose } from "./can-lose.ts";
+import { clocksView } from "./clock-views.ts";
 import { conditionsView } from "./condition-views.ts";
 import { type Holdings, holdingsOf } from "./holdings.ts";
 import { hasScrubs, scrubSummary, shardScrub } from "./scrub-views.ts";
@@ -76,6 +77,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
     tiers: tiersView(model),
     ...((state.cluster?.version ?? 1) < archivesSince ? {} : { archives: archiveViews(model) }),
     ...(hasScrubs(model) ? { scrub: scrubSummary(model) } : {}),
+    shard_clocks: clocksView(model),
     ...(state.standby.on ? { standby: true } : {}),
     ...(state.standby.isClosed === true ? { closed: true } : {}),
     ...(state.standby.rebuildSource === undefined ? {} : { rebuild_source: state.standby.rebuildSource }),

@@ -7,6 +7,7 @@ import type {
   NodeReport,
   ReplicaReport,
   RouteVersion,
+  ShardClocks,
 } from "#proto";
 import { stateDiffers } from "./report-changes.ts";
 
@@ -30,6 +31,7 @@ export interface ReportedNode {
   readonly fsyncP99Ms: number;
   readonly ailment?: DiskCondition | undefined;
   readonly cachedBytes?: number | undefined;
+  readonly shardClocks?: ShardClocks | undefined;
   readonly isStopping?: true | undefined;
   readonly routes: RouteVersion;
   readonly settingsVersion: number;
@@ -138,6 +140,7 @@ export class ReportStore {
       fsyncP99Ms: report.fsyncP99Ms,
       ailment: report.ailment,
       cachedBytes: report.cachedBytes,
+      shardClocks: report.shardClocks,
       isStopping: report.isStopping,
       routes: report.routes,
       settingsVersion: report.settingsVersion,

@@ -93,6 +93,7 @@ export const adminSchemas = {
       },
       tokens_version: { description: "Rises with each change of the stored tokens", type: "integer" },
       scrub: { $ref: "#/components/schemas/ScrubSummary" },
+      shard_clocks: { $ref: "#/components/schemas/ShardClocks" },
       archives: {
         description: "Absent below cluster version 7",
         type: "array",
@@ -102,6 +103,16 @@ export const adminSchemas = {
         description: "True while the cluster is a standby; see `/v1/admin/standby`",
         type: "boolean",
       },
+    },
+  },
+  ShardClocks: {
+    description: "The clocks of the shards, compared with the time of their leaders",
+    type: "object",
+    required: ["checked", "ahead", "ahead_ms"],
+    properties: {
+      checked: { description: "The shards whose leader has reported its comparison", type: "integer" },
+      ahead: { description: "Those whose clock is more than a minute ahead", type: "integer" },
+      ahead_ms: { description: "The largest lead of those", type: "integer" },
     },
   },
   Survival: {

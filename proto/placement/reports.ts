@@ -145,6 +145,15 @@ const records = {
     isStopping: "flag",
     /** The free space that the node keeps for flushes and compactions (R36). */
     diskMarginBytes: "uint?",
+    shardClocks: "ShardClocks?",
+  },
+  /** The clocks of the shards that a node leads, compared with its own (R113). */
+  ShardClocks: {
+    checked: "uint",
+    /** The shards whose clock is more than a minute ahead. */
+    ahead: "uint",
+    /** The largest lead of those. */
+    aheadMs: "uint",
   },
 
   MemberChange: { kind: "MemberChangeKind", id: "positive" },
@@ -246,6 +255,7 @@ const schema: Schema = {
   },
 };
 
+export type ShardClocks = TypeOf<Schema, "ShardClocks">;
 export type PeerReport = TypeOf<Schema, "PeerReport">;
 export type SplitHint = TypeOf<Schema, "SplitHint">;
 export type LeadReport = TypeOf<Schema, "LeadReport">;

@@ -1,4 +1,11 @@
-import { type GroupId, inRange, type LeaseId, type ReplicaId, type ShardDescriptor } from "#proto";
+import {
+  type GroupId,
+  inRange,
+  type LeaseId,
+  type ReplicaId,
+  type ShardClocks,
+  type ShardDescriptor,
+} from "#proto";
 import type { GroupHost, GroupView, StateMachine, StateMachineFactory } from "#raft/host";
 import type { Clock } from "#runtime";
 import type { Engine } from "#storage";
@@ -15,6 +22,9 @@ import { LeasedKeys } from "../leases/leased-keys.ts";
 import { ShardLoad } from "../stats/load.ts";
 import { ShardSize } from "../stats/size.ts";
 import { allVersionBytes } from "../store/stored-sizes.ts";
+
+/** A smaller lead of a shard's clock ends too soon to be reported. */
+const reportedLeadMsMin = 60_000;
 
 type Redirect = { kind: "no_replica" } | { kind: "epoch_mismatch"; current: readonly ShardDescriptor[] };
 
@@ -222,6 +232,19 @@ export class LocalShards implements StateMachineFactory {
       if (retainedMicros !== undefined) leastMs = Math.min(leastMs, retainedMicros / 1_000);
     }
     return leastMs;
+  }
+
+  /** Compares the clocks of the shards led here with this node's. */
+  clocks(): ShardClocks {
+    const nowMicros = this.#clock.wallMicros();
+    const clocks = { checked: this.#led.size, ahead: 0, aheadMs: 0 };
+    for (const group of this.#led) {
+      const leadMs = Math.floor(((this.find(group)?.machine.clockMicros ?? 0) - nowMicros) / 1_000);
+      if (leadMs <= reportedLeadMsMin) continue;
+      clocks.ahead += 1;
+      clocks.aheadMs = Math.max(clocks.aheadMs, leadMs);
+    }
+    return clocks;
   }
 
   historyStats(): HistoryStats {

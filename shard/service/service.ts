@@ -12,6 +12,7 @@ import {
   placementGroup,
   purgeMethod,
   type ReplicaId,
+  type ShardClocks,
   type ShardDescriptor,
   type ShardRates,
   type SplitCommand,
@@ -308,6 +309,11 @@ export class ShardService implements StateMachineFactory {
     return this.#shards.idempotencyWindowMs(
       (this.#settings.requestLimits ?? initialIdempotencyLimits).keepMs,
     );
+  }
+
+  /** The clocks of the shards led here, compared with this node's. */
+  get clocks(): ShardClocks {
+    return this.#shards.clocks();
   }
 
   /** The key history of the local shards, as of now. */

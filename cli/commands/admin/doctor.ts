@@ -14,6 +14,7 @@ import { bytesText } from "../../output/table.ts";
 import { environmentOf } from "../backup/environment.ts";
 import { type Archive, archiveText } from "./archives.ts";
 import { certificateVerdicts } from "./doctor-certificates.ts";
+import { nodeClockFindings, shardClockFindings } from "./doctor-clocks.ts";
 import { emptyShardFindings, type Finding, placementFindings } from "./doctor-placement.ts";
 import { scrubText } from "./scrub.ts";
 import { localViews, report } from "./without-quorum.ts";
@@ -88,6 +89,8 @@ async function cluster(context: Context): Promise<readonly Finding[]> {
       ...(await emptyShardFindings(openAdmin(context), found)),
       ...(found.nodes?.damaged === undefined ? [] : await damagedNodes(context)),
       ...scrubHealth(found),
+      ...shardClockFindings(found),
+      ...(found.shard_clocks === undefined ? [] : nodeClockFindings(await openAdmin(context).listNodes())),
       ...closure(found),
       ...(found.standby === true ? [await standbyHealth(context)] : []),
       ...((found.archives ?? []) as readonly Archive[]).map(archiveHealth),

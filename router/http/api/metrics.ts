@@ -80,6 +80,11 @@ export const commonMetrics = {
     help: "Age of the source's state that the standby holds. 0 if the cluster follows no archive.",
   },
 
+  kvorum_system_clock_error_seconds: {
+    type: "gauge",
+    help: "How far the system clock is ahead of the time that this process uses in its place. 0 while it is in use, and negative if it is behind.",
+  },
+
   kvorum_token_table_age_seconds: {
     type: "gauge",
     help: "Time since placement's leader confirmed this process's stored tokens, or since the start if it has none. Later revocations may be unknown here.",
@@ -460,6 +465,10 @@ export const nodeMetrics = {
   kvorum_idempotency_window_seconds: {
     type: "gauge",
     help: "How far back idempotency records are complete: the minimum over the shards of this node.",
+  },
+  kvorum_shard_clock_ahead_seconds: {
+    type: "gauge",
+    help: "The largest lead over this node's time of the clock of a shard that it leads; 0 up to a minute.",
   },
   kvorum_history_bytes: {
     type: "gauge",

@@ -1,0 +1,46 @@
+/**
+ * The checks of `kvorum doctor` for the clocks of shards and nodes.
+ * @module
+ */
+import { plural } from "#runtime";
+import type { Received } from "../../api/response-types.ts";
+import type { Finding } from "./doctor-placement.ts";
+
+const effects =
+  "Until the time catches up, their revisions and commit times lie in the future: a read, undo or restore at a wall-clock time misses their later writes, and their key history is trimmed only by size. Name times by revision. Writes, TTLs and leases work";
+
+/** Nothing is reported for a cluster of an earlier release, which does not check. */
+export function shardClockFindings({ shard_clocks: clocks }: Received<"Cluster">): Finding[] {
+  if (clocks === undefined) return [];
+  const { checked = 0, ahead = 0, ahead_ms: aheadMs = 0 } = clocks;
+  const shards = `${plural(checked, "shard")} checked`;
+  if (checked === 0)
+    return [
+      {
+        check: "clocks",
+        verdict: "warning",
+        detail: "not checked: no leader has reported its shard's clock",
+      },
+    ];
+  if (ahead === 0)
+    return [{ check: "clocks", verdict: "ok", detail: `${shards}, none ahead of the nodes' time` }];
+  const detail = `${shards}, ${ahead} ahead of the nodes' time by up to ${leadText(aheadMs)}. ${effects}`;
+  return [{ check: "clocks", verdict: "warning", detail }];
+}
+
+export function nodeClockFindings(nodes: readonly Received<"Node">[]): Finding[] {
+  return nodes
+    .filter((node) => node.clock_off === true)
+    .map(({ name }) => ({
+      check: "clocks",
+      verdict: "warning",
+      detail: `the system clock of ${name} disagrees with most nodes, so it leads no shard: correct it`,
+    }));
+}
+
+function leadText(ms: number): string {
+  const minutes = Math.round(ms / 60_000);
+  if (minutes < 120) return plural(minutes, "minute");
+  const hours = Math.round(minutes / 60);
+  return hours < 48 ? plural(hours, "hour") : plural(Math.round(hours / 24), "day");
+}
