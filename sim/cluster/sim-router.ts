@@ -22,6 +22,7 @@ export class SimRouter implements Endpoint {
   readonly name: string;
   readonly #world: World;
   #starts = 0;
+  #wallOffsetMicros = 0;
   #boot: Boot | undefined;
   readonly isStateless = true;
   /** The callbacks of in-flight requests. Their connections break when the process exits. */
@@ -72,7 +73,7 @@ export class SimRouter implements Endpoint {
     const random = this.#world.random.fork(`router ${this.name} ${this.#starts}`);
     const clock = new NodeClock(worldClock, random.fork("clock"), {
       driftPpm: 0,
-      wallOffsetMicros: 0,
+      wallOffsetMicros: this.#wallOffsetMicros,
       pollMicrosMax: plan.pollMicrosMax,
       busy: random.fork("busy").chance(plan.busyRouterShare ?? 0),
     });
@@ -97,6 +98,11 @@ export class SimRouter implements Endpoint {
         else this.kill();
       },
     );
+  }
+
+  jumpWall(micros: number): void {
+    this.#wallOffsetMicros += micros;
+    this.#boot?.clock.jumpWall(micros);
   }
 
   kill(): void {

@@ -7,6 +7,7 @@ import { archiveClocks } from "./archive/clocks.ts";
 import { archive } from "./archive/mod.ts";
 import { archiveOutage } from "./archive/outage.ts";
 import { catchUp } from "./catch-up.ts";
+import { clocks } from "./clocks/mod.ts";
 import { damage } from "./damage.ts";
 import { deadShard } from "./dead-shard/mod.ts";
 import { emptyShards } from "./empty-shards.ts";
@@ -40,6 +41,7 @@ export const focuses: readonly Focus[] = [
   damage,
   deadShard,
   emptyShards,
+  clocks,
 ];
 
 export const focusedExperiments: readonly Experiment[] = focuses.flatMap((focus) =>
