@@ -151,6 +151,8 @@ export interface Plan extends MachinesPlan {
    * run.
    */
   readonly downAfterMs: number | undefined;
+  /** Sets `max_clock_skew_ms`, so that a larger step of one clock reaches the logs (R112). */
+  readonly clockSkewMsMax?: number;
   /**
    * Every call must succeed from this long after the start of the fault phase. If unset, faults may fail any
    * call.

@@ -337,12 +337,16 @@ class Run {
   }
 
   #configure(): void {
-    const { downAfterMs } = this.#plan;
+    const { downAfterMs, clockSkewMsMax } = this.#plan;
     if (downAfterMs !== undefined) this.#setDownAfter(downAfterMs);
+    if (clockSkewMsMax !== undefined) this.#changeSettings({ max_clock_skew_ms: clockSkewMsMax });
   }
 
   #setDownAfter(downAfterMs: number): void {
-    const settings = { suspect_after_ms: Math.min(500, downAfterMs), down_after_ms: downAfterMs };
+    this.#changeSettings({ suspect_after_ms: Math.min(500, downAfterMs), down_after_ms: downAfterMs });
+  }
+
+  #changeSettings(settings: Readonly<Record<string, number>>): void {
     let done = false;
     this.#cluster.admin.configure(settings, () => {
       done = true;

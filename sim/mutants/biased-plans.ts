@@ -296,10 +296,10 @@ export const withMergesOfLaggingReplicas: Bias = all(
   withFaults(every(600, 395, 3, (node) => ({ kind: "isolate", forMs: 450, target: { node } }))),
 );
 
-/** The wall clock of the leader is far ahead while it writes, and then another node leads. */
+/** The wall clock of the leader is ahead within the skew while it writes, and then another node leads. */
 export const withClockJumps: Bias = all(
-  withFaults([{ kind: "clockJump", atMs: 100, forMs: 200, target: leader, micros: 1_500_000 }]),
-  withFaults([{ kind: "crash", atMs: 200, forMs: 200, target: leader }]),
+  withFaults([{ kind: "clockJump", atMs: 100, forMs: 200, target: leader, micros: 450_000 }]),
+  withFaults(every(60, 200, 3, (to) => ({ kind: "transferLeader", forMs: 0, shard: 1, to }))),
 );
 
 /** One fault lasts for the whole run and leaves two of three nodes healthy, so every call must succeed. */

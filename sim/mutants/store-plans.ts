@@ -200,7 +200,7 @@ export const withExpiryAfterSnapshots: Bias = focused({
 export const withMergesUnderSnapshots: Bias = focused({
   clients: { lists: 3 },
   store: { snapshotReaders: 1, snapshotPauseMsMax: 1800, burstEveryMs: 50, shards: { hash: 2, range: 2 } },
-  plan: { faultMs: 2000 },
+  plan: { faultMs: 2000, clockSkewMsMax: 5_000 },
   faults: (seed) => [
     {
       kind: "clockJump",
