@@ -13,8 +13,10 @@ import { Watcher } from "./watcher.ts";
  * healthy call may need a retry of its client meanwhile, but none afterwards.
  */
 const noticeMs = 3_000;
-/** An outage is long from here on. */
-const longMs = 6_500;
+/** The outage is noticed and has become long by then. */
+const longMs = noticeMs + 5_000;
+/** Placement's operations start then. Healthy calls may wait for them. */
+const calmMs = 6_500;
 /** The timeout of a healthy call without retries. It is shorter than a lock takes to be resolved. */
 const strictMs = 700;
 
@@ -26,8 +28,8 @@ export function phasesWith(kinds?: readonly string[]): Focus["phases"] {
     const outage = new Outage(run, clients, layout);
     await outage.surviveElection();
     await outage.begin(kinds ?? pickSome(run.world.random.fork("kinds"), Object.keys(deadCalls), 3));
-    await outage.checkRejections();
     await outage.checkOperations();
+    await outage.checkRejections();
     await outage.checkWatch();
     await outage.end();
   };
@@ -100,7 +102,7 @@ class Outage {
     // A router knows of an outage only while calls meet it.
     run.startClients("dead reader", 1, 200, () => this.#strict.get("d/read").then(ignore, ignore));
     for (let i = 0; i < 2; i++) this.#startHealthyLoad(`c${i}`);
-    await run.advance(longMs);
+    await run.advance(calmMs);
   }
 
   /** The watch delivers the healthy shards' changes and names the other, also after it has resumed. */
@@ -121,6 +123,7 @@ class Outage {
   async checkRejections(): Promise<void> {
     const run = this.#run;
     const { shard } = this.#layout;
+    await run.advance(Math.max(0, this.#startMs + longMs - run.nowMs));
     const failures: unknown[] = [];
     const count = 0.6 * inflightRequests;
     await run.complete("writes beyond the budget fail", 10_000, async () => {
@@ -198,7 +201,7 @@ class Outage {
       const startMs = run.nowMs;
       const isNoticed = startMs > this.#startMs + noticeMs;
       await this.#mustSucceed(name, call(isNoticed ? this.#strict : this.#retrying, random));
-      const isCalm = isNoticed && run.nowMs < this.#startMs + longMs + 5_000 && name !== "snapshot";
+      const isCalm = isNoticed && run.nowMs < this.#startMs + calmMs && name !== "snapshot";
       if (isCalm && run.nowMs - startMs > strictMs)
         throw new Violation("a healthy call does not wait", `${name} took ${run.nowMs - startMs} ms`);
       run.count(`healthy: ${name}`);
