@@ -11,7 +11,8 @@ function matchesOf(pattern: RegExp): string[] {
 }
 
 it("the page on overload has a row for each value of rejected_by, in path order", () => {
-  expect([...matchesOf(/^\| `(\w+)`/gm), "replica"]).toEqual(overloadMechanisms);
+  // Only the tables of mechanisms have five columns.
+  expect([...matchesOf(/^\| `(\w+)`(?:[^|\n]*\|){5}$/gm), "replica"]).toEqual(overloadMechanisms);
 });
 
 it("the page on overload names only files and metrics that exist", () => {

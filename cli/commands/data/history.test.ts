@@ -37,7 +37,8 @@ it("--at sends a commit time, and counts a duration from the server's clock", as
 
 it("backup --at writes nothing if a keyspace's window lacks the time", async () => {
   const folder = mkdtempSync(join(tmpdir(), "kvorum-cli-"));
-  serve({ body: '{"items":[{"name":"default"},{"name":"app"}]}' }, {}, problem(410, "compacted"));
+  const cluster = { body: '{"cluster_id":"c"}' };
+  serve({ body: '{"items":[{"name":"default"},{"name":"app"}]}' }, cluster, {}, problem(410, "compacted"));
   const outcome = await fixture.kvorum(["backup", folder, "--at", String(noon)]);
   const written = readdirSync(folder);
   rmSync(folder, { recursive: true });

@@ -71,7 +71,8 @@ describe("a transaction", () => {
         { kind: "get", key },
       ],
     };
-    expect(fixture.txns).toEqual([{ keyspace: "other", timeoutMs: 3_000, isRebuild: false, txn }]);
+    const requester = expect.anything();
+    expect(fixture.txns).toEqual([{ keyspace: "other", timeoutMs: 3_000, isRebuild: false, txn, requester }]);
   });
 
   type Aborted = Extract<TxnResult, { kind: "aborted" }>;

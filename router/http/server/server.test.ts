@@ -203,6 +203,7 @@ describe("GET and HEAD", () => {
       key: Buffer.from("k"),
       timeoutMs: 5_000,
       consistency: "linearizable",
+      requester: expect.anything(),
     });
   });
 

@@ -178,11 +178,17 @@ describe("R90: large reads", () => {
     expect([fixture.router.inFlight, fixture.router.inFlightBytes]).toEqual([0, 0]);
   });
 
-  it("that wait for silent shards do not keep others waiting until their deadline", () => {
+  it("R111: leave the queue once their shard has turned out to be silent", () => {
     const fixture = new Scanned();
-    for (let i = 0; i < 6; i++) fixture.scan("down", () => {});
+    const serve = fixture.rpc.onCall;
+    let silent: number | undefined;
+    fixture.rpc.onCall = (call) => {
+      if (call.method === kvMethods.scan) silent ??= scanOf(call).shard;
+      if (call.method === kvMethods.scan && scanOf(call).shard !== silent) serve?.(call);
+    };
+    for (let i = 0; i < 30; i++) fixture.scan(`{silent}${i}`, () => {});
     const kinds: string[] = [];
-    fixture.scan("small", ({ kind }) => kinds.push(kind));
+    fixture.scan("{served}", ({ kind }) => kinds.push(kind));
     fixture.clock.advance(1_000);
     expect(kinds).toEqual(["scanned"]);
   });
