@@ -60,7 +60,9 @@ describe("R80: while a keyspace is unavailable", () => {
     expect((await fixture.check()).restorableRanges()).toHaveLength(1);
     await catchUp(fixture);
     await fixture.run(10_000);
-    expect((await openArchive(fixture.store)).index.startMicros).toBeGreaterThan(fixture.clock.wallMicros() - 17e6);
+    expect((await openArchive(fixture.store)).index.startMicros).toBeGreaterThan(
+      fixture.clock.wallMicros() - 17e6,
+    );
   });
 
   it("a new archiver continues the others, although the cluster has dropped their archived changes", async () => {

@@ -118,6 +118,7 @@ const simulations = [
   ["large-ranges", "large scans and range deletes", [sim, "--focus", "large-ranges"]],
   ["dead-shard", "load on a shard without a quorum", [sim, "--focus", "dead-shard"]],
   ["slices", "entries that are applied in slices", [sim, "--focus", "slices"]],
+  ["clocks", "steps of one clock and of all clocks", [sim, "--focus", "clocks"]],
   ["tenants", "rates and sharing", [sim, "--focus", "tenants"]],
   ["catch-up", "followers that catch up under load", [sim, "--focus", "catch-up"]],
   [
