@@ -320,11 +320,14 @@ describe.each(ways)("the fast path over $over responds exactly as node:http and 
     respondWith({ fixture, absent });
     const direct = responsesOf(await talk([text, last]));
     if (!left) expect(readByNode).toBe(0);
-    const requested = [...fixture.reads.splice(0), ...fixture.writes.splice(0)];
+    // The requester is the exchange, which belongs to its path.
+    const takeIntents = () =>
+      [...fixture.reads.splice(0), ...fixture.writes.splice(0)].map(({ requester: _, ...intent }) => intent);
+    const requested = takeIntents();
     const [first, ...others] = responsesOf(await talk([`GET /healthz HTTP/1.1\r\n${host}\r\n`, text, last]));
     expect(first?.line).toBe("HTTP/1.1 200 OK");
     expect(direct).toEqual(others);
-    expect(requested).toEqual([...fixture.reads, ...fixture.writes]);
+    expect(requested).toEqual(takeIntents());
   });
 });
 
