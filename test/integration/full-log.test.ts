@@ -79,12 +79,14 @@ it.each([
 
   let text = "";
   const chunk = Buffer.alloc(65_536);
-  const notices = await until("the host and both nodes count their dropped lines", () => {
+  // The restarted node may not have logged anything yet.
+  const notices = await until("the host and a-1 count their dropped lines", () => {
     untilBlocked(() => {
       text += chunk.toString("utf8", 0, readSync(log.reader, chunk));
     });
     const lines = text.split("\n").filter((line) => line.includes("log lines were dropped"));
-    return lines.length >= 3 && lines.map((line) => JSON.parse(line));
+    const hasBoth = ['"host":"a"', '"node":"a-1"'].every((field) => lines.join().includes(field));
+    return hasBoth && lines.map((line) => JSON.parse(line));
   });
   const dropped = expect.toSatisfy((count) => count > 0);
   expect(notices).toContainEqual(expect.objectContaining({ level: "warn", host: "a", dropped }));
