@@ -4,7 +4,14 @@
  * @module
  */
 export type { Admin, PlanOptions, ScrubAdmin } from "./admin.ts";
-export { type Attempt, type Code, type Issue, KvorumError, type Result } from "./base/errors.ts";
+export {
+  type Attempt,
+  type Code,
+  type Issue,
+  KvorumError,
+  type Result,
+  unavailableShardOf,
+} from "./base/errors.ts";
 export type { Fetch, Seams } from "./base/seams.ts";
 export type { Span, SpanFacts, Traced, Tracer } from "./base/tracer.ts";
 export type {

@@ -52,8 +52,6 @@ export class KvorumError<C extends Code = Code> extends Error {
   declare readonly requestId: string | undefined;
   /** For `too_busy`: the mechanism that rejected the last attempt, if the server names it. */
   declare readonly rejectedBy: string | undefined;
-  /** The shard that the last attempt has waited for in vain, because it has no leader. */
-  declare readonly unavailableShard?: number | undefined;
   declare readonly attempts: readonly Attempt[];
   /** For `invalid_value`: the problems that the schema reported. */
   declare readonly issues: readonly Issue[];
@@ -82,12 +80,14 @@ export class KvorumError<C extends Code = Code> extends Error {
     this.outcome = facts.outcome;
     this.requestId = facts.requestId;
     this.rejectedBy = facts.rejectedBy;
-    this.unavailableShard = facts.unavailableShard;
     this.attempts = facts.attempts ?? [];
     this.issues = facts.issues ?? [];
     this.key = facts.key;
     this.applied = facts.applied;
     this.index = facts.index;
+    // A declared member would make the `Kvorum` types of two releases incompatible, through `Result`.
+    if (facts.unavailableShard !== undefined)
+      Object.assign(this, { unavailableShard: facts.unavailableShard });
   }
 
   /** Whether `error` is a `KvorumError`, with one of `codes` if given. Works across copies of the package. */
@@ -95,6 +95,11 @@ export class KvorumError<C extends Code = Code> extends Error {
     const isOurs = error instanceof KvorumError || (error instanceof Error && error.name === "KvorumError");
     return isOurs && (codes.length === 0 || codes.includes((error as KvorumError<C>).code));
   }
+}
+
+/** The shard that a failed call has waited for because it has no leader; undefined for any other error. */
+export function unavailableShardOf(error: unknown): number | undefined {
+  return KvorumError.is(error) ? (error as ErrorFacts).unavailableShard : undefined;
 }
 
 /** The result of one operation of a batch, or its error. */

@@ -1,5 +1,6 @@
 /** What scripted servers can show. `sim/kit/client-collections.test.ts` has the tests against a cluster. */
 import { expect, it, vi } from "vitest";
+import { unavailableShardOf } from "../base/errors.ts";
 import type { Call } from "../base/types.ts";
 import { callerFor } from "../client-options.ts";
 import { clientOver } from "../kvorum.ts";
@@ -115,7 +116,7 @@ it.each(["put", "delete"])(
       write
         .then(
           () => "ok",
-          (error) => `shard ${error.unavailableShard}`,
+          (error) => `shard ${unavailableShardOf(error)}`,
         )
         .then((result) => `${result} ${fixture.nowMs === 0 ? "at once" : "later"}`);
     const dead = fixture.kv.collection("dead");

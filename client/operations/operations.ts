@@ -37,7 +37,8 @@ export interface Operation<R> {
 /** One operation's result in a response. */
 export interface OperationResult extends Item {
   readonly deleted?: boolean;
-  readonly error?: Problem;
+  /** A field that a release lacks would make its `Kvorum` type incompatible, through `BatchResults`. */
+  readonly error?: Omit<Problem, "unavailable_shard">;
 }
 
 export interface PutOperationOptions<T> extends Attach, KeepTtl {

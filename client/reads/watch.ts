@@ -1,5 +1,5 @@
 import { onAbort } from "../base/abort.ts";
-import { badParameter, KvorumError } from "../base/errors.ts";
+import { badParameter, KvorumError, unavailableShardOf } from "../base/errors.ts";
 import type { Seams } from "../base/seams.ts";
 import type {
   BehindRange,
@@ -192,7 +192,8 @@ export class KeyWatch<T> implements Watch<T, AnyChange<T>> {
           initial = true;
         } else if (!hasConnected || !error.retryable) throw error;
         // The watch cannot resume without the shard, so all its keys are behind.
-        else if (error.unavailableShard !== undefined) this.#report([{ shard: error.unavailableShard }]);
+        const shard = unavailableShardOf(error);
+        if (shard !== undefined) this.#report([{ shard }]);
       }
       this.onStatus?.("reconnecting");
       await pause(caller.seams, caller.jittered(pauseMs), signal);

@@ -252,6 +252,9 @@ function queueSurfaces(kv: exported.Kvorum): Record<string, Surface> {
   };
 }
 
+/** The exports that check no argument. */
+const acceptsAnything = { KvorumError: undefined, unavailableShardOf: undefined };
+
 /** Once the handles are open, the servers reject every request, so that each call ends at its first one. */
 export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces: Record<string, Surface> }> {
   const fixture = new ClientFixture({ batching: false, leaderRouting: false });
@@ -264,7 +267,7 @@ export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces
   const snapshot = await kv.snapshot();
   const surfaces: Record<string, Surface> = {
     exports: of(
-      { ...exported, Kvorum: (options: never) => new exported.Kvorum(options), KvorumError: undefined },
+      { ...exported, Kvorum: (options: never) => new exported.Kvorum(options), ...acceptsAnything },
       {
         Kvorum: {
           options: {

@@ -1,4 +1,4 @@
-import { type Kvorum, KvorumError, op, type ScrubAdmin } from "#client";
+import { type Kvorum, KvorumError, op, type ScrubAdmin, unavailableShardOf } from "#client";
 import type { Random } from "#runtime";
 import { Violation } from "../../checker/violation.ts";
 import { pickOne, pickSome } from "../../workload/choices.ts";
@@ -134,7 +134,7 @@ class Outage {
     const isNamed = (error: unknown): boolean =>
       KvorumError.is(error, "unavailable") &&
       error.outcome === "not_applied" &&
-      error.unavailableShard === shard;
+      unavailableShardOf(error) === shard;
     if (failures.length < count / 3 || !failures.every(isNamed))
       throw new Violation("writes beyond the budget fail", `${failures.length} have, such as ${failures[0]}`);
   }
