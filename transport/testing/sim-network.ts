@@ -54,6 +54,8 @@ interface Delivery {
   readonly subject: string;
   readonly data: Uint8Array;
   readonly noResponders: boolean;
+  /** For a further handler of one wire. It uses no bandwidth, because a real wire receives a message once. */
+  readonly isCopy?: boolean;
 }
 
 /** The messages in flight from one wire to another, in order. */
@@ -253,7 +255,8 @@ export class SimNetwork {
     }
     const listeners = this.#matching(subject, from);
     for (const subscription of listeners) {
-      this.#route(from, { subscription, subject, data, noResponders: false });
+      const isCopy = listeners.find(({ wire }) => wire === subscription.wire) !== subscription;
+      this.#route(from, { subscription, subject, data, noResponders: false, isCopy });
     }
     if (listeners.length > 0 || reply === undefined) return;
     for (const subscription of this.#matching(reply, from)) {
@@ -298,7 +301,8 @@ export class SimNetwork {
     const nowMs = this.clock.nowMs();
     const to = delivery.subscription.wire;
     const pipe = this.#pipe(from, to);
-    pipe.busyUntilMs = Math.max(pipe.busyUntilMs, nowMs) + delivery.data.length / link.bytesPerMs;
+    const bytes = delivery.isCopy === true ? 0 : delivery.data.length;
+    pipe.busyUntilMs = Math.max(pipe.busyUntilMs, nowMs) + bytes / link.bytesPerMs;
     const atMs = pipe.busyUntilMs + this.#between(link.delayMsMin, link.delayMsMax);
     const arrive = (arrived: Delivery): void => {
       if (!pipe.broken && !this.#isolated.has(to.host)) this.#deliver(arrived);
