@@ -322,7 +322,10 @@ describe.each(ways)("the fast path over $over responds exactly as node:http and 
     if (!left) expect(readByNode).toBe(0);
     // The requester is the exchange, which belongs to its path.
     const takeIntents = () =>
-      [...fixture.reads.splice(0), ...fixture.writes.splice(0)].map(({ requester: _, ...intent }) => intent);
+      [...fixture.reads.splice(0), ...fixture.writes.splice(0)].map((intent) => ({
+        ...intent,
+        requester: 0,
+      }));
     const requested = takeIntents();
     const [first, ...others] = responsesOf(await talk([`GET /healthz HTTP/1.1\r\n${host}\r\n`, text, last]));
     expect(first?.line).toBe("HTTP/1.1 200 OK");
