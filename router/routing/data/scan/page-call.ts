@@ -23,7 +23,8 @@ export interface ScanSpec extends ReadSpec {
 
 /**
  * A page that has waited in a queue is hedged this many times later. Its replica may keep it queued for a
- * second, and a hedge would only read it twice (R42).
+ * second, and a hedge would only read it twice (R42). A silent node gets no such patience, or the router would
+ * not notice an outage (R111).
  */
 const overloadPatience = 4;
 
@@ -47,7 +48,9 @@ export class PageCall extends ReplicaReadCall<PageOutcome> {
   }
 
   protected override get retryTimeoutMs(): number {
-    return super.retryTimeoutMs * (this.#scan.hasWaited === true ? overloadPatience : 1);
+    const { latest } = this;
+    const isQueued = this.#scan.hasWaited === true && latest && this.context.peers.isKnownUp(latest.node);
+    return super.retryTimeoutMs * (isQueued ? overloadPatience : 1);
   }
 
   override append(attempt: Attempt, to: ByteWriter): void {
