@@ -249,7 +249,9 @@ describe("a snapshot over all shards", () => {
     expect(c.remove(id)).toMatchObject({ existed: false });
     const listed = c.list();
     expect(listed).toMatchObject([{ id: undefined, shards: 1 }]);
-    c.wait("a close", (done) => c.any.router.snapshots.closeNamed(listed[0]?.name ?? "", timeoutMs, done));
+    c.wait("a close", (done) =>
+      c.any.router.snapshots.closeNamed(listed[0]?.name ?? "", { timeoutMs }, done),
+    );
     expect(c.list()).toEqual([]);
   });
 

@@ -59,6 +59,7 @@ export type {
   ListOutcome as SnapshotListOutcome,
   OpenIntent,
   RenewOutcome,
+  SnapshotRequest,
 } from "./data/snapshots/snapshots.ts";
 export { confirmReads, isUnchanged, type Reading } from "./data/transactions/confirm-reads.ts";
 export {

@@ -99,7 +99,8 @@ function observeRouter(router: Router, observers: Observers): ObservedFront["rou
       scopeOf: (id) => router.snapshots.scopeOf(id),
       renew: (intent, done) => router.snapshots.renew(intent, recording(noRecord, done)),
       close: (intent, done) => router.snapshots.close(intent, recording(noRecord, done)),
-      closeNamed: (name, ms, done) => router.snapshots.closeNamed(name, ms, recording(noRecord, done)),
+      closeNamed: (name, request, done) =>
+        router.snapshots.closeNamed(name, request, recording(noRecord, done)),
       list: (intent, done) => router.snapshots.list(intent, recording(noRecord, done)),
     },
     purge: (intent, done) => router.purge(intent, recording(noRecord, done)),

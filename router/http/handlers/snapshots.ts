@@ -5,6 +5,7 @@ import {
   type Failure,
   type KeyRange,
   type ListedSnapshot,
+  type SnapshotRequest,
   staleRoutesText,
 } from "#router/routing";
 import { Problem } from "../api/problem.ts";
@@ -103,9 +104,8 @@ export class SnapshotHandlers {
     authorise(exchange.permissions, "admin");
     const name = exchange.target.captured["snapshot"] ?? "";
     if (!cutName.test(name)) return this.delete(exchange);
-    this.#options.router.snapshots.closeNamed(name, readHead(exchange), (outcome) =>
-      this.#closed(exchange, outcome),
-    );
+    const request = { timeoutMs: readHead(exchange), requester: exchange };
+    this.#options.router.snapshots.closeNamed(name, request, (outcome) => this.#closed(exchange, outcome));
   }
 
   #closed(exchange: Exchange, outcome: CloseOutcome): void {
@@ -124,7 +124,7 @@ export class SnapshotHandlers {
     if (keyspace !== undefined) keyspacesIn([keyspace]);
     if (after !== "" && !cutName.test(after))
       throw new Problem("bad_parameter", 'parameter "cursor": must be the cursor of a page of snapshots');
-    this.#options.router.snapshots.list({ keyspace, timeoutMs }, (outcome) => {
+    this.#options.router.snapshots.list({ keyspace, timeoutMs, requester: exchange }, (outcome) => {
       if (outcome.kind === "failed") return this.#fail(exchange, outcome);
       const rest = outcome.snapshots.filter(({ name }) => name > after);
       const items = rest.slice(0, pageItems).map((snapshot) => this.#jsonOf(snapshot));
@@ -148,7 +148,7 @@ export class SnapshotHandlers {
     };
   }
 
-  #readRequest(exchange: ServerExchange): { readonly id: string; readonly timeoutMs: number } {
+  #readRequest(exchange: ServerExchange): SnapshotRequest {
     const timeoutMs = readHead(exchange);
     const id = exchange.target.captured["snapshot"] ?? "";
     const scope = this.#options.router.snapshots.scopeOf(id);
@@ -157,7 +157,7 @@ export class SnapshotHandlers {
     if (scope.keyspaces.includes(undefined) && this.#options.cache.mayBeStale)
       throw new Problem("unavailable", staleRoutesText);
     authoriseScope(exchange.permissions, scope);
-    return { id, timeoutMs };
+    return { id, timeoutMs, requester: exchange };
   }
 
   get #head(): string {

@@ -269,7 +269,7 @@ class Meter implements ReadPermit {
   readonly isLarge: boolean;
   readonly #place: Place | undefined;
   readonly #requester: Requester | undefined;
-  /** The read's calls that wait for a shard. */
+  /** The read's calls that wait for a shard. One that has waited at a lock keeps counting. */
   #waitingCalls = 0;
   #requeued: Requeued | undefined;
   #isReleased = false;

@@ -1,5 +1,13 @@
 import { describe, expect, it } from "vitest";
-import { emptyTxn, kvMethods } from "#proto";
+import {
+  appendReadRejection,
+  ByteWriter,
+  cutLabelsSince,
+  cutMethod,
+  decodeCutRequest,
+  emptyTxn,
+  kvMethods,
+} from "#proto";
 import {
   Fixture,
   keyspace,
@@ -24,12 +32,14 @@ const holder = { home: { keyspace: 1, key: Buffer.from("z") }, isStalled: true }
 /** A router with limits of 100 requests and 1 MiB. Shard 2, from `m` on, has no leader while `isDown`. */
 class Outage extends Fixture {
   isDown = true;
+  /** The failing shard's replicas do not respond at all. */
+  isSilent = false;
   /** Set while the keys of the healthy shard are locked. */
   lock: typeof holder | undefined;
   readonly outcomes: ({ readonly kind: string } & Partial<Omit<Failure, "kind">>)[] = [];
 
   constructor() {
-    super([], { limits: { requests: 100, bytes: 2 ** 20 } });
+    super([], { limits: { requests: 100, bytes: 2 ** 20 }, clusterVersion: () => cutLabelsSince });
     const routes = [
       { shard: shard(healthy, 0, 256, { end: middle }), leader: 1 },
       { shard: shard(failing, 0, 256, { start: middle }), leader: 2 },
@@ -64,6 +74,18 @@ class Outage extends Fixture {
     this.router.scan({ keyspace: "default", range, timeoutMs: 60_000, ...page }, this.#done);
   }
 
+  snapshot(prefix: string): void {
+    const range = { start: Buffer.from(prefix), end: Buffer.from(`${prefix}~`) };
+    this.router.snapshots.open(
+      { keyspaces: ["default"], range, ttlMs: 1_000, timeoutMs: 60_000 },
+      this.#done,
+    );
+  }
+
+  listSnapshots(): void {
+    this.router.snapshots.list({ timeoutMs: 60_000 }, this.#done);
+  }
+
   /** Lets one read wait until the outage is long. */
   lastLong(): this {
     this.get("z");
@@ -73,13 +95,25 @@ class Outage extends Fixture {
 
   readonly #done = (outcome: { readonly kind: string }): void => void this.outcomes.push(outcome);
 
+  /** Rejects a step of a snapshot. The healthy shard does so only for a lock. */
+  #rejectStep(call: SentCall): void {
+    const isDown = decodeCutRequest(call.body).shard === failing;
+    if (!isDown && this.lock === undefined) return;
+    const response = new ByteWriter();
+    const result = isDown ? ({ kind: "not_leader" } as const) : ({ kind: "timeout", holder } as const);
+    appendReadRejection(response, { clockMicros: 0, result });
+    call.reply(response.take());
+  }
+
   #respond(call: SentCall): void {
+    if (call.method === cutMethod) return this.#rejectStep(call);
     const isScan = call.method === kvMethods.scan;
     const isWrite = call.method === kvMethods.write;
     if (!isScan && !isWrite && call.method !== kvMethods.read) return;
     const id = isScan ? scanOf(call).shard : shardOf(call);
     const isStale = !isScan && !isWrite && readOf(call).consistency === "stale";
     const isDown = id === failing && this.isDown && !isStale;
+    if (isDown && this.isSilent) return;
     const lock = id === healthy ? this.lock : undefined;
     if (isWrite) {
       const result = lock ? ({ kind: "locked", revision: 1, holder: lock } as const) : undefined;
@@ -177,6 +211,26 @@ describe("R111: requests for a shard without a leader", () => {
     expect([f.kinds, f.router.inFlight]).toEqual([Array(41).fill("scanned"), 0]);
   });
 
+  it("R90: notice silent replicas as soon if they are scans that have queued", () => {
+    const f = new Outage();
+    f.isSilent = true;
+    for (let i = 0; i < 3; i++) f.scan("a");
+    f.scan("z");
+    f.clock.advance(3_000);
+    expect(f.router.context.shards.isUnavailable(failing, f.clock.nowMs())).toBe(true);
+  });
+
+  it("hold none of the router's limits while they list snapshots", () => {
+    const f = new Outage();
+    f.lock = holder;
+    for (let i = 0; i < 30; i++) f.listSnapshots();
+    f.clock.advance(500);
+    f.lock = undefined;
+    for (let i = 0; i < 100; i++) f.put("a");
+    f.clock.advance(10);
+    expect(f.kinds).toEqual(Array(100).fill("applied"));
+  });
+
   it("end once each when the router closes", () => {
     const f = new Outage();
     for (let i = 0; i < 10; i++) f.scan(`z${i}`);
@@ -206,6 +260,20 @@ describe("R111: requests for a locked key", () => {
       false,
       0,
     ]);
+  });
+
+  it("wait within that budget too if they open a snapshot, although they share their barrier", () => {
+    const f = new Outage().lastLong();
+    f.lock = holder;
+    for (let i = 0; i < 90; i++) f.snapshot("a");
+    f.clock.advance(100);
+    const failed = f.outcomes.splice(0);
+    expect(failed.length).toBe(75);
+    for (const outcome of failed) expect(outcome).toMatchObject({ unavailableShard: failing });
+    f.lock = undefined;
+    for (let i = 0; i < 100; i++) f.put("a");
+    f.clock.advance(10);
+    expect(f.kinds).toEqual(Array(100).fill("applied"));
   });
 
   it("R90: leave the queue of scans", () => {

@@ -13,6 +13,7 @@ import {
   slotBoundary,
 } from "#proto";
 import type { Attempt, Context } from "../../core/calls/call.ts";
+import type { Requested, Requester } from "../../core/calls/in-flight.ts";
 import { ReplicaReadCall } from "../../core/calls/replica-read-call.ts";
 import type { Failure } from "../../core/outcome.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
@@ -39,7 +40,7 @@ export interface SpanResult {
 
 export type FanOutOutcome = { readonly kind: "served"; readonly results: readonly SpanResult[] } | Failure;
 
-export interface FanOutOptions {
+export interface FanOutOptions extends Requested {
   readonly deadlineMs: number;
   /** Finishes at the first void result, which is then the last of the results. */
   readonly stopsIfVoid: boolean;
@@ -75,7 +76,7 @@ export function encodedRange(
 export function fanOut(
   context: Context,
   steps: readonly SpanStep[],
-  { deadlineMs, stopsIfVoid, isClosed }: FanOutOptions,
+  { deadlineMs, stopsIfVoid, isClosed, requester }: FanOutOptions,
   done: (outcome: FanOutOutcome) => void,
 ): void {
   const calls = new Set<CutCall>();
@@ -88,7 +89,7 @@ export function fanOut(
     done(outcome);
   };
   const create = ({ span, step }: SpanStep): CutCall => {
-    const call = new CutCall(context, span, step, Math.min(leftMs(), callMsMax), (response) => {
+    const call = new CutCall(context, span, step, Math.min(leftMs(), callMsMax), requester, (response) => {
       calls.delete(call);
       if (!("end" in response)) return onFailure({ span, step }, response);
       const { end, result } = response;
@@ -121,9 +122,11 @@ class CutCall extends ReplicaReadCall<CutResponse> {
     { keyspace, start }: Span,
     step: CutStep,
     timeoutMs: number,
+    requester: Requester | undefined,
     done: (outcome: CutResponse | Failure) => void,
   ) {
-    super(context, keyspace, start, { consistency: "leader" }, timeoutMs, context.inFlight.join(), done);
+    const permit = context.inFlight.join(0, requester);
+    super(context, keyspace, start, { consistency: "leader" }, timeoutMs, permit, done);
     this.#step = step;
   }
 

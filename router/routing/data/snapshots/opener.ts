@@ -1,6 +1,7 @@
-import type { Code, CutCount, CutOwnership, CutStep, CutTtl } from "#proto";
+import type { Code, CutCount, CutOwnership, CutStep, CutTtl, GroupId } from "#proto";
 import type { Cancel } from "#runtime";
 import type { Context } from "../../core/calls/call.ts";
+import type { Requester } from "../../core/calls/in-flight.ts";
 import { type Failure, failureOf } from "../../core/outcome.ts";
 import { type Procedure, run, wait } from "../../core/procedure.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
@@ -11,6 +12,14 @@ export type OpenOutcome =
   /** `expiresMs` is wall clock in ms since 1970. */
   { readonly kind: "opened"; readonly id: string; readonly expiresMs: number } | Failure;
 
+/** The barrier needs an unavailable shard, or meets a lock that waits for one. The caller must wait for it. */
+export interface Blocked {
+  readonly kind: "blocked";
+  readonly shard: GroupId;
+}
+
+/** Callers share a probe, but each has its own place in the budget for waiting requests (R111). */
+const neverWaits: Requester = { beginWait: () => false };
 /** The pause before the next barrier after one has failed. */
 const retryMs = 20;
 /** How long the router tries to undo a failed barrier. Leaders and TTLs end what it misses. */
@@ -22,7 +31,7 @@ interface Caller {
   readonly ttlMs: number;
   readonly deadlineMs: number;
   readonly cancelTimer: Cancel;
-  readonly done: (outcome: OpenOutcome) => void;
+  readonly done: (outcome: OpenOutcome | Blocked) => void;
 }
 
 export interface OpenerOptions {
@@ -60,7 +69,7 @@ export class SnapshotOpener {
     this.#options = options;
   }
 
-  add(ttlMs: number, timeoutMs: number, done: (outcome: OpenOutcome) => void): void {
+  add(ttlMs: number, timeoutMs: number, done: Caller["done"]): void {
     const { clock } = this.#context;
     const cancelTimer = clock.after(timeoutMs, () =>
       this.#fail(
@@ -93,7 +102,7 @@ export class SnapshotOpener {
       const spans = this.#spans();
       const callers = [...this.#callers];
       const probe = { kind: "probe", shards: spans.length, ...ownership } as const;
-      const results = yield* this.#take(each(spans, probe), this.#leftMs());
+      const results = yield* this.#take(each(spans, probe), this.#leftMs(), neverWaits);
       const probed = results?.flatMap(({ result }) => (result.kind === "probed" ? [result] : [])) ?? [];
       const fullest = fullestOf(probed);
       if (results === undefined) yield* this.#sleep(retryMs);
@@ -174,15 +183,26 @@ export class SnapshotOpener {
   }
 
   /** @returns undefined unless the steps succeeded in every shard */
-  *#take(steps: readonly SpanStep[], timeoutMs: number): Procedure<readonly SpanResult[] | undefined> {
+  *#take(
+    steps: readonly SpanStep[],
+    timeoutMs: number,
+    requester?: Requester,
+  ): Procedure<readonly SpanResult[] | undefined> {
     const deadlineMs = this.#context.clock.nowMs() + timeoutMs;
-    const options = { deadlineMs, stopsIfVoid: true, isClosed: this.#options.isClosed };
+    const options = { deadlineMs, stopsIfVoid: true, isClosed: this.#options.isClosed, requester };
     const outcome = yield* wait<FanOutOutcome>((done) => fanOut(this.#context, steps, options, done));
     const last = outcome.kind === "served" ? outcome.results.at(-1)?.result : undefined;
-    if (outcome.kind === "failed") this.#lastError = `shard ${outcome.shard ?? "unknown"}: ${outcome.detail}`;
+    if (outcome.kind === "failed") this.#onFailure(outcome);
     else if (last?.kind === "void") this.#lastError = last.reason;
     else return outcome.results;
     return undefined;
+  }
+
+  #onFailure({ shard, detail, unavailableShard, isOverWaitBudget }: Failure): void {
+    this.#lastError = `shard ${shard ?? "unknown"}: ${detail}`;
+    if (unavailableShard === undefined || isOverWaitBudget !== true) return;
+    for (const caller of [...this.#callers])
+      this.#settle(caller, { kind: "blocked", shard: unavailableShard });
   }
 
   /** The time until the last caller's deadline. */
@@ -205,7 +225,7 @@ export class SnapshotOpener {
         this.#settle(caller, failureOf(this.#context.stats, code, detail, { attempts: 0 }));
   }
 
-  #settle(caller: Caller, outcome: OpenOutcome): void {
+  #settle(caller: Caller, outcome: OpenOutcome | Blocked): void {
     if (!this.#callers.delete(caller)) return;
     caller.cancelTimer();
     caller.done(outcome);

@@ -12,8 +12,8 @@ import {
   systemKeyspace,
 } from "#proto";
 import { awaitShards } from "../../core/calls/await-shard.ts";
-import type { Context } from "../../core/calls/call.ts";
-import { inFlightFullText, type Requested } from "../../core/calls/in-flight.ts";
+import type { Context, ShardAddress } from "../../core/calls/call.ts";
+import { inFlightFullText, type Requested, type Requester } from "../../core/calls/in-flight.ts";
 import { type Failure, failureOf, snapshotGoneText, tooBusy } from "../../core/outcome.ts";
 import { type Procedure, ProcedureFailure, run, wait } from "../../core/procedure.ts";
 import type { KeyspaceLookup } from "../../core/routes/keyspace-lookup.ts";
@@ -22,9 +22,9 @@ import { cutNameOf, decodeSnapshotId, type SnapshotId, scopeError } from "../../
 import { unlessStale } from "../../core/routes/staleness.ts";
 import { type FanOutOutcome, fanOut, type SpanResult, spansOf } from "./fan-out.ts";
 import { type ListedSnapshot, snapshotsIn } from "./listing.ts";
-import { type OpenOutcome, SnapshotOpener } from "./opener.ts";
+import { type Blocked, type OpenOutcome, SnapshotOpener } from "./opener.ts";
 
-export interface OpenIntent extends Requested {
+export interface OpenIntent extends TimedRequest {
   readonly keyspaces: readonly string[];
   /** User keys. Default: all. */
   readonly range?: KeyRange;
@@ -33,12 +33,14 @@ export interface OpenIntent extends Requested {
   readonly backupOf?: string | undefined;
   /** Identifies the principal. If others hold the places, it may use the reserve above that limit (R86). */
   readonly owner?: string | undefined;
+}
+
+interface TimedRequest extends Requested {
   readonly timeoutMs: number;
 }
 
-export interface SnapshotRequest {
+export interface SnapshotRequest extends TimedRequest {
   readonly id: string;
-  readonly timeoutMs: number;
 }
 
 /** `expiresMs` is wall clock in ms since 1970. */
@@ -53,6 +55,12 @@ export interface SnapshotsOptions {
   readonly clusterVersion: () => number;
   readonly isClosed: () => boolean;
   readonly keyspaces: KeyspaceLookup;
+}
+
+/** An admitted request. Its calls wait for unavailable shards on behalf of its permit (R111). */
+interface Admitted {
+  readonly deadlineMs: number;
+  readonly requester: Requester;
 }
 
 type Results = Procedure<readonly SpanResult[]>;
@@ -83,35 +91,37 @@ export class Snapshots {
     const invalid = isTtlValid ? scopeError(keyspaces.length, range) : "the TTL of a snapshot is at most 1h";
     if (invalid !== undefined) return done(this.#failure("bad_parameter", invalid));
     const ownership = this.#hasLabels() ? { backupOf: intent.backupOf, owner: intent.owner } : {};
-    this.#run(this.#open({ ...intent, keyspaces }, range, ownership), done);
+    this.#run(intent, (admitted) => this.#open(admitted, { keyspaces, range, ttlMs }, ownership), done);
   }
 
   /** Keeps a snapshot open for its TTL from now. */
   renew(request: SnapshotRequest, done: (outcome: RenewOutcome) => void): void {
     const decoded = decodeSnapshotId(request.id);
     if (decoded === undefined) done(this.#failure("bad_parameter", malformed));
-    else this.#run(this.#renew(request, decoded), done);
+    else this.#run(request, (admitted) => this.#renew(admitted, request.id, decoded), done);
   }
 
   close(request: SnapshotRequest, done: (outcome: CloseOutcome) => void): void {
     const decoded = decodeSnapshotId(request.id);
     if (decoded === undefined) return done(this.#failure("bad_parameter", malformed));
-    this.#run(closed(this.#inScope(request, decoded, (name) => ({ kind: "close", names: [name] }))), done);
+    const stepOf = (name: string): CutStep => ({ kind: "close", names: [name] });
+    this.#run(request, (admitted) => closed(this.#inScope(admitted, request.id, decoded, stepOf)), done);
   }
 
   /** Closes the snapshot that `list` returned with this name. A name has no scope, so all shards get it. */
-  closeNamed(name: string, timeoutMs: number, done: (outcome: CloseOutcome) => void): void {
-    const { cache, clock } = this.#context;
+  closeNamed(name: string, request: TimedRequest, done: (outcome: CloseOutcome) => void): void {
+    const { cache } = this.#context;
     const step = { kind: "close", names: [name] } as const;
-    this.#run(closed(this.#fanOut(cache.keyspaces(), allKeys, step, clock.nowMs() + timeoutMs)), done);
+    this.#run(request, (admitted) => closed(this.#fanOut(admitted, cache.keyspaces(), allKeys, step)), done);
   }
 
   /** Lists the snapshots that the leaders of all shards, or of one keyspace's, have open. */
   list(
-    { keyspace, timeoutMs }: { readonly keyspace?: string | undefined; readonly timeoutMs: number },
+    request: TimedRequest & { readonly keyspace?: string | undefined },
     done: (outcome: ListOutcome) => void,
   ): void {
-    this.#run(this.#list(keyspace, timeoutMs), done, cutLabelsSince, "lists of snapshots");
+    const list = (admitted: Admitted): Procedure<ListOutcome> => this.#list(admitted, request.keyspace);
+    this.#run(request, list, done, cutLabelsSince, "lists of snapshots");
   }
 
   /** A snapshot's range and keyspace names (undefined for each unknown one); undefined for an invalid id. */
@@ -155,36 +165,48 @@ export class Snapshots {
   }
 
   *#open(
-    { keyspaces, ttlMs, timeoutMs, requester }: OpenIntent,
-    range: KeyRange,
+    { deadlineMs, requester }: Admitted,
+    { keyspaces, range, ttlMs }: Pick<OpenIntent, "keyspaces" | "ttlMs"> & { readonly range: KeyRange },
     ownership: CutOwnership,
   ): Procedure<OpenOutcome> {
     const { clock } = this.#context;
-    const deadlineMs = clock.nowMs() + timeoutMs;
     const found: KeyspaceRoutes[] = [];
     for (const name of keyspaces) found.push(yield* this.#find(name, deadlineMs));
-    const addresses = found
+    let addresses: readonly ShardAddress[] = found
       .flatMap((keyspace) => spansOf(keyspace, range))
       .map(({ keyspace, start }) => ({ keyspace, key: start }));
-    const failure = yield* awaitShards(this.#context, addresses, deadlineMs, requester);
-    if (failure !== undefined) return { ...failure, code: "unavailable", retryAfterMs: 1_000 };
-    const opener = this.#openerOf(found, range, ownership);
-    return yield* wait<OpenOutcome>((done) => opener.add(ttlMs, deadlineMs - clock.nowMs(), done));
+    for (;;) {
+      const failure = yield* awaitShards(this.#context, addresses, deadlineMs, requester);
+      if (failure !== undefined) return { ...failure, code: "unavailable", retryAfterMs: 1_000 };
+      const opener = this.#openerOf(found, range, ownership);
+      const outcome = yield* wait<OpenOutcome | Blocked>((done) =>
+        opener.add(ttlMs, deadlineMs - clock.nowMs(), done),
+      );
+      if (outcome.kind !== "blocked") return outcome;
+      addresses = this.#addressesOf(outcome);
+    }
   }
 
-  *#renew(request: SnapshotRequest, decoded: SnapshotId): Procedure<RenewOutcome> {
+  /** Empty if the shard no longer exists. */
+  #addressesOf(blocked: Blocked): ShardAddress[] {
+    const { cache } = this.#context;
+    const shard = cache.shard(blocked.shard)?.shard;
+    const keyspace = shard && cache.keyspaceById(shard.keyspace);
+    return shard && keyspace ? [{ keyspace, key: shard.start }] : [];
+  }
+
+  *#renew(admitted: Admitted, id: string, decoded: SnapshotId): Procedure<RenewOutcome> {
     const { ttlMs } = decoded;
     const expiresMs = Math.floor(this.#context.clock.wallMicros() / 1000) + ttlMs;
-    const results = yield* this.#inScope(request, decoded, (name) => ({ kind: "renew", name, ttlMs }));
+    const results = yield* this.#inScope(admitted, id, decoded, (name) => ({ kind: "renew", name, ttlMs }));
     const isOpen = results.length > 0 && results.every(({ result }) => result.kind === "done");
     return isOpen ? { kind: "renewed", expiresMs } : this.#failure("snapshot_gone", snapshotGoneText);
   }
 
-  *#list(name: string | undefined, timeoutMs: number): Procedure<ListOutcome> {
-    const { cache, clock } = this.#context;
-    const deadlineMs = clock.nowMs() + timeoutMs;
-    const keyspaces = name === undefined ? cache.keyspaces() : [yield* this.#find(name, deadlineMs)];
-    const results = yield* this.#fanOut(keyspaces, allKeys, { kind: "list" }, deadlineMs);
+  *#list(admitted: Admitted, name: string | undefined): Procedure<ListOutcome> {
+    const { cache } = this.#context;
+    const keyspaces = name === undefined ? cache.keyspaces() : [yield* this.#find(name, admitted.deadlineMs)];
+    const results = yield* this.#fanOut(admitted, keyspaces, allKeys, { kind: "list" });
     return { kind: "listed", snapshots: snapshotsIn(results) };
   }
 
@@ -216,26 +238,21 @@ export class Snapshots {
   }
 
   /** Takes a step in every shard of the snapshot. It skips keyspaces that have been deleted. */
-  *#inScope(
-    { id, timeoutMs }: SnapshotRequest,
-    scope: SnapshotId,
-    stepOf: (name: string) => CutStep,
-  ): Results {
-    const { cache, clock } = this.#context;
-    const deadlineMs = clock.nowMs() + timeoutMs;
+  *#inScope(admitted: Admitted, id: string, scope: SnapshotId, stepOf: (name: string) => CutStep): Results {
+    const { cache } = this.#context;
     const known = (): KeyspaceRoutes[] =>
       cache.keyspaces().filter(({ descriptor }) => scope.keyspaces.includes(descriptor.id));
     const isMissing = (): boolean => known().length < scope.keyspaces.length;
-    const failure = yield* this.#options.keyspaces.catchUp(isMissing, deadlineMs);
+    const failure = yield* this.#options.keyspaces.catchUp(isMissing, admitted.deadlineMs);
     if (failure !== undefined) throw new ProcedureFailure(this.#failure(failure.code, failure.detail));
-    return yield* this.#fanOut(known(), scope.range, stepOf(cutNameOf(cache.clusterId, id)), deadlineMs);
+    return yield* this.#fanOut(admitted, known(), scope.range, stepOf(cutNameOf(cache.clusterId, id)));
   }
 
   *#fanOut(
+    admitted: Admitted,
     keyspaces: readonly KeyspaceRoutes[],
     range: KeyRange,
     step: CutStep,
-    deadlineMs: number,
   ): Results {
     const { isClosed } = this.#options;
     if (isClosed() || !this.#context.cache.loaded)
@@ -244,7 +261,7 @@ export class Snapshots {
       .filter(({ descriptor }) => descriptor.name !== systemKeyspace)
       .flatMap((keyspace) => spansOf(keyspace, range).map((span) => ({ span, step })));
     if (steps.length === 0) return [];
-    const options = { deadlineMs, stopsIfVoid: step.kind === "renew", isClosed };
+    const options = { ...admitted, stopsIfVoid: step.kind === "renew", isClosed };
     const outcome = yield* wait<FanOutOutcome>((done) => fanOut(this.#context, steps, options, done));
     if (outcome.kind === "failed") throw new ProcedureFailure(outcome);
     return outcome.results;
@@ -254,19 +271,20 @@ export class Snapshots {
 
   /** Admits a request, and runs its procedure. */
   #run<Outcome>(
-    procedure: Procedure<Outcome | Failure>,
+    { timeoutMs, requester }: TimedRequest,
+    procedureOf: (admitted: Admitted) => Procedure<Outcome | Failure>,
     done: (outcome: Outcome | Failure) => void,
     since?: number,
     what?: string,
   ): void {
-    const { inFlight, stats } = this.#context;
+    const { clock, inFlight, stats } = this.#context;
     const failure = this.#options.isClosed()
       ? this.#failure("unavailable", "this node is shutting down")
       : this.#versionFailure(since, what);
     if (failure !== undefined) return done(failure);
-    const permit = inFlight.admit(0);
+    const permit = inFlight.admit(0, requester);
     if (permit === undefined) return done(tooBusy(stats, "router_in_flight", inFlightFullText));
-    run(procedure, (outcome) => {
+    run(procedureOf({ deadlineMs: clock.nowMs() + timeoutMs, requester: permit }), (outcome) => {
       permit.release();
       done(outcome);
     });
