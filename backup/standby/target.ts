@@ -2,6 +2,7 @@ import { type ApiType, standbyChangeBytesMax, txnOpsMax } from "#proto";
 import { asDocument, basePath, bytesOf } from "#proto/responses";
 import { invariant } from "#runtime";
 import { type Cluster, keyspaceNamesOf, pagesOf, sendJson } from "../base/cluster.ts";
+import { hasCode } from "../base/errors.ts";
 import { byteLength, type JsonBytes, type Row } from "../format/rows.ts";
 import { type Position, standbyPath } from "./state.ts";
 
@@ -9,6 +10,12 @@ import { type Position, standbyPath } from "./state.ts";
 export type Change = ApiType<"StandbyChanges">["changes"][number];
 /** The fields of a position that a replayer changes. */
 export type Progress = Pick<Position, "phase" | "time" | "beyond" | "load">;
+
+/** Changes that must become visible together, and the progress after them. */
+interface Step {
+  readonly changes: readonly Change[];
+  readonly progress: Progress;
+}
 
 /** A batch is sent at this size, so that it delays other requests of a shard only briefly. */
 const batchBytesMax = 2 ** 20;
@@ -36,8 +43,10 @@ export class StandbyTarget {
   readonly #changesMax: number;
   #position: Position;
   #revision: number;
-  /** The last change of each key. */
-  readonly #batch = new Map<string, Change>();
+  /** The steps that have changes, and are not sent yet. */
+  #batch: Step[] = [];
+  /** The names of the keys that the batch changes. */
+  readonly #batchKeys = new Set<string>();
   #batchBytes = 0;
   /** The progress after the batch, if that is not stored yet. */
   #progress: Progress | undefined;
@@ -65,15 +74,16 @@ export class StandbyTarget {
   /** Adds changes that must become visible together, and the progress after them. */
   async add(changes: readonly Change[], progress: Progress): Promise<void> {
     const bytes = changes.reduce((sum, change) => sum + sizeOf(change), 0);
-    if (this.#batch.size + changes.length > this.#changesMax || this.#batchBytes + bytes > batchBytesMax)
+    if (this.#batchKeys.size + changes.length > this.#changesMax || this.#batchBytes + bytes > batchBytesMax)
       await this.flush();
     if (changes.length > this.#changesMax || bytes > standbyChangeBytesMax) {
       // The archive has the whole value for each append or renewed TTL, so a transaction can be far larger
-      // there than it was. The standby is loading between its pieces, and a restart repeats them all.
-      const before = { ...this.#position, phase: "loading" } as const;
+      // there than it was.
+      const before = this.#betweenPieces;
       for (const change of changes) await this.add([change], before);
-    } else {
-      for (const change of changes) this.#batch.set(`${change.keyspace} ${nameOf(change.key)}`, change);
+    } else if (changes.length > 0) {
+      this.#batch.push({ changes, progress });
+      for (const change of changes) this.#batchKeys.add(nameOf(change));
       this.#batchBytes += bytes;
     }
     this.#progress = progress;
@@ -83,20 +93,47 @@ export class StandbyTarget {
   async flush(progress: Progress | undefined = this.#progress): Promise<void> {
     this.#checkStop();
     if (progress === undefined) return;
+    await this.#send(this.#batch, progress);
+    this.#progress = undefined;
+    this.#batch = [];
+    this.#batchKeys.clear();
+    this.#batchBytes = 0;
+  }
+
+  /** The standby is loading between the pieces of a transaction, and a restart repeats them all. */
+  get #betweenPieces(): Progress {
+    return { ...this.#position, phase: "loading" };
+  }
+
+  /** Only shards know the size of the values that changes replace, so a rejected batch is halved (R115). */
+  async #send(steps: readonly Step[], progress: Progress): Promise<void> {
+    const changes = steps.flatMap((step) => step.changes);
+    try {
+      await this.#post(changes, progress);
+    } catch (error) {
+      if (!hasCode(error, "request_too_large") || changes.length < 2) throw error;
+      const [first, second] = halvesOf(steps.length > 1 ? steps : this.#piecesOf(changes));
+      await this.#send(first, first.at(-1)?.progress ?? progress);
+      await this.#send(second, progress);
+    }
+  }
+
+  #piecesOf(changes: readonly Change[]): Step[] {
+    return changes.map((change) => ({ changes: [change], progress: this.#betweenPieces }));
+  }
+
+  async #post(given: readonly Change[], progress: Progress): Promise<void> {
     const { time: _, beyond: __, load: ___, ...identity } = this.#position;
     const position = { ...identity, ...progress };
     const isWhole = position.time !== undefined && position.load === undefined;
     invariant(position.phase !== "following" || isWhole, "a standby follows only after its load (R82)");
-    const batch = [...this.#batch.values()];
+    const batch = [...new Map(given.map((change) => [nameOf(change), change])).values()];
     // JSON may write six characters for one byte of text.
     const changes = this.#batchBytes > batchBytesMax ? batch.map(inBase64) : batch;
     const body = { revision: this.#revision, position, changes };
     const { revision } = asDocument(await sendJson(this.#cluster, "POST", `${standbyPath}/changes`, body));
     this.#revision = Number(revision);
     this.#position = position;
-    this.#progress = undefined;
-    this.#batch.clear();
-    this.#batchBytes = 0;
   }
 
   async changeKeyspace(change: Omit<ApiType<"StandbyKeyspace">, "revision">): Promise<void> {
@@ -141,8 +178,13 @@ function sizeOf({ key, value = "" }: Change): number {
   return byteLength(key) + byteLength(value);
 }
 
-function nameOf(key: JsonBytes): string {
-  return Buffer.from(bytesOf(key)).toString("latin1");
+function nameOf({ keyspace, key }: Change): string {
+  return `${keyspace} ${Buffer.from(bytesOf(key)).toString("latin1")}`;
+}
+
+function halvesOf(steps: readonly Step[]): readonly [readonly Step[], readonly Step[]] {
+  const half = Math.floor(steps.length / 2);
+  return [steps.slice(0, half), steps.slice(half)];
 }
 
 function inBase64({ key, value, ...rest }: Change): Change {

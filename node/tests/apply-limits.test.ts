@@ -93,3 +93,17 @@ it("R115: a list whose check exceeds the limit of loaded bytes is pruned in halv
   leased.clock.advance(1_000);
   expect(leased.attach(full, ["new"])).toMatchObject({ kind: "applied" });
 });
+
+it("R82, R115: a standby rejects a batch of its replayer beyond the limit, and keeps its position", () => {
+  for (const key of large) cluster.execute(of({ kind: "put", key, value, contentType: "" }));
+  const { standby } = cluster.any.services;
+  cluster.wait("enter", (done) => standby.enter({}, 20_000, done));
+  const position = { id: "a", serial: 1, phase: "following" } as const;
+  const apply = (keys: Uint8Array[]) => {
+    const ops = keys.map((key) => ({ ...remove(key), keyspace: "default" }));
+    return cluster.wait("apply", (done) => standby.apply({ revision: 0, position, ops }, 20_000, done));
+  };
+  expect(apply(large)).toMatchObject({ code: "request_too_large" });
+  expect(apply(large.slice(5))).toEqual({ revision: expect.any(Number) });
+  expect(present()).toBe(5);
+});

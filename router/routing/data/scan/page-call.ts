@@ -23,8 +23,8 @@ export interface ScanSpec extends ReadSpec {
 
 /**
  * A page that has waited in a queue is hedged this many times later. Its replica may keep it queued for a
- * second, and a hedge would only read it twice (R42). A silent node gets no such patience, or the router would
- * not notice an outage (R111).
+ * second, and a hedge would only read it twice (R42). A silent node gets no such patience, or the router
+ * would not notice an outage (R111).
  */
 const overloadPatience = 4;
 

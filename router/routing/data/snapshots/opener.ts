@@ -12,7 +12,7 @@ export type OpenOutcome =
   /** `expiresMs` is wall clock in ms since 1970. */
   { readonly kind: "opened"; readonly id: string; readonly expiresMs: number } | Failure;
 
-/** The barrier needs an unavailable shard, or meets a lock that waits for one. The caller must wait for it. */
+/** The barrier needs an unavailable shard, or meets a lock that waits for one. The caller must wait. */
 export interface Blocked {
   readonly kind: "blocked";
   readonly shard: GroupId;

@@ -155,7 +155,7 @@ export class Coordinator {
       identity,
       hasOptions,
       provenance,
-      isUnlimited: advancesPosition(txn.request) || isUnlimitedTxn(txn.request) || undefined,
+      isUnlimited: isUnlimitedTxn(txn.request) || undefined,
       leftMs: this.#leftMs,
       mayDecide,
       isRebuild,
