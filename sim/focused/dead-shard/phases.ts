@@ -46,6 +46,8 @@ class Outage {
   readonly #strict: Kvorum;
   readonly #watcher: Watcher;
   #startMs = Number.POSITIVE_INFINITY;
+  /** After the shard's return its load is an ordinary overload, so a healthy call may need a retry again. */
+  #hasReturned = false;
   #deadCalls = 0;
 
   constructor(run: FocusedRun, clients: Clients, layout: Layout) {
@@ -165,6 +167,7 @@ class Outage {
     const watcher = this.#watcher;
     const { failing, stable } = this.#layout;
     run.note("the nodes return");
+    this.#hasReturned = true;
     for (const node of failing) {
       node.resume();
       node.start();
@@ -199,7 +202,7 @@ class Outage {
     run.startClients(`healthy ${own}`, 1, 400, async (random) => {
       const [name, call] = pickOne(random, calls);
       const startMs = run.nowMs;
-      const isNoticed = startMs > this.#startMs + noticeMs;
+      const isNoticed = startMs > this.#startMs + noticeMs && !this.#hasReturned;
       await this.#mustSucceed(name, call(isNoticed ? this.#strict : this.#retrying, random));
       const isCalm = isNoticed && run.nowMs < this.#startMs + calmMs && name !== "snapshot";
       if (isCalm && run.nowMs - startMs > strictMs)
