@@ -8,18 +8,20 @@ import {
   encodeCommitStep,
   encodeExpire,
   encodeHistoryLimits,
+  encodePurge,
   encodeSettle,
   encodeTxn,
   encodeValueRow,
   type KvOperation,
   type LeaseId,
+  noBytes,
   type Txn,
   type TxnOp,
   txnKeys,
 } from "#proto";
 import { expiryRow, expiryValue } from "../store/ttl-index.ts";
 import { ReplicaFixture, testCommand, writeRows } from "../testing/replica-fixture.ts";
-import type { CommandResult } from "./command.ts";
+import type { CommandResult, PurgeApplied } from "./command.ts";
 import { encodeEntry } from "./entry.ts";
 import { ShardStateMachine } from "./state-machine.ts";
 import { deferredWrite } from "./write.ts";
@@ -186,6 +188,27 @@ describe("R115: an entry", () => {
     const expire = encodeExpire({ keyspace: 1, keys: keysOf(40).map((key) => ({ key, expiresMs })) });
     expect(apply([expire])).toMatchObject([{ expired: 1 }]);
     expect(apply([expire], false)).toMatchObject([{ expired: 39 }]);
+  });
+
+  it("purges the versions of one slice of live values, or of all in the earlier format", () => {
+    keepHistory();
+    const small = encodeValueRow({ revision: 1, contentType: "", value: Buffer.from("1") });
+    const setAll = (stored: Uint8Array) =>
+      writeRows(replica.engine, (tx) => {
+        for (const key of keysOf(4)) tx.put("data", dataKey(1, key), stored);
+      });
+    setAll(small);
+    for (const key of keysOf(4)) apply([txn({ then: [put(key)] })]);
+    // The versions are small, and the live values that a purge reads are large.
+    setAll(row);
+    const purge = encodePurge({ span: { start: Buffer.from("k"), end: noBytes }, inSlots: undefined });
+    const restOf = (isBounded: boolean) => {
+      const [{ purged }] = apply([purge], isBounded) as [PurgeApplied];
+      return Buffer.from(purged?.rest ?? noBytes).toString();
+    };
+    expect(restOf(true)).toMatch(/^k/);
+    // The shard ends there.
+    expect(restOf(false)).toBe("t");
   });
 
   it("has the bounded format from cluster version 9 on (R11)", () => {
