@@ -29,7 +29,7 @@ const permitsPerRequest = 2;
 export interface Requester {
   /**
    * Releases the request's places in queues, and moves its memory to the budget for waiting requests, where
-   * it stays until the request ends. Each call of the request that begins to wait calls it.
+   * it may stay until the request ends. Each call of the request that begins to wait calls it.
    * @returns false if the budget has no room. Nothing has changed then.
    */
   beginWait(budget: RouterLimits): boolean;
@@ -128,12 +128,14 @@ export class InFlight {
 export class InFlightPermit implements Requester {
   /** The totals in which the permit counts; undefined after the release. */
   #totals: Totals | undefined;
+  readonly #active: Totals;
   readonly #waiting: Totals;
   readonly #requester: Requester | undefined;
   #bytes: number;
 
   constructor(active: Totals, waiting: Totals, bytes: number, requester: Requester | undefined) {
     this.#totals = active;
+    this.#active = active;
     this.#waiting = waiting;
     this.#requester = requester;
     this.#bytes = bytes;
@@ -174,6 +176,11 @@ export class InFlightPermit implements Requester {
   endWait(resume: () => void): void {
     if (this.#totals === undefined || this.#requester?.endWait === undefined) resume();
     else this.#requester.endWait(resume);
+  }
+
+  /** Call when none of the request's calls waits any more, so that it grows within the router's own limit. */
+  reactivate(): void {
+    if (this.hasWaited) this.#moveTo(this.#active);
   }
 
   release(): void {

@@ -276,6 +276,19 @@ describe("R111: requests for a locked key", () => {
     expect(f.kinds).toEqual(Array(100).fill("applied"));
   });
 
+  it("return their rows afterwards, although the writes of another shard have filled the budget", () => {
+    const f = new Outage();
+    f.put("z");
+    f.clock.advance(300);
+    for (let i = 0; i < 8; i++) f.put("z", 140_000);
+    f.lock = { ...holder, isStalled: false };
+    f.scan("a");
+    f.clock.advance(1);
+    f.lock = undefined;
+    f.clock.advance(1_000);
+    expect(f.kinds).toEqual(["scanned"]);
+  });
+
   it("R90: leave the queue of scans", () => {
     const f = new Outage();
     f.isDown = false;

@@ -87,6 +87,7 @@ export class Listing {
   /** Whether a slice has failed that had half of the timeout or more. */
   #hasStalled = false;
   #partialSlices = 0;
+  #readsInFlight = 0;
   readonly #permit: InFlightPermit;
 
   constructor(
@@ -216,10 +217,13 @@ export class Listing {
     const keys = partition === "hash" ? range : undefined;
     const params = { order, by, action, kinds, rows, sinceMicros, keys, afterKey: undefined, ...own };
     const leftMs = this.#deadlineMs - clock.nowMs();
+    this.#readsInFlight += 1;
     const slice = yield* wait<SliceOutcome>((done) =>
       new VersionsCall(context, this.#keyspace, params, leftMs, done, this.#readPermit).advance(),
     );
+    this.#readsInFlight -= 1;
     if (isFailure(slice)) return slice;
+    if (this.#readsInFlight === 0) this.#permit.reactivate();
     this.#readPermit.countPage(
       slice.versions.length,
       Math.max(bytesOf(slice.versions), slice.rest === undefined ? 0 : sliceWorkBytes),

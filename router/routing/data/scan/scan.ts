@@ -31,6 +31,7 @@ export class Scan {
   readonly #done: (outcome: ScanOutcome) => void;
   readonly #merge: ScanMerge;
   #round: PageRound<Part> | undefined;
+  #requestedPages = 0;
   readonly #pages = new Map<Part, ScanPage>();
   readonly #contributions = new Contributions();
   #attempts = 0;
@@ -66,6 +67,7 @@ export class Scan {
   advance(): void {
     const requests = this.#merge.nextRequests(this.#params);
     if (requests.size === 0) return this.#finish(this.#merge.page(this.#params));
+    this.#requestedPages = requests.size;
     const isFirst = this.#round === undefined;
     this.#round = new PageRound(this.#context, this.#keyspace, {
       spec: this.#params,
@@ -98,6 +100,8 @@ export class Scan {
     let bytes = 0;
     for (const { key, stored } of rows) bytes += key.length + stored.value.length;
     this.#readPermit.countPage(rows.length, bytes);
+    // Requests for another shard may have filled the budget in which this one has waited (R111).
+    if (this.#pages.size + 1 === this.#requestedPages) this.#permit.reactivate();
     if (!inFlight.grow(this.#permit, bytes)) {
       const detail = "this router has too many bytes in flight";
       return this.#fail(tooBusy(stats, "router_in_flight", detail));
