@@ -41,13 +41,28 @@ export class StorageError extends Error {
 /** The report of a damaged journal file. It has the form of RocksDB's reports, which `damageOf` finds. */
 export const journalDamage = "Corruption: a journal file is truncated or damaged";
 
+/** The errors of reads that have failed again when they were repeated, with the report of each. */
+const unreadable: WeakMap<Error, string> = new WeakMap();
+
+/** Whether the disk has failed a call of `node:fs`. */
+export function isReadError(error: unknown): error is Error {
+  return error instanceof Error && "code" in error && error.code === "EIO";
+}
+
+/** Makes `error` count as damage, because its read of the file at `path` has failed twice (R104). */
+export function markUnreadable(error: Error, path: string): void {
+  unreadable.set(error, `reads of ${path} fail repeatedly with EIO`);
+}
+
 /**
- * RocksDB's report of a failed checksum, or of a malformed or missing file, if `error` or one of its causes
- * has one (R104). The library sets a code on only some of these errors, so the status text identifies them.
+ * The report of a failed checksum, or of a malformed, missing or unreadable file, if `error` or one of its
+ * causes has one (R104). The library sets a code on only some errors, so the status text identifies them.
  */
 export function damageOf(error: unknown): string | undefined {
   if (!(error instanceof Error)) return undefined;
-  return damageOf(error.cause) ?? /(?:^|: )(Corruption: .*)/.exec(error.message)?.[1];
+  return (
+    damageOf(error.cause) ?? unreadable.get(error) ?? /(?:^|: )(Corruption: .*)/.exec(error.message)?.[1]
+  );
 }
 
 /** Whether a store has failed because it is damaged. It has then notified its owner too. */

@@ -137,7 +137,7 @@ it("R104: the damage of a log entry in a journal file is recorded, and the store
   await expectReset(dir);
 });
 
-it("R8: another error of the disk is no damage", () => {
+it("R8: an error of the disk that has not recurred is no damage", () => {
   expect(isDamage(new StorageError("read_failed", "a read", new Error("Get failed: IO error: pread")))).toBe(
     false,
   );

@@ -7,7 +7,7 @@ import { rowCacheSize } from "../cache/cached-engine.ts";
 import { clearDamage, readDamage, recordDamage } from "../disk/damage-record.ts";
 import { emptyDirectory, makeDirectory, replaceFile, spaceOf, syncPath } from "../disk/file-system.ts";
 import type { Batch, Engine } from "../engine.ts";
-import { openFailed, StorageError, truncatedRecovery } from "../errors.ts";
+import { damageOf, openFailed, StorageError, truncatedRecovery } from "../errors.ts";
 import type { JournalFiles } from "../journal/files.ts";
 import { openJournalFiles } from "../journal/node-files.ts";
 import { fileName } from "../journal/records.ts";
@@ -105,6 +105,8 @@ async function openStore(dir: string, options: RocksOptions): Promise<Engine> {
     await sync(engine);
     return engine;
   } catch (error) {
+    const reason = damageOf(error);
+    if (reason !== undefined) options.onDamage?.(reason);
     const space = engine.diskSpace();
     await engine.close();
     if (StorageError.is(error) && error.code !== "write_failed") throw error;

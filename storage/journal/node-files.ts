@@ -2,6 +2,7 @@ import { close, fdatasync, fstatSync, openSync, readSync, write, writevSync } fr
 import { mkdir, open, readdir, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { syncPath } from "../disk/file-system.ts";
+import { readTwice } from "../disk/read-twice.ts";
 import type { Done } from "../engine.ts";
 import type { JournalFile, JournalFiles } from "./files.ts";
 import { InFlightCounter } from "./in-flight.ts";
@@ -56,7 +57,7 @@ class NodeFiles implements JournalFiles {
   }
 
   open(name: string): JournalFile {
-    const file = new NodeFile(openSync(join(this.#dir, name), "r+"), this.#inFlight);
+    const file = new NodeFile(this.#dir, name, this.#inFlight);
     this.#files.set(name, file);
     return file;
   }
@@ -130,12 +131,15 @@ class NodeFiles implements JournalFiles {
 
 class NodeFile implements JournalFile {
   #bytes: number;
+  /** Errors name the folder, because a file is renamed when it is reused. */
+  readonly #dir: string;
   readonly #descriptor: number;
   readonly #inFlight: InFlightCounter;
 
-  constructor(descriptor: number, inFlight: InFlightCounter) {
-    this.#bytes = fstatSync(descriptor).size;
-    this.#descriptor = descriptor;
+  constructor(dir: string, name: string, inFlight: InFlightCounter) {
+    this.#dir = dir;
+    this.#descriptor = openSync(join(dir, name), "r+");
+    this.#bytes = fstatSync(this.#descriptor).size;
     this.#inFlight = inFlight;
   }
 
@@ -181,7 +185,16 @@ class NodeFile implements JournalFile {
 
   read(position: number, length: number): Uint8Array {
     const bytes = Buffer.allocUnsafeSlow(length);
-    return bytes.subarray(0, readSync(this.#descriptor, bytes, 0, length, position));
+    // A read that meets a bad sector returns the bytes before it. Only the next one reports the error.
+    let at = 0;
+    while (at < length) {
+      const count = readTwice(this.#dir, () =>
+        readSync(this.#descriptor, bytes, at, length - at, position + at),
+      );
+      if (count === 0) break;
+      at += count;
+    }
+    return bytes.subarray(0, at);
   }
 
   close(done: () => void): void {

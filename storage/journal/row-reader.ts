@@ -1,4 +1,4 @@
-import { journalDamage, StorageError } from "../errors.ts";
+import { damageOf, journalDamage, StorageError } from "../errors.ts";
 import type { Journal } from "./journal.ts";
 import type { LogRow } from "./log-rows.ts";
 import { type Page, pageOf } from "./records.ts";
@@ -55,7 +55,13 @@ export class RowReader {
   }
 
   #load(position: number, bytes: number): void {
-    this.#window = pageOf(this.#journal.read(position, bytes));
+    try {
+      this.#window = pageOf(this.#journal.read(position, bytes));
+    } catch (error) {
+      const reason = damageOf(error);
+      if (reason !== undefined) this.#onDamage?.(reason);
+      throw error;
+    }
     this.#start = position;
   }
 }

@@ -14,6 +14,7 @@ import {
   type NativeOptions,
 } from "./rocks-binding.ts";
 import { RocksColumn } from "./rocks-column.ts";
+import { confirmReadError } from "./rocks-read-error.ts";
 import type { Sharing } from "./shared-database.ts";
 
 /**
@@ -108,6 +109,7 @@ export class RocksDatabase {
 
   /** Must receive every error of the library. It reports those that show damage (R104). */
   readonly noteError = (error: unknown): void => {
+    confirmReadError(error);
     const reason = damageOf(error);
     if (reason !== undefined) this.#onDamage?.(reason);
   };
