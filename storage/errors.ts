@@ -2,7 +2,7 @@ import type { DiskSpace } from "./engine.ts";
 
 /**
  * - `locked`: another engine has the directory (or simulated disk) open.
- * - `truncated_recovery`: synced data is missing after recovery (R7); the node must be replaced.
+ * - `truncated_recovery`: synced data is missing after recovery (R7, R116); the store must be replaced.
  * - `unknown_format`: a newer build wrote the directory, which is left unchanged (R11).
  * - `open_failed`: the directory cannot be opened, for instance because its files are damaged.
  * - `write_failed`: this write or its sync failed; the engine accepts no more writes (R8).
@@ -41,17 +41,22 @@ export class StorageError extends Error {
 /** The report of a damaged journal file. It has the form of RocksDB's reports, which `damageOf` finds. */
 export const journalDamage = "Corruption: a journal file is truncated or damaged";
 
-/** The errors of reads that have failed again when they were repeated, with the report of each. */
-const unreadable: WeakMap<Error, string> = new WeakMap();
+/** The errors that show damage although their text does not, with the report of each. */
+const reports: WeakMap<Error, string> = new WeakMap();
 
 /** Whether the disk has failed a call of `node:fs`. */
 export function isReadError(error: unknown): error is Error {
   return error instanceof Error && "code" in error && error.code === "EIO";
 }
 
-/** Makes `error` count as damage, because its read of the file at `path` has failed twice (R104). */
+/** Makes `error` count as damage (R104). */
+export function markDamage(error: Error, report: string): void {
+  reports.set(error, report);
+}
+
+/** Makes `error` count as damage, because its read of the file at `path` has failed twice. */
 export function markUnreadable(error: Error, path: string): void {
-  unreadable.set(error, `reads of ${path} fail repeatedly with EIO`);
+  markDamage(error, `reads of ${path} fail repeatedly with EIO`);
 }
 
 /**
@@ -60,9 +65,7 @@ export function markUnreadable(error: Error, path: string): void {
  */
 export function damageOf(error: unknown): string | undefined {
   if (!(error instanceof Error)) return undefined;
-  return (
-    damageOf(error.cause) ?? unreadable.get(error) ?? /(?:^|: )(Corruption: .*)/.exec(error.message)?.[1]
-  );
+  return damageOf(error.cause) ?? reports.get(error) ?? /(?:^|: )(Corruption: .*)/.exec(error.message)?.[1];
 }
 
 /** Whether a store has failed because it is damaged. It has then notified its owner too. */
@@ -70,13 +73,15 @@ export function isDamage(error: unknown): boolean {
   return StorageError.is(error) && (error.code === "damaged" || damageOf(error) !== undefined);
 }
 
-/** Builds a `truncated_recovery` error. The remedy is the same wherever the loss is detected. */
+/** Builds a `truncated_recovery` error, which is damage. Its remedy applies if that cannot be recorded. */
 export function truncatedRecovery(reason: string): StorageError {
-  return new StorageError(
+  const error = new StorageError(
     "truncated_recovery",
     `${reason}: this node has lost votes or entries it acknowledged and must not rejoin with this data; ` +
       "replace the node: delete it from the cluster and start a new one on an empty directory",
   );
+  markDamage(error, `synced data is missing: ${reason}`);
+  return error;
 }
 
 /** An upper bound on the space needed to open a store: logs, replayed journal rows and a table or two. */

@@ -6,11 +6,13 @@ import { cryptoRandom } from "#runtime";
 import { rowCacheSize } from "../cache/cached-engine.ts";
 import { clearDamage, readDamage, recordDamage } from "../disk/damage-record.ts";
 import { emptyDirectory, makeDirectory, replaceFile, spaceOf, syncPath } from "../disk/file-system.ts";
+import { WatermarkFile } from "../disk/watermark-file.ts";
 import type { Batch, Engine } from "../engine.ts";
 import { damageOf, openFailed, StorageError, truncatedRecovery } from "../errors.ts";
 import type { JournalFiles } from "../journal/files.ts";
 import { openJournalFiles } from "../journal/node-files.ts";
 import { fileName } from "../journal/records.ts";
+import type { JournalWatermark } from "../journal/watermark.ts";
 import { planMemory } from "../limits/memory-plan.ts";
 import { reclaimLimits } from "../limits/reclaim.ts";
 import { openRocks, type RocksOptions } from "../rocks/rocks.ts";
@@ -18,7 +20,7 @@ import { loadBinding } from "../rocks/rocks-binding.ts";
 import { deleteDatabase } from "../rocks/rocks-database.ts";
 import { openStack } from "./stack.ts";
 
-/** A marker file. Once it exists, the journal folder must never be empty. */
+/** The journal's watermark. Once the file exists, the journal folder must never be empty. */
 const markerName = "journaled";
 
 const formatName = "format";
@@ -31,9 +33,9 @@ const supportedFormat = 4;
 /**
  * Opens a node's data directory, creating it if necessary, and returns the stack over RocksDB. After it
  * resolves, older builds reject the directory.
- * @throws StorageError `locked` if another engine has it open, `truncated_recovery` if the node must be
- *   replaced, `unknown_format` as `checkFormat` does, `damaged` if damage is recorded, and `open_failed`
- *   otherwise
+ * @throws StorageError `locked` if another engine has it open, `truncated_recovery` if synced data is
+ *   missing, `unknown_format` as `checkFormat` does, `damaged` if damage is recorded, and `open_failed`
+ *   otherwise. Damage that it finds, including missing data, is recorded first.
  */
 export async function openDataDirectory(dir: string, options: RocksOptions): Promise<Engine> {
   const reason = readDamage(dir);
@@ -45,7 +47,13 @@ export async function openDataDirectory(dir: string, options: RocksOptions): Pro
     recordDamage(dir, found, options.logger);
     options.onDamage?.(found);
   };
-  return await openStore(dir, { ...options, onDamage });
+  try {
+    return await openStore(dir, { ...options, onDamage });
+  } catch (error) {
+    const found = damageOf(error);
+    if (found !== undefined) onDamage(found);
+    throw error;
+  }
 }
 
 /**
@@ -98,6 +106,7 @@ async function openStore(dir: string, options: RocksOptions): Promise<Engine> {
       reader: base.reader,
       blockCache: base.blockCache,
       files,
+      watermark: openWatermark(dir, options),
       limits,
       random: cryptoRandom(),
     });
@@ -105,10 +114,11 @@ async function openStore(dir: string, options: RocksOptions): Promise<Engine> {
     await sync(engine);
     return engine;
   } catch (error) {
-    const reason = damageOf(error);
-    if (reason !== undefined) options.onDamage?.(reason);
     const space = engine.diskSpace();
-    await engine.close();
+    // A damaged store may also fail to close, which must not hide the first error.
+    await engine.close().catch((closeError: unknown) => {
+      if (damageOf(error) === undefined) throw closeError;
+    });
     if (StorageError.is(error) && error.code !== "write_failed") throw error;
     throw openFailed(`the journal in ${dir} cannot be opened`, error, space);
   }
@@ -146,6 +156,17 @@ async function recordFormat(dir: string): Promise<void> {
 
 function sync(engine: Engine, batch: Batch = engine.batch()): Promise<void> {
   return promisify(engine.write.bind(engine))(batch, { sync: true });
+}
+
+/** Releases up to 0.8.0 leave the file empty or unchanged. The journal only grows, so it stays valid. */
+function openWatermark(dir: string, { clock, logger }: RocksOptions): JournalWatermark {
+  const file = new WatermarkFile(join(dir, markerName), clock, logger);
+  const [number, offset] = file.read()?.map(Number) ?? [];
+  return {
+    recorded: number === undefined || offset === undefined ? undefined : { number, offset },
+    record: (end) => file.record([end.number, end.offset]),
+    close: () => file.close(),
+  };
 }
 
 /** Tells a deleted journal, which is data loss, from one that must still be created (R7). */

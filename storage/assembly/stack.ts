@@ -5,6 +5,7 @@ import type { BlockCache, Engine } from "../engine.ts";
 import { FetchingEngine } from "../fetch/fetching-engine.ts";
 import type { JournalFiles } from "../journal/files.ts";
 import { JournaledEngine } from "../journal/journaled-engine.ts";
+import type { JournalWatermark } from "../journal/watermark.ts";
 import { fetchLimits } from "../limits/fetch.ts";
 import type { JournalLimits } from "../limits/journal.ts";
 import type { ReclaimLimits } from "../limits/reclaim.ts";
@@ -17,6 +18,7 @@ export interface StackParts {
   readonly reader?: DiskReader | undefined;
   readonly blockCache?: BlockCache;
   readonly files: JournalFiles;
+  readonly watermark?: JournalWatermark;
   readonly limits: {
     readonly journal: JournalLimits;
     readonly cache: CacheSize;
@@ -35,14 +37,14 @@ export interface StackParts {
  *   `files`
  */
 export function openStack(parts: StackParts): Engine {
-  const { base, reader, blockCache, files, limits, clock, random, logger, onDamage } = parts;
+  const { base, reader, blockCache, files, watermark, limits, clock, random, logger, onDamage } = parts;
   let engine = base;
   try {
     if (reader !== undefined)
       engine = new FetchingEngine(engine, { reader, clock, logger, limits: fetchLimits });
     engine = new ReclaimingEngine(engine, { clock, logger, limits: limits.reclaim });
     engine = new CachedEngine(engine, limits.cache, blockCache);
-    return new JournaledEngine(engine, { files, clock, random, limits: limits.journal, onDamage });
+    return new JournaledEngine(engine, { files, watermark, clock, random, limits: limits.journal, onDamage });
   } catch (error) {
     files.close(() => {});
     void engine.close();

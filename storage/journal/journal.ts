@@ -5,6 +5,7 @@ import { FileSupply, type FreeFile, type Prepared } from "./file-supply.ts";
 import type { JournalFile, JournalFiles } from "./files.ts";
 import { align, type FileId, fileName, recordHeaderBytes, writeRecordHeader } from "./records.ts";
 import { type Chunk, Tail } from "./tail.ts";
+import type { JournalWatermark } from "./watermark.ts";
 
 /**
  * A file that is still needed. It holds the journal positions from `start` to `end`, both multiples of 8.
@@ -30,6 +31,7 @@ interface JournalOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly limits: JournalLimits;
+  readonly watermark: JournalWatermark | undefined;
   /** Called when `durable` has advanced. */
   readonly onDurable: () => void;
   /** Called when a write or sync has failed. Nothing is written afterwards (R8). */
@@ -213,7 +215,8 @@ export class Journal {
   /** Closes the journal. No I/O is in flight when `done` runs. */
   close(done: () => void): void {
     this.#stop("closed");
-    this.#options.files.close(done);
+    const { files, watermark } = this.#options;
+    files.close(() => (watermark === undefined ? done() : void watermark.close().then(done)));
   }
 
   #startRounds(): void {
@@ -279,6 +282,9 @@ export class Journal {
     let last = round;
     while (this.#rounds[0]?.done === true) last = this.#rounds.shift() as Round;
     this.#durable = align(last.end);
+    // No file starts while a round is in flight, so the record is in the current one.
+    const current = this.#current as LiveFile;
+    this.#options.watermark?.record({ number: current.id.number, offset: this.#durable - current.start });
     while (this.#durable > (this.#retired[0]?.from ?? this.#durable)) {
       const { id, file } = this.#retired.shift() as LiveFile;
       invariant(id.number < last.oldest, "a file is reused only after a durable record declares it obsolete");

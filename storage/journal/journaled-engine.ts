@@ -27,6 +27,7 @@ import { MergedCursor } from "./merged-cursor.ts";
 import { mergedSize } from "./merged-size.ts";
 import { replay } from "./replay.ts";
 import { rowHeaderBytes, writeRow } from "./rows.ts";
+import type { JournalWatermark } from "./watermark.ts";
 import { WriteBehind } from "./write-behind.ts";
 
 /** Unsynced rows wait for the next synced write, until this many bytes have accumulated. */
@@ -41,6 +42,8 @@ export interface JournaledOptions {
   readonly random: Random;
   /** Tests and the simulator use small limits so that rare paths run often. */
   readonly limits?: JournalLimits;
+  /** Without it, a lost end of the journal counts as never synced. */
+  readonly watermark?: JournalWatermark | undefined;
   /** Called if a log entry in a file fails its checksum, before the read throws (R104). */
   readonly onDamage?: ((reason: string) => void) | undefined;
 }
@@ -73,13 +76,13 @@ export class JournaledEngine extends EngineWrapper {
   /** @throws StorageError `truncated_recovery` if synced data is missing (R7) */
   constructor(base: Engine, options: JournaledOptions) {
     super(base);
-    const { files, clock, random, limits = journalLimits } = options;
+    const { files, clock, random, watermark, limits = journalLimits } = options;
     this.#clock = clock;
     const logs = logsInBase(base);
-    const recovered = replay(base, files, logs);
+    const recovered = replay(base, files, logs, watermark?.recorded);
     const onDurable = (): void => this.#onDurable();
     const onError = (error: Error): void => this.#fail(error);
-    this.#journal = new Journal({ files, clock, random, limits, onDurable, onError }, recovered);
+    this.#journal = new Journal({ files, clock, random, limits, watermark, onDurable, onError }, recovered);
     this.#memtable = new Memtable(this.#journal, logs, random.below(2 ** 32) | 0, options.onDamage);
     this.#writeBehind = new WriteBehind(this.#journal, this.#memtable, base, { limits, clock, onError });
   }

@@ -14,6 +14,7 @@ import {
   recordHeaderBytes,
 } from "./records.ts";
 import { rowEnd } from "./rows.ts";
+import type { JournalEnd } from "./watermark.ts";
 
 interface FoundFile extends FreeFile {
   readonly id: FileId;
@@ -35,17 +36,22 @@ export type Visit = (page: Page, at: number, position: number, inBase: boolean) 
 
 /**
  * Reads the journal and visits each row in write order. Records that were in flight at a crash may be torn,
- * so everything from the first invalid record on is dropped, unless a later record shows that it had been
- * synced.
+ * so everything from the first invalid record on is dropped, unless a later record or the watermark shows
+ * that it had been synced.
+ * @param synced - the journal's watermark, if it is known
  * @throws StorageError `truncated_recovery` if synced data is missing (R7)
  */
-export function recoverJournal(files: JournalFiles, visit: Visit): Recovered {
+export function recoverJournal(files: JournalFiles, visit: Visit, synced?: JournalEnd): Recovered {
   const found = files.list().flatMap((name) => find(files, name));
   const free: FreeFile[] = found.filter(({ first }) => first === undefined);
   const used = found.filter(({ first }) => first !== undefined).sort((a, b) => a.id.number - b.id.number);
   const newest = used.at(-1);
-  if (newest === undefined) return { live: [], free, settled: 0 };
+  if (newest === undefined) {
+    assertReaches({ number: 0, offset: 0 }, synced);
+    return { live: [], free, settled: 0 };
+  }
   const newestContents = readContents(newest, undefined);
+  assertReaches({ number: newest.id.number, offset: newestContents.end }, synced);
   const { oldest, settled } = newestContents.last;
   const live: LiveFile[] = [];
   for (const [i, { id, name, file }] of used.entries()) {
@@ -63,6 +69,14 @@ export function recoverJournal(files: JournalFiles, visit: Visit): Recovered {
     visitRows(contents, (page, at) => visit(page, at, start + at, id.number < settled));
   }
   return { live, free, settled };
+}
+
+function assertReaches({ number, offset }: JournalEnd, synced: JournalEnd | undefined): void {
+  if (synced === undefined || number > synced.number) return;
+  if (number === synced.number && offset >= synced.offset) return;
+  throw truncatedRecovery(
+    `the journal ends at ${offset} in file ${number}, but was synced up to ${synced.offset} in file ${synced.number}`,
+  );
 }
 
 function find(files: JournalFiles, name: string): FoundFile[] {

@@ -3,8 +3,9 @@ import { openFailed } from "../errors.ts";
 import type { JournalFiles } from "./files.ts";
 import type { Recovered } from "./journal.ts";
 import { type LogRows, readLogKey } from "./log-rows.ts";
-import { recoverJournal } from "./recovery.ts";
+import { recoverJournal, type Visit } from "./recovery.ts";
 import { addRowTo, checksumAt, familyOf, isDeletion, keyBytesAt, kindAt, rowHeaderBytes } from "./rows.ts";
+import type { JournalEnd } from "./watermark.ts";
 
 const batchBytesMax = 2 ** 20;
 
@@ -13,7 +14,12 @@ const batchBytesMax = 2 ** 20;
  * newer values. Log entries are only indexed.
  * @throws StorageError as `recoverJournal` does, and `open_failed` if the base rejects a write
  */
-export function replay(base: Engine, files: JournalFiles, logs: LogRows): Recovered {
+export function replay(
+  base: Engine,
+  files: JournalFiles,
+  logs: LogRows,
+  synced: JournalEnd | undefined,
+): Recovered {
   let batch = base.batch();
   const write = (): void => {
     if (batch.size === 0) return;
@@ -22,7 +28,7 @@ export function replay(base: Engine, files: JournalFiles, logs: LogRows): Recove
     });
     batch = base.batch();
   };
-  const recovered = recoverJournal(files, (page, at, position, inBase) => {
+  const visit: Visit = (page, at, position, inBase) => {
     const kind = kindAt(page, at);
     const family = familyOf(kind);
     const keyAt = at + rowHeaderBytes;
@@ -36,7 +42,8 @@ export function replay(base: Engine, files: JournalFiles, logs: LogRows): Recove
     } else if (inBase) return;
     addRowTo(batch, page, at);
     if (batch.bytes >= batchBytesMax) write();
-  });
+  };
+  const recovered = recoverJournal(files, visit, synced);
   write();
   return recovered;
 }

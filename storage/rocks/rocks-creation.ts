@@ -1,5 +1,6 @@
 import { readdirSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { truncatedRecovery } from "../errors.ts";
 
 /** The options of a database that has only its default column family, which Kvorum does not use. */
 const defaultOptions = `[Version]
@@ -19,11 +20,26 @@ const defaultOptions = `[Version]
 export function completeCreation(path: string): boolean {
   const names = readdirSync(path);
   if (!names.includes("CURRENT") || names.some((name) => /^OPTIONS-\d+$/.test(name))) return false;
-  const holdsRows = (name: string): boolean =>
-    /\.(sst|blob)$/.test(name) || (name.endsWith(".log") && statSync(join(path, name)).size > 0);
-  if (names.some(holdsRows)) return false;
+  if (holdsRows(path, names)) return false;
   const options = join(path, "OPTIONS-000001");
   writeFileSync(`${options}.dbtmp`, defaultOptions, { flush: true });
   renameSync(`${options}.dbtmp`, options);
   return true;
+}
+
+/**
+ * Rejects a database that has rows but no `CURRENT` file. RocksDB would create an empty one in its place, and
+ * delete every table (R116).
+ * @throws StorageError `truncated_recovery`
+ */
+export function checkCurrent(path: string): void {
+  const current = join(path, "CURRENT");
+  if (statSync(current, { throwIfNoEntry: false }) === undefined && holdsRows(path, readdirSync(path)))
+    throw truncatedRecovery(`${current} is missing`);
+}
+
+function holdsRows(path: string, names: readonly string[]): boolean {
+  return names.some(
+    (name) => /\.(sst|blob)$/.test(name) || (name.endsWith(".log") && statSync(join(path, name)).size > 0),
+  );
 }

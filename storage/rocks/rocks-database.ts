@@ -2,7 +2,7 @@ import { existsSync, realpathSync } from "node:fs";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { emptyDirectory } from "../disk/file-system.ts";
 import { openFilesLimit, tableFilesMax } from "../disk/open-files.ts";
-import { byFamily, type Family, families } from "../engine.ts";
+import { byFamily, type Family } from "../engine.ts";
 import { damageOf, StorageError } from "../errors.ts";
 import { writeBufferBytesFor } from "../limits/memory-plan.ts";
 import { writeBufferNumberMax } from "../limits/write-pressure.ts";
@@ -14,22 +14,23 @@ import {
   type NativeOptions,
 } from "./rocks-binding.ts";
 import { RocksColumn } from "./rocks-column.ts";
-import { confirmReadError } from "./rocks-read-error.ts";
+import { classifyError } from "./rocks-errors.ts";
 import type { Sharing } from "./shared-database.ts";
+import { WriteChain } from "./write-chain.ts";
 
 /**
- * The name of an empty column family. RocksDB opens a database only if the caller lists all its families, so
- * a build that does not read the `format` file fails with this text before it replays or writes anything
- * (R11, ADR 33).
+ * The name of the column family of the write chain. RocksDB opens a database only if the caller lists all its
+ * families, so a build that does not read the `format` file fails with this text before it replays or writes
+ * anything (R11, ADR 33).
  */
 export const guardFamily = "data format 3 or later (start a newer build)";
 
 /**
  * The families of `Engine`, and `samples`, which has the size of every sampled row, keyed by family and key.
  * A sample is written in the same batch as its row, so opening the store restores the size estimates without
- * reading all rows.
+ * reading all rows. `chain` has the rows of `WriteChain`.
  */
-export type ColumnName = Family | "samples";
+export type ColumnName = Family | "samples" | "chain";
 
 export const commitAttemptsMax = 8;
 
@@ -55,6 +56,7 @@ export async function deleteDatabase(path: string): Promise<void> {
 /** An open RocksDB database: the calls that concern all its column families. */
 export class RocksDatabase {
   readonly columns: Readonly<Record<ColumnName, RocksColumn>>;
+  readonly chain: WriteChain;
   readonly #binding: Binding = loadBinding();
   readonly #path: string;
   readonly #writeBufferBytesMax: number;
@@ -89,11 +91,11 @@ export class RocksDatabase {
       this.#handles.push(handle);
       return handle;
     };
-    const column = (name: ColumnName): RocksColumn =>
-      new RocksColumn(this.#binding, open(name), this.noteError);
+    const column = (name: string): RocksColumn => new RocksColumn(this.#binding, open(name), this.noteError);
     try {
-      this.#any = open(guardFamily);
-      this.columns = { ...byFamily(column), samples: column("samples") };
+      this.columns = { chain: column(guardFamily), ...byFamily(column), samples: column("samples") };
+      this.#any = this.columns.chain.native;
+      this.chain = new WriteChain(this.columns.chain);
     } catch (error) {
       this.noteError(error);
       this.close();
@@ -109,14 +111,15 @@ export class RocksDatabase {
 
   /** Must receive every error of the library. It reports those that show damage (R104). */
   readonly noteError = (error: unknown): void => {
-    confirmReadError(error);
+    classifyError(error);
     const reason = damageOf(error);
     if (reason !== undefined) this.#onDamage?.(reason);
   };
 
   /** What another thread needs to open this database too. */
   get sharing(): Sharing {
-    return { library: libraryPath() as string, path: this.#path, options: this.#options(), families };
+    const names = { ...byFamily((family) => family), chain: guardFamily };
+    return { library: libraryPath() as string, path: this.#path, options: this.#options(), names };
   }
 
   get isOpen(): boolean {
@@ -151,7 +154,9 @@ export class RocksDatabase {
     const transaction = new this.#binding.Transaction(this.#any, { disableSnapshot: true });
     try {
       fill(transaction.id);
+      this.chain.stage(transaction.id);
       transaction.commitSync();
+      this.chain.noteWrite();
     } catch (error) {
       this.noteError(error);
       transaction.abort();
@@ -163,7 +168,8 @@ export class RocksDatabase {
 
   /**
    * The sequence number of the last write. The library has no call for it, but a new snapshot has that
-   * number, and no other snapshot exists: iterators do not register one.
+   * number, and no other snapshot exists: iterators do not register one. Releasing it may start a compaction,
+   * so this is not for every write.
    */
   latestSequence(): number {
     const transaction = new this.#binding.Transaction(this.#any, { disableSnapshot: false });

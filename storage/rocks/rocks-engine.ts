@@ -141,7 +141,7 @@ export class RocksEngine implements Engine {
       done(stopped());
       return;
     }
-    const error = this.#writeNow(changes);
+    const error = this.#writeNow(changes, options);
     if (error !== undefined) {
       this.#callbacks.fail(stopped());
       done(error);
@@ -160,6 +160,8 @@ export class RocksEngine implements Engine {
   ingest(batch: Batch, options: WriteOptions, done: Done): void {
     this.#mustNotBeClosed();
     const changes = changesOf(batch).markWritten();
+    // The first write of the main thread starts the chain that the ingest continues (R116).
+    if (this.#opened.db.chain.sequence === 0) this.write(this.batch(), { sync: false }, () => {});
     if (this.#failed) return done(stopped());
     this.#pressure.noteWrite(changes.bytes);
     this.#ingester.write(changes, (cause) => {
@@ -237,10 +239,12 @@ export class RocksEngine implements Engine {
     done(error);
   }
 
-  #writeNow(changes: OpBatch): StorageError | undefined {
-    const { stored, clock, logger } = this.#opened;
+  #writeNow(changes: OpBatch, { sync }: WriteOptions): StorageError | undefined {
+    const { db, stored, clock, logger } = this.#opened;
     const startMs = clock.nowMs();
     try {
+      // The sequence file receives this link's number, which older builds compare with RocksDB's (R7).
+      if (sync) db.chain.catchUp(db.latestSequence());
       this.#noteSizes(changes);
       stored.writeWith((transaction) => this.#fill(changes, transaction));
     } catch (error) {
@@ -256,7 +260,7 @@ export class RocksEngine implements Engine {
     const { db, clock, logger, sequence } = this.#opened;
     while (this.#callbacks.hasWaiting) {
       const written = this.#written;
-      const latest = db.latestSequence();
+      const linked = db.chain.sequence;
       const startMs = clock.nowMs();
       try {
         await db.sync();
@@ -267,7 +271,7 @@ export class RocksEngine implements Engine {
       const tookMs = clock.nowMs() - startMs;
       if (tookMs >= slowMs) logger.warn({ tookMs }, "a sync was very slow");
       this.#syncs += 1;
-      sequence.synced(latest);
+      sequence.synced(linked);
       this.#callbacks.durable(written);
     }
     this.#syncing = undefined;

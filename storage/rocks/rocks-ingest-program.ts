@@ -6,9 +6,11 @@
 import type { MessagePort } from "node:worker_threads";
 import type { Family } from "../engine.ts";
 import type { SharedDatabase, Sharing } from "./shared-database.ts";
+import type { IngestLink } from "./write-chain.ts";
 
 export interface IngestSetup extends Sharing {
   readonly commitAttemptsMax: number;
+  readonly link: IngestLink;
 }
 
 export interface PackedRows {
@@ -25,6 +27,14 @@ export type IngestResponse = string | null;
 /** Writes the rows of each request atomically, and responds in order. */
 export function serveIngests(port: MessagePort, database: SharedDatabase, setup: IngestSetup): void {
   const { binding, columns } = database;
+  let links = setup.link.number;
+
+  /** The key of a link, as in `WriteChain`. */
+  function linkOf(number: number): Buffer {
+    const key = Buffer.alloc(9, setup.link.tag);
+    key.writeBigUInt64BE(BigInt(number), 1);
+    return key;
+  }
 
   /** `RocksDatabase.write` explains the attempts. */
   function write(rows: PackedRows, attempt: number): IngestResponse {
@@ -35,7 +45,10 @@ export function serveIngests(port: MessagePort, database: SharedDatabase, setup:
     const { id } = transaction;
     try {
       for (let at = 0; at + 2 < offsets.length; at += 2) column.putSync(field(at), field(at + 1), id);
+      columns.chain.removeSync(linkOf(links), id);
+      columns.chain.putSync(linkOf(links + 1), Buffer.of(), id);
       transaction.commitSync();
+      links += 1;
       return null;
     } catch (error) {
       transaction.abort();

@@ -23,12 +23,17 @@ export class RocksIngester {
   write(changes: OpBatch, done: Done): void {
     this.#thread ??= new RocksThread(
       serveIngests,
-      { ...this.#db.sharing, commitAttemptsMax },
+      { ...this.#db.sharing, commitAttemptsMax, link: this.#db.chain.ingestLink },
       (cause) => new StorageError("write_failed", `the ingesting thread failed: ${cause.message}`, cause),
     );
     const rows = pack(changes);
     const moved = [rows.bytes.buffer, rows.offsets.buffer];
-    this.#thread.send(rows, (message) => done(message === null ? undefined : new Error(message)), moved);
+    const onResponse = (message: IngestResponse): void => {
+      if (message !== null) return done(new Error(message));
+      this.#db.chain.noteIngest();
+      done();
+    };
+    this.#thread.send(rows, onResponse, moved);
   }
 
   async close(): Promise<void> {

@@ -1,6 +1,5 @@
 import {
   cpSync,
-  existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -10,7 +9,6 @@ import {
   truncateSync,
   writeFileSync,
 } from "node:fs";
-import { type FileHandle, open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
@@ -53,14 +51,11 @@ describe("a truncated recovery (R7)", () => {
     message: expect.stringContaining("replace the node"),
   });
 
-  /** A directory after 100 synced writes, a wait of `waitMs` and a power loss that truncated the WAL. */
-  async function damaged(waitMs: number): Promise<string> {
-    const clock = new VirtualClock();
+  /** A directory after 100 synced writes and a crash, whose WAL has then lost its second half. */
+  async function damaged(): Promise<string> {
     const [live, copy] = [join(root, "live"), join(root, "copy")];
-    const engine = openRocks(live, { logger: silentLogger, clock });
+    const engine = openRocks(live, { logger: silentLogger, clock: new VirtualClock() });
     await writeSynced(engine, 0, 100);
-    clock.advance(waitMs);
-    if (waitMs >= 1000) await vi.waitFor(() => statSync(join(live, "sequence")));
     cpSync(live, copy, { recursive: true });
     await engine.close();
     for (const name of readdirSync(join(copy, "rocksdb")).filter((file) => file.endsWith(".log"))) {
@@ -70,20 +65,18 @@ describe("a truncated recovery (R7)", () => {
     return copy;
   }
 
-  it("is rejected on every open once a second has passed since the synced write", async () => {
-    const dir = await damaged(1000);
+  it("is rejected on every open, although no time has passed since the synced write", async () => {
+    const dir = await damaged();
     for (let attempt = 0; attempt < 2; attempt++) {
       expect(() => openRocks(dir, { logger: silentLogger, clock: new VirtualClock() })).toThrow(truncated);
     }
   });
 
-  it("goes unnoticed within the last second, the gap that ADR 1 documents", async () => {
-    const { logger, seen } = warnings();
-    const engine = openRocks(await damaged(999), { logger, clock: new VirtualClock() });
-    expect(engine.get("raft", Buffer.from("k0"))).toBeDefined();
-    expect(engine.get("raft", Buffer.from("k99"))).toBeUndefined();
-    expect(seen).toEqual(["no readable sequence file: a truncated recovery would go unnoticed"]);
-    await engine.close();
+  it("is rejected by the sequence file of a release up to 0.8.0 too", async () => {
+    const dir = await damaged();
+    const synced = Number.parseInt(readFileSync(join(dir, "sequence"), "latin1"), 10);
+    writeFileSync(join(dir, "sequence"), `${synced} ${synced}\n`);
+    expect(() => openRocks(dir, { logger: silentLogger, clock: new VirtualClock() })).toThrow(truncated);
   });
 
   it.each([
@@ -91,29 +84,12 @@ describe("a truncated recovery (R7)", () => {
     { name: "torn", spoil: (path: string) => truncateSync(path, statSync(path).size - 1) },
     { name: "half overwritten", spoil: (path: string) => writeFileSync(path, "100 10\n") },
   ])("only warns about a $name sequence file", async ({ spoil }) => {
-    const dir = await damaged(1000);
+    const dir = await damaged();
     spoil(join(dir, "sequence"));
     const { logger, seen } = warnings();
     const engine = openRocks(dir, { logger, clock: new VirtualClock() });
     expect(seen.length).toBe(1);
     await engine.close();
-  });
-
-  it("is also detected after a power loss: the file is synced before it replaces the previous one", async () => {
-    const [path, next] = [join(root, "sequence"), join(root, "sequence.new")];
-    const engine = openRocks(root, { logger: silentLogger, clock: new VirtualClock() });
-    await writeSynced(engine, 0, 10);
-    const handle = await open(root, "r");
-    const sync = vi.spyOn(Object.getPrototypeOf(handle), "sync");
-    const order: string[] = [];
-    sync.mockImplementation(function (this: FileHandle) {
-      order.push(existsSync(next) ? "before" : existsSync(path) ? "after" : "other");
-      return this.datasync();
-    });
-    await engine.close();
-    sync.mockRestore();
-    await handle.close();
-    expect(order).toEqual(["before", "after"]);
   });
 
   it("is not reported for a complete recovery or a new directory", async () => {
@@ -242,7 +218,7 @@ it("warns about a very slow write or sync, and about a sequence file that cannot
   const { logger, seen } = warnings();
   const clock = new VirtualClock();
   const engine = openRocks(root, { logger, clock });
-  mkdirSync(join(root, "sequence.new"));
+  mkdirSync(join(root, "sequence"));
   let nowMs = 0;
   vi.spyOn(clock, "nowMs").mockImplementation(() => {
     nowMs += 1000;
@@ -253,7 +229,7 @@ it("warns about a very slow write or sync, and about a sequence file that cannot
   expect(seen).toEqual([
     "a write was very slow",
     "a sync was very slow",
-    "the sequence file cannot be written",
+    "a watermark cannot be written",
   ]);
 });
 

@@ -5,9 +5,10 @@ import { openFailed, StorageError } from "../errors.ts";
 import { memtableBudgetBytes } from "../limits/free-space.ts";
 import { busyMemoryBytesMin, planMemory } from "../limits/memory-plan.ts";
 import { RocksBlockCache } from "./rocks-block-cache.ts";
-import { completeCreation } from "./rocks-creation.ts";
+import { checkCurrent, completeCreation } from "./rocks-creation.ts";
 import { RocksDatabase } from "./rocks-database.ts";
 import { RocksEngine } from "./rocks-engine.ts";
+import { Originals } from "./rocks-originals.ts";
 import { RocksReader } from "./rocks-reader.ts";
 import { spaceReporter } from "./rocks-space.ts";
 import { SequenceFile } from "./sequence-file.ts";
@@ -25,8 +26,8 @@ export interface RocksOptions {
 }
 
 /**
- * Opens RocksDB in `dir/rocksdb`, creating it if necessary. The guard against truncated recovery is
- * `dir/sequence` (R7).
+ * Opens RocksDB in `dir/rocksdb`, creating it if necessary. `dir/sequence` guards against a lost end of its
+ * writes (R7), and the write chain against a hole (R116).
  * @throws StorageError `locked` if another engine has it open, `truncated_recovery` if the node must be
  *   replaced, and `open_failed` otherwise
  */
@@ -41,10 +42,11 @@ export function openRocks(
   const { readerThreads, writeBufferBytes } = planMemory(memoryBytes);
   // On a small disk, the WAL and a flush must leave most of the free space unused.
   const diskLimit = Math.max(memtableBudgetBytes.small, Math.floor(spaceOf(path).freeBytes / 16));
-  const db = openDatabase(path, Math.min(writeBufferBytes, diskLimit), logger, onDamage);
+  const sequence = new SequenceFile(dir, clock, logger);
+  const db = openChecked(path, sequence, logger, () =>
+    openDatabase(path, Math.min(writeBufferBytes, diskLimit), logger, onDamage),
+  );
   try {
-    const sequence = new SequenceFile(dir, clock, logger);
-    sequence.check(db.latestSequence());
     const stored = new StoredSamples(db);
     const blockCache = new RocksBlockCache(db, stored.samples, memoryBytes);
     const reader = new RocksReader(db, clock, readerThreads);
@@ -56,6 +58,34 @@ export function openRocks(
   }
 }
 
+/** Rejects a database that has lost writes, and leaves its files as they were. */
+function openChecked(
+  path: string,
+  sequence: SequenceFile,
+  logger: Logger,
+  open: () => RocksDatabase,
+): RocksDatabase {
+  const originals = new Originals(path, logger);
+  let db: RocksDatabase | undefined;
+  try {
+    db = open();
+    db.chain.check();
+    sequence.check({ latest: db.latestSequence(), linked: db.chain.sequence });
+    originals.discard();
+    return db;
+  } catch (error) {
+    try {
+      db?.close();
+      // An opening that has failed may not have had the lock.
+      if (db !== undefined) originals.restore();
+      originals.discard();
+    } catch (cleanupError) {
+      logger.warn({ path, error: cleanupError }, "the original files of the database cannot be put back");
+    }
+    throw error;
+  }
+}
+
 function openDatabase(
   path: string,
   writeBufferBytes: number,
@@ -63,6 +93,7 @@ function openDatabase(
   onDamage: RocksOptions["onDamage"],
 ): RocksDatabase {
   try {
+    checkCurrent(path);
     if (completeCreation(path)) logger.info({ path }, "completing a database whose creation was interrupted");
     return new RocksDatabase(path, writeBufferBytes, onDamage);
   } catch (error) {

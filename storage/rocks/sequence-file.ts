@@ -1,51 +1,50 @@
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Cancel, Clock, Logger } from "#runtime";
-import { replaceFile } from "../disk/file-system.ts";
+import type { Clock, Logger } from "#runtime";
+import { WatermarkFile } from "../disk/watermark-file.ts";
 import { truncatedRecovery } from "../errors.ts";
 
 const fileName = "sequence";
-const recordEveryMs = 1000;
+
+/** Where a recovery has ended. */
+export interface RecoveredEnd {
+  /** RocksDB's own number. A compaction stores it in the MANIFEST, so it can survive the loss of the WAL. */
+  readonly latest: number;
+  /** The number in the last link of the write chain, or 0. */
+  readonly linked: number;
+}
 
 /**
  * Detects a truncated recovery (R7). RocksDB silently drops everything after a damaged WAL record, including
- * votes and acknowledged entries. Within a second of a synced write, its sequence number is saved in a file
- * next to the database. A recovery that ends below that number has lost acknowledged data. No write waits for
- * the file, so it may lag but is never ahead.
+ * votes and acknowledged entries. The sequence number of the last synced write is saved in a file next to the
+ * database. A recovery that ends below that number has lost acknowledged data.
  */
 export class SequenceFile {
-  readonly #path: string;
-  readonly #clock: Clock;
+  readonly #file: WatermarkFile;
   readonly #logger: Logger;
-  /** Both start below 0, so that the sync of an empty database is recorded too. */
-  #synced = -1;
-  #recorded = -1;
-  #timer: Cancel | undefined;
-  #recording: Promise<void> = Promise.resolve();
 
   constructor(dir: string, clock: Clock, logger: Logger) {
-    this.#path = join(dir, fileName);
-    this.#clock = clock;
+    this.#file = new WatermarkFile(join(dir, fileName), clock, logger);
     this.#logger = logger;
   }
 
   /**
-   * Compares the recovered sequence number with the recorded one. A missing or torn file only causes a
-   * warning.
+   * Compares the end of the recovery with the recorded number. A missing or torn file only causes a warning.
    * @throws StorageError `truncated_recovery`
    */
-  check(recovered: number): void {
-    const recorded = this.#read();
-    if (recorded === undefined) {
-      if (recovered > 0) {
+  check({ latest, linked }: RecoveredEnd): void {
+    const [digits] = this.#file.read() ?? [];
+    if (digits === undefined) {
+      if (latest > 0) {
         this.#logger.warn(
-          { path: this.#path, recovered },
+          { path: this.#file.path, recovered: latest },
           "no readable sequence file: a truncated recovery would go unnoticed",
         );
       }
       return;
     }
-    this.#recorded = recorded;
+    // Releases up to 0.8.0 write no leading zeros, and add no links.
+    const recovered = digits.startsWith("0") ? linked : latest;
+    const recorded = Number(digits);
     if (recovered < recorded) {
       throw truncatedRecovery(
         `recovery ended at sequence ${recovered}, but everything up to ${recorded} was synced`,
@@ -53,42 +52,12 @@ export class SequenceFile {
     }
   }
 
-  /** Reports the sequence number of a synced write. The file is updated within a second. */
-  synced(sequence: number): void {
-    this.#synced = sequence;
-    this.#timer ??= this.#clock.after(recordEveryMs, () => {
-      this.#timer = undefined;
-      this.#recording = this.#recording.then(() => this.#record());
-    });
+  /** Records the number in the link of a synced write. It must precede the write's callback. */
+  synced(linked: number): void {
+    this.#file.record([linked]);
   }
 
-  /** Cancels the timer and records the last synced sequence number. */
-  async close(): Promise<void> {
-    this.#timer?.();
-    this.#timer = undefined;
-    await this.#recording;
-    await this.#record();
-  }
-
-  async #record(): Promise<void> {
-    const synced = this.#synced;
-    if (synced <= this.#recorded) return;
-    try {
-      await replaceFile(this.#path, `${synced} ${synced}\n`);
-      this.#recorded = synced;
-    } catch (error) {
-      // The guard now lags, which is safe: the data itself was synced.
-      this.#logger.warn({ path: this.#path, error }, "the sequence file cannot be written");
-    }
-  }
-
-  /** The file holds the number twice, so that a torn write is detected. */
-  #read(): number | undefined {
-    try {
-      const [, first, second] = /^(\d+) (\d+)\n$/.exec(readFileSync(this.#path, "latin1")) ?? [];
-      return first !== undefined && first === second ? Number(first) : undefined;
-    } catch {
-      return undefined;
-    }
+  close(): Promise<void> {
+    return this.#file.close();
   }
 }

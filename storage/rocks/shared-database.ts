@@ -7,19 +7,22 @@
 import type { Family } from "../engine.ts";
 import type { Binding, NativeColumn, NativeOptions } from "./rocks-binding.ts";
 
+type SharedColumn = Family | "chain";
+
 export interface Sharing {
   /** The path from which the main thread has loaded the library. The file may no longer exist. */
   readonly library: string;
   /** The real path of the database when it was opened. */
   readonly path: string;
   readonly options: NativeOptions;
-  readonly families: readonly Family[];
+  /** RocksDB's name for each column family. */
+  readonly names: Readonly<Record<SharedColumn, string>>;
 }
 
 export interface SharedDatabase {
   readonly binding: Binding;
   /** The thread's own handles, which it must close. */
-  readonly columns: Readonly<Record<Family, NativeColumn>>;
+  readonly columns: Readonly<Record<SharedColumn, NativeColumn>>;
 }
 
 /**
@@ -28,7 +31,7 @@ export interface SharedDatabase {
  *   directory has moved
  */
 export function joinDatabase(sharing: Sharing, realPathOf: (path: string) => string): SharedDatabase {
-  const { library, path, options, families } = sharing;
+  const { library, path, options, names } = sharing;
   const addon = { exports: {} as Binding };
   // Unlike `require`, the system's loader finds a loaded library by name, after an upgrade has deleted it.
   process.dlopen(addon, library);
@@ -36,10 +39,10 @@ export function joinDatabase(sharing: Sharing, realPathOf: (path: string) => str
   if (!binding.registryStatus().some((open) => open.path === path))
     throw new Error(`${library} is not the library that has opened the database: restart the node`);
   if (realPathOf(path) !== path) throw new Error(`${path} was moved while it was open: restart the node`);
-  const columns = {} as Record<Family, NativeColumn>;
-  for (const name of families) {
-    columns[name] = new binding.Database();
-    columns[name].open(path, { ...options, name });
+  const columns = {} as Record<SharedColumn, NativeColumn>;
+  for (const column of Object.keys(names) as SharedColumn[]) {
+    columns[column] = new binding.Database();
+    columns[column].open(path, { ...options, name: names[column] });
   }
   return { binding, columns };
 }
