@@ -10,6 +10,7 @@ const drills = new Map<string | undefined, () => Promise<unknown>>([
   ["counter", () => import("./counter.ts")],
   ["damage", () => import("./damage.ts")],
   ["dead-shard", () => import("./dead-shard.ts")],
+  ["files", () => import("./file-damage/main.ts")],
   ["growth", () => import("./growth.ts")],
 ]);
 
