@@ -48,7 +48,8 @@ async function fixture(open: (dir: string, _: typeof options) => Engine | Promis
     /** The directory as `kill -9` would leave it. */
     crash: (): string => {
       const crashed = join(folder, "crashed");
-      const stamp = () => `${readdirSync(join(live, "rocksdb"))} ${statSync(rocksFile(live, /^MANIFEST/)).size}`;
+      const stamp = () =>
+        `${readdirSync(join(live, "rocksdb"))} ${statSync(rocksFile(live, /^MANIFEST/)).size}`;
       // A compaction may change the files during a copy.
       for (let before = ""; before !== stamp(); ) {
         before = stamp();

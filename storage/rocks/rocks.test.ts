@@ -226,11 +226,7 @@ it("warns about a very slow write or sync, and about a sequence file that cannot
   });
   await writeSynced(engine, 0, 1);
   await engine.close();
-  expect(seen).toEqual([
-    "a write was very slow",
-    "a sync was very slow",
-    "a watermark cannot be written",
-  ]);
+  expect(seen).toEqual(["a write was very slow", "a sync was very slow", "a watermark cannot be written"]);
 });
 
 describe("stored size samples", () => {

@@ -67,7 +67,7 @@ export async function damageDrill(
 }
 
 /** A fifth of each megabyte is in tables, and the rest in blob files. @returns the number of keys */
-async function load(kv: Kvorum, megabytes: number): Promise<number> {
+export async function load(kv: Kvorum, megabytes: number): Promise<number> {
   const sizes = [...Array<number>(200).fill(1_000), ...Array<number>(50).fill(16_000)];
   let next = 0;
   const write = async (): Promise<void> => {
@@ -130,7 +130,7 @@ export async function scrub(kv: Kvorum): Promise<Awaited<ReturnType<ScrubAdmin["
   return await untilIdle();
 }
 
-async function untilReportedHealthy(cluster: Cluster, kv: Kvorum): Promise<void> {
+export async function untilReportedHealthy(cluster: Cluster, kv: Kvorum): Promise<void> {
   await until(
     "the cluster reports that it can lose a node",
     async () => {
