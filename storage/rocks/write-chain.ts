@@ -43,7 +43,7 @@ export class WriteChain {
     this.#isWhole = keys.length === 0 || (hasOneOfEach && this.#ingests >= numberIn(rows[3] as Uint8Array));
   }
 
-  /** The number in the main thread's last link: at most the sequence number of that write, or 0 before one. */
+  /** The number in the main thread's last link, or 0. It is at most that write's sequence number. */
   get sequence(): number {
     return this.#sequence;
   }

@@ -84,8 +84,8 @@ export const forgetTable: Loss = async ({ kv, node, dir }) => {
 };
 
 /**
- * A power failure loses the end of the journal although it was synced, and the watermark of that end. The node
- * cannot know that, but its peers do (R1).
+ * A power failure loses the end of the journal although it was synced, and the watermark of that end. The
+ * node cannot know that, but its peers do (R1).
  */
 export const loseJournalEnd: Loss = async ({ kv, bank, node, dir }) => {
   const watermark = await until(
