@@ -106,8 +106,10 @@ function differenceOf(engine: Engine, history: readonly Step[]): string | undefi
       if (found === undefined || !value.equals(found))
         return `the ${family} row ${JSON.stringify(key)} is ${found === undefined ? "missing" : "wrong"}`;
     }
-    const { rows } = engine.scan({ family, start: Buffer.of() }, { limit: 2 ** 20 });
-    const count = expected.size + (family === "meta" ? 1 : 0);
+    // The identity and the store's own rows precede the history's rows of `meta`.
+    const start = Buffer.from(family === "meta" ? "a" : "");
+    const { rows } = engine.scan({ family, start }, { limit: 2 ** 20 });
+    const count = expected.size;
     if (rows.length !== 2 * count)
       return `a scan finds ${rows.length / 2} ${family} rows instead of ${count}`;
   }
