@@ -14,7 +14,7 @@ export { ShardService } from "./service/service.ts";
 export type { ShardSettings } from "./service/write-handler.ts";
 export { KeyOrder, keyOrderBytes } from "./store/key-order.ts";
 export { dataRange, keyedRanges } from "./store/owned-rows.ts";
-export { initialRows, putDescriptor, routerSessionsRange } from "./store/state-rows.ts";
+export { initialRows, loadDescriptor, putDescriptor, routerSessionsRange } from "./store/state-rows.ts";
 export { allVersionBytes } from "./store/stored-sizes.ts";
 export { readExpiryRow } from "./store/ttl-index.ts";
 export { decodeVersion } from "./store/versions.ts";

@@ -5,7 +5,12 @@
  */
 
 export { checkFormat, openDataDirectory, resetDataDirectory } from "./assembly/data-directory.ts";
-export { closeDespiteDamage, salvageRange, withDamagedStore } from "./assembly/salvage.ts";
+export {
+  closeDespiteDamage,
+  type DamagedStore,
+  withDamagedStore,
+  withSoundStore,
+} from "./assembly/salvage.ts";
 export { openStack, type StackParts } from "./assembly/stack.ts";
 export { CachedEngine } from "./cache/cached-engine.ts";
 export { Ballast, createBallast, releaseBallast } from "./disk/ballast.ts";

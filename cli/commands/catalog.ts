@@ -6,7 +6,7 @@ import { rebuildCommands } from "./backup/rebuild-catalog.ts";
 import { dataCommands } from "./data/catalog.ts";
 import { certsCommand, initCommand } from "./init/command.ts";
 import { queuesCommand } from "./queues/command.ts";
-import { salvagePartition, salvageShard } from "./server/salvage-flags.ts";
+import { salvageKeyspaceId, salvagePartition, salvageShard } from "./server/salvage-flags.ts";
 import { standbyCommands } from "./standby/catalog.ts";
 import { tokensCommand } from "./tokens/command.ts";
 
@@ -319,7 +319,7 @@ export const commands: readonly Command[] = [
       "kvorum salvage /var/lib/kvorum --keyspace users > users.ndjson   # exit code 1: keys were skipped",
     ],
     passes: false,
-    settings: [set.keyspace, salvageShard, salvagePartition, set.config],
+    settings: [set.keyspace, salvageShard, salvageKeyspaceId, salvagePartition, set.config],
     load: async () => (await import("./server/salvage.ts")).salvage,
   },
   {

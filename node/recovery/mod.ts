@@ -6,5 +6,12 @@ export { supersedes } from "../identity/cluster-ids.ts";
 export { readIdentity, writeIdentity } from "../identity/identity.ts";
 export { applyRecovery, timeOf } from "./apply.ts";
 export { nameOf, planRecovery, type Recovery, RecoveryError, type ShardPlan } from "./plan.ts";
-export { salvageRows } from "./salvage.ts";
+export { salvageRows, storedKeyspaceIds } from "./salvage.ts";
+export {
+  keyspaceOfShard,
+  planKeyspaceRows,
+  planShards,
+  readablePlacement,
+  type SalvagePlan,
+} from "./salvage-parts.ts";
 export { type Survey, surveyOf } from "./survey.ts";

@@ -1,12 +1,22 @@
 /**
- * Turns the readable rows of a damaged store into the rows of an export.
+ * Turns the readable rows of a damaged store into the rows of an export, and names all others (R118).
  * @module
  */
-import { decodeKey, decodeValueRow, encodedKeyOf, type Partition, type ShardDescriptor } from "#proto";
+import {
+  compareBytes,
+  dataKey,
+  decodeKey,
+  decodeValueRow,
+  encodedKeyOf,
+  type KeyspaceDescriptor,
+  noBytes,
+  type Partition,
+} from "#proto";
 import { headFields, jsonOfBytes } from "#router/http";
 import { invariant } from "#runtime";
 import { dataRange } from "#shard";
-import { type Engine, salvageRange } from "#storage";
+import type { DamagedStore, Range } from "#storage";
+import type { SalvagePart } from "./salvage-parts.ts";
 
 export interface SalvagedRow {
   /** The row as an export has it. */
@@ -15,16 +25,18 @@ export interface SalvagedRow {
   readonly isLeased: boolean;
 }
 
-/** Yields the rows of a shard in pages, and `gap` for each range that cannot be read. */
+/** A page of rows, or the error of a range that cannot be read. */
+export type SalvagedPage = { readonly rows: readonly SalvagedRow[] } | { readonly error: string };
+
 export function* salvageRows(
-  engine: Engine,
-  shard: ShardDescriptor,
+  store: DamagedStore,
+  keys: SalvagePart["keys"],
   partition: Partition,
-): Generator<readonly SalvagedRow[] | "gap"> {
-  const { end, ...range } = dataRange(shard);
+): Generator<SalvagedPage> {
+  const { end, ...range } = dataRange(keys);
   invariant(end !== undefined, "the rows of a keyspace have an upper bound");
-  for (const part of salvageRange(engine, { ...range, end }))
-    yield "gap" in part ? "gap" : decodeRows(part.rows, partition);
+  for (const part of store.salvage({ ...range, end }))
+    yield "gap" in part ? { error: part.reason } : { rows: decodeRows(part.rows, partition) };
 }
 
 /** @param rows - alternating keys and values */
@@ -40,4 +52,23 @@ function decodeRows(rows: readonly Uint8Array[], partition: Partition): Salvaged
     });
   }
   return decoded;
+}
+
+/** Whether a range of the `data` family overlaps a keyspace. */
+export function touchesKeyspace({ family, start, end }: Range, id: KeyspaceDescriptor["id"]): boolean {
+  if (family !== "data" || compareBytes(start, dataKey(id + 1, noBytes)) >= 0) return false;
+  return end === undefined || compareBytes(end, dataKey(id, noBytes)) > 0;
+}
+
+/** The ids of the keyspaces that have a readable key. This needs none of the node's metadata. */
+export function storedKeyspaceIds(store: DamagedStore): readonly number[] {
+  const end = dataKey(2 ** 32 - 1, noBytes);
+  const firstFrom = (id: number): number | undefined => {
+    for (const part of store.salvage({ family: "data", start: dataKey(id, noBytes), end }))
+      if ("rows" in part) return Buffer.from(part.rows[0] as Uint8Array).readUInt32BE();
+    return undefined;
+  };
+  const ids: number[] = [];
+  for (let id = firstFrom(0); id !== undefined; id = firstFrom(id + 1)) ids.push(id);
+  return ids;
 }

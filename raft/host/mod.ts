@@ -20,11 +20,13 @@ export {
   forceSoleVoter,
   type StoredReplica,
   soleVoterConf,
+  storedReplicaIds,
   storedReplicas,
   unappliedData,
   writeInitialReplica,
 } from "./replicas/stored.ts";
 export type { ScrubbedRange, ScrubMark } from "./scrub-mark.ts";
+export { installedRanges } from "./snapshots/rows.ts";
 export { type BulkMessage, decodeBulk, encodeBulk } from "./snapshots/wire.ts";
 export type {
   ChildInit,

@@ -1,73 +1,87 @@
 /**
- * Reads what is left of a damaged store. It writes no row, because RocksDB may accept none.
+ * Reads the store of a stopped node without changing its data directory (R118).
  * @module
  */
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { keyAfter } from "#proto";
-import type { Engine, Family, Range, Rows, ScanOptions } from "../engine.ts";
-import { EngineWrapper } from "../engine-wrapper.ts";
-import { isDamage } from "../errors.ts";
-import { openJournalFiles } from "../journal/node-files.ts";
-import { recoverJournal } from "../journal/recovery.ts";
-import { addRowTo, familyOf, kindAt } from "../journal/rows.ts";
-import { lockDirectory } from "../rocks/directory-lock.ts";
-import { openRocks, type RocksOptions } from "../rocks/rocks.ts";
+import { readDamage } from "../disk/damage-record.ts";
+import type { Engine } from "../engine.ts";
+import { isDamage, StorageError } from "../errors.ts";
+import type { Finding } from "../offline/finding.ts";
+import { readJournalRows } from "../offline/journal-rows.ts";
+import { lockWithoutChange } from "../offline/locks.ts";
+import { ReadingEngine } from "../offline/reading-engine.ts";
+import { type BoundedRange, type Salvaged, salvageRange } from "../offline/salvage-range.ts";
+import { openShadow } from "../offline/shadow.ts";
 import { OverlayBatch } from "../rows/overlay.ts";
 import { checkFormat } from "./data-directory.ts";
 
-const manyRows: ScanOptions = { limit: 256, maxBytes: 2 ** 20 };
-const oneRow: ScanOptions = { limit: 1 };
-/** The end of a gap is searched among the keys that are at most this much longer than its start. */
-const searchBytes = 256;
-
-type Bounded = Range & { readonly end: Uint8Array };
-
-/** Alternating keys and values, or a range whose rows cannot be read. */
-export type Salvaged = { readonly rows: readonly Uint8Array[] } | { readonly gap: Bounded };
-
-/** The rows of RocksDB, under those of the journal. Only `get` and `scan` see both. */
-class SalvageEngine extends EngineWrapper {
-  readonly journaled: OverlayBatch = new OverlayBatch(this.inner);
-
-  override get(family: Family, key: Uint8Array): Uint8Array | undefined {
-    return this.journaled.get(family, key);
-  }
-
-  override scan(range: Range, options: ScanOptions): Rows {
-    return this.journaled.scan(range, options);
-  }
+export interface DamagedStore {
+  /** The rows of RocksDB, under those of the journal. A read of a bad block throws `read_failed`. */
+  readonly engine: Engine;
+  /** The defects that the opening has found. Bad blocks are found only by reading them. */
+  readonly findings: readonly Finding[];
+  /** Reads a range in key order, and continues after each bad block. */
+  readonly salvage: (range: BoundedRange) => Generator<Salvaged>;
 }
 
-/** @throws StorageError if the store cannot be opened */
-export async function withDamagedStore<T>(
+/**
+ * Reads what is left of a store.
+ * @throws StorageError `locked`, `unknown_format`, or `open_failed` if nothing can be read
+ */
+export function withDamagedStore<T>(dir: string, read: (store: DamagedStore) => Promise<T>): Promise<T> {
+  return withStore(dir, "keep", read);
+}
+
+/**
+ * Reads the rows with which the node would start.
+ * @throws StorageError `damaged` unless the store is sound, and otherwise as `withDamagedStore` does
+ */
+export function withSoundStore<T>(dir: string, read: (engine: Engine) => Promise<T>): Promise<T> {
+  return withStore(dir, "drop", ({ engine, findings }) => {
+    const reason = readDamage(dir) ?? findings.find(({ effect }) => effect !== "torn")?.text;
+    if (reason !== undefined) throw new StorageError("damaged", `the store in ${dir} is damaged: ${reason}`);
+    return read(engine);
+  });
+}
+
+async function withStore<T>(
   dir: string,
-  options: RocksOptions,
-  read: (engine: Engine) => Promise<T>,
+  tail: "keep" | "drop",
+  read: (store: DamagedStore) => Promise<T>,
 ): Promise<T> {
   await checkFormat(dir);
-  const unlock = lockDirectory(dir);
+  const scratch = makeScratch();
+  const closers = [() => rmSync(scratch, { recursive: true })];
+  const folder = (name: string): string => {
+    mkdirSync(join(scratch, name));
+    return join(scratch, name);
+  };
   try {
-    const engine = new SalvageEngine(openRocks(dir, options));
-    try {
-      await replayInto(engine.journaled, dir);
-      return await read(engine);
-    } finally {
-      await closeDespiteDamage(engine);
-    }
+    closers.unshift(lockWithoutChange(dir, folder("lock")));
+    const findings: Finding[] = [];
+    const report = (finding: Finding): void => void findings.push(finding);
+    const base = openShadow(dir, folder("rocksdb"), report);
+    closers.unshift(() => base.close());
+    const journaled = new OverlayBatch(new ReadingEngine(base));
+    readJournalRows(dir, journaled, tail, report);
+    return await read({
+      engine: new ReadingEngine(journaled),
+      findings,
+      salvage: (range) => salvageRange(base, journaled.changesIn(range), range),
+    });
   } finally {
-    unlock();
+    for (const close of closers) close();
   }
 }
 
-/** Log entries stay in the journal after the other rows of their file have reached the base. */
-async function replayInto(batch: OverlayBatch, dir: string): Promise<void> {
-  const files = await openJournalFiles(join(dir, "journal"));
+function makeScratch(): string {
   try {
-    recoverJournal(files, (page, at, _position, inBase) => {
-      if (!inBase || familyOf(kindAt(page, at)) === "raft") addRowTo(batch, page, at);
-    });
-  } finally {
-    files.close(() => {});
+    return mkdtempSync(join(tmpdir(), "kvorum-shadow-"));
+  } catch (error) {
+    const why = `a temporary folder cannot be created (${(error as Error).message})`;
+    throw new StorageError("open_failed", `${why}: set TMPDIR to a writable one`, error);
   }
 }
 
@@ -76,50 +90,4 @@ export async function closeDespiteDamage(engine: Engine): Promise<void> {
   await engine.close().catch((error: unknown) => {
     if (!isDamage(error)) throw error;
   });
-}
-
-/** Reads a range in key order, and continues after each damaged part. */
-export function* salvageRange(engine: Engine, range: Bounded): Generator<Salvaged> {
-  for (let { start } = range; ; ) {
-    const rest = { ...range, start };
-    const found = tryScan(engine, rest, manyRows) ?? tryScan(engine, rest, oneRow);
-    if (found === undefined) {
-      start = firstReadable(engine, rest);
-      yield { gap: { ...rest, end: start } };
-      continue;
-    }
-    const last = found.rows.at(-2);
-    if (last === undefined) return;
-    yield found;
-    start = keyAfter(last);
-  }
-}
-
-function tryScan(engine: Engine, range: Range, options: ScanOptions): Rows | undefined {
-  try {
-    return engine.scan(range, options);
-  } catch (error) {
-    if (isDamage(error)) return undefined;
-    throw error;
-  }
-}
-
-/**
- * Finds where a scan succeeds again. The keys in the damaged part are unknown, so this is an exponential
- * search over all keys, taken as numbers.
- */
-function firstReadable(engine: Engine, range: Bounded): Uint8Array {
-  const digits = 2 * (Math.max(range.start.length, range.end.length) + searchBytes);
-  const numberOf = (key: Uint8Array): bigint =>
-    BigInt(`0x${Buffer.from(key).toString("hex").padEnd(digits, "0")}`);
-  const end = numberOf(range.end);
-  const keyOf = (number: bigint): Uint8Array =>
-    number >= end ? range.end : Buffer.from(number.toString(16).padStart(digits, "0"), "hex");
-  const fails = (number: bigint): boolean =>
-    tryScan(engine, { ...range, start: keyOf(number) }, oneRow) === undefined;
-  let failing = numberOf(range.start) - 1n;
-  let step = 1n;
-  for (; fails(failing + step); step *= 2n) failing += step;
-  for (step /= 2n; step > 0n; step /= 2n) if (fails(failing + step)) failing += step;
-  return keyOf(failing + 1n);
 }

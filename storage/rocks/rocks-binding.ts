@@ -33,6 +33,11 @@ export interface NativeOptions {
 export interface NativeColumn {
   /** Creates the database and the family if they are missing. */
   open(path: string, options: NativeOptions & { readonly name: string }): void;
+  /** With `readOnly`, it creates nothing and takes no lock. */
+  open(
+    path: string,
+    options: Partial<NativeOptions> & { readonly name: string; readonly readOnly: boolean },
+  ): void;
   close(): void;
   /** Closes the database without a flush, and deletes its files. */
   destroy(): void;

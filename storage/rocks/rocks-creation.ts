@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { truncatedRecovery } from "../errors.ts";
 
 /** The options of a database that has only its default column family, which Kvorum does not use. */
-const defaultOptions = `[Version]
+export const defaultOptions = `[Version]
   rocksdb_version=11.0.0
   options_file_version=1.1
 [DBOptions]

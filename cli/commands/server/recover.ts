@@ -1,5 +1,7 @@
+import { existsSync } from "node:fs";
 import { stat } from "node:fs/promises";
 import { connect } from "node:net";
+import { join } from "node:path";
 import {
   applyRecovery,
   nameOf,
@@ -14,7 +16,7 @@ import {
 } from "#node/recovery";
 import { buildTooOldError, decode, encode, supportedClusterVersion } from "#proto";
 import { decodeText, parseSavedJson, realClock, silentLogger, TextError } from "#runtime";
-import { type Engine, openDataDirectory, StorageError } from "#storage";
+import { checkFormat, openDataDirectory, StorageError, withSoundStore } from "#storage";
 import { asDocument, print } from "../../api/documents.ts";
 import { plan as planSetting, survey as surveySetting } from "../../args/flags.ts";
 import { parseAddress } from "../../args/setting.ts";
@@ -59,7 +61,7 @@ export const recover: Run = async (context) => {
       exitCodes.usage,
       "--plan needs a data directory to recover, not only survey files",
     );
-  for (const { path } of here) await inDirectory(path, (engine) => applyPlan(engine, recovery));
+  for (const { path } of here) await inDirectory(path, () => applyPlan(path, recovery));
   return print(context, documentOf(recovery), () => doneText(recovery, here));
 };
 
@@ -78,16 +80,16 @@ async function read({ io }: Context, path: string): Promise<Source> {
   if (found === undefined) throw new CommandError(exitCodes.notFound, `${path} does not exist`);
   const isDirectory = found.isDirectory();
   const survey = isDirectory
-    ? await inDirectory(path, (engine) => Promise.resolve(surveyOf(engine)))
+    ? await inDirectory(path, () => surveyDirectory(path))
     : surveyIn(path, await io.readFile(path));
   if (survey === undefined)
     throw new CommandError(exitCodes.failed, `${path}: not the data directory or survey of a cluster member`);
   return { path, isDirectory, survey };
 }
 
-async function inDirectory<T>(path: string, run: (engine: Engine) => Promise<T>): Promise<T> {
+async function inDirectory<T>(path: string, run: () => Promise<T>): Promise<T> {
   try {
-    return await asOwnerOf(path, () => withEngine(path, run));
+    return await asOwnerOf(path, run);
   } catch (error) {
     if (!StorageError.is(error)) throw error;
     const why = error.code === "locked" ? "the node is running: stop it first" : error.message;
@@ -95,25 +97,30 @@ async function inDirectory<T>(path: string, run: (engine: Engine) => Promise<T>)
   }
 }
 
-async function withEngine<T>(path: string, run: (engine: Engine) => Promise<T>): Promise<T> {
-  const engine = await openDataDirectory(path, { logger: silentLogger, clock: realClock() });
-  try {
+/** Changes nothing (R118). It precedes every `applyPlan`, which therefore opens only a sound store. */
+async function surveyDirectory(path: string): Promise<Survey | undefined> {
+  await checkFormat(path);
+  if (!existsSync(join(path, "rocksdb"))) return undefined;
+  return await withSoundStore(path, (engine) => {
     const identity = readIdentity(engine);
     const tooOld =
       identity?.kind === "member" && buildTooOldError(supportedClusterVersion, identity.clusterVersion);
     if (tooOld) throw new CommandError(exitCodes.failed, `${path}: ${tooOld}`);
-    return await run(engine);
+    return Promise.resolve(surveyOf(engine));
+  });
+}
+
+async function applyPlan(path: string, recovery: Recovery): Promise<void> {
+  const engine = await openDataDirectory(path, { logger: silentLogger, clock: realClock() });
+  try {
+    await new Promise<void>((resolve, reject) => {
+      applyRecovery(engine, recovery, realClock().wallMicros(), (error) =>
+        error === undefined ? resolve() : reject(error),
+      );
+    });
   } finally {
     await engine.close();
   }
-}
-
-function applyPlan(engine: Engine, recovery: Recovery): Promise<void> {
-  return new Promise((resolve, reject) => {
-    applyRecovery(engine, recovery, realClock().wallMicros(), (error) =>
-      error === undefined ? resolve() : reject(error),
-    );
-  });
 }
 
 const surveyName = "kvorum survey";

@@ -1,24 +1,37 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { type Survey, salvageRows, surveyOf } from "#node/recovery";
-import type { KeyspaceDescriptor } from "#proto";
-import { plural, realClock, silentLogger } from "#runtime";
-import { type Engine, StorageError, withDamagedStore } from "#storage";
+import type { Partition } from "#node/config";
+import {
+  keyspaceOfShard,
+  planKeyspaceRows,
+  planShards,
+  readablePlacement,
+  type SalvagePlan,
+  salvageRows,
+  storedKeyspaceIds,
+} from "#node/recovery";
+import { plural } from "#runtime";
+import { type DamagedStore, StorageError, withDamagedStore } from "#storage";
 import { keyspace as keyspaceSetting } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { asOwnerOf } from "./as-owner.ts";
-import { salvagePartition, salvageShard } from "./salvage-flags.ts";
+import { salvageKeyspaceId, salvagePartition, salvageShard } from "./salvage-flags.ts";
+
+/** How the flags select the keyspace. Only a member of placement stores names and partitions. */
+type Selection =
+  | { readonly by: "name"; readonly name: string }
+  | { readonly by: "shard" | "id"; readonly id: number; readonly partition: Partition };
 
 /** `kvorum salvage DIR`: prints the readable keys of one keyspace as `export` does, and reports the rest. */
 export const salvage: Run = async (context) => {
   const [dir = ""] = context.args;
-  if (!existsSync(join(dir, "journal")))
+  const selection = selectionOf(context);
+  if (!["journal", "rocksdb"].some((name) => existsSync(join(dir, name))))
     throw new CommandError(exitCodes.notFound, `${dir} is not a data directory`);
-  const options = { logger: silentLogger, clock: realClock() };
   try {
-    return await asOwnerOf(dir, () => withDamagedStore(dir, options, (engine) => print(context, engine)));
+    return await asOwnerOf(dir, () => withDamagedStore(dir, (store) => print(context, store, selection)));
   } catch (error) {
     if (!StorageError.is(error)) throw error;
     const why =
@@ -29,26 +42,34 @@ export const salvage: Run = async (context) => {
   }
 };
 
-async function print(context: Context, engine: Engine): Promise<number> {
-  const { io } = context;
-  const survey = surveyOf(engine);
-  if (survey === undefined)
-    throw new CommandError(exitCodes.failed, "this directory holds no cluster member");
-  const { id, partition } = keyspaceOf(context, survey);
-  const shards = survey.shards.filter(({ descriptor }) => descriptor.keyspace === id);
+function selectionOf({ values }: Context): Selection {
+  const shard = values.get(salvageShard);
+  const keyspace = values.get(salvageKeyspaceId);
+  const partition = values.get(salvagePartition);
+  if (shard !== undefined && keyspace !== undefined)
+    throw new UsageError("pass either --shard or --keyspace-id");
+  const by = keyspace === undefined ? "shard" : "id";
+  const id = shard ?? keyspace;
+  if (id !== undefined && partition !== undefined) return { by, id, partition };
+  if (id === undefined && partition === undefined)
+    return { by: "name", name: values.get(keyspaceSetting, "default") };
+  throw new UsageError(`pass ${by === "id" ? "--keyspace-id" : "--shard"} and --partition together`);
+}
+
+/** Exits with 0 only if the output has every key of the keyspace that this node had (R118). */
+async function print({ io }: Context, store: DamagedStore, selection: Selection): Promise<number> {
+  const { parts, losses, notes, partition } = planOf(store, selection);
+  for (const line of [...notes, ...losses]) io.err(`${line}\n`);
   const total = { keys: 0, leased: 0, gaps: 0 };
-  for (const { descriptor, keptMicros, logMicros } of shards) {
-    if (logMicros > keptMicros)
-      io.err(
-        `shard ${descriptor.id}: writes after revision ${keptMicros} are not applied, and are left out\n`,
-      );
+  for (const { title, keys } of parts) {
     let position = "at its start";
-    for (const rows of salvageRows(engine, descriptor, partition)) {
-      if (rows === "gap") {
+    for (const page of salvageRows(store, keys, partition)) {
+      if ("error" in page) {
         total.gaps += 1;
-        io.err(`shard ${descriptor.id}: skipped unreadable keys ${position}\n`);
+        io.err(`${title}: skipped unreadable keys ${position} (${page.error})\n`);
         continue;
       }
+      const { rows } = page;
       const lines = rows
         .filter(({ isLeased }) => !isLeased)
         .map(({ fields }) => `${JSON.stringify(fields)}\n`);
@@ -59,34 +80,64 @@ async function print(context: Context, engine: Engine): Promise<number> {
       await io.flushed();
     }
   }
+  const source = selection.by === "id" ? `keyspace ${selection.id}` : `the ${plural(parts.length, "shard")}`;
   const skipped = `${plural(total.gaps, "damaged range")} and ${plural(total.leased, "leased key")}`;
-  io.err(
-    `saved ${plural(total.keys, "key")} of the ${plural(shards.length, "shard")} on this node; skipped ${skipped}\n`,
-  );
-  return total.gaps === 0 ? exitCodes.ok : exitCodes.failed;
+  io.err(`saved ${plural(total.keys, "key")} of ${source} on this node; skipped ${skipped}\n`);
+  if (total.gaps === 0 && losses.length === 0) return exitCodes.ok;
+  io.err("the output is incomplete, for the reasons above\n");
+  return exitCodes.failed;
 }
 
-/** Only a member of placement stores the names and partitions of keyspaces. */
-function keyspaceOf(
-  { values }: Context,
-  { placement, shards }: Survey,
-): Pick<KeyspaceDescriptor, "id" | "partition"> {
-  const shard = values.get(salvageShard);
-  const partition = values.get(salvagePartition);
-  if (shard !== undefined && partition !== undefined) {
-    const id = shards.find(({ group }) => group === shard)?.descriptor.keyspace;
-    if (id === undefined)
-      throw new CommandError(exitCodes.notFound, `this node has no replica of shard ${shard}`);
-    return { id, partition };
+function planOf(store: DamagedStore, selection: Selection): SalvagePlan & { readonly partition: Partition } {
+  if (selection.by === "id") {
+    if (!storedKeyspaceIds(store).includes(selection.id))
+      throw new CommandError(
+        exitCodes.notFound,
+        `keyspace ${selection.id} has no readable key; ${idsText(store)}`,
+      );
+    return { ...planKeyspaceRows(store, selection.id), partition: selection.partition };
   }
-  if (shard !== undefined || partition !== undefined)
-    throw new UsageError("pass --shard and --partition together");
-  if (placement === null)
-    throw new UsageError("this node does not store the names of keyspaces: pass --shard and --partition");
-  const { keyspaces } = placement.state;
-  const name = values.get(keyspaceSetting, "default");
+  const { id, partition } =
+    selection.by === "name"
+      ? findKeyspace(store, selection.name)
+      : { id: findKeyspaceOfShard(store, selection.id), partition: selection.partition };
+  const plan = planShards(store, id);
+  if (plan === "unreadable") throw lostMetadata(store, "the list of shards");
+  return { ...plan, partition };
+}
+
+function findKeyspace(
+  store: DamagedStore,
+  name: string,
+): { readonly id: number; readonly partition: Partition } {
+  const placement = readablePlacement(store.engine);
+  const keyspaces = typeof placement === "object" ? placement.keyspaces : [];
   const found = keyspaces.find((keyspace) => keyspace.name === name);
   if (found !== undefined) return found;
+  if (placement === "unreadable" || hasLostRows(store))
+    throw lostMetadata(store, `the record of keyspace ${name}`);
+  if (placement === undefined)
+    throw new UsageError("this node does not store the names of keyspaces: pass --shard and --partition");
   const names = keyspaces.map((keyspace) => keyspace.name).join(", ");
   throw new CommandError(exitCodes.notFound, `keyspace ${name} does not exist; there are ${names}`);
+}
+
+function findKeyspaceOfShard(store: DamagedStore, shard: number): number {
+  const id = keyspaceOfShard(store.engine, shard);
+  if (typeof id === "number") return id;
+  if (id === "unreadable" || hasLostRows(store)) throw lostMetadata(store, `the record of shard ${shard}`);
+  throw new CommandError(exitCodes.notFound, `this node has no whole replica of shard ${shard}`);
+}
+
+function hasLostRows({ findings }: DamagedStore): boolean {
+  return findings.some(({ effect }) => effect === "lost");
+}
+
+function lostMetadata(store: DamagedStore, what: string): CommandError {
+  const advice = `${what} cannot be read: pass --keyspace-id and --partition; ${idsText(store)}`;
+  return new CommandError(exitCodes.failed, [advice, ...store.findings.map(({ text }) => text)].join("\n  "));
+}
+
+function idsText(store: DamagedStore): string {
+  return `the keyspaces with readable keys have these ids: ${storedKeyspaceIds(store).join(", ") || "none"}`;
 }

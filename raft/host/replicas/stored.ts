@@ -14,7 +14,7 @@ import { storedLeftovers } from "./orphaned-ranges.ts";
 import { replicaRecords } from "./records.ts";
 
 /**
- * Offline access to the replicas of a stopped node. Used only to recover a cluster that has lost its quorum.
+ * Offline access to the replicas of a stopped node. Used only for a recovery or a salvage.
  * @module
  */
 
@@ -36,13 +36,20 @@ export interface StoredReplica {
 }
 
 /** Lists the replicas that have not been removed, ordered by group. */
-export function storedReplicas(engine: Engine): readonly StoredReplica[] {
+export function storedReplicaIds(engine: Engine): readonly Pick<StoredReplica, "group" | "replica">[] {
   const { rows } = engine.scan(replicaRecords, { limit: Number.MAX_SAFE_INTEGER });
-  const found: StoredReplica[] = [];
+  const found: Pick<StoredReplica, "group" | "replica">[] = [];
   for (let i = 0; i + 1 < rows.length; i += 2) {
     const { replica, state } = readReplica(rows[i + 1] ?? new Uint8Array(0));
-    if (state !== "live") continue;
-    const group = groupOfRow(rows[i] ?? new Uint8Array(0));
+    if (state === "live") found.push({ group: groupOfRow(rows[i] ?? new Uint8Array(0)), replica });
+  }
+  return found;
+}
+
+/** Lists the same replicas, each with the state of its log. */
+export function storedReplicas(engine: Engine): readonly StoredReplica[] {
+  const found: StoredReplica[] = [];
+  for (const { group, replica } of storedReplicaIds(engine)) {
     const marker = engine.get("meta", installMarkerRow(group));
     if (marker !== undefined) {
       // The log starts at the snapshot, but the applied row is still the old one, so the log cannot be

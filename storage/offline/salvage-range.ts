@@ -1,0 +1,89 @@
+/**
+ * Reads a range of a store in which some blocks are unreadable.
+ * @module
+ */
+import { keyAfter } from "#proto";
+import type { Range, Rows, ScanOptions } from "../engine.ts";
+import { StorageError } from "../errors.ts";
+import { keyText } from "../rows/key-text.ts";
+import { type Change, inOrder, overlaid, pageOf, rowsOf } from "../rows/merged-rows.ts";
+import type { RowSource } from "./reading-engine.ts";
+
+const manyRows: ScanOptions = { limit: 256, maxBytes: 2 ** 20 };
+const oneRow: ScanOptions = { limit: 1 };
+/** The end of a gap is searched among the keys that are at most this much longer than its start. */
+const searchBytes = 256;
+
+export type BoundedRange = Range & { readonly end: Uint8Array };
+
+/** Alternating keys and values, or a range in which RocksDB's rows cannot be read, with its error. */
+export type Salvaged =
+  | { readonly rows: readonly Uint8Array[] }
+  | { readonly gap: BoundedRange; readonly reason: string };
+
+/**
+ * Reads a range in key order, and continues after each damaged part.
+ * @param changes - the journal's changes in the range. Those within a gap are yielded after it
+ */
+export function* salvageRange(base: RowSource, changes: Change[], range: BoundedRange): Generator<Salvaged> {
+  const newer = inOrder(changes, false);
+  let next = newer.next();
+  /** Merges RocksDB's rows with the changes before `end`. */
+  function* merge(rows: readonly Uint8Array[], end: Uint8Array): Generator<Salvaged> {
+    const endText = keyText(end);
+    const taken: Change[] = [];
+    for (; next.done !== true && next.value.text < endText; next = newer.next()) taken.push(next.value);
+    const page = pageOf(overlaid(rowsOf({ rows }), taken, false), { limit: Number.POSITIVE_INFINITY });
+    if (page.rows.length > 0) yield { rows: page.rows };
+  }
+  for (let { start } = range; ; ) {
+    const rest = { ...range, start };
+    let found = tryScan(base, rest, manyRows);
+    if (found instanceof Error) found = tryScan(base, rest, oneRow);
+    if (found instanceof Error) {
+      start = firstReadable(base, rest);
+      yield { gap: { ...rest, end: start }, reason: reasonOf(found) };
+      yield* merge([], start);
+      continue;
+    }
+    const last = found.rows.at(-2);
+    if (last === undefined) return yield* merge([], range.end);
+    start = keyAfter(last);
+    yield* merge(found.rows, start);
+  }
+}
+
+function tryScan(base: RowSource, range: Range, options: ScanOptions): Rows | StorageError {
+  try {
+    return base.scan(range, options);
+  } catch (error) {
+    if (StorageError.is(error, "read_failed")) return error;
+    throw error;
+  }
+}
+
+/** RocksDB's report. It names files by their paths in the shadow, which mean nothing to the operator. */
+function reasonOf({ cause, message }: StorageError): string {
+  const report = cause instanceof Error ? cause.message : message;
+  return report.replace(/\S*\/(\d+\.(?:sst|blob))/g, "rocksdb/$1");
+}
+
+/**
+ * Finds where a scan succeeds again. The keys in the damaged part are unknown, so this is an exponential
+ * search over all keys, taken as numbers.
+ */
+function firstReadable(base: RowSource, range: BoundedRange): Uint8Array {
+  const digits = 2 * (Math.max(range.start.length, range.end.length) + searchBytes);
+  const numberOf = (key: Uint8Array): bigint =>
+    BigInt(`0x${Buffer.from(key).toString("hex").padEnd(digits, "0")}`);
+  const end = numberOf(range.end);
+  const keyOf = (number: bigint): Uint8Array =>
+    number >= end ? range.end : Buffer.from(number.toString(16).padStart(digits, "0"), "hex");
+  const fails = (number: bigint): boolean =>
+    tryScan(base, { ...range, start: keyOf(number) }, oneRow) instanceof Error;
+  let failing = numberOf(range.start) - 1n;
+  let step = 1n;
+  for (; fails(failing + step); step *= 2n) failing += step;
+  for (step /= 2n; step > 0n; step /= 2n) if (fails(failing + step)) failing += step;
+  return keyOf(failing + 1n);
+}
