@@ -98,7 +98,7 @@ const real: readonly RegExp[] = [
   /^transport\/nats\//,
   /^storage\/rocks\/(rocks[^/]*|reader-[^/]*|sequence-file)\.ts$/,
   /^storage\/(disk\/|assembly\/data-directory\.ts$)/,
-  /^storage\/(assembly\/salvage|offline\/(journal-rows|locks|read-file|shadow))\.ts$/,
+  /^storage\/(assembly\/salvage|offline\/(journal-rows|locks|read-file|shadow)|testing\/stopped-files)\.ts$/,
   /^storage\/(journal\/node-files|testing\/flip-bit)\.ts$/,
   /^adapters\/(unstorage|express-session|opentelemetry)\.ts$/,
   /^client\/(base\/sharing|transport\/(defaults|environment|(deno|node|socket)-fetch|watch-channel|platform)|testing\/fixture)\.ts$/,

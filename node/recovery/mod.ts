@@ -8,6 +8,7 @@ export { applyRecovery, timeOf } from "./apply.ts";
 export { nameOf, planRecovery, type Recovery, RecoveryError, type ShardPlan } from "./plan.ts";
 export { salvageRows, storedKeyspaceIds } from "./salvage.ts";
 export {
+  hasLostRows,
   keyspaceOfShard,
   planKeyspaceRows,
   planShards,

@@ -79,8 +79,10 @@ export function planShards(store: DamagedStore, keyspace: number): SalvagePlan |
     const unknown = ["its log or state is unreadable, so its last writes may be left out"];
     for (const text of pending === "unreadable" ? unknown : pending) losses.push(`shard ${group}: ${text}`);
   }
-  if (tile(shards).gaps.length > 0)
+  if (tile(shards).gaps.length > 0) {
     notes.push("these are not all shards of the keyspace: salvage the nodes that have the others too");
+    if (hasLostRows(store)) notes.push(`--keyspace-id ${keyspace} also reads the shards whose records are lost`);
+  }
   return { parts: shards.map((keys) => ({ title: `shard ${keys.id}`, keys })), losses, notes };
 }
 
@@ -90,6 +92,10 @@ export function planKeyspaceRows(store: DamagedStore, keyspace: number): Salvage
   losses.push("the shards were not checked: keys may be missing, or left over from a shard that has moved");
   const keys = { keyspace, start: noBytes, end: noBytes };
   return { parts: [{ title: `keyspace ${keyspace}`, keys }], losses, notes };
+}
+
+export function hasLostRows({ findings }: DamagedStore): boolean {
+  return findings.some(({ effect }) => effect === "lost");
 }
 
 function findingsOf({ findings }: DamagedStore, keyspace: number): { losses: string[]; notes: string[] } {
@@ -106,7 +112,7 @@ function findingsOf({ findings }: DamagedStore, keyspace: number): { losses: str
 
 const whyLeftOut = {
   installing: () => "it was installing a snapshot, so its keys are incomplete; salvage another replica",
-  uninitialised: () => "it has not received its first snapshot; salvage another replica",
+  uninitialised: () => "it has not received its first snapshot, or has lost its record; salvage another replica",
   unreadable: (keyspace: number) => `its record is unreadable; --keyspace-id ${keyspace} reads its keys too`,
 } as const;
 

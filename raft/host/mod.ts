@@ -27,7 +27,7 @@ export {
 } from "./replicas/stored.ts";
 export type { ScrubbedRange, ScrubMark } from "./scrub-mark.ts";
 export { installedRanges } from "./snapshots/rows.ts";
-export { type BulkMessage, decodeBulk, encodeBulk } from "./snapshots/wire.ts";
+export { type BulkMessage, decodeBulk, encodeBulk, encodeMarker } from "./snapshots/wire.ts";
 export type {
   ChildInit,
   Creator,

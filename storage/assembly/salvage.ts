@@ -17,6 +17,8 @@ import { openShadow } from "../offline/shadow.ts";
 import { OverlayBatch } from "../rows/overlay.ts";
 import { checkFormat } from "./data-directory.ts";
 
+const lastingDamage = /block checksum mismatch|blob.*mismatch|with EIO|journal file is truncated/i;
+
 export interface DamagedStore {
   /** The rows of RocksDB, under those of the journal. A read of a bad block throws `read_failed`. */
   readonly engine: Engine;
@@ -31,7 +33,17 @@ export interface DamagedStore {
  * @throws StorageError `locked`, `unknown_format`, or `open_failed` if nothing can be read
  */
 export function withDamagedStore<T>(dir: string, read: (store: DamagedStore) => Promise<T>): Promise<T> {
-  return withStore(dir, "keep", read);
+  return withStore(dir, "keep", (store) => read({ ...store, findings: [...store.findings, ...pastLoss(dir)] }));
+}
+
+/**
+ * RocksDB deletes the files that it has forgotten, and rewrites its logs, when a node opens it. Afterwards
+ * only the record of the damage shows that rows are missing. A bad block stays, so a salvage meets it again.
+ */
+function pastLoss(dir: string): readonly Finding[] {
+  const reason = readDamage(dir);
+  if (reason === undefined || lastingDamage.test(reason)) return [];
+  return [{ effect: "lost", text: `the node has recorded damage (${reason})` }];
 }
 
 /**

@@ -12,7 +12,9 @@ import type { RowSource } from "./reading-engine.ts";
 const manyRows: ScanOptions = { limit: 256, maxBytes: 2 ** 20 };
 const oneRow: ScanOptions = { limit: 1 };
 /** The end of a gap is searched among the keys that are at most this much longer than its start. */
-const searchBytes = 256;
+const searchBytesMax = 256;
+/** A search takes 16 scans for each byte, so the first one is limited to this. */
+const searchBytesMin = 8;
 
 export type BoundedRange = Range & { readonly end: Uint8Array };
 
@@ -68,22 +70,32 @@ function reasonOf({ cause, message }: StorageError): string {
   return report.replace(/\S*\/(\d+\.(?:sst|blob))/g, "rocksdb/$1");
 }
 
-/**
- * Finds where a scan succeeds again. The keys in the damaged part are unknown, so this is an exponential
- * search over all keys, taken as numbers.
- */
+/** Finds where a scan succeeds again. */
 function firstReadable(base: RowSource, range: BoundedRange): Uint8Array {
-  const digits = 2 * (Math.max(range.start.length, range.end.length) + searchBytes);
+  const fails = (start: Uint8Array): boolean => tryScan(base, { ...range, start }, oneRow) instanceof Error;
+  const { failing, readable } = searchKeys(range, searchBytesMin, fails);
+  const isExact = fails(Buffer.concat([failing, Buffer.alloc(searchBytesMax, 0xff)]));
+  return isExact ? readable : searchKeys(range, searchBytesMax, fails).readable;
+}
+
+/**
+ * The keys in a damaged part are unknown, so this is an exponential search over all keys of one length, taken
+ * as numbers. It returns two adjacent ones.
+ */
+function searchKeys(
+  range: BoundedRange,
+  moreBytes: number,
+  fails: (start: Uint8Array) => boolean,
+): { readonly failing: Uint8Array; readonly readable: Uint8Array } {
+  const digits = 2 * (Math.max(range.start.length, range.end.length) + moreBytes);
   const numberOf = (key: Uint8Array): bigint =>
     BigInt(`0x${Buffer.from(key).toString("hex").padEnd(digits, "0")}`);
   const end = numberOf(range.end);
   const keyOf = (number: bigint): Uint8Array =>
     number >= end ? range.end : Buffer.from(number.toString(16).padStart(digits, "0"), "hex");
-  const fails = (number: bigint): boolean =>
-    tryScan(base, { ...range, start: keyOf(number) }, oneRow) instanceof Error;
   let failing = numberOf(range.start) - 1n;
   let step = 1n;
-  for (; fails(failing + step); step *= 2n) failing += step;
-  for (step /= 2n; step > 0n; step /= 2n) if (fails(failing + step)) failing += step;
-  return keyOf(failing + 1n);
+  for (; fails(keyOf(failing + step)); step *= 2n) failing += step;
+  for (step /= 2n; step > 0n; step /= 2n) if (fails(keyOf(failing + step))) failing += step;
+  return { failing: keyOf(failing), readable: keyOf(failing + 1n) };
 }

@@ -2,6 +2,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Partition } from "#node/config";
 import {
+  hasLostRows,
   keyspaceOfShard,
   planKeyspaceRows,
   planShards,
@@ -127,10 +128,6 @@ function findKeyspaceOfShard(store: DamagedStore, shard: number): number {
   if (typeof id === "number") return id;
   if (id === "unreadable" || hasLostRows(store)) throw lostMetadata(store, `the record of shard ${shard}`);
   throw new CommandError(exitCodes.notFound, `this node has no whole replica of shard ${shard}`);
-}
-
-function hasLostRows({ findings }: DamagedStore): boolean {
-  return findings.some(({ effect }) => effect === "lost");
 }
 
 function lostMetadata(store: DamagedStore, what: string): CommandError {
