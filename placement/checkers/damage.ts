@@ -2,12 +2,13 @@
  * Takes a node with a damaged store out of all its groups, after which it may delete that store (R105).
  * @module
  */
-import { firstVacancy, isVacancy, type NodeId, type ReplicaDescriptor } from "#proto";
+import { firstVacancy, isVacancy, type NodeId, type ReplicaDescriptor, systemKeyspace } from "#proto";
 import { plural } from "#runtime";
 import { type Checker, type GroupModel, isJoint, isVoter, type Model, nameOf } from "../model/model.ts";
 import { leave } from "../operators/create.ts";
 import type { Command } from "../state/commands.ts";
 import type { Step } from "../state/records.ts";
+import { defaultKeyspace } from "./keyspaces.ts";
 import { hasQuorum } from "./replacement.ts";
 
 /** The most operations that run before further voters are vacated. They copy no data. */
@@ -59,15 +60,30 @@ function vacateStep({ descriptor }: GroupModel, voter: ReplicaDescriptor): Step 
 export function whyStoreIsNeeded(model: Model, node: NodeId): string | undefined {
   const groups = [model.placement, ...model.shards.values()];
   const held = groups.filter((group) => involves(group, node));
-  const alone = held.find(({ descriptor }) =>
+  const alone = held.filter(({ descriptor }) =>
     descriptor.replicas.filter(isVoter).every(({ nodeId }) => nodeId === node),
   );
-  if (alone !== undefined)
-    return `${titleOf(alone)} has no other replica: save its keyspace with kvorum salvage, and then delete it`;
+  const advice = lastReplicaAdvice(alone);
+  if (advice !== undefined) return advice;
   const vacated = groups.filter(({ descriptor }) => descriptor.replicas.some((r) => isVacancy(r.nodeId)));
   const needy = [...held, ...vacated].find((group) => !hasQuorum(model, group));
   if (needy !== undefined) return `${titleOf(needy)} has no leader or quorum: start the nodes that are down`;
   return held.length === 0 ? undefined : `its replica is being removed from ${plural(held.length, "group")}`;
+}
+
+/**
+ * What to do about groups whose only replica is damaged. A keyspace that cannot be deleted (ADR 29) comes
+ * first, because its procedure covers the others too.
+ */
+function lastReplicaAdvice(groups: readonly GroupModel[]): string | undefined {
+  const isPermanent = ({ keyspace }: GroupModel): boolean =>
+    keyspace === undefined || keyspace.name === defaultKeyspace || keyspace.name === systemKeyspace;
+  const group = groups.find(isPermanent) ?? groups[0];
+  if (group === undefined) return undefined;
+  const steps = isPermanent(group)
+    ? "stop all nodes, save this node's keys with kvorum salvage, run kvorum recover on the other nodes, and import the keys"
+    : "save its keyspace with kvorum salvage, and then delete it";
+  return `${titleOf(group)} has no other replica: ${steps}`;
 }
 
 /** Whether the group has a replica on the node, or its operation has assigned the id of one. */

@@ -32,6 +32,7 @@ it("R105: the only node keeps its damaged store, and its readable keys can be sa
   const kv = new Kvorum(node.client.url);
   await kv.putMany(Array.from({ length: 1_000 }, (_, at) => [`k${at}`, randomBytes(1_000)] as const));
   await moveRowsToTables(kv, "n1");
+  expect(await kvorum(["backup", "backup", "--url", node.client.url], folder)).toMatchObject({ code: 0 });
   await kv.put("late", { n: 1 }, { ttl: "1h" });
   flipBit(join(folder, "n1"), ".sst", (bytes) => Math.floor(bytes * 0.9));
   await (kv.admin as ScrubAdmin).startScrub().catch(() => {});
@@ -56,4 +57,6 @@ it("R105: the only node keeps its damaged store, and its readable keys can be sa
   await node.untilReady();
   expect(await kvorum(["import", "--url", node.client.url], folder, out)).toMatchObject({ code: 0 });
   expect((await new Kvorum(node.client.url).get("late"))?.value).toEqual({ n: 1 });
+  expect(await kvorum(["restore", "backup", "--url", node.client.url], folder)).toMatchObject({ code: 0 });
+  expect(await new Kvorum(node.client.url).count({ prefix: "k" })).toBe(1_000);
 });
