@@ -113,9 +113,9 @@ it("R106: a cursor finds the damage of a cached block only after the cache has d
 it("R105: a salvage and the holder of the directory's lock exclude each other", async () => {
   const dir = await filledDirectory();
   const unlock = lockDirectory(dir);
-  await expect(withDamagedStore(dir, async () => {})).rejects.toMatchObject({ code: "locked" });
+  await expect(withDamagedStore(dir, options, async () => {})).rejects.toMatchObject({ code: "locked" });
   unlock();
-  await withDamagedStore(dir, async () => expect(() => lockDirectory(dir)).toThrow("already open"));
+  await withDamagedStore(dir, options, async () => expect(() => lockDirectory(dir)).toThrow("already open"));
   lockDirectory(dir)();
 });
 
@@ -162,7 +162,7 @@ it.each([
   const dir = await filledDirectory(valueBytes[kind]);
   flipBit(dir, kind);
   flipBit(dir, kind, (bytes) => Math.floor(bytes / 4));
-  const parts = await withDamagedStore(dir, async (store) => [...store.salvage(all)]);
+  const parts = await withDamagedStore(dir, options, async (store) => [...store.salvage(all)]);
   const rows = parts.flatMap((part) => ("rows" in part ? part.rows : []));
   expect(parts.filter((part) => "gap" in part)).toHaveLength(2);
   expect(keys.length + 1 - rows.length / 2).toBeLessThanOrEqual(2 * rowsPerPart);

@@ -159,7 +159,7 @@ function sync(engine: Engine, batch: Batch = engine.batch()): Promise<void> {
 }
 
 /** Releases up to 0.8.0 leave the file empty or unchanged. The journal only grows, so it stays valid. */
-function openWatermark(dir: string, { clock, logger }: RocksOptions): JournalWatermark {
+export function openWatermark(dir: string, { clock, logger }: RocksOptions): JournalWatermark {
   const file = new WatermarkFile(join(dir, markerName), clock, logger);
   const [number, offset] = file.read()?.map(Number) ?? [];
   return {

@@ -44,7 +44,6 @@ beforeAll(async () => {
   }
   cpSync(dir, join(folder, "killed"), { recursive: true });
   await base.close();
-  cpSync(join(dir, "sequence"), join(folder, "killed", "sequence"));
   writeFileSync(join(folder, "killed", "journal", "unfinished.new"), "");
 });
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -60,7 +59,7 @@ const dataTables = (dir: string) => rocksFiles(dir, ".sst").filter((path) => sta
 function salvage(dir: string) {
   // The process has one block cache, in which the copies of a table share their blocks.
   loadBinding().config({ blockCacheSize: 1 });
-  return withDamagedStore(dir, async ({ findings, salvage }) => {
+  return withDamagedStore(dir, options, async ({ findings, salvage }) => {
     const parts = [...salvage(all)];
     const missing: Record<string, number> = { ...batches };
     for (const [at, row] of parts.flatMap((part) => ("rows" in part ? part.rows : [])).entries())
@@ -121,7 +120,7 @@ const slowCases: Record<string, Case> = {
       const { path, offset } = logRecords(dir, "MANIFEST").at(-1)!;
       truncateSync(path, offset);
     },
-    said: /^lost: RocksDB's writes \d+ to \d+ are neither in its WAL nor in a table of its MANIFEST$/,
+    said: /^lost: RocksDB's writes \d+ to \d+ are in no WAL or listed table\nlost: .*has lost writes/,
     missing: { t2: 200, blob: 5 },
   },
   "a missing table": {
@@ -146,16 +145,20 @@ const slowCases: Record<string, Case> = {
   },
   "a flipped bit in the WAL": {
     damage: (dir) => flipAt(logRecords(dir, ".log").at(-2), 100),
-    said: /^lost: rocksdb.\d+.log is damaged at byte \d+\nlost: RocksDB's writes .*$/,
+    said: /^lost: rocksdb.\d+.log is damaged at byte \d+\nlost: RocksDB's writes /,
     missing: { w2: 100 },
   },
   "no WAL": {
     damage: (dir) => rmSync(rocksFiles(dir, ".log").at(-1)!),
-    said: /^lost: RocksDB's writes .*$/,
+    said: /^lost: synced data is missing: recovery ended at/,
     missing: { w1: 100, w2: 100, w3: 100 },
   },
   "a flipped bit in the file number of the journal's last rows": {
-    damage: (dir) => flipAt(journalRecords(dir).at(-1), 8),
+    damage: (dir) => {
+      // Releases up to 0.8.0 have no watermark, so the record may be a torn one.
+      writeFileSync(join(dir, "journaled"), "");
+      flipAt(journalRecords(dir).at(-1), 8);
+    },
     said: /^torn: journal.* is damaged or incomplete at byte \d+$/,
     missing: { j3: 10 },
     starts: true,
@@ -164,6 +167,14 @@ const slowCases: Record<string, Case> = {
     damage: (dir) => flipAt(journalRecords(dir)[0], 2),
     said: /^lost: journal.* is damaged from byte \d+ to \d+$/,
     missing: { j1: 10 },
+  },
+  "a journal without its end": {
+    damage: (dir) => {
+      const { path, offset } = journalRecords(dir).at(-1)!;
+      truncateSync(path, offset);
+    },
+    said: /^lost: journal.* is damaged from byte \d+ to \d+$/,
+    missing: { j3: 10 },
   },
   "no journal": {
     damage: remove("journal"),
@@ -183,7 +194,7 @@ async function check({ damage, said, missing = {}, starts }: Case): Promise<void
   const first = await salvage(dir);
   expect(first).toEqual({ missing, said: expect.stringMatching(said) });
   expect(await salvage(dir)).toEqual(first);
-  const surveyed = await withSoundStore(dir, async () => "sound").catch(({ code }) => code);
+  const surveyed = await withSoundStore(dir, options, async () => "sound").catch(({ code }) => code);
   // Only a read finds a bad block.
   expect(surveyed).toBe(starts || first.said.startsWith("gap") ? "sound" : "damaged");
   expect(fingerprintOf(dir)).toEqual(before);
@@ -192,6 +203,13 @@ async function check({ damage, said, missing = {}, starts }: Case): Promise<void
 const title = "R118: a salvage of a store with %s changes nothing, and names what it lacks";
 it.each(Object.entries(quickCases))(title, (_, one) => check(one));
 it.each(Object.entries(slowCases))(title, slow, (_, one) => check(one));
+
+it("R116, R118: a forgotten table is saved after a node has rejected the store", slow, async () => {
+  const dir = killedStore();
+  flipAt(logRecords(dir, "MANIFEST").at(-1), 5);
+  await expect(openDataDirectory(dir, options)).rejects.toMatchObject({ code: "truncated_recovery" });
+  expect(await salvage(dir)).toEqual({ missing: {}, said: expect.stringMatching(/^none: .*flipped bit.*$/) });
+});
 
 it("R118: a store without a MANIFEST is rejected, and stays unchanged", slow, async () => {
   const dir = killedStore();

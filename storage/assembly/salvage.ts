@@ -14,10 +14,13 @@ import { lockWithoutChange } from "../offline/locks.ts";
 import { ReadingEngine } from "../offline/reading-engine.ts";
 import { type BoundedRange, type Salvaged, salvageRange } from "../offline/salvage-range.ts";
 import { openShadow } from "../offline/shadow.ts";
+import type { RocksOptions } from "../rocks/rocks.ts";
+import { SequenceFile } from "../rocks/sequence-file.ts";
 import { OverlayBatch } from "../rows/overlay.ts";
-import { checkFormat } from "./data-directory.ts";
+import { checkFormat, openWatermark } from "./data-directory.ts";
 
-const lastingDamage = /block checksum mismatch|blob.*mismatch|with EIO|journal file is truncated/i;
+/** The reports of damage that a salvage meets by itself, if it affects a key. */
+const lastingDamage = /block checksum mismatch|blob.*mismatch|with EIO|journal file is truncated|OPTIONS/i;
 
 export interface DamagedStore {
   /** The rows of RocksDB, under those of the journal. A read of a bad block throws `read_failed`. */
@@ -32,13 +35,13 @@ export interface DamagedStore {
  * Reads what is left of a store.
  * @throws StorageError `locked`, `unknown_format`, or `open_failed` if nothing can be read
  */
-export function withDamagedStore<T>(dir: string, read: (store: DamagedStore) => Promise<T>): Promise<T> {
-  return withStore(dir, "keep", (store) => read({ ...store, findings: [...store.findings, ...pastLoss(dir)] }));
+export function withDamagedStore<T>(dir: string, options: RocksOptions, read: (store: DamagedStore) => Promise<T>): Promise<T> {
+  return withStore(dir, options, "keep", (store) => read({ ...store, findings: store.findings.length > 0 ? store.findings : pastLoss(dir) }));
 }
 
 /**
- * RocksDB deletes the files that it has forgotten, and rewrites its logs, when a node opens it. Afterwards
- * only the record of the damage shows that rows are missing. A bad block stays, so a salvage meets it again.
+ * RocksDB deletes the files that it has forgotten, and rewrites its logs, when a node opens it. If the node
+ * cannot put them back, only the record of the damage may show that rows are missing.
  */
 function pastLoss(dir: string): readonly Finding[] {
   const reason = readDamage(dir);
@@ -50,8 +53,8 @@ function pastLoss(dir: string): readonly Finding[] {
  * Reads the rows with which the node would start.
  * @throws StorageError `damaged` unless the store is sound, and otherwise as `withDamagedStore` does
  */
-export function withSoundStore<T>(dir: string, read: (engine: Engine) => Promise<T>): Promise<T> {
-  return withStore(dir, "drop", ({ engine, findings }) => {
+export function withSoundStore<T>(dir: string, options: RocksOptions, read: (engine: Engine) => Promise<T>): Promise<T> {
+  return withStore(dir, options, "drop", ({ engine, findings }) => {
     const reason = readDamage(dir) ?? findings.find(({ effect }) => effect !== "torn")?.text;
     if (reason !== undefined) throw new StorageError("damaged", `the store in ${dir} is damaged: ${reason}`);
     return read(engine);
@@ -60,6 +63,7 @@ export function withSoundStore<T>(dir: string, read: (engine: Engine) => Promise
 
 async function withStore<T>(
   dir: string,
+  options: RocksOptions,
   tail: "keep" | "drop",
   read: (store: DamagedStore) => Promise<T>,
 ): Promise<T> {
@@ -74,10 +78,10 @@ async function withStore<T>(
     closers.unshift(lockWithoutChange(dir, folder("lock")));
     const findings: Finding[] = [];
     const report = (finding: Finding): void => void findings.push(finding);
-    const base = openShadow(dir, folder("rocksdb"), report);
+    const base = openShadow(dir, folder("rocksdb"), new SequenceFile(dir, options.clock, options.logger), report);
     closers.unshift(() => base.close());
     const journaled = new OverlayBatch(new ReadingEngine(base));
-    readJournalRows(dir, journaled, tail, report);
+    readJournalRows(dir, journaled, { tail, synced: openWatermark(dir, options).recorded, report });
     return await read({
       engine: new ReadingEngine(journaled),
       findings,

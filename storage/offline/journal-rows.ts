@@ -16,6 +16,7 @@ import {
   recordHeaderBytes,
 } from "../journal/records.ts";
 import { addRowTo, familyOf, kindAt, rowEnd } from "../journal/rows.ts";
+import type { JournalEnd } from "../journal/watermark.ts";
 import type { Finding, Report } from "./finding.ts";
 import { readAroundErrors, sectorBytes } from "./read-file.ts";
 
@@ -42,18 +43,24 @@ interface CheckedFile {
   readonly findings: readonly Finding[];
 }
 
-/**
- * Adds the rows that RocksDB may lack to `batch`, in write order.
- * @param tail - what happens to valid records after a torn one. A starting node drops them
- */
-export function readJournalRows(dir: string, batch: Batch, tail: "keep" | "drop", report: Report): void {
+interface JournalReading {
+  /** What happens to valid records after a torn one. A starting node drops them. */
+  readonly tail: "keep" | "drop";
+  /** The journal's watermark, if it is known. */
+  readonly synced: JournalEnd | undefined;
+  readonly report: Report;
+}
+
+/** Adds the rows that RocksDB may lack to `batch`, in write order. */
+export function readJournalRows(dir: string, batch: Batch, reading: JournalReading): void {
+  const { synced, report } = reading;
   const found = findFiles(join(dir, "journal"));
   if (found.length === 0 && existsSync(join(dir, "journaled")))
-    report({ effect: "lost", text: "journal/ is missing or empty" });
-  const checked = found.map((file) => checkFile(file, endOf(file, found), tail));
+    return report({ effect: "lost", text: "journal/ is missing or empty" });
+  const checked = found.map((file) => checkFile(file, endOf(file, found), reading));
   const used = checked.filter(({ records }) => records.length > 0);
-  const { oldest = 0, settled = 0 } = used.at(-1)?.records.at(-1) ?? {};
-  const newest = used.at(-1)?.file.id.number ?? -1;
+  const { oldest = 1, settled = 0 } = used.at(-1)?.records.at(-1) ?? {};
+  const newest = Math.max(used.at(-1)?.file.id.number ?? 0, synced?.number ?? 0);
   for (let number = oldest; number <= newest; number++) {
     // RocksDB has all rows of a settled file, except its log entries.
     const isSettled = number < settled;
@@ -97,9 +104,11 @@ function endOf({ id }: FoundFile, files: readonly FoundFile[]): number | undefin
   return next?.records[0]?.syncedOffset;
 }
 
-function checkFile(file: FoundFile, end: number | undefined, tail: "keep" | "drop"): CheckedFile {
+function checkFile(file: FoundFile, end: number | undefined, { tail, synced }: JournalReading): CheckedFile {
   const valid = file.records.filter(({ at }) => end === undefined || at < end);
-  const syncedTo = end ?? valid.findLast(({ at }) => at > 0)?.syncedOffset ?? 0;
+  const byRecord = valid.findLast(({ at }) => at > 0)?.syncedOffset ?? 0;
+  const byWatermark = synced?.number === file.id.number ? synced.offset : 0;
+  const syncedTo = end ?? Math.max(byRecord, byWatermark);
   const records: FoundRecord[] = [];
   const findings: Finding[] = [];
   const lose = (from: number, to: number): void => {

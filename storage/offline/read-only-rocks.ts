@@ -2,6 +2,8 @@ import { byFamily, type Family, type Range, type Rows, type ScanOptions } from "
 import { StorageError } from "../errors.ts";
 import { loadBinding, type NativeColumn } from "../rocks/rocks-binding.ts";
 import { RocksColumn } from "../rocks/rocks-column.ts";
+import { guardFamily } from "../rocks/rocks-database.ts";
+import { WriteChain } from "../rocks/write-chain.ts";
 
 /** Makes RocksDB open every table together with the database, so that no bad one fails a later read. */
 const allFiles = -1;
@@ -10,17 +12,13 @@ const allFiles = -1;
 export class ReadOnlyRocks {
   readonly #handles: NativeColumn[] = [];
   readonly #columns: Readonly<Record<Family, RocksColumn>>;
+  readonly #path: string;
 
   /** @throws StorageError `open_failed` */
   constructor(path: string) {
-    const binding = loadBinding();
+    this.#path = path;
     try {
-      this.#columns = byFamily((name) => {
-        const handle = new binding.Database();
-        handle.open(path, { name, readOnly: true, maxOpenFiles: allFiles });
-        this.#handles.push(handle);
-        return new RocksColumn(binding, handle, () => {});
-      });
+      this.#columns = byFamily((name) => this.#open(name));
     } catch (error) {
       this.close();
       throw new StorageError("open_failed", `RocksDB cannot be opened: ${(error as Error).message}`, error);
@@ -45,6 +43,19 @@ export class ReadOnlyRocks {
   /** @throws StorageError `read_failed` */
   scan(range: Range, options: ScanOptions): Rows {
     return this.#columns[range.family].scan(range, options);
+  }
+
+  /** @throws StorageError `read_failed` */
+  chain(): WriteChain {
+    return new WriteChain(this.#open(guardFamily));
+  }
+
+  #open(name: string): RocksColumn {
+    const binding = loadBinding();
+    const handle = new binding.Database();
+    handle.open(this.#path, { name, readOnly: true, maxOpenFiles: allFiles });
+    this.#handles.push(handle);
+    return new RocksColumn(binding, handle, () => {});
   }
 
   close(): void {

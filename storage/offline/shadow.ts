@@ -8,11 +8,11 @@ import { existsSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { keyAfter } from "#proto";
 import { families } from "../engine.ts";
-import { StorageError } from "../errors.ts";
+import { damageOf, StorageError } from "../errors.ts";
 import { defaultOptions } from "../rocks/rocks-creation.ts";
-import { WatermarkFile } from "../disk/watermark-file.ts";
-import { realClock, silentLogger } from "#runtime";
-import type { Finding, Report } from "./finding.ts";
+import { guardFamily } from "../rocks/rocks-database.ts";
+import type { SequenceFile } from "../rocks/sequence-file.ts";
+import type { Report } from "./finding.ts";
 import { decodeManifest, encodeDeletion, type Manifest, type Table } from "./manifest.ts";
 import { readAroundErrors } from "./read-file.ts";
 import { ReadOnlyRocks } from "./read-only-rocks.ts";
@@ -32,7 +32,7 @@ interface Shadow {
  * @param path - an empty folder, which must outlive the result
  * @throws StorageError `open_failed`
  */
-export function openShadow(dir: string, path: string, report: Report): ReadOnlyRocks {
+export function openShadow(dir: string, path: string, sequence: SequenceFile, report: Report): ReadOnlyRocks {
   const source = resolve(dir, "rocksdb");
   const names = existsSync(source) ? readdirSync(source).sort((a, b) => numberOf(a) - numberOf(b)) : [];
   const shadow = { source, names, path, report };
@@ -42,10 +42,17 @@ export function openShadow(dir: string, path: string, report: Report): ReadOnlyR
   // The library requires this file, but takes from it only how to compress new tables.
   writeFileSync(join(path, "OPTIONS-000001"), defaultOptions);
   selectTables(shadow, manifest);
-  const endSequence = addWalFiles(shadow, manifest);
-  const synced = Number(new WatermarkFile(join(dir, "sequence"), realClock(), silentLogger).read()?.[0] ?? 0);
-  if (endSequence < synced) report(missingWrites(endSequence + 1, synced));
-  return new ReadOnlyRocks(path);
+  const latest = addWalFiles(shadow, manifest);
+  const db = new ReadOnlyRocks(path);
+  try {
+    // The releases before data format 3 have no such family.
+    const chain = [...manifest.columnNames.values()].includes(guardFamily) ? db.chain() : undefined;
+    chain?.check();
+    sequence.check({ latest, linked: chain?.sequence ?? 0 });
+  } catch (error) {
+    report({ effect: "lost", text: damageOf(error) ?? (error as Error).message });
+  }
+  return db;
 }
 
 function numberOf(name: string): number {
@@ -118,7 +125,8 @@ function selectTables({ names, path, report }: Shadow, manifest: Manifest): void
 
 /**
  * Adds the WAL, and checks that its batches continue the tables without a hole. A batch starts with its first
- * sequence number and its count of rows, each of which takes one number.
+ * sequence number and its count of rows, each of which takes one number. This also finds the holes of
+ * a store that has no write chain (R116), because an earlier release wrote it.
  * @returns the last sequence number of the database
  */
 function addWalFiles({ source, names, path, report }: Shadow, manifest: Manifest): number {
@@ -130,7 +138,8 @@ function addWalFiles({ source, names, path, report }: Shadow, manifest: Manifest
     const batches = log.records.map(({ bytes }) => bytes);
     for (const batch of batches) {
       const first = Number(batch.readBigUInt64LE());
-      if (first > last + 1) report(missingWrites(last + 1, first - 1));
+      if (first > last + 1)
+        report({ effect: "lost", text: `RocksDB's writes ${last + 1} to ${first - 1} are in no WAL or listed table` });
       last = Math.max(last, first + batch.readUInt32LE(8) - 1);
     }
     const isSound = log.invalid.length === 0 && contents.unreadable.length === 0;
@@ -138,9 +147,4 @@ function addWalFiles({ source, names, path, report }: Shadow, manifest: Manifest
     else writeFileSync(join(path, name), encodeLog(batches));
   }
   return last;
-}
-
-function missingWrites(first: number, last: number): Finding {
-  const text = `RocksDB's writes ${first} to ${last} are neither in its WAL nor in a table of its MANIFEST`;
-  return { effect: "lost", text };
 }

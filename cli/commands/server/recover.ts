@@ -101,7 +101,7 @@ async function inDirectory<T>(path: string, run: () => Promise<T>): Promise<T> {
 async function surveyDirectory(path: string): Promise<Survey | undefined> {
   await checkFormat(path);
   if (!existsSync(join(path, "rocksdb"))) return undefined;
-  return await withSoundStore(path, (engine) => {
+  return await withSoundStore(path, { logger: silentLogger, clock: realClock() }, (engine) => {
     const identity = readIdentity(engine);
     const tooOld =
       identity?.kind === "member" && buildTooOldError(supportedClusterVersion, identity.clusterVersion);

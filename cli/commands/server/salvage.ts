@@ -11,7 +11,7 @@ import {
   salvageRows,
   storedKeyspaceIds,
 } from "#node/recovery";
-import { plural } from "#runtime";
+import { plural, realClock, silentLogger } from "#runtime";
 import { type DamagedStore, StorageError, withDamagedStore } from "#storage";
 import { keyspace as keyspaceSetting } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
@@ -31,8 +31,9 @@ export const salvage: Run = async (context) => {
   const selection = selectionOf(context);
   if (!["journal", "rocksdb"].some((name) => existsSync(join(dir, name))))
     throw new CommandError(exitCodes.notFound, `${dir} is not a data directory`);
+  const options = { logger: silentLogger, clock: realClock() };
   try {
-    return await asOwnerOf(dir, () => withDamagedStore(dir, (store) => print(context, store, selection)));
+    return await asOwnerOf(dir, () => withDamagedStore(dir, options, (store) => print(context, store, selection)));
   } catch (error) {
     if (!StorageError.is(error)) throw error;
     const why =
