@@ -113,10 +113,17 @@ it("R105: a notice does not affect a running node, another node or another clust
 });
 
 it("R118: the advice for a shard without a quorum lets the repair continue", slow, () => {
-  const cluster = new TestCluster(["n1", "n2", "n3", "n4", "n5"], { shards: 1, replicas: 3, partition: "range" });
+  const cluster = new TestCluster(["n1", "n2", "n3", "n4", "n5"], {
+    shards: 1,
+    replicas: 3,
+    partition: "range",
+  });
   cluster.until("healthy", () => cluster.isHealthy);
   cluster.admin("config.set", { changes: { placement_replicas: 5 } });
-  cluster.until("five voters", () => cluster.model?.placement.working.size === 5 && !cluster.model.placement.operation);
+  cluster.until(
+    "five voters",
+    () => cluster.model?.placement.working.size === 5 && !cluster.model.placement.operation,
+  );
   const holders = [...cluster.model!.shards.values()][0]!.descriptor.replicas.map(({ nodeId }) => nodeId);
   const [[name, node], [down]] = [...cluster.nodes].filter(([, { nodeId }]) => holders.includes(nodeId)) as [
     [string, ReturnType<TestCluster["node"]>],

@@ -17,12 +17,12 @@ import { installedRanges, storedReplicaIds, unappliedData } from "#raft/host";
 import { InvariantError, plural } from "#runtime";
 import { decodeEntry, loadDescriptor, ShardState } from "#shard";
 import { type DamagedStore, type Engine, StorageError } from "#storage";
-import { touchesKeyspace } from "./salvage.ts";
+import { type SalvagedKeys, touchesKeyspace } from "./salvage.ts";
 import { tile } from "./tiling.ts";
 
-export interface SalvagePart {
+interface SalvagePart {
   readonly title: string;
-  readonly keys: Pick<ShardDescriptor, "keyspace" | "start" | "end">;
+  readonly keys: SalvagedKeys;
 }
 
 export interface SalvagePlan {
@@ -81,7 +81,8 @@ export function planShards(store: DamagedStore, keyspace: number): SalvagePlan |
   }
   if (tile(shards).gaps.length > 0) {
     notes.push("these are not all shards of the keyspace: salvage the nodes that have the others too");
-    if (hasLostRows(store)) notes.push(`--keyspace-id ${keyspace} also reads the shards whose records are lost`);
+    if (hasLostRows(store))
+      notes.push(`--keyspace-id ${keyspace} also reads the shards whose records are lost`);
   }
   return { parts: shards.map((keys) => ({ title: `shard ${keys.id}`, keys })), losses, notes };
 }
@@ -112,7 +113,8 @@ function findingsOf({ findings }: DamagedStore, keyspace: number): { losses: str
 
 const whyLeftOut = {
   installing: () => "it was installing a snapshot, so its keys are incomplete; salvage another replica",
-  uninitialised: () => "it has not received its first snapshot, or has lost its record; salvage another replica",
+  uninitialised: () =>
+    "it has not received its first snapshot, or has lost its record; salvage another replica",
   unreadable: (keyspace: number) => `its record is unreadable; --keyspace-id ${keyspace} reads its keys too`,
 } as const;
 

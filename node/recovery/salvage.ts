@@ -11,12 +11,14 @@ import {
   type KeyspaceDescriptor,
   noBytes,
   type Partition,
+  type ShardDescriptor,
 } from "#proto";
 import { headFields, jsonOfBytes } from "#router/http";
 import { invariant } from "#runtime";
 import { dataRange } from "#shard";
 import type { DamagedStore, Range } from "#storage";
-import type { SalvagePart } from "./salvage-parts.ts";
+
+export type SalvagedKeys = Pick<ShardDescriptor, "keyspace" | "start" | "end">;
 
 export interface SalvagedRow {
   /** The row as an export has it. */
@@ -30,7 +32,7 @@ export type SalvagedPage = { readonly rows: readonly SalvagedRow[] } | { readonl
 
 export function* salvageRows(
   store: DamagedStore,
-  keys: SalvagePart["keys"],
+  keys: SalvagedKeys,
   partition: Partition,
 ): Generator<SalvagedPage> {
   const { end, ...range } = dataRange(keys);

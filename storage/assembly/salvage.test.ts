@@ -30,7 +30,7 @@ async function put(engine: Engine, suffix: Suffix): Promise<void> {
   await new Promise((resolve) => engine.write(batch, { sync: true }, resolve));
 }
 
-/** Builds the directory of a killed node: two tables, a blob file, three batches in each of WAL and journal. */
+/** Builds a killed node's directory: two tables, a blob file, and three batches each in WAL and journal. */
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), "kvorum-salvage-"));
   const dir = join(folder, "running");

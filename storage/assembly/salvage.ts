@@ -35,8 +35,14 @@ export interface DamagedStore {
  * Reads what is left of a store.
  * @throws StorageError `locked`, `unknown_format`, or `open_failed` if nothing can be read
  */
-export function withDamagedStore<T>(dir: string, options: RocksOptions, read: (store: DamagedStore) => Promise<T>): Promise<T> {
-  return withStore(dir, options, "keep", (store) => read({ ...store, findings: store.findings.length > 0 ? store.findings : pastLoss(dir) }));
+export function withDamagedStore<T>(
+  dir: string,
+  options: RocksOptions,
+  read: (store: DamagedStore) => Promise<T>,
+): Promise<T> {
+  return withStore(dir, options, "keep", (store) =>
+    read({ ...store, findings: store.findings.length > 0 ? store.findings : pastLoss(dir) }),
+  );
 }
 
 /**
@@ -53,7 +59,11 @@ function pastLoss(dir: string): readonly Finding[] {
  * Reads the rows with which the node would start.
  * @throws StorageError `damaged` unless the store is sound, and otherwise as `withDamagedStore` does
  */
-export function withSoundStore<T>(dir: string, options: RocksOptions, read: (engine: Engine) => Promise<T>): Promise<T> {
+export function withSoundStore<T>(
+  dir: string,
+  options: RocksOptions,
+  read: (engine: Engine) => Promise<T>,
+): Promise<T> {
   return withStore(dir, options, "drop", ({ engine, findings }) => {
     const reason = readDamage(dir) ?? findings.find(({ effect }) => effect !== "torn")?.text;
     if (reason !== undefined) throw new StorageError("damaged", `the store in ${dir} is damaged: ${reason}`);
@@ -78,7 +88,12 @@ async function withStore<T>(
     closers.unshift(lockWithoutChange(dir, folder("lock")));
     const findings: Finding[] = [];
     const report = (finding: Finding): void => void findings.push(finding);
-    const base = openShadow(dir, folder("rocksdb"), new SequenceFile(dir, options.clock, options.logger), report);
+    const base = openShadow(
+      dir,
+      folder("rocksdb"),
+      new SequenceFile(dir, options.clock, options.logger),
+      report,
+    );
     closers.unshift(() => base.close());
     const journaled = new OverlayBatch(new ReadingEngine(base));
     readJournalRows(dir, journaled, { tail, synced: openWatermark(dir, options).recorded, report });

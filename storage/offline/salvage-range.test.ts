@@ -9,7 +9,10 @@ function sourceOf(keys: readonly string[], bad: string): RowSource {
     get: () => undefined,
     scan: ({ start, end = Buffer.of(255) }, { limit }) => {
       const inRange = (key: Buffer) => key.compare(start) >= 0 && key.compare(end) < 0;
-      const page = keys.map((key) => Buffer.from(key)).filter(inRange).slice(0, limit);
+      const page = keys
+        .map((key) => Buffer.from(key))
+        .filter(inRange)
+        .slice(0, limit);
       if (page.some((key) => `${key}` === bad)) throw new StorageError("read_failed", "a bad block");
       return { rows: page.flatMap((key) => [key, key]), finished: page.length < limit };
     },
@@ -19,6 +22,8 @@ function sourceOf(keys: readonly string[], bad: string): RowSource {
 it.each(["c", `c${"x".repeat(100)}`])("R118: a gap ends at the next key, however long: %#", (stem) => {
   const range = { family: "data", start: Buffer.from("a"), end: Buffer.from("z") } as const;
   const parts = [...salvageRange(sourceOf(["b", `${stem}1`, `${stem}2`, "d"], `${stem}1`), [], range)];
-  const found = parts.flatMap((part) => ("gap" in part ? "gap" : part.rows.filter((_, at) => at % 2 === 0).map(String)));
+  const found = parts.flatMap((part) =>
+    "gap" in part ? "gap" : part.rows.filter((_, at) => at % 2 === 0).map(String),
+  );
   expect(found).toEqual(["b", "gap", `${stem}2`, "d"]);
 });

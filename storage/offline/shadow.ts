@@ -139,7 +139,10 @@ function addWalFiles({ source, names, path, report }: Shadow, manifest: Manifest
     for (const batch of batches) {
       const first = Number(batch.readBigUInt64LE());
       if (first > last + 1)
-        report({ effect: "lost", text: `RocksDB's writes ${last + 1} to ${first - 1} are in no WAL or listed table` });
+        report({
+          effect: "lost",
+          text: `RocksDB's writes ${last + 1} to ${first - 1} are in no WAL or listed table`,
+        });
       last = Math.max(last, first + batch.readUInt32LE(8) - 1);
     }
     const isSound = log.invalid.length === 0 && contents.unreadable.length === 0;

@@ -23,7 +23,12 @@ const timeoutMs = 600_000;
 
 async function fixture(options: Partial<ClusterOptions> = {}) {
   const folder = scope.folder();
-  const cluster = await Cluster.startHealthy({ folder, shards: 1, defer: (end) => scope.defer(end), ...options });
+  const cluster = await Cluster.startHealthy({
+    folder,
+    shards: 1,
+    defer: (end) => scope.defer(end),
+    ...options,
+  });
   const kv = new Kvorum({ urls: cluster.clients.map(({ url }) => url), timeout: "1m" });
   await kv.putMany(keys);
   if (cluster.members.length === 3) await untilWhole(kv);
@@ -118,7 +123,8 @@ it.each(["default", "_system"])(
     const others = cluster.members.filter((member) => member !== damaged);
     const url = ["--url", others[0]!.client.url];
     await damageBlock(damaged);
-    const advice = "stop all nodes, save this node's keys with kvorum salvage, run kvorum recover on the other";
+    const advice =
+      "stop all nodes, save this node's keys with kvorum salvage, run kvorum recover on the other";
     await untilItSays(damaged, advice);
     expect(readFileSync(damaged.logPath, "utf8")).toContain(advice);
     expect((await kvorum(["doctor", ...url], cluster.folder)).out).toContain(advice);
@@ -218,7 +224,11 @@ it(
 it(
   "R118: the advice for the only replica of placement saves the keys of all nodes",
   async () => {
-    const { cluster, kv, run, recordDamage, startEmpty } = await fixture({ nodes: 2, replicas: 1, shards: 2 });
+    const { cluster, kv, run, recordDamage, startEmpty } = await fixture({
+      nodes: 2,
+      replicas: 1,
+      shards: 2,
+    });
     const [n1, n2] = cluster.members as [Member, Member];
     const shard = await until("n2 has a shard", async () =>
       (await kv.admin.listShards()).find(({ leader, replicas }) => leader === "n2" && replicas.length === 1),

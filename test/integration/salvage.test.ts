@@ -1,25 +1,46 @@
 // @module-tag slow
+import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
+import { crc32 } from "node:zlib";
 import { beforeAll, describe, expect, it } from "vitest";
 import { Kvorum } from "#client";
+import { surveyOf } from "#node/recovery";
 import { groupRow, metaTags } from "#proto";
 import { encodeMarker, soleVoterConf } from "#raft/host";
 import { realClock, seededRandom, silentLogger } from "#runtime";
 import { keyedRanges, loadDescriptor } from "#shard";
-import { openDataDirectory } from "#storage";
-import { fingerprintOf, flipAt, journalRecords, logRecords, rocksFiles } from "#storage/testing/stopped-files";
+import { type Engine, openDataDirectory, withDamagedStore, withSoundStore } from "#storage";
+import {
+  fingerprintOf,
+  flipAt,
+  journalRecords,
+  logRecords,
+  rocksFiles,
+} from "#storage/testing/stopped-files";
 import { moveRowsToTables } from "../chaos/damage-drill.ts";
+import { releases } from "../releases/list.ts";
 import { BadSector } from "../support/launcher/bad-sector.ts";
 import { Cluster } from "../support/launcher/cluster.ts";
 import { type CommandResult, kvorum, runCommand } from "../support/launcher/command.ts";
-import { kvorumMain } from "../support/launcher/root.ts";
+import { kvorumMain, root } from "../support/launcher/root.ts";
 import { fileScope, testScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
 import { Bank } from "../support/workload/bank.ts";
 
-const bulk = new Map(Array.from({ length: 2_000 }, (_, at) => [`bulk/${at}`, randomBytes(500).toString("hex")]));
+const bulk = new Map(
+  Array.from({ length: 2_000 }, (_, at) => [`bulk/${at}`, randomBytes(500).toString("hex")]),
+);
 
 interface Salvage extends CommandResult {
   /** How many keys of `bulk` the output lacks. */
@@ -94,7 +115,10 @@ describe("the directory of a stopped node", () => {
   it("R118: a survey changes neither a sound directory nor another folder", async () => {
     const empty = join(folder, "empty");
     mkdirSync(empty);
-    for (const [dir, code] of [[copy(), 0], [empty, 1]] as const) {
+    for (const [dir, code] of [
+      [copy(), 0],
+      [empty, 1],
+    ] as const) {
       const before = fingerprintOf(dir);
       expect(await kvorum(["recover", dir, "--survey"], folder)).toMatchObject({ code });
       expect(fingerprintOf(dir)).toEqual(before);
@@ -153,6 +177,30 @@ describe("the directory of a stopped node", () => {
   });
 });
 
+describe.each(releases)("the directory of release %s", (release) => {
+  const scope = testScope();
+
+  it("R118: is read unchanged, without a finding, and as a starting node reads it", async () => {
+    const folder = scope.folder();
+    execFileSync("tar", ["-xzf", join(root, "test/releases", release, "stored.tar.gz"), "-C", folder]);
+    const dir = join(folder, "n1");
+    const options = { logger: silentLogger, clock: realClock() };
+    const contentsOf = (engine: Engine) => ({
+      survey: surveyOf(engine),
+      keys: engine
+        .scan({ family: "data", start: Uint8Array.of() }, { limit: 1_000 })
+        .rows.map((row) => crc32(row)),
+    });
+    const before = fingerprintOf(dir);
+    expect(await withDamagedStore(dir, options, async ({ findings }) => findings)).toEqual([]);
+    const read = await withSoundStore(dir, options, async (engine) => contentsOf(engine));
+    expect(fingerprintOf(dir)).toEqual(before);
+    const engine = await openDataDirectory(dir, options);
+    scope.defer(() => engine.close());
+    expect(read).toEqual(contentsOf(engine));
+  });
+});
+
 describe("three nodes under a bank", () => {
   const scope = testScope();
 
@@ -177,7 +225,11 @@ describe("three nodes under a bank", () => {
         renameSync(join(folder, "CURRENT"), join(dir, "rocksdb", "CURRENT"));
         const last = logRecords(dir, "MANIFEST").at(-1);
         flipAt(last, 5);
-        expect(await salvage(dir)).toMatchObject({ out, code, err: expect.stringContaining("a flipped bit") });
+        expect(await salvage(dir)).toMatchObject({
+          out,
+          code,
+          err: expect.stringContaining("a flipped bit"),
+        });
         flipAt(last, 5);
       },
       n2: async (dir) => {

@@ -33,7 +33,9 @@ export const salvage: Run = async (context) => {
     throw new CommandError(exitCodes.notFound, `${dir} is not a data directory`);
   const options = { logger: silentLogger, clock: realClock() };
   try {
-    return await asOwnerOf(dir, () => withDamagedStore(dir, options, (store) => print(context, store, selection)));
+    return await asOwnerOf(dir, () =>
+      withDamagedStore(dir, options, (store) => print(context, store, selection)),
+    );
   } catch (error) {
     if (!StorageError.is(error)) throw error;
     const why =
