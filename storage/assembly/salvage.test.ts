@@ -59,16 +59,16 @@ const dataTables = (dir: string) => rocksFiles(dir, ".sst").filter((path) => sta
 function salvage(dir: string) {
   // The process has one block cache, in which the copies of a table share their blocks.
   loadBinding().config({ blockCacheSize: 1 });
-  return withDamagedStore(dir, options, async ({ findings, salvage }) => {
+  return withDamagedStore(dir, options, ({ findings, salvage }) => {
     const parts = [...salvage(all)];
     const missing: Record<string, number> = { ...batches };
     for (const [at, row] of parts.flatMap((part) => ("rows" in part ? part.rows : [])).entries())
       if (at % 2 === 0) missing[`${Buffer.from(row)}`.slice(5)]! -= 1;
     const gaps = parts.flatMap((part) => ("gap" in part ? `gap: ${part.reason}` : []));
-    return {
+    return Promise.resolve({
       missing: Object.fromEntries(Object.entries(missing).filter(([, count]) => count !== 0)),
       said: [...findings.map(({ effect, text }) => `${effect}: ${text}`), ...gaps].join("\n"),
-    };
+    });
   });
 }
 

@@ -75,7 +75,7 @@ describe("the directory of a stopped node", () => {
     scope.defer(() => sector.heal());
     const defer = (end: () => Promise<void>) => scope.defer(end);
     const cluster = await Cluster.startHealthy({ nodes: 1, replicas: 1, shards: 2, folder, defer });
-    const kv = new Kvorum(cluster.member("n1").client.url);
+    const kv = new Kvorum({ urls: [cluster.member("n1").client.url], timeout: "1m" });
     await kv.putMany([...bulk]);
     await moveRowsToTables(kv, "n1");
     for (const key of ["late1", "late2", "late3"]) await kv.put(key, `the value of ${key}`);
