@@ -19,8 +19,16 @@ it("R118: a plan names unapplied writes and unfinished transactions while there 
   );
   const txn = { ...emptyTxn, then: ops };
   cluster.any.router.execute({ keyspace: "default", txn, timeoutMs: 5_000 }, () => {});
-  cluster.until("a write is unapplied", () => /writes after revision \d+ are not applied/.test(losses()), 2_000);
-  cluster.until("a part is prepared", () => losses().includes("1 unfinished transaction are left out"), 2_000);
+  cluster.until(
+    "a write is unapplied",
+    () => /writes after revision \d+ are not applied/.test(losses()),
+    2_000,
+  );
+  cluster.until(
+    "a part is prepared",
+    () => losses().includes("1 unfinished transaction are left out"),
+    2_000,
+  );
   cluster.until("it is finished", () => losses() === "", 10_000);
   expect(cluster.get("\x01").kind).toBe("found");
 });
