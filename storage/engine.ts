@@ -112,6 +112,8 @@ export interface Caches {
   /** Only RocksDB has a block cache. */
   usage(): { readonly row: CacheUsage; readonly block?: CacheUsage };
   indexMemory(): IndexMemory | undefined;
+  /** Empties the caches that cursors use, so that they read each stored block from the disk again (R106). */
+  drop(done: () => void): void;
 }
 
 /** The cache of the engine behind the row cache. */
@@ -121,6 +123,8 @@ export interface BlockCache {
   indexMemory(): IndexMemory;
   /** Sizes the write buffers for the current indexes, and returns the memory left for both caches. */
   fitBudget(): number;
+  /** Empties this cache, and the kernel's cache of the same files. */
+  drop(done: () => void): void;
 }
 
 /** The report of an engine that has no row cache in front of it. */
@@ -128,6 +132,7 @@ export const noCaches: Caches = {
   readMisses: 0,
   usage: () => ({ row: { hits: 0, misses: 0, usedBytes: 0, capacityBytes: 0 } }),
   indexMemory: () => undefined,
+  drop: (done) => done(),
 };
 
 /** How far flushes and compactions lag behind the writes, and what writers must do about it (R102). */

@@ -1,4 +1,4 @@
-import { expect, it, vi } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { type ApiType, decode, encode, metaTags, noBytes } from "#proto";
 import { type Family, StorageError } from "#storage";
 import { TestCluster } from "../testing/cluster.ts";
@@ -154,6 +154,29 @@ it("R106: a node closes the cursors of a cancelled scrub, and stops at a failed 
   opened.mockReturnValue({ next: (_rows, _bytes, done) => done(error), close });
   cluster.admin("scrub.start");
   cluster.until("n2 stops", () => cluster.fatal.get("n2") === error);
+});
+
+it("R106: each run empties the caches once, however slowly, before it reads", slow, () => {
+  const cluster = loaded();
+  const { engine } = cluster.node("n2");
+  const log: string[] = [];
+  // The simulated engines of all three nodes share this object.
+  const drop = vi.spyOn(engine.caches, "drop").mockImplementation((done) => {
+    cluster.clock.after(8_000, () => {
+      log.push("dropped");
+      done();
+    });
+  });
+  onTestFinished(() => drop.mockRestore());
+  const open = engine.cursor.bind(engine);
+  vi.spyOn(engine, "cursor").mockImplementation((ranges) => {
+    log.push("read");
+    return open(ranges);
+  });
+  for (let run = 0; run < 2; run++) {
+    expect(scrub(cluster).run).toMatchObject({ checked: 2, skipped: 0 });
+    expect(log.splice(0).join()).toMatch(/^(dropped,){3}read(,read)*$/);
+  }
 });
 
 it("R11: nothing is scrubbed below cluster version 8, and an upgrade makes nothing overdue", slow, () => {

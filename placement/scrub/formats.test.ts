@@ -15,7 +15,14 @@ it("R11: the commands, messages and rows of scrubs keep their bytes", () => {
     encodeCommand({ name: "scrub.record", comparison, run: 9 }),
     encodeCommand({ name: "scrub.start", id: 9, shard: 3 }),
     encodeCommand({ name: "scrub.end", id: 9, state: "done", skips }),
-    scrubRequestCodec.encode({ step: "mark", check: "c", group: 3, replicaId: 8, isUrgent: true }),
+    scrubRequestCodec.encode({
+      step: "mark",
+      check: "c",
+      group: 3,
+      replicaId: 8,
+      isUrgent: true,
+      cacheAgeMsMax: 2,
+    }),
     scrubReplyCodec.encode({ kind: "done", index: 4, version: 5, digests }),
   ];
   const tables = new Tables(emptyState(), { put: (_family, ...row) => bytes.push(...row), delete: () => {} });
@@ -28,7 +35,7 @@ it("R11: the commands, messages and rows of scrubs keep their bytes", () => {
       "93ac73637275622e7265636f72649503040506919307089194a46b6579730102a16809",
       "93ab73637275622e73746172740903",
       "94a973637275622e656e6409a4646f6e65919203a172",
-      "95a46d61726ba1630308c3",
+      "96a46d61726ba1630308c302",
       "94a4646f6e6504059194a46b6579730102a168",
       "20180000000000000003",
       "9603a26f6b06c3099503040506919307089194a46b6579730102a168",

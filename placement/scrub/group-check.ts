@@ -26,7 +26,10 @@ export interface CheckResult {
 
 export interface GroupCheckOptions {
   readonly rpc: PlacementDependencies["rpc"];
-  readonly request: Omit<ScrubRequest, "step" | "replicaId">;
+  readonly clock: Pick<PlacementDependencies["clock"], "nowMs">;
+  readonly request: Pick<ScrubRequest, "check" | "group" | "isUrgent">;
+  /** A block that a node has cached before this time, on `clock`, must be read from the disk. */
+  readonly freshSinceMs: number;
   /** At least one. */
   readonly replicas: readonly ReplicaDescriptor[];
   readonly nameOf: (node: NodeId) => string;
@@ -52,10 +55,14 @@ export class GroupCheck {
 
   start(): void {
     const { replicas } = this.#options;
+    this.#replies.clear();
     for (const replica of replicas)
       this.#call(replica, "prepare", (reply) => {
         this.#replies.set(replica, reply);
-        if (this.#replies.size === replicas.length) this.#mark();
+        if (this.#replies.size < replicas.length) return;
+        // A node that is still emptying its caches has held its response for a while.
+        if ([...this.#replies.values()].some(({ kind }) => kind === "reading")) this.start();
+        else this.#mark();
       });
   }
 
@@ -101,8 +108,9 @@ export class GroupCheck {
   }
 
   #call(replica: ReplicaDescriptor, step: ScrubRequest["step"], done: (reply: ScrubReply) => void): void {
-    const { rpc, request } = this.#options;
-    const body = scrubRequestCodec.encode({ ...request, step, replicaId: replica.replicaId });
+    const { rpc, clock, request, freshSinceMs } = this.#options;
+    const cacheAgeMsMax = Math.ceil(clock.nowMs() - freshSinceMs);
+    const body = scrubRequestCodec.encode({ ...request, step, replicaId: replica.replicaId, cacheAgeMsMax });
     rpc.call(addressOf(replica.nodeId), scrubMethod, body, timeoutMs, (result) => {
       if (!this.#hasEnded) done(result.ok ? readReply(result.body) : silent);
     });

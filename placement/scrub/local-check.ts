@@ -3,6 +3,7 @@ import type { ScrubMark } from "#raft/host";
 import type { Cancel } from "#runtime";
 import type { PlacementDependencies } from "../dependencies.ts";
 import { encodeCommand } from "../state/commands.ts";
+import { CacheDrops } from "./cache-drops.ts";
 import { ReplicaHasher } from "./hasher.ts";
 
 /** How long a poll waits for the result. */
@@ -16,6 +17,7 @@ const readMsMax = 3_600_000;
 type Respond = (reply: ScrubReply) => void;
 
 type Stage =
+  | { readonly kind: "dropping" }
   | { readonly kind: "waiting" }
   | { readonly kind: "reading"; readonly hasher: ReplicaHasher }
   | Extract<ScrubReply, { kind: "done" | "failed" }>;
@@ -32,6 +34,7 @@ interface Check {
  */
 export class LocalCheck {
   readonly #parts: PlacementDependencies;
+  readonly #drops: CacheDrops;
   #check: Check | undefined;
   #poll: Respond | undefined;
   /** Cancels the timeout of the waiting poll, or the idle timeout if there is none. */
@@ -39,26 +42,36 @@ export class LocalCheck {
 
   constructor(parts: PlacementDependencies) {
     this.#parts = parts;
+    this.#drops = new CacheDrops(parts.engine.caches, parts.clock);
   }
 
   serve(request: ScrubRequest, respond: Respond): void {
     const { clock, host } = this.#parts;
     const { step, group, replicaId } = request;
     if (host().view(group)?.replica !== replicaId) return respond(failed("does not have the replica"));
-    if (step === "prepare") {
-      this.close();
-      this.#check = { request, startMs: clock.nowMs(), stage: { kind: "waiting" } };
-    }
+    if (step === "prepare") return this.#prepare(request, respond);
     const check = this.#check;
     if (check?.request.check !== request.check) return respond(failed("was interrupted"));
     this.#poll = respond;
     const { kind } = check.stage;
     const elapsedMs = clock.nowMs() - check.startMs;
-    if (step === "prepare" || kind === "done" || kind === "failed") return this.#respond(check);
-    if (kind === "waiting" && elapsedMs > markWaitMsMax) return this.#end(check, failed("lags behind"));
-    if (elapsedMs > readMsMax) return this.#end(check, failed("did not read the replica within an hour"));
+    if (kind === "done" || kind === "failed") return this.#respond(check);
+    if (kind === "waiting" && elapsedMs > markWaitMsMax) return this.#enter(check, failed("lags behind"));
+    if (elapsedMs > readMsMax) return this.#enter(check, failed("did not read the replica within an hour"));
     this.#after(pollMs, () => this.#respond(check));
     if (step === "mark") this.#proposeMark(check);
+  }
+
+  /** A cursor reads its first blocks when it opens, so the caches are emptied before the mark. */
+  #prepare(request: ScrubRequest, respond: Respond): void {
+    this.close();
+    const check: Check = { request, startMs: this.#parts.clock.nowMs(), stage: { kind: "dropping" } };
+    this.#check = check;
+    this.#poll = respond;
+    this.#after(pollMs, () => this.#respond(check));
+    const onFresh = (): void => this.#enter(check, { kind: "waiting" });
+    if (request.cacheAgeMsMax === undefined) onFresh();
+    else this.#drops.ensure(request.cacheAgeMsMax, onFresh);
   }
 
   /** Must be called while the mark is applied. */
@@ -74,8 +87,8 @@ export class LocalCheck {
       isUrgent: () => check.request.isUrgent || clock.nowMs() - check.startMs > readMsMax / 2,
       done: (result) => {
         if (!(result instanceof Error))
-          return this.#end(check, { kind: "done", index, version, digests: result });
-        this.#end(check, failed(`cannot read the replica: ${result.message}`));
+          return this.#enter(check, { kind: "done", index, version, digests: result });
+        this.#enter(check, failed(`cannot read the replica: ${result.message}`));
         events.onReadError?.(result);
       },
     });
@@ -93,14 +106,14 @@ export class LocalCheck {
     const { host, orders } = this.#parts;
     const { group, check: id } = check.request;
     const done = (): void => {
-      if (check.stage.kind === "waiting") this.#end(check, failed("could not commit an entry"));
+      if (check.stage.kind === "waiting") this.#enter(check, failed("could not commit an entry"));
     };
     if (group === placementGroup)
       host().propose(group, encodeCommand({ name: "scrub.mark", check: id }), done);
     else orders.markScrub?.(group, id, done);
   }
 
-  #end(check: Check, stage: Stage): void {
+  #enter(check: Check, stage: Stage): void {
     if (this.#check !== check) return;
     if (check.stage.kind === "reading") check.stage.hasher.close();
     check.stage = stage;
@@ -115,6 +128,7 @@ export class LocalCheck {
   }
 
   #replyOf({ stage, request }: Check): ScrubReply {
+    if (stage.kind === "dropping") return { kind: "reading", bytes: 0 };
     if (stage.kind === "reading") return { kind: "reading", bytes: stage.hasher.readBytes };
     if (stage.kind !== "waiting") return stage;
     return { kind: "waiting", isLeader: this.#parts.host().view(request.group)?.role === "leader" };

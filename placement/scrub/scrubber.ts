@@ -24,6 +24,8 @@ const attemptPauseMs = 1_000;
 const waitingMax = 1_000;
 /** Only a few background checks start before the next list. */
 const backgroundQueueMax = 1_000;
+/** Background checks empty a node's caches at most this often in one `scrub_interval_ms`. */
+const dropsPerInterval = 7;
 const skipsListedMax = 100;
 
 /** What the scrubber needs of the placement leader. */
@@ -53,6 +55,7 @@ export class Scrubber {
   readonly #failures = new Map<GroupId, Failure>();
   /** The run that the checks, failures and queue belong to; undefined in the background. */
   #run: ScrubRun | undefined;
+  #runSinceMs = 0;
   #queue = new Set<GroupId>();
   /** Built with the queue. */
   #model: Model | undefined;
@@ -106,6 +109,7 @@ export class Scrubber {
     this.#running.clear();
     this.#failures.clear();
     this.#run = run;
+    this.#runSinceMs = this.#parts.clock.nowMs();
     this.#listedMs = Number.NEGATIVE_INFINITY;
   }
 
@@ -199,6 +203,10 @@ export class Scrubber {
     const atMicros = clock.wallMicros();
     const check: GroupCheck = new GroupCheck({
       rpc,
+      clock,
+      freshSinceMs: run
+        ? this.#runSinceMs
+        : clock.nowMs() - this.#state().settings.scrub_interval_ms / dropsPerInterval,
       request: { check: `${this.#leader.term}.${this.#checks}`, group, isUrgent: run !== undefined },
       replicas,
       nameOf: (node) => nameOf(model, node),

@@ -18,6 +18,11 @@ const records = {
     replicaId: "positive",
     /** An operator waits for the result. */
     isUrgent: "boolean",
+    /**
+     * For `prepare`: a block that the node has cached for longer must be read from the disk. While the node
+     * empties its caches, it responds with `reading`, and `prepare` is repeated.
+     */
+    cacheAgeMsMax: "uint?",
   },
   ScrubReply: {
     tag: "kind",

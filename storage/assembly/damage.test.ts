@@ -1,6 +1,6 @@
 // @module-tag slow
 import { randomBytes } from "node:crypto";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
@@ -10,7 +10,6 @@ import type { Engine } from "../engine.ts";
 import { isDamage, StorageError } from "../errors.ts";
 import { writeLogKey } from "../journal/log-rows.ts";
 import { lockDirectory } from "../rocks/directory-lock.ts";
-import { openRocks } from "../rocks/rocks.ts";
 import { flipBit } from "../testing/flip-bit.ts";
 import { openDataDirectory, resetDataDirectory } from "./data-directory.ts";
 import { closeDespiteDamage, withDamagedStore } from "./salvage.ts";
@@ -99,16 +98,36 @@ it("R104: damage that prevents the opening is recorded", async () => {
   await expectReset(dir);
 });
 
-it("R106: a cursor finds the damage of a cached block only after the cache has dropped it", async () => {
+const dropCaches = (engine: Engine) => new Promise<void>((resolve) => engine.caches.drop(resolve));
+
+it("R106: a cursor finds the damage of a cached block only after the caches are dropped", async () => {
   const dir = await filledDirectory();
-  const engine = openRocks(dir, options);
+  const engine = await openDataDirectory(dir, options);
   engine.getMany("data", keys);
   flipBit(dir, ".sst");
   expect(await readToEnd(engine)).toBe("end");
-  engine.blockCache.resize(1);
+  await dropCaches(engine);
   expect(await readToEnd(engine)).toSatisfy(isDamage);
   await closeDespiteDamage(engine);
 });
+
+const ext4 = 0xef53;
+
+it.runIf(statfsSync(tmpdir()).type === ext4)(
+  "R106: after a drop, a cursor reads the disk itself",
+  async () => {
+    const engine = await openDataDirectory(await filledDirectory(valueBytes[".blob"]), options);
+    await readToEnd(engine);
+    await dropCaches(engine);
+    const sectorsBefore = process.resourceUsage().fsRead;
+    expect(await readToEnd(engine)).toBe("end");
+    const readBytes = 512 * (process.resourceUsage().fsRead - sectorsBefore);
+    expect(readBytes).toBeGreaterThanOrEqual(keys.length * valueBytes[".blob"]);
+    engine.getMany("data", keys);
+    expect(engine.caches.usage().block?.usedBytes).toBeGreaterThan(4_096);
+    await engine.close();
+  },
+);
 
 it("R105: a salvage and the holder of the directory's lock exclude each other", async () => {
   const dir = await filledDirectory();

@@ -41,6 +41,7 @@ it("counts hits and misses, and takes memory from a block cache that has no hits
     usage: () => block,
     resize: (bytes: number) => Object.assign(block, { capacityBytes: bytes }),
     indexMemory: () => ({ usedBytes: 0, limitBytes: 0 }),
+    drop: (done: () => void) => done(),
     fitBudget: () => 2 * 8192,
   };
   const engine = new CachedEngine(openMemory(new MemoryDisk()), { bytes: 8192, rows: 64 }, blocks);

@@ -44,6 +44,7 @@ export class CachedEngine extends EngineWrapper {
     readMisses: 0,
     usage: () => this.#usage(),
     indexMemory: () => this.#blocks?.indexMemory(),
+    drop: (done: () => void) => (this.#blocks ?? this.inner.caches).drop(done),
   };
   override readonly caches: Caches = this.#caches;
   #hits = 0;

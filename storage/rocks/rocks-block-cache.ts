@@ -1,8 +1,14 @@
+import { setImmediate as nextIteration } from "node:timers/promises";
+import type { Logger } from "#runtime";
+import { dropTablePages } from "../disk/page-cache.ts";
 import type { BlockCache, CacheUsage, IndexMemory } from "../engine.ts";
 import { planMemory } from "../limits/memory-plan.ts";
 import { loadBinding } from "./rocks-binding.ts";
 import type { RocksDatabase } from "./rocks-database.ts";
 import type { SizeSamples } from "./size-samples.ts";
+
+/** Freeing blocks takes the main thread, so a drop frees this much in one iteration of the loop (R13). */
+const dropStepBytes = 8 * 2 ** 20;
 
 /**
  * RocksDB's cache of uncompressed table blocks, which is one per process. RocksDB keeps the indexes and
@@ -13,9 +19,13 @@ export class RocksBlockCache implements BlockCache {
   readonly #db: RocksDatabase;
   readonly #samples: SizeSamples;
   readonly #memoryBytes: number | undefined;
+  readonly #logger: Logger;
   #capacityBytes = 0;
+  /** Finite while a drop shrinks the cache. */
+  #ceilingBytes = Number.POSITIVE_INFINITY;
 
-  constructor(db: RocksDatabase, samples: SizeSamples, memoryBytes: number | undefined) {
+  constructor(db: RocksDatabase, samples: SizeSamples, memoryBytes: number | undefined, logger: Logger) {
+    this.#logger = logger;
     this.#db = db;
     this.#samples = samples;
     this.#memoryBytes = memoryBytes;
@@ -37,7 +47,29 @@ export class RocksBlockCache implements BlockCache {
 
   resize(capacityBytes: number): void {
     this.#capacityBytes = capacityBytes;
-    loadBinding().config({ blockCacheSize: Math.floor(capacityBytes) });
+    loadBinding().config({ blockCacheSize: Math.floor(Math.min(capacityBytes, this.#ceilingBytes)) });
+  }
+
+  drop(done: () => void): void {
+    // The kernel's cache goes first, or this one could be filled from it again.
+    void dropTablePages(this.#db.sharing.path)
+      .catch((err: unknown) => this.#logger.warn({ err }, "a scrub may read from the kernel's cache"))
+      .then(() => this.#evictAll())
+      .then(done);
+  }
+
+  /** The library has no call for this, but evicts blocks when the capacity falls. */
+  async #evictAll(): Promise<void> {
+    for (let bytes = this.usage().usedBytes; bytes > 0 && this.#db.isOpen; await nextIteration()) {
+      bytes = Math.max(0, bytes - dropStepBytes);
+      this.#setCeiling(bytes);
+    }
+    if (this.#db.isOpen) this.#setCeiling(Number.POSITIVE_INFINITY);
+  }
+
+  #setCeiling(bytes: number): void {
+    this.#ceilingBytes = bytes;
+    this.resize(this.#capacityBytes);
   }
 
   indexMemory(): IndexMemory {

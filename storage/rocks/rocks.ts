@@ -48,7 +48,7 @@ export function openRocks(
   );
   try {
     const stored = new StoredSamples(db);
-    const blockCache = new RocksBlockCache(db, stored.samples, memoryBytes);
+    const blockCache = new RocksBlockCache(db, stored.samples, memoryBytes, logger);
     const reader = new RocksReader(db, clock, readerThreads);
     const space = spaceReporter(db, { path, writeBufferBytes, marginBytesMax, logger });
     return new RocksEngine({ db, reader, blockCache, stored, sequence, clock, logger, space });

@@ -1,0 +1,37 @@
+import type { Clock } from "#runtime";
+import type { Caches } from "#storage";
+
+/**
+ * Empties the store's caches for scrubs, because a cached block hides the damage of its copy on the disk
+ * (R106). Requests are slower afterwards, so the checks of one run or period share a drop.
+ */
+export class CacheDrops {
+  readonly #caches: Pick<Caches, "drop">;
+  readonly #clock: Pick<Clock, "nowMs">;
+  #startedMs = Number.NEGATIVE_INFINITY;
+  /** Defined while a drop is in flight. Only the latest caller waits for it. */
+  #waiting: (() => void) | undefined;
+
+  constructor(caches: Pick<Caches, "drop">, clock: Pick<Clock, "nowMs">) {
+    this.#caches = caches;
+    this.#clock = clock;
+  }
+
+  /** Calls `done`, possibly at once, when no cached block is older than `ageMsMax` is now. */
+  ensure(ageMsMax: number, done: () => void): void {
+    this.#ensureSince(this.#clock.nowMs() - ageMsMax, done);
+  }
+
+  #ensureSince(sinceMs: number, done: () => void): void {
+    const isDropping = this.#waiting !== undefined;
+    if (!isDropping && this.#startedMs >= sinceMs) return done();
+    this.#waiting = () => this.#ensureSince(sinceMs, done);
+    if (isDropping) return;
+    this.#startedMs = this.#clock.nowMs();
+    this.#caches.drop(() => {
+      const waiting = this.#waiting;
+      this.#waiting = undefined;
+      waiting?.();
+    });
+  }
+}
