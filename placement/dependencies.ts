@@ -114,8 +114,8 @@ export interface PlacementEvents {
   onClusterVersion(version: number): void;
   /** The node must stop, because it is not a member or its build is too old. */
   onRemoved(detail: string): void;
-  /** A scrub could not read the store, so the node must stop (R8). */
-  onReadError?(error: Error): void;
+  /** The node has announced damage, and may now stop its replicas (R117). */
+  onMayWithdraw?(): void;
 }
 
 /** The part of the Raft host that placement uses. */

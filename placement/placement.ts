@@ -163,6 +163,11 @@ export class Placement {
     if (this.#started) this.#agent.announceStop();
   }
 
+  /** Notifies placement's leader that the store is damaged. `onMayWithdraw` follows when it decides (R117). */
+  announceDamage(reason: string): void {
+    this.#agent.announceDamage(reason);
+  }
+
   /** The cluster settings, as last received. */
   get settings(): Settings {
     return this.#agent.settings;

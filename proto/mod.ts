@@ -303,7 +303,7 @@ export {
   untimedStepDetail,
 } from "./log/provenance.ts";
 export { decodePurge, encodePurge, type Purge, purgeTag } from "./log/purge.ts";
-export { decodeScrubMark, encodeScrubMark, scrubSince, scrubTag } from "./log/scrub.ts";
+export { decodeScrubMark, encodeScrubMark, failedChecksSince, scrubSince, scrubTag } from "./log/scrub.ts";
 export {
   type CommitRecord,
   decodeSettle,

@@ -13,6 +13,7 @@ import {
   type ClusterId,
   decodeKey,
   defaultSettings,
+  failedChecksSince,
   type NodeId,
   type NodeInfo,
   nodeStorageMethod,
@@ -64,6 +65,12 @@ export interface Entry {
   readonly isNew: boolean;
 }
 
+type Damage =
+  /** The replicas still run, because a group may have no quorum without them. */
+  | { readonly state: "serving"; readonly reason: string }
+  /** `text` says what the replacement of the store waits for. */
+  | { readonly state: "withdrawn"; readonly reason: string; readonly text: string };
+
 /** A running node: all its components, wired together. */
 export class AssembledNode {
   readonly nodeId: NodeId;
@@ -96,8 +103,8 @@ export class AssembledNode {
   /** The node is shutting down and must not become a leader again. */
   #stopping = false;
   #stopped = false;
-  /** Set once the store is known to be damaged: what its replacement waits for. */
-  #damage: string | undefined;
+  /** Set once the store is known to be damaged. */
+  #damage: Damage | undefined;
   #cancelRelease: Cancel = () => {};
 
   constructor(
@@ -325,7 +332,7 @@ export class AssembledNode {
             if (error !== undefined) this.#fatal(error);
           });
         },
-        onReadError: (error) => this.#fatal(error),
+        onMayWithdraw: () => this.withdraw(),
         onRemoved: (detail) => this.#fatal(new PermanentError(detail)),
       },
     };
@@ -379,7 +386,7 @@ export class AssembledNode {
   #setDraining(isRequested: boolean): void {
     const draining = isRequested || this.#stopping;
     this.shards.setDraining(draining);
-    if (draining) this.host.drain();
+    if (draining || this.isDamaged) this.host.drain();
     else this.host.undrain();
   }
 
@@ -483,7 +490,8 @@ export class AssembledNode {
   /** Why the node is not ready; empty if it is. */
   notReadyReasons(): readonly string[] {
     if (this.#stopped || this.#readiness === undefined) return ["the node has stopped"];
-    if (this.#damage !== undefined) return [this.#damage];
+    if (this.#damage?.state === "withdrawn") return [this.#damage.text];
+    if (this.isDamaged) return [damagedText("its replicas run until every group has a quorum without them")];
     if (this.#stopping) return ["the node is stopping"];
     const reasons = this.#readiness.reasons();
     return reasons.length > 0 ? reasons : this.services.tokens.notReadyReasons();
@@ -503,23 +511,44 @@ export class AssembledNode {
     return this.#damage !== undefined;
   }
 
+  get isWithdrawn(): boolean {
+    return this.#damage?.state === "withdrawn";
+  }
+
   /** How often the node has replaced a damaged store. */
   get resets(): number {
     return this.#identity.resets?.count ?? 0;
   }
 
   /**
-   * Stops all replicas, because the store is damaged (R104). The router continues with the other nodes. After
+   * Call when the store reports damage. The node gives up its leaderships, and withdraws when placement finds
+   * that its groups have a quorum without it, or when a replica cannot continue (R117).
+   */
+  noteDamage(reason: string): void {
+    if (this.#stopped || this.isDamaged) return;
+    this.#damage = { state: "serving", reason };
+    this.#lineage.keepInMemory();
+    // An older placement leader would never decide.
+    if (this.clusterVersion() < failedChecksSince) return this.withdraw();
+    this.placement.announceDamage(reason);
+    // The read that has found the damage is still on the stack.
+    this.#options.clock.soon(() => {
+      if (!this.#stopped && !this.isWithdrawn) this.host.drain();
+    });
+  }
+
+  /**
+   * Stops all replicas, if the store is damaged (R104). The router continues with the other nodes. After
    * placement has decided about the store, `onFatal` receives `damaged`, and the caller must stop the node.
    */
-  withdraw(reason: string): void {
-    if (this.#stopped || this.isDamaged) return;
+  withdraw(): void {
+    if (this.#stopped || this.#damage?.state !== "serving") return;
     const { clock, onFatal } = this.#options;
-    this.#damage = damagedText();
-    this.#lineage.keepInMemory();
-    const onWaiting = (why: string): void => {
-      this.#damage = why;
+    const { reason } = this.#damage;
+    const onWaiting = (text: string): void => {
+      this.#damage = { state: "withdrawn", reason, text };
     };
+    onWaiting(damagedText());
     // The read that has found the damage is still on the stack.
     clock.soon(() => {
       if (this.#stopped) return;
@@ -538,7 +567,7 @@ export class AssembledNode {
   /** Transfers leadership. Calls `done` when none is left that can be transferred, or after four seconds. */
   handOver(done: () => void): void {
     const { clock } = this.#options;
-    if (this.isDamaged) return done();
+    if (this.isWithdrawn) return done();
     const untilMs = clock.nowMs() + handOverMs;
     this.#stopping = true;
     this.placement.announceStop();
@@ -606,7 +635,8 @@ export class AssembledNode {
   }
 
   #fatal(error: Error): void {
-    if (this.#stopped || (this.isDamaged && StorageError.is(error))) return;
+    if (this.#stopped) return;
+    if (this.isDamaged && StorageError.is(error)) return this.withdraw();
     this.kill();
     this.#options.onFatal(error);
   }

@@ -43,7 +43,7 @@ it("R104, R105: a damaged node counts for nothing, routes requests, and keeps a 
   const [name, node] = [...cluster.nodes].find(
     ([, { nodeId }]) => nodeId === single.descriptor.replicas[0]!.nodeId,
   )!;
-  node.withdraw(reason);
+  node.noteDamage(reason);
   cluster.until("it says why", () => `${node.notReadyReasons()}`.includes("has no other replica"));
   expect(cluster.get("a", node).kind).toBe("found");
   expect(cluster.put("b", "b", node).kind).toBe("put");

@@ -95,7 +95,10 @@ async function runNode(
   const storeOptions = { logger, clock, memoryBytes, marginBytesMax, onDamage };
   const engine = await openDataDirectory(dataDir, storeOptions).catch(throwStorageError);
   const ballast = new Ballast(dataDir, logger, memoryBytes);
+  // The process survives an uncaught error of a damaged store, but the interrupted work never ends (R117).
+  let withdraw = (): void => {};
   const closeStorage = async (): Promise<void> => {
+    process.off("uncaughtExceptionMonitor", withdraw);
     await Promise.all([closeDespiteDamage(engine), ballast.close()]);
   };
   const closers: Closer[] = [closeStorage];
@@ -124,7 +127,11 @@ async function runNode(
       };
       return assemble(options, { http, engine, ballast, wires, clock, fatal, onWaiting }, onNode, reject);
     });
-    damage.listen(({ message }) => node.withdraw(message));
+    withdraw = () => node.withdraw();
+    damage.listen(({ message }) => {
+      process.on("uncaughtExceptionMonitor", withdraw);
+      node.noteDamage(message);
+    });
     await copyIdentity(dataDir, engine, logger);
     await freePort?.();
     const backend = { kind: "node", name, node, memoryBytes, selector } as const;

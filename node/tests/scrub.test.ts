@@ -139,7 +139,7 @@ it("R106: compares placement's rows, but not what builds write differently", slo
   ]);
 });
 
-it("R106: a node closes the cursors of a cancelled scrub, and stops at a failed read", slow, () => {
+it("R106: a node closes the cursors of a cancelled scrub", slow, () => {
   const cluster = loaded();
   const { engine } = cluster.node("n2");
   const close = vi.fn();
@@ -150,10 +150,67 @@ it("R106: a node closes the cursors of a cancelled scrub, and stops at a failed 
   cluster.admin("scrub.cancel");
   cluster.until("the cursors are closed", () => close.mock.calls.length === opened.mock.calls.length);
   expect(resultOf(cluster).run).toMatchObject({ state: "cancelled", skipped: 1 });
+});
+
+it("R117: a replica that a scrub cannot read counts for no health, until a check has read it", slow, () => {
+  const cluster = loaded();
+  const canStop = (name: string) => cluster.admin("nodes.canStop", { name });
+  scrub(cluster);
   const error = new StorageError("read_failed", "I/O error");
-  opened.mockReturnValue({ next: (_rows, _bytes, done) => done(error), close });
-  cluster.admin("scrub.start");
-  cluster.until("n2 stops", () => cluster.fatal.get("n2") === error);
+  const opened = vi.spyOn(cluster.node("n2").engine, "cursor");
+  opened.mockReturnValue({ next: (_rows, _bytes, done) => done(error), close: () => {} });
+  const { run } = scrub(cluster, { shard: 1 });
+  expect(run?.skips).toEqual([{ shard: 1, reason: "n2 cannot read the replica: I/O error" }]);
+  expect(cluster.fatal.size).toBe(0);
+  const expectUnhealthy = () => {
+    expect(cluster.admin("shards.get", { id: 1 }).body).toMatchObject({
+      health: "under_replicated",
+      scrub: { state: "unchecked" },
+    });
+    expect(cluster.admin("cluster.get").body).toMatchObject({ can_lose: { nodes: 0 } });
+    expect(JSON.stringify(canStop("n1"))).toContain("a scrub could not read the replica on n2");
+  };
+  expectUnhealthy();
+  expect(canStop("n2").kind).toBe("ok");
+  const leader = leaderOf(cluster) === "n3" ? "n3" : "n1";
+  cluster.crash(leader);
+  cluster.start(leader);
+  cluster.until("all replicas work", () => cluster.model?.shards.get(1)?.working.size === 3);
+  expectUnhealthy();
+  opened.mockRestore();
+  change(cluster, "config.set", { changes: { scrub_interval_ms: 5_000 } });
+  expect(recordOf(cluster, 1)?.state).toBe("ok");
+  expect(canStop("n1").kind).toBe("ok");
+});
+
+it("R106: a shard is not ok after a node has died in its check", slow, () => {
+  const cluster = loaded();
+  scrub(cluster);
+  const name = leaderOf(cluster) === "n2" ? "n3" : "n2";
+  const opened = vi.spyOn(cluster.node(name).engine, "cursor");
+  opened.mockReturnValue({ next: () => {}, close: () => {} });
+  cluster.admin("scrub.start", { shard: 1 });
+  cluster.until("it reads", () => opened.mock.calls.length > 0);
+  cluster.crash(name);
+  expect(scrub(cluster, { shard: 1 }).shards).toMatchObject({ ok: 1, unchecked: 1 });
+});
+
+it("R106: checks that always fail do not keep the others from their turn", slow, () => {
+  const cluster = new TestCluster(["n1"], { shards: 250, replicas: 1, partition: "hash" });
+  const { localCheck } = cluster.node("n1").placement;
+  const serve = localCheck.serve.bind(localCheck);
+  const isFailing = (group: number) => group >= 1 && group <= 240;
+  const attempts = new Map<number, number>();
+  localCheck.serve = (request, respond) => {
+    const { group, step } = request;
+    if (step === "prepare") attempts.set(group, (attempts.get(group) ?? 0) + 1);
+    if (isFailing(group)) respond({ kind: "failed", reason: "is broken" });
+    else serve(request, respond);
+  };
+  change(cluster, "config.set", { changes: { scrub_interval_ms: 1_000 } });
+  const isFair = () => attempts.size === 251 && [...attempts.values()].every((count) => count >= 2);
+  cluster.until("every shard has had two turns", isFair, 120_000);
+  expect(resultOf(cluster).shards).toMatchObject({ ok: 11, unchecked: 240 });
 });
 
 it("R106: each run empties the caches once, however slowly, before it reads", slow, () => {

@@ -61,6 +61,7 @@ function problemOf(
   if (node.liveness !== "up") return `${name} is ${node.liveness}`;
   if (node.row.membership === "draining") return `${name} is draining`;
   if (node.reported?.isStopping === true) return `${name} is stopping`;
+  if (group.unsound?.includes(nodeId) === true) return `a scrub could not read the replica on ${name}`;
   if (group.leader === undefined) return "it has no leader";
   return group.working.has(replicaId) && isCaughtUp(group, replicaId)
     ? undefined

@@ -18,7 +18,7 @@ export function respondToDamage(
   // The notice may be a delayed one, or come from a copy of the directory.
   if (node.liveness === "up")
     return { kind: "waiting", clusterId, detail: "placement still counts the node as up" };
-  if (node.damage === undefined) markDamaged(reason.slice(0, damageReasonLengthMax));
+  if (!node.isWithdrawn) markDamaged(reason.slice(0, damageReasonLengthMax));
   const detail = whyStoreIsNeeded(model, nodeId);
   if (detail !== undefined) return { kind: "waiting", clusterId, detail };
   const { counters, cluster } = model.state;

@@ -27,10 +27,9 @@ export function votersOf(model: Model, group: GroupModel): Voters[] {
   // After a split or an election, healthy replicas are missing from the reports for a moment.
   const isChanging = conditionOf(model, group) === "changing";
   return halves(group.descriptor).map((half) => {
-    const live = half.filter(
-      ({ nodeId, replicaId }) =>
-        model.nodes.get(nodeId)?.liveness === "up" && (isChanging || group.working.has(replicaId)),
-    );
+    const live = half
+      .filter(({ nodeId }) => model.nodes.get(nodeId)?.liveness === "up" && !group.unsound?.includes(nodeId))
+      .filter(({ replicaId }) => isChanging || group.working.has(replicaId));
     return { all: half.map((r) => r.nodeId), live: live.map((r) => r.nodeId) };
   });
 }

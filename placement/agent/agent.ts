@@ -1,5 +1,6 @@
 import {
   addressOf,
+  damageReasonLengthMax,
   decodeReportReply,
   defaultSettings,
   encodeConfContext,
@@ -63,6 +64,7 @@ export class Agent {
   #reportAgain = false;
   #sentAtMs = Number.NEGATIVE_INFINITY;
   #isStopping = false;
+  #damage: string | undefined;
   #stopped = false;
   #cancel: Cancel = () => {};
   /** Pending timers other than the one for the next report. */
@@ -97,6 +99,11 @@ export class Agent {
 
   announceStop(): void {
     this.#isStopping = true;
+    this.reportSoon();
+  }
+
+  announceDamage(reason: string): void {
+    this.#damage = reason.slice(0, damageReasonLengthMax);
     this.reportSoon();
   }
 
@@ -193,6 +200,7 @@ export class Agent {
       replicas,
       removed,
       ...(this.#isStopping ? { isStopping: true } : {}),
+      ...(this.#damage === undefined ? {} : { damage: this.#damage }),
     });
     this.#sentAtMs = clock.nowMs();
     this.#inFlight = true;
@@ -305,6 +313,7 @@ export class Agent {
       this.#parts.events.onNodeStatus(reply.standing);
     }
     for (const order of reply.orders) this.#execute(order);
+    if (reply.mayWithdraw === true) this.#parts.events.onMayWithdraw?.();
   }
 
   // ── Orders ──

@@ -4,12 +4,22 @@
  */
 import { firstVacancy, isVacancy, type NodeId, type ReplicaDescriptor, systemKeyspace } from "#proto";
 import { plural } from "#runtime";
-import { type Checker, type GroupModel, isJoint, isVoter, type Model, nameOf } from "../model/model.ts";
+import { isOn, shardsWhere } from "../model/cohorts.ts";
+import {
+  type Checker,
+  type GroupModel,
+  halves,
+  isVoter,
+  type Model,
+  nameOf,
+  titleOf,
+} from "../model/model.ts";
 import { leave } from "../operators/create.ts";
 import type { Command } from "../state/commands.ts";
 import type { Step } from "../state/records.ts";
 import { defaultKeyspace } from "./keyspaces.ts";
 import { hasQuorum } from "./replacement.ts";
+import { removableVoter, whyCopyIsNeeded, whyStoreIsEvidence } from "./sound-copies.ts";
 
 /** The most operations that run before further voters are vacated. They copy no data. */
 const operationsMax = 256;
@@ -19,16 +29,14 @@ const operationsMax = 256;
  * group, so without this step a cluster with no spare node could not rebuild it.
  */
 export const checkDamage: Checker = (model) => {
-  const isDamaged = (node: NodeId): boolean => model.nodes.get(node)?.damage !== undefined;
-  if (![...model.nodes.keys()].some(isDamaged)) return [];
+  if (![...model.nodes.values()].some(({ isWithdrawn }) => isWithdrawn)) return [];
   const groups = [model.placement, ...model.shards.values()];
   const running = groups.filter(({ operation }) => operation !== undefined).length;
   const commands: Command[] = [];
   for (const group of groups) {
     if (running + commands.length >= operationsMax) break;
-    if (group.operation !== undefined || isJoint(group.descriptor)) continue;
-    const voter = group.descriptor.replicas.find((r) => isVoter(r) && isDamaged(r.nodeId));
-    if (voter === undefined || !hasQuorum(model, group)) continue;
+    const voter = removableVoter(model, group);
+    if (voter === undefined || whyCopyIsNeeded(model, group) !== undefined) continue;
     commands.push({
       name: "operation.begin",
       kind: "repair",
@@ -52,6 +60,32 @@ function vacateStep({ descriptor }: GroupModel, voter: ReplicaDescriptor): Step 
 }
 
 /**
+ * Finds a group that would have no quorum if a damaged node stopped its replicas (R117). A group without
+ * other voters does not count, because no repair could end its need.
+ * @param withdrawing - the nodes that are about to stop theirs
+ */
+export function groupThatNeeds(
+  model: Model,
+  node: NodeId,
+  withdrawing: ReadonlySet<NodeId> = new Set(),
+): GroupModel | undefined {
+  // A node that has just failed is still up in the model, so it must have reported after the damage.
+  const sinceMs = model.nodes.get(node)?.reported?.damage?.sinceMs ?? Number.NEGATIVE_INFINITY;
+  const stays = (id: NodeId): boolean => {
+    const reported = model.nodes.get(id)?.reported;
+    if (id === node || withdrawing.has(id) || reported === undefined) return false;
+    return reported.lastSeenMs > sinceMs && !reported.isStopping;
+  };
+  return [model.placement, ...shardsWhere(model, isOn([node]))].find((group) =>
+    halves(group.descriptor).some((half) => {
+      if (half.length === 1 || !half.some(({ nodeId }) => nodeId === node)) return false;
+      const left = half.filter(({ nodeId, replicaId }) => stays(nodeId) && group.working.has(replicaId));
+      return left.length * 2 <= half.length;
+    }),
+  );
+}
+
+/**
  * Checks whether a damaged node may delete its store. A group that has committed the removal of its replica
  * has every acknowledged entry on a quorum of other disks. That quorum must still be up, or the damaged store
  * could be the last copy.
@@ -65,9 +99,14 @@ export function whyStoreIsNeeded(model: Model, node: NodeId): string | undefined
   );
   const advice = lastReplicaAdvice(alone);
   if (advice !== undefined) return advice;
+  const served = model.nodes.get(node)?.liveness === "up" ? groupThatNeeds(model, node) : undefined;
+  if (served !== undefined) return `it keeps running until ${titleOf(served)} has a quorum without it`;
   const vacated = groups.filter(({ descriptor }) => descriptor.replicas.some((r) => isVacancy(r.nodeId)));
   const needy = [...held, ...vacated].find((group) => !hasQuorum(model, group));
   if (needy !== undefined) return `${titleOf(needy)} has no leader or quorum: start the nodes that are down`;
+  const copies = held.filter((group) => removableVoter(model, group)?.nodeId === node);
+  const why = whyStoreIsEvidence(model, node) ?? whyCopiesAreNeeded(model, copies);
+  if (why !== undefined) return why;
   return held.length === 0 ? undefined : `its replica is being removed from ${plural(held.length, "group")}`;
 }
 
@@ -86,12 +125,15 @@ function lastReplicaAdvice(groups: readonly GroupModel[]): string | undefined {
   return `${titleOf(group)} has no other replica: ${steps}`;
 }
 
+/** A group that has been read in vain goes first, because it may need an operator. */
+function whyCopiesAreNeeded(model: Model, groups: readonly GroupModel[]): string | undefined {
+  const needy = groups.filter((group) => whyCopyIsNeeded(model, group) !== undefined);
+  const first = needy.find(({ id }) => model.copiesRead?.has(id)) ?? needy[0];
+  return first && whyCopyIsNeeded(model, first);
+}
+
 /** Whether the group has a replica on the node, or its operation has assigned the id of one. */
 function involves({ descriptor, operation }: GroupModel, node: NodeId): boolean {
   const added = operation?.steps.flatMap((step) => (step.kind === "conf" ? step.added : [])) ?? [];
   return [...descriptor.replicas, ...added].some(({ nodeId }) => nodeId === node);
-}
-
-function titleOf({ id, keyspace }: GroupModel): string {
-  return keyspace === undefined ? "placement" : `shard ${id}`;
 }

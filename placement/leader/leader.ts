@@ -22,10 +22,11 @@ import type { Sender } from "#transport";
 import type { PendingCheck } from "../admin/context.ts";
 import { respondToDamage } from "../admin/damage.ts";
 import { fingerprint } from "../admin/fingerprint.ts";
+import { groupThatNeeds } from "../checkers/damage.ts";
 import { awaitsJoiningNodes } from "../checkers/keyspaces.ts";
 import type { PlacementDependencies } from "../dependencies.ts";
 import { LoadHistory } from "../model/load-history.ts";
-import type { Model } from "../model/model.ts";
+import type { CopiesRead, Model } from "../model/model.ts";
 import { Observer } from "../model/observer.ts";
 import { isRouterTooOld } from "../model/routers.ts";
 import type { Steps } from "../model/steps.ts";
@@ -167,6 +168,14 @@ export class Leader {
   /** The stateless routers that are subscribed to the routes. */
   get routers(): readonly Address[] {
     return this.#routes.routers;
+  }
+
+  get hasWithdrawnNodes(): boolean {
+    return [...this.#observer.reports.damaged.keys()].some((node) => this.#machine.state.nodes.has(node));
+  }
+
+  get copiesRead(): Map<GroupId, CopiesRead> {
+    return this.#observer.copiesRead;
   }
 
   #activate(): void {
@@ -324,7 +333,18 @@ export class Leader {
       ...([...state.keyspaces.values()].some(({ tier }) => tier === "auto")
         ? { wantTemperatures: true }
         : {}),
+      ...(report.damage !== undefined && this.#mayWithdraw(node) ? { mayWithdraw: true } : {}),
     };
+  }
+
+  /** A permission is remembered, so that two damaged nodes do not rely on each other (R117). */
+  #mayWithdraw(node: NodeId): boolean {
+    const { withdrawing } = this.#observer.reports;
+    if (withdrawing.has(node)) return true;
+    const model = this.tryModel();
+    if (model?.warm !== true || groupThatNeeds(model, node, withdrawing) !== undefined) return false;
+    withdrawing.add(node);
+    return true;
   }
 
   /**

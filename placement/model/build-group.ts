@@ -5,14 +5,17 @@ import type { ReportedReplica } from "./reports.ts";
 import { continueTrouble, type Onset, type Trouble } from "./trouble.ts";
 
 /** The part of a group's model that comes from the replicated state. */
-type GroupRows = Pick<GroupModel, "descriptor" | "creation" | "keyspace" | "operation" | "isCold">;
+type GroupRows = Pick<
+  GroupModel,
+  "descriptor" | "creation" | "keyspace" | "operation" | "isCold" | "unsound"
+>;
 
 /**
  * Combines a group's rows with its reports. Only the reports of the nodes that are `up` count.
  * @param history - the time and a shard's previous trouble. Without it, the group has no trouble.
  */
 export function buildGroup(
-  { descriptor, creation, keyspace, operation, isCold = false }: GroupRows,
+  { descriptor, creation, keyspace, operation, isCold = false, unsound }: GroupRows,
   reports: readonly ReportedReplica[],
   up: ReadonlySet<NodeId>,
   history?: { readonly now: Onset; readonly before: Trouble | undefined },
@@ -35,6 +38,7 @@ export function buildGroup(
   const voters = descriptor.replicas.filter(isVoter);
   const isUnderReplicated =
     creation !== undefined ||
+    unsound !== undefined ||
     voters.length < (keyspace?.replicas ?? 0) ||
     voters.some(({ replicaId }) => !working.has(replicaId));
   const health = leader === undefined ? "leaderless" : isUnderReplicated ? "under_replicated" : "healthy";
@@ -48,6 +52,7 @@ export function buildGroup(
     lead,
     present,
     working,
+    unsound,
     health,
     trouble:
       health === "healthy"

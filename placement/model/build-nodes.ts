@@ -37,20 +37,21 @@ export function buildNodes(input: NodesInput, groups: readonly ShardDescriptor[]
     const silentMs = reported === undefined ? (input.ages.nodes.get(row.id) ?? 0) : ageMs;
     if (silentMs >= downAfterMs) sharing ??= neighbours(groups);
     const witnesses = [...(sharing?.get(row.id) ?? [])].filter((id) => live.has(id));
-    const damage = reports.damaged.get(row.id);
+    const isWithdrawn = reports.damaged.has(row.id);
+    const damage = reports.damaged.get(row.id) ?? reported?.damage?.reason;
     const liveness = livenessOf({
       ageMs,
       silentMs,
       linkLost: row.id !== input.self && input.linkLost(row.id),
-      loggedDown: damage !== undefined || (isRecordedDown && reported === undefined),
+      loggedDown: isWithdrawn || (isRecordedDown && reported === undefined),
       witnesses: witnesses.length,
       missedBy: witnesses.filter((id) => id === input.self || reports.get(id)?.absent.has(row.id)).length,
       suspectAfterMs: settings.suspect_after_ms,
       downAfterMs,
     });
     const clockBad = isClockSkewed(row.id, live, settings.max_clock_skew_ms);
-    const usable =
-      liveness === "up" && reported !== undefined && row.membership === "active" && clockBad === false;
+    const isFit = row.membership === "active" && !clockBad && damage === undefined;
+    const usable = liveness === "up" && reported !== undefined && isFit;
     const acceptsLeaders = reported?.ailment === undefined && reported?.isStopping !== true;
     const settled = usable && acceptsLeaders && nowMs - reported.sinceMs >= settledAfterMs;
     nodes.set(row.id, {
@@ -61,6 +62,7 @@ export function buildNodes(input: NodesInput, groups: readonly ShardDescriptor[]
       settled,
       ...(reported === undefined ? {} : { reported }),
       ...(damage === undefined ? {} : { damage }),
+      ...(isWithdrawn ? { isWithdrawn } : {}),
     });
   }
   return nodes;

@@ -77,7 +77,8 @@ export function cohortKeyOf(shard: GroupModel): string {
   });
   const key = `${descriptor.keyspace} ${isCold} ${leader?.nodeId} ${replicas.sort().join()}`;
   if (trouble === undefined) return key;
-  return `${key} ${creation === undefined} ${trouble.unhealthySinceMs} ${trouble.leaderless?.sinceMs}`;
+  const times = `${trouble.unhealthySinceMs} ${trouble.leaderless?.sinceMs}`;
+  return `${key} ${creation === undefined} ${times} ${shard.unsound}`;
 }
 
 function noSums(): Sums {

@@ -17,7 +17,7 @@ const joinMsMax = 10_000;
 
 export function conditionOf(
   { nowMs, nodes }: Model,
-  { trouble, descriptor, keyspace }: GroupModel,
+  { trouble, descriptor, keyspace, unsound }: GroupModel,
 ): Condition {
   if (trouble === undefined) return "healthy";
   const { unhealthySinceMs, leaderless } = trouble;
@@ -25,7 +25,7 @@ export function conditionOf(
   const up = voters.filter(({ nodeId }) => nodes.get(nodeId)?.liveness === "up").length;
   if (leaderless !== undefined && (up * 2 <= voters.length || nowMs - leaderless.sinceMs >= changeMsMax))
     return "unavailable";
-  const isComplete = up === voters.length && up >= (keyspace?.replicas ?? 0);
+  const isComplete = up === voters.length && up >= (keyspace?.replicas ?? 0) && unsound === undefined;
   return isComplete && nowMs - unhealthySinceMs < changeMsMax ? "changing" : "degraded";
 }
 

@@ -1,10 +1,10 @@
-import { type GroupId, type NodeId, placementGroup } from "#proto";
+import { type GroupId, type NodeId, placementGroup, type ShardDescriptor } from "#proto";
 import type { OperationRow } from "../state/records.ts";
 import { descriptorOf } from "../state/scrubs.ts";
 import type { PlacementState } from "../state/state.ts";
 import { buildGroup, isSteady } from "./build-group.ts";
 import { CohortIndex } from "./cohorts.ts";
-import type { GroupModel, Model } from "./model.ts";
+import { type GroupModel, isVoter, type Model } from "./model.ts";
 import { PagedMap } from "./paged-map.ts";
 import type { ReportedReplica, ReportStore } from "./reports.ts";
 import type { Onset } from "./trouble.ts";
@@ -75,7 +75,11 @@ export class GroupModels {
       }
     }
     this.#findUnlisted(state, placementGroup);
-    const own = { descriptor: state.own, operation: operations.get(placementGroup) };
+    const own = {
+      descriptor: state.own,
+      operation: operations.get(placementGroup),
+      unsound: this.#unsoundOf(state, state.own),
+    };
     return {
       shards: this.#sharedShards(),
       unlisted: [...this.#unlisted.values()].flat(),
@@ -114,12 +118,21 @@ export class GroupModels {
       keyspace,
       operation: this.#operations.get(id),
       isCold: cold === true,
+      unsound: this.#unsoundOf(state, descriptor),
     };
     const shard = buildGroup(rows, this.#reports.replicasOf(id), this.#up, { now, before: old?.trouble });
     this.#shards.set(id, shard);
     this.#cohorts.add(shard);
     if (isSteady(shard)) this.#unsteady.delete(id);
     else this.#unsteady.set(id, shard);
+  }
+
+  #unsoundOf({ scrubs }: PlacementState, { id, replicas }: ShardDescriptor): GroupModel["unsound"] {
+    const unreadable = scrubs.get(id)?.unreadable;
+    const isUnsound = (node: NodeId): boolean =>
+      unreadable?.includes(node) === true || this.#reports.get(node)?.damage !== undefined;
+    const unsound = replicas.filter((replica) => isUnsound(replica.nodeId) && isVoter(replica));
+    return unsound.length === 0 ? undefined : unsound.map(({ nodeId }) => nodeId);
   }
 
   #findUnlisted(state: PlacementState, group: GroupId): void {

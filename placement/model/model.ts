@@ -30,10 +30,12 @@ export interface NodeModel {
   readonly liveness: Liveness;
   /** Undefined until its first report in this placement term. */
   readonly reported?: ReportedNode;
-  /** Why its store is damaged. Such a node is down, without the wait of `down_after_ms` (R104). */
+  /** Why its store is damaged. */
   readonly damage?: string;
+  /** It has stopped its replicas because of that, and is down without the wait of `down_after_ms` (R104). */
+  readonly isWithdrawn?: true;
   readonly clockBad: boolean;
-  /** Up, reporting, active and without clock skew. The node can receive new replicas. */
+  /** Up, reporting, active, undamaged and without clock skew. The node can receive new replicas. */
   readonly usable: boolean;
   /** Usable for some time, with a healthy disk, and not stopping. The node can receive leaders. */
   readonly settled: boolean;
@@ -63,6 +65,11 @@ export interface GroupModel {
    * health. Empty if no live replica is initialised.
    */
   readonly working: ReadonlySet<ReplicaId>;
+  /**
+   * The nodes of the voters whose store is damaged, or which a scrub could not read. They may still vote, but
+   * count for no health (R117). Undefined if there are none.
+   */
+  readonly unsound?: readonly NodeId[] | undefined;
   readonly health: Health;
   /** Undefined while it is healthy. */
   readonly trouble?: Trouble | undefined;
@@ -135,6 +142,19 @@ export interface Model {
   readonly tierUnits: TierUnits;
   readonly timings: Timings;
   readonly departures?: Departures;
+  /** The latest check of each group that has a voter in a damaged store (R117). */
+  readonly copiesRead?: ReadonlyMap<GroupId, CopiesRead>;
+}
+
+export interface CopiesRead {
+  /** The end of the check, on the monotonic clock. */
+  readonly atMs: number;
+  /** The range version that was read; undefined if no replica was. */
+  readonly version: number | undefined;
+  /** The replicas that were read to their end, if they agree. */
+  readonly whole: ReadonlySet<ReplicaId>;
+  /** Why the others were not. */
+  readonly problems: readonly string[];
 }
 
 /** The shards that are changing or have no leader. Every other shard is steady: see `Shards`. */
@@ -225,6 +245,10 @@ export function isSendingSnapshot({ lead }: GroupModel): boolean {
 export function nameOf(model: Model, node: NodeId): string {
   if (isVacancy(node)) return "(vacant)";
   return model.nodes.get(node)?.row.name ?? model.state.deletedNodes.get(node) ?? `node ${node}`;
+}
+
+export function titleOf({ id, keyspace }: GroupModel): string {
+  return keyspace === undefined ? "placement" : `shard ${id}`;
 }
 
 /** Returns the initial replicas of a new shard that are still members and have not been reported. */

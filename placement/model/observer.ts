@@ -1,4 +1,4 @@
-import type { NodeId } from "#proto";
+import type { GroupId, NodeId } from "#proto";
 import { type Clock, invariant } from "#runtime";
 import type { PlacementState } from "../state/state.ts";
 import { AgeTracker } from "./ages.ts";
@@ -6,7 +6,7 @@ import { buildNodes, type NodesInput } from "./build-nodes.ts";
 import { sampleShards } from "./cohorts.ts";
 import { DepartureTracker } from "./departures.ts";
 import { GroupModels } from "./group-models.ts";
-import { type GroupModel, type Model, representatives } from "./model.ts";
+import { type CopiesRead, type GroupModel, type Model, representatives } from "./model.ts";
 import { isClockSkewed, ReportStore } from "./reports.ts";
 import { RouterVersions } from "./routers.ts";
 import { complete, type Steps } from "./steps.ts";
@@ -37,6 +37,7 @@ export interface ObserverOptions {
 export class Observer {
   readonly reports: ReportStore;
   readonly routers: RouterVersions = new RouterVersions();
+  readonly copiesRead: Map<GroupId, CopiesRead> = new Map();
   readonly #options: ObserverOptions;
   readonly groups: GroupModels;
   readonly #ages = new AgeTracker();
@@ -151,6 +152,7 @@ export class Observer {
       ...groups,
       tierUnits: new Map(),
       timings: noTimings,
+      copiesRead: this.copiesRead,
     };
     this.#lastModel = {
       ...model,

@@ -12,11 +12,12 @@ export function obstacleText(nodes: readonly NodeModel[]): string {
   return `${causes.join(", ")}: ${remedy}`;
 }
 
-function obstacleOf({ row, liveness, reported }: NodeModel): { state: string; remedy: string } {
+function obstacleOf({ row, liveness, reported, damage }: NodeModel): { state: string; remedy: string } {
   const { name } = row;
   if (liveness === "down") return { state: "is down", remedy: `start ${name} or another node` };
   const remedy = `try again when ${name} is up`;
   if (liveness === "suspect") return { state: "is suspect", remedy };
+  if (damage !== undefined) return { state: "has a damaged store", remedy: "try again after its repair" };
   if (reported === undefined) return { state: "has not reported yet", remedy };
   if (row.membership === "draining") return { state: "is draining", remedy: `undrain ${name}` };
   return { state: "has a clock that is off", remedy: `correct the clock of ${name}` };

@@ -33,6 +33,8 @@ export interface ReportedNode {
   readonly cachedBytes?: number | undefined;
   readonly shardClocks?: ShardClocks | undefined;
   readonly isStopping?: true | undefined;
+  /** Why its store is damaged, although it still runs its replicas (R117). */
+  readonly damage?: { readonly reason: string; readonly sinceMs: number } | undefined;
   readonly routes: RouteVersion;
   readonly settingsVersion: number;
   readonly absent: ReadonlySet<NodeId>;
@@ -62,6 +64,8 @@ export interface IngestResult {
 export class ReportStore {
   /** The nodes that have announced a damaged store since their last report, with the reasons (R104). */
   readonly damaged: Map<NodeId, string> = new Map();
+  /** The nodes whose reports have `damage`, and which have been allowed to stop their replicas (R117). */
+  readonly withdrawing: Set<NodeId> = new Set();
   /** The groups whose reports have changed. The model removes those that it has rebuilt. */
   readonly changed: Set<GroupId> = new Set();
   readonly #term: number;
@@ -123,6 +127,10 @@ export class ReportStore {
     const info = report.info ?? (fits ? same.info : undefined);
     if (info === undefined || !(full || fits)) return { wantFull: true, changed: false };
     this.damaged.delete(node);
+    if (report.damage === undefined) this.withdrawing.delete(node);
+    const isSameDamage = report.damage === previous?.damage?.reason;
+    const newDamage = report.damage === undefined ? undefined : { reason: report.damage, sinceMs: nowMs };
+    if (!isSameDamage) this.touch(node);
     const offset = report.wallMicros - Math.round(receivedMs * 1000);
     const steady = same !== undefined && nowMs - same.lastSeenMs <= gapMs;
     const replicas = previous?.replicas ?? new Map<GroupId, ReplicaReport>();
@@ -142,13 +150,14 @@ export class ReportStore {
       cachedBytes: report.cachedBytes,
       shardClocks: report.shardClocks,
       isStopping: report.isStopping,
+      damage: isSameDamage ? previous?.damage : newDamage,
       routes: report.routes,
       settingsVersion: report.settingsVersion,
       absent: new Set(report.absent),
       replicas,
     });
     const isSameCondition = report.ailment === same?.ailment && report.isStopping === same?.isStopping;
-    const changed = full || !steady || report.removed.length > 0 || !isSameCondition;
+    const changed = full || !steady || report.removed.length > 0 || !isSameCondition || !isSameDamage;
     const isOnlyTraffic = report.replicas.every((replica) => {
       const before = replicas.get(replica.group);
       return before !== undefined && !stateDiffers(before, replica);

@@ -22,6 +22,8 @@ export interface CheckResult {
   readonly compared: Omit<Comparison, "atMicros"> | undefined;
   /** Why the others were not. */
   readonly problems: readonly string[];
+  /** The nodes on which a read has returned an error. */
+  readonly unreadable: readonly NodeId[];
 }
 
 export interface GroupCheckOptions {
@@ -104,7 +106,10 @@ export class GroupCheck {
       else problems.push(`${nameOf(nodeId)} was read at another index`);
     }
     const compared = first && { group: request.group, index: first.index, version: first.version, replicas };
-    done({ compared, problems });
+    const unreadable = [...this.#replies]
+      .filter(([, reply]) => reply.kind === "failed" && reply.isUnreadable === true)
+      .map(([{ nodeId }]) => nodeId);
+    done({ compared, problems, unreadable });
   }
 
   #call(replica: ReplicaDescriptor, step: ScrubRequest["step"], done: (reply: ScrubReply) => void): void {

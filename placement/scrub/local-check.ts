@@ -79,7 +79,7 @@ export class LocalCheck {
     const check = this.#check;
     if (check?.request.check !== mark.check || check.request.group !== mark.group) return;
     if (check.stage.kind !== "waiting") return;
-    const { engine, clock, events } = this.#parts;
+    const { engine, clock, logger } = this.#parts;
     const { index, version } = mark;
     const hasher = new ReplicaHasher(mark, {
       engine,
@@ -88,8 +88,9 @@ export class LocalCheck {
       done: (result) => {
         if (!(result instanceof Error))
           return this.#enter(check, { kind: "done", index, version, digests: result });
-        this.#enter(check, failed(`cannot read the replica: ${result.message}`));
-        events.onReadError?.(result);
+        // The store reports damage itself. No other error of this read affects the replica's work.
+        logger.error({ err: result, group: mark.group }, "a scrub cannot read a replica");
+        this.#enter(check, { ...failed(`cannot read the replica: ${result.message}`), isUnreadable: true });
       },
     });
     check.stage = { kind: "reading", hasher };

@@ -2,11 +2,11 @@ import { type GroupId, placementGroup, type ReplicaDescriptor, scrubSince } from
 import type { Cancel } from "#runtime";
 import type { PlacementDependencies } from "../dependencies.ts";
 import { isVoter, type Model, nameOf } from "../model/model.ts";
-import type { Command, ProposalOutcome } from "../state/commands.ts";
 import type { ScrubRow, ScrubRun } from "../state/records.ts";
-import { descriptorOf, differingKinds, scrubAgeMs, scrubRowsOf } from "../state/scrubs.ts";
+import { descriptorOf, scrubAgeMs, scrubRowsOf } from "../state/scrubs.ts";
 import type { PlacementState } from "../state/state.ts";
-import { type CheckResult, GroupCheck } from "./group-check.ts";
+import { type CheckLeader, Checks } from "./checks.ts";
+import { Verifier, type VerifierLeader } from "./verifier.ts";
 
 const tickMsMax = 1_000;
 /** A check wakes its group and writes two entries. This gap bounds the cost of many small shards. */
@@ -29,11 +29,8 @@ const dropsPerInterval = 7;
 const skipsListedMax = 100;
 
 /** What the scrubber needs of the placement leader. */
-export interface ScrubLeader {
-  readonly term: number;
+export interface ScrubLeader extends CheckLeader, VerifierLeader {
   readonly active: boolean;
-  recentModel(): Model | undefined;
-  record(command: Command, done: (result: ProposalOutcome) => void): void;
 }
 
 interface Failure {
@@ -43,15 +40,15 @@ interface Failure {
 }
 
 /**
- * Schedules the checks of one placement term: those of an operator's run, or else those that are due, oldest
- * first. A node takes part in one check at a time. The results are in placement's log, so the next leader
- * continues from them.
+ * Schedules the scrubs of one placement term: those of an operator's run, or else those that are due, by the
+ * time since their last attempt. The results are in placement's log, so the next leader continues from them.
  */
 export class Scrubber {
   readonly #parts: PlacementDependencies;
   readonly #leader: ScrubLeader;
   readonly #state: () => PlacementState;
-  readonly #running = new Map<GroupId, GroupCheck>();
+  readonly #checks: Checks;
+  readonly #verifier: Verifier;
   readonly #failures = new Map<GroupId, Failure>();
   /** The run that the checks, failures and queue belong to; undefined in the background. */
   #run: ScrubRun | undefined;
@@ -60,7 +57,6 @@ export class Scrubber {
   /** Built with the queue. */
   #model: Model | undefined;
   #listedMs = Number.NEGATIVE_INFINITY;
-  #checks = 0;
   #startedMs = Number.NEGATIVE_INFINITY;
   #cancelTick: Cancel;
 
@@ -68,17 +64,20 @@ export class Scrubber {
     this.#parts = parts;
     this.#leader = leader;
     this.#state = state;
+    this.#checks = new Checks(parts, leader);
+    this.#verifier = new Verifier(parts.clock, leader, this.#checks);
     this.#cancelTick = parts.clock.after(this.#tickMs, () => this.#tick());
   }
 
   stop(): void {
     this.#cancelTick();
+    this.#verifier.stop();
     this.#switchTo(undefined);
   }
 
   /** The checks in flight. */
   get reading(): readonly { readonly shard: GroupId; readonly bytes: number }[] {
-    return [...this.#running].map(([shard, check]) => ({ shard, bytes: check.readBytes }));
+    return this.#checks.reading;
   }
 
   get #tickMs(): number {
@@ -87,26 +86,30 @@ export class Scrubber {
 
   #tick(): void {
     this.#cancelTick = this.#parts.clock.after(this.#tickMs, () => this.#tick());
+    if (this.#isEnabled) this.#verifier.tick();
     this.#advance();
   }
 
+  get #isEnabled(): boolean {
+    return this.#leader.active && (this.#state().cluster?.version ?? 1) >= scrubSince;
+  }
+
   #advance(): void {
-    const { cluster, scrubRun, settings } = this.#state();
-    if (!this.#leader.active || (cluster?.version ?? 1) < scrubSince) return;
+    if (!this.#isEnabled) return;
+    const { scrubRun, settings } = this.#state();
     const run = scrubRun?.state === "running" ? scrubRun : undefined;
     if (run === undefined && settings.scrub_interval_ms === 0) return this.#switchTo(undefined);
     if (run?.id !== this.#run?.id) this.#switchTo(run);
     const nowMs = this.#parts.clock.nowMs();
     const gapMs = Math.min(backgroundGapMsMax, settings.scrub_interval_ms / listTicks);
     if (run === undefined && nowMs - this.#startedMs < gapMs) return;
-    const isRoundOver = run !== undefined && this.#queue.size + this.#running.size === 0;
+    const isRoundOver = run !== undefined && this.#queue.size + this.#checks.count === 0;
     if (isRoundOver || nowMs - this.#listedMs >= listTicks * this.#tickMs) this.#list();
     if (this.#model !== undefined) this.#startChecks(this.#model);
   }
 
   #switchTo(run: ScrubRun | undefined): void {
-    for (const check of this.#running.values()) check.cancel();
-    this.#running.clear();
+    this.#checks.cancel("scrub");
     this.#failures.clear();
     this.#run = run;
     this.#runSinceMs = this.#parts.clock.nowMs();
@@ -125,10 +128,15 @@ export class Scrubber {
       const failure = this.#failures.get(id);
       return failure !== undefined && nowMs - failure.atMs < pauseMs;
     };
-    const ready = wanted.filter(({ id }) => !this.#running.has(id) && !isPaused(id));
-    this.#queue = new Set(
-      (run === undefined ? oldest(ready, backgroundQueueMax) : ready).map(({ id }) => id),
-    );
+    const ready = wanted.filter(({ id }) => !this.#checks.has(id, "scrub") && !isPaused(id));
+    // A failed check goes to the end of the queue, or many of them would keep all others waiting.
+    const wallMicros = this.#parts.clock.wallMicros();
+    const waitedMs = (row: ScrubRow): number => {
+      const failure = this.#failures.get(row.id);
+      return failure === undefined ? scrubAgeMs(row, wallMicros) : nowMs - failure.atMs;
+    };
+    const ordered = run === undefined ? longestWaiting(ready, waitedMs, backgroundQueueMax) : ready;
+    this.#queue = new Set(ordered.map(({ id }) => id));
     const model = this.#queue.size === 0 ? undefined : this.#leader.recentModel();
     this.#model = model?.warm === true ? model : undefined;
     if (this.#model === undefined) this.#queue.clear();
@@ -140,9 +148,18 @@ export class Scrubber {
     const wallMicros = this.#parts.clock.wallMicros();
     const intervalMs = state.settings.scrub_interval_ms;
     const uncheckedMs = Math.min(intervalMs, uncheckedMsMax);
-    return scrubRowsOf(state).filter(
-      (row) => scrubAgeMs(row, wallMicros) >= (row.state === "unchecked" ? uncheckedMs : intervalMs),
-    );
+    const isDue = (row: ScrubRow): boolean => {
+      if (row.unreadable !== undefined) return true;
+      return scrubAgeMs(row, wallMicros) >= (row.state === "unchecked" ? uncheckedMs : intervalMs);
+    };
+    return scrubRowsOf(state).filter((row) => isDue(row) && !this.#hasDamagedEvidence(row));
+  }
+
+  /** After a repair, a check could pass without the copy that differed, which would release it (R117). */
+  #hasDamagedEvidence({ state, mismatch }: ScrubRow): boolean {
+    if (state !== "mismatch") return false;
+    const nodes = this.#leader.recentModel()?.nodes;
+    return mismatch?.replicas.some(({ nodeId }) => nodes?.get(nodeId)?.damage !== undefined) === true;
   }
 
   #openRows(run: ScrubRun): ScrubRow[] {
@@ -165,7 +182,7 @@ export class Scrubber {
   }
 
   #startChecks(model: Model): void {
-    const busy = new Set([...this.#running.values()].flatMap((check) => check.nodes));
+    const busy = this.#checks.busyNodes();
     let waiting = 0;
     for (const group of this.#queue) {
       if (busy.size >= model.nodes.size || waiting >= waitingMax) return;
@@ -185,7 +202,7 @@ export class Scrubber {
 
   /** @returns whether the check has started */
   #start(model: Model, group: GroupId, voters: readonly ReplicaDescriptor[]): boolean {
-    const { rpc, clock } = this.#parts;
+    const { clock } = this.#parts;
     const run = this.#run;
     const working = (group === placementGroup ? model.placement : model.shards.get(group))?.working;
     const replicas = voters.filter(({ replicaId }) => working?.has(replicaId));
@@ -198,40 +215,17 @@ export class Scrubber {
       this.#fail(group, absent);
       return false;
     }
-    this.#checks += 1;
-    this.#startedMs = clock.nowMs();
-    const atMicros = clock.wallMicros();
-    const check: GroupCheck = new GroupCheck({
-      rpc,
-      clock,
-      freshSinceMs: run
-        ? this.#runSinceMs
-        : clock.nowMs() - this.#state().settings.scrub_interval_ms / dropsPerInterval,
-      request: { check: `${this.#leader.term}.${this.#checks}`, group, isUrgent: run !== undefined },
-      replicas,
-      nameOf: (node) => nameOf(model, node),
-      done: (result) =>
-        this.#record(result, atMicros, (isFull) => {
-          if (this.#running.get(group) !== check) return;
-          this.#running.delete(group);
-          if (isFull) this.#failures.delete(group);
-          else this.#fail(group, [...absent, ...result.problems]);
-          if (run !== undefined) this.#advance();
-        }),
+    const nowMs = clock.nowMs();
+    this.#startedMs = nowMs;
+    const dropMs = this.#state().settings.scrub_interval_ms / dropsPerInterval;
+    const freshSinceMs = run === undefined ? nowMs - dropMs : this.#runSinceMs;
+    const plan = { purpose: "scrub", group, replicas, run: run?.id, freshSinceMs } as const;
+    this.#checks.start(model, plan, ({ problems }, isFull) => {
+      if (isFull) this.#failures.delete(group);
+      else this.#fail(group, [...absent, ...problems]);
+      if (run !== undefined) this.#advance();
     });
-    this.#running.set(group, check);
-    check.start();
     return true;
-  }
-
-  #record({ compared }: CheckResult, atMicros: number, done: (isFull: boolean) => void): void {
-    if (compared === undefined) return done(false);
-    const comparison = { ...compared, atMicros };
-    if (differingKinds(comparison).length > 0)
-      this.#parts.logger.error({ comparison }, "the replicas of a shard differ");
-    this.#leader.record({ name: "scrub.record", comparison, run: this.#run?.id ?? 0 }, (result) =>
-      done(typeof result !== "string" && result.ok && result.value === 1),
-    );
   }
 
   #fail(group: GroupId, problems: readonly string[]): void {
@@ -244,10 +238,13 @@ export class Scrubber {
   }
 }
 
-/** Returns the oldest rows in order. Sorting only the times of the others is many times faster. */
-function oldest(rows: readonly ScrubRow[], count: number): ScrubRow[] {
-  const times = new Float64Array(rows.map(({ sinceMicros }) => sinceMicros)).sort();
-  const lastMicros = times[count - 1] ?? Number.POSITIVE_INFINITY;
-  const candidates = rows.filter(({ sinceMicros }) => sinceMicros <= lastMicros);
-  return candidates.sort((a, b) => a.sinceMicros - b.sinceMicros).slice(0, count);
+/** Returns the rows that have waited longest, in order. Sorting only the times of the others is faster. */
+function longestWaiting(
+  rows: readonly ScrubRow[],
+  waitedMs: (row: ScrubRow) => number,
+  count: number,
+): ScrubRow[] {
+  const leastMs = new Float64Array(rows.map(waitedMs)).sort().at(-count) ?? 0;
+  const candidates = rows.filter((row) => waitedMs(row) >= leastMs);
+  return candidates.sort((a, b) => waitedMs(b) - waitedMs(a)).slice(0, count);
 }

@@ -103,6 +103,8 @@ const records = {
       /** Marks the position at which placement's own replicas are compared. */
       "scrub.mark": { check: "string" },
       "scrub.record": { comparison: "Comparison", run: "uint" },
+      /** A check has started and failed. `unreadable` lists the nodes on which a read returned an error. */
+      "scrub.fail": { group: "uint", unreadable: "positive[]" },
       "scrub.start": { id: "positive", shard: "uint?" },
       "scrub.end": { id: "uint", state: ["done", "cancelled"], skips: "ScrubSkip[]" },
       /** Records what a recovery did to one shard or to the cluster. It only adds an event and a decision. */

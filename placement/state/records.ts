@@ -110,6 +110,8 @@ const records = {
     run: "uint",
     /** The latest evidence. It stays after the replicas agree again. */
     mismatch: "Comparison?",
+    /** The nodes whose replica has failed a read, and has not been read whole since. Never empty. */
+    unreadable: "positive[]?",
   },
   ScrubSkip: { shard: "uint", reason: "string" },
   /** The latest scrub that an operator has requested. The counts and `skips` are set at its end. */

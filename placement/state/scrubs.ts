@@ -2,7 +2,7 @@
  * Reads the records of scrubs (R106).
  * @module
  */
-import { type GroupId, placementGroup, type ShardDescriptor } from "#proto";
+import { type GroupId, type NodeId, placementGroup, type ShardDescriptor } from "#proto";
 import type { Comparison, ScrubRow, ScrubRun } from "./records.ts";
 import type { PlacementState } from "./state.ts";
 
@@ -21,6 +21,10 @@ export function scrubRowOf({ scrubs, cluster }: PlacementState, group: GroupId):
 /** The replicas of such a shard are evidence, which a move would replace with the leader's copy. */
 export function isMismatched({ scrubs }: PlacementState, group: GroupId): boolean {
   return scrubs.get(group)?.state === "mismatch";
+}
+
+export function withUnreadable({ unreadable: _, ...row }: ScrubRow, nodes: readonly NodeId[]): ScrubRow {
+  return nodes.length === 0 ? row : { ...row, unreadable: [...new Set(nodes)] };
 }
 
 /** The rows of all groups, or the row of `only`. */
@@ -42,7 +46,7 @@ export function progressOf(state: PlacementState, run: ScrubRun): Pick<ScrubRun,
 }
 
 /** The kinds of rows with more than one hash. A kind that only some builds hash is compared among those. */
-export function differingKinds({ replicas }: Comparison): string[] {
+export function differingKinds({ replicas }: Pick<Comparison, "replicas">): string[] {
   const all = replicas.flatMap(({ digests }) => digests);
   const differing = all.filter((a) => all.some((b) => a.kind === b.kind && a.hash !== b.hash));
   return [...new Set(differing.map(({ kind }) => kind))];

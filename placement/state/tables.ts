@@ -31,7 +31,7 @@ import {
   stateSchema,
   type TokenRow,
 } from "./records.ts";
-import { coversVoters, descriptorOf } from "./scrubs.ts";
+import { coversVoters, descriptorOf, withUnreadable } from "./scrubs.ts";
 import { emptyState, type PlacementState } from "./state.ts";
 
 const mergedInto = codecOf(stateSchema, "MergedInto");
@@ -207,6 +207,8 @@ export class Tables {
   }
 
   putScrub(row: ScrubRow): void {
+    // An unreadable replica changes the shard's health.
+    if (row.unreadable !== this.state.scrubs.get(row.id)?.unreadable) this.changedShards.push(row.id);
     this.state.scrubs.set(row.id, row);
     this.#put(tables.scrub, row.id, row);
   }
@@ -216,9 +218,11 @@ export class Tables {
     this.#put(tables.scrubRun, 0, row);
   }
 
-  /** No scrub has read a voter that `next` adds (R106). */
+  /** No scrub has read a voter that `next` adds, and a replica that it removes is no problem (R106). */
   #outdateScrub(next: ShardDescriptor): void {
     const row = this.state.scrubs.get(next.id);
+    const unreadable = row?.unreadable?.filter((node) => next.replicas.some((r) => r.nodeId === node)) ?? [];
+    if (row?.unreadable !== undefined) this.putScrub(withUnreadable(row, unreadable));
     if (row?.state !== "ok") return;
     const voters = descriptorOf(this.state, next.id)?.replicas.filter(({ role }) => role !== "learner");
     if (!coversVoters(voters ?? [], next)) this.putScrub({ ...row, state: "unchecked" });

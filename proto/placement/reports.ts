@@ -146,6 +146,8 @@ const records = {
     /** The free space that the node keeps for flushes and compactions (R36). */
     diskMarginBytes: "uint?",
     shardClocks: "ShardClocks?",
+    /** Why the store is damaged. The node runs its replicas until a reply has `mayWithdraw` (R117). */
+    damage: "string?",
   },
   /** The clocks of the shards that a node leads, compared with its own (R113). */
   ShardClocks: {
@@ -220,6 +222,8 @@ const records = {
         cold: "flag",
         /** A keyspace has the tier `auto`, so small changes of temperature must be reported too. */
         wantTemperatures: "flag",
+        /** The node has reported damage, and its groups have a quorum without it. */
+        mayWithdraw: "flag",
       },
       not_leader: { leader: "positive?" },
       /**

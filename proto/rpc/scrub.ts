@@ -32,8 +32,8 @@ const records = {
       reading: { bytes: "uint" },
       /** `version` is the shard's range version at the mark. */
       done: { index: "positive", version: "uint", digests: "RowsDigest[]" },
-      /** `reason` continues a sentence that starts with the node's name. */
-      failed: { reason: "string" },
+      /** `reason` continues a sentence that starts with the node's name. `isUnreadable`: a read has failed. */
+      failed: { reason: "string", isUnreadable: "flag" },
     },
   },
 } as const;

@@ -84,8 +84,10 @@ export interface NodeProcess extends RouterProcess {
   readonly settings: Settings;
   readonly host: GroupHost;
   readonly shards: ShardService;
-  /** Stops the replicas of a damaged store (R104). */
-  withdraw(reason: string): void;
+  noteDamage(reason: string): void;
+  /** Stops the replicas of a damaged store at once (R104). */
+  withdraw(): void;
+  isWithdrawn(): boolean;
   /** Returns undefined unless this node is the placement leader. */
   placement(): PlacementView | undefined;
 }

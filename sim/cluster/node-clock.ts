@@ -10,6 +10,8 @@ export interface NodeClockOptions {
   readonly pollMicrosMax: number;
   /** Whether the event loop reports no idle time. */
   readonly busy: boolean;
+  /** Called after a callback has thrown an error of a damaged store. */
+  readonly onUncaughtDamage?: () => void;
 }
 
 /** Keeps floating-point rounding from firing a timer early by the node's own clock. */
@@ -28,6 +30,7 @@ interface Timer {
 export class NodeClock implements Clock {
   readonly #world: VirtualClock;
   readonly #random: Random;
+  readonly #onUncaughtDamage: (() => void) | undefined;
   readonly #rate: number;
   readonly #pollMicrosMax: number;
   readonly #busy: boolean;
@@ -45,6 +48,7 @@ export class NodeClock implements Clock {
   constructor(world: VirtualClock, random: Random, options: NodeClockOptions) {
     this.#world = world;
     this.#random = random;
+    this.#onUncaughtDamage = options.onUncaughtDamage;
     this.#rate = 1 + options.driftPpm / 1_000_000;
     this.#pollMicrosMax = options.pollMicrosMax;
     this.#busy = options.busy;
@@ -98,6 +102,7 @@ export class NodeClock implements Clock {
     } catch (error) {
       // A real process survives this uncaught error too (R104).
       if (!isDamage(error)) throw error;
+      this.#onUncaughtDamage?.();
     }
   }
 

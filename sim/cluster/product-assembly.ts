@@ -79,7 +79,9 @@ export const productAssembly: Assembly = {
               return node.settings;
             },
             placement: () => viewOf(node.placement.model),
-            withdraw: (reason) => node.withdraw(reason),
+            noteDamage: (reason) => node.noteDamage(reason),
+            withdraw: () => node.withdraw(),
+            isWithdrawn: () => node.isWithdrawn,
             ready: () => node.isSettled,
             stop: (stopped) => node.stop({ handOver: false }, stopped),
             kill: () => node.kill(),

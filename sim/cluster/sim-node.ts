@@ -1,5 +1,5 @@
 import { awaitRelease, readIdentity, readSequence } from "#node";
-import { type GroupId, groupRow, metaTags, type NodeId } from "#proto";
+import { type GroupId, groupRow, metaTags, type NodeId, type ShardDescriptor } from "#proto";
 import { Core } from "#raft/core";
 import type { StateMachine } from "#raft/host";
 import { type Clock, invariant, type Random, seededRandom, VirtualClock } from "#runtime";
@@ -45,6 +45,8 @@ interface Boot {
   /** The process has had the time to stop the replicas of its damaged store. */
   isWithdrawn?: true;
 }
+
+const withdrawalPollMs = 5;
 
 export interface SimNodeOptions {
   readonly world: World;
@@ -160,6 +162,7 @@ export class SimNode implements Endpoint {
       wallOffsetMicros: this.#wallOffsetMicros,
       pollMicrosMax: plan.pollMicrosMax,
       busy: random.fork("busy").chance(plan.busyShare),
+      onUncaughtDamage: () => this.#boot?.process?.withdraw(),
     });
     const storage = this.#openStorage(clock, random.fork("journal"), site);
     if (storage === undefined) return;
@@ -412,15 +415,16 @@ export class SimNode implements Endpoint {
 
   /**
    * Flips a bit in a table file. Any read of a running node may find it.
+   * @param coldShard - restricts the block to rows of this shard that only cursors read
    * @returns a function that makes the node find it, by default in a compaction
    */
-  corruptTable(): (by?: "compaction" | "background read") => void {
+  corruptTable(coldShard?: ShardDescriptor): (by?: "compaction" | "background read") => void {
     const { trace, clock, monitor } = this.#options.world;
     // A node without an identity has no tables yet.
     if (this.#nodeId === undefined) return () => {};
     trace.note(clock.nowMs(), `FAULT a table of ${this.name} is corrupt`);
     monitor.allowsVacancies = true;
-    const table = { isRecorded: false, stopsWrites: false };
+    const table = { isRecorded: false, stopsWrites: false, coldShard };
     this.#corruptTable = table;
     return (by = "compaction") => {
       table.stopsWrites = by === "compaction";
@@ -448,10 +452,15 @@ export class SimNode implements Endpoint {
     this.disturbances += 1;
     if (boot === undefined) return;
     if (boot.process === undefined) return this.#onExit(boot, corruption);
-    boot.process.withdraw(corruption);
-    boot.clock.after(1, () => {
-      boot.isWithdrawn = true;
-    });
+    const { process, clock } = boot;
+    process.noteDamage(corruption);
+    const poll = (): void => {
+      if (!process.isWithdrawn()) return void clock.after(withdrawalPollMs, poll);
+      clock.after(1, () => {
+        boot.isWithdrawn = true;
+      });
+    };
+    poll();
   }
 
   #replaceStore(boot: Boot, parts: NodeParts): void {

@@ -1,3 +1,4 @@
+import { dataKey, equalBytes, type ShardDescriptor } from "#proto";
 import type { Random } from "#runtime";
 import {
   type Batch,
@@ -21,6 +22,8 @@ export interface CorruptTable {
   isRecorded: boolean;
   /** A compaction has met the block, after which RocksDB rejects all writes. */
   stopsWrites: boolean;
+  /** If present, the block fails each cursor over this shard's keys, and no other read. */
+  readonly coldShard: ShardDescriptor | undefined;
 }
 
 export interface CorruptibleParts {
@@ -60,7 +63,7 @@ export class CorruptibleEngine extends EngineWrapper {
     return {
       next: (limit, maxBytes, done) => {
         this.#parts.onDataRead();
-        cursor.next(limit, maxBytes, (page) => done(this.#failure() ?? page));
+        cursor.next(limit, maxBytes, (page) => done(this.#failure(ranges) ?? page));
       },
       close: () => cursor.close(),
     };
@@ -77,10 +80,20 @@ export class CorruptibleEngine extends EngineWrapper {
     if (failure !== undefined) throw failure;
   }
 
-  #failure(): StorageError | undefined {
-    const { table, random, onDamage } = this.#parts;
-    if (table() === undefined || !random.chance(hitShare)) return undefined;
+  #failure(cursorRanges: readonly Range[] = []): StorageError | undefined {
+    const { random, onDamage } = this.#parts;
+    const table = this.#parts.table();
+    if (table === undefined) return undefined;
+    const { coldShard } = table;
+    const isHit = coldShard
+      ? cursorRanges.some((range) => isKeysOf(coldShard, range))
+      : random.chance(hitShare);
+    if (!isHit) return undefined;
     onDamage();
     return new StorageError("read_failed", corruption);
   }
+}
+
+function isKeysOf(shard: ShardDescriptor, { family, start }: Range): boolean {
+  return family === "data" && equalBytes(start, dataKey(shard.keyspace, shard.start));
 }

@@ -1,6 +1,6 @@
 /**
- * R104, R105: the nodes' stores are damaged in turn under load, beside crashes, absent nodes and other
- * damaged stores.
+ * R104, R105, R117: the nodes' stores are damaged in turn under load, beside crashes, absent nodes and
+ * other damaged stores.
  * @module
  */
 import { decodeJoinReply, decodeJoinRequest, emptyTxn, encodeJoinReply, isVacancy, latin1Of } from "#proto";
@@ -23,7 +23,7 @@ type Case = (run: FocusedRun, random: Random) => Promise<void>;
 export const damage: Focus = {
   name: "damage",
   plan,
-  phases: phasesOf([foundByRead, minorityIsDamaged, nodesCrash, quorumIsDown, damagedAgain]),
+  phases: phasesOf([foundByRead, minorityIsDamaged, nodesCrash, quorumIsDown, damagedAgain, secondBadBlock]),
   mutants: [
     {
       name: "damaged-copy-serves",
@@ -44,6 +44,27 @@ export const damage: Focus = {
       about: "R105: a node deletes its damaged store although its groups have no quorum without it",
       wire: (wire) => releasingAtOnce(wire, 1_000),
       runs: { plan, phases: phasesOf([quorumIsDown]) },
+    },
+    {
+      name: "unread-copies-trusted",
+      about: "R117: a damaged store is given up although the other copies have not been read",
+      node: ({ placement: { localCheck } }) => {
+        const onMark = localCheck.onMark.bind(localCheck);
+        localCheck.onMark = (mark) => onMark({ ...mark, ranges: [] });
+      },
+      runs: { plan, phases: phasesOf([secondBadBlock]) },
+    },
+    {
+      name: "needed-node-withdraws",
+      about: "R117: a damaged node stops its replicas although their groups have no quorum without it",
+      node: (node) => {
+        const noteDamage = node.noteDamage.bind(node);
+        node.noteDamage = (reason) => {
+          noteDamage(reason);
+          node.withdraw();
+        };
+      },
+      runs: { plan, phases: phasesOf([secondBadBlock]) },
     },
   ],
 };
@@ -158,6 +179,32 @@ async function damagedAgain(run: FocusedRun, random: Random): Promise<void> {
   await run.advance(random.below(600));
   await corrupt(run, random, [node]);
   run.count("stores damaged again during their repair");
+}
+
+/** A minority is damaged, and one of the nodes that its repair needs has a bad block that no request reads. */
+async function secondBadBlock(run: FocusedRun, random: Random): Promise<void> {
+  const { cluster, plan } = run;
+  const second = pickOne(random, cluster.nodes);
+  const others = cluster.nodes.filter((node) => node !== second);
+  const first = pickSome(random, others, (plan.replicas - 1) / 2);
+  const disks = new Set([second, ...first].map(({ diskName }) => diskName));
+  const isReplaced = ({ diskName }: SimNode): boolean => !disks.has(diskName);
+  const shards = await run.complete(
+    "placement has a leader",
+    10_000,
+    async () => cluster.admin.placement()?.shards,
+  );
+  second.corruptTable(pickOne(random, shards));
+  await corrupt(run, random, first);
+  const untilMs = run.nowMs + 90_000;
+  while (![second, ...first].every(isReplaced)) {
+    await run.complete("all shards keep serving (R117)", 10_000, () => checkKeys(run, random, []));
+    await run.advance(100);
+    if (first.some(isReplaced) && !second.hasRecordedDamage && !isReplaced(second))
+      throw new Violation("the other copies are read first", `${second.name} has an unread bad block (R117)`);
+    if (run.nowMs > untilMs) throw new Violation("both repairs end (R117)", cluster.describeReadiness());
+  }
+  run.count("repairs beside a second bad block");
 }
 
 /** A read may find the damage. Otherwise a compaction does. */

@@ -44,8 +44,8 @@ it("R58: the version waits for an old router, which later cannot join and breaks
     "responses with leased keys that an old router could not decode",
   ]));
 
-it("R104, R105: a damaged node routes requests, and is rebuilt under load", () =>
-  expectExercised(damage, ["scans through a damaged node"]));
+it("R104, R105, R117: a damaged node routes requests, and is rebuilt under load", () =>
+  expectExercised(damage, ["scans through a damaged node", "repairs beside a second bad block"]));
 
 it("R111: healthy shards serve every kind of call beside shards without a quorum", () =>
   expectExercised(deadShard, ["healthy: scan", "healthy: transaction"]));

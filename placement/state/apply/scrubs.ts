@@ -1,5 +1,5 @@
 /**
- * Keeps the records of scrubs. No repair depends on them (R106).
+ * Keeps the records of scrubs (R106).
  * @module
  */
 import { type GroupId, placementGroup, scrubSince } from "#proto";
@@ -13,6 +13,7 @@ import {
   progressOf,
   scrubRowOf,
   scrubRowsOf,
+  withUnreadable,
 } from "../scrubs.ts";
 import type { Tables } from "../tables.ts";
 import { type Applied, done, rejected } from "./result.ts";
@@ -29,6 +30,8 @@ export function applyScrubCommand(tables: Tables, command: ScrubCommand, stampMi
       return done();
     case "scrub.record":
       return recordCheck(tables, command, stampMicros);
+    case "scrub.fail":
+      return recordFailure(tables, command);
     case "scrub.start":
       return startRun(tables, command, stampMicros);
     case "scrub.end":
@@ -42,11 +45,15 @@ function recordCheck(tables: Tables, c: CommandOf<"scrub.record">, atMicros: num
   const { comparison, run } = c;
   const { group } = comparison;
   const descriptor = descriptorOf(state, group);
-  const isFull =
-    descriptor?.epoch.version === comparison.version && coversVoters(comparison.replicas, descriptor);
+  const isCurrent = descriptor?.epoch.version === comparison.version;
+  const isFull = isCurrent && coversVoters(comparison.replicas, descriptor);
+  const row = scrubRowOf(state, group);
   if (isFull) {
     const sinceMicros = comparison.atMicros;
-    tables.putScrub({ ...scrubRowOf(state, group), state: "ok", sinceMicros, wasChecked: true, run });
+    tables.putScrub({ ...withUnreadable(row, []), state: "ok", sinceMicros, wasChecked: true, run });
+  } else if (isCurrent && row.unreadable !== undefined) {
+    const unread = row.unreadable.filter((node) => !comparison.replicas.some((r) => r.nodeId === node));
+    tables.putScrub(withUnreadable(row, unread));
   }
   const kinds = differingKinds(comparison);
   if (kinds.length === 0) return done(Number(isFull));
@@ -54,6 +61,16 @@ function recordCheck(tables: Tables, c: CommandOf<"scrub.record">, atMicros: num
   const reason = `the replicas of shard ${group} differ in their ${kinds.join(", ")} at index ${comparison.index}`;
   const about = group === placementGroup ? {} : { shard: group };
   return done(Number(isFull), { atMicros, kind: "scrub_mismatch", reason, ...about });
+}
+
+function recordFailure(tables: Tables, { group, unreadable }: CommandOf<"scrub.fail">): Applied {
+  const descriptor = descriptorOf(tables.state, group);
+  if (descriptor === undefined) return done();
+  const row = scrubRowOf(tables.state, group);
+  const members = unreadable.filter((node) => descriptor.replicas.some(({ nodeId }) => nodeId === node));
+  const state = row.state === "ok" ? "unchecked" : row.state;
+  tables.putScrub({ ...withUnreadable(row, [...(row.unreadable ?? []), ...members]), state });
+  return done();
 }
 
 function recordMismatch(tables: Tables, mismatch: Comparison): void {
@@ -101,8 +118,9 @@ export function mergeScrubs(tables: Tables, source: GroupId, target: GroupId): v
   const a = scrubRowOf(state, source);
   const b = scrubRowOf(state, target);
   const isSourceWorse = a.state === "mismatch" || b.state === "ok";
+  const worse = isSourceWorse ? { ...b, ...a } : { ...a, ...b };
   tables.putScrub({
-    ...(isSourceWorse ? { ...b, ...a } : { ...a, ...b }),
+    ...withUnreadable(worse, [...(a.unreadable ?? []), ...(b.unreadable ?? [])]),
     id: target,
     sinceMicros: Math.min(a.sinceMicros, b.sinceMicros),
     wasChecked: a.wasChecked && b.wasChecked,

@@ -1,7 +1,7 @@
 import { addressOf, type GroupId, type NodeId, type ReplicaId } from "#proto";
 import type { Message, SnapshotMeta } from "#raft/core";
 import type { Clock, Logger } from "#runtime";
-import type { CursorPage, Engine, Range, RangeCursor } from "#storage";
+import { type CursorPage, type Engine, isDamage, type Range, type RangeCursor } from "#storage";
 import type { Transport } from "#transport";
 import type { HostLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";
@@ -279,6 +279,8 @@ export class SnapshotSender {
     sending.unsent = "reading";
     sending.cursor.next(this.#limits.sliceRows, this.#limits.snapshotChunkBytes, (page) =>
       this.#failStop.guarded(() => {
+        // A group may need this node for its quorum, and another leader can send the snapshot (R117).
+        if (isDamage(page)) return this.#fail(sending, "the store is damaged");
         if (page instanceof Error) throw page;
         sending.unsent = this.#encode(sending, page === "end" ? undefined : page);
         if (isLater) this.#pump(sending);
