@@ -33,7 +33,7 @@ export const adminSchemas = {
           down: { type: "integer" },
           draining: { type: "integer" },
           damaged: {
-            description: "Nodes that are down because their store is damaged. Absent if none is",
+            description: "Nodes whose store is damaged. Absent if none is",
             type: "integer",
           },
           sick: {

@@ -3,6 +3,7 @@
  * other damaged stores.
  * @module
  */
+import { Placement } from "#placement";
 import { decodeJoinReply, decodeJoinRequest, emptyTxn, encodeJoinReply, isVacancy, latin1Of } from "#proto";
 import type { ScanOutcome, TxnOutcome } from "#router/routing";
 import { type Random, seededRandom } from "#runtime";
@@ -17,6 +18,7 @@ import type { Focus, FocusedRun } from "./run.ts";
 
 const timeoutMs = 2_000;
 const rounds = 3;
+const keepServing = "all shards keep serving (R117)";
 
 type Case = (run: FocusedRun, random: Random) => Promise<void>;
 
@@ -29,7 +31,8 @@ export const damage: Focus = {
       name: "damaged-copy-serves",
       about: "R104: a node keeps its replicas running after a checksum has failed",
       node: (node) => {
-        node.withdraw = () => {};
+        node.noteDamage = () => {};
+        node.isWithdrawn = () => true;
       },
       runs: { plan, phases: phasesOf([foundByRead]) },
     },
@@ -48,15 +51,23 @@ export const damage: Focus = {
     {
       name: "unread-copies-trusted",
       about: "R117: a damaged store is given up although the other copies have not been read",
-      node: ({ placement: { localCheck } }) => {
-        const onMark = localCheck.onMark.bind(localCheck);
-        localCheck.onMark = (mark) => onMark({ ...mark, ranges: [] });
+      install: () => {
+        const { start } = Placement.prototype;
+        Placement.prototype.start = function (this: Placement) {
+          const onMark = this.localCheck.onMark.bind(this.localCheck);
+          this.localCheck.onMark = (mark) => onMark({ ...mark, ranges: [] });
+          start.call(this);
+        };
+        return () => {
+          Placement.prototype.start = start;
+        };
       },
       runs: { plan, phases: phasesOf([secondBadBlock]) },
     },
     {
       name: "needed-node-withdraws",
       about: "R117: a damaged node stops its replicas although their groups have no quorum without it",
+      stalls: keepServing,
       node: (node) => {
         const noteDamage = node.noteDamage.bind(node);
         node.noteDamage = (reason) => {
@@ -198,7 +209,7 @@ async function secondBadBlock(run: FocusedRun, random: Random): Promise<void> {
   await corrupt(run, random, first);
   const untilMs = run.nowMs + 90_000;
   while (![second, ...first].every(isReplaced)) {
-    await run.complete("all shards keep serving (R117)", 10_000, () => checkKeys(run, random, []));
+    await run.complete(keepServing, 10_000, () => checkKeys(run, random, []));
     await run.advance(100);
     if (first.some(isReplaced) && !second.hasRecordedDamage && !isReplaced(second))
       throw new Violation("the other copies are read first", `${second.name} has an unread bad block (R117)`);

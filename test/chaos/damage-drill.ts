@@ -22,15 +22,44 @@ export interface DrillOptions {
 }
 
 const patience = { limitMs: 30 * 60_000, everyMs: 200 };
-/** A flipped bit does no harm if its block is cached, or holds no live row. */
+/** A flipped bit is not found if it is in an index, or in a block that no shard's range includes. */
 const flipsMax = 5;
 /** A store of up to this size may have all its rows in write buffers. */
 const bufferedMegabytesMax = 300;
 
 /** @returns the violations */
-export async function damageDrill(
+export function damageDrill(scope: Scope, options: DrillOptions): Promise<readonly string[]> {
+  const { megabytes, damagedNodes, say } = options;
+  return underBank(scope, options, async ({ cluster, kv, bank }) => {
+    for (const member of cluster.members.slice(0, damagedNodes)) {
+      if (megabytes <= bufferedMegabytesMax) await moveRowsToTables(kv, member.name);
+      await damage(cluster, kv, member, say);
+      await untilReportedHealthy(cluster, kv);
+      say(`${member.name} is rebuilt; ${bank.counts.committed} transfers so far`);
+    }
+  });
+}
+
+export interface BankOptions extends Omit<DrillOptions, "damagedNodes"> {
+  /** Further variables of each node. */
+  readonly environment?: Readonly<Record<string, string>>;
+}
+
+export interface BankedCluster {
+  readonly cluster: Cluster;
+  readonly kv: Kvorum;
+  readonly bank: Bank;
+}
+
+/**
+ * Runs `act` on three healthy nodes, beside a bank and the keys `bulk/…`. It then checks the bank's sum,
+ * those keys, and that all replicas agree.
+ * @returns the violations
+ */
+export async function underBank(
   scope: Scope,
-  { megabytes, damagedNodes, pauseMs, say }: DrillOptions,
+  { megabytes, pauseMs, say, environment }: BankOptions,
+  act: (banked: BankedCluster) => Promise<void>,
 ): Promise<readonly string[]> {
   const cluster = await Cluster.startHealthy({
     folder: scope.folder(),
@@ -38,7 +67,7 @@ export async function damageDrill(
     shards: 4,
     // As in a cluster from `kvorum init`, each node is a founder and is bound to its id.
     commonFlags: ["--bootstrap-expect", "3", "--shards", "4"],
-    environmentOf: (name) => ({ environment: { KVORUM_NODE_ID: name.slice(1) } }),
+    environmentOf: (name) => ({ environment: { ...environment, KVORUM_NODE_ID: name.slice(1) } }),
   });
   const kv = new Kvorum({ urls: cluster.clients.map(({ url }) => url), timeout: "30s" });
   const keys = await load(kv, megabytes);
@@ -48,12 +77,7 @@ export async function damageDrill(
   const violations: string[] = [];
   try {
     await untilReportedHealthy(cluster, kv);
-    for (const member of cluster.members.slice(0, damagedNodes)) {
-      if (megabytes <= bufferedMegabytesMax) await moveRowsToTables(kv, member.name);
-      await damage(cluster, kv, member, say);
-      await untilReportedHealthy(cluster, kv);
-      say(`${member.name} is rebuilt; ${bank.counts.committed} transfers so far`);
-    }
+    await act({ cluster, kv, bank });
   } finally {
     violations.push(...(await bank.finish()));
   }

@@ -1,0 +1,15 @@
+// @module-tag slow
+import { expect, it } from "vitest";
+import { badSectorDrill, secondBadBlockDrill } from "../chaos/block-drills.ts";
+import { testScope } from "../support/launcher/test-scope.ts";
+
+const scope = testScope();
+const options = { megabytes: 5, pauseMs: 500, say: () => {} };
+
+it.runIf(process.platform === "linux")(
+  "R117: a sector that returns EIO ends no process, and its shard is not healthy until it is rebuilt",
+  async () => expect(await badSectorDrill(scope, options)).toEqual([]),
+);
+
+it("R106, R117: a cached bad block and an unread one are repaired in turn, while both shards serve", async () =>
+  expect(await secondBadBlockDrill(scope, options)).toEqual([]));
