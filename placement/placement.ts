@@ -163,7 +163,7 @@ export class Placement {
     if (this.#started) this.#agent.announceStop();
   }
 
-  /** Notifies placement's leader that the store is damaged. `onMayWithdraw` follows when it decides (R117). */
+  /** Notifies placement's leader that the store is damaged. `onMayWithdraw` follows its decision (R117). */
   announceDamage(reason: string): void {
     this.#agent.announceDamage(reason);
   }

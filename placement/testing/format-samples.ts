@@ -84,6 +84,7 @@ export const reportReplies: readonly ReportReply[] = [
   { ...accepted, settings, ask: [4], members: [1, 2, 3], orders },
   { ...accepted, ask: [], members: [1], orders: [], cold: true },
   { ...accepted, ask: [], members: [1], orders: [], wantTemperatures: true },
+  { ...accepted, ask: [], members: [1], orders: [], mayWithdraw: true },
 ];
 
 export const registerReplies: readonly RegisterReply[] = [

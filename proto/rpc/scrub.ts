@@ -32,7 +32,7 @@ const records = {
       reading: { bytes: "uint" },
       /** `version` is the shard's range version at the mark. */
       done: { index: "positive", version: "uint", digests: "RowsDigest[]" },
-      /** `reason` continues a sentence that starts with the node's name. `isUnreadable`: a read has failed. */
+      /** `reason` continues a sentence that starts with the node's name. `isUnreadable`: a read failed. */
       failed: { reason: "string", isUnreadable: "flag" },
     },
   },

@@ -192,7 +192,7 @@ async function damagedAgain(run: FocusedRun, random: Random): Promise<void> {
   run.count("stores damaged again during their repair");
 }
 
-/** A minority is damaged, and one of the nodes that its repair needs has a bad block that no request reads. */
+/** A minority is damaged, and a node that its repair needs has a bad block that no request reads. */
 async function secondBadBlock(run: FocusedRun, random: Random): Promise<void> {
   const { cluster, plan } = run;
   const second = pickOne(random, cluster.nodes);

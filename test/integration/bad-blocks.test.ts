@@ -11,5 +11,5 @@ it.runIf(process.platform === "linux")(
   async () => expect(await badSectorDrill(scope, options)).toEqual([]),
 );
 
-it("R106, R117: a cached bad block and an unread one are repaired in turn, while both shards serve", async () =>
+it("R106, R117: a cached and an unread bad block are repaired in turn, while both shards serve", async () =>
   expect(await secondBadBlockDrill(scope, options)).toEqual([]));
