@@ -18,7 +18,10 @@ export const scrubSchemas = {
     required: ["ok", "unchecked", "mismatch", "overdue", "oldest_age_ms"],
     properties: {
       ok: { description: "All present voters were read, and agreed", type: "integer" },
-      unchecked: { description: "The shard or a voter has had no full check, or the last check failed", type: "integer" },
+      unchecked: {
+        description: "The shard or a voter has had no full check, or the last check failed",
+        type: "integer",
+      },
       mismatch: { description: "Replicas differed, and no full check has passed since", type: "integer" },
       overdue: { description: "Without a full check for twice `scrub_interval_ms`", type: "integer" },
       oldest_age_ms: { description: "The longest time that a shard has had no full check", type: "integer" },

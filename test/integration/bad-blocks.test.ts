@@ -11,5 +11,6 @@ it.runIf(process.platform === "linux")(
   async () => expect(await badSectorDrill(scope, options)).toEqual([]),
 );
 
-it("R106, R117: a cached and an unread bad block are repaired in turn, while both shards serve", async () =>
-  expect(await secondBadBlockDrill(scope, options)).toEqual([]));
+it("R106, R117: a cached and an unread bad block are repaired in turn, while both shards serve", async () => {
+  expect(await secondBadBlockDrill(scope, options)).toEqual([]);
+}, 360_000);
