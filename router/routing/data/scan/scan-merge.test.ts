@@ -121,7 +121,10 @@ describe("merged pages contain each key of the range once, in order", () => {
         fc.array(boundaries, { minLength: 1, maxLength: 4 }),
         fc.record({ start: bound, end: bound }),
         fc.boolean(),
-        fc.record({ limit: fc.integer({ min: 1, max: 70 }), maxBytes: fc.constantFrom(100, 1_000, 100_000) }),
+        fc.record({
+          limit: fc.oneof(fc.integer({ min: 1, max: 70 }), fc.integer({ min: 101, max: 400 })),
+          maxBytes: fc.constantFrom(100, 1_000, 100_000),
+        }),
         fc.array(fc.nat({ max: 10 }), { minLength: 1 }),
         (present, layouts, range, reverse, size, draws) => {
           let turn = 0;
@@ -181,6 +184,49 @@ describe("requests to shards", () => {
       const requests = [...merge.nextRequests(size).values()];
       expect(requests).toMatchObject([{ limit: 101, start: reverse ? Buffer.from("m") : noBytes }]);
     }
+  });
+});
+
+describe.each([false, true])("a scan of range shards with few keys (reverse: %s)", (reverse) => {
+  const keyspace: KeyspaceDescriptor = { id: 1, name: "k", partition: "range", slots: 0, replicas: 3 };
+
+  /** Reads one page of shards with these numbers of keys. @returns the rows that each round requests */
+  function roundsOf(counts: number[], limit: number): number[][] {
+    const sizes = reverse ? counts.toReversed() : counts;
+    const keys = sizes.flatMap((n, i) =>
+      Array.from({ length: n }, (_, k) => Uint8Array.of(7 * i + 1, k >> 8, k)),
+    );
+    const boundaries = sizes.slice(1).map((_, i) => Uint8Array.of(7 * (i + 1)));
+    const shards = new Shards(keys, keyspace, boundaries, () => 0);
+    const whole = { start: noBytes, end: noBytes };
+    const merge = new ScanMerge(keyspace, whole, reverse, boundaries, (key) => shards.endOf(key));
+    const size = { limit, maxBytes: 2 ** 22 };
+    const rounds: number[][] = [];
+    while (!merge.page(size).isFull) {
+      const requests = [...merge.nextRequests(size)];
+      rounds.push(requests.map(([, params]) => params.limit));
+      merge.take(new Map(requests.map(([part, params]) => [part, shards.page(params, reverse)])));
+    }
+    const wanted = (reverse ? keys.toReversed() : keys).slice(0, limit);
+    expect(merge.page(size).items.map((item) => hex(item.key))).toEqual(wanted.map(hex));
+    return rounds;
+  }
+
+  it("R41: reads the shards after the first together, within the room of one page", () => {
+    expect(roundsOf(Array(6).fill(20), 1_000)).toEqual([[1_001], [981, 245, 245, 245, 245]]);
+  });
+
+  it("reads a shard again from its start if it exceeds its share", () => {
+    expect(roundsOf([20, 20, 2_000, 20], 1_000)).toEqual([
+      [1_001],
+      [981, 490, 490],
+      expect.arrayContaining([961]),
+    ]);
+  });
+
+  it("reads no shard beyond a short page, or beyond one that the first shard fills", () => {
+    expect(roundsOf([1, 500, 500, 500], 100)).toEqual([[101], [100]]);
+    expect(roundsOf([2_000, 20, 20], 1_000)).toEqual([[1_001]]);
   });
 });
 

@@ -10,6 +10,7 @@ import {
 } from "#proto";
 import type { ScannedItem } from "../../core/outcome.ts";
 import type { KeyRange } from "../../core/routes/route-map.ts";
+import { shardsAhead, shardsAheadMax, shareOf } from "./read-ahead.ts";
 
 /** A key range that remains to be read: initially one shard's portion, later what its pages have left. */
 export interface Part {
@@ -43,11 +44,12 @@ export interface PageSize {
 const shareBytesMin = 16 * 1024;
 /** Per-item size in addition to the key and value. */
 const itemOverheadBytes = 64;
+/** A page of up to this many rows reads no shard ahead. It usually ends in the next one. */
+const shortPageRowsMax = 100;
 /** A scan probes ahead after this many empty shards in a row. An ordinary range may start with one. */
 const emptyRunMin = 2;
 /** A round then covers this multiple of the empty shards so far, which bounds the wasted probes. */
 const probeGrowth = 4;
-const probesMax = 64;
 /** The page size of a probe. No row fits, so the response only says whether the part has one. */
 const probeSize = { limit: 1, maxBytes: 1, strict: true };
 
@@ -68,8 +70,10 @@ export class ScanMerge {
   readonly #endOf: (key: Uint8Array) => Uint8Array | undefined;
   /** In a range keyspace: the number of empty parts since the last one with a row. */
   #emptyRun = 0;
-  /** The parts that the current round only tests for rows. */
-  #probed: readonly Part[] = [];
+  /** In a range keyspace: the number of shards whose part has ended. */
+  #endedShards = 0;
+  /** The parts that the current round reads ahead, or only tests for rows. */
+  #ahead: readonly Part[] = [];
 
   /**
    * @param boundaries - the known shard boundaries, ascending
@@ -92,7 +96,12 @@ export class ScanMerge {
 
   /** The requests needed to complete a page of this size, in scan order. */
   nextRequests(size: PageSize): Map<Part, PageParams> {
-    this.#probed = this.#partsToProbe();
+    const room = { limit: size.limit - this.#found.length, maxBytes: size.maxBytes };
+    const mayReadAhead = size.limit > shortPageRowsMax && this.#endedShards > 0;
+    const width = mayReadAhead ? shardsAhead(room.limit, this.#found.length / this.#endedShards) : 0;
+    const probes =
+      this.#emptyRun < emptyRunMin ? 0 : Math.min(probeGrowth * this.#emptyRun - 1, shardsAheadMax);
+    this.#ahead = this.#partsAhead(Math.max(width, probes));
     const fitting = this.#fitting(size);
     const last = fitting < this.#found.length ? this.#found[fitting - 1] : undefined;
     const blocking = this.#parts.filter((part) => last === undefined || !this.#isBefore(last.key, part));
@@ -112,14 +121,15 @@ export class ScanMerge {
         return [part, { limit, maxBytes, strict: i > 0, ...this.#boundsOf(part) }];
       }),
     );
-    for (const part of this.#probed) requests.set(part, { ...probeSize, ...part.keys });
+    const aheadSize = width > 0 ? shareOf(room, this.#ahead.length) : probeSize;
+    for (const part of this.#ahead) requests.set(part, { ...aheadSize, ...part.keys });
     return requests;
   }
 
-  /** After a run of empty shards, returns one part for each of the shards that follow the next. */
-  #partsToProbe(): readonly Part[] {
-    if (this.#emptyRun < emptyRunMin) return [];
-    const width = Math.min(probeGrowth * this.#emptyRun, probesMax);
+  /** Returns one part for each of the shards that follow the next. */
+  #partsAhead(count: number): readonly Part[] {
+    if (count === 0) return [];
+    const width = count + 1;
     // The last part of a forward scan spans all remaining shards.
     for (let at = 0; !this.#reverse && at < width; at++) {
       const part = this.#parts[at];
@@ -130,11 +140,19 @@ export class ScanMerge {
     return this.#parts.slice(1, width);
   }
 
-  /** Whether a round of probes has found the next row. A shard beyond that must not delay the scan. */
-  hasFoundNext(pages: ReadonlyMap<Part, PartPage>): boolean {
-    if (this.#probed.length === 0) return false;
-    const next = this.#parts.find((part) => !isEmptyPage(pages.get(part)));
-    return next !== undefined && pages.has(next);
+  /** Whether the missing pages of a round are of no use. A shard beyond the page must not delay the scan. */
+  needsNoMore(pages: ReadonlyMap<Part, PartPage>, { limit }: PageSize): boolean {
+    if (this.#ahead.length === 0) return false;
+    const whole = this.#wholeParts(pages);
+    const next = this.#parts[whole.length];
+    const rows = whole.reduce((sum, part) => sum + (pages.get(part)?.rows.length ?? 0), this.#found.length);
+    return rows > limit || (next !== undefined && pages.has(next));
+  }
+
+  /** The first parts, as far as each has ended within its page. */
+  #wholeParts(pages: ReadonlyMap<Part, PartPage>): readonly Part[] {
+    const firstOpen = this.#parts.findIndex((part) => !isWholePage(pages.get(part)));
+    return firstOpen < 0 ? this.#parts : this.#parts.slice(0, firstOpen);
   }
 
   /** Merges the pages of one round. */
@@ -144,9 +162,10 @@ export class ScanMerge {
     this.#emptyRun = areEmpty ? this.#emptyRun + pages.size : 0;
     const wasEmpty = this.#found.length === 0;
     const parts = this.#parts.filter((part) => !pages.has(part));
+    const whole = this.#ahead.length > 0 ? this.#wholeParts(pages) : [];
     for (const [part, page] of pages) {
-      // The part is read from its start, so that its rows show one state of the shard.
-      if (this.#probed.includes(part) && !isEmptyPage(page)) {
+      // The part is read again from its start, so that its rows show one state of the shard.
+      if (this.#ahead.includes(part) && !isEmptyPage(page) && !whole.includes(part)) {
         parts.push(part);
         continue;
       }
@@ -154,6 +173,7 @@ export class ScanMerge {
       for (const { key, stored } of rows) this.#found.push({ key: decodeKey(key, partition), stored });
       const [before, beyond] = upTo === undefined ? [part] : cut(part, upTo);
       if (beyond !== undefined) parts.push({ ...beyond, ...fresh });
+      if (rest === undefined && partition === "range") this.#endedShards += 1;
       if (rest === undefined) continue;
       const keys = this.#reverse ? { ...before.keys, end: rest } : { ...before.keys, start: rest };
       parts.push({ ...before, keys, pages: part.pages + 1, isLarge: rows.length === 0 });
@@ -216,6 +236,11 @@ export class ScanMerge {
 }
 
 const fresh = { pages: 0, isLarge: false };
+
+/** A page that ends at an unknown boundary leaves a part of its own. */
+function isWholePage(page: PartPage | undefined): boolean {
+  return page !== undefined && page.rest === undefined && page.upTo === undefined;
+}
 
 function isEmptyPage(page: PartPage | undefined): boolean {
   return page?.rows.length === 0 && page.rest === undefined;

@@ -107,7 +107,7 @@ export class Scan {
       return this.#fail(tooBusy(stats, "router_in_flight", detail));
     }
     this.#pages.set(part, page);
-    if (this.#merge.hasFoundNext(this.#pages)) this.#endRound();
+    if (this.#merge.needsNoMore(this.#pages, this.#params)) this.#endRound();
   }
 
   /** Returns the rows that are already final as a short page, if the caller makes progress with it. */
