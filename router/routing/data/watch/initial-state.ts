@@ -1,15 +1,13 @@
 import { type Change, inRange, keyAfter, type ScannedRow } from "#proto";
-import { type Cancel, invariant } from "#runtime";
-import type { ReadPermit } from "../../core/admission/read-admission.ts";
-import type { Failure, PageOutcome } from "../../core/outcome.ts";
-import { PageCall } from "../scan/page-call.ts";
+import { invariant } from "#runtime";
+import type { Page } from "../scan/page-round.ts";
 import type { PageParams } from "../scan/scan-merge.ts";
+import { shardsAhead, shareOf } from "../scan/read-ahead.ts";
+import { InitialPage, type PageOwner } from "./initial-page.ts";
 import type { KeyIterator, KeyPage } from "./key-iterator.ts";
-import type { CursorOwner, ShardCursor } from "./shard-cursor.ts";
-
-const pageTimeoutMs = 10_000;
-
-export type PageOwner = Pick<CursorOwner, "context" | "routes" | "values" | "advance" | "fail">;
+import { type PageAhead, PagesAhead } from "./pages-ahead.ts";
+import { listedShardsMax } from "./position-tracker.ts";
+import type { ShardCursor } from "./shard-cursor.ts";
 
 /** What the initial state needs from its watch. */
 interface InitialStateOwner extends PageOwner {
@@ -39,6 +37,7 @@ export class InitialState {
   #page: PageState = { kind: "idle" };
   /** The paused cursor. */
   #cursor: ShardCursor | undefined;
+  #ahead: PagesAhead | undefined;
 
   constructor(owner: InitialStateOwner, iterator: KeyIterator) {
     this.#owner = owner;
@@ -59,7 +58,7 @@ export class InitialState {
     const row = page.rows[page.at++];
     if (row === undefined) {
       this.iterator.position = page.after;
-      this.discard();
+      this.#page = { kind: "idle" };
       return undefined;
     }
     page.cursor.lastDelivered = page.revision;
@@ -69,29 +68,41 @@ export class InitialState {
 
   /** Requests the next page, unless one is buffered or in flight. */
   readNext(): void {
-    const { cursors } = this.#owner;
-    /** A page may span a whole shard, so it needs the shard's only cursor. */
-    const isOnly = (cursor: ShardCursor): boolean =>
-      cursors.includes(cursor) && cursors.every((other) => other === cursor || other.shard !== cursor.shard);
-    if (this.#cursor !== undefined && !isOnly(this.#cursor)) {
+    if (this.#cursor !== undefined && !this.#isOnly(this.#cursor)) {
       this.end();
       this.#cursor = undefined;
     }
+    if (this.#ahead?.cursors.every((cursor) => this.#isOnly(cursor)) === false) this.discardAhead();
     if (this.#page.kind !== "idle" || this.iterator.isExhausted) return;
     const params = this.iterator.params();
-    const cursor = cursors.find(({ range }) => inRange(params.start, range.start, range.end));
+    const cursor = this.#cursorOf(params.start);
+    const ahead = cursor && this.#ahead?.peek(cursor, params);
+    if (ahead === undefined) this.discardAhead();
+    else if (ahead.page === undefined) return;
     // While the next page has to wait, a paused cursor would keep the others from catching up.
     if (cursor !== this.#cursor) this.#cursor?.limitTo(Number.POSITIVE_INFINITY);
-    this.#cursor = cursor !== undefined && isOnly(cursor) ? cursor : undefined;
+    this.#cursor = cursor !== undefined && this.#isOnly(cursor) ? cursor : undefined;
     if (cursor === undefined || this.#cursor === undefined) return;
+    if (ahead?.page !== undefined) {
+      this.#ahead?.shift();
+      this.#take(cursor, ahead.params, ahead.page);
+      return;
+    }
     cursor.limitTo(cursor.upTo);
     this.#send(cursor, params);
+  }
+
+  /** Unpauses the cursors of the shards that were read ahead. */
+  discardAhead(): void {
+    this.#ahead?.discard();
+    this.#ahead = undefined;
   }
 
   /** Discards undelivered rows. They can be read again. */
   discard(): void {
     if (this.#page.kind === "reading") this.#page.call.cancel();
     this.#page = { kind: "idle" };
+    this.discardAhead();
   }
 
   /** Discards the page and unpauses the cursor. */
@@ -100,16 +111,56 @@ export class InitialState {
     this.#cursor?.limitTo(Number.POSITIVE_INFINITY);
   }
 
+  /** A page may span a whole shard, so it needs the shard's only cursor. */
+  #isOnly(cursor: ShardCursor): boolean {
+    const { cursors } = this.#owner;
+    return (
+      cursors.includes(cursor) && cursors.every((other) => other === cursor || other.shard !== cursor.shard)
+    );
+  }
+
+  #cursorOf(key: Uint8Array): ShardCursor | undefined {
+    return this.#owner.cursors.find(({ range }) => inRange(key, range.start, range.end));
+  }
+
   #send(cursor: ShardCursor, params: PageParams): void {
     const call = new InitialPage(this.#owner, params, (outcome) => {
       this.#page = { kind: "idle" };
       this.#take(cursor, params, outcome);
+      if (outcome.rest === undefined && outcome.upTo !== undefined)
+        this.#readAhead(params, outcome, outcome.upTo);
     });
     this.#page = { kind: "reading", call };
     call.start();
   }
 
-  #take(cursor: ShardCursor, params: PageParams, outcome: Exclude<PageOutcome, Failure>): void {
+  /** Reads the shards from `from` on, after a page has ended with its shard. */
+  #readAhead(size: PageParams, { rows }: Page, from: Uint8Array): void {
+    const { cursors, routes, context } = this.#owner;
+    // Beyond that many shards, an event may have to wait for all other cursors.
+    if (this.#page.kind !== "buffered" || cursors.length > listedShardsMax) return;
+    const width = shardsAhead(size.limit, rows.length);
+    const pages: PageAhead[] = [];
+    for (let start = from; pages.length < width && start.length > 0; ) {
+      const cursor = this.#cursorOf(start);
+      const params = this.iterator.paramsFrom(start);
+      const shard = context.cache.lookup(routes, start)?.shard;
+      if (cursor === undefined || params === undefined || shard?.id !== cursor.shard) break;
+      if (cursor === this.#cursor || !this.#isOnly(cursor)) break;
+      pages.push({ cursor, params });
+      start = shard.end;
+    }
+    if (pages.length < 2) return;
+    const share = shareOf(size, pages.length);
+    const shared = pages.map(({ cursor, params }) => ({ cursor, params: { ...params, ...share } }));
+    this.#ahead = new PagesAhead(this.#owner, shared, () => {
+      this.readNext();
+      this.#owner.advance();
+    });
+    this.#ahead.start();
+  }
+
+  #take(cursor: ShardCursor, params: PageParams, outcome: Page): void {
     const page = this.iterator.read(params, outcome);
     const revision = outcome.clockMicros;
     // The page is read again if it was incomplete, or came from another shard.
@@ -119,60 +170,6 @@ export class InitialState {
       return this.#owner.fail("compacted", `shard ${cursor.shard} has not reached the token's revision`);
     cursor.limitTo(revision);
     this.#page = { kind: "buffered", ...page, cursor, revision, at: 0 };
-  }
-}
-
-/** The read of one page of an initial state, in a queue with those of all watches (R90). */
-export class InitialPage {
-  readonly #owner: PageOwner;
-  readonly #params: PageParams;
-  readonly #take: (outcome: Exclude<PageOutcome, Failure>) => void;
-  #withdraw: Cancel | undefined;
-  #started: { readonly call: PageCall; readonly permit: ReadPermit } | undefined;
-
-  /** @param take - not called after a failure, which ends the watch */
-  constructor(owner: PageOwner, params: PageParams, take: (outcome: Exclude<PageOutcome, Failure>) => void) {
-    this.#owner = owner;
-    this.#params = params;
-    this.#take = take;
-  }
-
-  start(): void {
-    this.#withdraw = this.#owner.context.largeReads.admitInitialState((permit) => this.#send(permit));
-  }
-
-  cancel(): void {
-    this.#withdraw?.();
-    this.#started?.call.cancel();
-    this.#started?.permit.release();
-  }
-
-  #send(permit: ReadPermit): void {
-    const owner = this.#owner;
-    const { context, routes, values } = owner;
-    const { hasWaited } = permit;
-    const scan = {
-      consistency: "linearizable",
-      reverse: false,
-      keysOnly: !values,
-      hasWaited,
-      requester: permit,
-    } as const;
-    const call = new PageCall(context, routes, scan, this.#params, pageTimeoutMs, (outcome) => {
-      if (outcome.kind === "failed") owner.fail("unavailable", outcome.detail);
-      else {
-        const { rows } = outcome;
-        permit.countPage(
-          rows.length,
-          rows.reduce((sum, { key, stored }) => sum + key.length + stored.value.length, 0),
-        );
-        this.#take(outcome);
-        owner.advance();
-      }
-      permit.release();
-    });
-    this.#started = { call, permit };
-    call.advance();
   }
 }
 

@@ -68,7 +68,16 @@ export class KeyIterator {
   /** Moves past a finished range, and returns the next page request. */
   params(): PageParams {
     this.position = this.#unread;
-    const { next } = this.position;
+    return this.#paramsAt(this.position.next);
+  }
+
+  /** The request of a later page of the present range; undefined if the range ends before the encoded key. */
+  paramsFrom(start: Uint8Array): PageParams | undefined {
+    const { end } = this.#current().span;
+    return end.length > 0 && compareBytes(start, end) >= 0 ? undefined : this.#paramsAt(start);
+  }
+
+  #paramsAt(next: Uint8Array): PageParams {
     const { slots } = this.#keyspace;
     const { keys, span, isInAllSlots } = this.#current();
     const size = { limit: pageRows, maxBytes: pageBytes, strict: false };

@@ -380,3 +380,38 @@ describe.each([
     fc.assert(property, { numRuns });
   });
 });
+
+describe("an initial state of many small shards (R27)", () => {
+  it("reads the shards after the first together", () => {
+    const b = new WatchFixture(seededRandom(1), keys.slice(1));
+    for (const key of keys) b.put(key);
+    const client = new TestWatcher(b, everything, undefined, true);
+    b.clock.advance(400);
+    expect(client.changes.map(name)).toEqual(b.changes.map(name));
+    expect([b.scans.length, new Set(b.scans.map(({ atMs }) => atMs)).size]).toEqual([keys.length, 2]);
+  });
+
+  it("has one version of each key and all its later changes, under writes, splits and merges", () => {
+    for (let seed = 0; seed < 60; seed++) {
+      const random = seededRandom(seed);
+      const b = new WatchFixture(random, keys.slice(2));
+      const anyKey = (): string => keys[random.below(keys.length)]!;
+      for (const key of keys) b.put(key);
+      const client = new TestWatcher(b, everything, undefined, true);
+      for (let ms = 0; ms < 60; ms++) {
+        b.put(anyKey());
+        if (random.chance(0.03)) b.split(anyKey(), random.chance(0.5));
+        if (random.chance(0.03)) b.mergeAt(anyKey(), random.chance(0.5), random.chance(0.5));
+        if (random.chance(0.05)) client.resume(1 + random.below(8));
+        b.clock.advance(1);
+      }
+      client.resume(Number.POSITIVE_INFINITY);
+      b.clock.advance(2_000);
+      const reported = revisionsOf(client.changes);
+      for (const [key, all] of revisionsOf(b.changes)) {
+        const known = reported.get(key) ?? [0];
+        expect(known, `key ${key} of seed ${seed}`).toEqual(all.slice(-known.length));
+      }
+    }
+  });
+});

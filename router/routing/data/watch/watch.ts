@@ -288,7 +288,8 @@ export class Watch extends BaseWatch {
 
   #readNext(): void {
     if (!this.#isActive) return;
-    // Called first, because it may unpause a cursor.
+    // Called first, because they may unpause cursors.
+    if (this.#isBlocked) this.#initial?.discardAhead();
     if (this.#state.kind === "open") this.#initial?.readNext();
     this.readCursors();
     // After a merge, the next page waits until the shard's cursors have the same revision and are joined.

@@ -1,5 +1,5 @@
 import { keyAfter, type ScannedRow } from "#proto";
-import { InitialPage, type PageOwner } from "../initial-state.ts";
+import { InitialPage, type PageOwner } from "../initial-page.ts";
 import type { KeyIterator, KeyPage } from "../key-iterator.ts";
 
 /**
