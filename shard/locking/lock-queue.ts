@@ -36,6 +36,8 @@ export class LockQueue<Waiter extends Contender> {
   readonly reserved: LockTable<Holder> = new LockTable();
   /** Splits, freezes and snapshots that need a shard without parts (R53, R54). Each blocks prepares. */
   readonly drains: Set<() => void> = new Set();
+  /** Called for each prepare that meets no lock, and that a snapshot keeps out. */
+  readonly onKeptOut: Set<() => void> = new Set();
   readonly #rows: Pick<Engine, "get" | "fetches">;
 
   constructor(machine: ShardStateMachine, rows: Pick<Engine, "get" | "fetches">) {
@@ -68,6 +70,7 @@ export class LockQueue<Waiter extends Contender> {
     if (this.#rows.fetches.begin().attempt(() => isOutdated(contender, this.#rows, this.machine)) === true)
       return "fail";
     if (isLocked) return holdsLocks && this.#isLocked(contender, isOlder) ? "die" : "wait";
+    for (const notify of this.onKeptOut) notify();
     const isNext =
       this.drains.size === 0 &&
       this.waiting.conflict(contender.footprint, 0, isOlder) === undefined &&

@@ -105,9 +105,10 @@ export class WriteWaits {
 
   /**
    * Keeps new prepares out for a snapshot's barrier, until the returned function is called (R54).
+   * @param onKeptOut - runs whenever a prepare waits or is rejected meanwhile
    * @param then - runs once, as soon as the shard has no parts or has another leader
    */
-  exclude(machine: ShardStateMachine, then: () => void): Cancel {
+  exclude(machine: ShardStateMachine, onKeptOut: () => void, then: () => void): Cancel {
     const queue = this.#queueOf(machine);
     let isNotified = false;
     const notify = (): void => {
@@ -116,9 +117,11 @@ export class WriteWaits {
       then();
     };
     queue.drains.add(notify);
+    queue.onKeptOut.add(onKeptOut);
     if (queue.isDrained) notify();
     return () => {
       queue.drains.delete(notify);
+      queue.onKeptOut.delete(onKeptOut);
       this.changed(machine);
     };
   }

@@ -146,7 +146,8 @@ export class CutHandler {
   #drain(pending: PendingStep, barrier: string): void {
     const { pauses, locks, propose } = this.#options;
     const { machine } = pending;
-    const admitPrepares = locks.exclude(machine, () =>
+    const onKeptOut = (): void => pauses.recordDelay(machine.group);
+    const admitPrepares = locks.exclude(machine, onKeptOut, () =>
       // The entry wakes a quiesced group, which would otherwise prolong the pause.
       propose(machine.group, noopProposal, (clockMicros) => {
         if (clockMicros === undefined) reject(pending, redirectFrom(machine));

@@ -1,10 +1,14 @@
 import type { GroupId } from "#proto";
 import type { Cancel, Clock } from "#runtime";
 
-/** After a barrier, a shard accepts no other for this many times as long: they take a tenth of its time. */
+/**
+ * After writes have waited for a barrier, a shard accepts no other for this many times as long. Writes thus
+ * wait for at most a tenth of the time.
+ */
 const restRatio = 9;
-const restMsMin = 200;
 const restMsMax = 2_000;
+/** A router's wait for the present barriers, and for the rest that will follow them. */
+const busyWaitMs = 200;
 /** Other routers' barriers may join for this share of a step's time limit: all waited for the same rest. */
 const joinShare = 1 / 5;
 /** Upper bounds of the histogram's buckets, in seconds. */
@@ -24,8 +28,8 @@ interface PausedShard {
   /** The most shards that one of its barriers has covered since its last complete rest. */
   width: number;
   restUntilMs: number;
-  /** When the oldest of the present barriers began. */
-  busySinceMs: number;
+  /** When the first write began to wait for the present barriers; undefined if none has. */
+  delayedSinceMs: number | undefined;
   /** Set while a barrier holds. */
   pause: { readonly sinceMs: number; readonly waiting: (() => void)[] } | undefined;
   cancelTimer: Cancel;
@@ -50,9 +54,17 @@ export class WritePauses {
     this.#clock = clock;
   }
 
-  /** The queue that a command must join instead of being proposed; undefined unless the shard is paused. */
+  /** The queue that the caller's command must join instead of being proposed, if the shard is paused. */
   queueOf(group: GroupId): (() => void)[] | undefined {
-    return this.#shards.size === 0 ? undefined : this.#shards.get(group)?.pause?.waiting;
+    const waiting = this.#shards.size === 0 ? undefined : this.#shards.get(group)?.pause?.waiting;
+    if (waiting !== undefined) this.recordDelay(group);
+    return waiting;
+  }
+
+  /** Records that a write or a prepare has to wait. The shard then rests after its present barriers. */
+  recordDelay(group: GroupId): void {
+    const shard = this.#shards.get(group);
+    if (shard !== undefined && shard.barriers.size > 0) shard.delayedSinceMs ??= this.#clock.nowMs();
   }
 
   /** Runs `run` when a barrier that has begun ends or lapses. */
@@ -69,7 +81,7 @@ export class WritePauses {
     const shard = this.#shards.get(group);
     if (shard === undefined) return 0;
     const leftMs = Math.ceil(shard.restUntilMs - this.#clock.nowMs());
-    return Math.max(leftMs, shard.barriers.size > 0 ? restMsMin : 0);
+    return Math.max(leftMs, shard.delayedSinceMs === undefined ? 0 : busyWaitMs);
   }
 
   /**
@@ -85,17 +97,19 @@ export class WritePauses {
     let shard = this.#shards.get(group);
     shard?.cancelTimer();
     if (shard === undefined || (shard.barriers.size === 0 && nowMs >= shard.restUntilMs)) {
-      const times = { joinUntilMs, restUntilMs: nowMs, busySinceMs: nowMs };
+      const times = { joinUntilMs, restUntilMs: nowMs, delayedSinceMs: undefined };
       shard = { ...times, width, barriers: new Map(), pause: undefined, cancelTimer: () => {} };
       this.#shards.set(group, shard);
     } else if (width > shard.width) {
       shard.width = width;
       shard.joinUntilMs = joinUntilMs;
-    } else if (nowMs >= shard.joinUntilMs) {
+    } else if (
+      nowMs >= shard.joinUntilMs &&
+      (shard.delayedSinceMs !== undefined || nowMs < shard.restUntilMs)
+    ) {
       this.#forgetAfterRest(group, shard);
       return false;
     }
-    if (shard.barriers.size === 0) shard.busySinceMs = nowMs;
     shard.barriers.set(id, {
       stepMs,
       onEnd: [],
@@ -126,8 +140,10 @@ export class WritePauses {
     shard.barriers.delete(id);
     for (const run of barrier.onEnd) run();
     if (shard.barriers.size === 0) {
-      const restMs = Math.max(0, shard.restUntilMs - nowMs) + (nowMs - shard.busySinceMs) * restRatio;
-      shard.restUntilMs = nowMs + Math.min(Math.max(restMs, restMsMin), restMsMax);
+      const delayMs = nowMs - (shard.delayedSinceMs ?? nowMs);
+      const restMs = Math.max(0, shard.restUntilMs - nowMs) + delayMs * restRatio;
+      shard.restUntilMs = nowMs + Math.min(restMs, restMsMax);
+      shard.delayedSinceMs = undefined;
       this.#forgetAfterRest(group, shard);
     }
     const { pause } = shard;
