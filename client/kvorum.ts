@@ -22,7 +22,13 @@ import { addSpans, type Space, spaceOf } from "./calls/space.ts";
 import { TypedKeys } from "./typed-keys.ts";
 import { type BatchResults, runBatch } from "./operations/batch.ts";
 import type { Operation } from "./operations/operations.ts";
-import { runTransaction, type Transaction, type TransactionResult } from "./operations/transaction.ts";
+import {
+  runTransaction,
+  runWithoutResults,
+  type Transaction,
+  type TransactionResult,
+  type WithoutResults,
+} from "./operations/transaction.ts";
 import { type Undone, type UndoOptions, undo } from "./operations/undo.ts";
 import { openSnapshot, type Snapshot, type SnapshotOptions } from "./reads/snapshot.ts";
 import { grantLease } from "./coordination/lease.ts";
@@ -121,6 +127,11 @@ export class Kvorum extends TypedKeys<Value> {
     return runBatch(this.#space, operations, options);
   }
 
+  /** Runs a transaction without returning the results of its operations. */
+  txn(
+    transaction: Transaction<readonly Operation<unknown>[], readonly Operation<unknown>[]>,
+    options: WithoutResults,
+  ): Promise<{ readonly succeeded: boolean }>;
   /**
    * Runs a transaction atomically: `then` if all conditions are met, otherwise `else`.
    */
@@ -130,8 +141,13 @@ export class Kvorum extends TypedKeys<Value> {
   >(
     transaction: Transaction<Then, Else>,
     options?: Omit<Write, "ttl">,
-  ): Promise<TransactionResult<Then, Else>> {
-    return runTransaction(this.#space, transaction, options);
+  ): Promise<TransactionResult<Then, Else>>;
+  txn(
+    transaction: Transaction<readonly Operation<unknown>[], readonly Operation<unknown>[]>,
+    options?: Omit<Write, "ttl"> & { readonly results?: boolean },
+  ): Promise<{ readonly succeeded: boolean }> {
+    const run = options?.results === false ? runWithoutResults : runTransaction;
+    return run(this.#space, transaction, options);
   }
 
   /**

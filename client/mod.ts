@@ -89,7 +89,7 @@ export {
   type PutOperationOptions,
   when,
 } from "./operations/operations.ts";
-export type { Transaction, TransactionResult } from "./operations/transaction.ts";
+export type { Transaction, TransactionResult, WithoutResults } from "./operations/transaction.ts";
 export type { SkipReason, Undone, UndoOptions } from "./operations/undo.ts";
 export type {
   Added,

@@ -449,7 +449,7 @@ export const clientMethods: Methods = {
   throwing: { keyspace },
   rejecting: {
     batch: { operations, options: writing(read) },
-    txn: { transaction, options: callOptions },
+    txn: { transaction, options: writing({ ...call, results: flag }) },
     transaction: { callback, options: callOptions },
     undo: { range: exactRange, options: undoOptions },
     snapshot: {

@@ -15,9 +15,13 @@ function fetches(calls: number, gapMs: number): number {
 }
 
 it("fetches the routes of a client with few calls once per 500 of them", () => {
-  expect(fetches(49, 1_000)).toBe(0);
-  expect(fetches(549, 1_000)).toBe(1);
-  expect(fetches(550, 1_000)).toBe(2);
+  expect(fetches(503, 1_000)).toBe(1);
+  expect(fetches(504, 1_000)).toBe(2);
+});
+
+it("fetches no routes for a short script, but for a few calls a second", () => {
+  expect([fetches(49, 10), fetches(50, 10)]).toEqual([0, 1]);
+  expect([fetches(3, 1_000), fetches(4, 400)]).toEqual([0, 1]);
 });
 
 it("fetches the routes of a busy client every ten seconds", () => {
@@ -55,9 +59,12 @@ it.each(severalKeys)("in a range keyspace, $path starts at the leader of its fir
   expect(leaders.routeOf(request, 0)?.at).toBe(request.at);
 });
 
-it("in a hash keyspace, ranges and transactions have no leader", async () => {
+it("in a hash keyspace, a range has no leader, and a transaction has that of its first key", async () => {
   const leaders = await withRoutes("hash", "\0\x80");
-  expect(severalKeys.filter((request) => leaders.routeOf(request, 0) !== undefined)).toEqual([]);
+  for (const request of severalKeys) {
+    const home = request.routingKey && leaders.routeOf({ path: `/v1/kv/${request.routingKey}` }, 0);
+    expect(leaders.routeOf(request, 0)?.shard).toBe(home ? home.shard : undefined);
+  }
 });
 
 it("after a leader has moved, fetches the routes, and identifies only the addresses that it does not know", async () => {

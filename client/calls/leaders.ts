@@ -5,6 +5,9 @@ import { RouteTable } from "./route-table.ts";
 
 /** Routes are fetched only after this many calls, so that a short script sends only its own requests. */
 const callsMin = 50;
+/** A client that has been calling for `steadyMs` is no short script, and needs only this many. */
+const steadyCallsMin = 4;
+const steadyMs = 1_000;
 /** Routes that may be outdated are fetched again after this long, plus 1 ms for each shard. */
 const ageMsMin = 1_000;
 /** Others are fetched this many times less often. Reads give no sign that a leader has moved. */
@@ -64,32 +67,41 @@ export class Leaders {
   /** The index of each reachable node's address, by the node's name. */
   readonly #addresses = new Map<string | null, number>();
   #calls = 0;
+  #firstCallMs: number | undefined;
 
   constructor(options: LeadersOptions) {
     this.#options = options;
   }
 
   /**
-   * A range or a transaction has a route only in a range keyspace, where its keys usually share a shard.
+   * A range has a route only in a range keyspace. A transaction goes to the leader of its first key, which is
+   * its home.
    * @returns undefined if the request names no key, or its keyspace's routes are not known
    */
   routeOf({ path, routingKey = "" }: Routed, nowMs: number): Route | undefined {
     if (this.#options.addresses === 1) return undefined;
     const forKey = keyPath.exec(path);
     const [, space, escaped = routingKey] = forKey ?? rangePath.exec(path) ?? [];
-    if (space === undefined || ++this.#calls < callsMin) return undefined;
+    if (space === undefined || !this.#countCalls(1, nowMs)) return undefined;
     const keyspace = this.#keyspaceOf(space, nowMs);
     const { table } = keyspace;
     const isForOneKey = forKey !== null;
-    if (!isForOneKey && table?.isHashed) return undefined;
+    if (!isForOneKey && table?.isHashed && !(routingKey && path.endsWith("/txn"))) return undefined;
     const shard = table?.shardOf(unescape(escaped));
     return shard && { at: this.#addresses.get(shard.leader), shard, keyspace, isForOneKey };
   }
 
   /** The routes for a batch, each of whose keys counts as a call. `table` changes with each refresh. */
   routesFor(space: string, keys: number): Readonly<Pick<Keyspace, "table" | "fetching">> {
-    this.#calls += keys;
-    return this.#calls < callsMin ? {} : this.#keyspaceOf(space, this.#options.nowMs());
+    const nowMs = this.#options.nowMs();
+    return this.#countCalls(keys, nowMs) ? this.#keyspaceOf(space, nowMs) : {};
+  }
+
+  /** @returns whether routes are worth their requests */
+  #countCalls(calls: number, nowMs: number): boolean {
+    this.#calls += calls;
+    this.#firstCallMs ??= nowMs;
+    return this.#calls >= (nowMs - this.#firstCallMs < steadyMs ? callsMin : steadyCallsMin);
   }
 
   /** Starts a refresh if one is due. */

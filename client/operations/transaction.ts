@@ -17,6 +17,12 @@ export interface Transaction<
   readonly else?: Else;
 }
 
+/** The options of a transaction whose caller needs only to know which branch ran. */
+export interface WithoutResults extends Omit<Write, "ttl"> {
+  /** A transaction over several shards then returns one consensus round sooner. */
+  readonly results: false;
+}
+
 /** Which branch ran, and the result of each of its operations. */
 export type TransactionResult<
   Then extends readonly Operation<unknown>[],
@@ -56,6 +62,16 @@ export async function runTransaction<
   return { succeeded, results: read } as TransactionResult<Then, Else>;
 }
 
+/** @throws KvorumError as `runTransaction` does */
+export async function runWithoutResults(
+  space: Space,
+  transaction: Transaction<Operations, Operations>,
+  options?: Omit<Write, "ttl">,
+): Promise<{ readonly succeeded: boolean }> {
+  const { succeeded } = await sendTransaction(space, transaction, true, options, {});
+  return { succeeded };
+}
+
 type Operations = readonly Operation<unknown>[];
 
 /**
@@ -70,13 +86,16 @@ export async function sendTransaction(
   options?: Omit<Write, "ttl">,
   commit?: Query,
 ): Promise<{ readonly succeeded: boolean; readonly results: readonly OperationResult[] }> {
+  const compared: readonly { readonly key?: unknown }[] = await bodiesOf(conditions, caller.seams.warn);
   const body = JSON.stringify({
-    if: await bodiesOf(conditions, caller.seams.warn),
+    if: compared,
     then: await bodiesOf(onTrue, caller.seams.warn),
     else: await bodiesOf(onFalse, caller.seams.warn),
   });
   const headers = { "content-type": "application/json", ...(commit && { "kvorum-results": "none" }) };
-  const routingKey = escapeKey(onTrue[0]?.key ?? "");
+  // The first key is the transaction's home, and conditions come first. A binary one is not worth decoding.
+  const first = compared.find(({ key }) => key !== undefined)?.key;
+  const routingKey = escapeKey(typeof first === "string" ? first : (onTrue[0]?.key ?? ""));
   return callJson(
     caller,
     { method: "POST", path: `${path}/txn`, routingKey, query: commit, headers, body, once },

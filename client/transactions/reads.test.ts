@@ -1,5 +1,6 @@
 import { expect, it } from "vitest";
 import { Kvorum } from "../kvorum.ts";
+import { op } from "../operations/operations.ts";
 import type { Tx } from "./types.ts";
 
 /** Runs a callback on an empty store. @returns each request's method, and the option that it carries */
@@ -36,4 +37,17 @@ it("R67: a run's only read is linearizable, and a run that throws after several 
     throw new Error("sold out");
   });
   expect(requests).toEqual(["GET null", "GET leader", "POST null"]);
+});
+
+it("R87: a txn omits its results on request", async () => {
+  const headers: (string | null)[] = [];
+  const fetch = (_: string, init: RequestInit): Promise<Response> => {
+    headers.push(new Headers(init.headers).get("kvorum-results"));
+    return Promise.resolve(Response.json({ succeeded: true, results: [] }));
+  };
+  const kv = new Kvorum({ urls: "http://kvorum.test", fetch, batching: false });
+  const transaction = { then: [op.put("a", "1")] };
+  expect(await kv.txn(transaction, { results: false })).toEqual({ succeeded: true });
+  expect(await kv.txn(transaction)).toEqual({ succeeded: true, results: [] });
+  expect(headers).toEqual(["none", null]);
 });
