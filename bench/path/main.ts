@@ -13,9 +13,10 @@ import { measureLone } from "./lone.ts";
 import { type Counts, type Load, measureCounts, measureCpu, measureProfile, nameOf } from "./measure.ts";
 import { operationBudgetsFor } from "./operation-budgets.ts";
 import { measureOperationCosts } from "./operations.ts";
+import { measureRoundTrips } from "./round-trips.ts";
 import { clientsPerNode, measureScale } from "./scale.ts";
 import { scaleReport } from "./scale-report.ts";
-import { loneTable, operationsTable, type PathRow, pathTable } from "./table.ts";
+import { loneTable, operationsTable, type PathRow, pathTable, roundTripsTable } from "./table.ts";
 
 interface Settings {
   readonly shards: readonly number[];
@@ -30,6 +31,7 @@ interface Settings {
   readonly history: boolean;
   readonly lone: boolean;
   readonly operations: boolean;
+  readonly roundTrips: boolean;
   readonly cpu: boolean;
   readonly profile: boolean;
   readonly writeBudgets: boolean;
@@ -50,6 +52,7 @@ function parseSettings(argv: readonly string[]): Settings {
     .option("--only <OPERATIONS>", `any of ${operations.join(", ")}`, someOf(operations))
     .option("--lone", "count requests that arrive one at a time instead", false)
     .option("--operations", "count every operation of the client instead, on both layouts", false)
+    .option("--round-trips", "count the round trips between nodes of calls that span shards instead", false)
     .option("--nodes <N,…>", "compare cluster sizes instead, such as 3,6,12,48", nodeCounts)
     .option("--routing <KINDS>", `with --nodes: any of ${routings.join(", ")}`, someOf(routings), routings)
     .option("--rounds <N>", "with --nodes: least number of measurements of each cell", count, 5)
@@ -97,6 +100,8 @@ async function runOperations(settings: Settings): Promise<void> {
 
 async function run(settings: Settings): Promise<void> {
   if (settings.operations) return await runOperations(settings);
+  if (settings.roundTrips)
+    return void process.stdout.write(`\n${roundTripsTable(await measureRoundTrips())}\n`);
   if (settings.writeBudgets) {
     writeBudgets("budgets.json", budgetsFor(measureBudgeted()));
     return await runOperations(settings);

@@ -18,11 +18,12 @@ export interface NetworkCounts {
  */
 export class Network {
   readonly counts: NetworkCounts = { packets: 0, bytes: 0 };
-  readonly #delayMs: number;
+  /** The time from a publish to its delivery. */
+  delayMs: number;
   readonly #subscriptions = new Map<string, Subscription[]>();
 
   constructor(delayMs: number) {
-    this.#delayMs = delayMs;
+    this.delayMs = delayMs;
   }
 
   wire(loop: EventLoop): Wire {
@@ -58,7 +59,7 @@ export class Network {
 
   #deliver(pattern: string, subject: string, data: Uint8Array): void {
     for (const { loop, handler } of this.#subscriptions.get(pattern) ?? []) {
-      loop.arrive(this.#delayMs, () => handler(subject, data, false));
+      loop.arrive(this.delayMs, () => handler(subject, data, false));
     }
   }
 }

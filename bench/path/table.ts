@@ -62,6 +62,13 @@ export function operationsTable(rows: ReadonlyMap<string, Costs>): string {
   );
 }
 
+export function roundTripsTable(counts: Readonly<Record<string, number>>): string {
+  return markdownTable(
+    [{ title: "call", align: "left" }, { title: "round trips" }],
+    Object.entries(counts).map(([name, count]) => [name, formatNumber(count, 2)]),
+  );
+}
+
 function withKinds(table: string, rows: readonly Named[]): string {
   const kinds = rows.flatMap(([name, counts]) => {
     const parts = Object.entries(counts.kinds)
