@@ -130,7 +130,7 @@ it("R118: the advice for a shard without a quorum lets the repair continue", slo
     [string, unknown],
   ];
   cluster.crash(down);
-  node.withdraw(reason);
+  node.noteDamage(reason);
   cluster.until("it says why", () => `${node.notReadyReasons()}`.includes("start the nodes that are down"));
   cluster.start(down);
   cluster.until("it is released", () => cluster.fatal.has(name));

@@ -1,8 +1,8 @@
 import { type Change, inRange, keyAfter, type ScannedRow } from "#proto";
 import { invariant } from "#runtime";
 import type { Page } from "../scan/page-round.ts";
-import type { PageParams } from "../scan/scan-merge.ts";
 import { shardsAhead, shareOf } from "../scan/read-ahead.ts";
+import type { PageParams } from "../scan/scan-merge.ts";
 import { InitialPage, type PageOwner } from "./initial-page.ts";
 import type { KeyIterator, KeyPage } from "./key-iterator.ts";
 import { type PageAhead, PagesAhead } from "./pages-ahead.ts";
