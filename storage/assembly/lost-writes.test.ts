@@ -166,6 +166,17 @@ it.each([
   expect(rocksFiles(live)).toEqual(files);
 });
 
+it.each([/^MANIFEST/, /\.log$/])("R104: a record in %s with a reused log's type is damage", async (file) => {
+  const { put, crash } = await fixture();
+  for (const key of ["first", "second"]) await put("write", key);
+  const dir = crash();
+  const log = readFileSync(rocksFile(dir, file));
+  const secondTypeAt = 7 + log.readUInt16LE(4) + 6;
+  log.writeUInt8(log.readUInt8(secondTypeAt) ^ 4, secondTypeAt);
+  writeFileSync(rocksFile(dir, file), log);
+  await expectDamage(dir, "a record of an invalid type");
+});
+
 it("R104: the read that needs a missing blob file records damage", async () => {
   const { engine, live, put, flush } = await fixture();
   await put("write", "key", 5_000);

@@ -8,6 +8,7 @@ import { RocksBlockCache } from "./rocks-block-cache.ts";
 import { checkCurrent, completeCreation } from "./rocks-creation.ts";
 import { RocksDatabase } from "./rocks-database.ts";
 import { RocksEngine } from "./rocks-engine.ts";
+import { checkRecordTypes } from "./rocks-log-types.ts";
 import { Originals } from "./rocks-originals.ts";
 import { RocksReader } from "./rocks-reader.ts";
 import { spaceReporter } from "./rocks-space.ts";
@@ -94,6 +95,7 @@ function openDatabase(
 ): RocksDatabase {
   try {
     checkCurrent(path);
+    checkRecordTypes(path);
     if (completeCreation(path)) logger.info({ path }, "completing a database whose creation was interrupted");
     return new RocksDatabase(path, writeBufferBytes, onDamage);
   } catch (error) {
