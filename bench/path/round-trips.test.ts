@@ -9,7 +9,8 @@ const budgets: Record<string, number> = {
   count: 1.15,
   live: 4,
   snapshot: 13,
-  transfer: 3.3,
+  // The commit takes three. A read takes one more if its leader has no lease.
+  transfer: 3.4,
   "two puts": 3.3,
 };
 

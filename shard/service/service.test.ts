@@ -673,10 +673,11 @@ describe("the steps of snapshots", () => {
     expect(service.snapshotStats.open).toBe(0);
   });
 
-  it("do not prolong a pause by repeating its hold, nor let a late barrier join it", () => {
+  it("do not prolong a pause by repeating its hold, nor let a late barrier join while a write waits", () => {
     send(drain);
     const { pauseMs } = snapshotSettingsOf(defaultSettings);
     send(hold);
+    caller.write(group, command(), () => {});
     clock.advance(pauseMs / 2);
     send(hold);
     expect(send({ ...drain, barrier: "late" }).result?.kind).toBe("void");
