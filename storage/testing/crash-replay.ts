@@ -4,7 +4,7 @@ import { join, relative } from "node:path";
 
 /** The command that records the trace, with every string in hexadecimal and each descriptor's path. */
 export function traceCommand(output: string): readonly string[] {
-  const calls = "/^(openat|mkdir(at)?|rename(at2?)?|unlink(at)?|write|pwrite64|ftruncate)$";
+  const calls = "/^(openat|mkdir(at)?|rename(at2?)?|unlink(at)?|write|pwrite64|pwritev|ftruncate)$";
   return ["strace", "-fyxxz", "--seccomp-bpf", "-s", "1000000", "-o", output, "-e", `trace=${calls}`];
 }
 
@@ -24,7 +24,7 @@ export function* stepsOf(trace: string, dir: string): Iterable<Step> {
   const files = new Map<string, Buffer | undefined>();
   for (const line of trace.split("\n")) {
     const [, name, rest = ""] = /^\d+ +(\w+)\((.*)\) += /.exec(line.replace(/AT_FDCWD<.*?>/g, "")) ?? [];
-    const [target, second] = [...rest.matchAll(/[<"]([\\x\da-f]*)[>"]/g)].map(([, hex = ""]) =>
+    const [target, second, ...further] = [...rest.matchAll(/[<"]([\\x\da-f]*)[>"]/g)].map(([, hex = ""]) =>
       Buffer.from(hex.replaceAll("\\x", ""), "hex"),
     );
     if (name === undefined || !String(target).startsWith(`${dir}/`)) continue;
@@ -40,8 +40,9 @@ export function* stepsOf(trace: string, dir: string): Iterable<Step> {
       files.set(path, rest.includes("O_TRUNC") ? Buffer.alloc(0) : before);
     } else if (second !== undefined) {
       const at = name === "write" ? before.length : lastNumber;
-      const after = Buffer.concat([before], Math.max(before.length, at + second.length));
-      second.copy(after, at);
+      const written = Buffer.concat([second, ...further]);
+      const after = Buffer.concat([before], Math.max(before.length, at + written.length));
+      written.copy(after, at);
       files.set(path, after);
     }
     yield { name, path, files: new Map(files) };
