@@ -131,6 +131,8 @@ it("R118: the advice for a shard without a quorum lets the repair continue", slo
   ];
   cluster.crash(down);
   node.noteDamage(reason);
+  // The node is needed, so it stops its replicas only because one cannot continue (R117).
+  node.withdraw();
   cluster.until("it says why", () => `${node.notReadyReasons()}`.includes("start the nodes that are down"));
   cluster.start(down);
   cluster.until("it is released", () => cluster.fatal.has(name));

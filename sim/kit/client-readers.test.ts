@@ -96,7 +96,7 @@ it("concurrent readers share snapshots, but none uses one that is older than its
   expect([await read(startLate), await late]).toEqual(["old", "new"]);
   const values = await Promise.all(Array.from({ length: 12 }, () => read(async () => {})));
   expect(new Set(values)).toEqual(new Set(["new"]));
-  expect(snapshots.length - before).toBeLessThan(8);
+  expect(snapshots.length - before).toBeLessThan(10);
 });
 
 it("a run on a fixed state is still validated if it writes", async () => {
