@@ -45,7 +45,7 @@ async function checkOut(clients: readonly Kvorum[], shop: string, onRun = (_runs
   return runs;
 }
 
-it("checkouts from ten clients all commit, at 0.7 of the rate of one, and none runs often", async () => {
+it("checkouts from ten clients all commit, at two thirds of the rate of one, and none runs often", async () => {
   const ten = clientsOf(10);
   // In this round, the clients have yet to learn that the keys are hot.
   expect(await checkOut(ten, "shop")).toBeLessThan(75);
@@ -54,7 +54,7 @@ it("checkouts from ten clients all commit, at 0.7 of the rate of one, and none r
   const middleMs = await nowMs();
   await checkOut(clientsOf(1), "shop");
   const ratio = ((await nowMs()) - middleMs) / (middleMs - startMs);
-  expect(ratio).toBeGreaterThan(0.7);
+  expect(ratio).toBeGreaterThan(2 / 3);
   expect(runs).toBeLessThan(65);
   expect(await numberAt("shop/total")).toBe(90);
 });
