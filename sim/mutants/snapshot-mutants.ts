@@ -65,7 +65,7 @@ export const snapshotMutants: readonly Mutant[] = [
     plan: withStalledCommitsUnderSnapshots,
     machine: patching(overlooksParts),
     node: ({ shards }) => {
-      shards.locking.writes.exclude = (_machine, then) => {
+      shards.locking.writes.exclude = (_machine, _onKeptOut, then) => {
         then();
         return () => {};
       };
