@@ -1,12 +1,14 @@
 import { randomBytes } from "node:crypto";
-import { cpSync, mkdtempSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, realpathSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout } from "node:timers/promises";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { realClock, silentLogger } from "#runtime";
-import type { Engine } from "../engine.ts";
+import { type Engine, families } from "../engine.ts";
 import { openRocks } from "../rocks/rocks.ts";
 import { loadBinding } from "../rocks/rocks-binding.ts";
+import { guardFamily } from "../rocks/rocks-database.ts";
 import { flipBit } from "../testing/flip-bit.ts";
 import { fingerprintOf, flipAt, journalRecords, logRecords, rocksFiles } from "../testing/stopped-files.ts";
 import { openDataDirectory } from "./data-directory.ts";
@@ -30,6 +32,21 @@ async function put(engine: Engine, suffix: Suffix): Promise<void> {
   await new Promise((resolve) => engine.write(batch, { sync: true }, resolve));
 }
 
+/**
+ * After a sync, RocksDB rewrites the first table of each family. That must not overlap with a later flush,
+ * because the cases select tables and MANIFEST records by their order.
+ */
+async function untilCompacted(dir: string): Promise<void> {
+  const handles = [...families, "samples", guardFamily].map((name) => {
+    const handle = new (loadBinding().Database)();
+    handle.open(realpathSync(join(dir, "rocksdb")), { name, readOnly: false });
+    return handle;
+  });
+  const has = (property: string) => handles.some((handle) => handle.getDBIntProperty(property) !== 0);
+  while (has("rocksdb.compaction-pending") || has("rocksdb.num-running-compactions")) await setTimeout(1);
+  for (const handle of handles) handle.close();
+}
+
 /** Builds a killed node's directory: two tables, a blob file, and three batches each in WAL and journal. */
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), "kvorum-salvage-"));
@@ -40,6 +57,7 @@ beforeAll(async () => {
   const base = openRocks(dir, options);
   for (const suffix of ["t1", "blob", "t2", "w1", "w2", "w3"] as const) {
     await put(base, suffix);
+    await untilCompacted(dir);
     if (suffix.startsWith("t")) await new Promise((resolve) => base.maintenance.flush(resolve));
   }
   cpSync(dir, join(folder, "killed"), { recursive: true });
