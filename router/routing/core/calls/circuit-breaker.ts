@@ -33,9 +33,14 @@ export class CircuitBreaker {
     else this.#misses = { firstMs: nowMs, latestMs: nowMs };
   }
 
-  /** A leader has responded, or a new one is known. */
+  /** A leader has responded. */
   close(): void {
     this.#misses = undefined;
+  }
+
+  /** A leader was named. The name may be stale, so the outage lasts until that leader responds. */
+  allowReadProbe(): void {
+    this.#nextReadProbeMs = 0;
   }
 
   /** Whether a waiting read may be sent now, to find out if the shard is back. */

@@ -220,6 +220,19 @@ describe("R111: requests for a shard without a leader", () => {
     expect(f.router.context.shards.isUnavailable(failing, f.clock.nowMs())).toBe(true);
   });
 
+  it("a stale name of a leader does not end the outage, but that leader's response does", () => {
+    const f = new Outage().lastLong();
+    const isUnavailable = () => f.router.context.shards.isUnavailable(failing, f.clock.nowMs());
+    expect(f.cache.setLeader(failing, 2)).toBe(true);
+    expect(isUnavailable()).toBe(true);
+    f.clock.advance(500);
+    f.isDown = false;
+    expect(f.cache.setLeader(failing, 3)).toBe(true);
+    f.clock.advance(300);
+    expect(isUnavailable()).toBe(false);
+    expect(f.outcomes).toHaveLength(1);
+  });
+
   it("hold none of the router's limits while they list snapshots", () => {
     const f = new Outage();
     f.lock = holder;

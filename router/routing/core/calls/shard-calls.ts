@@ -87,9 +87,9 @@ export class ShardCalls {
     this.rotation += 1;
   }
 
-  /** Resets the probe backoff and ends an outage, because the leader is known. */
+  /** Resets the probe backoff, because a leader is known. */
   found(): void {
-    this.breaker.close();
+    this.breaker.allowReadProbe();
     this.#doublings = 0;
   }
 }
