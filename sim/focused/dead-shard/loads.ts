@@ -8,6 +8,7 @@ export type Call = (kv: Kvorum, random: Random) => Promise<unknown>;
 
 /** Six such values fill the share of large writes. */
 export const largeValue: Uint8Array = new Uint8Array(inflightBytes / 8);
+const quarterValue = largeValue.subarray(0, largeValue.length / 4);
 const indexes = { size: { by: (value: unknown) => `${value}`.length } };
 
 /** The calls that need only healthy shards. Each client has keys of its own, so none conflicts. */
@@ -66,8 +67,9 @@ export const deadCalls: Readonly<Record<string, Call>> = {
       .scan({ prefix: random.hex(2) })
       .toArray(),
   count: (kv, random) => kv.count({ prefix: dead(random) }),
+  // A burst of larger ones would overload the node with its healthy puts alone.
   batch: (kv, random) =>
-    kv.batch([op.put(`b/batch/${random.below(4)}`, largeValue), op.put(dead(random), "1")]),
+    kv.batch([op.put(`b/batch/${random.below(4)}`, quarterValue), op.put(dead(random), "1")]),
   "range delete": (kv, random) => kv.deleteRange({ prefix: `${dead(random)}/gone` }),
   // These would lock the keys of the healthy clients.
   transaction: (kv, random) =>
