@@ -4,6 +4,7 @@ import { freePorts, root } from "#test/support";
 import { type Run, start, startContenders } from "./run.ts";
 import { measureClients } from "./scenarios/client/measure.ts";
 import { clientReport } from "./scenarios/client/report.ts";
+import { costReport, measureCost } from "./scenarios/crossing/cost.ts";
 import { dataGrowth, type Growth, growthReport, measureGrowth, shardGrowth } from "./scenarios/growth.ts";
 import { measureHistory } from "./scenarios/history/measure.ts";
 import { measureLarge } from "./scenarios/large/measure.ts";
@@ -60,6 +61,8 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<string>>> = 
 
   operations: async (run) =>
     operationsReport(await measureOperations(await startContenders(run), run, run.scope)),
+
+  crossing: async (run) => costReport(await measureCost(run)),
 
   start: (run) => measureStart(throughClient({ ...run, seconds: run.clientSeconds })),
 

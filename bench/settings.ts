@@ -4,6 +4,7 @@ import { atMost, count, counts, positive, someOf } from "./arguments.ts";
 import { keysMax, type System } from "./load/requests.ts";
 import { clientCalls } from "./scenarios/client/measure.ts";
 import type { ClientCall } from "./scenarios/client/process.ts";
+import { type CrossingCall, crossingCalls } from "./scenarios/crossing/names.ts";
 import { type HistoryRow, historyRows } from "./scenarios/history/fixture.ts";
 import {
   type DiskName,
@@ -24,6 +25,7 @@ export const partNames = [
   "service",
   "client",
   "operations",
+  "crossing",
   "start",
   "redis",
   "queue",
@@ -74,6 +76,11 @@ export interface Settings {
   readonly operationsWarmUpSeconds: number;
   readonly operationsSeconds: number;
   readonly operationsTurns: number;
+  readonly crossingCalls: readonly CrossingCall[];
+  readonly crossingKeys: number;
+  readonly crossingWarmUpSeconds: number;
+  readonly crossingSeconds: number;
+  readonly crossingTurns: number;
   readonly startRows: readonly StartRow[];
   readonly starts: number;
   readonly startWarmUpSeconds: number;
@@ -157,7 +164,7 @@ export function parseSettings(argv: readonly string[]): Settings {
     .option("--load-processes <N>", "load generator processes", count, 1)
     .option("--seed <N>", "seed for keys and values", count, 1)
     .exitOverride();
-  withLargeOptions(withOwnOptions(withPeerOptions(command)));
+  withLargeOptions(withOwnOptions(withCrossingOptions(withPeerOptions(command))));
   const settings = command.parse(argv, { from: "user" }).opts<Settings>();
   if (settings.fillOnly && settings.keepStores === undefined)
     command.error("error: --fill-only needs --keep-stores DIR");
@@ -173,7 +180,7 @@ function withPeerOptions(command: Command): Command {
   return command
     .option("--systems <NAMES>", `${compared}: any of ${systems.join(", ")}`, someOf(systems), systems)
     .option("--layouts <NAMES>", `${compared}: any of ${layouts.join(", ")}`, someOf(layouts), layouts)
-    .option("--baseline <DIR>", `${compared}, large, opening, replace: a built checkout to compare with`)
+    .option("--baseline <DIR>", `${compared}, crossing, large, opening, replace: a built checkout`)
     .option("--sync-delay-ms <N>", `${compared}: delay added to every disk sync`, positive, 0)
     .option("--service-rates <N,…>", "service: mean calls per second", counts, [100, 1_000])
     .option("--service-warm-up-seconds <N>", "service: warm-up of each system at each rate", positive, 20)
@@ -197,6 +204,16 @@ function withPeerOptions(command: Command): Command {
     .option("--queue-jobs <N>", "queue: length of the long queue", count, 1_000_000)
     .option("--queue-turn-jobs <N>", "queue: jobs in each turn", count, 10_000)
     .option("--queue-rounds <N>", "queue: turns of each case", count, 3);
+}
+
+function withCrossingOptions(command: Command): Command {
+  const calls = `crossing: any of ${crossingCalls.join(", ")}`;
+  return command
+    .option("--crossing-calls <NAMES>", calls, someOf(crossingCalls), crossingCalls)
+    .option("--crossing-keys <N>", "crossing: number of keys, and of accounts", atMost(keysMax), 60_000)
+    .option("--crossing-warm-up-seconds <N>", "crossing: warm-up of each call", positive, 6)
+    .option("--crossing-seconds <N>", "crossing: length of each turn", positive, 3)
+    .option("--crossing-turns <N>", "crossing: turns of each call", count, 3);
 }
 
 function withLargeOptions(command: Command): Command {
