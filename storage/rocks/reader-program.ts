@@ -11,7 +11,6 @@ import type { SharedDatabase, Sharing } from "./shared-database.ts";
 
 export interface ReaderSetup extends Sharing {
   readonly openEnd: string;
-  readonly waitMsMin: number;
   /** A request ends with the row that reaches this time or size, so that others get their turn. */
   readonly requestMsMax: number;
   readonly requestBytesMax: number;
@@ -28,7 +27,7 @@ export type ReaderRequest =
   | { readonly kind: "stop" };
 
 /**
- * The message of an error, or `f32 duration in ms | i32 waits | results`. A result is its fields, each `i32
+ * The message of an error, or `f32 duration in ms | results`. A result is its fields, each `i32
  * length | bytes`, and then `i32 -1` if it is finished or `i32 -2` if not. Numbers are little-endian.
  */
 export type ReaderResponse = string | ArrayBuffer;
@@ -53,9 +52,6 @@ export function serveReads(port: MessagePort, database: SharedDatabase, setup: R
   let response = Buffer.allocUnsafeSlow(2 * setup.requestBytesMax);
   let responseBytes = 0;
   let startMs = 0;
-  /** The end of the latest call into the library. */
-  let lastMs = 0;
-  let waits = 0;
 
   for (const column of Object.values(columns)) {
     column.setDefaultKeyBuffer(keys);
@@ -63,14 +59,8 @@ export function serveReads(port: MessagePort, database: SharedDatabase, setup: R
     column.setIteratorState(Buffer.from(lengths.buffer));
   }
 
-  function noteCall(): void {
-    const nowMs = performance.now();
-    if (nowMs - lastMs >= setup.waitMsMin) waits += 1;
-    lastMs = nowMs;
-  }
-
   function isSpent(): boolean {
-    return responseBytes >= setup.requestBytesMax || lastMs - startMs >= setup.requestMsMax;
+    return responseBytes >= setup.requestBytesMax || performance.now() - startMs >= setup.requestMsMax;
   }
 
   /** Leaves space for the end of the result. */
@@ -88,7 +78,6 @@ export function serveReads(port: MessagePort, database: SharedDatabase, setup: R
 
   function readKey({ family, key }: KeyRead): void {
     const found = columns[family].getSync(Buffer.from(key, "latin1"), 0);
-    noteCall();
     if (typeof found === "number") addField(values, found);
     else if (found !== undefined) addField(found, found.length);
     endResult(true);
@@ -109,7 +98,6 @@ export function serveReads(port: MessagePort, database: SharedDatabase, setup: R
   /** @returns the size of the row; undefined at the end */
   function readRow(iterator: NativeIterator): number | undefined {
     const row = iterator.next();
-    noteCall();
     if (typeof row !== "number")
       return addField(row.key, row.key.length) + addField(row.value, row.value.length);
     if (row !== constants.ITERATOR_RESULT_FAST) return undefined;
@@ -167,16 +155,13 @@ export function serveReads(port: MessagePort, database: SharedDatabase, setup: R
 
   port.on("message", (request: ReaderRequest) => {
     startMs = performance.now();
-    lastMs = startMs;
-    waits = 0;
-    responseBytes = 8;
+    responseBytes = 4;
     try {
       serve(request);
     } catch (error) {
       return port.postMessage((error as Error).message);
     }
     response.writeFloatLE(performance.now() - startMs, 0);
-    response.writeInt32LE(waits, 4);
     const sent = Buffer.allocUnsafeSlow(responseBytes);
     response.copy(sent, 0, 0, responseBytes);
     port.postMessage(sent.buffer, [sent.buffer as ArrayBuffer]);

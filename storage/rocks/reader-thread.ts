@@ -3,15 +3,8 @@ import { StorageError } from "../errors.ts";
 import { type ReaderRequest, type ReaderResponse, type ReaderSetup, serveReads } from "./reader-program.ts";
 import { RocksThread } from "./rocks-thread.ts";
 
-export interface RequestCost {
-  readonly tookMs: number;
-  /** The calls into the library that have probably waited for the disk. */
-  readonly waits: number;
-  readonly bytes: number;
-}
-
 /** The fields are views of one response, so a caller that keeps one for long must copy it. */
-type Done = (results: readonly Rows[] | StorageError, cost: RequestCost) => void;
+type Done = (results: readonly Rows[] | StorageError, tookMs: number) => void;
 
 /** A worker thread that reads the database of the main thread. */
 export class ReaderThread {
@@ -44,21 +37,17 @@ export class ReaderThread {
     if (typeof response === "string") {
       const error = new StorageError("read_failed", `rows could not be read: ${response}`);
       this.#onError(error);
-      return done(error, { tookMs: 0, waits: 0, bytes: 0 });
+      return done(error, 0);
     }
     const bytes = Buffer.from(response);
-    done(resultsOf(bytes), {
-      tookMs: bytes.readFloatLE(0),
-      waits: bytes.readInt32LE(4),
-      bytes: bytes.length,
-    });
+    done(resultsOf(bytes), bytes.readFloatLE(0));
   }
 }
 
 function resultsOf(response: Buffer): Rows[] {
   const results: Rows[] = [];
   let rows: Uint8Array[] = [];
-  for (let at = 8; at < response.length; ) {
+  for (let at = 4; at < response.length; ) {
     const length = response.readInt32LE(at);
     at += 4;
     if (length >= 0) {

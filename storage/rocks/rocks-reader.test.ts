@@ -27,7 +27,7 @@ let engine: FetchingEngine;
 function open() {
   base = openRocks(dir, options);
   // The files are in the page cache, so the main thread would read them itself.
-  Object.defineProperty(base.reader.speed, "isFast", { value: false });
+  Object.defineProperty(base.reader.budget, "mayBlock", { value: false });
   engine = new FetchingEngine(base, { ...options, reader: base.reader, limits: fetchLimits });
 }
 

@@ -3,8 +3,8 @@ import type { DiskRead, DiskReader, JobDone } from "../disk-reader.ts";
 import { type Family, families, type Range, type Rows, type ScanOptions } from "../engine.ts";
 import { missed } from "../fetch.ts";
 import { openEnd } from "../rows/spans.ts";
-import { ReadSpeed, waitMsMin } from "./read-speed.ts";
-import { ReaderThread, type RequestCost } from "./reader-thread.ts";
+import { ReadBudget } from "./read-budget.ts";
+import { ReaderThread } from "./reader-thread.ts";
 import type { RocksDatabase } from "./rocks-database.ts";
 
 /**
@@ -23,12 +23,12 @@ const jobReadsMax = 256;
 const latestJobWeight = 0.1;
 
 /**
- * Reads RocksDB on the main thread while `ReadSpeed` finds that fast, and otherwise in worker threads, which
+ * Reads RocksDB on the main thread within its `ReadBudget`, and otherwise in worker threads, which
  * start on demand. The library's own asynchronous reads would share libuv's four threads with the journal's
  * syncs, and cannot scan (ADR 83).
  */
 export class RocksReader implements DiskReader {
-  readonly speed: ReadSpeed = new ReadSpeed();
+  readonly budget: ReadBudget;
   readonly #db: RocksDatabase;
   readonly #clock: Clock;
   readonly #threadsMax: number;
@@ -45,37 +45,36 @@ export class RocksReader implements DiskReader {
   constructor(db: RocksDatabase, clock: Clock, threadsMax: number) {
     this.#db = db;
     this.#clock = clock;
+    this.budget = new ReadBudget(clock);
     this.#threadsMax = threadsMax;
   }
 
   peek(family: Family, key: Uint8Array): Uint8Array | undefined | typeof missed {
     const column = this.#db.columns[family];
-    const cached = column.peek(key);
-    if (cached !== missed || !this.speed.isFast) return cached;
+    // Hits in the caches say nothing about the disk, so they must not offset its waits.
+    const cached = this.budget.isUnused ? missed : column.peek(key);
+    if (cached !== missed || !this.budget.mayBlock) return cached;
     const startMs = this.#clock.nowMs();
     const value = column.get(key);
-    this.speed.noteCall(this.#clock.nowMs() - startMs);
-    this.speed.noteReads(1, value?.length ?? 0);
+    this.budget.noteCall(this.#clock.nowMs() - startMs);
+    this.budget.noteRead();
     return value;
   }
 
   peekRange(range: Range, options: ScanOptions): Rows | typeof missed {
     const column = this.#db.columns[range.family];
     if (this.#isSmall()) return column.scan(range, options);
-    if (!this.speed.isFast) return missed;
+    if (!this.budget.mayBlock) return missed;
     let lastMs = this.#clock.nowMs();
-    const isStillFast = (): boolean => {
+    const mayContinue = (): boolean => {
       const nowMs = this.#clock.nowMs();
-      this.speed.noteCall(nowMs - lastMs);
+      this.budget.noteCall(nowMs - lastMs);
       lastMs = nowMs;
-      return this.speed.isFast;
+      return this.budget.mayBlock;
     };
-    const page = column.scan(range, options, isStillFast);
-    if (!isStillFast()) return missed;
-    this.speed.noteReads(
-      1,
-      page.rows.reduce((bytes, { length }) => bytes + length, 0),
-    );
+    const page = column.scan(range, options, mayContinue);
+    if (!mayContinue()) return missed;
+    this.budget.noteRead();
     return page;
   }
 
@@ -105,17 +104,15 @@ export class RocksReader implements DiskReader {
     const idleAt = this.#free.findLastIndex(({ isIdle }) => isIdle);
     const [thread] = this.#free.splice(Math.max(0, idleAt), 1);
     invariant(thread !== undefined, "a job starts only if a thread is free");
-    thread.send({ kind: "read", reads }, (results, cost) => {
+    thread.send({ kind: "read", reads }, (results, tookMs) => {
       this.#free.push(thread);
-      if (!(results instanceof Error)) this.#noteJob(results.length, cost);
+      if (!(results instanceof Error)) this.#noteJob(results.length, tookMs);
       done(results);
     });
   }
 
-  #noteJob(reads: number, { tookMs, waits, bytes }: RequestCost): void {
+  #noteJob(reads: number, tookMs: number): void {
     this.#meanReadMs += latestJobWeight * (tookMs / reads - this.#meanReadMs);
-    this.speed.noteWaits(waits);
-    this.speed.noteReads(reads, bytes);
   }
 
   /** Chooses the thread of a new cursor, and a number for it. An iterator cannot change threads. */
@@ -134,10 +131,7 @@ export class RocksReader implements DiskReader {
 
   /** The thread counts as busy until it has responded to an empty job, so no read waits for its start. */
   #addThread(): void {
-    const thread = new ReaderThread(
-      { ...this.#db.sharing, ...requestLimits, openEnd, waitMsMin },
-      this.#db.noteError,
-    );
+    const thread = new ReaderThread({ ...this.#db.sharing, ...requestLimits, openEnd }, this.#db.noteError);
     this.#threads.push(thread);
     this.#isStarting = true;
     thread.send({ kind: "read", reads: [] }, () => {

@@ -1,0 +1,60 @@
+import type { Clock } from "#runtime";
+
+/** A get, a seek or a step of an iterator that takes longer has probably waited for the disk. */
+const waitMsMin = 0.3;
+/** The time that one iteration of the event loop may spend in such waits. */
+const turnWaitMsMax = 20;
+/** One wait is tolerated in this many reads, because a thread that loses its core appears to wait too. */
+const readsPerWait = 5;
+/** With this many waits beyond the tolerated ones, the disk is slow. */
+const surplusWaitsMax = 4;
+/** A slow disk is tried again after this many times its last wait, so it gets a small share of the time. */
+const pauseFactor = 20;
+const pauseMsMax = 5_000;
+
+/**
+ * Decides whether the main thread may read files (R101, ADR 83). A read from the operating system's page
+ * cache costs less than passing it to a thread, and the library cannot tell beforehand. The reads are
+ * therefore timed, and those beyond a small budget of waits go to the threads.
+ */
+export class ReadBudget {
+  readonly #clock: Clock;
+  #turnWaitedMs = 0;
+  #surplusWaits = 0;
+  /** Monotonic ms. Undefined unless the disk is slow. */
+  #pausedUntilMs: number | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  get mayBlock(): boolean {
+    if (this.#pausedUntilMs !== undefined && this.#clock.nowMs() >= this.#pausedUntilMs)
+      this.#pausedUntilMs = undefined;
+    return this.#pausedUntilMs === undefined && this.#turnWaitedMs < turnWaitMsMax;
+  }
+
+  /** No recent read has waited, so a get needs no look at the caches first. */
+  get isUnused(): boolean {
+    return this.#surplusWaits === 0 && this.mayBlock;
+  }
+
+  /** Records one call into the library on the main thread. */
+  noteCall(tookMs: number): void {
+    if (tookMs < waitMsMin) return;
+    if (this.#turnWaitedMs === 0) this.#clock.soon(this.#endTurn);
+    this.#turnWaitedMs += tookMs;
+    this.#surplusWaits = Math.min(this.#surplusWaits + 1, surplusWaitsMax);
+    if (this.#surplusWaits === surplusWaitsMax || tookMs >= turnWaitMsMax)
+      this.#pausedUntilMs = this.#clock.nowMs() + Math.min(pauseFactor * tookMs, pauseMsMax);
+  }
+
+  /** Records a completed get or scan, after its calls. */
+  noteRead(): void {
+    this.#surplusWaits = Math.max(0, this.#surplusWaits - 1 / readsPerWait);
+  }
+
+  readonly #endTurn = (): void => {
+    this.#turnWaitedMs = 0;
+  };
+}
