@@ -39,6 +39,8 @@ const firstBasesMax = 3;
 /** After a longer time without a segment, another archiver may have gone on and pruned the next number. */
 const absentMsMax = 2 * idlePauseMsMax;
 const settlePollMs = 50;
+/** How far the times and the arrivals of a paced feed's events may be from the multiples of the interval. */
+export const paceJitterMs = 100;
 
 export interface ArchiverOptions {
   /** The time between two segments while there are changes. */
@@ -96,6 +98,8 @@ export class Appender {
   readonly #jobs = new Map<number, BaseJob>();
   /** Up to this time the index is right, and every transaction is in a segment or on its way into one. */
   #takenMicros: number;
+  /** The next round starts as soon as all feeds are resolved up to this time. */
+  #dueMicros = Number.POSITIVE_INFINITY;
   #pauseMs = 0;
   #appendedMs = Number.NEGATIVE_INFINITY;
   #hasGarbage = true;
@@ -294,6 +298,7 @@ export class Appender {
   async #survey(broken: readonly number[]): Promise<Round> {
     const { source, keyspace: only } = this.#parts;
     const resolvedMicros = this.#resolvedMicros;
+    this.#dueMicros = dueAfter(resolvedMicros, this.#parts.intervalMs);
     const feeds = [...this.#feeds.values()];
     const resolved = new Map(feeds.map((feed) => [feed, feed.resolvedMicros]));
     const compacted = new Set([...broken, ...feeds.flatMap((feed) => (feed.isCompacted ? [feed.span] : []))]);
@@ -442,6 +447,9 @@ export class Appender {
       ...this.#parts,
       hasRoom: (feed) => this.#hasRoom(feed),
       hurryOthers: (feed) => this.#hurry(feed),
+      advanced: () => {
+        if (this.#resolvedMicros >= this.#dueMicros) this.#parts.wake();
+      },
     };
     for (const span of spans.values()) {
       if (this.#feeds.has(span.id)) continue;
@@ -560,4 +568,14 @@ export class Appender {
         );
     }
   }
+}
+
+/**
+ * The cluster advances paced feeds to about the multiples of the interval. A round that follows each of them
+ * at once has the least lag.
+ */
+function dueAfter(resolvedMicros: number, intervalMs: number): number {
+  const intervalMicros = intervalMs * 1_000;
+  const earlyMicros = paceJitterMs * 1_000;
+  return (Math.floor((resolvedMicros + earlyMicros) / intervalMicros) + 1) * intervalMicros - earlyMicros;
 }

@@ -10,7 +10,7 @@ import { ensureArchive, SegmentWriter } from "../archive/writer.ts";
 import { sleep } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
 import type { Store } from "../base/store.ts";
-import { Appender, type AppenderParts, type ArchiverOptions } from "./appender.ts";
+import { Appender, type AppenderParts, type ArchiverOptions, paceJitterMs } from "./appender.ts";
 import { findReplacedSegment, restoreMarker, tailAfterLostIndex } from "./lost-objects.ts";
 import { FatalError, Retries } from "./retries.ts";
 import { Supervision } from "./supervision.ts";
@@ -245,6 +245,8 @@ export class Archiver {
         await appender.settle(lastWritesMs);
       }
       const startMs = clock.nowMs();
+      // Paced feeds start the next round, so the timer leaves them some time once they have started one.
+      const endMs = startMs + intervalMs + (this.#isWoken ? paceJitterMs : 0);
       this.#isWoken = false;
       if (!(await appender.round(isLast))) break;
       if (isLast) {
@@ -253,7 +255,7 @@ export class Archiver {
         return true;
       }
       supervision.afterRound();
-      await this.#wait(startMs + intervalMs - clock.nowMs());
+      await this.#wait(endMs - clock.nowMs());
     }
     appender.close();
     supervision.close();

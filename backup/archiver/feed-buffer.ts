@@ -38,6 +38,8 @@ export interface FeedOwner {
   hasRoom(feed: FeedBuffer): boolean;
   /** The feed has transactions, which wait until all other feeds are resolved up to them. */
   hurryOthers(feed: FeedBuffer): void;
+  /** The feed's resolved time has risen. */
+  advanced(): void;
   /** The feed has started, or is compacted. */
   wake(): void;
 }
@@ -183,6 +185,7 @@ export class FeedBuffer {
     this.#receivedMs = this.#owner.clock.nowMs();
     for (const line of lines) this.#add(documentOf(line));
     if (before === 0 && this.resolvedMicros > 0) this.#owner.wake();
+    if (this.resolvedMicros > before) this.#owner.advanced();
     const nowMs = this.#owner.clock.nowMs();
     if (this.size > size && nowMs - this.#hurriedOthersMs >= hurryEveryMs) {
       this.#hurriedOthersMs = nowMs;

@@ -47,9 +47,9 @@ describe("R114: no time within --keep is pruned", () => {
     await loadAndCheck(fixture, 3_000);
     fixture.slowMicros = 0;
     await loadAndCheck(fixture, 6_000);
-    expect((await fixture.check()).index.startMicros).toBeGreaterThan(
-      stepMicros - options.baseEveryMs * 1_000,
-    );
+    // The archive starts at the last base before the step. A base begins at the first round after it is due.
+    const betweenBasesMs = options.baseEveryMs + 500;
+    expect((await fixture.check()).index.startMicros).toBeGreaterThan(stepMicros - betweenBasesMs * 1_000);
   });
 
   it("if a keyspace was deleted just before all clocks step ahead", async () => {

@@ -1,4 +1,4 @@
-import { type ApiType, commitTimesSince } from "#proto";
+import { type ApiType, commitTimesSince, pacedFeedsSince, paceMsMax } from "#proto";
 import { basePath, durationOf, type Received } from "#proto/responses";
 import type { KeyspaceFacts } from "../archive/archive-index.ts";
 import type { Survey } from "../archive/index-changes.ts";
@@ -33,10 +33,10 @@ export interface Source {
   report(report: ApiType<"ArchiveReport">): Promise<ApiType<"ArchiveReceipt">>;
 }
 
-/** @param progressMs - how often an idle, hurried feed reports its resolved time */
+/** @param intervalMs - the time between two segments, at which the feeds report their resolved times */
 export function clusterSource(
   client: Cluster,
-  progressMs: number,
+  intervalMs: number,
   log: (text: string) => void = () => {},
 ): Source {
   const configurations = new ConfigurationReader(client, log);
@@ -45,6 +45,8 @@ export function clusterSource(
   const open = (path: string, query: Query): Promise<Lines> =>
     client.open(streams++).lines({ method: "GET", path, query }, true);
   const list = (): Promise<readonly Received<"Keyspace">[]> => listKeyspaces(client.open());
+  const paceMs = Math.min(intervalMs, paceMsMax);
+  let isPaced = false;
   let known: Omit<Survey, "keyspaces"> | undefined;
   return {
     async survey() {
@@ -66,6 +68,7 @@ export function clusterSource(
       const isCurrent = known?.cluster === cluster && known.lastKeyspace === lastKeyspace;
       const listed = isCurrent && early !== undefined ? early : await list();
       known = { cluster, lastKeyspace };
+      isPaced = version >= pacedFeedsSince;
       const keyspaces = listed.map(factsOf);
       const configuration = await configurations.read(status, listed);
       // The clocks of the responding node and of a shard's leader may be off in opposite directions (R25).
@@ -78,7 +81,9 @@ export function clusterSource(
       open(`${basePath(keyspace)}/watch`, {
         prefix: "",
         order: "commit",
-        progress: isHurried ? durationOf(progressMs) : undefined,
+        // Without a pace the events do not precede the segments, so they must be more frequent.
+        progress: isHurried ? durationOf(isPaced ? paceMs : Math.ceil(intervalMs / 2)) : undefined,
+        pace: isPaced ? durationOf(paceMs) : undefined,
         // A shard without any entry is at time 0, which the parameter cannot express.
         after: afterMicros ? String(afterMicros) : undefined,
       }),

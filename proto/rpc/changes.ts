@@ -11,6 +11,11 @@ import { type PrefixFilter, prefixFilterFields, readPrefixFilter } from "./prefi
  */
 export const changesMethod = 20;
 
+/** From this cluster version on, every router accepts the `pace` of an ordered watch. */
+export const pacedFeedsSince = 9;
+/** A watch has a progress event at least this often. */
+export const paceMsMax = 4_000;
+
 /**
  * The revision up to which all changes of a range have been delivered. `of` is the shard whose history they
  * came from; if the request goes to a different shard, that shard has since split off from it. Without `of`,

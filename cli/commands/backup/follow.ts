@@ -36,7 +36,7 @@ export const followCluster: Run = async (context) => {
     ...options,
     store,
     location: absoluteLocation(args[0] ?? ""),
-    source: clusterSource(cluster, Math.min(Math.ceil(options.intervalMs / 2), 5_000), log),
+    source: clusterSource(cluster, options.intervalMs, log),
     clock,
     log,
     random,

@@ -87,6 +87,7 @@ export const dataResources = {
         "order.commit",
         "after.time",
         "progress",
+        "pace",
       ],
       repeats: ["prefix", "key"],
       headers: ["Last-Event-ID"],

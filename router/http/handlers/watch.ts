@@ -107,13 +107,16 @@ export class WatchHandler {
 function readOrder(query: Query): Pick<WatchIntent, "ordered" | "after"> {
   const after = query.take("after.time");
   const progressMs = query.take("progress");
+  const paceMs = query.take("pace");
   if (query.take("order.commit") === undefined) {
-    if (after === undefined && progressMs === undefined) return {};
-    throw badParameter(after === undefined ? "progress" : "after", "needs order=commit");
+    const given = Object.entries({ after, progress: progressMs, pace: paceMs });
+    const [name] = given.find(([, value]) => value !== undefined) ?? [];
+    if (name === undefined) return {};
+    throw badParameter(name, "needs order=commit");
   }
-  if (after === undefined) return { ordered: { progressMs } };
+  if (after === undefined) return { ordered: { progressMs, paceMs } };
   if (query.take("initial") === true) throw badParameter("after", "cannot be combined with initial");
-  return { ordered: { progressMs }, after };
+  return { ordered: { progressMs, paceMs }, after };
 }
 
 /**

@@ -79,7 +79,7 @@ export class ArchivedSource {
       keepMs,
       keyspace: undefined,
       store: this.#store.openFor(process),
-      source: clusterSource(cluster, intervalMs / 2),
+      source: clusterSource(cluster, intervalMs),
       clock: { ...clock, wallMicros: () => clock.wallMicros() + this.wallOffsetMicros },
       random,
       log: (text) => {

@@ -279,7 +279,7 @@ export class Drill {
       keepMs,
       keyspace: undefined,
       store: this.#store.openFor(process),
-      source: clusterSource(cluster, intervalMs / 2),
+      source: clusterSource(cluster, intervalMs),
       clock,
       random,
       log: (text) => {

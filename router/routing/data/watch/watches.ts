@@ -4,7 +4,7 @@ import { originOf } from "../../core/routes/origin.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
 import { type BaseWatch, progressEveryMs, type WatchListener } from "./base-watch.ts";
 import { ClockBumps } from "./ordered/clock-bumps.ts";
-import { OrderedWatch } from "./ordered/ordered-watch.ts";
+import { type OrderedSpec, OrderedWatch } from "./ordered/ordered-watch.ts";
 import { decodeOrderedToken, endOfTime, type OrderedPosition } from "./ordered/position.ts";
 import { Selection } from "./selection.ts";
 import { type DecodedToken, decodeToken, mayBeTruncated, type TokenContent } from "./token.ts";
@@ -35,7 +35,7 @@ export interface WatchIntent {
   /** Timeout for the first event. */
   readonly timeoutMs: number;
   /** Delivers whole transactions in commit order (R79). `progressMs` shortens the idle progress interval. */
-  readonly ordered?: { readonly progressMs?: number | undefined };
+  readonly ordered?: { readonly progressMs?: number | undefined } & Pick<OrderedSpec, "paceMs">;
 }
 
 interface Rejection {
@@ -114,7 +114,7 @@ export class Watches {
     const progressMs = Math.min(ordered.progressMs ?? progressEveryMs, progressEveryMs);
     watch = new OrderedWatch(
       { ...scope, feeds: keyspace.orderedFeeds, bumps: this.#bumps, heldBytesMax: share },
-      { ...spec, from, isToken: token !== undefined, progressMs },
+      { ...spec, from, isToken: token !== undefined, progressMs, paceMs: ordered.paceMs },
       listener,
     );
     return watch;

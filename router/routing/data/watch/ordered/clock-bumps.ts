@@ -18,11 +18,11 @@ export type Floor = number | "wall clock";
 export class ClockBumps {
   readonly #bumps = new Map<GroupId, Bump>();
 
-  request(scope: PollScope, cursor: Pick<ShardCursor, "shard" | "range">, floor: Floor): void {
+  request(scope: PollScope, cursor: Pick<ShardCursor, "shard" | "range">, floors: readonly Floor[]): void {
     const { shard } = cursor;
     const known = this.#bumps.get(shard);
     const bump = known ?? new Bump(scope, cursor, () => this.#bumps.delete(shard));
-    bump.want(floor);
+    for (const floor of floors) bump.want(floor);
     if (known !== undefined) return;
     this.#bumps.set(shard, bump);
     bump.run();

@@ -287,6 +287,32 @@ describe("idle shards", () => {
       expect(b.clock.wallMicros() - timeOf(received.at(-1))).toBeLessThan(6_500_000);
   });
 
+  it("of a paced watch get one no-op for each round, however many writes wait", () => {
+    const b = new WatchFixture(seededRandom(1), keys.slice(1));
+    const { received } = opened(b, { ordered: { paceMs: 500, progressMs: 500 } });
+    const before = b.floors;
+    for (let write = 0; write < 100; write++) {
+      b.put("a");
+      b.clock.advance(50);
+      expect(deliveredOf(received).length).toBeGreaterThan(write - 11);
+    }
+    b.clock.advance(550);
+    expect(deliveredOf(received)).toEqual(transactionsOf(b));
+    expect(b.floors - before).toBeLessThanOrEqual(12 * keys.length);
+    expect(b.clock.wallMicros() - timeOf(received.at(-1))).toBeLessThan(600_000);
+  });
+
+  it("of a paced watch get no round without a write or a progress event", () => {
+    const b = new WatchFixture(seededRandom(1), keys.slice(1));
+    const { received } = opened(b, { ordered: { paceMs: 500 } });
+    const before = b.floors;
+    b.put("a");
+    b.clock.advance(550);
+    expect([deliveredOf(received).length, b.floors - before <= keys.length]).toEqual([1, true]);
+    b.clock.advance(20_000);
+    expect(b.floors - before).toBeLessThanOrEqual(7 * keys.length);
+  });
+
   it("are bumped at the moment at which a write waits for them", () => {
     const b = new WatchFixture(seededRandom(1), ["m", "t"]);
     const client = opened(b);

@@ -12,7 +12,7 @@ import { continuedIn } from "../cursor-layout.ts";
 import { putOf } from "../initial-state.ts";
 import { KeyIterator } from "../key-iterator.ts";
 import { ShardCursor } from "../shard-cursor.ts";
-import type { ClockBumps } from "./clock-bumps.ts";
+import type { ClockBumps, Floor } from "./clock-bumps.ts";
 import { FuzzyPages } from "./fuzzy-pages.ts";
 import { HeldTransactions } from "./held-transactions.ts";
 import {
@@ -34,6 +34,8 @@ const bumpBackoff: Backoff = { minMs: 16, maxMs: 256 };
 const idleMicros = 50_000;
 /** How long the progress event of an idle watch waits for the bumps that precede it. */
 const progressAfterMs = 250;
+/** How much too early a timer may fire, by the wall clock. */
+const earlyMsMax = 20;
 /** How far a start that no shard has reached may be ahead of this process's clock, in µs. */
 const aheadMicrosMax = 5_000_000;
 
@@ -48,6 +50,11 @@ export interface OrderedSpec extends WatchSpec<OrderedPosition> {
   readonly isToken: boolean;
   /** The longest interval between progress events. */
   readonly progressMs: number;
+  /**
+   * If set, the open watch bumps its shards only at the multiples of this time on the wall clock, and then
+   * all together. The watches of all keyspaces and routers thus share the packets and syncs of one round.
+   */
+  readonly paceMs?: number | undefined;
 }
 
 /**
@@ -84,6 +91,9 @@ export class OrderedWatch extends BaseWatch {
   /** The shards that are not resolved up to `micros` at `atMs` are bumped. */
   #overdue: { readonly micros: number; readonly atMs: number } | undefined;
   #bumpWaits = 0;
+  /** The time that the latest round of a paced watch reaches, until a progress event has covered it. */
+  #roundMicros: number | undefined;
+  #roundAtMs = Number.NEGATIVE_INFINITY;
   /** The resolved time at the last tick. */
   #tickMicros = 0;
   /** The survey of all keyspaces' clocks, for a start that no shard of this one has reached. */
@@ -237,7 +247,7 @@ export class OrderedWatch extends BaseWatch {
 
   #open(): void {
     this.#phase = "open";
-    this.#tickAtMs = this.context.clock.nowMs() + this.#spec.progressMs;
+    this.#tickAtMs = this.#nextTickMs();
     this.#setTimer();
     this.#sendProgress(this.#pages === undefined && this.#readyMicros === 0);
   }
@@ -274,7 +284,8 @@ export class OrderedWatch extends BaseWatch {
       );
       if (wholeMicros >= this.#last.timeMicros) this.#last = endOfTime(wholeMicros);
       const isReady = this.#readyMicros > 0 && wholeTimeAt(this.#last) >= this.#readyMicros;
-      const endsBurst = !isResolved && this.#uncoveredMicros > 0 && wholeMicros >= this.#uncoveredMicros;
+      const coverMicros = Math.max(this.#uncoveredMicros, this.#roundMicros ?? 0);
+      const endsBurst = !isResolved && coverMicros > 0 && wholeMicros >= coverMicros;
       if (isReady || endsBurst || this.#isProgressDue) this.#sendProgress(isReady);
       else if (isResolved) {
         hasDelivered = true;
@@ -301,6 +312,7 @@ export class OrderedWatch extends BaseWatch {
     if (ready) this.#readyMicros = 0;
     const timeMicros = wholeTimeAt(this.#last);
     if (timeMicros >= this.#uncoveredMicros) this.#uncoveredMicros = 0;
+    this.#roundMicros = undefined;
     this.#send({ kind: "progress", ready, timeMicros, ...this.behindField(this.behindCursors()) });
   }
 
@@ -317,27 +329,64 @@ export class OrderedWatch extends BaseWatch {
 
   // Clocks
 
-  /** Notes the time up to which the shards must be resolved for the next events. */
+  /** The time up to which the shards must be resolved for the next events. */
+  get #awaitedMicros(): number {
+    if (this.#phase === "opening") return this.#last.timeMicros;
+    if (this.#pages !== undefined) return 0;
+    return Math.max(this.#held.latest?.timeMicros ?? this.#uncoveredMicros, this.#readyMicros);
+  }
+
+  /** Undefined until the watch has delivered its initial state, which must not wait for a round. */
+  get #paceMs(): number | undefined {
+    return this.#phase === "open" && this.#readyMicros === 0 ? this.#spec.paceMs : undefined;
+  }
+
+  /** Follows the shards that the next events wait for, and plans their bumps. */
   #awaitShards(): void {
-    const ahead =
-      this.#pages === undefined
-        ? Math.max(this.#held.latest?.timeMicros ?? this.#uncoveredMicros, this.#readyMicros)
-        : 0;
-    const micros = this.#phase === "opening" ? this.#last.timeMicros : ahead;
-    if (this.isFull || micros <= this.#resolvedMicros) return;
-    for (const cursor of this.cursors) if (cursor.resolvedMicros < micros) cursor.awaitFeed();
-    if (this.#overdue !== undefined) return;
+    const micros = this.#awaitedMicros;
+    const followedMicros = Math.max(micros, this.#roundMicros ?? 0);
+    if (this.isFull || followedMicros <= this.#resolvedMicros) return;
+    for (const cursor of this.cursors) if (cursor.resolvedMicros < followedMicros) cursor.awaitFeed();
+    if (this.#overdue !== undefined || micros <= this.#resolvedMicros) return;
+    const paceMs = this.#paceMs;
     const isFirstWait = this.#bumpWaits === 0;
-    this.#overdue = { micros, atMs: this.context.clock.nowMs() + backoffMs(bumpBackoff, this.#bumpWaits) };
+    const waitMs =
+      paceMs === undefined ? backoffMs(bumpBackoff, this.#bumpWaits) : this.#untilMultipleMs(paceMs);
+    this.#overdue = { micros, atMs: this.context.clock.nowMs() + waitMs };
     this.#bumpWaits += 1;
     this.#setTimer();
-    if (isFirstWait) this.#bump(micros - idleMicros);
+    if (isFirstWait && paceMs === undefined) this.#bump(micros - idleMicros);
+  }
+
+  /** A timer that has just fired for one multiple may have done so a little early. */
+  #untilMultipleMs(periodMs: number): number {
+    const wallMs = this.context.clock.wallMicros() / 1_000;
+    return periodMs + earlyMsMax - ((wallMs + earlyMsMax) % periodMs);
+  }
+
+  /** The tick of a paced watch coincides with a round. */
+  #nextTickMs(): number {
+    const { progressMs, paceMs = Number.POSITIVE_INFINITY } = this.#spec;
+    const nowMs = this.context.clock.nowMs();
+    if (paceMs > progressMs) return nowMs + progressMs;
+    return nowMs + this.#untilMultipleMs(paceMs) + paceMs * (Math.floor(progressMs / paceMs) - 1);
+  }
+
+  /** Brings every shard to the present and to the latest transaction, once if a tick is due as well. */
+  #startRound(): void {
+    const nowMs = this.context.clock.nowMs();
+    if (nowMs - this.#roundAtMs < 2 * earlyMsMax) return;
+    this.#roundAtMs = nowMs;
+    const micros = Math.max(this.#awaitedMicros, this.context.clock.wallMicros() - idleMicros);
+    this.#roundMicros = micros;
+    this.#bump(micros, [this.#seenMicros, "wall clock"]);
   }
 
   override run(): void {
     const nowMs = this.context.clock.nowMs();
     if (this.#overdue !== undefined && this.#overdue.atMs <= nowMs) {
-      this.#bump(this.#overdue.micros);
+      if (this.#paceMs === undefined) this.#bump(this.#overdue.micros);
+      else if (this.#awaitedMicros > this.#resolvedMicros) this.#startRound();
       this.#overdue = undefined;
     }
     if (this.#progressAtMs <= nowMs) {
@@ -356,7 +405,7 @@ export class OrderedWatch extends BaseWatch {
     this.failIfUnavailable(1);
     if (!this.isFull && this.#pages === undefined) this.#bumpIdleShards();
     this.#tickMicros = this.#resolvedMicros;
-    this.#tickAtMs = nowMs + progressMs;
+    this.#tickAtMs = this.#nextTickMs();
     this.#progressAtMs = nowMs + Math.min(progressAfterMs, progressMs / 2);
   }
 
@@ -364,6 +413,7 @@ export class OrderedWatch extends BaseWatch {
   #bumpIdleShards(): void {
     const wallMicros = this.context.clock.wallMicros();
     const isAhead = this.#seenMicros > wallMicros + aheadMicrosMax;
+    if (!isAhead && this.#paceMs !== undefined) return this.#startRound();
     if (!isAhead) return this.#bump(wallMicros - 500 * this.#spec.progressMs);
     if (this.#resolvedMicros > this.#tickMicros) return;
     // A clock that is ahead of the wall clock advances only by entries, so every shard gets one.
@@ -381,11 +431,13 @@ export class OrderedWatch extends BaseWatch {
   }
 
   /** Bumps the shards that are not resolved up to `micros`. */
-  #bump(micros: number): void {
-    const floor = micros <= this.#seenMicros ? this.#seenMicros : "wall clock";
+  #bump(
+    micros: number,
+    floors: readonly Floor[] = [micros <= this.#seenMicros ? this.#seenMicros : "wall clock"],
+  ): void {
     for (const cursor of this.cursors)
       if (cursor.resolvedMicros < micros && cursor.hasStarted && !this.isClosed)
-        this.#scope.bumps.request(this, cursor, floor);
+        this.#scope.bumps.request(this, cursor, floors);
   }
 
   #setTimer(): void {
