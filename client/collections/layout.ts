@@ -4,6 +4,7 @@
  * @module
  */
 import { type Code, type ErrorFacts, KvorumError } from "../base/errors.ts";
+import { getOrCreate } from "../base/maps.ts";
 import type { Call, Keys, Value } from "../base/types.ts";
 import type { Caller } from "../calls/caller.ts";
 import { idOf } from "../transactions/reads.ts";
@@ -83,9 +84,12 @@ export function txViewsOf<T>(own: Declared<T>, tx: Tx): TxViews<T> {
   return viewsOf(own, tx.keyspace(keyspace)) as object as TxViews<T>;
 }
 
+/** Each write needs the prefixes several times, and the tuple of a number is slow to make. */
+const prefixes = new Map<string, string>();
+
 /** The common prefix of the entries of an index. */
 export function prefixOf({ name, generation }: StoredIndex): string {
-  return `${tuple(name, generation)}/`;
+  return getOrCreate(prefixes, `${generation} ${name}`, () => `${tuple(name, generation)}/`);
 }
 
 export function isUnique({ unique }: StoredIndex): boolean {

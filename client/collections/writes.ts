@@ -15,10 +15,15 @@ import {
   definitionKey,
   indexError,
   initialDefinition,
+  isUnique,
+  prefixOf,
   txViewsOf,
   viewsOf,
 } from "./layout.ts";
 import type { Updater } from "./types.ts";
+
+/** The definition that each handle's latest put has read. It is only a hint. */
+const lastDefinitions = new WeakMap<object, Definition>();
 
 /**
  * Stores the definition of a new collection ahead of its first writes, which would otherwise all conflict on
@@ -51,6 +56,7 @@ export async function definitionIn<T>(own: Declared<T>, tx: Tx): Promise<Definit
 /**
  * Replaces the entries of a record. It buffers all its writes or none.
  * @param suspects - entries to correct even if the record's list says that they are right
+ * @param trusted - the definition, if the list may be believed until a condition of the commit fails
  * @throws KvorumError `duplicate`
  */
 export async function setEntries<T>(
@@ -59,6 +65,7 @@ export async function setEntries<T>(
   key: string,
   wanted: Wanted,
   suspects: readonly string[] = [],
+  trusted: Definition = [],
 ): Promise<void> {
   const { lists, entries } = txViewsOf(own, tx);
   const listed = new Set((await lists.get(key))?.value);
@@ -66,11 +73,18 @@ export async function setEntries<T>(
   const changed = [...listed, ...list].filter((entry) => listed.has(entry) !== wanted.has(entry));
   changed.push(...suspects);
   if (changed.length === 0) return;
+  const unknown = changed.filter((entry) => {
+    const index = trusted.find((one) => one.state !== "dropped" && entry.startsWith(prefixOf(one)));
+    // The entry of an index that is not unique names its record, so no other record can hold it.
+    if (index === undefined || !isUnique(index)) return index === undefined;
+    if (!wanted.has(entry)) TxRoot.bufferOf(tx).assume(own.keyspace, entryKeyOf(own, entry), key);
+    return wanted.has(entry);
+  });
   // The requests of concurrent writes overlap here. In the serial part, a write sees the entries of the
   // earlier ones.
-  await entries.getMany(changed);
-  await TxRoot.bufferOf(tx).serially(own.keyspace, `${own.name}!index/`, async () => {
-    const holders = await entries.getMany(changed);
+  await entries.getMany(unknown);
+  await TxRoot.bufferOf(tx).serially(own.keyspace, entryKeyOf(own, ""), async () => {
+    const holders = await entries.getMany(unknown);
     for (const holder of holders) {
       const index = holder && holder.value !== key && wanted.get(holder.key);
       if (index)
@@ -84,12 +98,28 @@ export async function setEntries<T>(
           },
         );
     }
-    for (const [i, entry] of changed.entries()) {
+    const foreign = new Set(unknown.filter((_, i) => holders[i]?.value !== key));
+    for (const entry of changed) {
       if (wanted.has(entry)) entries.put(entry, key);
-      else if (holders[i]?.value === key) entries.delete(entry);
+      else if (!foreign.has(entry)) entries.delete(entry);
     }
     setList(lists, key, list);
   });
+}
+
+function entryKeyOf<T>({ name }: Declared<T>, entry: string): string {
+  return `${name}!index/${entry}`;
+}
+
+/** Requests the record's unique entries together with the definition, if that has not changed. */
+function prefetchUnique<T>(own: Declared<T>, tx: Tx, key: string, record: T): void {
+  const unique = lastDefinitions.get(own)?.filter(isUnique) ?? [];
+  try {
+    for (const entry of wantedOf(own, unique, key, record).keys())
+      TxRoot.bufferOf(tx).prefetch(own.keyspace, entryKeyOf(own, entry));
+  } catch {
+    // The write decides by the current definition.
+  }
 }
 
 export function setList(lists: TxKeys<readonly string[]>, key: string, list: readonly string[]): void {
@@ -121,14 +151,21 @@ export async function preparePut<T>(
   const encoded = (await encoding).slice();
   // A schema may transform the value, and `by` must see what every later read sees.
   const record = await codec.decode(toBytes(encoded), contentType);
+  // In a caller's transaction, a failed assumption would recur in every run.
+  let mayTrustList = source === undefined;
   return async (tx) => {
+    const trustsList = mayTrustList;
+    mayTrustList = false;
     const { lists, records } = txViewsOf(own, tx);
     // The list shares a round trip with the definition.
     void lists.get(key);
-    const definition = await definitionIn(own, tx);
+    const reading = definitionIn(own, tx);
+    if (trustsList) prefetchUnique(own, tx, key, record);
+    const definition = await reading;
+    lastDefinitions.set(own, definition);
     const wanted = wantedOf(own, definition, key, record);
     checkRoundTrip(own, definition, key, given, record);
-    await setEntries(own, tx, key, wanted);
+    await setEntries(own, tx, key, wanted, [], trustsList ? definition : []);
     records.at("", { ...anyValue, contentType }).put(key, encoded);
   };
 }

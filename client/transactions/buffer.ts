@@ -1,3 +1,4 @@
+import { ignore } from "../arguments/check.ts";
 import { type Code, KvorumError } from "../base/errors.ts";
 import { getOrCreate } from "../base/maps.ts";
 import type { Key, Lock } from "../base/types.ts";
@@ -29,6 +30,8 @@ export interface Buffered {
 
 interface KeyState extends Located {
   read?: Promise<Stored | null>;
+  /** A request that has started before the run knew whether it needs the key. */
+  early?: Promise<Stored | null>;
   /** The revision that was read; 0 if the key was absent. */
   revision?: number;
   writes: readonly Buffered[];
@@ -71,6 +74,7 @@ export class TxBuffer {
   readonly #reads: RunReads;
   readonly #keys = new Map<string, KeyState>();
   readonly #scans: ScanState[] = [];
+  readonly #assumed: Condition[] = [];
   /** Two reads saw one key at different revisions. */
   #hasChanged = false;
   #firstRead: Located | undefined;
@@ -86,6 +90,18 @@ export class TxBuffer {
   get(keyspace: string, key: Key): Promise<Stored | null> {
     const state = this.#stateOf(keyspace, key);
     return this.#after(state, state.writes);
+  }
+
+  /** Requests a key for a later `get`. Without that, the commit does not depend on the key. */
+  prefetch(keyspace: string, key: Key): void {
+    const state = this.#stateOf(keyspace, key);
+    state.early ??= this.#reads.get(state);
+    state.early.catch(ignore);
+  }
+
+  /** Makes the commit depend on a text that the run has not read. Another value counts as a conflict. */
+  assume(keyspace: string, key: Key, text: string): void {
+    this.#assumed.push(located(this.#space, keyspace, when.value(key, text)));
   }
 
   /** @param replaces - the write makes earlier ones of the key irrelevant */
@@ -205,7 +221,7 @@ export class TxBuffer {
             when.count({ start: consumed.start, end: consumed.end }, count),
           ),
     );
-    return [...revisions, ...counts];
+    return [...revisions, ...this.#assumed, ...counts];
   }
 
   operations(): Operation<unknown>[] {
@@ -281,7 +297,7 @@ export class TxBuffer {
   #after(state: KeyState, writes: readonly Buffered[]): Promise<Stored | null> {
     const read = (): Promise<Stored | null> => {
       this.#firstRead ??= state;
-      state.read ??= this.#reads.get(state).then((stored) => this.#observe(state, stored));
+      state.read ??= (state.early ?? this.#reads.get(state)).then((stored) => this.#observe(state, stored));
       return state.read;
     };
     return writes.reduce((before, write) => () => write.after(before), read)();

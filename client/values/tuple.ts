@@ -88,7 +88,9 @@ function flipped(bytes: Uint8Array, isNegative: boolean): Uint8Array {
 }
 
 function hexOf(bytes: Iterable<number>): string {
-  return Array.from(bytes, (byte) => toHex(byte, 2)).join("");
+  let hex = "";
+  for (const byte of bytes) hex += toHex(byte, 2);
+  return hex;
 }
 
 function bytesOf(hex: string): Uint8Array {

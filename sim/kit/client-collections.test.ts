@@ -509,3 +509,33 @@ describe("R91: changing the indexes", () => {
     ]);
   });
 });
+
+describe("a put outside a transaction", () => {
+  const ada = { email: "ada@a", age: 36, city: "London" };
+
+  it("R91: reads all that it needs at once, and its commit depends only on entries that change", async () => {
+    let [requests, commit] = [[] as string[], ""];
+    const client = observed((url, body) => {
+      requests.push(/users!(\w+(\/semail)?)|txn/.exec(url)?.[0] ?? url);
+      commit = body;
+    });
+    const own = usersOf(client);
+    await own.put("ada", ada);
+    requests = [];
+    await own.put("ada", { ...ada, email: "ada@b", age: 37 });
+    expect(requests.toSorted()).toEqual(["txn", "users!definition", "users!index/semail", "users!lists"]);
+    expect(JSON.parse(commit).if).toHaveLength(4);
+    await own.put("ada", { ...ada, email: "ada@b", age: 38 });
+    expect(JSON.parse(commit).if).toHaveLength(2);
+    expect(await users.checkIndexes()).toEqual([]);
+  });
+
+  it("R91: keeps a unique entry that its list names, but that another record holds", async () => {
+    await users.put("ada", ada);
+    const [entry] = await kv.scan({ prefix: "users!index/semail" }).toArray();
+    await kv.put(entry!.key, "bob");
+    await users.put("ada", { ...ada, email: "ada@b" });
+    expect((await kv.get(entry!.key))?.value).toBe("bob");
+    expect((await users.index("email").get("ada@b"))?.key).toBe("ada");
+  });
+});
