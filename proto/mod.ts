@@ -28,7 +28,7 @@ export {
   noBytes,
   prefixEnd,
 } from "./codec/bytes.ts";
-export { decode, decodeRaw, encode, FieldReader, ProtocolError } from "./codec/msgpack.ts";
+export { decode, decodeRaw, encode, encodeTransient, FieldReader, ProtocolError } from "./codec/msgpack.ts";
 export { ofWords, readU16, readU32, readU64, writeSorted } from "./codec/numbers.ts";
 export { shortText } from "./codec/short-text.ts";
 export { type DiskCondition, diskConditions } from "./disk-condition.ts";
@@ -138,7 +138,12 @@ export {
   txnLoadedBytesMax,
   txnRewrittenBytesMax,
 } from "./log/apply-limits.ts";
-export { type ClientWrite, clientSessionsSince, idempotencyKeyOf } from "./log/client-write.ts";
+export {
+  anyKeySessionsSince,
+  type ClientWrite,
+  clientSessionsSince,
+  idempotencyKeyOf,
+} from "./log/client-write.ts";
 export {
   type Attempt,
   checkCommand,
@@ -158,7 +163,9 @@ export {
   commandValueBytes,
   commandVersion,
   commandWindow,
+  type DecodedWrite,
   decodedTxn,
+  decodeWrite,
   encodeCommand,
   hasAttribution,
   hasClientIdentity,
@@ -168,6 +175,7 @@ export {
   type KvOperation,
   operationTags,
   type PlainOperation,
+  recallWrite,
   sequenceMax,
 } from "./log/command.ts";
 export {
@@ -447,6 +455,8 @@ export {
   encodeChangesRequest,
   encodeChangesResult,
   type Position,
+  pacedFeedsSince,
+  paceMsMax,
 } from "./rpc/changes.ts";
 export {
   appendCutResponse,

@@ -49,6 +49,8 @@ const routesMs = 2_000;
 const sharedPath = /^\/v1(\/ks\/[^/]+)?\/(kv[/?]|txn$)/;
 /** A scan with a higher limit travels alone, because its page could delay the responses behind it. */
 const sharedScanLimitMax = 100;
+/** Grants and revocations, which a cluster that offers `.all` to sessions accepts there too. */
+const leasePath = /^\/v1\/leases(\/[^/]+)?$/;
 const exclusivePost = /^\/v1(\/snapshots$|(\/ks\/[^/]+)?\/undo\?)/;
 
 export type Query = Readonly<Record<string, string | number | boolean | undefined>>;
@@ -164,13 +166,15 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     const isShared = sharedPath.test(request.path);
     const isShortScan =
       Number(request.query?.["limit"]) <= sharedScanLimitMax && request.path.includes("/scan?");
+    const isSharedLease =
+      this.#session.coversAnyKeys && request.method !== "GET" && leasePath.test(request.path);
     const route = this.leaders?.routeOf(request, this.seams.nowMs());
     const { signal } = options;
     const state = this.#begin(request, options, isShared);
     return this.#run(state, options, route?.at, async (at, outgoing, limit) => {
       const multiplexer = this.#multiplexers[at];
       outgoing.isScan = isShortScan;
-      const mayShare = isShared || (isShortScan && multiplexer?.acceptsScans);
+      const mayShare = isShared || isSharedLease || (isShortScan && multiplexer?.acceptsScans);
       const reply = await (multiplexer && mayShare
         ? multiplexer.send(outgoing, limit, signal)
         : this.#sendAlone(at, outgoing, limit, signal, replyOf));
@@ -183,6 +187,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
       if (isShortScan && multiplexer) multiplexer.acceptsScans = !!reply.headers.get("kvorum-multiplex");
       if (route && request.once) this.leaders?.onWritten(route, reply.headers.get("kvorum-served-by"));
       if (state.id && reply.headers.get("kvorum-sessions")) this.#session.onOffer(this.seams.nowMs());
+      if (state.sequence > 0) this.#session.coversAnyKeys ||= reply.headers.get("kvorum-sessions") === "all";
       return { result: reply };
     });
   }
@@ -220,7 +225,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     if (idempotencyKey !== undefined || !request.once) return new CallState(request, idempotencyKey);
     const sequence = allowsSession ? this.#session.begin(this.timeoutMs(options)) : 0;
     if (sequence === 0) return new CallState(request, this.#ids.next());
-    return new CallState(request, "", sequence, Math.floor(this.#ids.nowMs));
+    return new CallState(request, "", sequence, this.#session.ending(this.#ids.nowMs));
   }
 
   /** Makes a call's attempts, in one span if the client has a tracer. */
@@ -346,7 +351,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
    * @throws TypeError if a header is invalid
    */
   #outgoing(
-    { request, id, sequence, startedMs, span }: CallState,
+    { request, id, sequence, ending, span }: CallState,
     { action, trace, traceparent = span?.traceparent }: CallOptions,
     ms: number,
   ): Outgoing {
@@ -358,7 +363,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     if (trace !== undefined) headers["kvorum-trace"] = "1";
     for (const name in headers) checkHeader(name, headers[name] ?? "");
     const isInSession = sequence > 0 && !id;
-    if (isInSession) headers["kvorum-session"] = this.#session.header(sequence, startedMs);
+    if (isInSession) headers["kvorum-session"] = this.#session.header(sequence, ending);
     const timeoutMs = Math.max(
       1,
       Math.floor(Math.min(serverMsMax, ms - Math.min(responseMarginMsMax, ms / 10))),
@@ -448,8 +453,8 @@ class CallState {
   declare id: string;
   /** The write's number in the client session, or 0. */
   declare readonly sequence: number;
-  /** When a write with a sequence number started, by the servers' clock. */
-  declare readonly startedMs: number;
+  /** For a write with a sequence number: the end of its `Kvorum-Session` header. */
+  declare readonly ending: string;
   /** The number of attempts, including those in flight. */
   started = 0;
   span: Span | undefined;
@@ -460,11 +465,11 @@ class CallState {
   /** No attempt so far has had any effect, so the ID may still be replaced. */
   #isIdUnused: boolean;
 
-  constructor(request: Request, id = "", sequence = 0, startedMs = 0) {
+  constructor(request: Request, id = "", sequence = 0, ending = "") {
     this.request = request;
     this.id = id;
     this.sequence = sequence;
-    this.startedMs = startedMs;
+    this.ending = ending;
     this.#isIdUnused = id !== "" || sequence > 0;
   }
 

@@ -14,6 +14,8 @@ const timeoutMsMax = 300_000;
  * each (R59; ADR 25). Each attempt carries the low watermark: the lowest number whose call has not ended.
  */
 export class WriteSession {
+  /** The cluster records the session's transactions in the session too, whatever their keys are. */
+  coversAnyKeys = false;
   readonly #newId: () => string;
   #id: string | undefined;
   #isOpen = false;
@@ -47,6 +49,7 @@ export class WriteSession {
   onRejected(): void {
     if (this.#isOpen) this.#writesMin *= 2;
     this.#isOpen = false;
+    this.coversAnyKeys = false;
     this.#writes = 0;
   }
 
@@ -55,10 +58,15 @@ export class WriteSession {
     return this.#isOpen && timeoutMs <= timeoutMsMax ? this.#next++ : 0;
   }
 
+  /** The part of a write's header that all its attempts must share, from `START` on. */
+  ending(startedMs: number): string {
+    return `${Math.floor(startedMs)}${this.coversAnyKeys ? ".all" : ""}`;
+  }
+
   /** The `Kvorum-Session` header of an attempt. */
-  header(sequence: number, startedMs: number): string {
+  header(sequence: number, ending: string): string {
     this.#id ??= this.#newId();
-    return `${this.#id}.${sequence}.${this.#lowest}.${startedMs}`;
+    return `${this.#id}.${sequence}.${this.#lowest}.${ending}`;
   }
 
   /** Declares that the write will not be sent again. */

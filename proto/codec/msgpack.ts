@@ -1,4 +1,5 @@
 import { Decoder, Encoder } from "@msgpack/msgpack";
+import { ByteWriter } from "./byte-writer.ts";
 import { isSafeToDecode } from "./msgpack-limits.ts";
 
 /** Malformed bytes from the network or the disk. The message says what was expected. */
@@ -7,12 +8,24 @@ export class ProtocolError extends Error {
 }
 
 const encoder = new Encoder({ initialBufferSize: 4096, ignoreUndefined: false });
+const slabs = new ByteWriter();
 const decoder = new Decoder();
 const rawDecoder = new Decoder({ rawStrings: true });
 
 /** Encodes `value` as MessagePack into a new array. */
 export function encode(value: unknown): Uint8Array {
   return encoder.encode(value);
+}
+
+/**
+ * Like `encode`, but into a slab that many results share, which saves an allocation. A result keeps its slab
+ * alive, so this is for messages and rows, and not for what stays in memory.
+ */
+export function encodeTransient(value: unknown): Uint8Array {
+  slabs.bytes(encoder.encodeSharedRef(value));
+  // As in `encode`, the result is no `Buffer`, whose `slice` would not copy.
+  const { buffer, byteOffset, length } = slabs.take();
+  return new Uint8Array(buffer, byteOffset, length);
 }
 
 /**

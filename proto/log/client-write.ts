@@ -14,6 +14,8 @@ export interface ClientWrite {
 
 /** The cluster version that introduced client sessions, and idempotency keys in compact commands. */
 export const clientSessionsSince = 5;
+/** The cluster version from which a session also records the transactions whose keys a split may divide. */
+export const anyKeySessionsSince = 9;
 
 /**
  * The idempotency key of a write that its session cannot record. It is a UUIDv7 of the start time, so a retry

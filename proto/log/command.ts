@@ -45,7 +45,7 @@ export type PlainOperation =
  * of these need `clientSessionsSince`.
  */
 export interface ClientIdentity {
-  /** Not for a commit step. */
+  /** Of the commit steps only a decide may have one, from `anyKeySessionsSince` on. */
   readonly client?: ClientWrite | undefined;
   /** A compact command's idempotency key, with the fingerprint of the equivalent transaction. */
   readonly keyed?: { readonly id: string; readonly fingerprint: Fingerprint } | undefined;
@@ -253,8 +253,10 @@ export const commandAttribution = (bytes: Uint8Array): Attribution => {
   const action = shortText(bytes, actionAt + 1, textEnd(bytes, actionAt));
   return { by: shortText(bytes, byAt + 1, actionAt), action };
 };
-/** Tells the request of a put, delete or transaction command from others under the same idempotency key. */
+/** Tells the request of a put, delete, transaction or decide from others under the same idempotency key. */
 export const commandFingerprint = (bytes: Uint8Array): Fingerprint => {
+  const step = bytes[0] === operationTags.step ? commandStep(bytes) : undefined;
+  if (step?.kind === "decide") return step.fingerprint;
   if (!isCompact(bytes)) return fingerprintOf(commandTxn(bytes));
   if (!hasFlag(bytes, flagKeyed)) return fingerprintOf(bytes.subarray(afterIdentity(bytes)));
   const at = afterKey(bytes);
@@ -269,27 +271,53 @@ export const commandValueBytes = (bytes: Uint8Array): number => {
 export const commandGrows = (bytes: Uint8Array): boolean =>
   isPut(bytes) || txnOps(bytes).some((op) => "value" in op || op.kind === "increment");
 
-let latest: { readonly command: Uint8Array; readonly txn: Txn } | undefined;
+/** A transaction or a commit step, with its decoded body. */
+export type DecodedWrite =
+  | { readonly command: Uint8Array; readonly txn: Txn; readonly step: undefined }
+  | { readonly command: Uint8Array; readonly txn: undefined; readonly step: CommitStep };
 
 /**
- * The transaction of a transaction command. The latest is cached, because each check of a command reads it. A
- * `WeakMap` would keep every decoded operation alive through a collection of the young generation.
+ * The latest is cached, because each check of a command reads its body. A `WeakMap` would keep every decoded
+ * operation alive through a collection of the young generation.
+ */
+let latest: DecodedWrite | undefined;
+
+/**
+ * The transaction of a transaction command.
  * @throws ProtocolError
  */
 export function decodedTxn(command: Uint8Array): Txn {
-  if (latest?.command !== command) latest = { command, txn: decodeTxn(commandTxn(command)) };
-  return latest.txn;
+  if (latest?.command === command && latest.txn !== undefined) return latest.txn;
+  const txn = decodeTxn(commandTxn(command));
+  latest = { command, txn, step: undefined };
+  return txn;
 }
 
-const decodedSteps = new WeakMap<Uint8Array, CommitStep>();
-
-/** The step of a commit step command. It is cached, because validation, locking and apply all read it. */
+/**
+ * The step of a commit step command.
+ * @throws ProtocolError
+ */
 export function commandStep(command: Uint8Array): CommitStep {
-  const known = decodedSteps.get(command);
-  if (known !== undefined) return known;
+  if (latest?.command === command && latest.step !== undefined) return latest.step;
   const step = decodeCommitStep(commandTxn(command));
-  decodedSteps.set(command, step);
+  latest = { command, txn: undefined, step };
   return step;
+}
+
+/**
+ * Validates a transaction or a commit step, for a caller that returns to it after it has read others.
+ * @throws ProtocolError
+ */
+export function decodeWrite(command: Uint8Array): DecodedWrite {
+  checkCommand(command);
+  if (latest?.command !== command) fail("neither a transaction nor a commit step");
+  return latest;
+}
+
+/** Returns the bytes of a decoded write. The accessors then read its body without decoding it again. */
+export function recallWrite(write: DecodedWrite): Uint8Array {
+  latest = write;
+  return write.command;
 }
 
 function txnOps(bytes: Uint8Array): readonly TxnOp[] {
@@ -359,8 +387,7 @@ function checkIdentity(bytes: Uint8Array): void {
     checkId(commandId(bytes));
     return;
   }
-  if (bytes[0] === operationTags.step || commandId(bytes).length > 0)
-    fail("a client's sequence number excludes an idempotency key and a commit step");
+  if (commandId(bytes).length > 0) fail("a client's sequence number excludes an idempotency key");
   if (client.lowestUnanswered > client.sequence)
     fail("the client's sequence is below its lowest pending one");
 }
@@ -387,7 +414,8 @@ function checkTxn(bytes: Uint8Array): void {
   const id = commandId(bytes);
   if (id.length > 0) checkId(id);
   if (bytes[0] === operationTags.step) {
-    if (commandStep(bytes).kind !== "decide" && id.length > 0) fail("only a decide has an idempotency key");
+    if (commandStep(bytes).kind !== "decide" && (id.length > 0 || hasClientIdentity(bytes)))
+      fail("only a decide has an idempotency key or a client's sequence number");
     return;
   }
   if (bytes[0] === operationTags.slice) return checkDeleteSlice(bytes);

@@ -4,7 +4,7 @@
  * encoded keys.
  * @module
  */
-import { encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
+import { encodeTransient, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 import { encodedKeyBytesMax } from "../keys/keys.ts";
 import type { Fingerprint } from "./idempotency.ts";
 import { type Provenance, provenanceFields, readProvenance, readTimeMicros } from "./provenance.ts";
@@ -153,7 +153,7 @@ const tags = { prepare: 1, decide: 2, finish: 3, resolve: 4, forget: 5 } as cons
 const tagValues = Object.values(tags);
 
 export function encodeCommitStep(step: CommitStep): Uint8Array {
-  return encode([tags[step.kind], ...stepFields(step)]);
+  return encodeTransient([tags[step.kind], ...stepFields(step)]);
 }
 
 /**

@@ -1,5 +1,5 @@
 import { invariant } from "#runtime";
-import { decode, encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
+import { decode, encodeTransient, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 import { encodedKeyBytesMax } from "../keys/keys.ts";
 import { contentTypeBytesMax } from "../keys/value-row.ts";
 import { bytesOfLeaseId, type LeaseId, leaseIdBytes, leaseIdOfBytes, leasesSince } from "../leases/ids.ts";
@@ -160,11 +160,12 @@ const moves = ["later", "sooner"] as const;
 /** The trailing field of each mode. */
 const modeFields = { atomic: [], independent: [true], best_effort: [2] } as const;
 const compareTags = { revision: 1, value: 2, exists: 3, unmodified: 4, detached: 9 } as const;
+const compareTagValues = Object.values(compareTags);
 
 /** @param keyOf - converts a user key to an encoded key */
 export function encodeTxn(txn: Txn, keyOf: (key: Uint8Array) => Uint8Array): Uint8Array {
   const fieldsOf = (op: TxnOp): readonly unknown[] => opFields(op, keyOf(op.key));
-  return encode([
+  return encodeTransient([
     txn.if.map((compare) => [compareTags[compare.kind], keyOf(compare.key), compareOperand(compare)]),
     txn.then.map(fieldsOf),
     txn.else.map(fieldsOf),
@@ -313,7 +314,7 @@ function compareOperand(condition: TxnCompare): unknown {
 
 function readCompare(value: unknown): TxnCompare {
   const f = new FieldReader(value, "transaction comparison");
-  const tag = f.choice(Object.values(compareTags));
+  const tag = f.choice(compareTagValues);
   const key = readKey(f);
   if (tag === compareTags.revision) return { kind: "revision", key, revision: f.integer() };
   if (tag === compareTags.unmodified) return { kind: "unmodified", key, revision: f.integer() };

@@ -83,11 +83,9 @@ export class ApiService implements Service {
     const leases = new LeaseHandlers(services.leases);
     const pages = new Pages(options, { ...counts, streams: () => this.#admin.streams + this.#watch.count });
     const dashboard = new DashboardHandlers(options);
-    const multiplex = new MultiplexHandler(multiplexing, (exchange, body) => {
-      const { name } = exchange.target;
-      if (name === "scan") this.#scan.serve(exchange);
-      else (name === "txn" ? transaction : keys).serve(exchange, body);
-    });
+    const multiplex = new MultiplexHandler(multiplexing, (exchange, body) =>
+      this.#directHandlers[exchange.target.name as DirectName](exchange, body),
+    );
     this.#directHandlers = {
       key: (exchange, body) => keys.serve(exchange, body),
       scan: (exchange) => this.#scan.serve(exchange),

@@ -41,7 +41,7 @@ export { RouteCache } from "./core/routes/route-cache.ts";
 export { encodedIn, type KeyRange } from "./core/routes/route-map.ts";
 export { staleRoutesText } from "./core/routes/staleness.ts";
 export { type KeyInterval, KeyTraffic } from "./core/traffic/key-traffic.ts";
-export { type PlainWrite, plainWriteOf, type TxnIntent } from "./core/txn.ts";
+export { type PlainWrite, plainWriteOf, type SessionWrite, type TxnIntent } from "./core/txn.ts";
 export type { InKeyspace, RangeCount, TxnRequest } from "./core/txn-request.ts";
 export { derivedKeysSince } from "./core/write-identity.ts";
 export { commandOpsMax } from "./data/bulk-writes.ts";

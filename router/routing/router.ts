@@ -1,7 +1,6 @@
 import {
   type AdminRequest,
   type Code,
-  clientSessionsSince,
   deleteSlicesSince,
   keyAfter,
   type NodeId,
@@ -52,7 +51,7 @@ import type { RouteCache } from "./core/routes/route-cache.ts";
 import { encodedIn, type KeyRange, type KeyspaceRoutes } from "./core/routes/route-map.ts";
 import { unlessStale } from "./core/routes/staleness.ts";
 import { KeyTraffic } from "./core/traffic/key-traffic.ts";
-import { attachesKeys, plainWriteOf, type TxnIntent, txnBytes } from "./core/txn.ts";
+import { attachesKeys, plainWriteOf, sessionSince, type TxnIntent, txnBytes } from "./core/txn.ts";
 import { keyspacesOf } from "./core/txn-request.ts";
 import { compactOperation } from "./core/write-identity.ts";
 import { type FloorIntent, type FloorOutcome, raiseFloor } from "./data/past/floor.ts";
@@ -236,10 +235,10 @@ export class Router {
     if (full !== undefined) return done(this.#unlessStale(full));
     const reject = (failure: Failure): void => done({ ...failure, outcome: "not_applied" });
     const version = this.clusterVersion();
-    if (intent.client !== undefined && version < clientSessionsSince) {
+    if (intent.client !== undefined && version < sessionSince(intent.client)) {
       // Another router may already know of the version, so this one must not record the write in any other
       // way (R59).
-      const detail = `client sessions need cluster version ${clientSessionsSince}`;
+      const detail = `this client session needs cluster version ${sessionSince(intent.client)}`;
       return reject(failureOf(this.stats, "unavailable", detail, noAttempts));
     }
     const plain = plainWriteOf(intent, version);

@@ -1,4 +1,5 @@
 import {
+  anyKeySessionsSince,
   checkedCommand,
   clientSessionsSince,
   clusterClockSince,
@@ -7,6 +8,7 @@ import {
   commitStepsSince,
   commitTimesSince,
   cutTag,
+  type DecodedWrite,
   decodeCutCommand,
   decodedTxn,
   decodeExpire,
@@ -21,6 +23,7 @@ import {
   decodeSplit,
   decodeTrimVersions,
   decodeWatermark,
+  decodeWrite,
   deleteSlicesSince,
   type ExpireCommand,
   expireTag,
@@ -37,6 +40,7 @@ import {
   noopTag,
   operationTags,
   purgeTag,
+  recallWrite,
   scrubSince,
   scrubTag,
   separateResultsSince,
@@ -80,6 +84,11 @@ function identitySince(bytes: Uint8Array): number {
   return hasClientIdentity(bytes) ? clientSessionsSince : 1;
 }
 
+function stepSince(bytes: Uint8Array): number {
+  if (hasClientIdentity(bytes)) return anyKeySessionsSince;
+  return Math.max(identitySince(bytes), stepMinClusterVersion(commandStep(bytes)));
+}
+
 function settleSince(bytes: Uint8Array): number {
   return "commitMicros" in decodeSettle(bytes) ? commitTimesSince : commitStepsSince;
 }
@@ -92,6 +101,17 @@ const compactWrite = {
   writtenKeys: (command) => [commandKey(command)],
   apply: applyWrite,
 } satisfies Partial<LogCommand<Uint8Array>>;
+
+/** A command whose body is decoded once, when its entry is, and serves both the dry run and apply. */
+function decodedWrite(
+  prefetch: typeof prefetchTxn,
+): Pick<LogCommand<DecodedWrite>, "read" | "prefetch" | "apply"> {
+  return {
+    read: decodeWrite,
+    prefetch: (shard, write, rows) => prefetch(shard, recallWrite(write), rows),
+    apply: (shard, write, at) => applyWrite(shard, recallWrite(write), at),
+  };
+}
 
 /** The cluster version that introduced the expiry watermark. */
 export const watermarkSince = 5;
@@ -128,19 +148,15 @@ export const logCommands: readonly LogCommand[] = [
     name: "transaction",
     since: txnsSince,
     sinceOf: (bytes) => Math.max(identitySince(bytes), txnMinClusterVersion(decodedTxn(bytes))),
-    read: checkedCommand,
-    prefetch: prefetchTxn,
-    writtenKeys: (command: Uint8Array) => txnKeys(decodedTxn(command)),
-    apply: applyWrite,
+    ...decodedWrite(prefetchTxn),
+    writtenKeys: (write: DecodedWrite) => txnKeys(decodedTxn(recallWrite(write))),
   },
   {
     tag: operationTags.step,
     name: "commit step",
     since: commitStepsSince,
-    sinceOf: (bytes) => Math.max(identitySince(bytes), stepMinClusterVersion(commandStep(bytes))),
-    read: checkedCommand,
-    prefetch: prefetchStep,
-    apply: applyWrite,
+    sinceOf: stepSince,
+    ...decodedWrite(prefetchStep),
   },
   {
     tag: operationTags.slice,

@@ -1,26 +1,23 @@
 import {
   type CommitResponse,
+  commandClientWrite,
   commandId,
   commandKey,
   commandKeyspace,
   commandStep,
   type Decide,
   encodeCommitResponse,
-  equalBytes,
   type SettleCommand,
 } from "#proto";
 import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
-import { idempotencyRowOf } from "../dedup/idempotency/record-row.ts";
 import type { Effect } from "../dedup/sessions/effect.ts";
 import type { ApplyContext, ClockResult } from "./command.ts";
 import { decide, resolve } from "./home.ts";
 import { lockedEffect } from "./locks.ts";
-import { txnEffect } from "./once.ts";
+import { findClientWrite, findRow, isCrossShard, recordClientWrite, requestOf, txnEffect } from "./once.ts";
 import { finish, prepare } from "./participant.ts";
 import type { ShardState } from "./shard-state.ts";
-
-const crossShard = encodeCommitResponse({ kind: "cross_shard" });
 
 /** Evaluates a router's step of a two-phase commit, which has passed the checks of every write. */
 export function evaluateStep(
@@ -60,7 +57,10 @@ export function applySettle(shard: ShardState, command: SettleCommand, { tx }: A
   return { clockMicros: shard.clockMicros };
 }
 
-/** Decides at most once per idempotency key. A rejected try is unrecorded, so it may repeat (R22, R51). */
+/**
+ * Decides at most once per idempotency key, or per sequence number of a client. A rejected try is unrecorded,
+ * so it may repeat (R22, R51, R59).
+ */
 function decideOnce(
   shard: ShardState,
   command: Uint8Array,
@@ -68,21 +68,21 @@ function decideOnce(
   tx: OverlayBatch,
   wallMicros: number,
 ): Effect {
+  const write = commandClientWrite(command);
   const id = commandId(command);
-  const request =
-    id.length === 0 ? undefined : { row: idempotencyRowOf(command, id), id, fingerprint: step.fingerprint };
+  const request = id.length === 0 ? undefined : requestOf(command, id);
   const known =
-    request && shard.idempotency.find(tx, request, { clockMicros: shard.clockMicros, wallMicros });
-  if (known?.kind === "rejected") return effectOf(shard, { kind: "id_rejected", reason: known.reason });
-  // A record of `cross_shard` says that the request was sent to one shard first, and has not run.
-  if (known !== undefined && !equalBytes(known.response, crossShard))
-    return txnEffect(shard, known.response, true);
+    write === undefined
+      ? request && findRow(shard, tx, request, wallMicros)
+      : findClientWrite(shard, command, tx, wallMicros, write);
+  if (known !== undefined && !isCrossShard(known)) return known;
   const response = decide(shard, command, step, tx, wallMicros);
-  if (request === undefined || response === "locked" || response.kind !== "decided")
-    return effectOf(shard, response);
+  if (response === "locked" || response.kind !== "decided") return effectOf(shard, response);
   const encoded = encodeCommitResponse(response);
-  shard.idempotency.record(tx, request, encoded, shard.clockMicros);
-  return txnEffect(shard, encoded, false);
+  const effect = txnEffect(shard, encoded, false);
+  if (write !== undefined) recordClientWrite(shard, command, tx, wallMicros, write, effect);
+  else if (request !== undefined) shard.idempotency.record(tx, request, encoded, shard.clockMicros);
+  return effect;
 }
 
 function effectOf(shard: ShardState, response: CommitResponse | "locked"): Effect {

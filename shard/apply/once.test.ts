@@ -4,10 +4,12 @@ import {
   checkCommand,
   dataKey,
   decodeCommand,
+  decodeCommitResponse,
   decodeTxnResponse,
   decodeValueRow,
   emptyTxn,
   encodeCommand,
+  encodeCommitStep,
   encodeSplit,
   encodeTxn,
   fingerprintOf,
@@ -88,6 +90,36 @@ describe("a write of a client session (R59)", () => {
     replica.reload();
     expect(send(replica, numbered)).toEqual({ ...first, replayed: true });
     expect(rowsOf(replica)).toEqual([]);
+  });
+
+  it("that a split has divided is decided under the same number, and replayed to either form", () => {
+    const replica = new ReplicaFixture();
+    const client = write(1, 1);
+    const own = { ...emptyTxn, then: [{ kind: "increment", key: k, by: 1 }] } as const;
+    const whole = encoded({
+      ...own,
+      then: [...own.then, { kind: "increment", key: Buffer.from("z"), by: 1 }],
+    });
+    replica.machine.holds = (_, key) => Buffer.compare(key, k) <= 0;
+    expect(send(replica, { ...whole, client }).response).toEqual({ kind: "cross_shard" });
+    const decide = (txnId: string): KvOperation => ({
+      kind: "step",
+      client,
+      body: encodeCommitStep({
+        ...{ kind: "decide", txnId, ticket: 1, priority: 0, hasElse: false },
+        part: { txn: own, ranges: [], positions: { then: [0], else: [] } },
+        votes: { holds: true, then: { readBytes: 0 }, else: { readBytes: 0 } },
+        parts: [{ keyspace: 1, key: Buffer.from("z") }],
+        fingerprint: { length: 1, checksum: 1 },
+      }),
+    });
+    const results = [decide("first"), decide("second"), { ...whole, client }].map((operation) => {
+      const result = replica.one(nowMs * 1_000, sent(operation));
+      return result?.kind === "evaluated" && [decodeCommitResponse(result.response), result.replayed];
+    });
+    const decided = expect.objectContaining({ kind: "decided", txnId: "first" });
+    expect(results).toEqual([false, true, true].map((replayed) => [decided, replayed]));
+    expect([counter(replica), rowsOf(replica)]).toEqual([1, []]);
   });
 
   it("takes one row per session, and a copy below the watermark has no effect", () => {

@@ -16,6 +16,7 @@ import {
   decodedTxn,
   encodeCommitResponse,
   encodeTxnResponse,
+  equalBytes,
   type IdempotencyRejection,
   idempotencyKeyOf,
   isCompact,
@@ -29,6 +30,8 @@ import { hashOfKey } from "../dedup/sessions/page.ts";
 import type { Allowance } from "./cost.ts";
 import type { ShardState } from "./shard-state.ts";
 import { TxnEvaluator } from "./txn.ts";
+
+const crossShard = encodeCommitResponse({ kind: "cross_shard" });
 
 /** Evaluates a transaction or a compact command, unless its identity has a record or excludes it. */
 export function evaluateOnce(
@@ -50,7 +53,10 @@ export function evaluateOnce(
   return effect;
 }
 
-/** The record of a write is in its client session or, if that was full, in an idempotency row (R59). */
+/**
+ * A transaction whose keys are in several shards is not recorded, because its decide follows under the same
+ * sequence number.
+ */
 function evaluateInClientSession(
   shard: ShardState,
   command: Uint8Array,
@@ -59,22 +65,55 @@ function evaluateInClientSession(
   allowance: Allowance,
   write: ClientWrite,
 ): Effect {
+  const known = findClientWrite(shard, command, tx, wallMicros, write);
+  if (known !== undefined) return known;
+  const effect = evaluate(shard, command, tx, wallMicros, allowance);
+  if (!isCrossShard(effect)) recordClientWrite(shard, command, tx, wallMicros, write, effect);
+  return effect;
+}
+
+/**
+ * Looks for the record of a write in its client session and, if that was full, in an idempotency row (R59).
+ * @returns undefined if the write may be evaluated; otherwise its replay or its rejection
+ */
+export function findClientWrite(
+  shard: ShardState,
+  command: Uint8Array,
+  tx: OverlayBatch,
+  wallMicros: number,
+  write: ClientWrite,
+): Effect | undefined {
   const { clients } = shard;
-  const keyHash = hashOfKey(commandKeyspace(command), commandKey(command));
-  const known = clients.find(write, keyHash);
+  const known = clients.find(write, keyHashOf(command));
   if (typeof known === "string") return rejection(shard, known);
   if (known !== undefined) return txnEffect(shard, responseOf(known), true);
   const inRow = clients.mayHaveRow(write)
     ? findRow(shard, tx, overflowOf(command, write), wallMicros)
     : undefined;
   if (inRow !== undefined) return inRow;
-  const wallMs = wallMicros / 1_000;
-  const reason = clients.checkStart(write, wallMs);
-  if (reason !== undefined) return rejection(shard, reason);
-  const effect = evaluate(shard, command, tx, wallMicros, allowance);
-  if (!clients.record(write, keyHash, effect, wallMs))
+  const reason = clients.checkStart(write, wallMicros / 1_000);
+  return reason === undefined ? undefined : rejection(shard, reason);
+}
+
+export function recordClientWrite(
+  shard: ShardState,
+  command: Uint8Array,
+  tx: OverlayBatch,
+  wallMicros: number,
+  write: ClientWrite,
+  effect: Effect,
+): void {
+  if (!shard.clients.record(write, keyHashOf(command), effect, wallMicros / 1_000))
     shard.idempotency.record(tx, overflowOf(command, write), responseOf(effect), shard.clockMicros);
-  return effect;
+}
+
+/** Whether the effect says that the request was sent to one shard, and has not run. */
+export function isCrossShard(effect: Effect): boolean {
+  return effect.kind === "evaluated" && equalBytes(effect.response, crossShard);
+}
+
+function keyHashOf(command: Uint8Array): number {
+  return hashOfKey(commandKeyspace(command), commandKey(command));
 }
 
 function evaluate(
@@ -110,8 +149,9 @@ export function hasRecord(
     const id = commandId(command);
     return id.length > 0 && hasRow(idempotencyRowOf(command, id));
   }
-  const keyHash = hashOfKey(commandKeyspace(command), commandKey(command));
-  return shard.clients.find(write, keyHash) !== undefined || hasRow(overflowOf(command, write).row);
+  return (
+    shard.clients.find(write, keyHashOf(command)) !== undefined || hasRow(overflowOf(command, write).row)
+  );
 }
 
 /** The idempotency row that `evaluateOnce` may read. */
@@ -123,7 +163,7 @@ export function recordRowOf(shard: ShardState, command: Uint8Array): Uint8Array 
   return id.length === 0 ? undefined : idempotencyRowOf(command, id);
 }
 
-function requestOf(command: Uint8Array, id: Uint8Array): IdempotentRequest {
+export function requestOf(command: Uint8Array, id: Uint8Array): IdempotentRequest {
   return { row: idempotencyRowOf(command, id), id, fingerprint: commandFingerprint(command) };
 }
 
@@ -131,7 +171,7 @@ function overflowOf(command: Uint8Array, write: ClientWrite): IdempotentRequest 
   return requestOf(command, Buffer.from(idempotencyKeyOf(write), "latin1"));
 }
 
-function findRow(
+export function findRow(
   shard: ShardState,
   tx: OverlayBatch,
   request: IdempotentRequest,

@@ -10,6 +10,7 @@ import {
   concatBytes,
   decodeCommitStep,
   encode,
+  encodeTransient,
   FieldReader,
   type GroupId,
   groupRow,
@@ -92,7 +93,7 @@ function numberOf(rest: Uint8Array): Numbered {
 /** @param encoded - the prepare as it is in the log */
 export function putPart(tx: RowWriter, group: GroupId, part: StoredPart, encoded: Uint8Array): void {
   const { key, sinceMicros, wallMicros, expiresMs } = part;
-  const value = encode([
+  const value = encodeTransient([
     format,
     key,
     encoded,
@@ -117,7 +118,7 @@ export function putCommit(tx: RowWriter, group: GroupId, commit: StoredCommit): 
     parts.map(addressFields),
     ...commitTimeFields(commitMicros),
   ];
-  tx.put("meta", commitRow(group, commit), encode(fields));
+  tx.put("meta", commitRow(group, commit), encodeTransient(fields));
 }
 
 export function deleteCommit(tx: RowWriter, group: GroupId, commit: StoredCommit): void {

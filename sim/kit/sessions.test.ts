@@ -30,11 +30,13 @@ async function nowMs(): Promise<number> {
 }
 
 it.each([
-  ["one key", "a", ["one"]],
-  ["keys with one tag", "b", ["{t}a", "{t}b"]],
-  ["keys of several shards", "c", ["k1", "k2", "k3", "k4", "k5", "k6"]],
-])("a transaction on %s is applied once, through whichever nodes it is sent", async (_, digit, keys) => {
-  const session = `${digit.repeat(16)}.1.1.${await nowMs()}`;
+  ["one key", "a", ["one"], ""],
+  ["keys with one tag", "b", ["{t}a", "{t}b"], ""],
+  ["keys of several shards", "c", ["k1", "k2", "k3", "k4", "k5", "k6"], ""],
+  ["keys of several shards, with .all", "d", ["l1", "l2", "l3"], ".all"],
+  ["more keys than a session's record holds", "e", [..."abcdefghijkl"].map((one) => `m${one}`), ".all"],
+])("a transaction on %s is applied once, through whichever nodes it is sent", async (_, digit, keys, all) => {
+  const session = `${digit.repeat(16)}.1.1.${await nowMs()}${all}`;
   const body = { then: keys.map((key) => ({ increment: { key, by: 1 } })) };
   const responses = [];
   for (const node of [0, 1, 2]) responses.push(await send(node, "/v1/txn?session=true", session, body));
@@ -43,6 +45,7 @@ it.each([
     [200, "true"],
     [200, "true"],
   ]);
+  expect(responses[0]?.headers.get("kvorum-sessions")).toBe(all === "" ? "all" : null);
   expect(new Set(await Promise.all(responses.map((response) => response.text()))).size).toBe(1);
   const entries = await cluster.client().getMany(keys);
   expect(entries.map((entry) => String(entry?.value))).toEqual(keys.map(() => "1"));
@@ -91,4 +94,27 @@ it("a busy client's writes are applied once although responses are lost", async 
   expect(kinds.numbered).toBe(36 + kinds.replayed);
   const sums = await kv.getMany(["sum/0", "sum/1", "sum/2", "sum/3"]);
   expect(sums.map((entry) => Number(entry?.value))).toEqual([31, 31, 19, 19]);
+});
+
+it("a busy client covers any keys once that is offered, and its leases then share requests", async () => {
+  const sent: string[] = [];
+  const kv = new Kvorum({
+    urls: cluster.nodes.slice(0, 1).map(({ url }) => url),
+    fetch: (url, init) => {
+      sent.push(`${new URL(url).pathname} ${new Headers(init?.headers).get("kvorum-session")}`);
+      return cluster.fetch(url, init);
+    },
+  });
+  await Promise.all(Array.from({ length: 64 }, () => kv.put("warm", 1)));
+  sent.length = 0;
+  await kv.put("warm", 2);
+  await kv.put("warm", 3);
+  expect(sent.map((one) => one.endsWith(".all"))).toEqual([false, true]);
+  sent.length = 0;
+  const leases = await Promise.all([1, 2, 3].map(() => kv.lease({ ttl: "1m" })));
+  await Promise.all(leases.map((lease, at) => kv.put(`leased/${at}`, at, { lease })));
+  expect(await cluster.client().count({ prefix: "leased/" })).toBe(3);
+  await Promise.all(leases.map((lease) => lease.revoke()));
+  expect(sent).toEqual(Array(3).fill("/v1/multiplex null"));
+  expect(await cluster.client().count({ prefix: "leased/" })).toBe(0);
 });

@@ -1,6 +1,7 @@
+import { decodeCommitResponse } from "#proto";
 import { invariant } from "#runtime";
 import type { Plan } from "../plan.ts";
-import type { Mutant } from "./mutant.ts";
+import { type Mutant, patching } from "./mutant.ts";
 import { withRepeatedRequests } from "./store-plans.ts";
 
 /** Every transaction belongs to a client session, and many are sent again through another router. */
@@ -25,5 +26,16 @@ export const crossShardSessionMutants: readonly Mutant[] = [
         run({ ...admitted, intent: { ...intent, client: { ...intent.client, session } } });
       };
     },
+  },
+  {
+    name: "decision-not-in-session",
+    about: "R59: the home does not record its decision in the client's session",
+    plan: withSessionsAcrossShards,
+    machine: patching(({ clients }) => {
+      const record = clients.record.bind(clients);
+      clients.record = (write, keyHash, effect, wallMs) =>
+        (effect.kind === "evaluated" && decodeCommitResponse(effect.response).kind === "decided") ||
+        record(write, keyHash, effect, wallMs);
+    }),
   },
 ];

@@ -9,8 +9,6 @@ const unsortedScansMax = 16;
 
 /** For each family. */
 const preloadedBytesMax = 8 * 2 ** 20;
-/** The keys that are preloaded between two checks of that limit. */
-const keysPerStep = 4;
 
 type Changes = Map<string, Change>;
 
@@ -114,22 +112,13 @@ export class OverlayBatch implements Batch {
   preload(family: Family, keys: readonly Uint8Array[]): void {
     const index = this.#indexOf(family);
     const { changes, preloaded } = index;
-    const distinct = new Map(keys.map((key) => [keyText(key), key]));
-    const unknown = [...distinct].filter(([text]) => !changes.has(text) && !preloaded.has(text));
-    const steps: (typeof unknown)[] = [];
-    for (let at = 0; at < unknown.length; at += keysPerStep) steps.push(unknown.slice(at, at + keysPerStep));
-    readEach(steps, (step) => {
-      if (index.preloadedBytes > preloadedBytesMax) return;
-      const values = this.#engine.getMany(
-        family,
-        step.map(([, key]) => key),
-      );
-      for (const [at, [text, key]] of step.entries()) {
-        preloaded.set(text, { text, key, value: values[at] });
-        const bytes = values[at]?.length ?? 0;
-        index.preloadedBytes += bytes;
-        this.readBytes += bytes;
-      }
+    readEach(keys, (key) => {
+      const text = keyText(key);
+      if (index.preloadedBytes > preloadedBytesMax || changes.has(text) || preloaded.has(text)) return;
+      const value = this.#engine.get(family, key);
+      preloaded.set(text, { text, key, value });
+      index.preloadedBytes += value?.length ?? 0;
+      this.readBytes += value?.length ?? 0;
     });
   }
 

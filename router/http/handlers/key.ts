@@ -115,7 +115,7 @@ export class KeyHandlers {
     };
     executeOps(router, intent, (outcome) => {
       exchange.audit?.note({ count: keysChangedBy(outcome) });
-      const offer = sessionsOffer(id, router);
+      const offer = sessionsOffer(intent, router);
       if (purge === undefined || outcome.kind !== "deleted")
         return this.#respondToWrite(exchange, outcome, offer);
       purge.run((purged) => {

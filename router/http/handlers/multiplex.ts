@@ -32,7 +32,7 @@ export interface MultiplexOptions {
 }
 
 /**
- * Serves a request for a key, a transaction or a page of a scan.
+ * Serves a request for a key, a transaction, a page of a scan, or the grant or revocation of a lease.
  * @throws Problem
  */
 export type InnerHandler = (exchange: Exchange, body: Uint8Array) => void;
@@ -105,7 +105,10 @@ function readRequest(head: string, body: Uint8Array, index: number): InnerReques
   if (line === undefined) throw badFrame(index, "its head must start with a method and a path");
   const target = directTarget(url);
   if (target === undefined || !canShare(method, target))
-    throw badFrame(index, "only requests for a key, transactions and scans can be multiplexed");
+    throw badFrame(
+      index,
+      "only requests for a key, transactions, scans, grants and revocations can be multiplexed",
+    );
   const fields = readFields(head.slice(line.length));
   if (fields === undefined) throw badFrame(index, "a header is malformed, repeated or not supported");
   // The outer request's token applies. Ignoring another one could grant more than its sender intended.
@@ -120,6 +123,8 @@ function readRequest(head: string, body: Uint8Array, index: number): InnerReques
 
 function canShare(method: string, { name }: Target): boolean {
   if (name === "scan") return method === "GET";
+  if (name === "leases") return method === "POST";
+  if (name === "lease") return method === "DELETE";
   return (name === "key" || name === "txn") && resources[name].methods.includes(method);
 }
 

@@ -55,13 +55,14 @@ export class TransactionHandler {
       omitsResults,
       isRebuild,
       requester: exchange,
-      ...identity,
+      id: identity.id,
+      client: identity.client,
     };
     const execute = (passed: TxnIntent): void =>
       router.execute(passed, (outcome) => {
         if (id !== undefined) services.reservations.release(id);
         const shown = omitsResults ? withoutResults(outcome) : outcome;
-        this.#respond(exchange, format, shown, sessionsOffer(identity.id, router));
+        this.#respond(exchange, format, shown, sessionsOffer(identity, router));
       });
     if (id === undefined) services.reservations.exclusions.pass(intent, execute);
     else execute(intent);

@@ -49,12 +49,12 @@ export function readOperationsRequest(
   body: Uint8Array,
   valueBytesMax: number,
 ): OperationsRequest {
-  const request = readRequest(exchange);
+  const { keyspace, permissions, query, timeoutMs } = readRequest(exchange);
   rejectConditions(exchange.headers);
   const own = formatOfBody(exchange);
   const format = formatOfResponse(exchange, own);
-  const rules = { permissions: request.permissions, valueBytesMax };
-  return { ...request, format, rules, parse: () => own.parse(body) };
+  const rules = { permissions, valueBytesMax };
+  return { keyspace, permissions, query, timeoutMs, format, rules, parse: () => own.parse(body) };
 }
 
 /** One parsed operation, such as `{"put":{…}}`. */

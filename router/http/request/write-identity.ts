@@ -1,5 +1,5 @@
-import { type ClientWrite, clientSessionsSince, sequenceMax } from "#proto";
-import type { Router } from "#router/routing";
+import { anyKeySessionsSince, clientSessionsSince, sequenceMax } from "#proto";
+import type { Router, SessionWrite } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { idempotencyKey } from "./idempotency-key.ts";
@@ -8,11 +8,11 @@ import type { Query } from "./query.ts";
 /** How a client identifies a write for its retries: by at most one of these. */
 interface WriteIdentity {
   readonly id?: string | undefined;
-  readonly client?: ClientWrite;
+  readonly client?: SessionWrite | undefined;
 }
 
 const anonymous: WriteIdentity = {};
-const sessionHeader = /^([\da-f]{16})\.(\d{1,15})\.(\d{1,15})\.(\d{1,14})$/;
+const sessionHeader = /^([\da-f]{16})\.(\d{1,15})\.(\d{1,15})\.(\d{1,14})(\.all)?$/;
 
 /**
  * Parses `Idempotency-Key`, or `Kvorum-Session` with `session=true`. The header keeps the session's id out of
@@ -31,21 +31,30 @@ export function readWriteIdentity(exchange: Exchange, query: Query): WriteIdenti
   return { client: parseSession(String(header)) };
 }
 
-function parseSession(header: string): ClientWrite {
+function parseSession(header: string): SessionWrite {
   const parts = sessionHeader.exec(header);
   const sequence = Number(parts?.[2]);
   const lowestUnanswered = Number(parts?.[3]);
-  if (parts !== null && lowestUnanswered <= sequence && sequence <= sequenceMax)
-    return { session: parts[1] as string, sequence, lowestUnanswered, startedMs: Number(parts[4]) };
+  if (parts !== null && lowestUnanswered <= sequence && sequence <= sequenceMax) {
+    const coversAnyKeys = parts[5] !== undefined;
+    return {
+      session: parts[1] as string,
+      sequence,
+      lowestUnanswered,
+      startedMs: Number(parts[4]),
+      coversAnyKeys,
+    };
+  }
   throw new Problem(
     "bad_parameter",
-    "header Kvorum-Session: must be ID.SEQUENCE.LOWEST.START, with 16 lower-case hex digits, LOWEST <= SEQUENCE < 2^48, and ms since 1970",
+    "header Kvorum-Session: must be ID.SEQUENCE.LOWEST.START[.all], with 16 lower-case hex digits, LOWEST <= SEQUENCE < 2^48, and ms since 1970",
   );
 }
 
-/** The header that offers sessions to a client that sends idempotency keys. */
-export function sessionsOffer(id: string | undefined, router: Pick<Router, "clusterVersion">): string {
-  return id !== undefined && router.clusterVersion() >= clientSessionsSince
-    ? "Kvorum-Sessions: true\r\n"
-    : "";
+/** The header that offers sessions to a client that sends idempotency keys, and `.all` to a session. */
+export function sessionsOffer({ id, client }: WriteIdentity, router: Pick<Router, "clusterVersion">): string {
+  if (id !== undefined)
+    return router.clusterVersion() >= clientSessionsSince ? "Kvorum-Sessions: true\r\n" : "";
+  const mayCoverMore = client?.coversAnyKeys === false && router.clusterVersion() >= anyKeySessionsSince;
+  return mayCoverMore ? "Kvorum-Sessions: all\r\n" : "";
 }

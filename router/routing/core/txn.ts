@@ -1,6 +1,7 @@
 import {
   type ApplyLimit,
   type Attribution,
+  anyKeySessionsSince,
   type ClientWrite,
   clientSessionsSince,
   commitStepsSince,
@@ -19,6 +20,19 @@ import type { RouteCache } from "./routes/route-cache.ts";
 import { encodedIn, type KeyspaceRoutes } from "./routes/route-map.ts";
 import type { TxnRequest } from "./txn-request.ts";
 
+export interface SessionWrite extends ClientWrite {
+  /**
+   * The session records the write whatever its keys are. All attempts of a write agree on this, so they look
+   * for its record in one place (R59). Needs `anyKeySessionsSince`.
+   */
+  readonly coversAnyKeys?: boolean | undefined;
+}
+
+/** The cluster version that a session's write needs. */
+export function sessionSince({ coversAnyKeys }: SessionWrite): number {
+  return coversAnyKeys === true ? anyKeySessionsSince : clientSessionsSince;
+}
+
 /** The argument of `Router.execute`. Keys are user keys, not encoded ones. */
 export interface TxnIntent extends Requested {
   /** The keyspace of the conditions and operations that name none. */
@@ -30,7 +44,7 @@ export interface TxnIntent extends Requested {
    */
   readonly id?: string | undefined;
   /** In place of `id`: the write belongs to a client session (R59). Needs cluster version 5. */
-  readonly client?: ClientWrite | undefined;
+  readonly client?: SessionWrite | undefined;
   /** Recorded with the changes, in keyspaces that keep history. */
   readonly attribution?: Attribution | undefined;
   /** The caller knows the values that the puts replace, and that a full keyspace may accept them (R85). */

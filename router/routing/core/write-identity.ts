@@ -22,10 +22,17 @@ import type { TxnIntent } from "./txn.ts";
 
 export type WriteIdentity = Omit<Extract<KvOperation, { readonly body: Uint8Array }>, "kind" | "body">;
 
-/** The identity of a transaction that may span shards. Only an idempotency key survives splits and merges. */
-export function identityOf({ id, client }: TxnIntent): WriteIdentity | undefined {
-  if (client !== undefined) return { id: idempotencyKeyOf(client) };
+/** The identity of a transaction that may span shards. Its record is in the shard of its home's key. */
+export function identityOf(intent: TxnIntent): WriteIdentity | undefined {
+  const { client } = intent;
+  if (client?.coversAnyKeys === true) return { client };
+  const id = idempotencyKeyIn(intent);
   return id === undefined ? undefined : { id };
+}
+
+/** The idempotency key of a request. That of a session's write derives from its sequence number. */
+export function idempotencyKeyIn({ id, client }: TxnIntent): string | undefined {
+  return client === undefined ? id : idempotencyKeyOf(client);
 }
 
 /** The cluster version from which all routers look for a record under a derived idempotency key (R70). */
@@ -42,13 +49,14 @@ export function derivedIdempotencyKey(id: string, purpose: Uint8Array): string {
 }
 
 /**
- * The identity of a transaction that runs as one entry. It stays in its client's session only if no split can
- * divide its keys. The choice must not depend on the current shards, or a retry would look for the record in
- * the wrong place (R59).
+ * The identity of a transaction that runs as one entry. Even a session that does not cover any keys records
+ * it if no split can divide them. The choice must not depend on the current shards, or a retry would look for
+ * the record in the wrong place (R59).
  */
 export function entryIdentityOf(intent: TxnIntent, keyspace: KeyspaceRoutes): WriteIdentity | undefined {
   const { client, txn } = intent;
-  return client !== undefined && areInseparable(txnKeys(txn), keyspace) ? { client } : identityOf(intent);
+  if (client === undefined || client.coversAnyKeys === true) return identityOf(intent);
+  return areInseparable(txnKeys(txn), keyspace) ? { client } : identityOf(intent);
 }
 
 function areInseparable(keys: readonly Uint8Array[], keyspace: KeyspaceRoutes): boolean {
@@ -63,7 +71,7 @@ function areInseparable(keys: readonly Uint8Array[], keyspace: KeyspaceRoutes): 
  * fingerprint, so the shard replays it for every write with the same sequence number and key (R59).
  */
 export function isReplayOfOther(operation: KvOperation, response: Uint8Array): boolean {
-  if (operation.client === undefined) return false;
+  if (operation.client === undefined || operation.kind === "step") return false;
   return isOfOtherMode(response, operation.kind === "txn" ? decodeTxn(operation.body).mode : "independent");
 }
 

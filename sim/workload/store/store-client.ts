@@ -1,4 +1,4 @@
-import { txnItems } from "#proto";
+import { anyKeySessionsSince, txnItems } from "#proto";
 import {
   all,
   type Failure,
@@ -184,8 +184,9 @@ export class StoreClient {
 
   /** Treats reservations as `POST /v1/txn` does. */
   #execute(intent: TxnIntent, reservation: string | undefined): RouterRequest<TxnOutcome> {
-    const { count } = this.context;
+    const { count, clientSession } = this.context;
     return ({ router, services }, done) => {
+      clientSession.isOfferedAll ||= router.clusterVersion() >= anyKeySessionsSince;
       const { reservations } = services;
       let isHeld = false;
       const execute = (passed: TxnIntent): void => {

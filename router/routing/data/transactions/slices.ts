@@ -7,7 +7,7 @@ import { type TxnOp, type TxnOpResult, txnReadBytesMax } from "#proto";
 import type { Failure, TxnOutcome } from "../../core/outcome.ts";
 import type { Procedure } from "../../core/procedure.ts";
 import type { TxnIntent } from "../../core/txn.ts";
-import { derivedIdempotencyKey, identityOf } from "../../core/write-identity.ts";
+import { derivedIdempotencyKey, idempotencyKeyIn } from "../../core/write-identity.ts";
 
 export type Applied = Extract<TxnOutcome, { kind: "applied" }>;
 
@@ -22,7 +22,7 @@ export function* continueSlices(
   execute: (intent: TxnIntent) => Procedure<TxnOutcome>,
 ): Procedure<TxnOutcome> {
   const ops = intent.txn.then;
-  const requestId = identityOf(intent)?.id;
+  const requestId = idempotencyKeyIn(intent);
   let results = first.results;
   let { attempts, replayed } = first;
   // The shard fetches the rows of all operations of a command, also of those beyond its slice.

@@ -13,7 +13,7 @@ import type { TxnOutcome } from "../../core/outcome.ts";
 import { all, type Procedure, rejection, wait } from "../../core/procedure.ts";
 import type { TxnIntent } from "../../core/txn.ts";
 import type { TxnRequest } from "../../core/txn-request.ts";
-import { derivedIdempotencyKey, derivedKeysSince, identityOf } from "../../core/write-identity.ts";
+import { derivedIdempotencyKey, derivedKeysSince, idempotencyKeyIn } from "../../core/write-identity.ts";
 import type { Calls } from "./calls.ts";
 import { readMembers } from "./members.ts";
 import type { Pruner } from "./pruner.ts";
@@ -57,7 +57,7 @@ export class Attacher {
     const first = yield* this.#try(calls, intent, "first");
     const isFull = first.kind === "failed" && first.code === "conflict";
     if (!isFull || !this.#maySecondTry) return first;
-    const id = identityOf(intent)?.id;
+    const id = idempotencyKeyIn(intent);
     const identity = { client: undefined, id: id && derivedIdempotencyKey(id, secondTry) };
     return yield* this.#try(calls, { ...intent, ...identity }, "second");
   }
