@@ -2,9 +2,11 @@
 import { join } from "node:path";
 import { freePorts, root } from "#test/support";
 import { type Run, start, startContenders } from "./run.ts";
+import { measureArchiver } from "./scenarios/archiver.ts";
 import { measureClients } from "./scenarios/client/measure.ts";
 import { clientReport } from "./scenarios/client/report.ts";
 import { costReport, measureCost } from "./scenarios/crossing/cost.ts";
+import { measureRoundTrips } from "./scenarios/crossing/round-trips.ts";
 import { dataGrowth, type Growth, growthReport, measureGrowth, shardGrowth } from "./scenarios/growth.ts";
 import { measureHistory } from "./scenarios/history/measure.ts";
 import { measureLarge } from "./scenarios/large/measure.ts";
@@ -19,7 +21,7 @@ import { measureReshape } from "./scenarios/reshape/measure.ts";
 import { reshapeReport } from "./scenarios/reshape/report.ts";
 import { measureFullNode } from "./scenarios/rows/full-node.ts";
 import { measureOpenings } from "./scenarios/rows/opening.ts";
-import { measureScale, scaleReport, shardsFor } from "./scenarios/scale.ts";
+import { measureScale, scaleReport, shardsPerNode } from "./scenarios/scale.ts";
 import { measureService, type ServiceSample } from "./scenarios/service/measure.ts";
 import { serviceReport } from "./scenarios/service/report.ts";
 import { measureShards, type ShardsResult } from "./scenarios/shards.ts";
@@ -31,6 +33,7 @@ import { measureTenants } from "./scenarios/tenants.ts";
 import type { ThroughputOptions } from "./scenarios/throughput.ts";
 import { measureWatchers, watchersReport } from "./scenarios/watchers.ts";
 import { describeSplits } from "./servers/admin.ts";
+import { canSetQuotas } from "./servers/cpu-quota.ts";
 import type { Kvorum } from "./servers/kvorum.ts";
 import { redisVersion, startRedis, waitEnvironment } from "./servers/redis.ts";
 import { urlOf } from "./servers/served.ts";
@@ -61,6 +64,8 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<string>>> = 
 
   operations: async (run) =>
     operationsReport(await measureOperations(await startContenders(run), run, run.scope)),
+
+  "round-trips": measureRoundTrips,
 
   crossing: async (run) => costReport(await measureCost(run)),
 
@@ -103,9 +108,10 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<string>>> = 
   "data-growth": (run) => compareSizes(run, dataGrowth(run)),
 
   async scale(run) {
+    if (!canSetQuotas()) return "CPU quotas need write access to the cpu controller of cgroup v1.";
     const options = throughClient(run);
     const ofSize = (nodes: number): Promise<Kvorum> =>
-      start(run, `${nodes}`, { nodes, shards: shardsFor(nodes) });
+      start(run, `${nodes}`, { nodes, shards: shardsPerNode * nodes });
     return scaleReport(options, await measureScale(ofSize, options, run.scope));
   },
 
@@ -138,6 +144,8 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<string>>> = 
   },
 
   history: (run) => measureHistory(timed(run)),
+
+  archiver: measureArchiver,
 
   tenants: (run) => measureTenants(run, run.scope),
 

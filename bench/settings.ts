@@ -25,6 +25,7 @@ export const partNames = [
   "service",
   "client",
   "operations",
+  "round-trips",
   "crossing",
   "start",
   "redis",
@@ -38,6 +39,7 @@ export const partNames = [
   "watchers",
   "snapshots",
   "history",
+  "archiver",
   "tenants",
   "reshape",
 ] as const;
@@ -104,6 +106,8 @@ export interface Settings {
   readonly historyWarmUpSeconds: number;
   readonly historyKeys: number;
   readonly historyEncrypted: boolean;
+  readonly archiverShards: readonly number[];
+  readonly archiverSeconds: number;
   readonly tenantsRounds: number;
   readonly tenantsSeconds: number;
   readonly reshapeMib: number;
@@ -180,7 +184,7 @@ function withPeerOptions(command: Command): Command {
   return command
     .option("--systems <NAMES>", `${compared}: any of ${systems.join(", ")}`, someOf(systems), systems)
     .option("--layouts <NAMES>", `${compared}: any of ${layouts.join(", ")}`, someOf(layouts), layouts)
-    .option("--baseline <DIR>", `${compared}, crossing, large, opening, replace: a built checkout`)
+    .option("--baseline <DIR>", `${compared}, crossing, archiver, large, opening, replace: a built checkout`)
     .option("--sync-delay-ms <N>", `${compared}: delay added to every disk sync`, positive, 0)
     .option("--service-rates <N,…>", "service: mean calls per second", counts, [100, 1_000])
     .option("--service-warm-up-seconds <N>", "service: warm-up of each system at each rate", positive, 20)
@@ -255,7 +259,7 @@ function withOwnOptions(command: Command): Command {
     .option("--growth-shards <N,…>", "shard-growth: one cluster for each count", counts, [16, 1_000])
     .option("--growth-mib <N,…>", "data-growth: one node for each data size", counts, [100, 4_096])
     .option("--growth-seconds <N>", "shard-growth, data-growth: length of each measurement", positive, 15)
-    .option("--scale-nodes <N,…>", "scale: one cluster for each count", counts, [3, 6])
+    .option("--scale-nodes <N,…>", "scale: one cluster for each count", counts, [3, 9])
     .option("--space-mib <N>", "space: size of the JSON values", count, 1_024)
     .option("--memory-mib <N>", "memory: the node's budget", count, 512)
     .option("--memory-data-mib <N>", "memory: data size", count, 2_560)
@@ -265,6 +269,8 @@ function withOwnOptions(command: Command): Command {
     .option("--history-warm-up-seconds <N>", "history: warm-up of each cluster", positive, 12)
     .option("--history-keys <N>", "history: keys to restore", atMost(keysMax), 200_000)
     .option("--history-encrypted", "history: encrypt the backups and archives", false)
+    .option("--archiver-shards <N,…>", "archiver: one cluster for each count", counts, [24, 1_000])
+    .option("--archiver-seconds <N>", "archiver: length of each turn", positive, 10)
     .option("--tenants-rounds <N>", "tenants: rounds of all cases", count, 3)
     .option("--tenants-seconds <N>", "tenants: length of each case", positive, 8)
     .option("--reshape-mib <N>", "reshape: data size", count, 64)

@@ -10,7 +10,7 @@ const budgets: Record<string, number> = {
   live: 4,
   snapshot: 13,
   // The commit takes three. A read takes one more if its leader has no lease.
-  transfer: 3.4,
+  transfer: 3.3,
   "two puts": 3.3,
 };
 

@@ -1,12 +1,13 @@
-/** The CPU cost of a call by cluster size, on real processes and through the client. @module */
+/** The capacity of a cluster by its size, with the same CPU quota for every node. @module */
+import { availableParallelism } from "node:os";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Scope } from "#test/support";
 import { ratioText } from "../report/comparison.ts";
-import { busiestOf, median } from "../report/statistics.ts";
+import { median } from "../report/statistics.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
-import { Admin } from "../servers/admin.ts";
+import { Admin, disableSplits } from "../servers/admin.ts";
+import { limitCpu } from "../servers/cpu-quota.ts";
 import type { Kvorum } from "../servers/kvorum.ts";
-import { cpuUs, processTree } from "../servers/proc.ts";
 import { urlOf } from "../servers/served.ts";
 import { Application } from "./client/application.ts";
 import type { ClientCall } from "./client/process.ts";
@@ -26,17 +27,20 @@ export interface ScaleSample {
   readonly call: ClientCall;
   readonly nodes: number;
   readonly perSecond: number;
-  /** The CPU time of each node per call of the whole cluster. */
-  readonly nodeCpuUs: readonly number[];
-  readonly natsCpuUs: number;
 }
 
 const callsOf = ({ clientCalls }: ScaleOptions): readonly ClientCall[] =>
-  clientCalls.filter((call) => call === "put" || call === "get");
-const inFlightPerNode = 64;
+  clientCalls.filter((call) => call !== "hot-transfer");
+const inFlightPerNode = (call: ClientCall): number => (call === "transfer" ? 16 : 64);
+/** All nodes of the largest cluster get this share of the cores. NATS and the client need the rest. */
+const nodesShare = 0.63;
 const warmUpTurns = 4;
-/** Three nodes have the default 16 shards. */
-export const shardsFor = (nodes: number): number => Math.round((16 * nodes) / 3);
+export const shardsPerNode = 4;
+
+/** The quota of each node, in cores. */
+function quotaOf({ scaleNodes }: ScaleOptions): number {
+  return (nodesShare * availableParallelism()) / Math.max(...scaleNodes);
+}
 
 /** All clusters run throughout. Each repetition loads them back to back, in alternating order. */
 export async function measureScale(
@@ -50,6 +54,7 @@ export async function measureScale(
   for (const nodes of options.scaleNodes) {
     log(`${nodes} nodes: writing ${keys} keys`);
     const kvorum = await start(nodes);
+    await disableSplits(kvorum);
     await fill(kvorum, options);
     const application = new Application({
       system: "kvorum",
@@ -61,15 +66,13 @@ export async function measureScale(
     const run = (call: ClientCall, forMs: number, seed: string) =>
       application.run({
         call,
-        inFlight: inFlightPerNode * nodes,
+        inFlight: inFlightPerNode(call) * nodes,
         warmUpMs: 0,
         measureMs: forMs,
         seed,
         serverPids: [],
       });
-    const nodePids = (await new Admin(kvorum).nodes()).flatMap(({ pid }) => pid ?? []);
-    const nats = processTree(kvorum.supervisor).filter(({ name }) => name === "nats-server");
-    targets.push({ nodes, kvorum, run, pids: [...nats.map(({ pid }) => pid), ...nodePids] });
+    targets.push({ nodes, kvorum, run });
   }
   log("warming up");
   // The clusters take turns, because a Node process that is idle for long loses compiled code.
@@ -77,25 +80,23 @@ export async function measureScale(
   for (let turn = 1; turn <= warmUpTurns; turn++)
     for (const call of clientCalls)
       for (const { nodes, run } of targets) await run(call, msPerNode * nodes, "warm-up");
+  for (const { kvorum } of targets)
+    for (const { pid } of await new Admin(kvorum).nodes())
+      if (pid != null) limitCpu(pid, quotaOf(options), scope);
   const samples: ScaleSample[] = [];
   for (const call of clientCalls) {
     for (let repetition = 1; repetition <= repetitions; repetition++) {
-      for (const { nodes, kvorum, run, pids } of repetition % 2 === 1 ? targets : targets.toReversed()) {
+      for (const { nodes, kvorum, run } of repetition % 2 === 1 ? targets : targets.toReversed()) {
         await delay(settleMs);
         const seed = `${options.seed}/${call}/${repetition}`;
         await run(call, warmUpMs, `${seed}/warm-up`);
-        const before = pids.map((pid) => cpuUs([pid]));
         const { calls, seconds, failures, lastFailure } = await run(call, measureMs, seed);
-        const [natsCpuUs = 0, ...nodeCpuUs] = pids.map(
-          (pid, at) => (cpuUs([pid]) - (before[at] ?? 0)) / calls,
-        );
         assertSuccess(kvorum, call, { operations: calls, failures, lastFailure });
-        samples.push({ call, nodes, perSecond: calls / seconds, nodeCpuUs, natsCpuUs });
-        // Uneven leaders, after elections on an overloaded machine, explain a busy node.
+        samples.push({ call, nodes, perSecond: calls / seconds });
+        // Uneven leaders, after elections on an overloaded machine, explain a low rate.
         const leaders = (await new Admin(kvorum).nodes()).map((node) => node.leaders).join(" ");
-        const each = nodeCpuUs.map((us) => us.toFixed(1)).join(" ");
         log(
-          `${repetition}/${repetitions} ${call}, ${nodes} nodes: ${Math.round(calls / seconds)}/s, CPU µs by node ${each}; leaders ${leaders}`,
+          `${repetition}/${repetitions} ${call}, ${nodes} nodes: ${Math.round(calls / seconds)}/s; leaders ${leaders}`,
         );
       }
     }
@@ -106,20 +107,17 @@ export async function measureScale(
 export function scaleReport(options: ScaleOptions, samples: readonly ScaleSample[]): string {
   const { scaleNodes } = options;
   const rows = callsOf(options).flatMap((call) => {
-    const samplesOf = (nodes: number | undefined): readonly ScaleSample[] =>
-      samples.filter((sample) => sample.call === call && sample.nodes === nodes);
-    const busiest = (nodes: number | undefined): readonly number[] =>
-      busiestOf(samplesOf(nodes).map(({ nodeCpuUs }) => nodeCpuUs));
+    const ratesOf = (nodes: number | undefined): readonly number[] =>
+      samples
+        .filter((sample) => sample.call === call && sample.nodes === nodes)
+        .map(({ perSecond }) => perSecond);
     return scaleNodes.map((nodes) => [
       `${call.toUpperCase()}, ${nodes}`,
-      formatNumber(median(busiest(nodes)), 1),
-      formatNumber(median(samplesOf(nodes).map(({ natsCpuUs }) => natsCpuUs)), 1),
-      nodes === scaleNodes[0] ? "" : ratioText(busiest(scaleNodes[0]), busiest(nodes)),
+      formatNumber(median(ratesOf(nodes))),
+      nodes === scaleNodes[0] ? "" : ratioText(ratesOf(nodes), ratesOf(scaleNodes[0])),
     ]);
   });
-  const titles = ["busiest node, µs/call", "NATS, µs/call", "projected capacity (range)"];
-  return markdownTable(
-    [{ title: "call, nodes", align: "left" }, ...titles.map((title) => ({ title }))],
-    rows,
-  );
+  const titles = [{ title: "calls/s" }, { title: `÷ ${scaleNodes[0]} nodes (range)` }];
+  const table = markdownTable([{ title: "call, nodes", align: "left" }, ...titles], rows);
+  return `Each node has ${formatNumber(100 * quotaOf(options))} % of a core.\n\n${table}`;
 }
