@@ -66,6 +66,11 @@ export interface Request extends Routed {
    */
   readonly once?: boolean;
   /**
+   * The result would not fit into the client's session. Its record would then be a row, for which the shard
+   * would also look at each earlier write of the session.
+   */
+  readonly hasLongResult?: boolean;
+  /**
    * A slow attempt stays in flight while the next address is tried. Under a burst of watches, abandoning one
    * would only move it to the end of another queue.
    */
@@ -170,7 +175,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
       this.#session.coversAnyKeys && request.method !== "GET" && leasePath.test(request.path);
     const route = this.leaders?.routeOf(request, this.seams.nowMs());
     const { signal } = options;
-    const state = this.#begin(request, options, isShared);
+    const state = this.#begin(request, options, isShared && !request.hasLongResult);
     return this.#run(state, options, route?.at, async (at, outgoing, limit) => {
       const multiplexer = this.#multiplexers[at];
       outgoing.isScan = isShortScan;

@@ -74,6 +74,9 @@ export async function runWithoutResults(
 
 type Operations = readonly Operation<unknown>[];
 
+/** The results of this many puts fit into the 128 bytes that a shard keeps of a session's write. */
+const sessionResultsMax = 10;
+
 /**
  * @param once - false only if the transaction writes nothing, so that it is safe to repeat
  * @param commit - the query of a callback's commit. That needs no results, so a server may respond after the
@@ -96,9 +99,10 @@ export async function sendTransaction(
   // The first key is the transaction's home, and conditions come first. A binary one is not worth decoding.
   const first = compared.find(({ key }) => key !== undefined)?.key;
   const routingKey = escapeKey(typeof first === "string" ? first : (onTrue[0]?.key ?? ""));
+  const hasLongResult = Math.max(onTrue.length, onFalse.length) > sessionResultsMax;
   return callJson(
     caller,
-    { method: "POST", path: `${path}/txn`, routingKey, query: commit, headers, body, once },
+    { method: "POST", path: `${path}/txn`, routingKey, query: commit, headers, body, once, hasLongResult },
     options,
   );
 }

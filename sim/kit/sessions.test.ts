@@ -118,3 +118,19 @@ it("a busy client covers any keys once that is offered, and its leases then shar
   expect(sent).toEqual(Array(3).fill("/v1/multiplex null"));
   expect(await cluster.client().count({ prefix: "leased/" })).toBe(0);
 });
+
+it("a transaction with many results stays out of the session, whose other writes then need no row", async () => {
+  const sessions: (string | null)[] = [];
+  const kv = new Kvorum({
+    urls: cluster.nodes.slice(0, 1).map(({ url }) => url),
+    fetch: (url, init) => {
+      sessions.push(new Headers(init?.headers).get("kvorum-session"));
+      return cluster.fetch(url, init);
+    },
+  });
+  await Promise.all(Array.from({ length: 64 }, () => kv.put("warm", 1)));
+  sessions.length = 0;
+  for (const length of [10, 11])
+    await kv.txn({ then: Array.from({ length }, (_, at) => op.put(`{many}${at}`, at)) });
+  expect(sessions.map((session) => session !== null)).toEqual([true, false]);
+});

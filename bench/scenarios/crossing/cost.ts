@@ -31,8 +31,9 @@ export interface CostSample {
 export async function measureCost(run: Run): Promise<readonly CostSample[]> {
   const { crossingCalls, crossingSeconds, crossingTurns, crossingWarmUpSeconds, scope, log } = run;
   const targets = [];
-  for (const contender of await startContenders({ ...run, systems: ["kvorum"], layouts: ["range"] })) {
-    await arrangeShards(new Kvorum(contender.hosts.map(urlOf)));
+  const contenders = await startContenders({ ...run, systems: ["kvorum"], layouts: ["range"] });
+  await Promise.all(contenders.map(({ hosts }) => arrangeShards(new Kvorum(hosts.map(urlOf)))));
+  for (const contender of contenders) {
     const spec = specOf(contender, { ...run, keys: run.crossingKeys });
     const application = new Application<CrossingRound, LoopResult>(spec, "../crossing/process");
     scope.defer(() => application.stop());

@@ -16,7 +16,7 @@ interface User {
   readonly team: number;
 }
 
-const records = 10_000;
+const records = 2_000;
 const batchKeys = 100;
 const indexes = {
   email: { by: (user: User) => user.email, unique: true },
