@@ -20,6 +20,7 @@ import { until } from "../support/wait.ts";
 import { Increments } from "../support/workload/increments.ts";
 import { Recorder } from "../support/workload/recorder.ts";
 import { Workload } from "../support/workload/workload.ts";
+import { archivesSince, UpgradedArchive } from "./archive.ts";
 import { FeatureLoads } from "./feature-loads.ts";
 import { buildRelease } from "./release-build.ts";
 
@@ -60,7 +61,10 @@ async function main(): Promise<number> {
       const layout = { partition, shards: partition === "hash" ? 16 : 2 };
       const options = { ...layout, folder: scope.folder(), main: older };
       const cluster = await Cluster.startHealthy({ ...options, defer: (end) => scope.defer(end) });
-      violations = await upgrade(cluster, checkout, partition);
+      const urls = cluster.clients.map(({ url }) => url);
+      const hasArchives = (await versionOf(cluster)) >= archivesSince;
+      const archive = hasArchives ? new UpgradedArchive(scope, cluster.folder, urls, older) : undefined;
+      violations = await upgrade(cluster, checkout, partition, archive);
     } finally {
       await scope.end(violations.length > 0 ? "upgrade" : undefined);
     }
@@ -79,7 +83,12 @@ function reportClockStep(): void {
 }
 
 /** @returns the violations; empty if the upgrade passed */
-async function upgrade(cluster: Cluster, checkout: string, partition: Partition): Promise<readonly string[]> {
+async function upgrade(
+  cluster: Cluster,
+  checkout: string,
+  partition: Partition,
+  archive: UpgradedArchive | undefined,
+): Promise<readonly string[]> {
   const recorder = new Recorder();
   // Like a load balancer, send no requests to a node that is being replaced.
   const away = new Set<Member>();
@@ -90,6 +99,7 @@ async function upgrade(cluster: Cluster, checkout: string, partition: Partition)
   const urls = cluster.clients.map(({ url }) => url);
   const loads = new FeatureLoads(say);
   if (before >= featuresSince) await loads.start({ urls, checkout, partition, clusterVersion: before });
+  await archive?.start();
   const isRolling = before >= rollingSince;
   const startIncrements = (): Increments => new Increments(new Kvorum({ urls, timeout: "30s" }), 16);
   // Cluster version 1 has no idempotency keys, without which a retried increment may count twice.
@@ -105,6 +115,7 @@ async function upgrade(cluster: Cluster, checkout: string, partition: Partition)
         away.add(member);
         await replace(cluster, member);
         away.delete(member);
+        await archive?.mark();
         await Promise.all([delay(sideBySideMs), loads.untilAdvanced()]);
       }
     } else {
@@ -115,10 +126,8 @@ async function upgrade(cluster: Cluster, checkout: string, partition: Partition)
       "the cluster is at this build's version",
       async () => (await versionOf(cluster)) === supportedClusterVersion,
     );
-    for (const url of urls)
-      for (const [name, use] of Object.entries(features))
-        await until(`${name} work on ${url}`, () => use(new Kvorum({ url, retry: false })).then(() => true));
-    say(`${Object.keys(features).join(", ")} work`);
+    await archive?.replaceArchiver();
+    await untilFeaturesWork(urls);
     increments ??= startIncrements();
     gating.push(...(await scrubProblems(cluster, urls)));
     const upgradedMs = performance.now();
@@ -133,7 +142,7 @@ async function upgrade(cluster: Cluster, checkout: string, partition: Partition)
     `cluster version ${before} → ${await versionOf(cluster)}; calls that failed: ${failed.join("; ") || "none"}`,
   );
   // The verdict blocks this process, which renews the leases of the loads.
-  const ofLoads = await loads.finish();
+  const ofLoads = [...(await loads.finish()), ...((await archive?.finish()) ?? [])];
   const violations = [...gating, ...recorder.verdict(), ...(await increments.violations()), ...ofLoads];
   say(`${increments.calls} increments through this build's client`);
   if (violations.length === 0)
@@ -157,6 +166,13 @@ const features: Readonly<Record<string, (kv: Kvorum) => Promise<unknown>>> = {
   snapshots: async (kv) => (await kv.snapshot()).close(),
   leases: async (kv) => (await kv.lease({ ttl: "10s" })).revoke(),
 };
+
+async function untilFeaturesWork(urls: readonly string[]): Promise<void> {
+  for (const url of urls)
+    for (const [name, use] of Object.entries(features))
+      await until(`${name} work on ${url}`, () => use(new Kvorum({ url, retry: false })).then(() => true));
+  say(`${Object.keys(features).join(", ")} work`);
+}
 
 /** The new features that work, once for each node through which they do. */
 async function workingFeatures(urls: readonly string[]): Promise<readonly string[]> {
