@@ -68,12 +68,17 @@ async function measureCluster(run: Run, name: string, checkout: string, shards: 
   const coresOf = async (pids: readonly number[]): Promise<number> => {
     const [beforeUs, startMs] = [cpuUs(pids), performance.now()];
     await serve(turnMs);
-    return (cpuUs(pids) - beforeUs) / 1000 / (performance.now() - startMs);
+    const cores = (cpuUs(pids) - beforeUs) / 1000 / (performance.now() - startMs);
+    run.log(`${own}: ${formatNumber(cores, 2)} cores in ${pids.length} processes`);
+    return cores;
   };
-  const archiver = new Archiver(new Commands(scope, join(run.directory, own), spec.urls, { main }), kvorum);
+  const folder = join(run.directory, own);
+  const commands = new Commands(scope, folder, spec.urls, { main });
+  const archiver = new Archiver(commands, join(folder, "archive"), kvorum);
   const lags: number[] = [];
   const coresWithArchiver = async (warmUpMs: number): Promise<number> => {
     const pid = await archiver.start();
+    run.log(`${own}: the archiver has caught up`);
     await serve(warmUpMs);
     return await archiver.sampleLag(lags, coresOf([...kvorum.pids(), pid]));
   };
@@ -102,11 +107,13 @@ async function measureCluster(run: Run, name: string, checkout: string, shards: 
 /** `kvorum backup --follow` with its defaults, into a directory. */
 class Archiver {
   readonly #commands: Commands;
+  readonly #archive: string;
   readonly #kv: Client;
   #process: ReturnType<Commands["start"]> | undefined;
   #port = 0;
 
-  constructor(commands: Commands, { hosts }: Kvorum) {
+  constructor(commands: Commands, archive: string, { hosts }: Kvorum) {
+    this.#archive = archive;
     this.#commands = commands;
     this.#kv = new Client(hosts.map(urlOf));
   }
@@ -114,9 +121,9 @@ class Archiver {
   /** @returns its process id, once it has caught up */
   async start(): Promise<number> {
     this.#port = await freePorts(1);
-    const args = ["backup", "archive", "--follow", "--metrics", `127.0.0.1:${this.#port}`];
+    const args = ["backup", this.#archive, "--follow", "--metrics", `127.0.0.1:${this.#port}`];
     this.#process = this.#commands.start("archiver", args);
-    await this.#commands.untilArchived("archive", (await this.#kv.put("archived", "")).revision);
+    await this.#commands.untilArchived(this.#archive, (await this.#kv.put("archived", "")).revision);
     return this.#process.pid;
   }
 
