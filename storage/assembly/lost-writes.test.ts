@@ -20,6 +20,7 @@ import { isDamage } from "../errors.ts";
 import { openRocks } from "../rocks/rocks.ts";
 import { loadBinding } from "../rocks/rocks-binding.ts";
 import { RocksDatabase } from "../rocks/rocks-database.ts";
+import { logRecords } from "../testing/stopped-files.ts";
 import { openDataDirectory } from "./data-directory.ts";
 import { closeDespiteDamage } from "./salvage.ts";
 
@@ -113,6 +114,28 @@ describe("a MANIFEST that has lost the record of a flush", () => {
     await expectDamage(dir, "RocksDB has lost writes");
     expect(rocksFiles(dir)).toEqual(files);
   });
+});
+
+it("R116: a MANIFEST that has lost any of the records of a recovery is damage", async () => {
+  const first = await fixture();
+  await first.put("write", "replayed");
+  const second = await fixture((dir) => {
+    cpSync(first.crash(), dir, { recursive: true });
+    return openRocks(dir, options);
+  });
+  await second.put("write", "later");
+  const records = logRecords(second.crash(), "MANIFEST");
+  expect(records.length).toBeGreaterThan(10);
+  for (const { offset } of records) {
+    const dir = second.crash();
+    truncateSync(rocksFile(dir, /^MANIFEST/), offset);
+    const reopened = await (async () => openRocks(dir, options))().catch((error: unknown) => {
+      expect(error).toSatisfy(isDamage);
+    });
+    const row = reopened?.get("data", Buffer.from("replayed"));
+    await reopened?.close();
+    if (reopened !== undefined) expect(row, `cut at ${offset}`).toBeDefined();
+  }
 });
 
 it("R7: a lost WAL is damage, although the MANIFEST has its last sequence number", async () => {

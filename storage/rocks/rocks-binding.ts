@@ -52,6 +52,7 @@ export interface NativeColumn {
   syncWal(resolve: Resolve, reject: Reject): void;
   /** Flushes all families. It first waits out a write stall, without a timeout, on a thread of the pool. */
   flush(resolve: Resolve, reject: Reject): void;
+  flushSync(): void;
   compact(
     resolve: Resolve,
     reject: Reject,

@@ -203,6 +203,16 @@ export class RocksDatabase {
     await new Promise<void>((resolve, reject) => this.#any.flush(resolve, reject));
   }
 
+  /**
+   * Writes a link and flushes it. An opening lists the tables of a replayed WAL in one MANIFEST record for each
+   * family, so a lost end could spare the chain's and take the others. Any such loss takes this link too (R116).
+   */
+  linkRecovery(): void {
+    this.chain.catchUp(this.latestSequence());
+    this.write(() => {});
+    this.#any.flushSync();
+  }
+
   /** Rewrites the table and blob files of a range, down to the last level. */
   compact(name: ColumnName, start: Uint8Array, end: Uint8Array | undefined): Promise<void> {
     const from = start.length === 0 ? undefined : start;

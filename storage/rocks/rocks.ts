@@ -1,3 +1,4 @@
+import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock, Logger } from "#runtime";
 import { makeDirectory, spaceOf } from "../disk/file-system.ts";
@@ -54,6 +55,7 @@ export function openRocks(
     const space = spaceReporter(db, { path, writeBufferBytes, marginBytesMax, logger });
     return new RocksEngine({ db, reader, blockCache, stored, sequence, clock, logger, space });
   } catch (error) {
+    void sequence.close();
     db.close();
     throw error;
   }
@@ -67,11 +69,13 @@ function openChecked(
   open: () => RocksDatabase,
 ): RocksDatabase {
   const originals = new Originals(path, logger);
+  const replaysWal = hasWal(path);
   let db: RocksDatabase | undefined;
   try {
     db = open();
     db.chain.check();
     sequence.check({ latest: db.latestSequence(), linked: db.chain.sequence });
+    if (replaysWal) linkRecovery(db, path, sequence);
     originals.discard();
     return db;
   } catch (error) {
@@ -85,6 +89,20 @@ function openChecked(
     }
     throw error;
   }
+}
+
+function hasWal(path: string): boolean {
+  const sizeOf = (name: string): number => statSync(join(path, name), { throwIfNoEntry: false })?.size ?? 0;
+  return readdirSync(path).some((name) => name.endsWith(".log") && sizeOf(name) > 0);
+}
+
+function linkRecovery(db: RocksDatabase, path: string, sequence: SequenceFile): void {
+  try {
+    db.linkRecovery();
+  } catch (error) {
+    throw openFailed(`${path} cannot be written: ${(error as Error).message}`, error, spaceOf(path));
+  }
+  sequence.synced(db.chain.sequence);
 }
 
 function openDatabase(
