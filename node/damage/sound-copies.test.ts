@@ -241,6 +241,20 @@ it("R117: after a repair has moved a mismatched copy, only a requested scrub rel
   f.serveUntil("n3 is released", () => f.replaced.length === 1);
 });
 
+it("R117: a further mismatch does not release the store of a copy that a repair has moved", () => {
+  const f = new Fixture();
+  f.addNode();
+  f.alter("n2");
+  f.scrub();
+  f.cluster.node("n3").noteDamage(reason);
+  f.serveUntil("the replica has moved", () => f.nodesOf(1).includes(4) && !f.nodesOf(1).includes(3));
+  f.serveFor(2_000);
+  f.scrub({ shard: 1 });
+  f.serveFor(8_000);
+  expect(f.replaced).toEqual([]);
+  expect(f.damageOf("n3")).toContain("the replicas of shard 1 differ");
+});
+
 it("R11, R117: at cluster version 8, a damaged node withdraws at once, and the other copies are read", () => {
   const f = new Fixture({ supports: 8 });
   f.corrupt("n2", 2);

@@ -75,8 +75,9 @@ export class Checks {
     this.#started += 1;
     const atMicros = clock.wallMicros();
     const isUrgent = purpose === "verification" || run !== undefined;
-    const onResult = (result: CheckResult): void => {
-      this.#recordFailure(model, group, result);
+    const onResult = (found: CheckResult): void => {
+      this.#recordFailure(model, group, found);
+      const result = keepingEvidence(model, group, found);
       this.#recordComparison(result, atMicros, run ?? 0, (isFull) => {
         if (this.#running.get(group)?.check !== check) return;
         this.#running.delete(group);
@@ -126,4 +127,20 @@ export class Checks {
       done(typeof result !== "string" && result.ok && result.value === 1),
     );
   }
+}
+
+/**
+ * A further mismatch must not replace the evidence that keeps a damaged store, whose replica a repair has
+ * moved since (R117).
+ */
+function keepingEvidence(model: Model, group: GroupId, result: CheckResult): CheckResult {
+  const { state, mismatch } = scrubRowOf(model.state, group);
+  const { compared } = result;
+  if (state !== "mismatch" || compared === undefined || differingKinds(compared).length === 0) return result;
+  const isOmitted = (node: NodeId): boolean => !compared.replicas.some(({ nodeId }) => nodeId === node);
+  const hasKeptStore = mismatch?.replicas.some(
+    ({ nodeId }) => isOmitted(nodeId) && model.nodes.get(nodeId)?.damage !== undefined,
+  );
+  if (hasKeptStore !== true) return result;
+  return { ...result, compared: undefined, problems: [...result.problems, "its replicas still differ"] };
 }
