@@ -68,8 +68,8 @@ export function readJournalRows(dir: string, batch: Batch, reading: JournalReadi
     // A file whose first record was torn can share its number with the one that has replaced it.
     const live = numbered.find(({ records }) => records[0]?.at === 0) ?? numbered[0];
     const missing: Finding = { effect: "lost", text: `journal/ has no record of its file number ${number}` };
-    for (const finding of live?.findings ?? [missing])
-      report(isSettled && finding.effect === "lost" ? { ...finding, effect: "none" } : finding);
+    // A loss in a settled file counts too, because it may have held an entry that was never applied.
+    (live?.findings ?? [missing]).forEach(report);
     if (live !== undefined) addRows(batch, live, isSettled);
   }
   for (const { file, findings } of checked) if (file.id.number > newest) findings.forEach(report);

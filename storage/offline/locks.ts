@@ -10,7 +10,7 @@ import { loadBinding } from "../rocks/rocks-binding.ts";
  * @throws StorageError `locked` or `open_failed`
  */
 export function lockWithoutChange(dir: string, scratch: string): () => void {
-  // Linux often remounts a failing disk in this mode. No node can run on it.
+  // Linux often remounts a failing disk in this mode. No lock can be taken there.
   if (isOnReadOnlyMount(dir)) return () => {};
   const unlock = existsSync(join(dir, "lock")) ? lockDirectory(dir) : undefined;
   try {
