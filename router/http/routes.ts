@@ -18,7 +18,7 @@ import { nodeNames } from "./handlers/failures.ts";
 import { serveHistory } from "./handlers/history.ts";
 import { KeyHandlers } from "./handlers/key.ts";
 import { LeaseHandlers } from "./handlers/leases.ts";
-import { MultiplexHandler, type MultiplexOptions } from "./handlers/multiplex.ts";
+import { type InnerHandlers, MultiplexHandler, type MultiplexOptions } from "./handlers/multiplex.ts";
 import { type HttpGauges, Pages, type PagesOptions } from "./handlers/pages.ts";
 import { serveReservation } from "./handlers/reservations.ts";
 import { serveRouteTable } from "./handlers/route-table.ts";
@@ -62,16 +62,10 @@ export class ApiService implements Service {
     compat: Service | undefined,
     multiplexing: MultiplexOptions,
   ) {
-    const { router, services, cache, name, limits, clock } = options;
+    const { router, services, cache, name, limits, clock, random, authenticator } = options;
     const nodeName = nodeNames(name, cache);
     const keys = new KeyHandlers({ router, clock, nodeName });
-    this.#admin = new AdminHandlers({
-      router,
-      nodeName,
-      random: options.random,
-      authenticator: options.authenticator,
-      clock,
-    });
+    this.#admin = new AdminHandlers({ router, nodeName, random, authenticator, clock });
     this.#watch = new WatchHandler({ router, ownName: name, clock, watchesMax: options.watchesMax });
     this.#scan = new ScanHandler({ router, clock, nodeName });
     this.#compat = compat;
@@ -83,18 +77,21 @@ export class ApiService implements Service {
     const leases = new LeaseHandlers(services.leases);
     const pages = new Pages(options, { ...counts, streams: () => this.#admin.streams + this.#watch.count });
     const dashboard = new DashboardHandlers(options);
-    const multiplex = new MultiplexHandler(multiplexing, (exchange, body) =>
-      this.#directHandlers[exchange.target.name as DirectName](exchange, body),
-    );
-    this.#directHandlers = {
+    const inner: InnerHandlers = {
       key: (exchange, body) => keys.serve(exchange, body),
       scan: (exchange) => this.#scan.serve(exchange),
-      count: (exchange) => serveCount(exchange, { router, clock, nodeName }),
-      batch: (exchange, body) => batch.serve(exchange, body),
       txn: (exchange, body) => transaction.serve(exchange, body),
-      multiplex: (exchange, body) => multiplex.serve(exchange, body),
       leases: (exchange, body) => leases.serveAll(exchange, body),
       lease: (exchange) => leases.serveOne(exchange),
+    };
+    const multiplex = new MultiplexHandler(multiplexing, (exchange, body) =>
+      inner[exchange.target.name as keyof InnerHandlers](exchange, body),
+    );
+    this.#directHandlers = {
+      ...inner,
+      count: (exchange) => serveCount(exchange, { router, clock, nodeName }),
+      batch: (exchange, body) => batch.serve(exchange, body),
+      multiplex: (exchange, body) => multiplex.serve(exchange, body),
       leaseRenewal: (exchange) => leases.renew(exchange),
       routes: (exchange) => serveRouteTable(exchange, cache),
       readyz: (exchange) => pages.readyz(exchange),

@@ -65,7 +65,7 @@ export const dataResources = {
     POST: {
       id: "multiplex",
       summary:
-        "Send up to 256 requests for keys, transactions or scans in one, and receive each response when it is ready",
+        "Send up to 256 requests for keys, transactions, scans or leases in one, and receive each response when it is ready",
       headers: ["Kvorum-Action"],
       body: "Frames",
       responses: { 200: "Frames" },

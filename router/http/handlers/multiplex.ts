@@ -36,6 +36,7 @@ export interface MultiplexOptions {
  * @throws Problem
  */
 export type InnerHandler = (exchange: Exchange, body: Uint8Array) => void;
+export type InnerHandlers = Readonly<Record<"key" | "txn" | "scan" | "leases" | "lease", InnerHandler>>;
 
 type OuterExchange = Exchange & ChunkedResponse;
 
