@@ -1,7 +1,7 @@
 import type { SessionWrite } from "#router/routing";
 
 /**
- * A client session that all clients of a run share, so that its writes overlap as those of a busy client do
+ * A client session that the clients of a workload share, so that its writes overlap as those of a busy client do
  * (R59).
  */
 export class SharedClientSession {
@@ -10,6 +10,12 @@ export class SharedClientSession {
   #next = 1;
   /** In ascending order. */
   readonly #open = new Set<number>();
+  readonly #id: string;
+
+  /** @param number - tells the sessions of one run apart */
+  constructor(number: 1 | 2) {
+    this.#id = `00000000c11e000${number}`;
+  }
 
   /**
    * Starts a write. `end` lets the watermark pass it. Copies that are sent afterwards stand for requests that
@@ -24,7 +30,7 @@ export class SharedClientSession {
       attempt: () => {
         const [lowest = sequence] = this.#open;
         return {
-          session: "00000000c11e0001",
+          session: this.#id,
           sequence,
           lowestUnanswered: Math.min(lowest, sequence),
           startedMs,

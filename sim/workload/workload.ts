@@ -53,7 +53,7 @@ export class Workload {
   readonly keys: Keys;
   /** The highest revision that any client has seen, by key. Used to build conditions, some of which hold. */
   readonly #revisions = new Map<string, number>();
-  readonly #clientSession: SharedClientSession = new SharedClientSession();
+  readonly #clientSession: SharedClientSession = new SharedClientSession(1);
   #stopped = false;
   #openCopies = 0;
   readonly #requests: Requests;

@@ -65,7 +65,7 @@ export class StoreWorkload {
     this.#context = {
       ...shared,
       requests: new Requests(shared.clock),
-      clientSession: new SharedClientSession(),
+      clientSession: new SharedClientSession(2),
       count: (what, times = 1) => {
         this.counts[what] = (this.counts[what] ?? 0) + times;
       },
