@@ -34,6 +34,7 @@ class Outage extends Fixture {
   isDown = true;
   /** The failing shard's replicas do not respond at all. */
   isSilent = false;
+  rejectedSteps = 0;
   /** Set while the keys of the healthy shard are locked. */
   lock: typeof holder | undefined;
   readonly outcomes: ({ readonly kind: string } & Partial<Omit<Failure, "kind">>)[] = [];
@@ -98,7 +99,7 @@ class Outage extends Fixture {
   /** Rejects a step of a snapshot. The healthy shard does so only for a lock. */
   #rejectStep(call: SentCall): void {
     const isDown = decodeCutRequest(call.body).shard === failing;
-    if (!isDown && this.lock === undefined) return;
+    if ((!isDown && this.lock === undefined) || ++this.rejectedSteps > 100_000) return;
     const response = new ByteWriter();
     const result = isDown ? ({ kind: "not_leader" } as const) : ({ kind: "timeout", holder } as const);
     appendReadRejection(response, { clockMicros: 0, result });
@@ -231,6 +232,19 @@ describe("R111: requests for a shard without a leader", () => {
     f.clock.advance(300);
     expect(isUnavailable()).toBe(false);
     expect(f.outcomes).toHaveLength(1);
+  });
+
+  it("do not repeat a snapshot's step without a pause when a lock leaves it no time", () => {
+    const f = new Outage();
+    f.lock = holder;
+    const range = { start: Buffer.from("a"), end: Buffer.from("b") };
+    const outcomes: unknown[] = [];
+    f.router.snapshots.open({ keyspaces: ["default"], range, ttlMs: 1_000, timeoutMs: 90 }, (outcome) =>
+      outcomes.push(outcome),
+    );
+    f.clock.advance(100);
+    expect(outcomes).toMatchObject([{ kind: "failed" }]);
+    expect(f.rejectedSteps).toBeLessThan(10);
   });
 
   it("hold none of the router's limits while they list snapshots", () => {

@@ -25,7 +25,7 @@ const busyMax = 3;
 const aheadMsMax = 2_000;
 
 /** A replica ends a wait for a lock at most this long before the deadline. */
-const lockMarginMs = 100;
+export const lockMarginMs = 100;
 
 export interface ReadSpec extends Requested {
   readonly consistency: Consistency;

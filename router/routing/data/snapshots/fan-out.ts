@@ -14,7 +14,7 @@ import {
 } from "#proto";
 import type { Attempt, Context } from "../../core/calls/call.ts";
 import type { Requested, Requester } from "../../core/calls/in-flight.ts";
-import { ReplicaReadCall } from "../../core/calls/replica-read-call.ts";
+import { lockMarginMs, ReplicaReadCall } from "../../core/calls/replica-read-call.ts";
 import type { Failure } from "../../core/outcome.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
 
@@ -103,7 +103,9 @@ export function fanOut(
     return call;
   };
   const onFailure = (failed: SpanStep, failure: Failure): void => {
-    if (leftMs() <= 0 || isClosed()) return finish(failure);
+    // A call that meets a lock times out a little early, and so would each new one, without a pause.
+    const marginMs = failure.code === "timeout" ? lockMarginMs : 0;
+    if (leftMs() <= marginMs || isClosed()) return finish(failure);
     if (failure.isOverWaitBudget !== true) return create(failed).advance();
     // The other shards still take the step, or they would keep a snapshot that is being closed (R111).
     overBudget = failure;
