@@ -80,6 +80,8 @@ export class WatchFixture extends Fixture {
   readonly changes: Change[] = [];
   /** The number of no-op entries requested. */
   floors = 0;
+  /** How far the clocks of all leaders are behind the router's. */
+  lagMicros = 0;
   /** The shards behave as in cluster version 4: they ignore `log` and `filter`, and adopt no log. */
   isLegacy = false;
   #lastId: GroupId;
@@ -258,7 +260,7 @@ export class WatchFixture extends Fixture {
 
   /** Simulates clock skew between leaders. */
   #stamp(shard: ModelShard): number {
-    const skew = 1_000 * (shard.descriptor.id % 3);
+    const skew = 1_000 * (shard.descriptor.id % 3) - this.lagMicros;
     shard.clock = Math.max(this.clock.wallMicros() + skew, shard.clock + 1);
     return shard.clock;
   }

@@ -313,6 +313,15 @@ describe("idle shards", () => {
     expect(b.floors - before).toBeLessThanOrEqual(7 * keys.length);
   });
 
+  it("of a paced watch end a round although their clocks are behind the router's", () => {
+    const b = new WatchFixture(seededRandom(1), keys.slice(1));
+    const { received } = opened(b, { ordered: { paceMs: 500 } });
+    b.lagMicros = 200_000;
+    b.put("a");
+    b.clock.advance(800);
+    expect(received.slice(-2).map(({ event }) => event.kind)).toEqual(["transaction", "progress"]);
+  });
+
   it("are bumped at the moment at which a write waits for them", () => {
     const b = new WatchFixture(seededRandom(1), ["m", "t"]);
     const client = opened(b);

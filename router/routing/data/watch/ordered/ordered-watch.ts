@@ -312,6 +312,7 @@ export class OrderedWatch extends BaseWatch {
     if (ready) this.#readyMicros = 0;
     const timeMicros = wholeTimeAt(this.#last);
     if (timeMicros >= this.#uncoveredMicros) this.#uncoveredMicros = 0;
+    if (this.#roundMicros !== undefined) this.#progressAtMs = Number.POSITIVE_INFINITY;
     this.#roundMicros = undefined;
     this.#send({ kind: "progress", ready, timeMicros, ...this.behindField(this.behindCursors()) });
   }
@@ -379,6 +380,8 @@ export class OrderedWatch extends BaseWatch {
     this.#roundAtMs = nowMs;
     const micros = Math.max(this.#awaitedMicros, this.context.clock.wallMicros() - idleMicros);
     this.#roundMicros = micros;
+    // A shard whose clock is behind this one's does not reach that time.
+    this.#progressAtMs = Math.min(this.#progressAtMs, nowMs + progressAfterMs);
     this.#bump(micros, [this.#seenMicros, "wall clock"]);
   }
 
