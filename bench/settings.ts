@@ -215,7 +215,7 @@ function withCrossingOptions(command: Command): Command {
   return command
     .option("--crossing-calls <NAMES>", calls, someOf(crossingCalls), crossingCalls)
     .option("--crossing-keys <N>", "crossing: number of keys, and of accounts", atMost(keysMax), 60_000)
-    .option("--crossing-warm-up-seconds <N>", "crossing: warm-up of each call", positive, 6)
+    .option("--crossing-warm-up-seconds <N>", "crossing: warm-up of each call", positive, 12)
     .option("--crossing-seconds <N>", "crossing: length of each turn", positive, 3)
     .option("--crossing-turns <N>", "crossing: turns of each call", count, 3);
 }
