@@ -1,8 +1,8 @@
 import type { SessionWrite } from "#router/routing";
 
 /**
- * A client session that the clients of a workload share, so that its writes overlap as those of a busy client do
- * (R59).
+ * A client session that the clients of a workload share, so that its writes overlap as those of a busy
+ * client do (R59).
  */
 export class SharedClientSession {
   /** A router has shown that the session may cover any keys. Three of four writes then do. */

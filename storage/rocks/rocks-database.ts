@@ -204,8 +204,8 @@ export class RocksDatabase {
   }
 
   /**
-   * Writes a link and flushes it. An opening lists the tables of a replayed WAL in one MANIFEST record for each
-   * family, so a lost end could spare the chain's and take the others. Any such loss takes this link too (R116).
+   * Writes a link and flushes it. An opening lists the tables of a replayed WAL in one MANIFEST record for
+   * each family, so a lost end could omit all but the chain's. Any such loss omits this link too (R116).
    */
   linkRecovery(): void {
     this.chain.catchUp(this.latestSequence());
