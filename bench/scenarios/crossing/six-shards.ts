@@ -23,7 +23,6 @@ export async function arrangeShards({ admin }: Kvorum): Promise<void> {
     const { shard, leader } = await admin.locateKey({ key: prefixOf(at) });
     const to = nodes[at % nodes.length];
     invariant(to !== undefined, "a cluster has nodes");
-    if (leader !== to)
-      await admin.waitForOperation((await admin.transferLeader(shard, { to })).operation);
+    if (leader !== to) await admin.waitForOperation((await admin.transferLeader(shard, { to })).operation);
   }
 }
