@@ -133,6 +133,14 @@ export abstract class BaseWatch extends WheelTimer implements CursorOwner {
 
   savePosition(): void {}
 
+  onCursorChange(): void {
+    this.advance();
+  }
+
+  restUntilMs(_resolvedMicros: number): number {
+    return Number.NEGATIVE_INFINITY;
+  }
+
   divide(cursor: ShardCursor, source: KeyRange, start: CursorStart): void {
     const parts = divided(this, cursor, source, start);
     this.#replaceCursors(this.cursors.flatMap((other) => (other === cursor ? parts : other)));

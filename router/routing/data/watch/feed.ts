@@ -26,6 +26,12 @@ const narrowEveryMs = 1_000;
  */
 const leaderChangesMax = 4;
 
+/** What a poll raises its shard's clock to: the leader's wall clock if `floor` is set, and `floorMicros`. */
+export interface ClockFloors {
+  readonly floor: boolean;
+  readonly floorMicros: number;
+}
+
 /** A watch's cursor that has caught up with the shard's history. It reads its position from the feed. */
 export interface Subscriber {
   readonly range: KeyRange;
@@ -37,6 +43,8 @@ export interface Subscriber {
   take(changes: readonly Change[], upTo: number, resolvedMicros: number): void;
   /** The feed has passed it changes, or has the response that it waited for. */
   advance(): void;
+  /** Until when the subscriber needs no poll of a shard that is resolved up to this time, in monotonic ms. */
+  restUntilMs(resolvedMicros: number): number;
   /** The feed has ended. The subscriber must continue by polling on its own. */
   dropped(): void;
 }
@@ -58,7 +66,7 @@ interface Coverage {
   readonly values: boolean;
 }
 
-/** A feed alternates between `polling` and `pausing` from its first subscriber until it has none. */
+/** A feed alternates between `polling` and a pause from its first subscriber until it has none. */
 type FeedState =
   | { readonly kind: "new" | "ended" }
   | {
@@ -67,7 +75,8 @@ type FeedState =
       readonly filter: PrefixFilter | undefined;
       readonly poll: Poll;
     }
-  | { readonly kind: "pausing"; readonly coverage: Coverage };
+  /** `resting`: no subscriber needs a poll before its next round. */
+  | { readonly kind: "pausing" | "resting"; readonly coverage: Coverage };
 
 /**
  * Tails a shard's history for all caught-up watches in this process, with one poll at a time. It polls the
@@ -137,6 +146,7 @@ export class Feed extends WheelTimer {
     this.#subscribers.add(subscriber);
     const state = this.#state;
     if (!("coverage" in state)) return this.#poll(this.#exactCoverage());
+    if (state.kind === "resting") return this.#poll(this.#exactCoverage());
     const { range, values } = state.coverage;
     // Only the current filter is certain to match the new subscriber's keys.
     const filter = state.kind === "polling" ? state.filter : undefined;
@@ -170,6 +180,16 @@ export class Feed extends WheelTimer {
     if (this.#state.kind === "polling") wheel.set(this, this.#bumpAtMs);
   }
 
+  /**
+   * Raises the shard's clock and reads its changes with one request.
+   * @returns false unless the feed is resting
+   */
+  tryToPollWith(floors: ClockFloors): boolean {
+    if (this.#state.kind !== "resting") return false;
+    this.#pollNext(floors);
+    return true;
+  }
+
   /** Polls again after a split or merge, because the shard may no longer serve the polled range. */
   followRoutes(): void {
     if (this.#state.kind === "polling" && this.#isOutdated(this.#state.coverage)) this.run();
@@ -183,10 +203,14 @@ export class Feed extends WheelTimer {
   }
 
   override run(): void {
+    this.#pollNext();
+  }
+
+  #pollNext(floors?: ClockFloors): void {
     const state = this.#state;
     invariant("coverage" in state, "a feed polls only while it has subscribers");
     const mayNarrow = this.#owner.context.clock.nowMs() >= (this.#narrowAtMs ?? Number.POSITIVE_INFINITY);
-    this.#poll(mayNarrow ? this.#exactCoverage() : state.coverage);
+    this.#poll(mayNarrow ? this.#exactCoverage() : state.coverage, floors);
   }
 
   get #descriptor(): ShardDescriptor | undefined {
@@ -217,7 +241,7 @@ export class Feed extends WheelTimer {
   }
 
   /** Starts a new poll. Cancelling the current one is safe, because polls do not change any key. */
-  #poll(wanted: Coverage): void {
+  #poll(wanted: Coverage, floors?: ClockFloors): void {
     invariant(this.#state.kind !== "ended", "a feed that has ended polls no more");
     this.#earlierFailure = this.failure;
     if (this.#state.kind === "polling") this.#state.poll.cancel();
@@ -236,8 +260,9 @@ export class Feed extends WheelTimer {
       after: { revision: this.#upTo, of: this.shard },
       values: coverage.values,
       filter,
-      floor,
-      waitMs: floor ? 0 : waitMs,
+      floor: floor || floors?.floor === true,
+      floorMicros: floors?.floorMicros,
+      waitMs: floor || floors !== undefined ? 0 : waitMs,
       maxBytes: responseBytesMax,
       resolvedMicros: isOrdered ? this.#resolvedMicros : undefined,
     };
@@ -250,7 +275,7 @@ export class Feed extends WheelTimer {
       // Only the head of the log is certain to follow the split or merge that began this version.
       if (result.upTo > this.#upTo) this.#reachedVersion = result.more ? undefined : version;
       this.#dispatch(result);
-      this.#pollAgain(nowMs);
+      this.#pollAgain(nowMs, result.more);
     });
     this.#state = { kind: "polling", coverage, filter, poll };
   }
@@ -273,12 +298,28 @@ export class Feed extends WheelTimer {
     for (const subscriber of notified) subscriber.advance();
   }
 
-  #pollAgain(lastMs: number): void {
+  #pollAgain(lastMs: number, hasMore: boolean): void {
     if (this.#state.kind !== "pausing") return;
     const { clock, wheel } = this.#owner.context;
+    const restUntilMs = hasMore ? undefined : this.#restUntilMs(clock.nowMs());
+    if (restUntilMs !== undefined) {
+      this.#state = { kind: "resting", coverage: this.#state.coverage };
+      wheel.set(this, restUntilMs);
+      return;
+    }
     const nextMs = this.#owner.nextPollMs(lastMs);
     if (clock.nowMs() < nextMs) wheel.set(this, nextMs);
     else this.run();
+  }
+
+  /** @returns undefined if a subscriber needs a poll now */
+  #restUntilMs(nowMs: number): number | undefined {
+    let untilMs = Number.POSITIVE_INFINITY;
+    for (const subscriber of this.#subscribers) {
+      untilMs = Math.min(untilMs, subscriber.restUntilMs(this.#resolvedMicros));
+      if (untilMs <= nowMs) return undefined;
+    }
+    return untilMs;
   }
 
   /** Ends the feed. Its subscribers continue by polling on their own. */

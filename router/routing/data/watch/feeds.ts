@@ -2,7 +2,7 @@ import { type Change, decodeKey, type GroupId, type KeyRange } from "#proto";
 import type { Context } from "../../core/calls/call.ts";
 import type { KeyspaceRoutes } from "../../core/routes/route-map.ts";
 import type { Poll, PollResult, PollScope } from "./changes-poll.ts";
-import { Feed, type FeedOwner, type Subscriber } from "./feed.ts";
+import { type ClockFloors, Feed, type FeedOwner, type Subscriber } from "./feed.ts";
 import { PollFilter } from "./poll-filter.ts";
 import { coveringPrefix, RangeIndex } from "./range-index.ts";
 import type { Selection } from "./selection.ts";
@@ -94,6 +94,11 @@ export class Feeds implements FeedOwner {
 
   followLeader(shard: GroupId): void {
     this.#feeds.get(shard)?.followLeader();
+  }
+
+  /** @returns false if the shard has no feed that is between two polls */
+  tryToPollWith(shard: GroupId, floors: ClockFloors): boolean {
+    return this.#feeds.get(shard)?.tryToPollWith(floors) ?? false;
   }
 
   recipientsOf(feed: Feed, changes: readonly Change[]): ReadonlyMap<Subscriber, readonly Change[]> {

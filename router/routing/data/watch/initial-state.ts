@@ -1,11 +1,10 @@
 import { type Change, inRange, keyAfter, type ScannedRow } from "#proto";
 import { invariant } from "#runtime";
 import type { Page } from "../scan/page-round.ts";
-import { shardsAhead, shareOf } from "../scan/read-ahead.ts";
 import type { PageParams } from "../scan/scan-merge.ts";
 import { InitialPage, type PageOwner } from "./initial-page.ts";
 import type { KeyIterator, KeyPage } from "./key-iterator.ts";
-import { type PageAhead, PagesAhead } from "./pages-ahead.ts";
+import { PagesAhead, pagesAfter } from "./pages-ahead.ts";
 import { listedShardsMax } from "./position-tracker.ts";
 import type { ShardCursor } from "./shard-cursor.ts";
 
@@ -76,7 +75,7 @@ export class InitialState {
     if (this.#page.kind !== "idle" || this.iterator.isExhausted) return;
     const params = this.iterator.params();
     const cursor = this.#cursorOf(params.start);
-    const ahead = cursor && this.#ahead?.peek(cursor, params);
+    const ahead = cursor && this.#ahead?.peek(params, cursor);
     if (ahead === undefined) this.discardAhead();
     else if (ahead.page === undefined) return;
     // While the next page has to wait, a paused cursor would keep the others from catching up.
@@ -127,33 +126,25 @@ export class InitialState {
     const call = new InitialPage(this.#owner, params, (outcome) => {
       this.#page = { kind: "idle" };
       this.#take(cursor, params, outcome);
-      if (outcome.rest === undefined && outcome.upTo !== undefined)
-        this.#readAhead(params, outcome, outcome.upTo);
+      this.#readAhead(params, outcome);
     });
     this.#page = { kind: "reading", call };
     call.start();
   }
 
-  /** Reads the shards from `from` on, after a page has ended with its shard. */
-  #readAhead(size: PageParams, { rows }: Page, from: Uint8Array): void {
-    const { cursors, routes, context } = this.#owner;
+  #readAhead(size: PageParams, page: Page): void {
     // Beyond that many shards, an event may have to wait for all other cursors.
-    if (this.#page.kind !== "buffered" || cursors.length > listedShardsMax) return;
-    const width = shardsAhead(size.limit, rows.length);
-    const pages: PageAhead[] = [];
-    for (let start = from; pages.length < width && start.length > 0; ) {
+    if (this.#page.kind !== "buffered" || this.#owner.cursors.length > listedShardsMax) return;
+    const pages = pagesAfter(this.#owner, this.iterator, { size, page }, (start, shard) => {
       const cursor = this.#cursorOf(start);
-      const params = this.iterator.paramsFrom(start);
-      const shard = context.cache.lookup(routes, start)?.shard;
-      if (cursor === undefined || params === undefined || shard?.id !== cursor.shard) break;
-      if (cursor === this.#cursor || !this.#isOnly(cursor)) break;
-      pages.push({ cursor, params });
-      start = shard.end;
-    }
-    if (pages.length < 2) return;
-    const share = shareOf(size, pages.length);
-    const shared = pages.map(({ cursor, params }) => ({ cursor, params: { ...params, ...share } }));
-    this.#ahead = new PagesAhead(this.#owner, shared, () => {
+      return cursor?.shard === shard && cursor !== this.#cursor && this.#isOnly(cursor);
+    });
+    if (pages.length === 0) return;
+    const paused = pages.map((ahead) => ({
+      ...ahead,
+      cursor: this.#owner.cursors.find(({ shard }) => shard === ahead.shard),
+    }));
+    this.#ahead = new PagesAhead(this.#owner, paused, () => {
       this.readNext();
       this.#owner.advance();
     });

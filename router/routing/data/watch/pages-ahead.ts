@@ -1,17 +1,47 @@
-import { equalBytes } from "#proto";
+import { equalBytes, type GroupId } from "#proto";
 import type { Cancel } from "#runtime";
 import type { ReadPermit } from "../../core/admission/read-admission.ts";
 import { type Page, PageRound } from "../scan/page-round.ts";
+import { shardsAhead, shareOf } from "../scan/read-ahead.ts";
 import type { PageParams } from "../scan/scan-merge.ts";
 import { countInitialPage, initialSpecOf, type PageOwner, pageTimeoutMs } from "./initial-page.ts";
+import type { KeyIterator } from "./key-iterator.ts";
 import type { ShardCursor } from "./shard-cursor.ts";
 
 /** The first page of a shard that the initial state has not reached yet. */
 export interface PageAhead {
-  readonly cursor: ShardCursor;
+  readonly shard: GroupId;
+  /** Absent in an ordered watch, whose pages are fuzzy and pause no cursor. */
+  readonly cursor?: ShardCursor | undefined;
   readonly params: PageParams;
   /** Undefined until the shard has responded. */
   page?: Page;
+}
+
+/**
+ * The pages to read concurrently after `page`, which was read with `size`. Together they have that size.
+ * @param mayRead - whether the shard at a key may be read ahead
+ * @returns none unless `page` has ended with its shard, and at least two shards qualify
+ */
+export function pagesAfter(
+  { context, routes }: PageOwner,
+  iterator: KeyIterator,
+  { size, page }: { readonly size: PageParams; readonly page: Page },
+  mayRead: (start: Uint8Array, shard: GroupId) => boolean = () => true,
+): readonly PageAhead[] {
+  if (page.rest !== undefined || page.upTo === undefined) return [];
+  const width = shardsAhead(size.limit, page.rows.length);
+  const pages: PageAhead[] = [];
+  for (let start = page.upTo; pages.length < width && start.length > 0; ) {
+    const params = iterator.paramsFrom(start);
+    const shard = context.cache.lookup(routes, start)?.shard;
+    if (params === undefined || shard === undefined || !mayRead(start, shard.id)) break;
+    pages.push({ shard: shard.id, params });
+    start = shard.end;
+  }
+  if (pages.length < 2) return [];
+  const share = shareOf(size, pages.length);
+  return pages.map(({ shard, params }) => ({ shard, params: { ...params, ...share } }));
 }
 
 /**
@@ -38,7 +68,7 @@ export class PagesAhead {
   }
 
   get cursors(): readonly ShardCursor[] {
-    return this.#pages.map(({ cursor }) => cursor);
+    return this.#pages.flatMap(({ cursor }) => cursor ?? []);
   }
 
   start(): void {
@@ -47,9 +77,10 @@ export class PagesAhead {
   }
 
   /** The first page, if it starts where `params` does. */
-  peek(cursor: ShardCursor, params: PageParams): PageAhead | undefined {
+  peek(params: PageParams, cursor?: ShardCursor): PageAhead | undefined {
     const [first] = this.#pages;
-    return first?.cursor === cursor && equalBytes(first.params.start, params.start) ? first : undefined;
+    if (first === undefined || first.cursor !== cursor) return undefined;
+    return equalBytes(first.params.start, params.start) ? first : undefined;
   }
 
   /** Removes the first page. Its cursor stays paused. */
@@ -66,7 +97,7 @@ export class PagesAhead {
   }
 
   #discardFrom(at: number): void {
-    for (const { cursor } of this.#pages.splice(at)) cursor.limitTo(Number.POSITIVE_INFINITY);
+    for (const { cursor } of this.#pages.splice(at)) cursor?.limitTo(Number.POSITIVE_INFINITY);
   }
 
   #send(permit: ReadPermit): void {
@@ -98,10 +129,10 @@ export class PagesAhead {
     const at = this.#pages.indexOf(ahead);
     if (at < 0) return;
     // A larger shard takes several pages, for which the later cursors must not stay paused.
-    const isWhole = page.rest === undefined && page.shard === cursor.shard;
-    if (!isWhole || page.clockMicros < cursor.upTo) return this.#discardFrom(at);
+    const isWhole = page.rest === undefined && page.shard === ahead.shard;
+    if (!isWhole || page.clockMicros < (cursor?.upTo ?? 0)) return this.#discardFrom(at);
     ahead.page = page;
     // The cursors reach their pages' revisions concurrently too.
-    cursor.limitTo(page.clockMicros);
+    cursor?.limitTo(page.clockMicros);
   }
 }

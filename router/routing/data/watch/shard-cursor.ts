@@ -25,8 +25,11 @@ export interface CursorOwner extends PollScope {
   savePosition(): void;
   /** Replaces a cursor by parts that begin at `start`, because only its keys in `source` were merged. */
   divide(cursor: ShardCursor, source: KeyRange, start: CursorStart): void;
-  /** Called when there may be something to deliver or to request. */
+  /** Delivers and requests what has become possible. */
   advance(): void;
+  /** Called when a cursor has received a response or lost its feed. It leads to `advance`. */
+  onCursorChange(): void;
+  restUntilMs: Subscriber["restUntilMs"];
   fail(code: Code, detail: string): void;
 }
 
@@ -246,7 +249,11 @@ export class ShardCursor implements CursorPosition, Subscriber {
   }
 
   advance(): void {
-    this.#owner.advance();
+    this.#owner.onCursorChange();
+  }
+
+  restUntilMs(resolvedMicros: number): number {
+    return this.#owner.restUntilMs(resolvedMicros);
   }
 
   /** Copies the feed's position, before the cursor ceases to be level with it. */
@@ -369,7 +376,7 @@ export class ShardCursor implements CursorPosition, Subscriber {
 
   dropped(): void {
     this.#leaveFeed("catching-up");
-    this.#owner.advance();
+    this.#owner.onCursorChange();
   }
 
   #leaveFeed(kind: "catching-up" | "caught-up"): void {
@@ -388,7 +395,7 @@ export class ShardCursor implements CursorPosition, Subscriber {
     else if (result.kind === "before" || result.kind === "merged") this.#onReferral(result);
     else if (result.kind === "compacted")
       this.#owner.fail("compacted", `shard ${this.shard} no longer retains the requested changes`);
-    this.#owner.advance();
+    this.#owner.onCursorChange();
   }
 
   #onChanges({ changes, upTo, more, resolvedMicros = 0 }: Extract<PollResult, { kind: "changes" }>): void {

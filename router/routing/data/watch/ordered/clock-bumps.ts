@@ -1,12 +1,22 @@
 import type { GroupId } from "#proto";
 import { WheelTimer } from "../../../core/calls/timer-wheel.ts";
+import type { KeyspaceRoutes } from "../../../core/routes/route-map.ts";
 import { ChangesPoll, type Poll, type PollScope } from "../changes-poll.ts";
+import type { ClockFloors } from "../feed.ts";
+import type { Feeds } from "../feeds.ts";
 import type { ShardCursor } from "../shard-cursor.ts";
 
 /** Minimum interval between the bumps of one shard. Each may append a no-op entry to its log. */
 const everyMsMin = 50;
 /** The interval grows with the shards of the keyspace, so that they get at most 500 bumps a second. */
 const msPerShard = 2;
+
+/** The minimum interval between the bumps of one shard of a keyspace. */
+export function bumpIntervalMs({ sorted }: KeyspaceRoutes): number {
+  return Math.max(everyMsMin, msPerShard * sorted.length);
+}
+
+type BumpScope = PollScope & { readonly feeds: Feeds };
 
 /** A time that some shard's clock has reached, or the wall clock of the shard's own leader (R25). */
 export type Floor = number | "wall clock";
@@ -18,7 +28,7 @@ export type Floor = number | "wall clock";
 export class ClockBumps {
   readonly #bumps = new Map<GroupId, Bump>();
 
-  request(scope: PollScope, cursor: Pick<ShardCursor, "shard" | "range">, floors: readonly Floor[]): void {
+  request(scope: BumpScope, cursor: Pick<ShardCursor, "shard" | "range">, floors: readonly Floor[]): void {
     const { shard } = cursor;
     const known = this.#bumps.get(shard);
     const bump = known ?? new Bump(scope, cursor, () => this.#bumps.delete(shard));
@@ -36,19 +46,19 @@ export class ClockBumps {
 
 /** Alternates between a request and a pause, and ends after a pause in which no floor was wanted. */
 class Bump extends WheelTimer {
-  readonly #scope: PollScope;
+  readonly #scope: BumpScope;
   readonly #cursor: Pick<ShardCursor, "shard" | "range">;
   readonly #ended: () => void;
-  #wanted: { readonly floor: boolean; readonly floorMicros: number } | undefined;
+  #wanted: ClockFloors | undefined;
   #poll: Poll | undefined;
 
   constructor(
-    { context, routes }: PollScope,
+    { context, routes, feeds }: BumpScope,
     { shard, range }: Pick<ShardCursor, "shard" | "range">,
     ended: () => void,
   ) {
     super();
-    this.#scope = { context, routes };
+    this.#scope = { context, routes, feeds };
     this.#cursor = { shard, range };
     this.#ended = ended;
   }
@@ -65,9 +75,10 @@ class Bump extends WheelTimer {
     const wanted = this.#wanted;
     if (wanted === undefined) return this.#ended();
     this.#wanted = undefined;
-    const { context, routes } = this.#scope;
+    const { context, routes, feeds } = this.#scope;
     const { shard, range } = this.#cursor;
-    const nextAtMs = context.clock.nowMs() + Math.max(everyMsMin, msPerShard * routes.sorted.length);
+    const nextAtMs = context.clock.nowMs() + bumpIntervalMs(routes);
+    if (feeds.tryToPollWith(shard, wanted)) return context.wheel.set(this, nextAtMs);
     // The poll reads nothing, so it returns at once. After a failure, the watches ask again.
     const nothing = { after: { revision: 0 }, until: 0, values: false, waitMs: 0, maxBytes: 1 };
     const params = { range, log: shard, resolvedMicros: 0, ...nothing, ...wanted };

@@ -1,12 +1,13 @@
 // @module-tag slow
 import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
-import type { Change, CommitId } from "#proto";
+import { type Change, type CommitId, changesMethod, kvMethods } from "#proto";
 import { seededRandom } from "#runtime";
 import { table } from "../../../testing/fixture.ts";
 import { everything, type Received, TestWatcher, WatchFixture } from "../../../testing/watch-fixture.ts";
 import type { WatchIntent } from "../watches.ts";
 import { HeldTransactions } from "./held-transactions.ts";
+import { OrderedWatch } from "./ordered-watch.ts";
 import { compareCommits } from "./position.ts";
 
 const keys = [..."abcdefgh"];
@@ -104,8 +105,8 @@ const step: fc.Arbitrary<Step> = fc.oneof(
  * Runs writes, splits, merges and reconnects.
  * @returns the events that the client has kept
  */
-function run(b: WatchFixture, steps: readonly Step[], initial: boolean): readonly Received[] {
-  let client = follow(b, undefined, { initial });
+function run(b: WatchFixture, steps: readonly Step[], initial: boolean, ordered = {}): readonly Received[] {
+  let client = follow(b, undefined, { initial, ordered });
   while (client.received.length === 0 && client.ended === undefined) b.clock.advance(1);
   const kept: Received[] = [];
   const open: (() => boolean)[] = [];
@@ -124,7 +125,7 @@ function run(b: WatchFixture, steps: readonly Step[], initial: boolean): readonl
       kept.length = Math.max(1, kept.length - (s.n % 5));
       client.close();
       if (s.kind === "elsewhere") b.switchRouter(s.n % 3);
-      client = follow(b, kept.at(-1)?.token);
+      client = follow(b, kept.at(-1)?.token, { ordered });
     }
   }
   for (const next of open) while (!next());
@@ -163,7 +164,8 @@ function checkStates(b: WatchFixture, received: readonly Received[]): void {
 describe.each([
   { name: "with enough memory", options: {} },
   { name: "with memory for a few changes", options: scarce },
-])("R79: over splits, merges, reconnects and a slow client, $name", ({ options }) => {
+  { name: "in rounds", options: {}, ordered: { paceMs: 100 } },
+])("R79: over splits, merges, reconnects and a slow client, $name", ({ options, ordered }) => {
   const course = fc.tuple(
     fc.subarray(keys.slice(1)),
     fc.array(step, { maxLength: 120, size: "max" }),
@@ -174,7 +176,7 @@ describe.each([
   it("every transaction is delivered once, whole, in order, and before a progress that covers it", () => {
     const property = fc.property(course, ([boundaries, steps, seed]) => {
       const b = new WatchFixture(seededRandom(seed), boundaries, options);
-      const received = run(b, steps, false);
+      const received = run(b, steps, false, ordered);
       expect(deliveredOf(received)).toEqual(transactionsOf(b));
       let progressMicros = 0;
       for (const one of received) {
@@ -190,7 +192,7 @@ describe.each([
     const property = fc.property(course, ([boundaries, steps, seed]) => {
       const b = new WatchFixture(seededRandom(seed), boundaries, options);
       for (const key of keys) b.put(key);
-      checkStates(b, run(b, steps, true));
+      checkStates(b, run(b, steps, true, ordered));
     });
     fc.assert(property, { numRuns });
   });
@@ -270,6 +272,27 @@ it("R41: a transaction above 32 MiB ends the watch", () => {
   expect([client.ended, deliveredOf(client.received)]).toEqual(["compacted", []]);
 });
 
+/** Records when the router sends each further call of a method. */
+function timesOfCalls(b: WatchFixture, method: number): number[] {
+  const times: number[] = [];
+  const { onCall } = b.rpc;
+  b.rpc.onCall = (call) => {
+    if (call.method === method) times.push(b.clock.nowMs());
+    onCall(call);
+  };
+  return times;
+}
+
+it("R79: the initial state reads the shards after the first one concurrently", () => {
+  const b = new WatchFixture(seededRandom(1), keys.slice(1));
+  for (const key of keys) b.put(key);
+  const scans = timesOfCalls(b, kvMethods.scan);
+  const client = follow(b, undefined, { initial: true });
+  b.clock.advance(500);
+  checkStates(b, client.received);
+  expect([scans.length, new Set(scans).size]).toEqual([keys.length, 2]);
+});
+
 describe("idle shards", () => {
   it("get one no-op for a write, however many watches wait, and otherwise one for each progress event", () => {
     const b = new WatchFixture(seededRandom(1), keys.slice(1));
@@ -300,6 +323,63 @@ describe("idle shards", () => {
     expect(deliveredOf(received)).toEqual(transactionsOf(b));
     expect(b.floors - before).toBeLessThanOrEqual(12 * keys.length);
     expect(b.clock.wallMicros() - timeOf(received.at(-1))).toBeLessThan(600_000);
+  });
+
+  it("of a busy paced watch get one request for each round, and are followed again when writes end", () => {
+    const b = new WatchFixture(seededRandom(1), keys.slice(1));
+    const { received } = opened(b, { ordered: { paceMs: 500 } });
+    const writeFor = (ms: number): void => {
+      for (let write = 0; write < ms / 50; write++) {
+        const total = b.changes.length;
+        b.put(keys[write % keys.length]!);
+        b.clock.advance(50);
+        expect(deliveredOf(received).length).toBeGreaterThan(total - 11);
+      }
+    };
+    writeFor(2_000);
+    const polls = timesOfCalls(b, changesMethod);
+    writeFor(5_000);
+    // The fixture divides some responses in two.
+    expect(polls.length).toBeLessThan(1.25 * 10 * keys.length);
+
+    b.clock.advance(1_600);
+    const floors = b.floors;
+    b.clock.advance(8_000);
+    expect(b.floors - floors).toBeLessThanOrEqual(2 * keys.length);
+    b.put("c");
+    b.clock.advance(550);
+    expect(deliveredOf(received)).toEqual(transactionsOf(b));
+  });
+
+  it("of a busy paced watch are followed at once for a watch without a pace", () => {
+    const b = new WatchFixture(seededRandom(1), keys.slice(1));
+    opened(b, { ordered: { paceMs: 2_000 } });
+    for (const key of keys) b.put(key);
+    b.clock.advance(2_100);
+    const { received } = opened(b);
+    for (const [count, key] of keys.entries()) {
+      b.put(key);
+      b.clock.advance(120);
+      expect(deliveredOf(received)).toHaveLength(count + 1);
+    }
+  });
+
+  it("cost a round few passes over the cursors, and at most 500 no-ops a second, however many they are", () => {
+    const bounds = Array.from({ length: 399 }, (_, at) => `k${String(at).padStart(3, "0")}`);
+    const b = new WatchFixture(seededRandom(1), bounds);
+    const { received } = follow(b, undefined, { ordered: { paceMs: 500, progressMs: 500 } });
+    b.clock.advance(2_000);
+    const advance = vi.spyOn(OrderedWatch.prototype, "advance");
+    const floors = b.floors;
+    for (let write = 0; write < 40; write++) {
+      b.put("a");
+      b.clock.advance(100);
+    }
+    expect(b.floors - floors).toBeLessThanOrEqual(4 * 500);
+    expect(advance.mock.calls.length).toBeLessThan(bounds.length / 2);
+    advance.mockRestore();
+    b.clock.advance(1_100);
+    expect(deliveredOf(received)).toEqual(transactionsOf(b));
   });
 
   it("of a paced watch get no round without a write or a progress event", () => {

@@ -12,7 +12,7 @@ import { continuedIn } from "../cursor-layout.ts";
 import { putOf } from "../initial-state.ts";
 import { KeyIterator } from "../key-iterator.ts";
 import { ShardCursor } from "../shard-cursor.ts";
-import type { ClockBumps, Floor } from "./clock-bumps.ts";
+import { bumpIntervalMs, type ClockBumps, type Floor } from "./clock-bumps.ts";
 import { FuzzyPages } from "./fuzzy-pages.ts";
 import { HeldTransactions } from "./held-transactions.ts";
 import {
@@ -22,6 +22,7 @@ import {
   type OrderedPosition,
   wholeTimeAt,
 } from "./position.ts";
+import { Rounds } from "./rounds.ts";
 
 /** A larger transaction ends the watch: it could not be held, nor written as one event. */
 const transactionBytesMax = 32 * 2 ** 20;
@@ -34,8 +35,6 @@ const bumpBackoff: Backoff = { minMs: 16, maxMs: 256 };
 const idleMicros = 50_000;
 /** How long the progress event of an idle watch waits for the bumps that precede it. */
 const progressAfterMs = 250;
-/** How much too early a timer may fire, by the wall clock. */
-const earlyMsMax = 20;
 /** How far a start that no shard has reached may be ahead of this process's clock, in µs. */
 const aheadMicrosMax = 5_000_000;
 
@@ -50,10 +49,7 @@ export interface OrderedSpec extends WatchSpec<OrderedPosition> {
   readonly isToken: boolean;
   /** The longest interval between progress events. */
   readonly progressMs: number;
-  /**
-   * If set, the open watch bumps its shards only at the multiples of this time on the wall clock, and then
-   * all together. The watches of all keyspaces and routers thus share the packets and syncs of one round.
-   */
+  /** If set, the open watch bumps its shards only in {@link Rounds} at this interval. */
   readonly paceMs?: number | undefined;
 }
 
@@ -66,6 +62,7 @@ export class OrderedWatch extends BaseWatch {
   readonly #scope: OrderedScope;
   readonly #spec: OrderedSpec;
   readonly #held = new HeldTransactions();
+  readonly #schedule: Rounds | undefined;
   /**
    * - `starting`: waits for the clock of every shard. The highest is the start, because all logs cover it.
    * - `opening`: waits until every shard has confirmed its log, and is resolved up to the start.
@@ -91,9 +88,11 @@ export class OrderedWatch extends BaseWatch {
   /** The shards that are not resolved up to `micros` at `atMs` are bumped. */
   #overdue: { readonly micros: number; readonly atMs: number } | undefined;
   #bumpWaits = 0;
-  /** The time that the latest round of a paced watch reaches, until a progress event has covered it. */
-  #roundMicros: number | undefined;
-  #roundAtMs = Number.NEGATIVE_INFINITY;
+  /** The time that the latest round of a paced watch reaches; 0 before the first. */
+  #roundMicros = 0;
+  /** The same time, until the next progress event; otherwise 0. */
+  #unreportedRoundMicros = 0;
+  #isAdvanceDue = false;
   /** The resolved time at the last tick. */
   #tickMicros = 0;
   /** The survey of all keyspaces' clocks, for a start that no shard of this one has reached. */
@@ -104,6 +103,7 @@ export class OrderedWatch extends BaseWatch {
     const { from, initial, selection, timeoutMs } = spec;
     this.#scope = scope;
     this.#spec = spec;
+    this.#schedule = spec.paceMs === undefined ? undefined : new Rounds(this.context.clock, spec.paceMs);
     this.#phase = from === undefined ? "starting" : "opening";
     this.#last = from?.last ?? endOfTime(0);
     this.#uncoveredMicros = this.#last.timeMicros;
@@ -132,6 +132,21 @@ export class OrderedWatch extends BaseWatch {
     if (this.cursors.length > 0) return continuedIn(this, shard, this.cursors);
     const start = { revision: wholeTimeAt(this.#last), mayReadMerged: false };
     return [new ShardCursor(this, id, epoch.version, range, start)];
+  }
+
+  /** A round brings a response from every shard, and `advance` visits all cursors, so it runs once a turn. */
+  override onCursorChange(): void {
+    if (this.#isAdvanceDue) return;
+    this.#isAdvanceDue = true;
+    this.context.clock.soon(() => {
+      this.#isAdvanceDue = false;
+      this.advance();
+    });
+  }
+
+  override restUntilMs(resolvedMicros: number): number {
+    const hasCompleted = resolvedMicros >= this.#roundMicros;
+    return (hasCompleted ? this.#rounds?.restUntilMs : undefined) ?? Number.NEGATIVE_INFINITY;
   }
 
   advance(): void {
@@ -170,6 +185,7 @@ export class OrderedWatch extends BaseWatch {
           return this.fail("unavailable", `shard ${cursor.shard} sent no commit time`);
         invariant(this.#isAhead(commit), "a cursor buffers only what the watch wants");
         held.add(commit, change);
+        this.#schedule?.countChange();
         this.#seenMicros = Math.max(this.#seenMicros, commit.timeMicros);
         cursor.shift();
       }
@@ -284,7 +300,7 @@ export class OrderedWatch extends BaseWatch {
       );
       if (wholeMicros >= this.#last.timeMicros) this.#last = endOfTime(wholeMicros);
       const isReady = this.#readyMicros > 0 && wholeTimeAt(this.#last) >= this.#readyMicros;
-      const coverMicros = Math.max(this.#uncoveredMicros, this.#roundMicros ?? 0);
+      const coverMicros = Math.max(this.#uncoveredMicros, this.#unreportedRoundMicros);
       const endsBurst = !isResolved && coverMicros > 0 && wholeMicros >= coverMicros;
       if (isReady || endsBurst || this.#isProgressDue) this.#sendProgress(isReady);
       else if (isResolved) {
@@ -312,8 +328,8 @@ export class OrderedWatch extends BaseWatch {
     if (ready) this.#readyMicros = 0;
     const timeMicros = wholeTimeAt(this.#last);
     if (timeMicros >= this.#uncoveredMicros) this.#uncoveredMicros = 0;
-    if (this.#roundMicros !== undefined) this.#progressAtMs = Number.POSITIVE_INFINITY;
-    this.#roundMicros = undefined;
+    if (this.#unreportedRoundMicros > 0) this.#progressAtMs = Number.POSITIVE_INFINITY;
+    this.#unreportedRoundMicros = 0;
     this.#send({ kind: "progress", ready, timeMicros, ...this.behindField(this.behindCursors()) });
   }
 
@@ -338,60 +354,53 @@ export class OrderedWatch extends BaseWatch {
   }
 
   /** Undefined until the watch has delivered its initial state, which must not wait for a round. */
-  get #paceMs(): number | undefined {
-    return this.#phase === "open" && this.#readyMicros === 0 ? this.#spec.paceMs : undefined;
+  get #rounds(): Rounds | undefined {
+    return this.#phase === "open" && this.#readyMicros === 0 ? this.#schedule : undefined;
   }
 
   /** Follows the shards that the next events wait for, and plans their bumps. */
   #awaitShards(): void {
     const micros = this.#awaitedMicros;
-    const followedMicros = Math.max(micros, this.#roundMicros ?? 0);
+    const followedMicros = Math.max(micros, this.#unreportedRoundMicros);
     if (this.isFull || followedMicros <= this.#resolvedMicros) return;
     for (const cursor of this.cursors) if (cursor.resolvedMicros < followedMicros) cursor.awaitFeed();
     if (this.#overdue !== undefined || micros <= this.#resolvedMicros) return;
-    const paceMs = this.#paceMs;
+    const rounds = this.#rounds;
     const isFirstWait = this.#bumpWaits === 0;
-    const waitMs =
-      paceMs === undefined ? backoffMs(bumpBackoff, this.#bumpWaits) : this.#untilMultipleMs(paceMs);
-    this.#overdue = { micros, atMs: this.context.clock.nowMs() + waitMs };
+    const atMs = rounds?.nextMs ?? this.context.clock.nowMs() + backoffMs(bumpBackoff, this.#bumpWaits);
+    this.#overdue = { micros, atMs };
     this.#bumpWaits += 1;
     this.#setTimer();
-    if (isFirstWait && paceMs === undefined) this.#bump(micros - idleMicros);
-  }
-
-  /** A timer that has just fired for one multiple may have done so a little early. */
-  #untilMultipleMs(periodMs: number): number {
-    const wallMs = this.context.clock.wallMicros() / 1_000;
-    return periodMs + earlyMsMax - ((wallMs + earlyMsMax) % periodMs);
+    if (isFirstWait && rounds === undefined) this.#bump(micros - idleMicros);
   }
 
   /** The tick of a paced watch coincides with a round. */
   #nextTickMs(): number {
-    const { progressMs, paceMs = Number.POSITIVE_INFINITY } = this.#spec;
-    const nowMs = this.context.clock.nowMs();
-    if (paceMs > progressMs) return nowMs + progressMs;
-    return nowMs + this.#untilMultipleMs(paceMs) + paceMs * (Math.floor(progressMs / paceMs) - 1);
+    const { progressMs } = this.#spec;
+    return this.#schedule?.alignedWithin(progressMs) ?? this.context.clock.nowMs() + progressMs;
   }
 
   /** Brings every shard to the present and to the latest transaction, once if a tick is due as well. */
-  #startRound(): void {
-    const nowMs = this.context.clock.nowMs();
-    if (nowMs - this.#roundAtMs < 2 * earlyMsMax) return;
-    this.#roundAtMs = nowMs;
-    const micros = Math.max(this.#awaitedMicros, this.context.clock.wallMicros() - idleMicros);
+  #startRound(rounds: Rounds): void {
+    if (!rounds.tryToStart(bumpIntervalMs(this.routes)) || this.isFull) return;
+    const { clock } = this.context;
+    const micros = Math.max(this.#awaitedMicros, clock.wallMicros() - idleMicros);
     this.#roundMicros = micros;
+    this.#unreportedRoundMicros = micros;
     // A shard whose clock is behind this one's does not reach that time.
-    this.#progressAtMs = Math.min(this.#progressAtMs, nowMs + progressAfterMs);
+    this.#progressAtMs = Math.min(this.#progressAtMs, clock.nowMs() + progressAfterMs);
     this.#bump(micros, [this.#seenMicros, "wall clock"]);
   }
 
   override run(): void {
     const nowMs = this.context.clock.nowMs();
+    const rounds = this.#rounds;
     if (this.#overdue !== undefined && this.#overdue.atMs <= nowMs) {
-      if (this.#paceMs === undefined) this.#bump(this.#overdue.micros);
-      else if (this.#awaitedMicros > this.#resolvedMicros) this.#startRound();
+      if (rounds === undefined) this.#bump(this.#overdue.micros);
+      else if (this.#awaitedMicros > this.#resolvedMicros) this.#startRound(rounds);
       this.#overdue = undefined;
     }
+    if (rounds?.plannedMs !== undefined && rounds.plannedMs <= nowMs) this.#startRound(rounds);
     if (this.#progressAtMs <= nowMs) {
       this.#isProgressDue = true;
       this.#progressAtMs = Number.POSITIVE_INFINITY;
@@ -416,7 +425,8 @@ export class OrderedWatch extends BaseWatch {
   #bumpIdleShards(): void {
     const wallMicros = this.context.clock.wallMicros();
     const isAhead = this.#seenMicros > wallMicros + aheadMicrosMax;
-    if (!isAhead && this.#paceMs !== undefined) return this.#startRound();
+    const rounds = this.#rounds;
+    if (!isAhead && rounds !== undefined) return this.#startRound(rounds);
     if (!isAhead) return this.#bump(wallMicros - 500 * this.#spec.progressMs);
     if (this.#resolvedMicros > this.#tickMicros) return;
     // A clock that is ahead of the wall clock advances only by entries, so every shard gets one.
@@ -448,6 +458,7 @@ export class OrderedWatch extends BaseWatch {
       this.#tickAtMs,
       this.#phase === "open" ? this.#progressAtMs : this.context.clock.nowMs() + openingCheckMs,
       this.#overdue?.atMs ?? Number.POSITIVE_INFINITY,
+      this.#rounds?.plannedMs ?? Number.POSITIVE_INFINITY,
     );
     if (!this.isClosed) this.context.wheel.set(this, atMs);
   }
