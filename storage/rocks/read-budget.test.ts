@@ -42,3 +42,16 @@ it("R101: a thread that often loses its core keeps reading the page cache", () =
   const clock = new VirtualClock();
   expect(simulate(new ReadBudget(clock), clock, 10, 1.5).blockingShare).toBe(1);
 });
+
+it("R101: a run of waits, as on a busy machine, does not move a fast disk to the threads", () => {
+  const clock = new VirtualClock();
+  const budget = new ReadBudget(clock);
+  for (let turn = 0; turn < 100; turn++) {
+    for (let read = 0; read < 60; read++) {
+      expect(budget.mayBlock).toBe(true);
+      budget.noteCall(read < 6 ? 2 : 0.1);
+      budget.noteRead();
+    }
+    clock.advance(20);
+  }
+});

@@ -4,10 +4,14 @@ import type { Clock } from "#runtime";
 const waitMsMin = 0.3;
 /** The time that one iteration of the event loop may spend in such waits. */
 const turnWaitMsMax = 20;
-/** One wait is tolerated in this many reads, because a thread that loses its core appears to wait too. */
-const readsPerWait = 5;
-/** With this many waits beyond the tolerated ones, the disk is slow. */
-const surplusWaitsMax = 4;
+/** A disk is slow if its mean wait for each read exceeds this, about what a read in a thread costs. */
+const meanWaitMsMax = 0.4;
+/** A thread that loses its core appears to wait too, rarely but long. The mean counts this much of a wait. */
+const countedWaitMsMax = 3;
+/** The weight of the latest read in the mean. */
+const latestReadWeight = 1 / 64;
+/** Below this mean, no recent read has waited. */
+const negligibleWaitMs = 0.004;
 /** A slow disk is tried again after this many times its last wait, so it gets a small share of the time. */
 const pauseFactor = 20;
 const pauseMsMax = 5_000;
@@ -20,7 +24,7 @@ const pauseMsMax = 5_000;
 export class ReadBudget {
   readonly #clock: Clock;
   #turnWaitedMs = 0;
-  #surplusWaits = 0;
+  #meanWaitMs = 0;
   /** Monotonic ms. Undefined unless the disk is slow. */
   #pausedUntilMs: number | undefined;
 
@@ -36,7 +40,7 @@ export class ReadBudget {
 
   /** No recent read has waited, so a get needs no look at the caches first. */
   get isUnused(): boolean {
-    return this.#surplusWaits === 0 && this.mayBlock;
+    return this.#meanWaitMs < negligibleWaitMs && this.mayBlock;
   }
 
   /** Records one call into the library on the main thread. */
@@ -44,14 +48,14 @@ export class ReadBudget {
     if (tookMs < waitMsMin) return;
     if (this.#turnWaitedMs === 0) this.#clock.soon(this.#endTurn);
     this.#turnWaitedMs += tookMs;
-    this.#surplusWaits = Math.min(this.#surplusWaits + 1, surplusWaitsMax);
-    if (this.#surplusWaits === surplusWaitsMax || tookMs >= turnWaitMsMax)
+    this.#meanWaitMs += latestReadWeight * Math.min(tookMs, countedWaitMsMax);
+    if (this.#meanWaitMs > meanWaitMsMax || tookMs >= turnWaitMsMax)
       this.#pausedUntilMs = this.#clock.nowMs() + Math.min(pauseFactor * tookMs, pauseMsMax);
   }
 
   /** Records a completed get or scan, after its calls. */
   noteRead(): void {
-    this.#surplusWaits = Math.max(0, this.#surplusWaits - 1 / readsPerWait);
+    this.#meanWaitMs *= 1 - latestReadWeight;
   }
 
   readonly #endTurn = (): void => {
