@@ -17,6 +17,8 @@ import { assertSuccess } from "./throughput.ts";
 const perSecond = 100;
 /** Unmeasured load after the archiver has started or stopped. */
 const leadInMs = 4_000;
+/** At this rate, a node compiles for three times the warm-up of the other services. */
+const warmUpFactor = 3;
 const overload = { call: "put", inFlight: 256, warmUpMs: 0, seed: "overload", serverPids: [] } as const;
 /** No divisor of the archiver's interval, so that the samples meet all its phases. */
 const lagEveryMs = 330;
@@ -83,7 +85,7 @@ async function measureCluster(run: Run, name: string, checkout: string, shards: 
     return await archiver.sampleLag(lags, coresOf([...kvorum.pids(), pid]));
   };
   await serve(1_000);
-  const first = await coresWithArchiver(run.serviceWarmUpSeconds * 1000);
+  const first = await coresWithArchiver(warmUpFactor * run.serviceWarmUpSeconds * 1000);
   await archiver.stop();
   await serve(leadInMs);
   const without = ((await coresOf(kvorum.pids())) + (await coresOf(kvorum.pids()))) / 2;
