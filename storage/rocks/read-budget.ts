@@ -48,7 +48,9 @@ export class ReadBudget {
     if (tookMs < waitMsMin) return;
     if (this.#turnWaitedMs === 0) this.#clock.soon(this.#endTurn);
     this.#turnWaitedMs += tookMs;
-    this.#meanWaitMs += latestReadWeight * Math.min(tookMs, countedWaitMsMax);
+    const meanWaitMs = this.#meanWaitMs + latestReadWeight * Math.min(tookMs, countedWaitMsMax);
+    // Scans that give up complete no read, so their waits would accumulate without end.
+    this.#meanWaitMs = Math.min(meanWaitMs, 2 * meanWaitMsMax);
     if (this.#meanWaitMs > meanWaitMsMax || tookMs >= turnWaitMsMax)
       this.#pausedUntilMs = this.#clock.nowMs() + Math.min(pauseFactor * tookMs, pauseMsMax);
   }

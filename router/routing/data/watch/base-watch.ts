@@ -21,7 +21,7 @@ import type { CursorOwner, CursorStart, ShardCursor } from "./shard-cursor.ts";
 /** Maximum interval between progress events. The API promises 5 s. */
 export const progressEveryMs = 4_000;
 /** Limits the cursors that poll on their own at once, because their responses are buffered in memory. */
-const readsMax = 4;
+export const readsMax = 4;
 /** A cursor is *behind* once its shard has failed it for this long, which is longer than an election. */
 const behindAfterMs = 2_000;
 /**
@@ -104,6 +104,7 @@ export abstract class BaseWatch extends WheelTimer implements CursorOwner {
   readonly routes: KeyspaceRoutes;
   readonly selection: Selection;
   readonly values: boolean;
+  /** Backpressure: the client accepts no events at present. */
   isFull = false;
   cursors: readonly ShardCursor[] = [];
   protected isClosed = false;
@@ -129,6 +130,10 @@ export abstract class BaseWatch extends WheelTimer implements CursorOwner {
   /** The shards that hold selected keys, in key order. */
   get shards(): readonly GroupId[] {
     return this.cursors.map((cursor) => cursor.shard);
+  }
+
+  get takesChanges(): boolean {
+    return !this.isFull;
   }
 
   savePosition(): void {}
@@ -213,7 +218,10 @@ export abstract class BaseWatch extends WheelTimer implements CursorOwner {
   }
 
   /** Subscribes idle cursors to their feeds, or starts their polls, beginning with those furthest behind. */
-  protected readCursors(isWanted: (cursor: ShardCursor) => boolean = () => true): void {
+  protected readCursors(
+    isWanted: (cursor: ShardCursor) => boolean = () => true,
+    atOnce: number = readsMax,
+  ): void {
     const mayRead = (cursor: ShardCursor): boolean =>
       cursor.isIdle && !this.#isOutdated(cursor) && isWanted(cursor);
     for (const cursor of this.cursors) if (mayRead(cursor)) cursor.follow();
@@ -225,7 +233,7 @@ export abstract class BaseWatch extends WheelTimer implements CursorOwner {
     let polling = served.filter((cursor) => cursor.isPolling).length;
     for (const cursor of idle.sort((a, b) => a.upTo - b.upTo)) {
       // Always allow one poll: buffered cursors may be waiting for this one, and would otherwise deadlock.
-      if (cursor.state !== "starting" && busy >= readsMax && polling > 0) continue;
+      if (cursor.state !== "starting" && busy >= atOnce && polling > 0) continue;
       cursor.read();
       busy += 1;
       polling += 1;

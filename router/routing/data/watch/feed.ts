@@ -101,6 +101,8 @@ export class Feed extends WheelTimer {
   /** When to request a no-op entry. Undefined if none is needed. */
   #bumpAtMs: number | undefined;
   #lastBumpMs = Number.NEGATIVE_INFINITY;
+  /** Sent with every poll until one has a response, because a change of leader replaces the poll. */
+  #floors: ClockFloors | undefined;
   /** Since the last response. */
   #leaderChanges = 0;
   /** The failure of a poll that has been replaced since the last response. */
@@ -186,7 +188,8 @@ export class Feed extends WheelTimer {
    */
   tryToPollWith(floors: ClockFloors): boolean {
     if (this.#state.kind !== "resting") return false;
-    this.#pollNext(floors);
+    this.#floors = floors;
+    this.run();
     return true;
   }
 
@@ -203,14 +206,10 @@ export class Feed extends WheelTimer {
   }
 
   override run(): void {
-    this.#pollNext();
-  }
-
-  #pollNext(floors?: ClockFloors): void {
     const state = this.#state;
     invariant("coverage" in state, "a feed polls only while it has subscribers");
     const mayNarrow = this.#owner.context.clock.nowMs() >= (this.#narrowAtMs ?? Number.POSITIVE_INFINITY);
-    this.#poll(mayNarrow ? this.#exactCoverage() : state.coverage, floors);
+    this.#poll(mayNarrow ? this.#exactCoverage() : state.coverage);
   }
 
   get #descriptor(): ShardDescriptor | undefined {
@@ -241,7 +240,7 @@ export class Feed extends WheelTimer {
   }
 
   /** Starts a new poll. Cancelling the current one is safe, because polls do not change any key. */
-  #poll(wanted: Coverage, floors?: ClockFloors): void {
+  #poll(wanted: Coverage): void {
     invariant(this.#state.kind !== "ended", "a feed that has ended polls no more");
     this.#earlierFailure = this.failure;
     if (this.#state.kind === "polling") this.#state.poll.cancel();
@@ -254,6 +253,7 @@ export class Feed extends WheelTimer {
     if (floor || this.#bumpAtMs === undefined) context.wheel.clear(this);
     else context.wheel.set(this, this.#bumpAtMs);
     const filter = this.#owner.filter.current();
+    const floors = this.#floors;
     const params = {
       range: coverage.range,
       log: this.shard,
@@ -268,6 +268,7 @@ export class Feed extends WheelTimer {
     };
     const poll = new ChangesPoll(this.#owner, this.shard, "leader", params, (result) => {
       if (floor) this.#bumpAtMs = undefined;
+      this.#floors = undefined;
       this.#leaderChanges = 0;
       this.#earlierFailure = undefined;
       this.#state = { kind: "pausing", coverage };

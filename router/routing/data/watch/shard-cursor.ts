@@ -8,7 +8,7 @@ import type { CursorPosition, WatchPosition } from "./position-tracker.ts";
 import type { Selection } from "./selection.ts";
 
 /** Size limit of a response to a cursor's own poll. */
-const responseBytesMax = 64 * 1024;
+export const responseBytesMax: number = 64 * 1024;
 /** How long the next poll waits if the last one made no progress. */
 const waitMs = 100;
 
@@ -17,8 +17,8 @@ export interface CursorOwner extends PollScope {
   readonly feeds: Feeds;
   readonly selection: Selection;
   readonly values: boolean;
-  /** Backpressure: the client accepts no events at present. */
-  readonly isFull: boolean;
+  /** False while backpressure would leave further changes in the cursors' buffers. */
+  readonly takesChanges: boolean;
   /** Whether a change from the log of shard `log` is to be delivered. */
   wants(change: Change, log: GroupId): boolean;
   /** Called before a cursor's `mayReadMerged` becomes true. */
@@ -243,7 +243,7 @@ export class ShardCursor implements CursorPosition, Subscriber {
     invariant(this.state === "following", "a feed serves only the cursors that follow it");
     const undelivered = this.#undelivered(changes, this.shard);
     if (undelivered.length === 0) return;
-    if (this.next !== undefined || this.#owner.isFull) return this.#leaveFeed("catching-up");
+    if (this.next !== undefined || !this.#owner.takesChanges) return this.#leaveFeed("catching-up");
     this.#keepPosition();
     this.#buffer(undelivered, this.shard, upTo, resolvedMicros);
   }

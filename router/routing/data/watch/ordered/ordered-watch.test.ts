@@ -1,7 +1,7 @@
 // @module-tag slow
 import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
-import { type Change, type CommitId, changesMethod, kvMethods } from "#proto";
+import { type Change, type CommitId, changesMethod, decodeChangesRequest, kvMethods } from "#proto";
 import { seededRandom } from "#runtime";
 import { table } from "../../../testing/fixture.ts";
 import { everything, type Received, TestWatcher, WatchFixture } from "../../../testing/watch-fixture.ts";
@@ -362,6 +362,42 @@ describe("idle shards", () => {
       b.clock.advance(120);
       expect(deliveredOf(received)).toHaveLength(count + 1);
     }
+  });
+
+  it("of a busy paced watch complete a round although a leader changes during it", () => {
+    const b = new WatchFixture(seededRandom(1), keys.slice(1));
+    const { received } = opened(b, { ordered: { paceMs: 500 } });
+    for (const key of keys) b.put(key);
+    b.clock.advance(600);
+    const { onCall } = b.rpc;
+    b.rpc.onCall = (call) => {
+      if (call.method !== changesMethod) return onCall(call);
+      b.rpc.onCall = onCall;
+      b.clock.after(1, () => b.cache.setLeader(decodeChangesRequest(call.body).shard, 3));
+    };
+    b.put("h");
+    b.clock.advance(300);
+    expect(deliveredOf(received)).toEqual(transactionsOf(b));
+  });
+
+  it("stay on their feeds during a short backpressure, and are read concurrently on resuming", () => {
+    const bounds = Array.from({ length: 199 }, (_, at) => `k${String(at).padStart(3, "0")}`);
+    const b = new WatchFixture(seededRandom(1), bounds);
+    const first = follow(b);
+    b.clock.advance(1_000);
+    const polls = timesOfCalls(b, changesMethod);
+    first.resume(1);
+    b.put("a");
+    b.clock.advance(1_000);
+    const before = polls.length;
+    first.resume(Number.POSITIVE_INFINITY);
+    b.clock.advance(100);
+    expect([deliveredOf(first.received), polls.length - before]).toEqual([transactionsOf(b), 0]);
+
+    first.close();
+    const second = follow(b, first.received.at(-1)?.token);
+    b.clock.advance(40);
+    expect(second.received.length).toBeGreaterThan(0);
   });
 
   it("cost a round few passes over the cursors, and at most 500 no-ops a second, however many they are", () => {

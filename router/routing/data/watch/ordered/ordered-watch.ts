@@ -3,6 +3,7 @@ import { type Backoff, backoffMs, invariant } from "#runtime";
 import {
   BaseWatch,
   openingCheckMs,
+  readsMax,
   type WatchEvent,
   type WatchListener,
   type WatchScope,
@@ -11,7 +12,7 @@ import {
 import { continuedIn } from "../cursor-layout.ts";
 import { putOf } from "../initial-state.ts";
 import { KeyIterator } from "../key-iterator.ts";
-import { ShardCursor } from "../shard-cursor.ts";
+import { responseBytesMax, ShardCursor } from "../shard-cursor.ts";
 import { bumpIntervalMs, type ClockBumps, type Floor } from "./clock-bumps.ts";
 import { FuzzyPages } from "./fuzzy-pages.ts";
 import { HeldTransactions } from "./held-transactions.ts";
@@ -37,6 +38,8 @@ const idleMicros = 50_000;
 const progressAfterMs = 250;
 /** How far a start that no shard has reached may be ahead of this process's clock, in µs. */
 const aheadMicrosMax = 5_000_000;
+/** The part of its memory that a watch allows for the responses to its own polls, or to one round. */
+const burstShare = 0.25;
 
 export interface OrderedScope extends WatchScope {
   readonly bumps: ClockBumps;
@@ -134,6 +137,11 @@ export class OrderedWatch extends BaseWatch {
     return [new ShardCursor(this, id, epoch.version, range, start)];
   }
 
+  /** The held changes have their own limit. A short backpressure must not take every cursor off its feed. */
+  override get takesChanges(): boolean {
+    return true;
+  }
+
   /** A round brings a response from every shard, and `advance` visits all cursors, so it runs once a turn. */
   override onCursorChange(): void {
     if (this.#isAdvanceDue) return;
@@ -184,8 +192,9 @@ export class OrderedWatch extends BaseWatch {
         if (commit === undefined)
           return this.fail("unavailable", `shard ${cursor.shard} sent no commit time`);
         invariant(this.#isAhead(commit), "a cursor buffers only what the watch wants");
+        const bytesBefore = held.bytes;
         held.add(commit, change);
-        this.#schedule?.countChange();
+        this.#schedule?.countChange(held.bytes - bytesBefore);
         this.#seenMicros = Math.max(this.#seenMicros, commit.timeMicros);
         cursor.shift();
       }
@@ -208,9 +217,13 @@ export class OrderedWatch extends BaseWatch {
     const { earliest, bytes } = this.#held;
     const limit = 2 * bytes > this.#scope.heldBytesMax() ? earliest : this.#horizon;
     const limitMicros = limit?.timeMicros ?? Number.POSITIVE_INFINITY;
-    const isWanted = (cursor: ShardCursor): boolean => !this.isFull && cursor.resolvedMicros < limitMicros;
+    const isWanted = (cursor: ShardCursor): boolean => cursor.resolvedMicros < limitMicros;
     for (const cursor of this.cursors) if (!isWanted(cursor)) cursor.stop();
-    this.readCursors(isWanted);
+    this.readCursors(isWanted, Math.max(readsMax, Math.floor(this.#burstBytesMax / responseBytesMax)));
+  }
+
+  get #burstBytesMax(): number {
+    return burstShare * this.#scope.heldBytesMax();
   }
 
   /**
@@ -382,8 +395,13 @@ export class OrderedWatch extends BaseWatch {
 
   /** Brings every shard to the present and to the latest transaction, once if a tick is due as well. */
   #startRound(rounds: Rounds): void {
-    if (!rounds.tryToStart(bumpIntervalMs(this.routes)) || this.isFull) return;
     const { clock } = this.context;
+    // A round cannot reach the changes of a clock that is ahead, unless the watch has read them before it.
+    const isAhead = this.#seenMicros > clock.wallMicros() + idleMicros;
+    const limits = { gapMs: bumpIntervalMs(this.routes), restBytesMax: isAhead ? 0 : this.#burstBytesMax };
+    if (!rounds.tryToStart(limits)) return;
+    // A client that stays full would cost no-ops for changes that it cannot take.
+    if (this.isFull) return;
     const micros = Math.max(this.#awaitedMicros, clock.wallMicros() - idleMicros);
     this.#roundMicros = micros;
     this.#unreportedRoundMicros = micros;
@@ -393,6 +411,9 @@ export class OrderedWatch extends BaseWatch {
   }
 
   override run(): void {
+    // Responses that have arrived count before any timeout (R15).
+    if (this.#isAdvanceDue) this.advance();
+    if (this.isClosed) return;
     const nowMs = this.context.clock.nowMs();
     const rounds = this.#rounds;
     if (this.#overdue !== undefined && this.#overdue.atMs <= nowMs) {

@@ -7,6 +7,13 @@ const lateMsMax = 100;
 /** With fewer changes between two rounds, a further round would often be empty and cost more than polls. */
 const busyChangesMin = 4;
 
+export interface RoundLimits {
+  /** The minimum interval between two rounds. */
+  readonly gapMs: number;
+  /** With more changes than this between two rounds, the watch follows its shards and delivers as it can. */
+  readonly restBytesMax: number;
+}
+
 /**
  * The schedule of a paced watch. A round advances all its shards together, at a multiple of the pace on the
  * wall clock, so that the watches of all keyspaces and routers share its packets and syncs (ADR 49).
@@ -20,7 +27,7 @@ export class Rounds {
   /** In monotonic ms. No round starts before it. */
   #earliestMs = Number.NEGATIVE_INFINITY;
   /** The changes that have arrived since the start of the last round. */
-  #changes = 0;
+  #arrived = { changes: 0, bytes: 0 };
   /** In monotonic ms. Set while the watch is busy. */
   #plannedMs: number | undefined;
 
@@ -57,23 +64,22 @@ export class Rounds {
     return atMs + this.#paceMs - (wallMs % this.#paceMs);
   }
 
-  countChange(): void {
-    this.#changes += 1;
+  countChange(bytes: number): void {
+    this.#arrived.changes += 1;
+    this.#arrived.bytes += bytes;
   }
 
-  /**
-   * @param gapMs - the minimum interval between two rounds
-   * @returns false if the last round is too recent
-   */
-  tryToStart(gapMs: number): boolean {
+  /** @returns false if the last round is too recent */
+  tryToStart({ gapMs, restBytesMax }: RoundLimits): boolean {
     const nowMs = this.#clock.nowMs();
     if (nowMs < this.#earliestMs) return false;
     this.#earliestMs = nowMs + gapMs;
     const wasBusy = this.#plannedMs !== undefined;
-    const isBusy = this.#changes >= busyChangesMin;
+    const { changes, bytes } = this.#arrived;
+    const isBusy = changes >= busyChangesMin && bytes <= restBytesMax;
     this.#plannedMs = isBusy ? this.nextMs : undefined;
     // The changes of the first rest arrive only after the next round has started.
-    if (wasBusy || !isBusy) this.#changes = 0;
+    if (wasBusy || !isBusy) this.#arrived = { changes: 0, bytes: 0 };
     return true;
   }
 }
