@@ -340,11 +340,14 @@ export {
 } from "./log/split.ts";
 export {
   type Branch,
+  carriedBytes,
+  comparedDelete,
   dateMsMax,
   decodeTxn,
   emptyTxn,
   encodeTxn,
   hasBasicEncoding,
+  isDeletion,
   type Lifetime,
   lifetimeOf,
   markKeepMs,

@@ -13,6 +13,8 @@ import {
 import { batchIdempotencyKey, isIdempotencyKey } from "./idempotency.ts";
 import { decodeCommand } from "./shard-command.ts";
 import {
+  carriedBytes,
+  comparedDelete,
   decodeTxn,
   emptyTxn,
   encodeTxn,
@@ -177,6 +179,14 @@ it("R12: a command that passes validation can be decoded; any other throws only 
       expect(() => [commandValueBytes(broken), commandGrows(broken)]).not.toThrow();
     }),
   );
+});
+
+it("a compared delete passes a full disk, unlike a put, and its compared value counts as its size", () => {
+  const key = Uint8Array.of(1);
+  const op = comparedDelete(key, { value: new Uint8Array(9), equal: true });
+  const grows = (one: TxnOp): boolean =>
+    commandGrows(encodeCommand(commandOf(encodeTxn({ ...emptyTxn, then: [one] }, same), key)));
+  expect([grows(op), grows({ ...op, lifetime: undefined }), carriedBytes(op)]).toEqual([false, true, 9]);
 });
 
 it.each([

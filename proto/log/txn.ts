@@ -1,4 +1,5 @@
 import { invariant } from "#runtime";
+import { noBytes } from "../codec/bytes.ts";
 import { decode, encodeTransient, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 import { encodedKeyBytesMax } from "../keys/keys.ts";
 import { contentTypeBytesMax } from "../keys/value-row.ts";
@@ -126,6 +127,25 @@ export type Lifetime =
 /** The lifetime of a key with this TTL, if it has one. */
 export function lifetimeOf(ttlMs: number | undefined): Lifetime | undefined {
   return ttlMs === undefined ? undefined : { kind: "for", ms: ttlMs };
+}
+
+/**
+ * A delete that compares the value. Only a put can compare, so it is a put whose expiry has always passed.
+ * Every cluster version applies that as a delete.
+ */
+export function comparedDelete(key: Uint8Array, compare: PutOp["compare"]): PutOp {
+  return { kind: "put", key, value: noBytes, contentType: "", lifetime: { kind: "until", ms: 0 }, compare };
+}
+
+/** Whether the operation is a delete, including a `comparedDelete`. It never adds data. */
+export function isDeletion(op: TxnOp): boolean {
+  return op.kind === "put" ? op.lifetime?.kind === "until" && op.lifetime.ms === 0 : op.kind === "delete";
+}
+
+/** The bytes of the values that an operation or a condition writes or compares. */
+export function carriedBytes(item: TxnOp | TxnCompare): number {
+  const comparedBytes = item.kind === "put" ? (item.compare?.value.length ?? 0) : 0;
+  return comparedBytes + ("value" in item ? item.value.length : 0);
 }
 
 /** Limit of conditions and operations in one transaction, combined. */

@@ -15,11 +15,11 @@ import type { Check, Target } from "./check.ts";
 import { consulLock } from "./consul-lock.ts";
 import { patroniFailover } from "./patroni.ts";
 import { MissingProgram } from "./programs.ts";
-import { redisPipeline } from "./redis-pipeline.ts";
+import { redisPy } from "./redis-py.ts";
 import { tofuStateLock } from "./tofu.ts";
 
 const checks: ReadonlyMap<string, Check> = new Map([
-  ["redis-py", redisPipeline],
+  ["redis-py", redisPy],
   ["consul-lock", consulLock],
   ["tofu", tofuStateLock],
   ["patroni", patroniFailover],

@@ -38,10 +38,12 @@ beforeAll(async () => {
 afterAll(() => scope.end());
 
 describe("replies match Redis", () => {
-  const path = new URL("redis-dialogue.txt", import.meta.url).pathname;
-  const parts = readFileSync(path, "utf8").split("\n\n");
-
-  it("exactly as recorded from redis-server 7.0", async () => {
+  it.each([
+    ["7.0", "redis-dialogue.txt"],
+    ["8.8", "redis-8-dialogue.txt"],
+  ])("exactly as recorded from redis-server %s", async (_, file) => {
+    const path = new URL(file, import.meta.url).pathname;
+    const parts = readFileSync(path, "utf8").split("\n\n");
     const said: string[] = [];
     for (const part of parts) said.push(await replay(part.trimEnd().split("\n")));
     await expect(`${said.join("\n\n")}\n`).toMatchFileSnapshot(path);
@@ -123,6 +125,21 @@ describe("ioredis", () => {
     expect(new Set([...before, last]).size).toBe(11);
   });
 
+  it("DELIFEQ deletes a key only for its value, and for one of many concurrent clients", async () => {
+    const redis = client();
+    await redis.set("lock", "mine", "EX", 100);
+    expect([await redis.call("DELIFEQ", "lock", "yours"), await redis.get("lock")]).toEqual([0, "mine"]);
+    const others = Array.from({ length: 5 }, client);
+    const replies = await Promise.all(others.map((other) => other.call("DELIFEQ", "lock", "mine")));
+    expect([replies.sort(), await redis.get("lock")]).toEqual([[0, 0, 0, 0, 1], null]);
+  });
+
+  it.each(["IFDEQ", "IFDNE"])("DELEX names %s as unsupported", async (condition) => {
+    await expect(client().call("DELEX", "a", condition, "0".repeat(16))).rejects.toThrow(
+      `ERR ${condition} is not supported`,
+    );
+  });
+
   it("WATCH: one of several conflicting transactions commits, and the others retry", async () => {
     const add = async (redis: Redis): Promise<void> => {
       for (;;) {
@@ -191,7 +208,7 @@ describe("ioredis", () => {
 
   it("a script's error names what to use instead", async () => {
     await expect(client().eval("return 1", 0)).rejects.toThrow(
-      /^ERR unknown command 'eval': .*WATCH and MULTI/,
+      /^ERR unknown command 'eval': .*DELIFEQ.*DELEX.*WATCH and MULTI/,
     );
   });
 

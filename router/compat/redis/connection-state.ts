@@ -526,7 +526,9 @@ const scriptCommands = ["EVAL", "EVAL_RO", "EVALSHA", "EVALSHA_RO", "SCRIPT", "F
 
 function unknownCommand([name = noValue, ...args]: Arguments): ReplyError {
   if (scriptCommands.includes(nameOf(name))) {
-    const instead = "use WATCH and MULTI, SET with NX or IFEQ, or kv.transaction of the Kvorum client";
+    const instead =
+      "release a lock with DELIFEQ key token or DELEX key IFEQ token; " +
+      "for other scripts use WATCH and MULTI, SET with NX or IFEQ, or kv.transaction of the Kvorum client";
     return new ReplyError(`ERR unknown command '${name}': Lua scripts are not supported; ${instead}`);
   }
   const shown = args.slice(0, 8).map((argument) => `'${argument.subarray(0, 64)}' `);

@@ -1,4 +1,4 @@
-import { latin1Of, type TouchOp, type TxnOp } from "#proto";
+import { comparedDelete, latin1Of, type TouchOp, type TxnOp } from "#proto";
 import {
   type Arguments,
   allKeys,
@@ -10,16 +10,13 @@ import {
 } from "./command.ts";
 import { lifetimeIn, type TimeUnit } from "./numbers.ts";
 import { type Reply, ReplyError } from "./reply.ts";
-import { isDone, reading, stringCommands, writing } from "./string-commands.ts";
+import { isDone, reading, stringCommands, writing, wrongArity } from "./string-commands.ts";
 
 const remove: KeyCommand = {
   arity: -2,
   flags: ["write"],
   keys: allKeys,
-  work: ([, ...names]) => ({
-    ops: names.map((key) => ({ kind: "delete", key })),
-    reply: (outcomes) => count(outcomes, (one) => one.kind === "deleted" && one.deleted),
-  }),
+  work: ([, ...names]) => deleting(names.map((key) => ({ kind: "delete", key }))),
 };
 
 /** All commands that execute as operations on the shards. */
@@ -27,6 +24,14 @@ export const keyCommands: Readonly<Record<string, KeyCommand>> = {
   ...stringCommands,
   DEL: remove,
   UNLINK: remove,
+  DELIFEQ: writing(3, ([, key = noValue, value = noValue]) =>
+    deleting([comparedDelete(key, { value, equal: true })]),
+  ),
+  DELEX: writing(-2, ([, key = noValue, condition, value, ...more], { name }) => {
+    if (condition === undefined) return deleting([{ kind: "delete", key }]);
+    if (value === undefined || more.length > 0) throw wrongArity(name);
+    return deleting([comparedDelete(key, { value, equal: requiresEqual(condition) })]);
+  }),
   EXISTS: reading(allKeys, -2, (outcomes) => count(outcomes, ({ kind }) => kind === "found")),
   TYPE: reading(oneKey, 2, ([value]) => (value?.kind === "found" ? "string" : "none")),
   EXPIRE: expiring({ kind: "for", ms: 1000 }),
@@ -42,6 +47,22 @@ export const keyCommands: Readonly<Record<string, KeyCommand>> = {
   EXPIRETIME: expiryQuery((expiresMs) => Math.round(expiresMs / 1000)),
   PEXPIRETIME: expiryQuery((expiresMs) => expiresMs),
 };
+
+function deleting(ops: readonly TxnOp[]): KeyWork {
+  return { ops, reply: (outcomes) => count(outcomes, (one) => one.kind === "deleted" && one.deleted) };
+}
+
+/**
+ * Reads the condition of `DELEX`.
+ * @throws ReplyError
+ */
+function requiresEqual(condition: Buffer): boolean {
+  const name = latin1Of(condition).toUpperCase();
+  if (name === "IFEQ" || name === "IFNE") return name === "IFEQ";
+  if (name === "IFDEQ" || name === "IFDNE")
+    throw new ReplyError(`ERR ${name} is not supported: compare the value with IFEQ or IFNE`);
+  throw new ReplyError("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
+}
 
 function count(outcomes: readonly OpResult[], counts: (outcome: OpResult) => boolean): number {
   return outcomes.filter(counts).length;

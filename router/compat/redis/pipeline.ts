@@ -1,5 +1,6 @@
 import {
   type Attribution,
+  carriedBytes,
   commitStepsSince,
   type TxnCompare,
   type TxnOp,
@@ -234,8 +235,8 @@ export class Pipeline {
     if (reads > task.ops.length) return reads <= this.#window;
     const readsMax = Math.floor(txnReadBytesMax / this.#options.limits().maxValueBytes);
     if (reads > readsMax || task.ops.length >= txnOpsMax) return false;
-    let bytes = "value" in op ? op.value.length : 0;
-    if (bytes > 0) for (const one of task.ops) bytes += "value" in one ? one.value.length : 0;
+    let bytes = carriedBytes(op);
+    if (bytes > 0) for (const one of task.ops) bytes += carriedBytes(one);
     return bytes <= batchBytesMax;
   }
 

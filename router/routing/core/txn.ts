@@ -3,6 +3,7 @@ import {
   type Attribution,
   anyKeySessionsSince,
   type ClientWrite,
+  carriedBytes,
   clientSessionsSince,
   commitStepsSince,
   hasBasicEncoding,
@@ -81,7 +82,7 @@ export function plainWriteOf({ txn, id }: TxnIntent, clusterVersion = 1): PlainW
 export function txnBytes(txn: TxnRequest): number {
   let bytes = 0;
   for (const { start, end } of txn.counts ?? []) bytes += start.length + end.length + 16;
-  for (const item of txnItems(txn)) bytes += item.key.length + 16 + ("value" in item ? item.value.length : 0);
+  for (const item of txnItems(txn)) bytes += item.key.length + 16 + carriedBytes(item);
   return bytes;
 }
 

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { emptyTxn, type TxnOp } from "#proto";
+import { comparedDelete, emptyTxn, type TxnOp } from "#proto";
 import type { KeyspaceRoutes } from "../routes/route-map.ts";
 import type { TxnRequest } from "../txn-request.ts";
 import { rejectedAmong, sizeLimitFailure } from "./size-gate.ts";
@@ -26,7 +26,8 @@ it.each([
       /reserve .* used up too: delete keys, or raise/,
     );
   }
-  expect(detailOf({ then: [remove] }, limit, limit + reserve)).toBeUndefined();
+  for (const op of [remove, comparedDelete(key, { value: key, equal: true })])
+    expect(detailOf({ then: [op] }, limit, limit + reserve)).toBeUndefined();
 });
 
 it.each<[string, Partial<TxnRequest>]>([

@@ -4,7 +4,7 @@
  * that such work has, and a reserve above the limit bounds what they can add.
  * @module
  */
-import type { TxnOp } from "#proto";
+import { isDeletion, type TxnOp } from "#proto";
 import type { Failure } from "../outcome.ts";
 import type { RouteCache } from "../routes/route-cache.ts";
 import type { TxnIntent } from "../txn.ts";
@@ -18,8 +18,8 @@ const reserveBytesMin = 64 * 2 ** 20;
 const lockValueBytesMax = 1_024;
 
 /** A router does not know the value that a put replaces, so every put counts. */
-function addsData({ kind }: TxnOp): boolean {
-  return kind === "put" || kind === "append" || kind === "increment";
+function addsData(op: TxnOp): boolean {
+  return (op.kind === "put" && !isDeletion(op)) || op.kind === "append" || op.kind === "increment";
 }
 
 /** Whether the operation creates a small key that expires, as a lock or a queue's worker does. */
@@ -73,7 +73,7 @@ function failureIn(
 }
 
 function keyspacesOfDeletes(branch: TxnRequest["then"], own: string): Set<string> {
-  return new Set(branch.filter(({ kind }) => kind === "delete").map(({ keyspace = own }) => keyspace));
+  return new Set(branch.filter(isDeletion).map(({ keyspace = own }) => keyspace));
 }
 
 /**
