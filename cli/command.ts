@@ -64,8 +64,8 @@ export interface Command {
   readonly actions?: readonly string[];
   /** The most common uses, for the help. */
   readonly examples: readonly string[];
-  /** Takes `-- CMD…`. */
-  readonly passes: boolean;
+  /** Takes `-- CMD…`, or with `always` requires it. */
+  readonly passes: boolean | "always";
   readonly settings: readonly Setting<unknown>[];
   /**
    * The settings that decide what the command deletes or overwrites. It rejects two different values for one

@@ -17,7 +17,7 @@ function check(command: Command, words: readonly string[]): readonly string[] {
 }
 
 /** A new command must be added to one of these lists. */
-const changingKeys = "put del undo incr touch batch txn import restore queues rebuild".split(" ");
+const changingKeys = "put del undo incr touch batch txn lock import restore queues rebuild".split(" ");
 const others = [
   ...["standby", "promote", "open", "archives", "tokens", "certs", "audit", "top"],
   ..."dev node host router init nats-config get scan count history watch leases export snapshots backup status nodes shards".split(
@@ -110,6 +110,11 @@ describe("against a server", () => {
     ['keyspaces rm "" --yes', "is empty"],
     ["keyspaces constructor", "unknown action"],
     ['restore ""', "is empty"],
+    ["lock -- true", "<name> is missing"],
+    ["lock k", "give the command after --"],
+    ['lock k -- ""', "give the command after --"],
+    ["lock k --ttl 2s -- true", "at least 3s"],
+    ["lock k --max-wait 5 -- true", "--max-wait: expected a duration"],
   ])("%s sends nothing", async (line, names, given) => {
     expect(await kvorum(line, given)).toMatchObject({ code: 2, err: expect.stringContaining(names) });
     expect(fixture.requests).toEqual([]);

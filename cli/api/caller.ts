@@ -28,6 +28,33 @@ const seriesMsMax = 86_400_000;
 type Policy = CallPolicy<NodeResponse>;
 type Fetch = (...args: [...Parameters<Policy["fetch"]>, onConnect?: () => void]) => Promise<NodeResponse>;
 
+/** The options of a `Caller` that the flags decide, except its timeout. */
+interface Connection {
+  readonly urls: readonly string[];
+  readonly token: () => string | undefined;
+  readonly retry: true;
+  readonly seams: typeof defaultSeams;
+  readonly fetch: Fetch;
+  readonly readTls: () => Promise<ClientTls>;
+}
+
+/** @param given - overrides `--url` */
+export function connectionOf(
+  { values, io }: Pick<Context, "values" | "io">,
+  given: readonly string[] = values.get(url, defaultUrls),
+): Connection {
+  const urls = given.map((base) => base.replace(/\/+$/, ""));
+  const readTls = tlsReader(values, io);
+  const fetch: Fetch = async (target, init, onConnect) =>
+    nodeFetch(target, init, { ...(await readTls()), agent: false }, onConnect);
+  return { urls, token: () => values.get(token), retry: true, seams: defaultSeams, fetch, readTls };
+}
+
+/** The time limit of each request of a command that has no limit as a whole. */
+export function requestTimeoutMs(values: Context["values"]): number {
+  return values.get(timeout, defaultTimeoutMs);
+}
+
 /**
  * The client's `Caller` for the cluster at `--url`, with the command's TLS files and `RetryPolicy`.
  * `--timeout` bounds all its requests together; without it, each request has its `defaultTimeoutMs`.
@@ -42,27 +69,14 @@ export class CommandCaller extends Caller<NodeResponse> {
   #hasReportedRate = false;
 
   /** @param given - overrides `--url` */
-  constructor(
-    { values, io }: Pick<Context, "values" | "io">,
-    given: readonly string[] = values.get(url, defaultUrls),
-  ) {
-    const urls = given.map((base) => base.replace(/\/+$/, ""));
-    const readTls = tlsReader(values, io);
-    const fetch: Fetch = async (target, init, onConnect) =>
-      nodeFetch(target, init, { ...(await readTls()), agent: false }, onConnect);
-    super({
-      urls,
-      token: () => values.get(token),
-      timeoutMs: seriesMsMax,
-      retry: true,
-      seams: defaultSeams,
-      fetch,
-    });
+  constructor({ values, io }: Pick<Context, "values" | "io">, given?: readonly string[]) {
+    const { readTls, ...options } = connectionOf({ values, io }, given);
+    super({ ...options, timeoutMs: seriesMsMax });
     this.endMs = io.nowMs() + values.get(timeout, Number.POSITIVE_INFINITY);
     this.#io = io;
-    this.#urls = urls;
+    this.#urls = options.urls;
     this.#readTls = readTls;
-    this.#fetch = fetch;
+    this.#fetch = options.fetch;
   }
 
   /**

@@ -1,12 +1,12 @@
 import { type Code, type Kvorum, KvorumError } from "#client";
 import type { NodeResponse } from "#client/calls";
-import { type CallOptions, type Reader, type Reply, type Request, replyOf } from "#client/calls";
+import { Caller, type CallOptions, type Reader, type Reply, type Request, replyOf } from "#client/calls";
 import { clientOver } from "#client/internal";
 import { keyspace } from "../args/flags.ts";
 import { UsageError } from "../args/setting.ts";
 import type { Context } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";
-import { CommandCaller } from "./caller.ts";
+import { CommandCaller, connectionOf, requestTimeoutMs } from "./caller.ts";
 import { queryOf, RequestError } from "./request.ts";
 
 /**
@@ -15,6 +15,16 @@ import { queryOf, RequestError } from "./request.ts";
  */
 export function openClient(context: Pick<Context, "values" | "io">): Kvorum {
   return clientOver(new ClientCaller(context), context.values.get(keyspace));
+}
+
+/**
+ * Returns a client with the retries of an application, for a command that must outlast a restart of the
+ * nodes. It retries a rejected connection, and `--timeout` applies to each call.
+ */
+export function openLastingClient(context: Pick<Context, "values" | "io">): Kvorum {
+  const { values } = context;
+  const caller = new Caller({ ...connectionOf(context), timeoutMs: requestTimeoutMs(values) });
+  return clientOver(caller, values.get(keyspace));
 }
 
 /** Gives every call of a `Kvorum` the command's policy. */

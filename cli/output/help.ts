@@ -18,7 +18,8 @@ Run kvorum COMMAND --help for flags and examples, or kvorum --version for the ve
 }
 
 export function usageOf({ name, args, passes }: Command): string {
-  return ["kvorum", name, ...args, "[FLAGS]", ...(passes ? ["[-- CMD...]"] : [])].join(" ");
+  const program = passes === "always" ? "-- CMD..." : "[-- CMD...]";
+  return ["kvorum", name, ...args, "[FLAGS]", ...(passes ? [program] : [])].join(" ");
 }
 
 export function helpOf(command: Command): string {

@@ -39,6 +39,7 @@ export function cliPage(): string {
         exitMeanings[name],
       ]),
     ),
+    "`kvorum lock` exits with the code of its command, and has [codes of its own](../guides/recipes.md#run-a-command-under-a-lock).",
     "## Client flags",
     "Every command that connects to a cluster takes these flags.",
     flagTable(clientSettings),

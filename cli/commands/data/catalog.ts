@@ -3,6 +3,7 @@ import type { Setting } from "../../args/setting.ts";
 import type { Command } from "../../command.ts";
 import { followSettings, storeSettings } from "../backup/flags.ts";
 import { importSettings } from "../import/flags.ts";
+import { lockSettings } from "../lock/flags.ts";
 import { followArchive, reload, withConfiguration } from "../standby/flags.ts";
 
 const range = [set.prefix, set.start, set.end];
@@ -188,6 +189,19 @@ export const dataCommands: readonly Command[] = [
     ],
     ...document,
     load: async () => (await import("./batch.ts")).txn,
+  },
+  {
+    name: "lock",
+    summary: "Hold a lock while CMD runs, and end CMD if the lock is lost",
+    args: ["<name>"],
+    examples: [
+      "kvorum lock locks/migration -- ./migrate.sh      # waits for the lock; exits with the code of CMD",
+      "kvorum lock locks/report --max-wait 0 -- ./report.sh      # exit code 4 if the lock is held",
+      "kvorum lock locks/leader --ttl 10s -- sh -c 'exec ./serve --fence $KVORUM_LOCK_REVISION'",
+    ],
+    passes: "always",
+    ...writing(lockSettings),
+    load: async () => (await import("../lock/lock.ts")).lock,
   },
   {
     name: "leases",
