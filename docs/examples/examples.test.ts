@@ -13,6 +13,13 @@ const examples = readdirSync(here, { recursive: true, encoding: "utf8" })
   .map((name) => bare(read(name)))
   .join("\n");
 
+it("every example of other-languages.md is a part of its Python file", () => {
+  const page = read("../guides/other-languages.md");
+  const blocks = [...page.matchAll(/^```python\n(.*?)^```$/gms)].map(([, code]) => bare(code ?? ""));
+  expect(blocks.length).toBeGreaterThan(0);
+  expect(blocks.filter((code) => !bare(read("kvorum_http.py")).includes(code))).toEqual([]);
+});
+
 it.each([
   "tutorial.md",
   "testing.md",

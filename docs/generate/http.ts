@@ -70,7 +70,7 @@ export function httpPage(): string {
     "Every node and stateless router serves this API. [openapi.json](openapi.json) is the complete specification, with " +
       "examples and the errors of each operation. A running node serves it at `/openapi.json`, and an interactive version at `/docs`.",
     "See also [error codes](errors.md), [consistency](consistency.md), [limits](limits.md) and " +
-      "[authentication](../guides/security.md#http).",
+      "[authentication](../guides/security.md#http). [Other languages](../guides/other-languages.md) shows a small client.",
     "## Generated clients",
     "`openapi-typescript` with `openapi-fetch` is tested. That client sends and parses JSON, so a value of text or " +
       "bytes needs `bodySerializer: (body) => body` with a `Content-Type`, and `parseAs` when it is read. A value that is " +

@@ -122,12 +122,13 @@ export const dataSchemas = {
   },
   WatchEvents: {
     description:
-      "Server-sent events: `put` (`key`, `value`, `revision`, `content_type`, `expires`), `delete` and `expire` (`key`, `revision`), `progress`, and `problem` before the server ends the stream. The id of an event is a token that resumes the watch after it. With `order=commit`, changes come in `transaction` events (`time`, `id`, `changes`), each with a `type` that may also be `touch`, and `progress` has the `time` up to which all transactions were delivered. While shards are unavailable, `progress` has `behind`: for each its `shard`, and in a range keyspace the `start` and `end` of its watched keys, unless they are unbounded",
+      "Server-sent events (`text/event-stream`), the default format of a watch: `put` (`key`, `value`, `revision`, `content_type`, `expires`), `delete` and `expire` (`key`, `revision`), `progress`, and `problem` before the server ends the stream. The id of an event is a token that resumes the watch after it. A `progress` is the first event, and an idle watch has one every 4 s, so reconnect after about 12 s without data. With `order=commit`, changes come in `transaction` events (`time`, `id`, `changes`), each with a `type` that may also be `touch`, and `progress` has the `time` up to which all transactions were delivered. While shards are unavailable, `progress` has `behind`: for each its `shard`, and in a range keyspace the `start` and `end` of its watched keys, unless they are unbounded",
     type: "string",
     contentMediaType: "text/event-stream",
   },
   WatchLines: {
-    description: "The same events as NDJSON, with the event name in `type` and the id in `token`",
+    description:
+      "With `Accept: application/x-ndjson`: the same events as one JSON object per line, with the event name in `type` and the id in `token`",
     type: "string",
     contentMediaType: "application/x-ndjson",
   },
