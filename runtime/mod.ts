@@ -23,6 +23,7 @@ export {
   decodeLines,
   decodePem,
   decodeText,
+  EncodingError,
   encodingOf,
   TextError,
   type TextLine,

@@ -21,6 +21,9 @@ export class TextError extends Error {
   }
 }
 
+/** A file has bytes that are invalid in the encoding in which it is read. */
+export class EncodingError extends TextError {}
+
 /** A line without its ending. */
 export interface TextLine {
   /** The line's number, counted from 1 as in an editor. */
@@ -105,20 +108,22 @@ export function encodingOf(file: string, [first, second, third, fourth]: Uint8Ar
 }
 
 function undecodable(encoding: string, where = ""): string {
-  return encoding === "utf-8"
-    ? `not UTF-8${where}, perhaps Windows-1252 ("ANSI"): ${advice}`
-    : `not UTF-16${where}, although the file starts as UTF-16: ${advice}`;
+  if (encoding === "utf-8") return `not UTF-8${where}, perhaps Windows-1252 ("ANSI"): ${advice}`;
+  return encoding.startsWith("utf-16")
+    ? `not UTF-16${where}, although the file starts as UTF-16: ${advice}`
+    : `not ${encoding}${where}: ${advice}`;
 }
 
 /**
  * Decodes a stream for a parser that finds the ends of records itself. Line endings stay as they are, and a
  * line may have any length.
+ * @param encoding - any that `TextDecoder` knows
  * @throws TextError
  */
 export async function* decodeChunks(
   file: string,
   chunks: AsyncIterable<Uint8Array>,
-  encoding: Encoding,
+  encoding: string,
 ): AsyncIterable<string> {
   const decoder = new TextDecoder(encoding, { fatal: true });
   let line = 1;
@@ -130,7 +135,7 @@ export async function* decodeChunks(
       // The chunk may start inside a valid character.
       const text = new TextDecoder(encoding).decode(chunk).replace(/^\ufffd+/, "");
       const at = Math.max(0, text.indexOf("\ufffd"));
-      throw new TextError(file, lineAt(text, at), undecodable(encoding));
+      throw new EncodingError(file, lineAt(text, at), undecodable(encoding));
     }
   };
   for await (const chunk of chunks) {
@@ -227,7 +232,8 @@ class LineDecoder {
       const text = new TextDecoder(this.#encoding).decode(bytes);
       const at = text.indexOf("\ufffd");
       if (this.#comment?.test(text.slice(0, at)) === true) return text;
-      throw this.#error(undecodable(this.#decoder.encoding, ` at column ${at + 1}`));
+      const cause = undecodable(this.#decoder.encoding, ` at column ${at + 1}`);
+      throw new EncodingError(this.#file, this.#number, cause);
     }
   }
 

@@ -75,7 +75,12 @@ it("etcd's keys arrive decoded, and its partial exports are rejected", async () 
     etcdctl snapshot save etcd.db`);
   const copy = (flags: string): string => `etcdctl get "" --prefix -w json ${flags} | kvorum import --json`;
   for (const flags of ["", "--hex"]) {
-    expect(JSON.parse(await run(copy(flags)))).toEqual({ imported: 2, expired: 0, left_out: { leased: 1 } });
+    expect(JSON.parse(await run(copy(flags)))).toEqual({
+      imported: 2,
+      expired: 0,
+      replaced: flags === "" ? 0 : 2,
+      left_out: { leased: 1 },
+    });
     expect(await exported("e/")).toEqual([
       ["e/a", ""],
       [{ base64: "ZS//" }, binary],
@@ -105,6 +110,7 @@ it("Redis's strings and TTLs are readable through the Redis API, and the rest is
   expect(JSON.parse(await run(`kvorum import ${url} --json`))).toEqual({
     imported: 3,
     expired: 0,
+    replaced: 0,
     left_out: { database_1: 1, hash: 1, hyperloglog: 1, too_large: 1 },
   });
   expect(await exported("r/")).toEqual([
@@ -145,6 +151,28 @@ it("all primaries of a Redis Cluster are copied, over mutual TLS", async () => {
   expect(await exported("c/")).toHaveLength(60);
   await servers[2]?.kill();
   expect(await errorOf(`${untrusting} --source-tls-ca cert.pem`)).toContain(`127.0.0.1:${ports[2]}`);
+});
+
+it("a half-moved slot of a Redis Cluster is an error, although its target owns no slot", async () => {
+  const source = await freePorts(4);
+  const target = source + 2;
+  for (const port of [source, target])
+    await startRedis(`--port ${port} --cluster-enabled yes --cluster-port ${port + 1}`);
+  const [from, to] = [`redis-cli -e -p ${source}`, `redis-cli -e -p ${target}`];
+  await run(`${from} CLUSTER ADDSLOTSRANGE 0 16383; ${from} CLUSTER MEET 127.0.0.1 ${target} ${target + 1}`);
+  for (const cli of [from, to])
+    await until("the cluster is up", () => run(`${cli} CLUSTER INFO | grep cluster_state:ok`));
+  const slot = (await run(`${from} CLUSTER KEYSLOT m`)).trim();
+  const [sourceId, targetId] = [`$(${from} CLUSTER MYID)`, `$(${to} CLUSTER MYID)`];
+  await run(`seq -f 'SET {m}%g v' 10 | ${from}
+    ${to} CLUSTER SETSLOT ${slot} IMPORTING ${sourceId}
+    ${from} MIGRATE 127.0.0.1 ${target} "" 0 5000 KEYS $(seq -f '{m}%g' 6)`);
+  const copy = `kvorum import redis://127.0.0.1:${source}`;
+  expect(await errorOf(copy)).toContain(`is moving slot ${slot}`);
+  await run(`${from} MIGRATE 127.0.0.1 ${target} "" 0 5000 KEYS $(seq -f '{m}%g' 7 10)
+    ${to} CLUSTER SETSLOT ${slot} NODE ${targetId}
+    ${from} CLUSTER SETSLOT ${slot} NODE ${targetId}`);
+  expect(await run(copy)).toBe("imported 10 keys\n");
 });
 
 it("a compressed table arrives as objects", async () => {

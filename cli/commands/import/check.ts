@@ -1,16 +1,7 @@
 /** The first pass of an import, which reads the whole source and writes nothing to the cluster. @module */
-import {
-  byteLength,
-  checkValueSize,
-  type Environment,
-  hasCode,
-  isExpired,
-  type Row,
-  type Spool,
-} from "#backup";
+import { byteLength, checkValueSize, type Environment, isExpired, type Row, type Spool } from "#backup";
 import type { KeyProgress } from "../../output/key-progress.ts";
-import { bytesOf } from "../../output/values.ts";
-import { excerpt, type NumberedRow, type Source } from "./source.ts";
+import { excerpt, type NumberedRow, placeOf, type Source } from "./source.ts";
 
 const samplesMax = 3;
 
@@ -23,54 +14,42 @@ export interface Checked {
 
 /**
  * Validates and counts the rows.
- * @param spool - receives all rows, for `spooledRows`
+ * @param onLive - receives each row that has not expired
  * @throws BackupError, and the errors of the source
  */
 export async function check(
   { clock, cluster }: Environment,
-  { name, unit, rows }: Source,
+  source: Source,
   progress: KeyProgress,
-  spool?: Spool,
+  onLive: (row: NumberedRow) => Promise<void>,
 ): Promise<Checked> {
   const counts = { live: 0, expired: 0 };
   const samples: Row[] = [];
-  let largest = { bytes: 0, place: "" };
+  let largest = { bytes: 0, name: "" };
   progress.start("checked");
-  for await (const { number, row } of rows) {
-    await spool?.add([{ number, text: JSON.stringify(row) }]);
+  for await (const numbered of source.rows) {
+    const { number, row } = numbered;
     progress.advance(1);
     if (isExpired(row, clock)) {
       counts.expired += 1;
       continue;
     }
     counts.live += 1;
+    await onLive(numbered);
     if (samples.length < samplesMax) samples.push(row);
     const bytes = byteLength(row.value);
     if (bytes > largest.bytes)
-      largest = { bytes, place: unit === undefined ? `key "${excerpt(row.key)}"` : `${unit} ${number}` };
+      largest = { bytes, name: `${placeOf(source, number)}: the value of the key "${excerpt(row.key)}"` };
   }
-  if (largest.bytes > 0) await checkValueSize(cluster, largest.bytes, `${name}, ${largest.place}: the value`);
+  if (largest.bytes > 0) await checkValueSize(cluster, largest.bytes, largest.name);
   return { ...counts, samples };
 }
 
-export async function* spooledRows(spool: Spool): AsyncIterable<NumberedRow> {
-  for await (const lines of spool.lines())
-    for (const { number, text } of lines) yield { number, row: JSON.parse(text) };
+/** Keeps a row for `spooledRows`. */
+export function spoolRow(spool: Spool, numbered: NumberedRow): Promise<void> {
+  return spool.add([{ number: numbered.number, text: JSON.stringify(numbered) }]);
 }
 
-/**
- * Reads one of the keys, so that a dry run notices a wrong URL, token or keyspace.
- * @throws BackupError
- */
-export async function checkTarget(
-  { cluster }: Environment,
-  base: string,
-  { samples: [row] }: Checked,
-): Promise<void> {
-  if (row === undefined) return;
-  try {
-    await cluster.open().call({ method: "GET", path: `${base}/kv`, query: { key: bytesOf(row.key) } });
-  } catch (error) {
-    if (!hasCode(error, "not_found")) throw error;
-  }
+export async function* spooledRows(spool: Spool): AsyncIterable<NumberedRow> {
+  for await (const lines of spool.lines()) for (const { text } of lines) yield JSON.parse(text);
 }

@@ -3,7 +3,17 @@ import { pipeline } from "node:stream";
 import { CsvError, type Options, parse } from "csv-parse";
 import { parse as parseAll } from "csv-parse/sync";
 import { UsageError, type Values } from "../../args/setting.ts";
-import { columns, format, keyColumn, valueColumn } from "./flags.ts";
+import {
+  columns,
+  format,
+  keyColumn,
+  quoting,
+  skipFooter,
+  skipLines,
+  skippedMax,
+  valueColumn,
+} from "./flags.ts";
+import { lineBreak, QuoteCheck } from "./quotes.ts";
 import { type Notes, type NumberedRow, Position, type Source, type TextInput } from "./source.ts";
 import { findColumn, type Layout, Table } from "./table.ts";
 
@@ -11,30 +21,58 @@ const delimiters = [",", ";", "\t", "|"];
 /** The first line with which Excel is told a file's delimiter. */
 const declaration = /^sep=([^\r\n"])[\r\n]/;
 
+/** What the user or the file has said about the syntax. */
+interface Syntax {
+  readonly delimiters: readonly string[];
+  readonly hasQuotes: boolean;
+}
+
 /** @throws UsageError without a key column */
 export function csvSource(input: TextInput, values: Values, notes: Notes): Source {
   const key = values.get(keyColumn);
   if (key === undefined) throw new UsageError("CSV and TSV need --key-column NAME");
-  const layout = { key, value: values.get(valueColumn), names: values.get(columns) };
-  return { name: input.name, unit: "row", rows: rowsOf(input, values.get(format) === "tsv", layout, notes) };
+  const layout = {
+    key,
+    value: values.get(valueColumn),
+    names: values.get(columns),
+    footerRows: values.get(skipFooter),
+  };
+  return { name: input.name, unit: "row", hasDefaultTypes: true, rows: rowsOf(input, values, layout, notes) };
 }
 
 async function* rowsOf(
   { name, head, chunks }: TextInput,
-  isTsv: boolean,
+  values: Values,
   layout: Layout,
   notes: Notes,
 ): AsyncIterable<NumberedRow> {
-  const position = new Position(name, "row");
   const declared = declaration.exec(head)?.[1];
-  const delimiter = declared ?? (isTsv ? "\t" : detectDelimiter(head, layout, position));
-  const parser = parse({ ...dialect(delimiter), from_line: declared === undefined ? 1 : 2 });
+  const given = declared ?? (values.get(format) === "tsv" ? "\t" : undefined);
+  const syntax = {
+    delimiters: given === undefined ? delimiters : [given],
+    hasQuotes: values.get(quoting) !== "none",
+  };
+  const titleLines = values.get(skipLines, 0);
+  const declarationLines = declared === undefined ? 0 : 1;
+  const skippedLines = declarationLines + titleLines;
+  const headLines = head.split(lineBreak);
+  const position = new Position(name, "row", titleLines + 1);
+  const tableLines = headLines.slice(skippedLines);
+  if (layout.names === undefined) rejectTitle(tableLines, syntax, layout.key, position);
+  for (const line of headLines.slice(declarationLines, skippedLines))
+    if (/[^\s,;|]/.test(line)) notes.leaveOut("title");
+  const delimiter = detectDelimiter(tableLines.join("\n"), syntax, layout, position);
+  const parser = parse(dialect(delimiter, syntax));
+  const text = position.limit(withoutLines(chunks, skippedLines));
   // The iteration throws the error that the callback receives.
-  const records: AsyncIterable<string[]> = pipeline(position.limit(chunks), parser, () => {});
+  const records: AsyncIterable<string[]> = pipeline(text, parser, () => {});
+  const quotes =
+    values.get(quoting) === undefined ? new QuoteCheck(name, delimiter, skippedLines + 1, notes) : undefined;
   const table = new Table(layout, position, notes);
   try {
     for await (const cells of records) {
-      const row = table.decode(cells);
+      quotes?.check(cells);
+      const row = table.add(cells);
       if (row !== undefined) yield row;
       position.advance();
     }
@@ -43,16 +81,18 @@ async function* rowsOf(
     // The parser's own message quotes the cell, which may be a secret.
     const cause = error.code === "CSV_QUOTE_NOT_CLOSED" ? "a quote is never closed" : "a quote is misplaced";
     throw position.error(
-      `${cause}: put the whole cell in quotes, and double each quote inside it`,
-      parser.info.records + 1,
+      `${cause}: put the whole cell in quotes, and double each quote inside it; if all quotes are text, pass --quoting none`,
+      titleLines + parser.info.records + 1,
     );
   }
-  table.end();
+  const last = table.end();
+  if (last !== undefined) yield last;
 }
 
-function dialect(delimiter: string): Options {
+function dialect(delimiter: string, { hasQuotes }: Syntax): Options {
   return {
     delimiter,
+    quote: hasQuotes,
     record_delimiter: ["\r\n", "\n", "\r"],
     relax_column_count: true,
     // Spreadsheets quote the cells of TSV, but most other programs write quotes as they are.
@@ -60,10 +100,44 @@ function dialect(delimiter: string): Options {
   };
 }
 
+/** Drops the first lines before the parser reads them, because a title need not be valid CSV. */
+async function* withoutLines(chunks: AsyncIterable<string>, count: number): AsyncIterable<string> {
+  let left = count;
+  let isAfterReturn = false;
+  for await (const chunk of chunks) {
+    let at = 0;
+    for (; at < chunk.length && (left > 0 || isAfterReturn); at++) {
+      const endsCrLf = isAfterReturn && chunk[at] === "\n";
+      isAfterReturn = left > 0 && chunk[at] === "\r";
+      if (endsCrLf) continue;
+      if (left === 0) break;
+      if (isAfterReturn || chunk[at] === "\n") left -= 1;
+    }
+    yield chunk.slice(at);
+  }
+}
+
+/**
+ * The rows above a header are never skipped unasked, because the "header" may be a row of data that contains
+ * the name of the key column.
+ * @throws TextError if the first row lacks the key column, and a later line has it
+ */
+function rejectTitle(lines: readonly string[], syntax: Syntax, key: string, position: Position): void {
+  const isHeader = (text: string): boolean =>
+    syntax.delimiters.some((delimiter) => findColumn(firstRow(text, delimiter, syntax), key) >= 0);
+  if (isHeader(lines.join("\n"))) return;
+  const at = lines.slice(0, skippedMax + 2 - position.number).findIndex(isHeader);
+  if (at <= 0) return;
+  const header = position.number + at;
+  throw position.error(
+    `no column "${key}", but row ${header} has one: if that is the header, pass --skip-lines ${header - 1}`,
+  );
+}
+
 /** The delimiter with which the first row has the key column, or as many cells as `--columns` has names. */
-function detectDelimiter(head: string, { key, names }: Layout, position: Position): string {
-  const splits = delimiters
-    .map((delimiter) => ({ delimiter, cells: firstRow(head, delimiter) }))
+function detectDelimiter(head: string, syntax: Syntax, { key, names }: Layout, position: Position): string {
+  const splits = syntax.delimiters
+    .map((delimiter) => ({ delimiter, cells: firstRow(head, delimiter, syntax) }))
     .filter(({ cells }) => cells.length > 1);
   const fitting = splits.filter(({ cells }) =>
     names === undefined ? findColumn(cells, key) >= 0 : cells.length === names.length,
@@ -74,13 +148,14 @@ function detectDelimiter(head: string, { key, names }: Layout, position: Positio
       `the delimiter could be ${choices}: pass --format tsv, or add a first line such as sep=;`,
     );
   }
-  return (fitting[0] ?? splits[0])?.delimiter ?? ",";
+  return (fitting[0] ?? splits[0])?.delimiter ?? syntax.delimiters[0] ?? ",";
 }
 
 /** @returns no cells if the row is invalid with this delimiter */
-function firstRow(head: string, delimiter: string): readonly string[] {
+function firstRow(head: string, delimiter: string, syntax: Syntax): readonly string[] {
+  const options = { ...dialect(delimiter, syntax), skip_records_with_empty_values: true, to: 1 };
   try {
-    return parseAll(head, { ...dialect(delimiter), skip_records_with_empty_values: true, to: 1 })[0] ?? [];
+    return parseAll(head, options)[0] ?? [];
   } catch (error) {
     if (error instanceof CsvError) return [];
     throw error;

@@ -1,11 +1,34 @@
-import { choiceSetting, listSetting, type Setting, textSetting } from "../../args/setting.ts";
+import { choiceSetting, integerSetting, listSetting, type Setting, textSetting } from "../../args/setting.ts";
 
 const formats = ["kvorum", "consul", "etcd", "csv", "tsv"] as const;
 export type Format = (typeof formats)[number];
+/** Limit of the lines of a title, and of the rows of a footer, which wait in memory. */
+export const skippedMax = 100;
 
 export const format: Setting<Format> = choiceSetting(
   { flag: "format", value: "FORMAT", help: `format of the file: ${formats.join(", ")} (default: detected)` },
   formats,
+);
+export const keyPrefix: Setting<string> = textSetting({
+  flag: "prefix",
+  value: "PREFIX",
+  help: "put PREFIX before every key; valid only on the command line",
+});
+export const contentType: Setting<string> = textSetting({
+  flag: "content-type",
+  value: "TYPE",
+  help: "media type for values that have none, such as text/plain or application/json; valid only on the command line",
+});
+export const encoding: Setting<string> = textSetting(
+  {
+    flag: "encoding",
+    value: "NAME",
+    help: "encoding of the file, such as windows-1252 (default: UTF-8 or UTF-16, detected)",
+  },
+  (text) =>
+    isEncoding(text)
+      ? undefined
+      : `expected an encoding such as windows-1252 or shift_jis, got ${JSON.stringify(text)}`,
 );
 export const keyColumn: Setting<string> = textSetting({
   flag: "key-column",
@@ -22,6 +45,28 @@ export const columns: Setting<readonly string[]> = listSetting({
   value: "NAMES",
   help: "name the columns of a table that has no header",
 });
+export const quoting: Setting<"rfc4180" | "none"> = choiceSetting(
+  {
+    flag: "quoting",
+    value: "STYLE",
+    help: "rfc4180: quotes enclose cells; none: quotes are text (default: rfc4180, with a check for stray quotes)",
+  },
+  ["rfc4180", "none"],
+);
+export const skipLines: Setting<number> = integerSetting(
+  { flag: "skip-lines", value: "N", help: "skip N lines above a table, such as a title" },
+  0,
+  skippedMax,
+);
+export const skipFooter: Setting<number> = integerSetting(
+  {
+    flag: "skip-footer",
+    value: "N",
+    help: "skip the last N rows of a table, such as totals; 0 imports a row that looks like totals",
+  },
+  0,
+  skippedMax,
+);
 export const redisTls: Readonly<Record<"ca" | "cert" | "key", Setting<string>>> = {
   ca: textSetting({ flag: "source-tls-ca", value: "FILE", help: "verify a rediss:// source with this CA" }),
   cert: textSetting({
@@ -32,6 +77,29 @@ export const redisTls: Readonly<Record<"ca" | "cert" | "key", Setting<string>>> 
   key: textSetting({ flag: "source-tls-key", value: "FILE", help: "private key of --source-tls-cert" }),
 };
 
-export const tableSettings: readonly Setting<unknown>[] = [keyColumn, valueColumn, columns];
+export const tableSettings: readonly Setting<unknown>[] = [
+  keyColumn,
+  valueColumn,
+  columns,
+  quoting,
+  skipLines,
+  skipFooter,
+];
 export const redisTlsSettings: readonly Setting<unknown>[] = Object.values(redisTls);
-export const importSettings: readonly Setting<unknown>[] = [format, ...tableSettings, ...redisTlsSettings];
+export const importSettings: readonly Setting<unknown>[] = [
+  keyPrefix,
+  contentType,
+  format,
+  encoding,
+  ...tableSettings,
+  ...redisTlsSettings,
+];
+
+function isEncoding(label: string): boolean {
+  try {
+    new TextDecoder(label);
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -16,6 +16,8 @@ const etcdValues = { "app/colour": "blue", "app/empty": "", "app/josé": "añil"
 const consulLine = '{"key":"app/colour","flags":0,"value":"Ymx1ZQ=="}\n';
 const etcdLines = ndjson(...JSON.parse(etcd).kvs);
 const pairs = "--key-column id --value-column name";
+const strayQuotes = 'id\tname\n7\t"Big screen\n8\tcable\n9\tmonitor 27"\n';
+const report = 'Users, "active"\r\n\r\nid;name\r\n1;5\r\nTotal;5\r\nPrinted today\r\n\r\n';
 const latin1 = (text: string): Buffer => Buffer.from(text, "latin1");
 
 let fixture: CliFixture;
@@ -83,6 +85,34 @@ it.each([
   ["Excel's declaration", "sep=:\nid:name\n1:a", pairs, { 1: "a" }],
   ["TSV with bare quotes", 'id\tname\n1\t{"a":1,"b":2}', pairs, { 1: '{"a":1,"b":2}' }],
   ["a header in another case", "ID;Name\n1;a", pairs, { 1: "a" }],
+  [
+    "stray quotes as text",
+    strayQuotes,
+    `${pairs} --quoting none`,
+    { 7: '"Big screen', 8: "cable", 9: 'monitor 27"' },
+  ],
+  [
+    "confirmed quotes",
+    strayQuotes,
+    `${pairs} --quoting rfc4180`,
+    { 7: "Big screen\n8\tcable\n9\tmonitor 27" },
+  ],
+  ["a spreadsheet's TSV cell with a line break", 'id\tname\n1\t"a\nb"', pairs, { 1: "a\nb" }],
+  ["a title below Excel's declaration", "sep=:\nUsers\nid:name\n1:a", `${pairs} --skip-lines 1`, { 1: "a" }],
+  ["a confirmed key Total", "id,name\n1,5\nTotal,5", `${pairs} --skip-footer 0`, { 1: "5", Total: "5" }],
+  [
+    "Windows-1252",
+    latin1("id,name\njos\xe9,\x80 \x93a\x94"),
+    `${pairs} --encoding windows-1252`,
+    { josé: "€ “a”" },
+  ],
+  ["NDJSON in Windows-1252", latin1('{"key":"\xe9","value":"\x80"}'), "--encoding cp1252", { é: "€" }],
+  [
+    "a byte order mark despite --encoding",
+    "\ufeffid,name\né,a",
+    `${pairs} --encoding windows-1252`,
+    { é: "a" },
+  ],
   ["a table without a header", "1|a", `${pairs} --columns id,name`, { 1: "a" }],
 ])("reads %s", async (_, input, flags, expected) => {
   expect((await importing(input, flags)).values).toEqual(expected);
@@ -112,12 +142,42 @@ it.each([
   ["Consul snapshot", gzipSync("meta.json\0"), ""],
   ["save it as CSV", "PK\x03\x04\x14\0", pairs],
   ["zstd -dc", latin1("(\xb5/\xfd"), ""],
+  ["line 1: JSON has no comments", `// exported today\n${consul}`, ""],
   ["pass --key-column", "id,name\n1,a", ""],
   ['no column "id" among "no", "name"', "no;name\n1;a", pairs],
   ['two columns are named "a"', "id,a,a\n1,2,3", "--key-column id"],
   ["column 2 has a value, but no name", "id,\n1,2", "--key-column id"],
   ["the delimiter could be", "1,5;a", `${pairs} --columns id,name`],
   ["row 1502: has 3 cells", `${manyRows}x,y,z`, pairs],
+  ["line 2: quotes join lines 2-4 into one row", strayQuotes, pairs],
+  ["line 4: quotes join lines 4-5", 'id\tname\n1\t"a\nb"\n"7\ta\n8"\tb', pairs],
+  ["line 1: quotes join lines 1-2", 'id\t"name\n7\t27"\n8\ta', "--key-column id"],
+  ["pass --quoting none", 'id\tname\n7\t"Big screen\n8\tcable', pairs],
+  ["row 3 has one: if that is the header, pass --skip-lines 2", report, pairs],
+  [
+    "row 3 has one: if that is the header, pass --skip-lines 2",
+    `A${report.replace("\r\n\r", "\r\nb\r")}`,
+    `${pairs} --skip-lines 1`,
+  ],
+  [
+    "row 6: has 1 cell, but the table has 2 columns; if this last row is not data, pass --skip-footer 1",
+    report,
+    `${pairs} --skip-lines 2`,
+  ],
+  ['row 3: "Total" looks like a row of totals: pass --skip-footer 1', "id,name\n1,5\nTotal,5\n,\n", pairs],
+  ['"id" is empty; if this last row is not data', "name,id\na,1\nSumme,", pairs],
+  ["--encoding windows-1252", latin1("id,name\njos\xe9,a"), pairs],
+  ["--encoding windows-1252", latin1('{"key":"\xe9","value":""}'), ""],
+  ["line 2: not shift_jis", latin1("id,name\n\x81 ,a"), `${pairs} --encoding shift_jis`],
+  [
+    `record 1: "key" is missing among "id": to store each whole record under its "id", convert the file with jq -c '.[] | {`,
+    '[{"id":7}]',
+    "",
+  ],
+  ['"value" is missing among "key", "name"', '[{"key":"a","name":"Ada"}]', ""],
+  ["not an export of Consul or etcd: convert it with jq -c '.[]'", '[{"key":"a","value":{}}]', ""],
+  ["has 4097 bytes, but the limit is 4096", ndjson({ key: "k".repeat(4_095), value: "" }), "--prefix a/"],
+  ["longer than the limit of 128 characters", consul, `--content-type text/${"x".repeat(120)}`],
   ["row 2: a quote is never closed", 'id,name\n1,"a\n2,b', pairs],
   ['row 2: the key column "id" is empty', "id,name\n,a", pairs],
 ])("writes nothing, and says: %s", async (cause, input, flags) => {
@@ -147,7 +207,7 @@ it("keeps all 64 bits of Consul's flags, and names the keyspace of its API", asy
 
 it("counts what it leaves out", async () => {
   const { out, err } = await importing(etcd, "--json");
-  expect(JSON.parse(out)).toEqual({ imported: 4, expired: 0, left_out: { leased: 1 } });
+  expect(JSON.parse(out)).toEqual({ imported: 4, expired: 0, replaced: 0, left_out: { leased: 1 } });
   expect(err).toBe("kvorum: left out 1 key (leased: 1)\n");
 });
 
@@ -155,6 +215,43 @@ it("warns of a key column that is not unique", async () => {
   const { err, values } = await importing("id,name\n1,a\n1,b\n1,c", pairs);
   expect(err).toMatch(/row 3: the key "1" is repeated.* 2 rows/);
   expect(values).toEqual({ 1: "c" });
+});
+
+it.each([
+  [
+    'line 2: the key "a" is repeated',
+    ndjson({ key: { base64: "YQ==" }, value: "1" }, { key: "a", value: "2" }),
+    "",
+  ],
+  ['record 6: the key "app/" is repeated', consul + consul, ""],
+  ["line 2: quotes join lines 2-4", strayQuotes.replaceAll("\t", ","), pairs],
+  ['row 3 looks like a row of totals, but becomes the key "total"', "id,name\na,1\ntotal,1", pairs],
+  ['row 2 looks like a row of totals, but becomes the key "Subtotal"', "id,name\nSubtotal,1\na,1", pairs],
+  ["row 3 looks like a note", "id,name\n1,a\nPrinted today,", pairs],
+  ["looks like UTF-8", "id,name\né,a", `${pairs} --encoding windows-1252`],
+])("imports, and warns: %s", async (warning, input, flags) => {
+  expect(await importing(input, flags)).toMatchObject({ code: 0, err: expect.stringContaining(warning) });
+});
+
+it.each([1, 1_000])("skips and counts a title and a footer, in chunks of %i bytes", async (chunkBytes) => {
+  const flags = `${pairs} --skip-lines 2 --skip-footer 2 --json`;
+  const { out, values } = await importing(report, flags, { chunkBytes });
+  expect(values).toEqual({ 1: "5" });
+  expect(JSON.parse(out).left_out).toEqual({ footer: 2, title: 1 });
+});
+
+it.each(["127.0.0.1:6379", "localhost", "[::1]:6379/1", ":secret@cache:6379"])(
+  "suggests redis:// for the missing file %s",
+  async (path) => {
+    const { code, err } = await importing("", path);
+    expect(code).toBe(2);
+    expect(err).toContain(`pass redis://${path.replace(":secret@", "")};`);
+    expect(err).not.toContain("secret");
+  },
+);
+
+it("reads a file whose name looks like an address", async () => {
+  expect((await importing("", "etcd:2379", { files: { "etcd:2379": etcd } })).values).toEqual(etcdValues);
 });
 
 it("warns of the white space that it stores", async () => {
@@ -180,6 +277,11 @@ it.each([
   "--format csv",
   "--format etcd --key-column id",
   "a --file b",
+  "--encoding ansi",
+  "--content-type json",
+  "--prefix=",
+  "--key-column id --skip-footer 101",
+  "redis://:secret@HOST --encoding latin1",
   "redis://:secret@HOST/1",
   "redis://:secret#@HOST",
   "redis://:secret%@HOST",

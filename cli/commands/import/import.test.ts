@@ -11,10 +11,11 @@ import {
 
 let fixture: CliFixture;
 
-/** A cluster with the default limit, which responds to batches with `results`. */
+/** An empty cluster with the default limit, which responds to batches with `results`. */
 const serving =
   (results = (request: MockRequest): readonly object[] => opsOf(request).map(() => ({ revision: 1 }))) =>
   (request: MockRequest): MockResponse => {
+    if (request.url.includes("/scan")) return { body: "" };
     if (request.method === "GET") return { body: JSON.stringify({ max_value_bytes: 2 ** 20 }) };
     return {
       body: JSON.stringify(request.method === "PUT" ? { revision: 1 } : { results: results(request) }),
@@ -155,8 +156,9 @@ it.each([
   ['{"error":{"code":"unavailable"},"cursor":"c"}', "the export failed here"],
   ['{"key":"","value":"v"}', '"key" must have 1 to 4096 bytes'],
   ['{"key":7,"value":"v"}', '"key" must be a string'],
-  ['{"key":"b","value":{"a":1}}', '"value" must be a string'],
-  ['{"key":"b","value":null}', '"value" must be a string'],
+  ['{"id":7}', '"key" is missing among "id": to store each whole record'],
+  ['{"key":"b","value":{"base64":1}}', '"value" must be a string'],
+  ['{"key":"b","value":null}', '"value" of the key "b" is null'],
   ['{"key":"b","value":{"base64":"a-b_"}}', "invalid base64"],
   ['{"key":"\\ud800","value":"v"}', "surrogate"],
   ['{"key":"b","value":"v","content_type":"a\\nb"}', '"content_type"'],
@@ -190,13 +192,14 @@ it("writes nothing if a value exceeds max_value_bytes", async () => {
   const { code, err } = await importing(ndjson(row("a"), row("b", { value: "é".repeat(2 ** 19 + 1) })));
   expect(code).toBe(1);
   expect(err).toContain(
-    "line 2: the value has 1048578 bytes, but max_value_bytes of this cluster is 1048576",
+    'line 2: the value of the key "b" has 1048578 bytes, but max_value_bytes of this cluster is 1048576',
   );
   expect(writes()).toEqual([]);
 });
 
 it("works with a token that may not read the settings", async () => {
-  fixture.respond = (request) => (request.method === "GET" ? problem(403, "forbidden") : serving()(request));
+  fixture.respond = (request) =>
+    request.url.includes("/admin/") ? problem(403, "forbidden") : serving()(request);
   expect(await importing(manyRows(1))).toEqual({ code: 0, out: "imported 1 key\n", err: "" });
 });
 

@@ -1,11 +1,15 @@
 import { Spool } from "#backup";
+import { EncodingError } from "#runtime";
 import { basePath } from "../../api/keys.ts";
 import { dryRun, keyspace, stream } from "../../args/flags.ts";
 import type { Run } from "../../command.ts";
 import { environmentOf, withProgress } from "../backup/environment.ts";
-import { check, checkTarget, spooledRows } from "./check.ts";
+import { check, spooledRows, spoolRow } from "./check.ts";
 import { openSource } from "./open-source.ts";
+import { markRepeats } from "./repeats.ts";
+import { Replacements } from "./replacements.ts";
 import { Report } from "./report.ts";
+import { rewriteOf, rewritten } from "./rewrite.ts";
 import type { Source } from "./source.ts";
 import { Writer } from "./writer.ts";
 
@@ -16,31 +20,38 @@ export const importRows: Run = async (context) => {
   const target = values.get(keyspace, "default");
   const report = new Report(context);
   const { progress } = report;
-  const writer = new Writer(environment, basePath(target));
+  const rewrite = rewriteOf(values, report);
+  const replacements = new Replacements(environment, basePath(target), rewrite.prefix ?? "");
+  const writer = new Writer(environment, basePath(target), replacements);
   const spool = new Spool(environment.temporary);
   let source: Source | undefined;
   await io.limitHeapGrowth?.();
   try {
-    source = await openSource(context, environment.clock, report);
+    const opened = rewritten(await openSource(context, environment.clock, report), rewrite, report);
+    source = { ...opened, rows: markRepeats(opened, environment.clock, report) };
     if (values.get(dryRun, false)) {
-      const checked = await check(environment, source, progress);
-      await checkTarget(environment, basePath(target), checked);
-      return report.printDryRun(source, checked);
+      const checked = await check(environment, source, progress, ({ row, ...rest }) =>
+        replacements.add({ ...rest, ...row }),
+      );
+      return report.printDryRun(source, checked, await replacements.flush());
     }
     if (values.get(stream, false)) {
       progress.start("wrote");
       await writer.write(source.rows, progress);
     } else {
-      const { live } = await check(environment, source, progress, spool);
+      const { live, expired } = await check(environment, source, progress, (row) => spoolRow(spool, row));
+      writer.expired = expired;
       progress.start("wrote", live);
       await writer.write(spooledRows(spool), progress);
     }
   } catch (error) {
+    if (error instanceof EncodingError)
+      error.message += ", or name its encoding, as in --encoding windows-1252";
     throw withProgress(error, writer.describe(source?.unit));
   } finally {
     progress.hide();
     for (const line of writer.structures.warnings(target)) report.log(line);
     await spool.clear();
   }
-  return report.printImport(source, writer);
+  return report.printImport(source, writer, replacements.result);
 };

@@ -37,8 +37,8 @@ async function* rowsOf(
   const position = new Position(name, "record");
   const decoder = new RecordDecoder(position, options, notes);
   const ready: NumberedRow[] = [];
-  const parser = recordParser(name, (record) => {
-    ready.push(...decoder.decode(asDocument(record)));
+  const parser = recordParser(name, (record, isListed) => {
+    ready.push(...decoder.decode(asDocument(record), isListed));
     position.advance();
   });
   const tokenizer = new ExactTokenizer();
@@ -68,15 +68,15 @@ async function* rowsOf(
 }
 
 /** A parser that hands each record over, and removes it from its document. */
-function recordParser(name: string, onRecord: (record: unknown) => void): TokenParser {
+function recordParser(name: string, onRecord: (record: unknown, isListed: boolean) => void): TokenParser {
   const parser = new TokenParser({ separator: "" });
   parser.onValue = ({ value, parent, stack }) => {
     const isListed = stack.length === 1 || (stack.length === 2 && stack[1]?.key === "kvs");
-    if (isListed && Array.isArray(parent)) return onRecord(parent.pop());
+    if (isListed && Array.isArray(parent)) return onRecord(parent.pop(), true);
     if (stack.length > 0 || Array.isArray(value)) return;
     const { header, kvs, more, key } = asDocument(value);
     const isResponse = kvs === undefined ? header !== undefined && key === undefined : Array.isArray(kvs);
-    if (!isResponse) return onRecord(value);
+    if (!isResponse) return onRecord(value, false);
     if (more === true)
       throw new TextError(
         name,

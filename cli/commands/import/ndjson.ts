@@ -1,7 +1,8 @@
 import { exceedsTtlLimit, type Input, parseRow, rowFields, type Timers } from "#backup";
 import { decodeLines, parseSavedJson, TextError, type TextLine } from "#runtime";
 import { asDocument, type Document } from "../../api/documents.ts";
-import { excerpt, type Notes, type NumberedRow, type Source } from "./source.ts";
+import { withJsonValue } from "./json-value.ts";
+import { excerpt, missingField, type Notes, type NumberedRow, type Source } from "./source.ts";
 import { decodeBase64, storeOf } from "./store-records.ts";
 
 /** Distinct unknown fields that get a warning. */
@@ -52,8 +53,8 @@ export function ndjsonSource(
       throw new TextError(name, number, "expected one complete object per line: convert the file with jq -c");
     const item = parseSavedJson(name, text, number);
     if (!isPlain) rejectAmbiguous(asDocument(item), number);
-    const row = parseRow(item);
-    if (typeof row === "string") throw new TextError(name, number, row);
+    const row = parseRow(withJsonValue(asDocument(item), text) ?? item);
+    if (typeof row === "string") throw new TextError(name, number, explained(row, asDocument(item)));
     if (exceedsTtlLimit(row, clock))
       throw new TextError(name, number, '"expires" is more than 3650 days ahead');
     warnOfFields(asDocument(item), number);
@@ -64,4 +65,13 @@ export function ndjsonSource(
     for await (const lines of decodeLines(name, chunks)) for (const line of lines) yield parse(line);
   }
   return { name, unit: "line", rows: rows() };
+}
+
+/** Adds the way to proceed to the causes that arise from JSON that is not an export. */
+function explained(cause: string, item: Document): string {
+  if (cause === '"key" is missing') return missingField("key", item);
+  if (cause === '"value" is missing') return missingField("value", item);
+  return cause.startsWith('"value"') && item["value"] === null
+    ? `"value" of the key "${excerpt(item["key"])}" is null: remove the line, or write "value":"null","content_type":"application/json"`
+    : cause;
 }

@@ -2,13 +2,14 @@
 import type { Timers } from "#backup";
 import { decodeChunks, encodingOf, TextError } from "#runtime";
 import { file, keyspace } from "../../args/flags.ts";
-import { UsageError, type Values } from "../../args/setting.ts";
+import { parseAddress, UsageError, type Values } from "../../args/setting.ts";
 import type { Context } from "../../command.ts";
 import { openInput } from "../data/input.ts";
-import { format, redisTlsSettings, tableSettings } from "./flags.ts";
+import { encoding, format, redisTlsSettings, tableSettings } from "./flags.ts";
 import { ndjsonSource } from "./ndjson.ts";
 import { type Notes, rejectFlags, type Source, type TextInput } from "./source.ts";
-import { unpack } from "./unpack.ts";
+import { transcoded } from "./transcode.ts";
+import { type PeekedInput, unpack } from "./unpack.ts";
 
 /** @throws UsageError, TextError */
 export async function openSource(context: Context, clock: Timers, notes: Notes): Promise<Source> {
@@ -17,15 +18,17 @@ export async function openSource(context: Context, clock: Timers, notes: Notes):
     throw new UsageError("give the source as an argument or with --file, not both");
   const path = args[0] === "-" ? undefined : (args[0] ?? values.get(file));
   if (path?.includes("://")) {
-    rejectFlags(values, [format, ...tableSettings], "Redis");
+    rejectFlags(values, [format, encoding, ...tableSettings], "Redis");
     return (await import("./redis.ts")).redisSource(context, path, clock, notes);
   }
   rejectFlags(values, redisTlsSettings, "a file");
-  const input = await unpack(openInput(context, path));
+  const unpacked = await openFile(context, path);
+  const label = values.get(encoding);
+  const input = label === undefined ? unpacked : await transcoded(unpacked, label, notes);
   const { name } = input;
-  const encoding = encodingOf(name, input.head);
-  const head = new TextDecoder(encoding).decode(input.head);
-  const text = { name, head, chunks: decodeChunks(name, input.chunks, encoding) };
+  const detected = encodingOf(name, input.head);
+  const head = new TextDecoder(detected).decode(input.head);
+  const text = { name, head, chunks: decodeChunks(name, input.chunks, detected) };
   const given = values.get(format);
   const syntax = syntaxOf(values, text);
   if (syntax === "table") return (await import("./csv.ts")).csvSource(text, values, notes);
@@ -33,6 +36,21 @@ export async function openSource(context: Context, clock: Timers, notes: Notes):
   if (syntax === "lines") return ndjsonSource(input, given === "kvorum", clock, notes);
   const hasKeyspace = values.get(keyspace) !== undefined;
   return (await import("./json.ts")).jsonSource(text, { format: given, hasKeyspace }, notes);
+}
+
+async function openFile(context: Context, path: string | undefined): Promise<PeekedInput> {
+  try {
+    return await unpack(openInput(context, path));
+  } catch (error) {
+    // The message omits what precedes an @, which may be a password.
+    const address = path?.replace(/^.*@/s, "") ?? "";
+    const server = address.replace(/\/\d*$/, "");
+    const isServer = parseAddress(server) !== undefined || /^(?:localhost|\d+(?:\.\d+){3})$/.test(server);
+    if (!(error instanceof UsageError) || !isServer) throw error;
+    throw new UsageError(
+      `${address} is not a readable file: for a running Redis, pass redis://${address}; for Consul or etcd, pass the output of consul kv export or etcdctl get -w json`,
+    );
+  }
 }
 
 function syntaxOf(values: Values, { name, head }: TextInput): "lines" | "documents" | "table" {
@@ -46,6 +64,8 @@ function syntaxOf(values: Values, { name, head }: TextInput): "lines" | "documen
   const isEtcdResponse = /"kvs"\s*:\s*\[|"header"\s*:\s*\{\s*"cluster_id"/.test(beforeKey);
   if (isEtcdResponse || line.startsWith("[") || line.trim() === "{") return "documents";
   if (line === "" || line.startsWith("{")) return "lines";
+  if (/^(?:#|\/[/*]|```).*[\r\n]\s*[[{]/.test(head))
+    throw new TextError(name, 1, "JSON has no comments or code fences: remove this line");
   throw new TextError(
     name,
     undefined,

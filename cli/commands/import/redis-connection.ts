@@ -63,6 +63,11 @@ export function isRejection(error: unknown): error is Error {
   return error instanceof Error && error.name === "ReplyError";
 }
 
+/** Whether the server has rejected a command because the user may not run it, or it is disabled. */
+export function isForbidden(error: unknown): boolean {
+  return isRejection(error) && /^(?:NOPERM|ERR)/.test(error.message);
+}
+
 /**
  * Yields what `read` yields over one connection, and closes it. It never reconnects, because a cursor means
  * nothing to a restarted server, and a scan would miss keys.

@@ -21,6 +21,13 @@ const usual: Script = {
   pttl: ":-1",
 };
 
+const myself = (port: number): string => `id 127.0.0.1:${port}@1 myself,master - 0 0 1 connected 0-16383`;
+const inCluster: Script = {
+  info: bulk("cluster_enabled:1"),
+  "cluster SLOTS": (port) => list(list(":0", ":16383", list(bulk("127.0.0.1"), `:${port}`, bulk("id")))),
+  "cluster NODES": (port) => bulk(myself(port)),
+};
+
 async function copy(changes: Script) {
   const script = { ...usual, ...changes };
   const server = createServer((socket) => {
@@ -57,12 +64,13 @@ it("counts the keys that expire or change their type during the copy", async () 
     "get retyped": "-WRONGTYPE",
     "type retyped": "+list",
   });
-  expect(JSON.parse(out)).toEqual({ imported: 1, expired: 1, left_out: { gone: 2, list: 1 } });
+  expect(JSON.parse(out)).toEqual({ imported: 1, expired: 1, replaced: 0, left_out: { gone: 2, list: 1 } });
   expect(keys).toEqual(["a"]);
 });
 
 it("never requests a value that no cluster accepts", async () => {
-  expect((await copy({ strlen: `:${2 ** 29}`, get: "hang up" })).err).toContain("too large: 1");
+  const { err } = await copy({ strlen: `:${2 ** 29}`, get: "hang up" });
+  expect(err).toMatch(/leaving out "a": .* 536870912 bytes\n.*too large: 1/);
 });
 
 it("writes nothing if the source dies", async () => {
@@ -77,10 +85,64 @@ it("fails if a slot moves", async () => {
   let lastSlot = 100;
   const cluster = (port: number): string =>
     list(list(":0", `:${lastSlot++}`, list(bulk(""), `:${port}`, bulk("id"))));
-  expect(await copy({ info: bulk("cluster_enabled:1"), cluster })).toMatchObject({
+  expect(await copy({ ...inCluster, "cluster SLOTS": cluster })).toMatchObject({
     code: 1,
     err: expect.stringContaining("moved slots"),
     keys: [],
+  });
+});
+
+it.each([
+  ["migrates from the start", "[7->-other]", 0],
+  ["starts to import during the scan", "[7-<-other]", 2],
+])("fails if a node %s", async (_, openSlot, quietReplies) => {
+  let replies = 0;
+  const nodes = (port: number): string => bulk(`${myself(port)} ${replies++ < quietReplies ? "" : openSlot}`);
+  expect(await copy({ ...inCluster, "cluster NODES": nodes })).toMatchObject({
+    code: 1,
+    err: expect.stringContaining("is moving slot 7"),
+    keys: [],
+  });
+});
+
+it("scans a primary without slots, but no replica and no failed primary", async () => {
+  const nodes = (port: number): string => {
+    const others = ["master", "slave", "master,fail"].map(
+      (flags, i) => `id${i} 127.0.0.1:${port}@1,,shard-id=s ${flags} - 0 0 1 connected`,
+    );
+    return bulk([myself(port), ...others, ""].join("\n"));
+  };
+  let scans = 0;
+  const { keys } = await copy({ ...inCluster, "cluster NODES": nodes, scan: () => page("0", `k${scans++}`) });
+  expect(keys).toEqual(["k0", "k1"]);
+});
+
+it.each([
+  ["fails", 0, 1],
+  ["only warns, because of writes,", 1, 0],
+])("%s if a node counts keys that its scan omits", async (_, step, code) => {
+  let replies = 0;
+  const info = (): string =>
+    bulk(`cluster_enabled:1\nrdb_changes_since_last_save:${step * replies++}\ndb0:keys=3,expires=0`);
+  expect(await copy({ ...inCluster, info })).toMatchObject({
+    code,
+    err: expect.stringContaining("has 2 keys more than its scan returned"),
+  });
+});
+
+it("says what it cannot know without CLUSTER NODES", async () => {
+  expect(await copy({ ...inCluster, "cluster NODES": "-NOPERM" })).toMatchObject({
+    err: expect.stringContaining("rejects CLUSTER NODES"),
+    keys: ["a"],
+  });
+});
+
+it("warns of a replica whose link is down for a part of the scan", async () => {
+  const links = ["up", "down", "up"];
+  const info = (): string => bulk(`master_link_status:${links.shift()}`);
+  expect(await copy({ info, "scan 0": page("7", "b") })).toMatchObject({
+    err: expect.stringContaining("lost the link to its primary"),
+    keys: ["b", "a"],
   });
 });
 

@@ -2,18 +2,20 @@
 import type { Redis } from "ioredis";
 import { jsonBytesOf, type Row, type Timers } from "#backup";
 import { keyBytesMax, ttlMsMax, valueBytesMax } from "#proto";
+import { plural } from "#runtime";
 import { keyspace } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import {
+  isForbidden,
   isRejection,
   overConnection,
-  type RedisAddress,
   type RedisServer,
   redisName,
   redisServerOf,
 } from "./redis-connection.ts";
+import { type Topology, topologyOf } from "./redis-topology.ts";
 import { excerpt, type Notes, type NumberedRow, type Source } from "./source.ts";
 
 const scanKeys = 500;
@@ -24,12 +26,8 @@ const hyperLogLog = /^HYLL.\0{3}/s;
 /** Replies of PTTL. */
 const noExpiry = -1;
 const noKey = -2;
-
-interface Topology {
-  readonly primaries: readonly RedisAddress[];
-  /** The ranges of slots with the ids of their primaries, for comparison. */
-  readonly owners: string;
-}
+/** The keys that are named when they are left out for their size. */
+const namedKeysMax = 10;
 
 /** @throws UsageError */
 export async function redisSource(
@@ -54,6 +52,10 @@ class RedisReader {
   readonly #notes: Notes;
   #count = 0;
   #hasLongTtl = false;
+  #hasLostLink = false;
+  #tooLarge = 0;
+  /** The keys that all scans have returned. */
+  #scanned = 0;
 
   constructor(server: RedisServer, clock: Timers, notes: Notes) {
     this.#server = server;
@@ -64,19 +66,29 @@ class RedisReader {
   async *rows(redis: Redis): AsyncIterable<NumberedRow> {
     const info = await this.#info(redis);
     if (/^cluster_enabled:1/m.test(info)) return yield* this.#scanCluster(redis);
-    if (/^master_link_status:down/m.test(info))
-      this.#notes.warn("this replica has no link to its primary, so it may lack keys");
+    this.#checkLink(info);
     for (const [, database, keys] of info.matchAll(/^db(\d+):keys=([1-9]\d*)/gm))
       if (Number(database) !== this.#server.database)
         this.#notes.leaveOut(`database_${database}`, Number(keys));
-    yield* this.#scan(redis);
+    // A replica can lose its link at any time, and regain it before the scan ends.
+    yield* this.#scan(redis, async () => {
+      if (info !== "" && !this.#hasLostLink) this.#checkLink(await redis.info("replication"));
+    });
+  }
+
+  #checkLink(info: string): void {
+    if (!/^master_link_status:down/m.test(info)) return;
+    this.#hasLostLink = true;
+    this.#notes.warn(
+      "this replica has lost the link to its primary, so it may lack keys: import from the primary",
+    );
   }
 
   async #info(redis: Redis): Promise<string> {
     try {
       return await redis.info();
     } catch (error) {
-      if (!isRejection(error) || !/^(?:NOPERM|ERR)/.test(error.message)) throw error;
+      if (!isForbidden(error)) throw error;
       this.#notes.warn(
         "Redis rejects INFO, so the keys of other databases and cluster nodes are neither copied nor counted",
       );
@@ -85,42 +97,65 @@ class RedisReader {
   }
 
   async *#scanCluster(seed: Redis): AsyncIterable<NumberedRow> {
-    const { primaries, owners } = await this.#topology(seed);
+    const { primaries, owners, openSlots } = await topologyOf(seed, this.#server.host);
+    if (openSlots === undefined)
+      this.#notes.warn(
+        "Redis rejects CLUSTER NODES, so the keys of a slot that is being moved may be missed",
+      );
     for (const primary of primaries)
-      yield* overConnection(this.#server, primary, (redis) => this.#scanPrimary(redis, owners));
+      yield* overConnection(this.#server, primary, (redis) =>
+        this.#scanPrimary(redis, redisName(primary), owners),
+      );
   }
 
-  async *#scanPrimary(redis: Redis, owners: string): AsyncIterable<NumberedRow> {
+  /** No scan finds the keys that move to a node that was scanned earlier, so no slot may be moving. */
+  async *#scanPrimary(redis: Redis, name: string, owners: string): AsyncIterable<NumberedRow> {
+    rejectOpenSlots(await topologyOf(redis, this.#server.host));
+    const infoBefore = await redis.info();
+    const scannedBefore = this.#scanned;
     yield* this.#scan(redis);
-    // No scan finds the keys of a slot that has moved to a node that was scanned earlier.
-    if ((await this.#topology(redis)).owners !== owners)
+    const infoAfter = await redis.info();
+    const after = await topologyOf(redis, this.#server.host);
+    rejectOpenSlots(after);
+    if (after.owners !== owners)
       throw new CommandError(
         exitCodes.failed,
         "the Redis cluster moved slots during the copy: repeat the import",
       );
+    this.#checkComplete(name, this.#scanned - scannedBefore, infoBefore, infoAfter);
   }
 
-  async #topology(redis: Redis): Promise<Topology> {
-    const primaries = new Map<unknown, RedisAddress>();
-    const ranges: string[] = [];
-    for (const [first, last, primary] of await redis.cluster("SLOTS")) {
-      const [host, port, id] = primary ?? [];
-      // A node without an announced host is reached at the host of the URL.
-      primaries.set(id, { host: host || this.#server.host, port: Number(port) });
-      ranges.push(`${first}-${last} ${id}`);
-    }
-    return { primaries: [...primaries.values()], owners: ranges.sort().join() };
+  /**
+   * An aborted move leaves keys on a node that does not own their slot. SCAN of Redis 8.8 omits them, and
+   * only INFO counts them. Writes during the scan can also make the numbers differ.
+   */
+  #checkComplete(name: string, scanned: number, infoBefore: string, infoAfter: string): void {
+    const keyCount = new RegExp(`^db${this.#server.database}:keys=(\\d+)`, "m");
+    const keysOf = (info: string): number => Number(keyCount.exec(info)?.[1] ?? 0);
+    const changesOf = (info: string): string | undefined =>
+      /^rdb_changes_since_last_save:\d+/m.exec(info)?.[0];
+    const missed = Math.min(keysOf(infoBefore), keysOf(infoAfter)) - scanned;
+    if (missed <= 0) return;
+    const cause = `${name} has ${plural(missed, "key")} more than its scan returned`;
+    if (changesOf(infoBefore) === changesOf(infoAfter))
+      throw new CommandError(
+        exitCodes.failed,
+        `${cause}, as after an aborted move of a slot: start that move again, and finish it`,
+      );
+    this.#notes.warn(`${cause}, because of writes during the copy or an aborted move of a slot`);
   }
 
-  async *#scan(redis: Redis): AsyncIterable<NumberedRow> {
+  async *#scan(redis: Redis, afterPage?: () => Promise<void>): AsyncIterable<NumberedRow> {
     let cursor = "0";
     do {
       const [next, keys] = await redis.scanBuffer(cursor, "COUNT", scanKeys);
       cursor = next.toString();
+      this.#scanned += keys.length;
       for (const group of await this.#groupsOf(redis, keys)) {
         for (const row of await forAll(redis, group, (key) => this.#read(redis, key)))
           if (row !== undefined) yield { number: ++this.#count, row };
       }
+      await afterPage?.();
     } while (cursor !== "0");
   }
 
@@ -147,7 +182,13 @@ class RedisReader {
     if (key.length === 0) return this.#leaveOut("empty_key");
     const bytes = await redis.strlen(key).catch((error) => this.#leaveOutOtherType(redis, key, error));
     if (bytes === undefined) return undefined;
-    return key.length > keyBytesMax || bytes > valueBytesMax ? this.#leaveOut("too_large") : bytes;
+    if (key.length <= keyBytesMax && bytes <= valueBytesMax) return bytes;
+    this.#tooLarge += 1;
+    if (this.#tooLarge <= namedKeysMax)
+      this.#notes.warn(
+        `leaving out "${excerpt(jsonBytesOf(key))}": no cluster accepts a ${bytes > valueBytesMax ? `value of ${bytes}` : `key of ${key.length}`} bytes`,
+      );
+    return this.#leaveOut("too_large");
   }
 
   /** @returns undefined if the key is left out */
@@ -185,6 +226,14 @@ class RedisReader {
   #leaveOut(reason: string): undefined {
     this.#notes.leaveOut(reason);
   }
+}
+
+function rejectOpenSlots({ openSlots: [slot] = [] }: Topology): void {
+  if (slot === undefined) return;
+  throw new CommandError(
+    exitCodes.failed,
+    `the Redis cluster is moving slot ${slot}: repeat the import after that move is finished`,
+  );
 }
 
 /** Runs `request` for all keys at once, and sends their first commands in one write to the socket. */

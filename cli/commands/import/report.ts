@@ -1,8 +1,10 @@
+import { BackupError } from "#backup";
 import { plural } from "#runtime";
 import { print } from "../../api/documents.ts";
 import type { Context } from "../../command.ts";
 import { KeyProgress } from "../../output/key-progress.ts";
 import type { Checked } from "./check.ts";
+import type { Replaced } from "./replacements.ts";
 import { excerpt, type Notes, type Source } from "./source.ts";
 
 interface Counts {
@@ -34,20 +36,27 @@ export class Report implements Notes {
     this.#leftOut.set(reason, (this.#leftOut.get(reason) ?? 0) + count);
   }
 
-  /** @returns the exit code */
-  printImport(source: Source, { imported, expired }: Counts): number {
-    return this.#print(source, { imported, expired }, `imported ${plural(imported, "key")}\n`);
+  /**
+   * @param replaced - an error if the keys could not be counted
+   * @returns the exit code
+   */
+  printImport(source: Source, { imported, expired }: Counts, replaced: Replaced | BackupError): number {
+    const isCounted = !(replaced instanceof BackupError);
+    if (!isCounted) this.warn(`cannot tell how many keys were replaced: ${replaced.message}`);
+    else if (replaced.count > 0) this.log(`replaced ${replacedText(replaced)}`);
+    const result = { imported, expired, replaced: isCounted ? replaced.count : null };
+    return this.#print(source, result, `imported ${plural(imported, "key")}\n`);
   }
 
   /** @returns the exit code */
-  printDryRun(source: Source, { live, expired, samples }: Checked): number {
-    const result = { imported: live, expired, dry_run: true };
-    const lines = samples.map(({ key, value }) => `  ${excerpt(key)} ${excerpt(value)}\n`);
-    return this.#print(
-      source,
-      result,
-      `would import ${plural(live, "key")}${live > 0 ? ", starting with" : ""}\n${lines.join("")}`,
-    );
+  printDryRun(source: Source, { live, expired, samples }: Checked, replaced: Replaced): number {
+    const result = { imported: live, expired, replaced: replaced.count, dry_run: true };
+    const lines = [
+      `would import ${plural(live, "key")}${live > 0 ? ", starting with" : ""}`,
+      ...samples.map(({ key, value }) => `  ${excerpt(key)} ${excerpt(value)}`),
+      `would replace ${replacedText(replaced)}`,
+    ];
+    return this.#print(source, result, `${lines.join("\n")}\n`);
   }
 
   #print({ name }: Source, result: Counts, text: string): number {
@@ -63,4 +72,9 @@ export class Report implements Notes {
     this.log(`left out ${plural(leftOut, "key")} (${counts.join(", ")})`);
     return print(this.#context, { ...result, left_out: Object.fromEntries(reasons) }, () => text);
   }
+}
+
+function replacedText({ count, first }: Replaced): string {
+  const example = first === undefined ? "" : `, first "${excerpt(first)}" (--prefix keeps sources apart)`;
+  return `${plural(count, "existing key")}${example}`;
 }

@@ -11,13 +11,20 @@ export interface NumberedRow {
   /** The position in the source, counted from 1 in the source's `unit`. */
   readonly number: number;
   readonly row: Row;
+  /** An earlier row of the source has the same key. */
+  readonly isRepeat?: boolean | undefined;
 }
+
+/** A numbered row in the form that a batch takes. */
+export type BatchRow = Row & Omit<NumberedRow, "row">;
 
 export interface Source {
   /** The name in messages. It contains no password. */
   readonly name: string;
   /** Absent if the source has no order in which a user could find a position. */
   readonly unit?: "line" | "record" | "row";
+  /** The content types are the reader's choice, so `--content-type` replaces them. */
+  readonly hasDefaultTypes?: boolean;
   /** Decoded and valid rows. Iterating throws a TextError or a CommandError at the first bad one. */
   readonly rows: AsyncIterable<NumberedRow>;
 }
@@ -39,12 +46,17 @@ export interface TextInput {
 
 /** A parser's position in a file, which names the current record in errors and limits its length. */
 export class Position {
-  #number = 1;
+  #number: number;
   #length = 0;
   readonly #prefix: string;
 
-  constructor(name: string, unit: "record" | "row") {
+  constructor(name: string, unit: "record" | "row", first = 1) {
     this.#prefix = `${name}, ${unit}`;
+    this.#number = first;
+  }
+
+  get number(): number {
+    return this.#number;
   }
 
   /** Ends the current record. */
@@ -67,10 +79,10 @@ export class Position {
    * @param fields - as in a line of `kvorum export`
    * @throws TextError if the cluster would reject them
    */
-  row(fields: object): NumberedRow {
+  row(fields: object, number: number = this.#number): NumberedRow {
     const row = parseRow(fields);
-    if (typeof row === "string") throw this.error(row);
-    return { number: this.#number, row };
+    if (typeof row === "string") throw this.error(row, number);
+    return { number, row };
   }
 
   describe(number: number = this.#number): string {
@@ -80,6 +92,31 @@ export class Position {
   error(cause: string, number?: number): TextError {
     return new TextError(this.describe(number), undefined, cause);
   }
+}
+
+/** Names a row in a message, as far as its source has positions. */
+export function placeOf({ name, unit }: Source, number: number): string {
+  return unit === undefined ? name : `${name}, ${unit} ${number}`;
+}
+
+/** Lists the first names of columns or fields for a message. */
+export function listNames(names: readonly string[]): string {
+  const listedMax = 20;
+  return names
+    .slice(0, listedMax)
+    .map((name) => `"${excerpt(name)}"`)
+    .join(", ");
+}
+
+/**
+ * The cause for a JSON record that lacks its key or its value.
+ * @param filter - the start of the jq filter that yields the records of the file
+ */
+export function missingField(name: "key" | "value", record: object, filter = ""): string {
+  const fields = Object.keys(record);
+  const found = fields.length === 0 ? "" : ` among ${listNames(fields)}`;
+  const id = name === "key" ? "id" : "key";
+  return `"${name}" is missing${found}: to store each whole record under its "${id}", convert the file with jq -c '${filter}{key: (.${id} | tostring), value: .}'`;
 }
 
 /** Formats a key, a value or a name from the source for one line of a message. */

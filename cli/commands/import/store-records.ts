@@ -3,7 +3,7 @@ import { type JsonBytes, jsonBytesOf } from "#backup";
 import { consulContentType, consulFlagsMax, consulKeyspace } from "#proto";
 import type { Document } from "../../api/documents.ts";
 import type { Format } from "./flags.ts";
-import type { Notes, NumberedRow, Position } from "./source.ts";
+import { missingField, type Notes, type NumberedRow, type Position } from "./source.ts";
 
 /** The keys without a value that an export of etcd may start with. */
 const valuelessMax = 10_000;
@@ -20,6 +20,21 @@ export function decodeBase64(text: unknown): Buffer | undefined {
   if (typeof text !== "string") return undefined;
   const bytes = Buffer.from(text, "base64");
   return bytes.toString("base64") === text ? bytes : undefined;
+}
+
+/**
+ * Why a record without the metadata of a store cannot be read.
+ * @param isListed - the record is an item of an array
+ */
+function causeOfUnknown(record: Document, isListed: boolean): string {
+  const filter = isListed ? ".[] | " : "";
+  const value = "Value" in record ? record["Value"] : record["value"];
+  if (!("key" in record || "Key" in record)) return missingField("key", record, filter);
+  if (value === undefined) return missingField("value", record, filter);
+  const convert = `convert it with jq -c '${isListed ? ".[]" : "."}' to one object per line`;
+  return decodeBase64(value) === undefined
+    ? `this JSON is not an export of Consul or etcd: ${convert}`
+    : `cannot tell whether this JSON is in base64: for an export of Consul or etcd, pass --format consul or --format etcd; otherwise ${convert}`;
 }
 
 export interface RecordOptions {
@@ -51,15 +66,14 @@ export class RecordDecoder {
     this.#notes = notes;
   }
 
-  /** @returns the rows that can be written now */
-  decode(record: Document): readonly NumberedRow[] {
+  /**
+   * @param isListed - the record is an item of an array
+   * @returns the rows that can be written now
+   */
+  decode(record: Document, isListed: boolean): readonly NumberedRow[] {
     const shown = storeOf(record);
     const store = this.#options.format ?? shown;
-    if (store === undefined)
-      throw this.#position.error(
-        "cannot tell whether this JSON is in base64: for an export of Consul or etcd, pass --format consul or --format etcd; " +
-          `otherwise convert it with jq -c to one object per line, such as {"key":"a","value":"1"}`,
-      );
+    if (store === undefined) throw this.#position.error(causeOfUnknown(record, isListed));
     if (shown !== undefined && shown !== store)
       throw this.#position.error(`has the fields of --format ${shown}, not of --format ${store}`);
     return store === "consul" ? this.#consul(record) : this.#etcd(record);

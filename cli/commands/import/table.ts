@@ -1,19 +1,17 @@
 import { plural } from "#runtime";
-import { excerpt, type Notes, type NumberedRow, type Position } from "./source.ts";
+import { excerpt, listNames, type Notes, type NumberedRow, type Position } from "./source.ts";
+import { totalsIn } from "./totals.ts";
 
-/** Limits of the first keys, which are remembered in order to notice a key column that is not unique. */
-const seenKeysMax = 250_000;
-const seenLengthMax = 16 * 2 ** 20;
-/** The names of columns that an error lists. */
-const listedMax = 20;
-
-/** Names of columns. */
+/** Where a table has its keys and values. */
 export interface Layout {
+  /** The name of a column. */
   readonly key: string;
   /** Undefined: the value is the row as a JSON object. */
   readonly value: string | undefined;
   /** Undefined: the first row is the header. */
   readonly names: readonly string[] | undefined;
+  /** Undefined: the user has not said whether the last row is data. */
+  readonly footerRows: number | undefined;
 }
 
 /** @returns the index of the column with this name, or else of the only one that differs in case; or -1 */
@@ -31,16 +29,20 @@ interface Header {
   readonly valueAt: number | undefined;
 }
 
+interface Cells {
+  readonly number: number;
+  readonly cells: readonly string[];
+}
+
 /** Turns the cells of a table into rows. A cell stays text, so that no number or date is misread. */
 export class Table {
   readonly #layout: Layout;
   readonly #position: Position;
   readonly #notes: Notes;
   #header: Header | undefined;
-  readonly #seen = new Set<string>();
-  #seenLength = 0;
-  #hasForgotten = false;
-  #repeats: { count: number; readonly first: string } | undefined;
+  /** The latest rows, which may turn out to be the footer. */
+  readonly #held: Cells[] = [];
+  #hasSuspectRow = false;
   #hasPadding = false;
 
   /** @throws TextError if the given names lack a chosen column */
@@ -52,19 +54,40 @@ export class Table {
   }
 
   /**
-   * @returns undefined for a header or an empty row
+   * Takes the row at the current position.
+   * @returns the next row that is known to precede the footer, if there is one
    * @throws TextError
    */
-  decode(cells: readonly string[]): NumberedRow | undefined {
+  add(cells: readonly string[]): NumberedRow | undefined {
     if (cells.every((cell) => cell.trim() === "")) return undefined;
     if (this.#header === undefined) {
       this.#setHeader(cells.map((cell) => cell.trim()));
       return undefined;
     }
-    const { names, keyAt, valueAt } = this.#header;
+    this.#held.push({ number: this.#position.number, cells });
+    const next = this.#held.length > (this.#layout.footerRows ?? 1) ? this.#held.shift() : undefined;
+    return next && this.#decode(this.#header, next, false);
+  }
+
+  /**
+   * @returns the last row, unless it belongs to the footer
+   * @throws TextError
+   */
+  end(): NumberedRow | undefined {
+    const [last] = this.#held;
+    if (last === undefined || this.#header === undefined) return undefined;
+    if (this.#layout.footerRows === undefined) return this.#decode(this.#header, last, true);
+    this.#notes.leaveOut("footer", this.#held.length);
+    return undefined;
+  }
+
+  #decode({ names, keyAt, valueAt }: Header, row: Cells, isLast: boolean): NumberedRow | undefined {
+    const { number, cells } = row;
+    const advice = isLast ? "; if this last row is not data, pass --skip-footer 1" : "";
     if (cells.length !== names.length)
       throw this.#position.error(
-        `has ${plural(cells.length, "cell")}, but the table has ${plural(names.length, "column")}`,
+        `has ${plural(cells.length, "cell")}, but the table has ${plural(names.length, "column")}${advice}`,
+        number,
       );
     // Concatenated files repeat their header.
     if (cells.every((cell, i) => cell.trim() === names[i])) {
@@ -72,21 +95,33 @@ export class Table {
       return undefined;
     }
     const key = cells[keyAt] ?? "";
-    this.#checkPadding(valueAt === undefined ? cells : [key, cells[valueAt] ?? ""]);
-    this.#checkKey(key);
+    if (key === "")
+      throw this.#position.error(`the key column "${this.#layout.key}" is empty${advice}`, number);
+    if (this.#layout.footerRows !== 0) this.#checkFooter(row, key, isLast);
+    this.#checkPadding(valueAt === undefined ? cells : [key, cells[valueAt] ?? ""], number);
     return this.#position.row(
       valueAt === undefined
-        ? { key, value: this.#objectOf(names, cells), content_type: "application/json" }
+        ? { key, value: this.#objectOf(names, row), content_type: "application/json" }
         : { key, value: cells[valueAt], content_type: "text/plain; charset=utf-8" },
+      number,
     );
   }
 
-  /** Reports the repeated keys. */
-  end(): void {
-    if (this.#repeats === undefined) return;
-    const { count, first } = this.#repeats;
-    const rows = `${this.#hasForgotten ? "at least " : ""}${plural(count, "row")}`;
-    this.#notes.warn(`${first}; the last row of a key stays, which replaces ${rows} in all`);
+  /** Totals and notes have as many cells as data, so only their contents show what they are. */
+  #checkFooter({ number, cells }: Cells, key: string, isLast: boolean): void {
+    const totals = totalsIn(cells);
+    if (isLast && totals === "likely")
+      throw this.#position.error(
+        `"${excerpt(key)}" looks like a row of totals: pass --skip-footer 1 to leave it out, or --skip-footer 0 to import it`,
+        number,
+      );
+    const isNote = isLast && cells.length > 1 && /\S \S/.test(key) && cells.join("") === key;
+    const isSuspect = isNote || totals === "likely" || (isLast && totals === "possible");
+    if (!isSuspect || this.#hasSuspectRow) return;
+    this.#hasSuspectRow = true;
+    this.#notes.warn(
+      `${this.#position.describe(number)} looks like ${isNote ? "a note" : "a row of totals"}, but becomes the key "${excerpt(key)}"; --skip-footer N leaves out the last N rows`,
+    );
   }
 
   #setHeader(names: readonly string[]): void {
@@ -104,39 +139,24 @@ export class Table {
   #column(names: readonly string[], name: string): number {
     const at = findColumn(names, name);
     if (at >= 0) return at;
-    const listed = names.slice(0, listedMax).map((each) => `"${excerpt(each)}"`);
     throw this.#position.error(
-      `no column "${name}" among ${listed.join(", ")}: the first row must be the header, unless --columns gives the names`,
+      `no column "${name}" among ${listNames(names)}: the first row must be the header, unless --columns gives the names`,
     );
   }
 
-  #objectOf(names: readonly string[], cells: readonly string[]): string {
+  #objectOf(names: readonly string[], { number, cells }: Cells): string {
     const fields: string[] = [];
     for (const [i, name] of names.entries()) {
       if (name !== "") fields.push(`${JSON.stringify(name)}:${JSON.stringify(cells[i])}`);
       else if (cells[i] !== "")
-        throw this.#position.error(`column ${i + 1} has a value, but no name in the header`);
+        throw this.#position.error(`column ${i + 1} has a value, but no name in the header`, number);
     }
     return `{${fields.join(",")}}`;
   }
 
-  #checkPadding(cells: readonly string[]): void {
+  #checkPadding(cells: readonly string[], number: number): void {
     if (this.#hasPadding || cells.every((cell) => cell === cell.trim())) return;
     this.#hasPadding = true;
-    this.#notes.warn(`${this.#position.describe()}: white space around a cell is stored with it`);
-  }
-
-  #checkKey(key: string): void {
-    if (key === "") throw this.#position.error(`the key column "${this.#layout.key}" is empty`);
-    if (this.#seen.has(key)) {
-      this.#repeats ??= {
-        count: 0,
-        first: `${this.#position.describe()}: the key "${excerpt(key)}" is repeated`,
-      };
-      this.#repeats.count += 1;
-    } else if (this.#seen.size < seenKeysMax && this.#seenLength < seenLengthMax) {
-      this.#seen.add(key);
-      this.#seenLength += key.length;
-    } else this.#hasForgotten = true;
+    this.#notes.warn(`${this.#position.describe(number)}: white space around a cell is stored with it`);
   }
 }

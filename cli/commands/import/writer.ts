@@ -1,16 +1,9 @@
-import {
-  batchesOf,
-  type Environment,
-  interruptible,
-  isExpired,
-  putAll,
-  type Row,
-  WrittenStructures,
-} from "#backup";
+import { batchesOf, type Environment, interruptible, isExpired, putAll, WrittenStructures } from "#backup";
 import { plural } from "#runtime";
 import { newAction, withAction } from "../../api/action.ts";
 import type { KeyProgress } from "../../output/key-progress.ts";
-import type { NumberedRow, Source } from "./source.ts";
+import type { Replacements } from "./replacements.ts";
+import type { BatchRow, NumberedRow, Source } from "./source.ts";
 
 /** Writes rows in order, and knows after a failure which of them were written. */
 export class Writer {
@@ -19,6 +12,7 @@ export class Writer {
   readonly structures: WrittenStructures = new WrittenStructures();
   readonly #environment: Environment;
   readonly #base: string;
+  readonly #replacements: Replacements;
   /** Every row up to this number is written, expired or left out. */
   #completeTo = 0;
   /** Numbers of rows in the batch that failed. */
@@ -26,9 +20,10 @@ export class Writer {
   readonly #unknown: number[] = [];
 
   /** @param base - the keyspace's path */
-  constructor(environment: Environment, base: string) {
+  constructor(environment: Environment, base: string, replacements: Replacements) {
     this.#environment = environment;
     this.#base = base;
+    this.#replacements = replacements;
   }
 
   /** @throws BackupError, and the errors of `rows` */
@@ -36,6 +31,7 @@ export class Writer {
     const api = withAction(this.#environment.cluster.open(), newAction("import"));
     const untilInterrupted = interruptible(this.#environment);
     for await (const batch of untilInterrupted(batchesOf(this.#live(rows)))) {
+      await this.#replacements.countBeforeWrite(batch);
       const { outcomes, error } = await putAll(this.#environment, api, this.#base, batch);
       for (const [i, { key, number }] of batch.entries()) {
         const kind = outcomes[i]?.kind;
@@ -63,10 +59,10 @@ export class Writer {
     return `${imported}${written}${unknown}; no other ${unit} was written`;
   }
 
-  async *#live(rows: AsyncIterable<NumberedRow>): AsyncIterable<Row & { readonly number: number }> {
-    for await (const { number, row } of rows) {
+  async *#live(rows: AsyncIterable<NumberedRow>): AsyncIterable<BatchRow> {
+    for await (const { number, row, isRepeat } of rows) {
       if (isExpired(row, this.#environment.clock)) this.expired += 1;
-      else yield { number, ...row };
+      else yield { number, isRepeat, ...row };
     }
   }
 }
