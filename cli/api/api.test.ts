@@ -119,6 +119,19 @@ describe("over https", () => {
     expect(ended.err).toContain(message);
     expect(ended.code).toBe(code);
   });
+
+  it("the wrong scheme is reported with the URL to try", async () => {
+    const get = (base: string) => first.kvorum(["get", "k", "--url", base, "--timeout", "60s"]);
+    const [plain, secure] = [url.replace("https", "http"), first.url.replace("http", "https")];
+    expect(await get(plain)).toMatchObject({
+      code: 5,
+      err: `kvorum: ${plain}: the server closed the connection without a response; if it uses TLS, try ${url}\n`,
+    });
+    expect(await get(secure)).toMatchObject({
+      code: 5,
+      err: `kvorum: ${secure}: the server does not use TLS: try ${first.url}\n`,
+    });
+  });
 });
 
 describe("a retry", () => {

@@ -1,4 +1,9 @@
-import type { Query as ClientQuery, Request as ClientRequest, Failure } from "#client/calls";
+import {
+  type Query as ClientQuery,
+  type Request as ClientRequest,
+  type Failure,
+  schemeAdvice,
+} from "#client/calls";
 import { type Request as CommonRequest, errorCode, type Query } from "#proto/responses";
 import {
   CommandError,
@@ -49,8 +54,9 @@ export class ConnectionError extends RequestError {
   /** The code of Node's error, such as `CERT_HAS_EXPIRED`. */
   readonly code: string;
 
-  constructor(origin: string, code: string) {
-    super(exitCodes.unavailable, `${origin}: ${code}: ${hintOf(code)}`);
+  /** @param advice - replaces the code and its hint in the message */
+  constructor(origin: string, code: string, advice?: string) {
+    super(exitCodes.unavailable, `${origin}: ${advice ?? `${code}: ${hintOf(code)}`}`);
     this.code = code;
   }
 }
@@ -120,11 +126,13 @@ export class RetryPolicy {
     const reason = code === "timeout" ? "timed out" : errorCode(cause);
     if (reason === "ERR_INVALID_CHAR") return new RequestError(exitCodes.failed, (cause as Error).message);
     const { origin } = new URL(url);
+    const advice = schemeAdvice(origin, cause);
     // A server rejects a client certificate only after the handshake, but without reading the request.
-    if (this.#connected === 0 || /^ERR_SSL_.*ALERT/.test(reason)) return new ConnectionError(origin, reason);
+    if (this.#connected === 0 || /^ERR_SSL_.*ALERT/.test(reason))
+      return new ConnectionError(origin, reason, advice);
     return new RequestError(
       isWrite ? exitCodes.unknown : exitCodes.unavailable,
-      `${origin}: ${reason}: no complete response`,
+      `${origin}: ${advice ?? `${reason}: no complete response`}`,
     );
   }
 }

@@ -314,7 +314,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
       state.span?.note({ url: urlOf(index), attempt: state.started });
       return send(addressOf(plan, index), outgoing, limit).catch((error: unknown) => {
         options.signal?.throwIfAborted();
-        return doubting(outgoing, failureOfError(error));
+        return doubting(outgoing, failureOfError(error, urlOf(index)));
       });
     };
     // An attempt that is not hedged leaves time for the remaining addresses of its round.

@@ -2,7 +2,7 @@ import type { ApiType, Outcome } from "#proto";
 import { type Code, KvorumError } from "../base/errors.ts";
 import { timedOut } from "../base/within.ts";
 import { jsonOf } from "../transport/http.ts";
-import { ifUnsent, type NetworkError } from "../transport/platform.ts";
+import { ifUnsent, type NetworkError, schemeAdvice } from "../transport/platform.ts";
 
 /** Why one attempt failed. */
 export interface Failure {
@@ -65,8 +65,11 @@ function failureOfProblem(status: number, problem: Problem): Failure {
   };
 }
 
-/** @param error - what `fetch` threw, or `timedOut` */
-export function failureOfError(error: unknown): Failure {
+/**
+ * @param error - what `fetch` threw, or `timedOut`
+ * @param url - the address of the attempt
+ */
+export function failureOfError(error: unknown, url = ""): Failure {
   if (error instanceof Unfinished)
     return { ...failureOfProblem(error.problem.status ?? 503, error.problem), isPartial: true };
   const common = { retryable: true, retryAfterMs: 0, cause: error, outcome: "unknown" } as const;
@@ -74,7 +77,7 @@ export function failureOfError(error: unknown): Failure {
     return { ...common, code: "timeout", label: "timeout", detail: "the request timed out", status: 504 };
   const { message, cause } = (error ?? {}) as { message?: string; cause?: NetworkError };
   const label = cause?.code ?? "unreachable";
-  const detail = cause?.message || (message ?? String(error));
+  const detail = schemeAdvice(url, error) ?? (cause?.message || (message ?? String(error)));
   return { ...common, code: "unavailable", detail, label, status: 503, ...ifUnsent(cause, detail) };
 }
 

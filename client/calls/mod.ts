@@ -6,6 +6,7 @@
 
 export { defaultSeams } from "../transport/defaults.ts";
 export { type NodeResponse, nodeFetch } from "../transport/node-fetch.ts";
+export { schemeAdvice } from "../transport/platform.ts";
 export {
   Caller,
   type CallOptions,

@@ -10,3 +10,5 @@ export const cheapest: typeof platform.cheapest = (global) => global;
 
 /** A browser does not say why a request failed, so it may always have been sent (R24). */
 export const ifUnsent: typeof platform.ifUnsent = () => undefined;
+
+export const schemeAdvice: typeof platform.schemeAdvice = () => undefined;

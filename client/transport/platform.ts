@@ -82,6 +82,24 @@ function isUnconnected({ code = "", message = "", syscall, errors }: NetworkErro
   return call === "getaddrinfo" || (call === "connect" && code !== "ECONNRESET");
 }
 
+/**
+ * Explains an error that the wrong scheme in `url` would cause. A TLS server closes a plain connection
+ * without a response, as does a server that is killed, so that advice is conditional and proves no outcome.
+ * @param error - what `fetch` threw
+ */
+export function schemeAdvice(url: string, error: unknown): string | undefined {
+  const { message, cause } = (error ?? {}) as { message?: string; cause?: NetworkError };
+  const [, scheme, rest] = /^(https?)(:.*)/.exec(url) ?? [];
+  // OpenSSL reports a plain response as an invalid record.
+  if (scheme === "https" && /wrong.version.number|packet.length.too.long/i.test(cause?.message ?? ""))
+    return `the server does not use TLS: try http${rest}`;
+  // After the head of a response, the message is "terminated".
+  const isClosed =
+    message === "fetch failed" && /^(ECONNRESET|EPIPE|UND_ERR_SOCKET)$/.test(cause?.code ?? "");
+  if (scheme !== "http" || !isClosed) return undefined;
+  return `the server closed the connection without a response; if it uses TLS, try https${rest}`;
+}
+
 /** The part of `AsyncLocalStorage` that the client uses. */
 export interface AsyncStorage<T> {
   getStore(): T | undefined;

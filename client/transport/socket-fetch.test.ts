@@ -213,3 +213,24 @@ it("a TLS connection serves the next request after a watch has ended with its ev
   await first.body!.getReader().cancel();
   expect((await socketFetch(url, init)!).status).toBe(200);
 });
+
+it.each([
+  ["its own transport", {}],
+  ["fetch", { fetch }],
+])("the wrong scheme is reported with the URL to try, over %s", async (_, options) => {
+  const secure = https.createServer().listen(0, "127.0.0.1");
+  onTestFinished(() => void secure.close());
+  await once(secure, "listening");
+  const address = `127.0.0.1:${(secure.address() as AddressInfo).port}`;
+  const open = (url: string) => new Kvorum({ url, retry: false, timeout: "60s", ...options });
+  const advice = `if it uses TLS, try https://${address} `;
+  await expect(open(`http://${address}`).admin.getCluster()).rejects.toThrow(advice);
+  await expect(open(`http://${address}`).put("a", 1)).rejects.toMatchObject({
+    message: expect.stringContaining(advice),
+    outcome: "unknown",
+  });
+  const { origin } = await serve((socket) => socket.end(response("cut short").slice(0, -1)));
+  await expect(open(origin.replace("http", "https")).get("a")).rejects.toThrow(`not use TLS: try ${origin} `);
+  // A server that has begun a response speaks the right protocol.
+  await expect(open(origin).get("a")).rejects.toMatchObject({ message: expect.not.stringContaining("TLS") });
+});
