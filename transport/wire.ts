@@ -41,4 +41,6 @@ export interface ServerWire extends Wire {
   readonly server: string;
   /** The name that the server announces. */
   readonly serverName: string;
+  /** The version that the server announces. */
+  readonly serverVersion: string;
 }

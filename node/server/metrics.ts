@@ -20,8 +20,10 @@ export function transportValues(
   { mesh, rpc }: AssembledNode | AssembledRouter,
   selector?: ServerSelector,
 ): MetricValues {
+  const isConnected = selector !== undefined && mesh.connected;
   return {
-    kvorum_transport_server: selector !== undefined && mesh.connected ? { [selector.server]: 1 } : {},
+    kvorum_transport_server: isConnected ? { [selector.server]: 1 } : {},
+    kvorum_transport_server_info: isConnected ? { [selector.serverVersion]: 1 } : {},
     kvorum_transport_server_changes_total: selector?.moves ?? {},
     kvorum_transport_packets_sent_total: mesh.stats.packetsSent,
     kvorum_transport_packets_received_total: mesh.stats.packetsReceived,

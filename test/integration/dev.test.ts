@@ -92,6 +92,12 @@ it("dev from nothing: 16 shards of three voters, every node reads every node's w
   expect([...leadersPerNode(shards).keys()].sort()).toEqual(["n1", "n2", "n3"]);
 });
 
+it("doctor gives a development cluster no advice for deployments", async () => {
+  const { out } = await kvorum(["doctor", "--url", n1.url], folder);
+  expect(out).toMatch(/^ok +cluster: /m);
+  expect(out).not.toMatch(/^warning +(node|nats-server|versions|replicas|archive|empty nodes):/m);
+});
+
 it("--memory reaches each node and sizes its caches, whose misses are counted", async () => {
   await n2.call("GET", "/v1/kv/never-written?consistency=stale");
   const page = textOf(await n2.call("GET", "/metrics"));

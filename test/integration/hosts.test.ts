@@ -1,4 +1,4 @@
-/** `kvorum host`: one replica per host, restarts, start-up errors, and the end of the supervisor. */
+/** `kvorum host`: one replica per host, restarts, start-up errors, `doctor`, and the end of a host. */
 // @module-tag slow
 import { join } from "node:path";
 import { expect, it } from "vitest";
@@ -75,6 +75,15 @@ it("kvorum host: one replica per host (R60), restart after a crash, clear errors
   await a.stop();
   expect(a.exit).toEqual({ code: 0, signal: null });
   expect(processesNaming(join(folder, "host-a"))).toEqual([]);
+  // The node that stopped last may still count as up.
+  const run = (command: string) =>
+    kvorum([command, "--url", `http://127.0.0.1:${port + 3}`, "--timeout", "30s"], folder);
+  const [status, doctor] = await Promise.all([run("status"), run("doctor")]);
+  expect(status.out).toMatch(/^unreachable +a-\d, a-\d, a-\d on host a /);
+  expect(doctor.out).toMatch(/^warning +unreachable: a-\d, a-\d, a-\d on host a /);
+  expect(doctor.out).toContain(`versions: Node ${process.versions.node}, used by 127.0.0.1:${port + 3}`);
+  expect(doctor.out).toMatch(/versions: nats-server 2\.\d+.*\n/);
+  expect(doctor.out).toMatch(/^warning +archive: none/m);
   await Promise.all([b.kill(), c.kill()]);
   await until(
     "the nodes of killed supervisors stop",

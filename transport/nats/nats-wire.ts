@@ -229,6 +229,10 @@ class NatsWire implements ServerWire {
     return this.#connection.info?.server_name ?? "";
   }
 
+  get serverVersion(): string {
+    return this.#connection.info?.version ?? "";
+  }
+
   publish(subject: string, data: Uint8Array, reply?: string): boolean {
     if (!this.#connected) return false;
     try {

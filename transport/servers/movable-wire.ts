@@ -53,6 +53,10 @@ export class MovableWire implements ServerWire {
     return this.#current.serverName;
   }
 
+  get serverVersion(): string {
+    return this.#current.serverVersion;
+  }
+
   get subjects(): string[] {
     return [...this.#subscriptions].map(({ subject }) => subject);
   }

@@ -78,6 +78,10 @@ export class ServerSelector {
     return this.#options.wire.server;
   }
 
+  get serverVersion(): string {
+    return this.#options.wire.serverVersion;
+  }
+
   /** Sets the source of the cluster's size. While the size is 0, every round tries other servers. */
   expectNodes(count: () => number): void {
     this.#nodeCount = count;

@@ -373,6 +373,7 @@ class SimWire implements ServerWire {
   readonly host: string;
   readonly server: string;
   readonly serverName: string;
+  readonly serverVersion: string = "simulated";
   readonly #network: SimNetwork;
   #connected = false;
   #notifiedConnected = false;

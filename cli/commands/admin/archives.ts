@@ -37,7 +37,7 @@ function periodText({ from, to }: ApiType<"ArchivePeriod">): string {
   return `${formatTime(from)} to ${formatTime(to)}`;
 }
 
-function ageText(ms: number | undefined): string {
+export function ageText(ms: number | undefined): string {
   if (ms === undefined) return "never";
   if (ms < 120_000) return `${Math.round(ms / 1_000)} s ago`;
   return ms < 7_200_000 ? `${Math.round(ms / 60_000)} min ago` : `${Math.round(ms / 3_600_000)} h ago`;

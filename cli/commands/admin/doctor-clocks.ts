@@ -1,5 +1,5 @@
 /**
- * The checks of `kvorum doctor` for the clocks of shards and nodes.
+ * The check of `kvorum doctor` for the clocks of shards.
  * @module
  */
 import { plural } from "#runtime";
@@ -26,16 +26,6 @@ export function shardClockFindings({ shard_clocks: clocks }: Received<"Cluster">
     return [{ check: "clocks", verdict: "ok", detail: `${shards}, none ahead of the nodes' time` }];
   const detail = `${shards}, ${ahead} ahead of the nodes' time by up to ${leadText(aheadMs)}. ${effects}`;
   return [{ check: "clocks", verdict: "warning", detail }];
-}
-
-export function nodeClockFindings(nodes: readonly Received<"Node">[]): Finding[] {
-  return nodes
-    .filter((node) => node.clock_off === true)
-    .map(({ name }) => ({
-      check: "clocks",
-      verdict: "warning",
-      detail: `the system clock of ${name} disagrees with most nodes, so it leads no shard: correct it`,
-    }));
 }
 
 function leadText(ms: number): string {

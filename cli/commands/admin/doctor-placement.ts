@@ -1,7 +1,10 @@
 /** The checks of `kvorum doctor` that concern where the shards are. @module */
+import { coreLabel } from "#proto";
+import { plural } from "#runtime";
 import type { Admin } from "../../api/admin.ts";
 import type { Received } from "../../api/response-types.ts";
 import { show } from "../../output/table.ts";
+import { hostOf, type Survey } from "./node-health.ts";
 
 export interface Finding {
   readonly check: string;
@@ -11,6 +14,8 @@ export interface Finding {
 
 /** Merges keep a shard for each node. Fewer empty shards beyond those cost too little to mention. */
 const surplusShardsMin = 8;
+/** The fewest hosts that tolerate a failure, because the replicas of a shard never share one. */
+const hostsMin = 3;
 
 /** An earlier release reports none of these, and gets no verdict on them. */
 export function placementFindings(cluster: Received<"Cluster">): Finding[] {
@@ -21,11 +26,55 @@ export function placementFindings(cluster: Received<"Cluster">): Finding[] {
   }
   const warning = cluster.placement?.warning;
   if (warning !== undefined) findings.push({ check: "placement", verdict: "warning", detail: warning });
-  for (const { nodes = [], cause, reason } of cluster.empty_nodes ?? []) {
-    const verdict = cause === "pending" || cause === "no_shards" ? "ok" : "warning";
-    findings.push({ check: "empty nodes", verdict, detail: `${nodes.join(", ")}: ${show(reason)}` });
-  }
   return findings;
+}
+
+/**
+ * An unreachable node is left out, because its finding comes first. Too few shards are normal for the nodes
+ * of `kvorum host`, which starts one for each core, and for a development cluster.
+ */
+export function emptyNodeFindings(
+  { cluster, nodes, unreachable }: Survey,
+  isDevelopment: boolean,
+): Finding[] {
+  const absent = new Set(unreachable.map(({ name }) => name));
+  const cores = new Set(nodes.filter(({ labels = {} }) => coreLabel in labels).map(({ name }) => name));
+  return (cluster.empty_nodes ?? []).flatMap(({ nodes: empty = [], cause, reason }): Finding[] => {
+    const names = empty.filter((name) => !absent.has(name));
+    if (names.length === 0) return [];
+    const isSpare = cause === "too_few_shards" && (isDevelopment || names.every((name) => cores.has(name)));
+    const verdict = isSpare || cause === "pending" || cause === "no_shards" ? "ok" : "warning";
+    return [{ check: "empty nodes", verdict, detail: `${names.join(", ")}: ${show(reason)}` }];
+  });
+}
+
+/** Warns of data that has a single replica, either by its setting or for lack of hosts. */
+export async function replicaFindings(admin: Admin, { cluster, nodes }: Survey): Promise<Finding[]> {
+  const setting = cluster.config?.["replicas"];
+  if (setting === undefined) return [];
+  const warning = (what: string, remedy: string): Finding[] => [
+    {
+      check: "replicas",
+      verdict: "warning",
+      detail: `${what} a single replica, so the loss of one disk loses data: ${remedy}`,
+    },
+  ];
+  const hosts = new Set(nodes.map((node) => hostOf(node) ?? node.id)).size;
+  const names = (await admin.listKeyspaces())
+    .filter(({ replicas }) => replicas === 1)
+    .map(({ name }) => name);
+  if (names.length > 0) {
+    const what = names.length === 1 ? `keyspace ${names[0]} has` : `keyspaces ${names.join(", ")} have`;
+    const remedy =
+      setting === 1 ? "run kvorum config set replicas=3" : "copy the keys to a keyspace with more replicas";
+    return warning(what, hosts < hostsMin ? `have nodes on ${hostsMin} hosts, and ${remedy}` : remedy);
+  }
+  if (hosts >= hostsMin || cluster.shards?.under_replicated === 0) return [];
+  const shards = await admin.listShards({ state: "under_replicated" });
+  const count = shards.filter(({ replicas }) => replicas?.length === 1).length;
+  return count === 0
+    ? []
+    : warning(plural(count, "shard has", "shards have"), `have nodes on ${hostsMin} hosts`);
 }
 
 /** A cluster that was created before `merge_empty` existed has it turned off. */

@@ -1,37 +1,65 @@
-import { execFileSync } from "node:child_process";
 import { statfsSync } from "node:fs";
 import { BackupError, describeClosure, describeStatus, fetchStatus } from "#backup";
-import { findNatsServer } from "#transport";
 import { openAdmin } from "../../api/admin.ts";
-import { openApi } from "../../api/api.ts";
 import { defaultUrls } from "../../api/caller.ts";
 import type { Received } from "../../api/response-types.ts";
 import { json, url } from "../../args/flags.ts";
-import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
-import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { exitCodes } from "../../exit-codes.ts";
 import { bytesText } from "../../output/table.ts";
+import { devClusterName } from "../../supervisor/dev/plan.ts";
 import { environmentOf } from "../backup/environment.ts";
 import { type Archive, archiveText } from "./archives.ts";
-import { certificateVerdicts } from "./doctor-certificates.ts";
-import { nodeClockFindings, shardClockFindings } from "./doctor-clocks.ts";
-import { emptyShardFindings, type Finding, placementFindings } from "./doctor-placement.ts";
+import { certificateFindings } from "./doctor-certificates.ts";
+import { shardClockFindings } from "./doctor-clocks.ts";
+import { type Scrape, scrapeServers } from "./doctor-metrics.ts";
+import {
+  emptyNodeFindings,
+  emptyShardFindings,
+  type Finding,
+  placementFindings,
+  replicaFindings,
+} from "./doctor-placement.ts";
+import { machineVersionFindings, serverVersionFindings } from "./doctor-versions.ts";
+import { hostOf, type NodeTrouble, type Survey, surveyCluster } from "./node-health.ts";
 import { scrubText } from "./scrub.ts";
-import { localViews, report } from "./without-quorum.ts";
+import { localViews, report, unreachableNodes } from "./without-quorum.ts";
 
 /** Warn below this much free space, before the node starts to reject writes (R36). */
 const lowDiskBytes = 4 * 2 ** 30;
 /** The lag at which the alert KvorumStandbyLagging fires too. */
 const standbyLagMsMax = 60_000;
 
+/** An unreachable node is only a warning: `shards` fails if that makes any data unavailable. */
+const nodeChecks: Readonly<Record<NodeTrouble["kind"], Omit<Finding, "detail">>> = {
+  unreachable: { check: "unreachable", verdict: "warning" },
+  damaged: { check: "damage", verdict: "failed" },
+  disk: { check: "node disk", verdict: "warning" },
+  clock: { check: "clocks", verdict: "warning" },
+  "not checked": { check: "nodes", verdict: "warning" },
+};
+
+interface ClusterFindings {
+  /** The nodes in trouble. They come first, because they are the cause of most other findings. */
+  readonly nodes: readonly Finding[];
+  readonly others: readonly Finding[];
+  readonly isDevelopment: boolean;
+}
+
 /** `kvorum doctor`: exits with 1 if a check fails; warnings do not affect the exit code. */
 export const doctor: Run = async (context) => {
+  const [{ nodes, others, isDevelopment }, scrapes] = await Promise.all([
+    cluster(context),
+    scrapeServers(context),
+  ]);
   const findings = [
-    nodeVersion(),
-    natsServer(),
+    ...nodes,
+    ...machineVersionFindings(isDevelopment),
     disk(),
-    ...(await cluster(context)),
-    ...(await certificates(context)),
+    ...others,
+    ...history(scrapes),
+    ...(isDevelopment ? [] : serverVersionFindings(scrapes)),
+    ...certificateFindings(scrapes),
   ];
   const asJson = context.values.get(json, false);
   for (const finding of findings) {
@@ -40,33 +68,6 @@ export const doctor: Run = async (context) => {
   }
   return findings.some(({ verdict }) => verdict === "failed") ? exitCodes.failed : exitCodes.ok;
 };
-
-function nodeVersion(): Finding {
-  const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
-  const enough = major > 20 || (major === 20 && minor >= 19);
-  return {
-    check: "node",
-    verdict: enough ? "ok" : "failed",
-    detail: `${process.versions.node} (20.19 or newer is required)`,
-  };
-}
-
-function natsServer(): Finding {
-  const path = findNatsServer();
-  // Only dev and a machine that runs NATS itself need it.
-  if (path === undefined)
-    return { check: "nats-server", verdict: "warning", detail: "not found: kvorum dev needs it" };
-  try {
-    const text = execFileSync(path, ["--version"], { encoding: "utf8", timeout: 5000 });
-    return { check: "nats-server", verdict: "ok", detail: `${path} ${text.trim()}` };
-  } catch (error) {
-    return {
-      check: "nats-server",
-      verdict: "failed",
-      detail: `${path}: ${error instanceof Error ? error.message : String(error)}`,
-    };
-  }
-}
 
 function disk(): Finding {
   const { bavail, bsize } = statfsSync(".");
@@ -78,46 +79,49 @@ function disk(): Finding {
   };
 }
 
-async function cluster(context: Context): Promise<readonly Finding[]> {
+async function cluster(context: Context): Promise<ClusterFindings> {
   const where = context.values.get(url, defaultUrls).join(", ");
   try {
-    const found = await openAdmin(context).getCluster();
-    return [
+    const admin = openAdmin(context);
+    const survey = await surveyCluster(context);
+    const { cluster: found, troubles } = survey;
+    const isDevelopment = isDevelopmentCluster(survey);
+    const others: readonly Finding[] = [
       { check: "cluster", verdict: "ok", detail: `reachable at ${where}` },
       shardHealth(found),
+      ...(isDevelopment ? [] : await replicaFindings(admin, survey)),
       ...placementFindings(found),
-      ...(await emptyShardFindings(openAdmin(context), found)),
-      ...(found.nodes?.damaged === undefined ? [] : await damagedNodes(context)),
+      ...emptyNodeFindings(survey, isDevelopment),
+      ...(await emptyShardFindings(admin, found)),
       ...scrubHealth(found),
       ...shardClockFindings(found),
-      ...(found.shard_clocks === undefined ? [] : nodeClockFindings(await openAdmin(context).listNodes())),
       ...closure(found),
       ...(found.standby === true ? [await standbyHealth(context)] : []),
+      ...(isDevelopment ? [] : missingArchive(found)),
       ...((found.archives ?? []) as readonly Archive[]).map(archiveHealth),
-      ...(await history(context)),
     ];
+    const nodes = troubles.map(({ kind, detail }) => ({ ...nodeChecks[kind], detail }));
+    return { nodes, others, isDevelopment };
   } catch (error) {
-    const detail = error instanceof Error ? error.message : String(error);
-    const views = await localViews(context);
-    const lines = views.length === 0 ? [] : report(views).filter((line) => line !== "");
-    return [detail, ...lines].map((line) => ({ check: "cluster", verdict: "failed", detail: line }));
+    return withoutPlacement(context, error instanceof Error ? error.message : String(error));
   }
 }
 
-async function damagedNodes(context: Context): Promise<readonly Finding[]> {
-  const nodes = await openAdmin(context).listNodes();
-  return nodes
-    .filter(({ damage }) => damage !== undefined)
-    .map(({ name, damage }) => ({ check: "damage", verdict: "failed", detail: `${name}: ${damage}` }));
+async function withoutPlacement(context: Context, reason: string): Promise<ClusterFindings> {
+  const views = await localViews(context);
+  const lines = views.length === 0 ? [] : report(views).filter((line) => line !== "");
+  const names = unreachableNodes(views).join(", ");
+  return {
+    nodes: names === "" ? [] : [{ check: "unreachable", verdict: "failed", detail: names }],
+    others: [reason, ...lines].map((line) => ({ check: "cluster", verdict: "failed", detail: line })),
+    isDevelopment: false,
+  };
 }
 
-async function certificates(context: Context): Promise<readonly Finding[]> {
-  // The check of the cluster has reported an unusable TLS flag.
-  const verdicts = await certificateVerdicts(context).catch((error: unknown) => {
-    if (error instanceof UsageError) return [];
-    throw error;
-  });
-  return verdicts.map((verdict) => ({ check: "certificates", ...verdict }));
+/** Recognises the cluster of `kvorum dev` in any release. A deployment may have the same name. */
+function isDevelopmentCluster({ cluster, nodes }: Survey): boolean {
+  const isLocal = nodes.every((node) => node.http?.startsWith("127.0.0.1:") && hostOf(node) === undefined);
+  return cluster.cluster === devClusterName && isLocal;
 }
 
 /** A closed cluster is ready, so that a rebuild can reach it, but it serves no client. */
@@ -138,7 +142,6 @@ async function standbyHealth(context: Context): Promise<Finding> {
   }
 }
 
-/** The cluster works without its archive, so a problem does not fail the scripts that wait for it. */
 function scrubHealth({ scrub }: Received<"Cluster">): Finding[] {
   if (scrub === undefined) return [];
   const { mismatch = 0, overdue = 0 } = scrub;
@@ -146,6 +149,15 @@ function scrubHealth({ scrub }: Received<"Cluster">): Finding[] {
   return [{ check: "scrub", verdict, detail: scrubText(scrub) }];
 }
 
+/** A cluster below version 7 records no archives, and a standby follows that of its primary. */
+function missingArchive({ archives, standby }: Received<"Cluster">): Finding[] {
+  if (archives?.length !== 0 || standby === true) return [];
+  const detail =
+    "none is recorded, so the data cannot be restored to a point in time: run kvorum backup DEST --follow";
+  return [{ check: "archive", verdict: "warning", detail }];
+}
+
+/** The cluster works without its archive, so a problem does not fail the scripts that wait for it. */
 function archiveHealth(archive: Archive): Finding {
   const verdict = archive.problem === undefined ? "ok" : "warning";
   return { check: "archive", verdict, detail: archiveText(archive) };
@@ -165,16 +177,9 @@ function shardHealth({ shards = {}, shard_conditions: conditions }: Received<"Cl
   };
 }
 
-/** Only the node that responds is checked, which has a replica of every shard in a small cluster. */
-async function history(context: Context): Promise<readonly Finding[]> {
-  let metrics = "";
-  try {
-    metrics = new TextDecoder().decode(
-      (await openApi(context).call({ method: "GET", path: "/metrics" })).body,
-    );
-  } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
-  }
+/** Only the first node that responds is checked, which has a replica of every shard in a small cluster. */
+function history(scrapes: readonly Scrape[]): readonly Finding[] {
+  const metrics = scrapes.find((scrape) => scrape.metrics !== "")?.metrics ?? "";
   const [, shards = "0"] = /^kvorum_history_limited_shards(?:\{.*\})? (\d+)$/m.exec(metrics) ?? [];
   if (shards === "0") return [];
   const detail = `shards whose window is shorter than their history_ms: ${shards}; raise history_keep_bytes with kvorum config`;

@@ -3,26 +3,30 @@ import { plural } from "#runtime";
 import { openAdmin } from "../../api/admin.ts";
 import { print } from "../../api/documents.ts";
 import type { Received } from "../../api/response-types.ts";
-import { keyspace } from "../../args/flags.ts";
+import { json, keyspace } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { bytesText, facts, show } from "../../output/table.ts";
 import { type Archive, archiveText } from "./archives.ts";
+import { surveyCluster } from "./node-health.ts";
 import { scrubText } from "./scrub.ts";
 import { orWithoutQuorum } from "./without-quorum.ts";
 
 /** `kvorum status` */
 export const status: Run = orWithoutQuorum(async (context) => {
-  const cluster = await openAdmin(context).getCluster();
+  // The JSON is the server's document, which names no node.
+  const { cluster, troubles } = context.values.get(json, false)
+    ? { cluster: await openAdmin(context).getCluster(), troubles: [] }
+    : await surveyCluster(context);
   const { placement = {}, nodes = {}, shards = {}, can_lose: canLose = {} } = cluster;
   const standby =
     cluster.standby === true
       ? [["standby", await (await import("../standby/state.ts")).statusText(context)] as [string, unknown]]
       : [];
-  const damage = nodes.damaged === undefined ? [] : await damageFacts(context);
   const closure = describeClosure(cluster);
   return print(context, cluster, () =>
     facts([
+      ...troubles.map(({ kind, detail }): [string, unknown] => [kind, detail]),
       ["cluster", `${cluster.cluster} (${cluster.cluster_id})`],
       ["version", cluster.version],
       ...standby,
@@ -32,7 +36,6 @@ export const status: Run = orWithoutQuorum(async (context) => {
         `leader ${placement.leader ?? "none"}, term ${placement.term}, on ${listText(placement.members)}`,
       ],
       ["nodes", counts(nodes)],
-      ...damage,
       ["shards", counts(shards)],
       ...conditionFacts(cluster.shard_conditions),
       [
@@ -71,11 +74,6 @@ function conditionFacts({
       `${plural(unhealthy, "unhealthy shard")} of the internal keyspace, listed only while unhealthy`,
     ]);
   return lines;
-}
-
-async function damageFacts(context: Context): Promise<[string, unknown][]> {
-  const damaged = (await openAdmin(context).listNodes()).filter(({ damage }) => damage !== undefined);
-  return damaged.map(({ name, damage }) => ["damaged", `${name}: ${damage}`]);
 }
 
 /** An earlier release does not say. */

@@ -74,7 +74,14 @@ describe("without a quorum", () => {
     fixture.respond = alone;
     const { code, out } = await fixture.kvorum(["doctor"]);
     expect(code).toBe(1);
+    expect(out).toMatch(/^failed +unreachable: n1, n2\n/);
     for (const line of [...nodeTable, shards, advice]) expect(out).toContain(`failed   cluster: ${line}\n`);
+  });
+
+  it("status lists the unreachable nodes before the others", async () => {
+    fixture.respond = (request) =>
+      request.url === "/v1/local" ? { body: JSON.stringify({ ...view, node: "n0" }) } : alone(request);
+    expect((await fixture.kvorum(["status"])).out).toMatch(/^NODE.*\nn1 .*\nn2 .*\nn0 /);
   });
 
   it("--json prints each node's view", async () => {

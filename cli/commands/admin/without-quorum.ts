@@ -76,7 +76,7 @@ async function fetchView(context: Context, base: string): Promise<LocalView | un
 /** Formats the unreachable nodes, the groups without a quorum, and advice. */
 export function report(views: readonly LocalView[]): readonly string[] {
   const nodes = nodesOf(views);
-  const unreachable = nodes.filter(({ state }) => state === "unreachable").map(({ name }) => name);
+  const unreachable = unreachableNodes(views);
   const withoutQuorum = groupsWithoutQuorum(views);
   const shards = withoutQuorum.filter((id) => id !== 0);
   const known = new Set(views.flatMap(({ groups = [] }) => groups.map(({ id }) => id)));
@@ -105,6 +105,12 @@ export function report(views: readonly LocalView[]): readonly string[] {
   ];
 }
 
+export function unreachableNodes(views: readonly LocalView[]): readonly string[] {
+  return nodesOf(views)
+    .filter(({ state }) => state === "unreachable")
+    .map(({ name }) => name);
+}
+
 function placementText(lacksQuorum: boolean, isKnown: boolean): string {
   if (lacksQuorum) return "placement has no quorum: the cluster's configuration cannot be changed";
   return isKnown
@@ -123,6 +129,7 @@ function adviceFor(unreachable: readonly string[]): readonly string[] {
   ];
 }
 
+/** Lists the unreachable nodes first. */
 function nodesOf(views: readonly LocalView[]): readonly NodeState[] {
   const seen = new Map<string, NodeState>();
   for (const { name = "", http, up, heard_at } of views.flatMap(({ nodes = [] }) => nodes)) {
@@ -136,7 +143,8 @@ function nodesOf(views: readonly LocalView[]): readonly NodeState[] {
   }
   for (const { node: name = "" } of views)
     seen.set(name, { name, http: seen.get(name)?.http, state: "responding", lastSeenAt: undefined });
-  return [...seen.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+  const rankOf = ({ state }: NodeState): number => (state === "unreachable" ? 0 : 1);
+  return [...seen.values()].sort((a, b) => rankOf(a) - rankOf(b) || (a.name < b.name ? -1 : 1));
 }
 
 /** The groups for which no view reports a quorum. */

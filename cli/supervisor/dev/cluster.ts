@@ -15,7 +15,7 @@ import { type Launcher, type SupervisedNode, Supervisor } from "../supervisor.ts
 import { type Marker, natsTokenPath, nodePaths, readMarker, rotateLog, wipe, writeMarker } from "./data.ts";
 import { DevFailure } from "./failure.ts";
 import { DevNats, maxPendingBytes, type NatsDependencies } from "./nats.ts";
-import { type DevPlan, type DevSpec, planDev } from "./plan.ts";
+import { type DevPlan, type DevSpec, devClusterName, planDev } from "./plan.ts";
 import { Program } from "./program.ts";
 import { checkReady, httpFetch, isUnknownNode, readyPollMs } from "./ready.ts";
 
@@ -45,7 +45,6 @@ export interface DevDependencies extends Launcher, NatsDependencies {
   readonly exitNow: (code: number) => void;
 }
 
-const clusterName = "dev";
 const stopSignals = ["SIGINT", "SIGTERM", "SIGHUP"];
 const requestPollMs = 250;
 const waitingNoteMs = 30_000;
@@ -201,7 +200,7 @@ class DevCluster {
     const paths = nodePaths(this.#directory, name);
     const own = {
       "--name": name,
-      "--cluster": clusterName,
+      "--cluster": devClusterName,
       "--nats": natsUrl,
       "--nats-token-file": natsTokenPath(this.#directory),
       "--data": paths.data,

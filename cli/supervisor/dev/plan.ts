@@ -41,6 +41,7 @@ export interface DevPlan {
   readonly notes: readonly string[];
 }
 
+export const devClusterName = "dev";
 const defaultNodes = 3;
 
 /** The largest odd number up to 3 that does not exceed `nodes`. A group never stays at an even size (R10). */

@@ -250,6 +250,11 @@ export const commonMetrics = {
     help: "1 for the NATS server that this process is connected to.",
     labels: ["server"],
   },
+  kvorum_transport_server_info: {
+    type: "gauge",
+    help: "1 for the version of the NATS server that this process is connected to.",
+    labels: ["version"],
+  },
   kvorum_transport_server_changes_total: {
     type: "counter",
     help: "Changes to a NATS server that reaches more nodes (`reach`) or is preferred (`preference`).",
@@ -291,6 +296,11 @@ export const commonMetrics = {
   kvorum_process_external_memory_bytes: {
     type: "gauge",
     help: "Memory outside the JavaScript heap, such as buffers.",
+  },
+  kvorum_process_nodejs_info: {
+    type: "gauge",
+    help: "1 for the version of Node that runs the process.",
+    labels: ["version"],
   },
   kvorum_process_uptime_seconds: { type: "gauge", help: "Time since the process started." },
 } as const;

@@ -162,6 +162,7 @@ function processValues(): MetricValues {
     kvorum_process_resident_memory_bytes: rss,
     kvorum_process_heap_used_bytes: heapUsed,
     kvorum_process_external_memory_bytes: external,
+    kvorum_process_nodejs_info: { [process.versions.node]: 1 },
     kvorum_process_uptime_seconds: process.uptime(),
   };
 }

@@ -869,7 +869,7 @@ describe("for operators", () => {
     expect(families.length).toBeGreaterThan(20);
     expect(new Set(families).size).toBe(families.length);
     for (const name of families)
-      expect(name).toMatch(/^kvorum_[a-z0-9_]+_(total|bytes|seconds|requests|records)$/);
+      expect(name).toMatch(/^kvorum_[a-z0-9_]+_(total|bytes|seconds|requests|records|info)$/);
   });
 
   it("documents are served", async () => {
