@@ -48,7 +48,7 @@ export function emptyNodeFindings(
   });
 }
 
-/** Warns of data that has a single replica, either by its setting or for lack of hosts. */
+/** Warns of data that has a single replica, and of a new cluster that waits for more hosts. */
 export async function replicaFindings(admin: Admin, { cluster, nodes }: Survey): Promise<Finding[]> {
   const setting = cluster.config?.["replicas"];
   if (setting === undefined) return [];
@@ -60,6 +60,10 @@ export async function replicaFindings(admin: Admin, { cluster, nodes }: Survey):
     },
   ];
   const hosts = new Set(nodes.map((node) => hostOf(node) ?? node.id)).size;
+  if (cluster.shards?.total === 0 && hosts > 0 && hosts < Number(setting)) {
+    const detail = `no shard exists yet: ${setting} replicas need ${setting} hosts, and the cluster has ${hosts}`;
+    return [{ check: "replicas", verdict: "warning", detail }];
+  }
   const names = (await admin.listKeyspaces())
     .filter(({ replicas }) => replicas === 1)
     .map(({ name }) => name);

@@ -82,6 +82,12 @@ it("warns of shards that have one replica for lack of hosts", async () => {
   ]);
 });
 
+it("says why a new cluster on one host has no shards", async () => {
+  expect(await warningsOf({ cluster: { shards: { total: 0 } }, nodes: nodesOn("a", "a") })).toEqual([
+    "replicas: no shard exists yet: 3 replicas need 3 hosts, and the cluster has 1",
+  ]);
+});
+
 it("warns of a missing archive, unless the cluster is too old to record one", async () => {
   expect(await warningsOf({ cluster: { archives: [] } })).toEqual([
     expect.stringMatching(/^archive: none is recorded.*kvorum backup DEST --follow$/),
