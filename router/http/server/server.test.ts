@@ -851,7 +851,7 @@ describe("for operators", () => {
     expect(response.json()).toMatchObject({ code: "unavailable", reasons: ["routes are not loaded"] });
   });
 
-  it("metrics: names begin with kvorum_ and end in a unit or _total, each family once", async () => {
+  it("metrics: names begin with kvorum_ and end in a unit, _total or _info, each family once", async () => {
     const { server } = createFixture({
       collect: () => [{ kvorum_rpc_failed_total: { timeout: 5, lost: 6 } }],
     });
