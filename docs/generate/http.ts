@@ -76,8 +76,8 @@ export function httpPage(): string {
       "bytes needs `bodySerializer: (body) => body` with a `Content-Type`, and `parseAs` when it is read. A value that is " +
       'read has the type `string`, so read JSON with `parseAs: "text"` and `JSON.parse`. A watch needs ' +
       '`parseAs: "stream"`, and a page of events needs `Accept: application/json`.',
-    "The document lists two kinds of response under `x-alternatives`, which generators ignore: a stream that " +
-      "`Accept` selects in place of JSON, and the [Preview](#preview) of a dry run.",
+    "The document lists three kinds of response under `x-alternatives`, which generators ignore: a stream that " +
+      "`Accept` selects in place of JSON, the page of a scan with a `delimiter`, and the [Preview](#preview) of a dry run.",
     "## Operations",
     "The tables omit `HEAD`, which returns the headers of the corresponding `GET`.",
     ...api.tags.flatMap(({ name, description }) => [

@@ -341,6 +341,26 @@ describe("R73: a read of several pages shows no part of a transaction", () => {
   });
 });
 
+it("a list with a separator skips the keys of a subtree, and a blocking one notices their changes", async () => {
+  const f = await new Fixture().listen();
+  for (const part of numbers(4)) await f.settle(f.commit(numbers(600).map((i) => put(`t/big/${part}-${i}`))));
+  await f.settle(f.commit([put("t/a"), put("t/z/1"), put("t/z/2")]));
+  const scans = vi.spyOn(f.node("n1").router, "scan");
+  const listed = await f.settle(f.fetch("kv/t/?keys&separator=/"));
+  expect(await listed.json()).toEqual(["t/a", "t/big/", "t/z/"]);
+  expect(scans.mock.calls.map(([{ range, limit }]) => [Buffer.from(range.start).toString(), limit])).toEqual([
+    ["t/", 999],
+    ["t/big0", 999],
+  ]);
+  await f.settle(f.commit([put("t/big/3-99", "changed")]));
+  const index = Number(listed.headers.get("x-consul-index"));
+  const next = await f.settle(f.fetch(`kv/t/?keys&separator=/&index=${index}`));
+  expect(Number(next.headers.get("x-consul-index"))).toBeGreaterThan(index);
+  expect(await f.keys("t/z/")).toEqual(
+    JSON.parse((await f.settle(f.send("GET", "kv/t/z/?keys&separator="))).text),
+  );
+});
+
 it("a blocking list of sessions reports one that ends while its watch opens", async () => {
   const f = await new Fixture().listen();
   const session = await f.session();

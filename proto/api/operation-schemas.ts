@@ -110,6 +110,17 @@ export const operationSchemas = {
     },
     examples: [{ key: "greeting", value: "hello", revision: 1795251623667083, content_type: "text/plain" }],
   },
+  CommonPrefix: {
+    description: "Stands for all keys that start with `prefix`, which ends with the delimiter",
+    type: "object",
+    required: ["prefix"],
+    properties: { prefix: { $ref: "#/components/schemas/Bytes" } },
+    examples: [{ prefix: "users/" }],
+  },
+  LevelItem: {
+    description: "A key or a common prefix, both in key order",
+    oneOf: [{ $ref: "#/components/schemas/ScannedItem" }, { $ref: "#/components/schemas/CommonPrefix" }],
+  },
   ScannedLines: {
     description:
       'One item per line, with no limit by default. A scan that fails midway ends with {"error":…,"cursor":…}',

@@ -37,7 +37,7 @@ export async function query(
   else if (first !== undefined && selection.isSingle && parameters.has("raw"))
     exchange.respond(200, `${head}${sandboxHead}Content-Type: text/plain\r\n`, first.stored.value);
   else {
-    const list = selection.keysOnly ? keyNames(state, key, separatorOf(request)) : entries(state);
+    const list = selection.keysOnly ? keyNames(state) : entries(state);
     exchange.respond(200, `${head}Content-Type: application/json\r\n`, `[${list.join(",")}]`);
   }
 }
@@ -53,7 +53,11 @@ export function queryHead(index: number, stalenessMs: number): string {
 }
 
 function selectionOf({ parameters }: CompatRequest, key: Uint8Array): Selection {
-  if (parameters.has("keys")) return prefixSelection(key, true);
+  if (parameters.has("keys")) {
+    // Consul also accepts its former misspelling of this parameter.
+    const separator = parameters.bytes("separator") ?? parameters.bytes("seperator");
+    return { ...prefixSelection(key, true), ...(separator?.length ? { separator } : {}) };
+  }
   if (parameters.has("recurse")) return prefixSelection(key);
   if (key.length === 0) throw new Problem("key_empty", "Missing key name");
   return keySelection(key);
@@ -157,20 +161,10 @@ export function waitMsOf({ parameters }: CompatRequest): number {
   return ms <= 0 ? waitMsMax : Math.min(Math.ceil(ms), waitMsMax);
 }
 
+function keyNames({ items }: State): readonly string[] {
+  return items.map(({ key }) => textJson(key));
+}
+
 function entries({ items }: State): readonly string[] {
   return items.map(({ key, stored }) => entryJson(entryOf(key, stored), true));
-}
-
-/** Consul also accepts its former misspelling of this parameter. */
-function separatorOf({ parameters }: CompatRequest): Uint8Array {
-  return parameters.bytes("separator") ?? parameters.bytes("seperator") ?? new Uint8Array();
-}
-
-/** Lists the key names. Each is cut after the first separator behind the prefix, and is listed once. */
-function keyNames({ items }: State, prefix: Uint8Array, separator: Uint8Array): readonly string[] {
-  const names = items.map(({ key }) => {
-    const at = separator.length === 0 ? -1 : Buffer.from(key).indexOf(separator, prefix.length);
-    return textJson(at < 0 ? key : key.subarray(0, at + separator.length));
-  });
-  return names.filter((name, i) => name !== names[i - 1]);
 }

@@ -7,7 +7,7 @@ import {
   snapshotsSince,
 } from "#proto";
 import { Problem } from "#router/http";
-import type { KeyRange, ReadSpec, ScannedItem } from "#router/routing";
+import { type KeyRange, Level, type ReadSpec, type ScanIntent, type ScannedItem } from "#router/routing";
 import type { CompatRequest } from "../service.ts";
 import type { SharedSnapshots } from "./shared-snapshots.ts";
 
@@ -17,6 +17,8 @@ export interface Selection {
   /** True for a single key, false for a prefix. */
   readonly isSingle: boolean;
   readonly keysOnly: boolean;
+  /** Lists only one level of a prefix. Not empty. */
+  readonly separator?: Uint8Array;
 }
 
 /** The result of reading a selection. */
@@ -33,6 +35,11 @@ export interface State {
 const responseBytesMax = 16 * 1024 * 1024;
 const pageBytesMax = 4 * 1024 * 1024;
 const pageItemsMax = 10_000;
+/**
+ * The least read of a level: what one response of a shard holds, less the row that ends the page. A smaller
+ * tree then needs no snapshot, and many small subtrees do not take a call each.
+ */
+const levelReadMin = { limit: 999, maxBytes: pageBytesMax };
 /** Overhead of an item in the response, besides its key and value. */
 const itemBytes = 128;
 
@@ -81,7 +88,7 @@ export async function readAtOneInstant(
  */
 export async function readPages(
   request: CompatRequest,
-  { range, keysOnly }: Selection,
+  { range, keysOnly, separator }: Selection,
   spec: ReadSpec,
   itemsMax: number = Number.POSITIVE_INFINITY,
 ): Promise<State> {
@@ -92,8 +99,11 @@ export async function readPages(
   let stalenessMs = 0;
   const limit = Math.min(pageItemsMax, itemsMax + 1);
   const intent = { keyspace, ...spec, keysOnly, reverse: false, limit, maxBytes: pageBytesMax };
+  const level = separator && new Level(range.start, separator, levelReadMin);
   for (let rest: KeyRange | undefined = range; rest !== undefined && items.length <= itemsMax; ) {
-    const page = await request.calls.scan({ ...intent, range: rest });
+    const next: Omit<ScanIntent, "timeoutMs"> = { ...intent, range: rest };
+    const rows = await request.calls.scan(level?.narrow(next) ?? next);
+    const page = level?.collapse(rows, next) ?? rows;
     const more = page.items.reduce((sum, item) => sum + sizeOf(item), 0);
     bytes += more;
     if (bytes > responseBytesMax)

@@ -104,6 +104,7 @@ export const dataResources = {
         "prefix",
         "start",
         "end",
+        "delimiter",
         "limit",
         "reverse",
         "keys_only",
@@ -115,7 +116,7 @@ export const dataResources = {
         "snapshot",
         "at",
       ],
-      responses: { 200: ["ScannedItem[]", "ScannedLines"] },
+      responses: { 200: ["ScannedItem[]", "LevelItem[]", "ScannedLines"] },
     },
     DELETE: {
       id: "deleteRange",

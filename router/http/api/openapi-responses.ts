@@ -88,6 +88,7 @@ export class Responses {
  */
 function selectorOf(body: ResponseBody): string | undefined {
   if (body === "Preview") return "dry_run=true";
+  if (body === "LevelItem[]") return "delimiter";
   const type = mediaTypeOf(body);
   return type === undefined ? undefined : `Accept: ${type}`;
 }

@@ -12,6 +12,8 @@ export type QueryKind = {
   | { readonly kind: "duration"; readonly minMs: number; readonly maxMs: number }
 );
 
+export const delimiterBytesMax = 256;
+
 /** A parameter that has several meanings has an entry `NAME.MEANING` for each further one. */
 export const queryKinds = {
   action: { kind: "text", description: "Selects the changes of this range delete, undo or restore" },
@@ -40,6 +42,11 @@ export const queryKinds = {
     description: "The consistency level of reads. Default: `linearizable`",
   },
   cursor: { kind: "text", description: "The `cursor` of the previous page" },
+  delimiter: {
+    kind: "bytes",
+    description:
+      "Lists one level: the keys that contain these 1 to 256 bytes after `prefix` are replaced by their common prefix, which counts as one item. `start` and `end` can then be combined with `prefix`",
+  },
   dry_run: { kind: "boolean", description: "Returns the plan without changing anything" },
   encoding: {
     kind: "choice",

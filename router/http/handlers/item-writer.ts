@@ -5,7 +5,7 @@
  */
 import { isUtf8 } from "node:buffer";
 import type { StoredValue } from "#proto";
-import type { ScannedItem } from "#router/routing";
+import type { ListedItem, ScannedItem } from "#router/routing";
 import { base64Text } from "../request/byte-values.ts";
 import { headFields } from "./results.ts";
 
@@ -30,7 +30,7 @@ const escapes: readonly string[] = Array.from({ length: 256 }, (_, byte) => {
 const escapeLengths = Uint8Array.from(escapes, ({ length }) => length);
 
 /** The items as NDJSON. */
-export function itemLines(items: readonly ScannedItem[], format: ItemFormat): Buffer {
+export function itemLines(items: readonly ListedItem[], format: ItemFormat): Buffer {
   const writer = new ItemWriter(format);
   writer.expect(items);
   for (const item of items) {
@@ -68,7 +68,8 @@ export class ItemWriter {
     this.#reserve(bytes);
   }
 
-  item({ key, stored }: ScannedItem): void {
+  item({ key, stored, isPrefix }: ListedItem): void {
+    if (isPrefix) return this.#prefix(key);
     this.ascii('{"key":');
     this.#keyOrValue(key);
     if (!this.#format.keysOnly) {
@@ -86,6 +87,12 @@ export class ItemWriter {
     const at = this.#at;
     for (let i = 0; i < text.length; i++) buffer[at + i] = text.charCodeAt(i);
     this.#at = at + text.length;
+  }
+
+  #prefix(prefix: Uint8Array): void {
+    this.ascii('{"prefix":');
+    this.#keyOrValue(prefix);
+    this.ascii("}");
   }
 
   #metadata(stored: StoredValue): void {

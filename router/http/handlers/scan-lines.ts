@@ -1,4 +1,4 @@
-import type { Router, ScanIntent, ScannedItem, ScanOutcome } from "#router/routing";
+import type { Level, Router, ScanIntent, ScannedItem, ScanOutcome } from "#router/routing";
 import { Problem, problemFields } from "../api/problem.ts";
 import { cursorOf } from "../request/key-range.ts";
 import type { Exchange } from "../server/exchange.ts";
@@ -9,8 +9,14 @@ import { type ItemFormat, itemLines } from "./item-writer.ts";
 /** The size of the chunks in which a stream is read and written. */
 const chunkLimits = { limit: 1_000, maxBytes: 1024 * 1024 };
 
+/** The remainder of a scan, with the size of its next chunk. */
+export interface ChunkIntent extends ScanIntent {
+  /** Present if the scan has a delimiter. */
+  readonly level?: Level | undefined;
+}
+
 /** A scan without its per-chunk limits. */
-export type ScanSpec = Omit<ScanIntent, "limit" | "maxBytes">;
+export type ScanSpec = Omit<ChunkIntent, "limit" | "maxBytes">;
 
 export type Scanned = Exclude<ScanOutcome, { kind: "failed" }>;
 
@@ -87,16 +93,34 @@ export class ScanLines {
   }
 }
 
+/** @param isReduced - the read was smaller than the caller wanted */
+type TakeChunk = (outcome: ScanOutcome, isReduced: boolean) => void;
+
 /**
- * Reads through the principal's account, which under overload may delay the read and reduce its size (R86).
+ * Reads the next keys of a scan, or the next results of its level.
  * @param isUrgent - see `ScanChunk`
  */
 export function readChunk(
   router: Pick<Router, "scan">,
+  exchange: Exchange,
+  intent: ChunkIntent,
+  isUrgent: boolean,
+  take: TakeChunk,
+): void {
+  const { level } = intent;
+  if (level === undefined) return readRows(router, exchange, intent, isUrgent, take);
+  readRows(router, exchange, level.narrow(intent), isUrgent, (outcome) =>
+    take(outcome.kind === "failed" ? outcome : level.collapse(outcome, intent), true),
+  );
+}
+
+/** Reads through the principal's account, which under overload may delay the read and reduce its size (R86). */
+function readRows(
+  router: Pick<Router, "scan">,
   { account }: Exchange,
   intent: ScanIntent,
   isUrgent: boolean,
-  take: (outcome: ScanOutcome, isReduced: boolean) => void,
+  take: TakeChunk,
 ): void {
   if (account === undefined) return router.scan(intent, (outcome) => take(outcome, false));
   account.scanChunk({

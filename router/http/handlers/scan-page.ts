@@ -1,13 +1,18 @@
-import type { Router, ScanIntent, ScanOutcome } from "#router/routing";
+import type { Router, ScanOutcome } from "#router/routing";
 import type { Clock } from "#runtime";
 import { cursorOf } from "../request/key-range.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { type NodeName, problemOf, servedHead } from "./failures.ts";
 import { type ItemFormat, ItemWriter } from "./item-writer.ts";
-import { bytesOfItems, readChunk, type Scanned, scannedHead } from "./scan-lines.ts";
+import { bytesOfItems, type ChunkIntent, readChunk, type Scanned, scannedHead } from "./scan-lines.ts";
 
 /** What the router adds to an item's key and value when it fits items into a page. */
 const itemOverheadBytes = 64;
+/**
+ * A level may need a read for each result. Its page starts none after this long, or after a quarter of the
+ * timeout, so that it arrives before the client retries.
+ */
+const levelMsMax = 500;
 
 export interface PageOptions {
   readonly router: Pick<Router, "scan">;
@@ -16,27 +21,32 @@ export interface PageOptions {
 }
 
 /**
- * Responds with one page of a scan. It is one read, unless the principal is limited to its share (R86). It is
- * then read and formatted in chunks, between which the process serves others.
+ * Responds with one page of a scan. It is one read, unless it lists a level or the principal is limited to
+ * its share (R86). It is then read and formatted in chunks, between which the process serves others.
  */
 export class ScanPage {
   readonly #options: PageOptions;
   readonly #exchange: Exchange;
   readonly #deadlineMs: number;
+  /** No chunk starts after this time. */
+  readonly #lastStartMs: number;
   readonly #body: ItemWriter;
   #hasItems = false;
   /** The remainder of the page. */
-  #intent: ScanIntent;
+  #intent: ChunkIntent;
   /** The chunks so far, without their items. */
   #scanned: Scanned | undefined;
   #bytes = 0;
 
-  constructor(options: PageOptions, exchange: Exchange, intent: ScanIntent, format: ItemFormat) {
+  constructor(options: PageOptions, exchange: Exchange, intent: ChunkIntent, format: ItemFormat) {
     this.#body = new ItemWriter(format);
     this.#options = options;
     this.#exchange = exchange;
     this.#intent = intent;
-    this.#deadlineMs = options.clock.nowMs() + intent.timeoutMs;
+    const { level, timeoutMs } = intent;
+    const nowMs = options.clock.nowMs();
+    this.#deadlineMs = nowMs + timeoutMs;
+    this.#lastStartMs = nowMs + (level === undefined ? timeoutMs : Math.min(levelMsMax, timeoutMs / 4));
   }
 
   next(): void {
@@ -71,7 +81,8 @@ export class ScanPage {
       this.#hasItems = true;
     }
     const scanned = joined(earlier, outcome);
-    const timeoutMs = isReduced ? Math.floor(this.#deadlineMs - clock.nowMs()) : 0;
+    const mayContinue = isReduced && clock.nowMs() < this.#lastStartMs;
+    const timeoutMs = mayContinue ? Math.floor(this.#deadlineMs - clock.nowMs()) : 0;
     if (rest === undefined || Math.min(limit, maxBytes, timeoutMs) <= 0) return this.#respond(scanned);
     const { range, reverse } = this.#intent;
     const remainder = reverse ? { ...range, end: rest } : { ...range, start: rest };

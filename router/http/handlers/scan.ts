@@ -14,7 +14,7 @@ import {
 } from "../request/bulk-request.ts";
 import { rejectConditions } from "../request/conditions.ts";
 import { readFreshness, readRequest } from "../request/data-request.ts";
-import { cursorOf, readBounds, readKeyRange, remainderOf } from "../request/key-range.ts";
+import { cursorOf, readBounds, readKeyRange, readScanned, remainderOf } from "../request/key-range.ts";
 import type { Query } from "../request/query.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { ServerExchange } from "../server/server-exchange.ts";
@@ -62,13 +62,14 @@ export class ScanHandler {
   #scan(exchange: Exchange, asLines: boolean): void {
     const { keyspace, permissions, query, timeoutMs } = readRequest(exchange);
     const reverse = query.take("reverse") === true;
-    const range = readKeyRange(query, reverse);
+    const { range, level } = readScanned(query, reverse);
     authoriseRange(permissions, "read", range);
     const keysOnly = query.take("keys_only") === true;
     const format = { keysOnly, isBase64: query.take("encoding") === "base64" };
     const limit = query.take("limit");
     const isAbandoned = (): boolean => exchange.hasClientEnded();
-    const spec = { keyspace, range, reverse, keysOnly, timeoutMs, isAbandoned, ...readFreshness(query) };
+    const freshness = readFreshness(query);
+    const spec = { keyspace, range, level, reverse, keysOnly, timeoutMs, isAbandoned, ...freshness };
     if (asLines) {
       invariant(exchange instanceof ServerExchange, "the fast path takes no scan that streams");
       const options = { ...this.#options, format, isClosing: () => this.#isClosing };

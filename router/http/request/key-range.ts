@@ -1,8 +1,9 @@
 import { hash } from "node:crypto";
 import { compareBytes, noBytes, prefixEnd } from "#proto";
-import type { KeyRange } from "#router/routing";
+import { type KeyRange, Level } from "#router/routing";
+import { delimiterBytesMax } from "../api/parameters.ts";
 import { Problem } from "../api/problem.ts";
-import type { Query } from "./query.ts";
+import { badParameter, type Query } from "./query.ts";
 
 type Bound = "prefix" | "start" | "end";
 
@@ -22,7 +23,28 @@ export function rangeOf(has: (name: Bound) => boolean, read: (name: Bound) => Ui
 
 /** The range that the query selects. A cursor narrows it to the remainder. */
 export function readKeyRange(query: Query, reverse: boolean): KeyRange {
-  const range = readBounds(query);
+  return fromCursor(readBounds(query), query, reverse);
+}
+
+/**
+ * The range that a scan reads, and its level if it has a delimiter. The prefix then names the level, so
+ * `start` and `end` may narrow it.
+ * @throws Problem bad_parameter
+ */
+export function readScanned(query: Query, reverse: boolean): { range: KeyRange; level?: Level } {
+  const delimiter = query.take("delimiter");
+  if (delimiter === undefined) return { range: readKeyRange(query, reverse) };
+  if (delimiter.length === 0 || delimiter.length > delimiterBytesMax)
+    throw badParameter("delimiter", `must have 1 to ${delimiterBytesMax} bytes, not ${delimiter.length}`);
+  const prefix = query.take("prefix") ?? noBytes;
+  const end = query.take("end") ?? noBytes;
+  const whole = { start: prefix, end: prefixEnd(prefix) ?? noBytes };
+  const fromStart = remainderOf(whole, query.take("start") ?? noBytes);
+  const bounded = end.length === 0 ? fromStart : remainderOf(fromStart, end, true);
+  return { range: fromCursor(bounded, query, reverse), level: new Level(prefix, delimiter) };
+}
+
+function fromCursor(range: KeyRange, query: Query, reverse: boolean): KeyRange {
   const cursor = query.take("cursor");
   return cursor === undefined ? range : remainderOf(range, positionOf(cursor), reverse);
 }

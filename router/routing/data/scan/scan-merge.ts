@@ -43,7 +43,7 @@ export interface PageSize {
 /** A smaller share is not worth a request. */
 const shareBytesMin = 16 * 1024;
 /** Per-item size in addition to the key and value. */
-const itemOverheadBytes = 64;
+export const itemOverheadBytes = 64;
 /** A page of up to this many rows reads no shard ahead. It usually ends in the next one. */
 const shortPageRowsMax = 100;
 /** A scan probes ahead after this many empty shards in a row. An ordinary range may start with one. */
