@@ -4,7 +4,9 @@ import { badParameter, type Code, KvorumError } from "./base/errors.ts";
 import type {
   Attach,
   Call,
+  CommonPrefix,
   Counted,
+  Delimited,
   Done,
   Duration,
   Entry,
@@ -14,6 +16,7 @@ import type {
   Key,
   Keys,
   Labelled,
+  Level,
   Listing,
   Live,
   LiveOptions,
@@ -53,7 +56,7 @@ import { openLive } from "./reads/live.ts";
 import { PagedListing, type ScannedItem } from "./reads/scan.ts";
 import { type AnyChange, KeyWatch } from "./reads/watch.ts";
 import { jsonOf } from "./transport/http.ts";
-import { textOf } from "./values/bytes.ts";
+import { type JsonBytes, textOf } from "./values/bytes.ts";
 import { type Codec, checkReplacement, contentTypeOf, encodeValue, schemaOf } from "./values/codec.ts";
 import { bareEntry, countedOf, type Decoding, entryOf, type Item, storedOf } from "./values/entry.ts";
 import { KeyPrefix } from "./values/ranges.ts";
@@ -200,16 +203,20 @@ export class TypedKeys<T> implements Keys<T> {
     return update(this.#targetOf(key), change, options);
   }
 
+  scan(range: Range, options: ScanOptions & Delimited & { readonly keysOnly: true }): Level<undefined>;
+  scan(range: Range, options: ScanOptions & Delimited): Level<T>;
   scan(range: Range, options: ScanOptions & { readonly keysOnly: true }): Scan<undefined>;
   scan(range: Range, options?: ScanOptions): Scan<T>;
-  scan(range: Range, options: ScanOptions = {}): Scan<T | undefined> {
+  scan(range: Range, options: ScanOptions & Partial<Delimited> = {}): Level<T | undefined> {
     const { caller, path } = this.#space;
-    const { reverse, keysOnly } = options;
+    const { reverse, keysOnly, delimiter } = options;
     const query = { reverse, keys_only: keysOnly, ...freshness(options) };
-    const target = `${path}/scan?${this.#prefix.scanQuery(range)}`;
-    return new PagedListing<Entry<T | undefined>>(caller, target, query, options, (item) =>
-      keysOnly ? bareEntry(this.#prefix.ownKey(item.key), item) : this.#entryOf(item, options),
-    );
+    const read = (item: ScannedItem | { readonly prefix: JsonBytes }) => {
+      if ("prefix" in item) return { prefix: textOf(this.#prefix.ownKey(item.prefix)) };
+      return keysOnly ? bareEntry(this.#prefix.ownKey(item.key), item) : this.#entryOf(item, options);
+    };
+    const target = `${path}/scan?${this.#prefix.scanQuery(range, delimiter)}`;
+    return new PagedListing<Entry<T | undefined> | CommonPrefix>(caller, target, query, options, read);
   }
 
   async count(range: Range, options: Read = {}): Promise<number> {

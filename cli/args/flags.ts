@@ -266,6 +266,11 @@ export const reverse: Setting<boolean> = switchSetting({
   flag: "reverse",
   help: "scan in descending order",
 });
+export const delimiter: Setting<string> = textSetting({
+  flag: "delimiter",
+  value: "TEXT",
+  help: "list one level: print keys that contain TEXT after the prefix as one line, their common prefix",
+});
 export const keysOnly: Setting<boolean> = switchSetting({
   flag: "keys-only",
   help: "print keys without their values",

@@ -48,6 +48,16 @@ describe("R66: an argument that could do harm is rejected by name, and nothing i
       [name, (kv) => kv.deleteRange(any(range))],
       [name, (_, view) => view.deleteRange(any(range))],
     ]),
+    ["range.delimiter", (kv) => kv.scan(any({ prefix: "a/", delimiter: "/" }))],
+    ["options.delimiter", (kv) => kv.count({}, any({ delimiter: "/" }))],
+    ["options.delimiter", (kv) => kv.transaction((tx) => tx.scan({}, any({ delimiter: "/" })))],
+    [
+      "options.delimiter",
+      (kv) => {
+        const users = kv.collection("users", { codec: text, indexes: { name: { by: (name) => name } } });
+        return users.index("name").scan({}, any({ delimiter: "/" }));
+      },
+    ],
     ["{ all: true }", (kv) => kv.deleteRange({})],
     ["{ all: true }", (kv) => kv.at("").deleteRange({ start: "" })],
     ["options.end", (kv) => kv.deleteRange({ prefix: "a" }, any({ end: "a5" }))],

@@ -125,12 +125,15 @@ const isSet = (field: string, given: Fields): boolean => given[field] !== undefi
 const selects = (field: string, given: Fields): boolean => isSet(field, given) && selecting.test(field);
 const guards = (field: string, given: Fields): boolean =>
   selects(field, given) || (isSet(field, given) && guarding.test(field));
+/** A read that ignored a delimiter would return the keys of all levels. */
+const shapesRead = (field: string, given: Fields): boolean =>
+  selects(field, given) || (field === "delimiter" && isSet(field, given));
 
 const noOptions = lenient("an object", () => false);
 
 /** The options of a read. */
 function reading(table: Readonly<Record<string, Check>>): Check {
-  const check = fields(table, selects);
+  const check = fields(table, shapesRead);
   const checkShared = fields(table, () => false);
   return (given, own, warn, first) => {
     if (given === undefined) return given;
@@ -179,7 +182,8 @@ function requireDefined(names: readonly Selector[], given: Fields, own: string, 
 /** A range to read. An unknown field is harmless only beside a known one: `{ prefx }` selects every key. */
 export const range: Check = fields(
   selectors,
-  (field, given) => selects(field, given) || Object.keys(selectors).every((own) => given[own] === undefined),
+  (field, given) =>
+    shapesRead(field, given) || Object.keys(selectors).every((own) => given[own] === undefined),
   (_, given, own, warn) => requireDefined(["prefix", "key"], given, own, warn),
 );
 
@@ -279,6 +283,9 @@ const scanning: Table<Omit<ScanOptions, "consistency" | "at">> = {
   keysOnly: flag,
 };
 
+/** The options of a scan that has no levels, such as that of an index. */
+export const flatScanOptions: Check = reading({ ...scanning, ...read });
+
 const listing: Table<HistoryOptions> = {
   ...call,
   onInvalid,
@@ -352,7 +359,7 @@ const at = { prefix: string, codec };
 export const keysMethods: Methods = {
   throwing: {
     at,
-    scan: { range, options: reading({ ...scanning, ...read }) },
+    scan: { range, options: reading({ ...scanning, ...read, delimiter: key }) },
     history: { keys: keyOrRange, options: reading(listing) },
     watch: { range: ranges, options: reading(watching) },
   },
@@ -423,7 +430,7 @@ export const txMethods: Methods = {
 
 /** The methods of `SnapshotKeys`. */
 export const snapshotMethods: Methods = {
-  throwing: { at, scan: { range, options: reading(scanning) } },
+  throwing: { at, scan: { range, options: reading({ ...scanning, delimiter: key }) } },
   rejecting: {
     count: { range, options: reading(call) },
     get: { key, options: reading(call) },

@@ -219,6 +219,30 @@ export interface Scan<T> extends Listing<Entry<T>> {
   pages(): AsyncIterable<Page<T>>;
 }
 
+/** The option of a scan that lists one level of keys. A server of release 0.8 rejects it. */
+export interface Delimited {
+  /**
+   * 1 to 256 bytes, such as `"/"`. The keys that contain it after the range's prefix are replaced by their
+   * common prefix, which counts once towards `limit`.
+   */
+  readonly delimiter: Key;
+}
+
+/** Stands for all keys that start with `prefix`. It is also their `Range`. */
+export interface CommonPrefix {
+  /** Ends with the delimiter, and has the form of `Entry.key`. */
+  readonly prefix: string;
+}
+
+/** The entries and common prefixes of one level, in key order. `"prefix" in item` distinguishes them. */
+export interface Level<T> extends Listing<Entry<T> | CommonPrefix> {
+  pages(): AsyncIterable<LevelPage<T>>;
+}
+
+export interface LevelPage<T> extends Pick<Page<T>, "cursor"> {
+  readonly entries: readonly (Entry<T> | CommonPrefix)[];
+}
+
 /** Each filter that is given must match. */
 export interface HistoryOptions extends Call, OnInvalid {
   /** Inclusive. Changes from before the keyspace's window are missing. */
@@ -481,6 +505,9 @@ export interface Keys<T> {
     change: (old: T | null) => T | null | Promise<T | null>,
     options?: Write & KeepTtl & Attach,
   ): Promise<Entry<T> | null>;
+  scan(range: Range, options: ScanOptions & Delimited & { readonly keysOnly: true }): Level<undefined>;
+  /** Lists one level of keys, at a cost that follows the number of results. */
+  scan(range: Range, options: ScanOptions & Delimited): Level<T>;
   scan(range: Range, options: ScanOptions & { readonly keysOnly: true }): Scan<undefined>;
   /** Iterates over a range in key order. */
   scan(range: Range, options?: ScanOptions): Scan<T>;

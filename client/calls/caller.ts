@@ -169,8 +169,10 @@ export class Caller<R extends HttpResponse = HttpResponse> {
    */
   call(request: Request, options: CallOptions = {}): Promise<Reply> {
     const isShared = sharedPath.test(request.path);
+    // Even a short page of a level may take many reads.
     const isShortScan =
-      Number(request.query?.["limit"]) <= sharedScanLimitMax && request.path.includes("/scan?");
+      Number(request.query?.["limit"]) <= sharedScanLimitMax &&
+      /\/scan\?(?!.*&delimiter=)/.test(request.path);
     const isSharedLease =
       this.#session.coversAnyKeys && request.method !== "GET" && leasePath.test(request.path);
     const route = this.leaders?.routeOf(request, this.seams.nowMs());

@@ -69,7 +69,7 @@ export interface Checks {
   readonly index: a.Methods;
 }
 
-function checksOf({ throwing, rejecting }: a.Methods, options: Check): Checks {
+function checksOf({ throwing, rejecting }: a.Methods, options: Check, scan: Signature = {}): Checks {
   return {
     writes: {
       put: { key, value: a.value, options },
@@ -77,7 +77,7 @@ function checksOf({ throwing, rejecting }: a.Methods, options: Check): Checks {
       delete: { key, options },
     },
     index: {
-      throwing: { scan: { ...throwing["scan"], range } },
+      throwing: { scan: { ...throwing["scan"], range, ...scan } },
       rejecting: {
         get: { value: exactValue, options },
         ...(rejecting["count"] && { count: { ...rejecting["count"], range } }),
@@ -86,7 +86,7 @@ function checksOf({ throwing, rejecting }: a.Methods, options: Check): Checks {
   };
 }
 
-export const clientChecks: Checks = checksOf(a.keysMethods, a.callOptions);
+export const clientChecks: Checks = checksOf(a.keysMethods, a.callOptions, { options: a.flatScanOptions });
 export const txChecks: Checks = checksOf(a.txMethods, a.writing({}));
 
 /**

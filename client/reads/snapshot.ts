@@ -5,10 +5,12 @@ import { KvorumError } from "../base/errors.ts";
 import { isolatesRequests } from "../base/sharing.ts";
 import type {
   Call,
+  Delimited,
   Duration,
   Entry,
   Key,
   Keys,
+  Level,
   OnInvalid,
   Range,
   Scan,
@@ -46,6 +48,11 @@ export interface SnapshotKeys<T> {
     keys: K,
     options?: Call & OnInvalid,
   ): Promise<{ [I in keyof K]: Entry<T> | null }>;
+  scan(
+    range: Range,
+    options: SnapshotScanOptions & Delimited & { readonly keysOnly: true },
+  ): Level<undefined>;
+  scan(range: Range, options: SnapshotScanOptions & Delimited): Level<T>;
   scan(range: Range, options: SnapshotScanOptions & { readonly keysOnly: true }): Scan<undefined>;
   scan(range: Range, options?: SnapshotScanOptions): Scan<T>;
 }

@@ -67,7 +67,15 @@ const read = { ...call, consistency: { minRevision: integer, maxStaleness: ttl }
 const write = { ...call, action: string, idempotencyKey: string };
 const condition = { ifRevision: revision, ifAbsent: flag };
 const lifetime = { ttl, keepTtl: flag, lease };
-const scanning = { ...call, reverse: flag, limit: integer, cursor: string, keysOnly: flag, onInvalid: hint };
+const scanning = {
+  ...call,
+  reverse: flag,
+  limit: integer,
+  cursor: string,
+  keysOnly: flag,
+  delimiter: bound,
+  onInvalid: hint,
+};
 const operations = [required("object", op.get("k"))];
 
 const json = {

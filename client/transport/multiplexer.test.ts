@@ -91,6 +91,15 @@ describe("concurrent calls", () => {
     },
   );
 
+  it("exclude a scan with a delimiter, whose short page may take many reads", async () => {
+    const f = new ClientFixture();
+    f.answer = () => ({ headers: { "kvorum-multiplex": "true" }, body: '{"items":[],"cursor":null}' });
+    await f.settle(f.kv.scan({}, { limit: 1 }).toArray());
+    const levelOf = (prefix: string) => f.kv.scan({ prefix }, { delimiter: "/", limit: 1 }).toArray();
+    await f.settle(Promise.all(["a", "b"].map(levelOf)));
+    expect(f.received.map(({ what }) => isShared(what))).toEqual([false, false, false]);
+  });
+
   it.each([
     [4, 3],
     [3, 8],

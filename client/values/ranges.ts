@@ -45,12 +45,17 @@ export class KeyPrefix {
     return boundsOf(range, (key) => this.wholeKey(key));
   }
 
-  /** The query parameters that select a range for a scan or a range delete. */
-  scanQuery(range: Range): string {
-    if (!("key" in range || "start" in range || "end" in range))
-      return `prefix=${this.escape("prefix" in range ? range.prefix : "")}`;
+  /**
+   * The query parameters that select a range for a scan or a range delete.
+   * @param delimiter - selects one level. The prefix names that level, so it is then sent beside any bounds.
+   */
+  scanQuery(range: Range, delimiter?: Key): string {
+    const prefix = `prefix=${this.escape("prefix" in range ? range.prefix : "")}`;
+    const level = delimiter === undefined ? "" : `${prefix}&delimiter=${escapeKey(delimiter)}`;
+    if (!("key" in range || "start" in range || "end" in range)) return level || prefix;
     const { start, end } = this.bounds(range);
-    return `start=${escapeKey(textOf(start))}${end.length > 0 ? `&end=${escapeKey(textOf(end))}` : ""}`;
+    const bounds = `start=${escapeKey(textOf(start))}${end.length > 0 ? `&end=${escapeKey(textOf(end))}` : ""}`;
+    return level ? `${bounds}&${level}` : bounds;
   }
 
   /**

@@ -118,11 +118,20 @@ export const dataCommands: readonly Command[] = [
     args: [],
     examples: [
       "kvorum scan --prefix users/",
+      "kvorum scan --delimiter / --keys-only",
       "kvorum scan --start a --end n --keys-only",
       "kvorum scan --prefix log/ --reverse --limit 10 --json",
     ],
     passes: false,
-    settings: [...range, set.limit, set.reverse, set.keysOnly, ...set.readSettings, ...set.dataSettings],
+    settings: [
+      ...range,
+      set.delimiter,
+      set.limit,
+      set.reverse,
+      set.keysOnly,
+      ...set.readSettings,
+      ...set.dataSettings,
+    ],
     load: async () => (await import("./scan.ts")).scan,
   },
   {

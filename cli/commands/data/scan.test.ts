@@ -62,6 +62,19 @@ describe("resumes after the last row", () => {
     expect(urls()[1]).toBe(next);
   });
 
+  it.each([
+    { argv: ["--prefix", "a"], next: "/v1/scan?prefix=a&delimiter=%2F&start=%61%31%30" },
+    {
+      argv: ["--prefix", "a", "--reverse"],
+      next: "/v1/scan?prefix=a&delimiter=%2F&end=%61%31%2f&reverse=true",
+    },
+  ])("or beyond the last common prefix: $argv", async ({ argv, next }) => {
+    respondWith({ body: ndjson({ prefix: "a1/" }, unavailable) }, { body: ndjson(row("a9")) });
+    const outcome = await fixture.kvorum(["scan", "--delimiter", "/", ...argv]);
+    expect(outcome).toEqual({ code: 0, out: "a1/\na9\tv\n", err: "" });
+    expect(urls()[1]).toBe(next);
+  });
+
   it("but not forever", async () => {
     respondWith({ body: ndjson(row("a1"), unavailable) }, { body: ndjson(unavailable) });
     expect(await fixture.kvorum(["scan"])).toMatchObject({

@@ -1,8 +1,8 @@
 import { openApi, parseResponse } from "../../api/api.ts";
-import { asDocument } from "../../api/documents.ts";
+import { asDocument, type Document } from "../../api/documents.ts";
 import { freshness, pathOf } from "../../api/keys.ts";
 import type { Query } from "../../api/request.ts";
-import { end, json, keysOnly, limit, prefix, reverse, start } from "../../args/flags.ts";
+import { delimiter, end, json, keysOnly, limit, prefix, reverse, start } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, describeProblem, exitCodeOf, exitCodes } from "../../exit-codes.ts";
@@ -42,7 +42,7 @@ async function print(
 }
 
 function rowText(row: string): string {
-  const { key, value } = asDocument(JSON.parse(row));
+  const { prefix: common, key = common, value } = asDocument(JSON.parse(row));
   return value === undefined ? plainText(key) : `${plainText(key)}\t${plainText(value)}`;
 }
 
@@ -50,10 +50,10 @@ function rowText(row: string): string {
 async function* rowsOf(context: Context): AsyncIterable<readonly string[]> {
   const { values } = context;
   const api = openApi(context);
-  let range = rangeOf(context);
+  let range: Query | undefined = { ...rangeOf(context), delimiter: values.get(delimiter) };
   let remaining = values.get(limit, Number.POSITIVE_INFINITY);
   const state = await freshness(context, api);
-  for (;;) {
+  while (range !== undefined) {
     let last: string | undefined;
     try {
       const query = { ...range, ...state, ...shapeOf(context, remaining) };
@@ -70,7 +70,7 @@ async function* rowsOf(context: Context): AsyncIterable<readonly string[]> {
     } catch (error) {
       const isTransient = error instanceof CommandError && error.exitCode === exitCodes.unavailable;
       if (last === undefined || !isTransient) throw error;
-      range = await rangeAfter(range, asDocument(JSON.parse(last))["key"], values.get(reverse, false));
+      range = await rangeAfter(range, asDocument(JSON.parse(last)), values.get(reverse, false));
     }
   }
 }
@@ -99,10 +99,18 @@ function errorIn(line = "{}"): CommandError | undefined {
   return new CommandError(exitCodeOf(problem, false), describeProblem(problem));
 }
 
-/** The part of `range` that follows `key` in scan order. */
-async function rangeAfter(range: Query, key: unknown, backwards: boolean): Promise<Query> {
+/**
+ * The part of `range` that follows a key or a common prefix in scan order.
+ * @returns undefined if no key can follow
+ */
+async function rangeAfter(range: Query, row: Document, backwards: boolean): Promise<Query | undefined> {
   const { keyAfter, prefixEnd } = await import("#proto");
-  const { prefix: keyPrefix, ...bounds } = range;
-  const bounded = keyPrefix === undefined ? bounds : { start: keyPrefix, end: prefixEnd(bytesOf(keyPrefix)) };
-  return backwards ? { ...bounded, end: bytesOf(key) } : { ...bounded, start: keyAfter(bytesOf(key)) };
+  const keyPrefix = range["prefix"];
+  // Only a scan with a delimiter takes bounds beside its prefix, which names its level.
+  const takesBounds = keyPrefix === undefined || range["delimiter"] !== undefined;
+  const bounded = takesBounds ? range : { start: keyPrefix, end: prefixEnd(bytesOf(keyPrefix)) };
+  const last = bytesOf(row["key"] ?? row["prefix"]);
+  if (backwards) return { ...bounded, end: last };
+  const next = row["key"] === undefined ? prefixEnd(last) : keyAfter(last);
+  return next && { ...bounded, start: next };
 }
