@@ -3,12 +3,17 @@
  * @module
  */
 import type { Cluster, Shard } from "../api/types.ts";
-import { count, duration, plural, time } from "./format.ts";
+import { count, duration, percent, plural, time } from "./format.ts";
 
-/** How recently all shards were checked. */
+/**
+ * How recently all shards were checked, or else which share of them. The summary includes placement and the
+ * internal shards, so its counts would contradict the number of shards beside it.
+ */
 export function scrubText(scrub: NonNullable<Cluster["scrub"]>): string {
   if (scrub.mismatch > 0) return `${count(scrub.mismatch)} mismatched`;
-  if (scrub.unchecked > 0) return `${count(scrub.unchecked)} pending`;
+  if (scrub.ok === 0) return "not yet";
+  // Rounds down, so that 100% is never shown while a shard is unchecked.
+  if (scrub.unchecked > 0) return percent(Math.floor((100 * scrub.ok) / (scrub.ok + scrub.unchecked)) / 100);
   return `within ${duration(60_000 * Math.max(1, Math.ceil(scrub.oldest_age_ms / 60_000)))}`;
 }
 
@@ -20,5 +25,6 @@ export function shardScrubText({ scrub }: Pick<Shard, "scrub">): string {
 
 export function scrubProblems(scrub: Cluster["scrub"]): string[] {
   if (scrub === undefined || scrub.overdue === 0) return [];
-  return [`The scrub of ${plural(scrub.overdue, "shard")} is overdue. Run kvorum scrub to see why.`];
+  const shards = plural(scrub.overdue, "shard");
+  return [`The scrub of ${shards}, counting internal ones, is overdue. Run kvorum scrub to see why.`];
 }

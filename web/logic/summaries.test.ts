@@ -3,6 +3,7 @@ import type { Activity, ActivitySample } from "../api/types.ts";
 import { columnsOf, mergeActivity } from "./activity.ts";
 import { groupEvents } from "./events.ts";
 import { flowsOf } from "./plans.ts";
+import { scrubText } from "./scrub.ts";
 
 const activityOf = (reads: Readonly<Record<number, number>>): Activity => ({
   interval_ms: 5_000,
@@ -49,4 +50,13 @@ it("sums a plan's steps by pair of nodes", () => {
     { from: "n2", to: "n4", moves: 2, transfers: 0, bytes: 12 },
     { from: "n1", to: "n4", moves: 0, transfers: 1, bytes: 0 },
   ]);
+});
+
+it.each([
+  [0, 11, "not yet"],
+  [4, 7, "36%"],
+  [9_999, 1, "99%"],
+  [11, 0, "within 1 min"],
+])("a scrub with %i shards checked and %i unchecked shows no count of shards", (ok, unchecked, text) => {
+  expect(scrubText({ ok, unchecked, mismatch: 0, overdue: 0, oldest_age_ms: 0 })).toBe(text);
 });

@@ -45,6 +45,7 @@ describe("the verdict", () => {
     expect(verdictOf(statusOf([{}], {}, 0))).toMatchObject({
       tone: "info",
       sentence: "You cannot lose any node.",
+      details: [expect.stringContaining("run nodes on at least 3 hosts")],
     });
     expect(verdictOf(statusOf([{}], { total: 0 }, 0)).label).toBe("Starting");
   });

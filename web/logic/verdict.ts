@@ -91,7 +91,7 @@ export function verdictOf(
     const sentence = `${plural(changing, "shard")} ${changing === 1 ? "is" : "are"} changing leader or members.`;
     return { tone: "good", label: "Healthy", sentence, details };
   }
-  const why = `${capital(canLose.reason)}. To survive a failure, run at least 3 nodes and keep 3 replicas.`;
+  const why = `${capital(canLose.reason)}. To survive a failure, run nodes on at least 3 hosts and keep 3 replicas.`;
   return {
     tone: "info",
     label: "Healthy",
