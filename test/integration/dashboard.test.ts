@@ -115,6 +115,32 @@ it("a key and a value that are markup stay text", async () => {
   expect(await page.locator("main img, main script").count()).toBe(0);
 });
 
+it("groups keys by a delimiter, so that a large prefix hides no later key", async () => {
+  const many = Array.from({ length: 200 }, (_, i) => `users/${1_000 + i}`);
+  const keys = [...many, "users/admins/ada", `v${markup}/1`, "zone:a", "zone:b"];
+  await kv.putMany(keys.map((key) => [key, 1]));
+  const listed = async (last: string): Promise<string[]> => {
+    const names = region("Keys").getByRole("listitem").locator(".mono");
+    await names.getByText(last, { exact: true }).waitFor();
+    return await names.allTextContents();
+  };
+  await button("Reload").click();
+  expect(await listed("zone:b")).toEqual([markup, "users/", `v${markup}/`, "zone:a", "zone:b"]);
+  await region("Keys").getByRole("link", { name: "users/", exact: true }).click();
+  expect(await listed("users/1049")).toEqual(many.slice(0, 50));
+  await button("Next").click();
+  await listed("users/1099");
+  await page.getByLabel("Group by").selectOption(":");
+  expect(await listed("users/1049")).toEqual(many.slice(0, 50));
+  await kv.deleteMany(many);
+  await region("Keys").getByText("All keys").click();
+  expect(await listed("zone:")).toEqual([markup, "users/admins/ada", `v${markup}/1`, "zone:"]);
+  await page.getByLabel("Group by").selectOption("nothing");
+  expect(await listed("zone:b")).toEqual([markup, ...keys.slice(many.length)]);
+  await kv.deleteMany(keys);
+  await page.getByLabel("Group by").selectOption("/");
+});
+
 it("edits a key by compare-and-swap, and never overwrites a change unseen", async () => {
   await kv.put("app/config", { limit: 1 }, { ttl: "1h" });
   await page.getByLabel("Prefix", { exact: true }).fill("app/");
@@ -278,6 +304,7 @@ it("a read token is offered no change, and the server accepts none", async () =>
   await open("Slow requests");
   await see("from 500 ms on", region("Latest slow requests"));
   await open("Data");
+  await region("Keys").getByText("app/", { exact: true }).click();
   await region("Keys").getByText("app/config").click();
   await page.getByLabel("Stored value").waitFor();
   expect(await page.getByText(/^(Edit|Delete…|New key)$/).count()).toBe(0);

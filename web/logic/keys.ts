@@ -40,6 +40,14 @@ function slotOf(hex: string): number {
   return Number.parseInt(hex.slice(0, 4), 16);
 }
 
+/** How the list of keys is grouped: by one of the delimiters of `prefixSteps`, or not at all. */
+export type Grouping = "/" | ":" | "none";
+
+/** The grouping that a route's parameter selects. */
+export function groupingOf(parameter: string | undefined): Grouping {
+  return parameter === ":" || parameter === "none" ? parameter : "/";
+}
+
 /** The prefixes of `prefix` that end at a `/` or `:`, each with its last part. */
 export function prefixSteps(prefix: string): { readonly part: string; readonly prefix: string }[] {
   return [...prefix.matchAll(/[^/:]*[/:]|[^/:]+$/g)].map(({ 0: part, index }) => ({

@@ -1,6 +1,7 @@
 import { useMemo, useState } from "preact/hooks";
 import type { Kvorum } from "#client";
 import type { Scope } from "../../api/types.ts";
+import { groupingOf } from "../../logic/keys.ts";
 import { covers, listableScope } from "../../logic/permissions.ts";
 import { hrefOf, type Route } from "../../logic/route.ts";
 import { filtersIn, historyHref } from "../../logic/selection.ts";
@@ -11,7 +12,7 @@ import { KeyspaceSelect, PrefixForm } from "../../ui/scope.tsx";
 import { HistoryView } from "../history/history.tsx";
 import { Versions } from "../history/versions.tsx";
 import { Changes } from "./changes.tsx";
-import { KeyList } from "./key-list.tsx";
+import { KeyList, type ListTarget } from "./key-list.tsx";
 import { KeyPanel, NewKeyPanel } from "./key-panel.tsx";
 import { useFollow } from "./use-follow.ts";
 
@@ -34,6 +35,7 @@ function Data({ scope, parameters }: Pick<Route, "parameters"> & { readonly scop
   const kv = useMemo(() => api.kv.keyspace(keyspace), [api, keyspace]);
   const view = parameters["view"] === "history" ? "history" : undefined;
   const filters = filtersIn(parameters);
+  const { group } = parameters;
   return (
     <>
       <PageHead title="Data">
@@ -50,16 +52,16 @@ function Data({ scope, parameters }: Pick<Route, "parameters"> & { readonly scop
         />
         <KeyspaceSelect
           keyspace={keyspace}
-          onChange={(next) => navigate(hrefOf("data", { keyspace: next, view }))}
+          onChange={(next) => navigate(hrefOf("data", { keyspace: next, view, group }))}
         />
         <PrefixForm
           key={prefix}
           prefix={prefix}
           placeholder="Prefix, such as users/"
-          linkTo={(next) => hrefOf("data", { keyspace, prefix: next, view, ...filters })}
+          linkTo={(next) => hrefOf("data", { keyspace, prefix: next, view, group, ...filters })}
         />
         {covers(access, "write", { keyspace, prefix }) && (
-          <a class="button primary" href={hrefOf("data", { keyspace, prefix, new: "true" })}>
+          <a class="button primary" href={hrefOf("data", { keyspace, prefix, group, new: "true" })}>
             New key
           </a>
         )}
@@ -91,9 +93,8 @@ function Browser({ kv, keyspace, prefix, parameters }: BrowserProps) {
   const [reloads, setReloads] = useState(0);
   const reload = (): void => setReloads(reloads + 1);
   const version = reloads + follow.batches;
-  const { key } = parameters;
-  const linkTo = (to: { readonly prefix?: string; readonly key?: string }): string =>
-    hrefOf("data", { keyspace, prefix, ...to });
+  const { key, group } = parameters;
+  const linkTo = (to: ListTarget): string => hrefOf("data", { keyspace, prefix, group, ...to });
   const onWritten = (shown: string | undefined): void => {
     reload();
     navigate(linkTo(shown === undefined ? {} : { key: shown }));
@@ -101,8 +102,10 @@ function Browser({ kv, keyspace, prefix, parameters }: BrowserProps) {
   return (
     <div class="browser">
       <KeyList
+        key={group}
         kv={kv}
         prefix={prefix}
+        grouping={groupingOf(group)}
         selected={key}
         linkTo={linkTo}
         version={version}
