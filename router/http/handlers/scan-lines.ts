@@ -114,7 +114,7 @@ export function readChunk(
   );
 }
 
-/** Reads through the principal's account, which under overload may delay the read and reduce its size (R86). */
+/** Reads through the principal's account, which under overload may delay and reduce the read (R86). */
 function readRows(
   router: Pick<Router, "scan">,
   { account }: Exchange,

@@ -41,7 +41,7 @@ export class Level {
     this.#size = sizeMin;
   }
 
-  /** Reduces the size of the next read. Its page has no more results than rows, so the size holds for both. */
+  /** Reduces the size of the next read. A page has no more results than rows, so it bounds both. */
   narrow<Intent extends PageSize>(intent: Intent): Intent {
     const limit = Math.min(intent.limit, this.#size.limit);
     return { ...intent, limit, maxBytes: Math.min(intent.maxBytes, this.#size.maxBytes) };
