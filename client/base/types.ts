@@ -239,6 +239,11 @@ export interface Level<T> extends Listing<Entry<T> | CommonPrefix> {
   pages(): AsyncIterable<LevelPage<T>>;
 }
 
+/** The result of a scan with these options. Untyped options match every overload, and select no level. */
+export type LevelOf<T, Options> = unknown extends Options
+  ? Scan<undefined>
+  : Level<Options extends { readonly keysOnly: true } ? undefined : T>;
+
 export interface LevelPage<T> extends Pick<Page<T>, "cursor"> {
   readonly entries: readonly (Entry<T> | CommonPrefix)[];
 }
@@ -505,9 +510,8 @@ export interface Keys<T> {
     change: (old: T | null) => T | null | Promise<T | null>,
     options?: Write & KeepTtl & Attach,
   ): Promise<Entry<T> | null>;
-  scan(range: Range, options: ScanOptions & Delimited & { readonly keysOnly: true }): Level<undefined>;
   /** Lists one level of keys, at a cost that follows the number of results. */
-  scan(range: Range, options: ScanOptions & Delimited): Level<T>;
+  scan<Options extends ScanOptions & Delimited>(range: Range, options: Options): LevelOf<T, Options>;
   scan(range: Range, options: ScanOptions & { readonly keysOnly: true }): Scan<undefined>;
   /** Iterates over a range in key order. */
   scan(range: Range, options?: ScanOptions): Scan<T>;

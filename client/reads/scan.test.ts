@@ -1,4 +1,5 @@
-import { expect, it } from "vitest";
+import { expect, expectTypeOf, it } from "vitest";
+import { type Level, type Scan, text } from "../mod.ts";
 import { ClientFixture, problem } from "../testing/fixture.ts";
 
 it("a scan with a delimiter fails at a server that does not know it, and lists no flat range", async () => {
@@ -10,4 +11,12 @@ it("a scan with a delimiter fails at a server that does not know it, and lists n
   expect(fixture.received.map(({ what }) => what)).toEqual([
     "GET /v1/scan?prefix=a%2F&delimiter=%2F&limit=1000",
   ]);
+});
+
+it("the type of a scan follows its delimiter and keysOnly", () => {
+  const keys = new ClientFixture().kv.at("", text);
+  expectTypeOf(keys.scan({}, { delimiter: "/" })).toEqualTypeOf<Level<string>>();
+  expectTypeOf(keys.scan({}, { delimiter: "/", keysOnly: true })).toEqualTypeOf<Level<undefined>>();
+  expectTypeOf(keys.scan({}, { limit: 1 })).toEqualTypeOf<Scan<string>>();
+  expectTypeOf(keys.scan({}, JSON.parse("{}"))).toEqualTypeOf<Scan<undefined>>();
 });

@@ -10,7 +10,7 @@ import type {
   Entry,
   Key,
   Keys,
-  Level,
+  LevelOf,
   OnInvalid,
   Range,
   Scan,
@@ -48,11 +48,7 @@ export interface SnapshotKeys<T> {
     keys: K,
     options?: Call & OnInvalid,
   ): Promise<{ [I in keyof K]: Entry<T> | null }>;
-  scan(
-    range: Range,
-    options: SnapshotScanOptions & Delimited & { readonly keysOnly: true },
-  ): Level<undefined>;
-  scan(range: Range, options: SnapshotScanOptions & Delimited): Level<T>;
+  scan<Options extends SnapshotScanOptions & Delimited>(range: Range, options: Options): LevelOf<T, Options>;
   scan(range: Range, options: SnapshotScanOptions & { readonly keysOnly: true }): Scan<undefined>;
   scan(range: Range, options?: SnapshotScanOptions): Scan<T>;
 }
