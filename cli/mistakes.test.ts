@@ -89,7 +89,6 @@ describe("against a server", () => {
     ["del --yes --prefix --keyspace=a", "needs a value"],
     ['del --all --prefix "" --yes', "not both"],
     ["del --all k --yes", "not both"],
-    ["del --all", "--yes"],
     ["del --yes", "key"],
     ["del --yes", "key", { environment: { KVORUM_PREFIX: "" } }],
     ["del --yes", "command line", { environment: { KVORUM_ALL: "1" } }],
@@ -118,6 +117,13 @@ describe("against a server", () => {
   ])("%s sends nothing", async (line, names, given) => {
     expect(await kvorum(line, given)).toMatchObject({ code: 2, err: expect.stringContaining(names) });
     expect(fixture.requests).toEqual([]);
+  });
+
+  it("del --all sends only the dry run that shows whether it could be undone", async () => {
+    expect(await kvorum("del --all")).toMatchObject({ code: 2, err: expect.stringContaining("--yes") });
+    expect(fixture.requests.map(({ url }) => url)).toEqual([
+      expect.stringMatching(/^\/v1\/undo.*dry_run=true/),
+    ]);
   });
 
   it.each<[string, string, Given?]>([

@@ -17,6 +17,8 @@ import { undoLine } from "./undo-line.ts";
 
 type Page = Received<"DeletedRange">;
 
+const noHistoryNotice = "The keyspace keeps no key history, so this cannot be undone.\n";
+
 /** `kvorum del KEY`, `kvorum del --prefix PREFIX`, `kvorum del --all` */
 export const del: Run = (context) => {
   const { values, args } = context;
@@ -50,7 +52,8 @@ async function deletePrefix(context: Context, keyPrefix: string): Promise<number
     () =>
       `deleted ${plural(deleted, "key")}${purges(context) ? ", and erased the history of the prefix" : ""}\n`,
   );
-  if (undo !== undefined && !values.get(json, false)) io.err(`To undo this: ${undo}\n`);
+  if (deleted > 0 && !purges(context) && !values.get(json, false))
+    io.err(undo === undefined ? noHistoryNotice : `To undo this: ${undo}\n`);
   return exitCodes.ok;
 }
 
@@ -63,16 +66,13 @@ async function confirm(context: Context, keyPrefix: string, action: string): Pro
       ? `all keys in ${space}`
       : `all keys in ${space} that start with ${plainText(keyPrefix)}`;
   const erases = purges(context);
-  if (io.errIsTerminal && !erases) io.err(await undoNotice(context, keyPrefix, action));
+  if (!erases) io.err(await undoNotice(context, keyPrefix, action));
   const answer = await io.ask(
     `Delete ${which}${erases ? ", and permanently erase their history" : ""}? [y/N] `,
   );
   if (answer === undefined && erases)
     throw new UsageError(`del: this permanently deletes ${which}, with their history: confirm with --yes`);
-  if (answer === undefined)
-    throw new UsageError(
-      `del: this deletes ${which}, and cannot be undone without key history: confirm with --yes`,
-    );
+  if (answer === undefined) throw new UsageError(`del: this deletes ${which}: confirm with --yes`);
   if (!/^y(es)?$/i.test(answer.trim())) throw new CommandError(exitCodes.failed, "nothing was deleted");
 }
 
@@ -87,7 +87,7 @@ async function undoNotice(context: Context, keyPrefix: string, action: string): 
   } catch (error) {
     if (!(error instanceof RequestError)) throw error;
     return ["compacted", "conflict", "no_such_route"].includes(error.problem.code ?? "")
-      ? "The keyspace keeps no key history, so this cannot be undone.\n"
+      ? noHistoryNotice
       : "This cannot be undone unless the keyspace keeps key history.\n";
   }
 }

@@ -90,6 +90,7 @@ describe("del --prefix", () => {
     expect(await fixture.kvorum(["del", "--prefix", "a/", "--yes"])).toMatchObject({
       code: 0,
       out: "deleted 1017 keys\n",
+      err: "The keyspace keeps no key history, so this cannot be undone.\n",
     });
     expect(fixture.requests.map(({ method, url }) => `${method} ${url}`)).toEqual([
       "DELETE /v1/scan?prefix=a%2F",
@@ -112,7 +113,7 @@ describe("del --prefix", () => {
     respondWith({ deleted: 1, cursor: null });
     const given = answer === undefined ? {} : { answer };
     expect(await fixture.kvorum(["del", "--prefix", "a"], given)).toMatchObject({ code });
-    expect(fixture.requests.length).toBe(request);
+    expect(fixture.requests.filter(({ url }) => !url.includes("dry_run=true"))).toHaveLength(request);
   });
 
   it("exits with 6 if it fails after deleting some keys", async () => {

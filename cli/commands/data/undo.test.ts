@@ -113,6 +113,13 @@ describe("undo", () => {
     expect(err).toContain(`left in the window: kvorum undo --all --since ${untilText} --until ${untilText}`);
   });
 
+  it("names the start of the window if --since is before it", async () => {
+    respondWith(problem(410, "compacted", { outcome: "not_applied", earliest: until }));
+    const { code, err } = await fixture.kvorum(argv);
+    const hint = `from then on: kvorum undo --prefix a/ --since ${untilText} --by ada\n`;
+    expect([code, err]).toEqual([1, expect.stringContaining(hint)]);
+  });
+
   it("names both times if --since and --until are swapped", async () => {
     expect(await fixture.kvorum(["undo", "k", "--since", untilText, "--until", sinceText])).toMatchObject({
       code: 2,
@@ -179,5 +186,15 @@ describe("del --prefix in a keyspace with history", () => {
     const { code, err } = await fixture.kvorum(["del", "--prefix", "a/"], { terminal: true, answer: "n" });
     expect([code, err]).toEqual([1, expect.stringContaining(text)]);
     expect(fixture.requests.map(({ url }) => url)).toEqual([expect.stringContaining("dry_run=true")]);
+  });
+
+  it.each([
+    [ok({}), "can revert this"],
+    [problem(410, "compacted"), "so this cannot be undone"],
+    [problem(403, "forbidden"), "cannot be undone unless"],
+  ])("says so also without a terminal, where it requires --yes", async (response, text) => {
+    respondWith(response);
+    const { code, err } = await fixture.kvorum(["del", "--prefix", "a/"]);
+    expect([code, err]).toEqual([2, expect.stringMatching(`${text}.*\n.*confirm with --yes`)]);
   });
 });

@@ -148,10 +148,20 @@ async function previewOf(context: Context, given: UndoArguments, listsSkipped: b
       if (listsSkipped) await listSkipped(context, page);
       display?.show({ share: 0, text: `preview: ${plural(preview.total, "key")} so far`, stage: "" });
     }
+  } catch (error) {
+    throw error instanceof RequestError ? withWindowHint(context, given, error) : error;
   } finally {
     display?.end();
   }
   return preview;
+}
+
+/** In a new cluster or keyspace, even `--since 10m` is before the window. */
+function withWindowHint(context: Context, given: UndoArguments, error: RequestError): CommandError {
+  const { earliest } = error.problem;
+  if (earliest === undefined || earliest > (given.until ?? earliest)) return error;
+  const hint = `to select the changes from then on: ${undoLine(context, { ...given, since: earliest })}`;
+  return new RequestError(error.exitCode, `${error.message}\n  ${hint}`, error.problem);
 }
 
 /** @throws UsageError */
