@@ -31,6 +31,8 @@ export class KeyspaceRestorer {
   readonly #histories = new Map<string, number>();
   /** The keyspaces that had reached their size limit when they were inspected. */
   readonly #full = new Set<string>();
+  /** The cluster runs a release from before key history, which rejects the field `history_ms`. */
+  #predatesHistory = false;
 
   /** @param into - replaces the name of the source's keyspace */
   constructor(context: Environment, into: string | undefined) {
@@ -49,6 +51,7 @@ export class KeyspaceRestorer {
   async inspect(keyspaces: readonly SourceKeyspace[]): Promise<void> {
     const unseen = keyspaces.filter(({ name }) => !this.#states.has(this.#into ?? name));
     const existing = unseen.length === 0 ? [] : await listKeyspaces(this.#context.cluster.open());
+    this.#predatesHistory ||= existing.some(({ history_ms: ms }) => ms === undefined);
     for (const saved of unseen) {
       const name = this.#into ?? saved.name;
       const found = existing.find((one) => one.name === name);
@@ -133,11 +136,13 @@ export class KeyspaceRestorer {
   async #createOne(name: string, saved: SourceKeyspace): Promise<void> {
     const { shape } = saved;
     const needsSplits = shape.partition === "range" && !saved.isEvenlySplit;
+    // The keyspace must not inherit a history. It gets that of its source from `startHistory`.
+    const history = this.#predatesHistory ? {} : { history_ms: 0 };
     try {
       await sendOnce(this.#context.cluster, {
         method: "POST",
         path,
-        body: { name, ...shape, ...(needsSplits ? { shards: 1 } : {}) },
+        body: { name, ...shape, ...history, ...(needsSplits ? { shards: 1 } : {}) },
       });
     } catch (error) {
       if (!(error instanceof BackupError)) throw error;

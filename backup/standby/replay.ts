@@ -54,6 +54,8 @@ export interface Replay {
   readonly target: StandbyTarget;
   /** Throws `Stopped` after a signal. */
   readonly checkStop: () => void;
+  /** The keyspaces get the options of the archive's configuration after their load. */
+  readonly withConfiguration?: boolean;
 }
 
 /**
@@ -236,7 +238,7 @@ async function load(replay: Replay, { plan, start }: PlannedLoad): Promise<void>
  * of deleted. So are the existing fresh keyspaces of a first load, which thus keep their shapes.
  */
 async function prepareKeyspaces(
-  { context, target }: Replay,
+  { context, target, withConfiguration }: Replay,
   plan: Plan,
   fresh: readonly PlannedKeyspace[],
   fromMicros: number | undefined,
@@ -247,11 +249,13 @@ async function prepareKeyspaces(
     const isKept = name === "default" || (planned !== undefined && fromMicros === undefined);
     await (isKept ? target.clear(name) : target.changeKeyspace({ delete: name }));
   }
-  for (const { name, heads } of fresh) {
+  for (const { name, heads, historyMs } of fresh) {
     const { partition = "hash", slots } = heads[0] ?? {};
     // The replicas and the tier follow this cluster's settings. A range keyspace splits as it grows.
     const shape = partition === "hash" && slots !== undefined ? { slots, shards: heads.length } : {};
-    await target.changeKeyspace({ create: { name, partition, ...shape } });
+    // It inherits this cluster's history only if its source has one, and no configuration will set that.
+    const history = historyMs > 0 && withConfiguration !== true ? {} : { history_ms: 0 };
+    await target.changeKeyspace({ create: { name, partition, ...shape, ...history } });
   }
 }
 

@@ -108,6 +108,7 @@ export class Replayer {
     const context = this.#context;
     const archive = this.#archive;
     const checkStop = this.#checkStop;
+    const withConfiguration = this.#configuration !== undefined;
     await this.#contact.refresh(archive);
     const target = await this.#attach(archive, status);
     this.#contact.start();
@@ -116,7 +117,7 @@ export class Replayer {
         checkStop();
         const { phase } = target.position;
         await this.#configuration?.follow(archive.index.configuration, phase === "loading");
-        const hasAdvanced = await advance({ context, archive, target, checkStop });
+        const hasAdvanced = await advance({ context, archive, target, checkStop, withConfiguration });
         if (phase === "loading" || this.#failures > 0) this.#report(followingText(archive, target.position));
         this.#failures = 0;
         this.#contact.error = undefined;

@@ -413,7 +413,7 @@ export const keyspaceTier: Setting<"warm" | "cold" | "auto"> = choiceSetting(
   ["warm", "cold", "auto"],
 );
 export const keyspaceHistory: Setting<number> = historySetting(
-  "how long old versions of keys are kept, such as 24h, or off; shortening it needs --yes (default off)",
+  "how long old versions of keys are kept, such as 24h, or off; shortening it needs --yes (default off; in a cluster of --prefer-history, that of the default keyspace)",
 );
 export const keyspaceMaxBytes: Setting<number> = sizeLimitSetting({
   flag: "max-bytes",
@@ -431,7 +431,7 @@ export const slots: Setting<number> = integerSetting(
 );
 export const yes: Setting<boolean> = switchSetting({
   flag: "yes",
-  help: "confirm that data is deleted permanently",
+  help: "confirm that data is deleted",
 });
 export const into: Setting<string> = textSetting(
   { flag: "into", value: "NAME", help: "restore one keyspace under this name, and create it if necessary" },
@@ -637,6 +637,10 @@ export const preferRange: Setting<boolean> = switchSetting({
   flag: "prefer-range",
   help: "without --shards and --partition, give a new cluster a range keyspace of one shard, which splits as it grows",
 });
+export const preferHistory: Setting<boolean> = switchSetting({
+  flag: "prefer-history",
+  help: "give a new cluster 24h of key history, or that of --history, and let its new keyspaces inherit it",
+});
 export const startClosed: Setting<boolean> = switchSetting({
   flag: "start-closed",
   help: "keep a new cluster closed to clients until kvorum rebuild or kvorum open; no effect on an existing one",
@@ -648,6 +652,7 @@ export const creationSettings: readonly Setting<unknown>[] = [
   partition,
   preferRange,
   bootstrapHistory,
+  preferHistory,
   startClosed,
 ];
 export const corsOrigin: Setting<readonly string[]> = listSetting(

@@ -28,6 +28,7 @@ export const commands: readonly Command[] = [
       set.partition,
       set.preferRange,
       set.bootstrapHistory,
+      set.preferHistory,
       set.startClosed,
       set.httpPort,
       set.natsPort,
@@ -47,7 +48,7 @@ export const commands: readonly Command[] = [
     summary: "Run a node",
     args: [],
     examples: [
-      "kvorum node --name n1 --cluster demo --nats nats://10.0.0.9:4222 --data /var/lib/kvorum --http 10.0.0.1:7401 \\\n    --token-file tokens --bootstrap-expect 3 --prefer-range",
+      "kvorum node --name n1 --cluster demo --nats nats://10.0.0.9:4222 --data /var/lib/kvorum --http 10.0.0.1:7401 \\\n    --token-file tokens --bootstrap-expect 3 --prefer-range --prefer-history",
     ],
     passes: false,
     settings: [
@@ -78,7 +79,7 @@ export const commands: readonly Command[] = [
     summary: "Run a node on each core of this host, and restart those that fail",
     args: [],
     examples: [
-      "kvorum host --name a --cluster demo --nats nats://10.0.0.9:4222 --data /var/lib/kvorum --http 10.0.0.1:7401 \\\n    --token-file tokens --bootstrap-expect 3 --prefer-range",
+      "kvorum host --name a --cluster demo --nats nats://10.0.0.9:4222 --data /var/lib/kvorum --http 10.0.0.1:7401 \\\n    --token-file tokens --bootstrap-expect 3 --prefer-range --prefer-history",
     ],
     passes: false,
     settings: [
@@ -333,7 +334,7 @@ export const commands: readonly Command[] = [
   },
   {
     name: "bench",
-    summary: "Measure the throughput and latency of a cluster, in a temporary keyspace",
+    summary: "Measure the throughput and latency of a cluster, in a temporary keyspace without key history",
     args: [],
     examples: [
       "kvorum bench",

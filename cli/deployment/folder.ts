@@ -38,6 +38,7 @@ const foundingKeys = [
   "partition",
   "prefer_range",
   "history",
+  "prefer_history",
   "start_closed",
 ];
 

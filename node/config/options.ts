@@ -51,6 +51,8 @@ export interface BootstrapOptions {
   readonly isClosed?: true;
   /** The layout is that of `--prefer-range`, which no flag has named (ADR 71). */
   readonly prefersRange?: true;
+  /** New keyspaces inherit its key history (`--prefer-history`, ADR 71). */
+  readonly prefersHistory?: true;
 }
 
 export interface NodeOptions extends ServerOptions {

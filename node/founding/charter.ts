@@ -26,8 +26,9 @@ export function describeTerms(terms: FoundingTerms): string {
       : `--shards ${shards} --replicas ${replicas} --partition ${partition}`;
   const flags = `--bootstrap-expect ${expect} ${layout}`;
   const history = historyMs === undefined ? "" : ` --history ${historyMs}ms`;
+  const inherited = terms.prefersHistory === true ? " --prefer-history" : "";
   const closed = isClosed === true ? " --start-closed" : "";
-  return `${flags}${history}${closed} (build ${version}, cluster version ${supports})`;
+  return `${flags}${history}${inherited}${closed} (build ${version}, cluster version ${supports})`;
 }
 
 /** What a candidate waits for. */

@@ -80,6 +80,11 @@ describe("R64: nodes with --bootstrap-expect", () => {
       /n4 has --bootstrap-expect 2 .* but this node has --bootstrap-expect 3/,
     ],
     ["the shards", { founding: { ...spec, shards: 9, expect: 3 } }, /n4 has .* --shards 9/],
+    [
+      "the inheritance of history",
+      { founding: { ...spec, prefersHistory: true, expect: 3 } },
+      /n4 has .* --prefer-history/,
+    ],
     ["the history", { founding: { ...spec, historyMs: 1_000, expect: 3 } }, /n4 has .* --history 1000ms/],
     ["the build", { version: "9.9.9" }, /n4 has .*build 9.9.9/],
     ["a name", { name: "n2" }, /two nodes have the name n2/],

@@ -27,6 +27,19 @@ it("stores the identity row without a wrapper", () => {
   expect(decode(engine.get("meta", key)!)).toEqual(fields);
 });
 
+it("stores the bootstrap node's preference for history", () => {
+  const engine = openMemory(new MemoryDisk());
+  const bootstrap = {
+    shards: 1,
+    replicas: 1,
+    partition: "hash",
+    historyMs: 1_000,
+    prefersHistory: true,
+  } as const;
+  writeIdentity(engine, { ...member, bootstrap }, () => {});
+  expect(readIdentity(engine)).toEqual({ ...member, bootstrap });
+});
+
 it.each([
   { name: "a plain row", stored: row, identity: member },
   { name: "a row in RocksDB's wrapper", stored: wrap(4, row), identity: member },

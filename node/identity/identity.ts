@@ -23,6 +23,8 @@ export interface BootstrapSpec {
   readonly isClosed?: true;
   /** The layout is that of `--prefer-range`, which no flag has named (ADR 71). */
   readonly prefersRange?: true;
+  /** New keyspaces inherit its key history (`--prefer-history`, ADR 71). */
+  readonly prefersHistory?: true;
 }
 
 /**
@@ -126,6 +128,7 @@ export function decodeIdentity(value: Uint8Array): Identity {
       ...w.optional((last) => ({ historyMs: last.integer(1) })),
       ...(w.any() === true ? ({ isClosed: true } as const) : {}),
       ...(w.any() === true ? ({ prefersRange: true } as const) : {}),
+      ...(w.any() === true ? ({ prefersHistory: true } as const) : {}),
     };
   });
   const clusterVersion = f.optional((r) => r.integer(1)) ?? 1;
@@ -175,7 +178,8 @@ export function encodeIdentity(identity: Identity): Uint8Array {
 
 function specFields(spec: BootstrapSpec): readonly unknown[] {
   const { shards, replicas, partition, historyMs, isClosed = false, prefersRange = false } = spec;
-  if (isClosed || prefersRange)
-    return [shards, replicas, partition, historyMs ?? null, isClosed, prefersRange];
+  const fields = [shards, replicas, partition, historyMs ?? null, isClosed, prefersRange];
+  if (spec.prefersHistory === true) return [...fields, true];
+  if (isClosed || prefersRange) return fields;
   return [shards, replicas, partition, ...(historyMs === undefined ? [] : [historyMs])];
 }

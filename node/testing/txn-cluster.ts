@@ -26,7 +26,7 @@ export class TxnCluster extends TestCluster {
     shards: number = partition === "hash" ? 4 : 1,
     replicas = 3,
     /** Clusters with different seeds have different ids and secrets. */
-    { seed, ...more }: Pick<BootstrapSpec, "isClosed"> & { readonly seed?: number } = {},
+    { seed, ...more }: Partial<BootstrapSpec> & { readonly seed?: number } = {},
   ) {
     super(["n1", "n2", "n3"], { shards, replicas, partition, ...more }, {}, seed);
     if (partition === "range") this.reshape("shards.split", { id: 1, at: "m" }, 2);

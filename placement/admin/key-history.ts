@@ -3,6 +3,7 @@
  * @module
  */
 import { commitTimesSince, historyMsMax, historyMsMin, isSameRange } from "#proto";
+import { defaultKeyspace } from "../checkers/keyspaces.ts";
 import type { Model } from "../model/model.ts";
 import { findKeyspace } from "../state/state.ts";
 import { requireVersion } from "./cluster-version.ts";
@@ -18,6 +19,17 @@ export function takeHistoryMs({ state }: Model, parameters: Parameters): number 
   }
   requireVersion(state, commitTimesSince, "key history needs");
   return ms;
+}
+
+/**
+ * The history of a new keyspace whose request names none. The leader puts it into the command, so that apply
+ * does not depend on the preference.
+ */
+export function inheritedHistoryMs({ state }: Model): number {
+  if (state.cluster?.prefersHistory !== true) return 0;
+  const parent = findKeyspace(state, defaultKeyspace);
+  // A keyspace can be created before the default keyspace, as that of the Consul API is.
+  return (parent === undefined ? state.cluster.defaultHistoryMs : parent.history?.keepMs) ?? 0;
 }
 
 const namedShardsMax = 10;

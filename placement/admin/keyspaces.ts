@@ -25,7 +25,7 @@ import {
   requireKeyspace,
   submit,
 } from "./context.ts";
-import { missingHistory, takeHistoryMs } from "./key-history.ts";
+import { inheritedHistoryMs, missingHistory, takeHistoryMs } from "./key-history.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 import { missingSizeLimit, takeMaxBytes } from "./size-limits.ts";
 import { keyspaceView } from "./views.ts";
@@ -47,7 +47,7 @@ const hashLayout: Layout = { partition: "hash", shards: 16 };
 
 /**
  * `{name, partition?, slots?, shards?, replicas?, tier?, history_ms?, max_bytes?}`. Defaults come from the
- * bootstrap and the `replicas` setting.
+ * bootstrap, the default keyspace and the `replicas` setting.
  */
 export function createKeyspace(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
@@ -61,7 +61,7 @@ export function createKeyspace(context: AdminContext, parameters: Parameters, re
   const own = parameters.integer("replicas", 1, 5);
   const replicas = own ?? model.settings.replicas;
   const tier = parameters.choice("tier", keyspaceTiers);
-  const historyMs = takeHistoryMs(model, parameters) ?? 0;
+  const historyMs = takeHistoryMs(model, parameters) ?? inheritedHistoryMs(model);
   const maxBytes = takeMaxBytes(model, parameters) ?? 0;
   parameters.end();
   if (!isName(keyspace)) throw new AdminError("bad_parameter", `name: must be ${nameRule}`);

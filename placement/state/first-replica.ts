@@ -32,7 +32,7 @@ export const bootstrapNodeId: NodeId = 1;
 export function bootstrapReplica(
   options: ClusterNames & {
     readonly defaultKeyspace: KeyspaceSpec &
-      Pick<Charter["terms"], "historyMs" | "isClosed" | "prefersRange">;
+      Pick<Charter["terms"], "historyMs" | "isClosed" | "prefersRange" | "prefersHistory">;
     readonly node: BootstrapNode;
     readonly wallMicros: number;
   },
@@ -99,6 +99,7 @@ function writeFirstRows(
     secret,
     ...(historyMs === undefined ? {} : { defaultHistoryMs: historyMs }),
     ...(prefersRange === true ? { prefersRange } : {}),
+    ...(terms.prefersHistory === true ? { prefersHistory: true } : {}),
   });
   if (isClosed === true) tables.putStandby({ on: false, serial: 0, isClosed });
   let node = 1;

@@ -39,6 +39,11 @@ const records = {
     defaultHistoryMs: "positive?",
     /** `defaultKeyspace` comes from `--prefer-range`, and not from `--shards` or `--partition` (ADR 71). */
     prefersRange: "flag",
+    /**
+     * New keyspaces inherit the key history of the default keyspace (ADR 71). Only a founding sets it, at a
+     * cluster version that excludes the builds without this field.
+     */
+    prefersHistory: "flag",
   },
   /** The next ids to assign. Ids are never reused. */
   Counters: {

@@ -92,7 +92,8 @@ export const requestSchemas = {
       replicas: { type: "integer", minimum: 1, maximum: 5 },
       tier: { type: "string", enum: ["warm", "cold", "auto"] },
       history_ms: {
-        description: "How long old versions are kept: 1 s to 365 days, or 0 for no key history",
+        description:
+          "How long old versions are kept: 1 s to 365 days, or 0 for no key history. The default is 0, or in a cluster of `--prefer-history` the value of the keyspace `default`",
         type: "integer",
         minimum: 0,
       },

@@ -24,6 +24,8 @@ const records = {
     isClosed: "flag",
     /** The layout is that of `--prefer-range` (ADR 71). */
     prefersRange: "flag",
+    /** New keyspaces inherit the key history of the default keyspace (ADR 71). */
+    prefersHistory: "flag",
   },
   Founder: { name: "string", nonce: "string", http: "string", labels: "Labels", id: "positive" },
   /** A node that could become a founder. It has an `id` if its NATS login is restricted to one. */

@@ -35,6 +35,13 @@ it("the Compose file and the chart leave a new cluster's layout to --prefer-rang
   expect([partition, shards]).toEqual([undefined, undefined]);
 });
 
+it("the Compose file and the chart let the keyspaces of a new cluster inherit its history", () => {
+  expect(parse(read("deploy/compose.yaml"))["x-environment"]).toMatchObject({
+    KVORUM_PREFER_HISTORY: "true",
+  });
+  expect(read("deploy/helm/kvorum/templates/nodes.yaml")).toContain('KVORUM_PREFER_HISTORY: "true"');
+});
+
 it("the chart and the guides' commands name the package's version", () => {
   const { version } = JSON.parse(read("package.json"));
   expect(parse(read("deploy/helm/kvorum/Chart.yaml")).appVersion).toBe(version);

@@ -66,7 +66,11 @@ it.each([
   ["history=1d08h", "115200s"],
   ...["off", "false", "0", "null"].map((value) => [`history=${value}`, undefined]),
 ])("with %s, the nodes found a cluster with the history %s", async (values = "", history) => {
-  expect(dataOf(await render(values), "ConfigMap", "db-kvorum-settings")["KVORUM_HISTORY"]).toBe(history);
+  const settings = dataOf(await render(values), "ConfigMap", "db-kvorum-settings");
+  expect([settings["KVORUM_HISTORY"], settings["KVORUM_PREFER_HISTORY"]]).toEqual([
+    history,
+    history && "true",
+  ]);
 });
 
 it.each([

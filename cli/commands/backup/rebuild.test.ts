@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "v
 import { DirectoryStore, openArchive, Restorer } from "#backup";
 import { ArchiveFixture, keyFileOf, newKey, oldKey, partLines, stateAt } from "#backup/testing";
 import { ServedCluster } from "#node/served-cluster";
+import type { FirstHistory } from "../../args/first-history.ts";
 import { CliFixture, type Given, type Outcome } from "../../testing/fixture.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "kvorum-rebuild-"));
@@ -19,12 +20,12 @@ class Site {
   readonly cluster: ServedCluster;
   url = "";
 
-  private constructor(isClosed: boolean) {
-    this.cluster = new ServedCluster("hash", 2, 1, isClosed ? { isClosed, seed: 12 } : {});
+  private constructor(isClosed: boolean, history: FirstHistory) {
+    this.cluster = new ServedCluster("hash", 2, 1, isClosed ? { isClosed, seed: 12, ...history } : history);
   }
 
-  static async start(state: "open" | "closed"): Promise<Site> {
-    const site = new Site(state === "closed");
+  static async start(state: "open" | "closed", history: FirstHistory = {}): Promise<Site> {
+    const site = new Site(state === "closed", history);
     const { front, nodes, clock } = site.cluster;
     // The commands read the real clock, for idempotency keys and for the start of an archive.
     const offsetMicros = Date.now() * 1_000 + 30_000_000;
@@ -34,8 +35,8 @@ class Site {
     return site;
   }
 
-  static async forTest(state: "open" | "closed"): Promise<Site> {
-    const site = await Site.start(state);
+  static async forTest(state: "open" | "closed", history: FirstHistory = {}): Promise<Site> {
+    const site = await Site.start(state, history);
     onTestFinished(() => site.cluster.close());
     return site;
   }
@@ -89,6 +90,47 @@ function backupOf(
   });
   return { input: [...parts.flat(), JSON.stringify({ complete: true, parts: parts.length })].join("\n") };
 }
+
+describe("in a cluster whose new keyspaces inherit its history", () => {
+  const own = { historyMs: 3_600_000, prefersHistory: true } as const;
+  const windowsOf = async (site: Site) => {
+    const { items }: { items: { name: string; history_ms: number }[] } = await site.admin("keyspaces");
+    return Object.fromEntries(items.map(({ name, history_ms }) => [name, history_ms]));
+  };
+  beforeAll(async () => {
+    const source = await Site.start("open");
+    await source.admin("keyspaces", "POST", { name: "kept", shards: 1, history_ms: 60_000 });
+    await source.admin("keyspaces", "POST", { name: "none", shards: 1 });
+    await source.follow("backup DIR/windows --follow --interval 200ms", async () => {
+      const archive = await openArchive(new DirectoryStore(join(folder, "windows")));
+      expect(archive.restorableRanges()).not.toEqual([]);
+      expect(archive.index.configuration).toBeDefined();
+    });
+    await source.cluster.close();
+  }, 60_000);
+
+  it.each([
+    ["restore", "open", own.historyMs],
+    ["rebuild", "closed", 0],
+  ] as const)(
+    "a %s creates keyspaces with the history of their source",
+    async (command, state, ofDefault) => {
+      const site = await Site.forTest(state, own);
+      await site.json(`${command} DIR/windows`);
+      expect(await windowsOf(site)).toEqual({ default: ofDefault, kept: 60_000, none: 0 });
+    },
+  );
+
+  it.each([
+    ["--follow", { default: own.historyMs, kept: own.historyMs, none: 0 }],
+    ["--follow --with-configuration", { default: 0, kept: 60_000, none: 0 }],
+  ])("a standby with %s keeps no history where the source has none", async (flags, windows) => {
+    const site = await Site.forTest("closed", own);
+    await site.kvorum("open");
+    const hasWindows = async () => expect(await windowsOf(site)).toEqual(windows);
+    expect((await site.follow(`restore DIR/windows ${flags}`, hasWindows)).code).toBe(0);
+  });
+});
 
 describe("a cluster's configuration (R95)", () => {
   let source: Site;

@@ -23,11 +23,13 @@ export const bench: Run = async (context) => {
   const admin = openAdmin(context);
   const stopped = new AbortController();
   io.onStop(() => stopped.abort());
-  await admin.createKeyspace({ name: keyspace });
+  const created = await admin.createKeyspace({ name: keyspace });
   try {
+    // The request above names no history, because a cluster from before key history would reject the field.
+    if ((created.history_ms ?? 0) > 0) await admin.changeKeyspace(keyspace, { history_ms: 0 });
     await fill(context, `/v1/ks/${keyspace}`);
     const spec = await specOf(context, keyspace);
-    io.err(`running ${plural(spec.connections, "client")} for ${spec.seconds} s\n`);
+    io.err(`running ${plural(spec.connections, "client")} for ${spec.seconds} s, without key history\n`);
     const result = await measure(spec, stopped.signal);
     return print(context, { workload: context.values.get(set.workload, "a"), ...result }, () =>
       summaryText(result),

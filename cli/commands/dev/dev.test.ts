@@ -42,10 +42,12 @@ describe("the data directory", () => {
 });
 
 describe("npm start", () => {
-  const start = { "prefer-range": "true" };
+  const start = { "prefer-range": "true", "prefer-history": "true" };
 
-  it("runs kvorum dev --prefer-range", () => {
-    expect(JSON.parse(readFileSync("package.json", "utf8")).scripts.start).toMatch(/ dev --prefer-range$/);
+  it("runs kvorum dev with both preferences", () => {
+    expect(JSON.parse(readFileSync("package.json", "utf8")).scripts.start).toMatch(
+      / dev --prefer-range --prefer-history$/,
+    );
   });
 
   it.each([
@@ -64,6 +66,18 @@ describe("npm start", () => {
       expect(plan.prefersRange === true).toBe(shards === 1);
     },
   );
+
+  it.each([
+    [{}, {}, 86_400_000, true],
+    [{ history: "7d" }, {}, 7 * 86_400_000, true],
+    [{ history: "off" }, {}, undefined, undefined],
+    [{}, { KVORUM_HISTORY: "off" }, undefined, undefined],
+    [{ "prefer-history": "false" }, {}, undefined, undefined],
+    [{ "prefer-history": "false", history: "1h" }, {}, 3_600_000, undefined],
+  ])("with %o and the variables %o keeps %s ms of history", (flags, environment, historyMs, isInherited) => {
+    const plan = planDev(options({ ...start, ...flags }, environment).spec, undefined);
+    expect([plan.historyMs, plan.prefersHistory]).toEqual([historyMs, isInherited]);
+  });
 
   it("starts an existing cluster as it is, without a note", () => {
     const existing = { nodes: 3, shards: 16, replicas: 3, partition: "hash" } as const;

@@ -35,7 +35,7 @@ export const initPartition: Setting<Partition> = {
 };
 export const initHistory: Setting<number> = {
   ...set.bootstrapHistory,
-  help: "how long the default keyspace keeps old versions of keys, or off (default 24h)",
+  help: "how long the default keyspace, and new ones that inherit it, keep old versions of keys, or off (default 24h)",
 };
 export const initBackup: Setting<string> = textSetting({
   flag: "backup",

@@ -83,7 +83,7 @@ describe("a new cluster", () => {
       advertise: "2001:db8::3",
       natsUrls: ["tls://a.example:4222", "tls://10.0.0.2:4222", "tls://[2001:db8::3]:4222"],
       natsMaxPendingBytes: 256 * 2 ** 20,
-      founding: { expect: 3, shards: 8, replicas: 3, historyMs: 24 * 3_600_000 },
+      founding: { expect: 3, shards: 8, replicas: 3, historyMs: 24 * 3_600_000, prefersHistory: true },
     });
     valuesOf("status", "admin.json");
     const { token, url, tls_ca: ca } = JSON.parse(read("admin.json"));

@@ -1,5 +1,6 @@
 import { basename, dirname, join, resolve } from "node:path";
 import { packageVersion } from "#node/config";
+import { firstHistoryOf } from "../../args/first-history.ts";
 import { startClosed } from "../../args/flags.ts";
 import { layoutOf } from "../../args/layout.ts";
 import { UsageError } from "../../args/setting.ts";
@@ -27,8 +28,6 @@ import {
   initStandby,
 } from "./flags.ts";
 import { changingFolder, folderOf, holdingFolder, openCluster } from "./named-folder.ts";
-
-const historyMsDefault = 24 * 3_600_000;
 
 /** `kvorum init` */
 export const init: Run = (context) => {
@@ -62,7 +61,7 @@ async function createCluster(context: Context, dir: string): Promise<string> {
   const options = {
     dir: path,
     layout: layoutOf(values, true),
-    historyMs: values.get(initHistory, historyMsDefault),
+    historyMs: firstHistoryOf(values, true).historyMs ?? 0,
     labels: values.get(initLabels, {}),
     archiveServices,
     isClosed,

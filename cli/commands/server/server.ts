@@ -12,6 +12,7 @@ import type {
   ServerOptions,
 } from "#node/config";
 import { realClock } from "#runtime";
+import { firstHistoryOf } from "../../args/first-history.ts";
 import * as set from "../../args/flags.ts";
 import { layoutOf } from "../../args/layout.ts";
 import type { Setting } from "../../args/setting.ts";
@@ -149,11 +150,10 @@ function tlsFiles(values: Values): ServerOptions["tls"] {
 /** How the node may create its cluster. */
 function creationOptions(values: Values): Pick<NodeOptions, "bootstrap" | "founding"> {
   const expect = values.get(set.bootstrapExpect);
-  const historyMs = values.get(set.bootstrapHistory, 0);
   const spec: BootstrapOptions = {
     ...layoutOf(values),
     replicas: values.get(set.replicas, 3),
-    ...(historyMs === 0 ? {} : { historyMs }),
+    ...firstHistoryOf(values),
     ...(values.get(set.startClosed, false) ? { isClosed: true } : {}),
   };
   if (values.get(set.bootstrap, false)) {

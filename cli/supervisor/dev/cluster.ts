@@ -98,6 +98,7 @@ function bootstrapFlagsOf({
   partition,
   prefersRange,
   historyMs,
+  prefersHistory,
   isClosed,
 }: DevPlan): string[] {
   return [
@@ -106,6 +107,7 @@ function bootstrapFlagsOf({
     "--replicas",
     `${replicas}`,
     ...(historyMs === undefined ? [] : ["--history", `${historyMs}ms`]),
+    ...(prefersHistory === true ? ["--prefer-history"] : []),
     ...(isClosed === true ? ["--start-closed"] : []),
   ];
 }
@@ -268,7 +270,7 @@ class DevCluster {
       return;
     }
     this.#deps.print(`  dashboard  ${first}/`);
-    this.#deps.print(`  write      echo hi | curl -T - ${first}/v1/kv/a`);
+    this.#deps.print(`  write      curl -X PUT -H 'Content-Type: text/plain' -d hi ${first}/v1/kv/a`);
     this.#deps.print(`  read       curl ${urls.at(-1)}/v1/kv/a`);
   }
 

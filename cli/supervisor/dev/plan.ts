@@ -1,5 +1,6 @@
 import type { Partition } from "#node/config";
 import { plural } from "#runtime";
+import type { FirstHistory } from "../../args/first-history.ts";
 import type { Layout } from "../../args/layout.ts";
 import { UsageError } from "../../args/setting.ts";
 
@@ -12,6 +13,8 @@ export interface DevSpec {
   /** What a new cluster gets: `shards` and `partition` with their defaults. */
   readonly layout: Layout;
   readonly historyMs?: number | undefined;
+  /** What a new cluster gets: `historyMs` with its default. */
+  readonly history?: FirstHistory;
   readonly isClosed?: boolean;
   readonly httpPort: number;
   readonly natsPort: number;
@@ -31,9 +34,10 @@ export interface DevPlan {
   readonly shards: number;
   readonly replicas: number;
   readonly partition: Partition;
-  /** These three apply only when the cluster is created. */
+  /** These four apply only when the cluster is created. */
   readonly prefersRange?: true;
   readonly historyMs?: number;
+  readonly prefersHistory?: true;
   readonly isClosed?: true;
   readonly httpPort: number;
   readonly natsPort: number;
@@ -72,7 +76,7 @@ export function planDev(spec: DevSpec, existing: ExistingCluster | undefined): D
     replicas,
     partition,
     ...(spec.layout.prefersRange === true && isSameLayout ? { prefersRange: true } : {}),
-    ...(spec.historyMs === undefined ? {} : { historyMs: spec.historyMs }),
+    ...spec.history,
     ...(spec.isClosed === true && existing === undefined ? { isClosed: true } : {}),
     httpPort: spec.httpPort,
     natsPort: spec.natsPort,

@@ -20,8 +20,8 @@ admissionPolicy: auto
 # two is set, the other has the value shown. An existing cluster ignores both.
 # partition: hash
 # shards: 16
-# How long the keyspace `default` of a new cluster keeps old versions of keys: 1s to 365d, or off. An existing cluster
-# ignores it; use `kvorum keyspaces set default --history`.
+# How long the keyspace `default` of a new cluster keeps old versions of keys: 1s to 365d, or off. Its new keyspaces
+# inherit that. An existing cluster ignores it; use `kvorum keyspaces set default --history`.
 history: 24h
 # Whether a new cluster rejects its clients until `kvorum rebuild` or `kvorum open`. An existing cluster ignores it.
 startClosed: false

@@ -26,6 +26,7 @@ data:
   KVORUM_REPLICAS: {{ ge (int .Values.replicaCount) 3 | ternary 3 1 | quote }}
   {{- with include "kvorum.history" . }}
   KVORUM_HISTORY: {{ quote . }}
+  KVORUM_PREFER_HISTORY: "true"
   {{- end }}
   {{- if .Values.startClosed }}
   KVORUM_START_CLOSED: "true"
