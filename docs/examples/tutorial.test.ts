@@ -7,6 +7,8 @@ import { expect, it } from "vitest";
 it("the tutorial prints what its comments say", async () => {
   await using cluster = await startTestCluster({ partition: "range" });
   const kv = cluster.client();
+  // As in the cluster of `npm start`.
+  await kv.admin.changeKeyspace("default", { history_ms: 86_400_000 });
   const printed: string[] = [];
   const console = { log: (value: unknown) => printed.push(format(value)) };
 
@@ -46,7 +48,6 @@ it("the tutorial prints what its comments say", async () => {
   await worker;
   console.log((await kv.get("mails-sent"))?.value); // 2
 
-  await kv.admin.changeKeyspace("default", { history_ms: 86_400_000 });
   await kv.deleteRange({ prefix: "orders/" }, { action: "cleanup" });
   await kv.increment("stock/lamp", 2);
   await order();

@@ -21,11 +21,11 @@ export const dataCommands: readonly Command[] = [
     summary: "Store a value from the argument, --file or stdin",
     args: ["<key>", "[value]"],
     examples: [
-      "kvorum put greeting hello",
+      "kvorum put greeting hello --content-type text/plain      # without a type, the client reads bytes",
       "kvorum put logo --file logo.png --content-type image/png",
-      "kvorum put session/7 --ttl 30m < session.json",
-      "kvorum put lock me --if-absent --ttl 30s      # exit code 4 if the key exists",
-      "kvorum put -- key -value-with-a-dash",
+      "kvorum put session/7 --ttl 30m --content-type application/json < session.json",
+      "kvorum put lock me --if-absent --ttl 30s --content-type text/plain      # exit code 4 if the key exists",
+      "kvorum put --content-type text/plain -- key -value-with-a-dash",
     ],
     passes: false,
     ...writing([
@@ -175,8 +175,9 @@ export const dataCommands: readonly Command[] = [
     examples: [
       "kvorum watch --prefix users/",
       "kvorum watch --prefix accounts/ --order commit",
-      "kvorum watch app.conf --initial -- sh -c 'cat > app.conf && systemctl reload app'",
-      "kvorum watch --prefix jobs/ -- sh -c 'echo $KVORUM_WATCH_TYPE $KVORUM_WATCH_KEY'",
+      `kvorum watch app.conf --initial -- sh -c 'test "$KVORUM_WATCH_TYPE" = put || exit 0
+    cat > app.conf.new && mv app.conf.new app.conf && systemctl reload app'`,
+      `kvorum watch --prefix jobs/ -- sh -c 'echo "$KVORUM_WATCH_TYPE $KVORUM_WATCH_KEY"'`,
     ],
     passes: true,
     settings: [set.prefix, set.initial, set.order, ...set.dataSettings],
@@ -185,7 +186,10 @@ export const dataCommands: readonly Command[] = [
   {
     name: "batch",
     summary: "Run independent operations in one request; reads JSON from stdin or --file",
-    examples: [`echo '{"ops":[{"put":{"key":"a","value":"1"}},{"get":{"key":"b"}}]}' | kvorum batch --json`],
+    examples: [
+      `echo '{"ops":[{"put":{"key":"a","value":"1","content_type":"text/plain"}},
+    {"get":{"key":"b"}}]}' | kvorum batch --json`,
+    ],
     ...document,
     load: async () => (await import("./batch.ts")).batch,
   },
@@ -193,7 +197,8 @@ export const dataCommands: readonly Command[] = [
     name: "txn",
     summary: "Run a transaction; reads JSON from stdin or --file",
     examples: [
-      `echo '{"if":[{"key":"{a}x","exists":false}],"then":[{"put":{"key":"{a}y","value":"1"}}]}' | kvorum txn`,
+      `echo '{"if":[{"key":"{a}x","exists":false}],
+    "then":[{"put":{"key":"{a}y","value":"1","content_type":"text/plain"}}]}' | kvorum txn`,
       `echo '{"if":[{"prefix":"jobs/","count":0}],"then":[{"delete":{"keyspace":"app","key":"busy"}}]}' | kvorum txn`,
     ],
     ...document,
@@ -218,7 +223,7 @@ export const dataCommands: readonly Command[] = [
     args: ["[action]", "[id]"],
     examples: [
       "LEASE=$(kvorum leases grant --ttl 30s)",
-      "kvorum put services/api/1 10.0.0.1:80 --lease $LEASE",
+      "kvorum put services/api/1 10.0.0.1:80 --lease $LEASE --content-type text/plain",
       "kvorum leases renew $LEASE",
       "kvorum leases revoke $LEASE      # deletes its keys",
     ],
