@@ -82,7 +82,7 @@ describe("R64: nodes with --bootstrap-expect", () => {
     ["the shards", { founding: { ...spec, shards: 9, expect: 3 } }, /n4 has .* --shards 9/],
     [
       "the inheritance of history",
-      { founding: { ...spec, prefersHistory: true, expect: 3 } },
+      { founding: { ...spec, prefersHistory: true as const, expect: 3 } },
       /n4 has .* --prefer-history/,
     ],
     ["the history", { founding: { ...spec, historyMs: 1_000, expect: 3 } }, /n4 has .* --history 1000ms/],

@@ -82,6 +82,11 @@ it("a wrong delete is undone", async () => {
   expect(await storedValue("users/eve")).toEqual({ name: "Eve" });
 });
 
+it("the client reads what the example of shards imports as text", async () => {
+  await shell(find(readme, /^seq .*/m).replace("30000", "3"));
+  expect(await storedValue("users/00003")).toBe("hi");
+});
+
 it("a new keyspace inherits the history, except that of kvorum bench", async () => {
   expect(await kv.admin.createKeyspace({ name: "other" })).toMatchObject({ history_ms: 86_400_000 });
   const { err } = await shell("kvorum bench --seconds 1 --clients 1 --value-bytes 1");
