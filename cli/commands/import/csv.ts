@@ -76,6 +76,7 @@ async function* rowsOf(
       if (row !== undefined) yield row;
       position.advance();
     }
+    quotes?.end();
   } catch (error) {
     if (!(error instanceof CsvError)) throw error;
     // The parser's own message quotes the cell, which may be a secret.

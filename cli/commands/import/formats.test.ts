@@ -225,6 +225,8 @@ it.each([
   ],
   ['record 6: the key "app/" is repeated', consul + consul, ""],
   ["line 2: quotes join lines 2-4", strayQuotes.replaceAll("\t", ","), pairs],
+  ["line 4: quotes join lines 4-5", 'id,name\n1,"Main St\nTown, State"\n7,"Big\n8,27"', pairs],
+  ["in all, quotes join 22 lines into 11 such rows", `id,name\n${'7,"Big\n8,27"\n'.repeat(11)}`, pairs],
   ['row 3 looks like a row of totals, but becomes the key "total"', "id,name\na,1\ntotal,1", pairs],
   ['row 2 looks like a row of totals, but becomes the key "Subtotal"', "id,name\nSubtotal,1\na,1", pairs],
   ["row 3 looks like a note", "id,name\n1,a\nPrinted today,", pairs],

@@ -118,12 +118,13 @@ it("scans a primary without slots, but no replica and no failed primary", async 
 });
 
 it.each([
-  ["fails", 0, 1],
-  ["only warns, because of writes,", 1, 0],
-])("%s if a node counts keys that its scan omits", async (_, step, code) => {
+  ["fails", 0, 1, 1],
+  ["only warns, because of writes,", 1, 0, 0],
+  ["only warns, because keys may have expired,", 0, 2, 0],
+])("%s if a node counts keys that its scan omits", async (_, step, expires, code) => {
   let replies = 0;
   const info = (): string =>
-    bulk(`cluster_enabled:1\nrdb_changes_since_last_save:${step * replies++}\ndb0:keys=3,expires=0`);
+    bulk(`cluster_enabled:1\nrdb_changes_since_last_save:${step * replies++}\ndb0:keys=3,expires=${expires}`);
   expect(await copy({ ...inCluster, info })).toMatchObject({
     code,
     err: expect.stringContaining("has 2 keys more than its scan returned"),

@@ -127,22 +127,26 @@ class RedisReader {
 
   /**
    * An aborted move leaves keys on a node that does not own their slot. SCAN of Redis 8.8 omits them, and
-   * only INFO counts them. Writes during the scan can also make the numbers differ.
+   * only INFO counts them. Writes during the scan can also make the numbers differ, and so can expired keys,
+   * which a paused server counts but does not delete.
    */
   #checkComplete(name: string, scanned: number, infoBefore: string, infoAfter: string): void {
-    const keyCount = new RegExp(`^db${this.#server.database}:keys=(\\d+)`, "m");
+    const keyCount = new RegExp(`^db${this.#server.database}:keys=(\\d+)(?:,expires=(\\d+))?`, "m");
     const keysOf = (info: string): number => Number(keyCount.exec(info)?.[1] ?? 0);
     const changesOf = (info: string): string | undefined =>
       /^rdb_changes_since_last_save:\d+/m.exec(info)?.[0];
     const missed = Math.min(keysOf(infoBefore), keysOf(infoAfter)) - scanned;
     if (missed <= 0) return;
     const cause = `${name} has ${plural(missed, "key")} more than its scan returned`;
-    if (changesOf(infoBefore) === changesOf(infoAfter))
+    const expiring = Number(keyCount.exec(infoAfter)?.[2] ?? 0);
+    if (changesOf(infoBefore) === changesOf(infoAfter) && missed > expiring)
       throw new CommandError(
         exitCodes.failed,
         `${cause}, as after an aborted move of a slot: start that move again, and finish it`,
       );
-    this.#notes.warn(`${cause}, because of writes during the copy or an aborted move of a slot`);
+    this.#notes.warn(
+      `${cause}, because of expired keys, writes during the copy or an aborted move of a slot`,
+    );
   }
 
   async *#scan(redis: Redis, afterPage?: () => Promise<void>): AsyncIterable<NumberedRow> {
