@@ -78,6 +78,7 @@ it("kvorum host: one replica per host (R60), restart after a crash, clear errors
   // The node that stopped last may still count as up.
   const run = (command: string) =>
     kvorum([command, "--url", `http://127.0.0.1:${port + 3}`, "--timeout", "30s"], folder);
+  await until("a report is late", async () => (await run("status")).out.startsWith("unreachable"));
   const [status, doctor] = await Promise.all([run("status"), run("doctor")]);
   expect(status.out).toMatch(/^unreachable +a-\d, a-\d, a-\d on host a /);
   expect(doctor.out).toMatch(/^warning +unreachable: a-\d, a-\d, a-\d on host a /);

@@ -281,6 +281,7 @@ describe("the package as it is packed", () => {
       "nats-config --cluster prod a.example b.example c.example",
       "init a.example b.example c.example",
       "certs",
+      "lock l -- true",
     ];
     // One at a time: this many processes at once would starve the test file that runs beside this one.
     for (const line of lines) await kvorum(line);

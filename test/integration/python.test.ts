@@ -48,7 +48,7 @@ print(kv.get(key)[0])`;
   it("every round counts once and is watched, through a kill -9 that loses a response", async () => {
     const victim = cluster.member("n1");
     const others = cluster.clients.slice(1).map(({ url }) => url);
-    const result = await python(["kvorum_http.py"], [await killAtIncrement(victim, 5), ...others]);
+    const result = await python(["kvorum_http.py"], [await killAtIncrement(victim, 3), ...others]);
     const visits = Array.from({ length: 20 }, (_, i) => `visit ${i + 1}\n`).join("");
     const totals = "{'visits': 20, 'stock': 20, 'ada': -100, 'bob': 100, 'reports': 20}\n";
     expect(result).toEqual({ code: 0, out: visits + totals, err: "" });
