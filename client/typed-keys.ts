@@ -17,7 +17,6 @@ import type {
   Keys,
   Labelled,
   Level,
-  LevelOf,
   Listing,
   Live,
   LiveOptions,
@@ -204,8 +203,12 @@ export class TypedKeys<T> implements Keys<T> {
     return update(this.#targetOf(key), change, options);
   }
 
-  scan<Options extends ScanOptions & Delimited>(range: Range, options: Options): LevelOf<T, Options>;
-  scan(range: Range, options: ScanOptions & { readonly keysOnly: true }): Scan<undefined>;
+  scan(
+    range: Range,
+    options: ScanOptions & { readonly keysOnly: true; readonly delimiter?: never },
+  ): Scan<undefined>;
+  scan(range: Range, options: ScanOptions & Delimited & { readonly keysOnly: true }): Level<undefined>;
+  scan(range: Range, options: ScanOptions & Delimited): Level<T>;
   scan(range: Range, options?: ScanOptions): Scan<T>;
   scan(range: Range, options: ScanOptions & Partial<Delimited> = {}): Level<T | undefined> {
     const { caller, path } = this.#space;

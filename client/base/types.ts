@@ -225,7 +225,7 @@ export interface Delimited {
    * 1 to 256 bytes, such as `"/"`. The keys that contain it after the range's prefix are replaced by their
    * common prefix, which counts once towards `limit`.
    */
-  readonly delimiter: Key;
+  readonly delimiter: Key | undefined;
 }
 
 /** Stands for all keys that start with `prefix`. It is also their `Range`. */
@@ -238,11 +238,6 @@ export interface CommonPrefix {
 export interface Level<T> extends Listing<Entry<T> | CommonPrefix> {
   pages(): AsyncIterable<LevelPage<T>>;
 }
-
-/** The result of a scan with these options. Untyped options match every overload, and select no level. */
-export type LevelOf<T, Options> = unknown extends Options
-  ? Scan<undefined>
-  : Level<Options extends { readonly keysOnly: true } ? undefined : T>;
 
 export interface LevelPage<T> extends Pick<Page<T>, "cursor"> {
   readonly entries: readonly (Entry<T> | CommonPrefix)[];
@@ -510,9 +505,13 @@ export interface Keys<T> {
     change: (old: T | null) => T | null | Promise<T | null>,
     options?: Write & KeepTtl & Attach,
   ): Promise<Entry<T> | null>;
+  scan(
+    range: Range,
+    options: ScanOptions & { readonly keysOnly: true; readonly delimiter?: never },
+  ): Scan<undefined>;
+  scan(range: Range, options: ScanOptions & Delimited & { readonly keysOnly: true }): Level<undefined>;
   /** Lists one level of keys, at a cost that follows the number of results. */
-  scan<Options extends ScanOptions & Delimited>(range: Range, options: Options): LevelOf<T, Options>;
-  scan(range: Range, options: ScanOptions & { readonly keysOnly: true }): Scan<undefined>;
+  scan(range: Range, options: ScanOptions & Delimited): Level<T>;
   /** Iterates over a range in key order. */
   scan(range: Range, options?: ScanOptions): Scan<T>;
   /**

@@ -19,4 +19,9 @@ it("the type of a scan follows its delimiter and keysOnly", () => {
   expectTypeOf(keys.scan({}, { delimiter: "/", keysOnly: true })).toEqualTypeOf<Level<undefined>>();
   expectTypeOf(keys.scan({}, { limit: 1 })).toEqualTypeOf<Scan<string>>();
   expectTypeOf(keys.scan({}, JSON.parse("{}"))).toEqualTypeOf<Scan<undefined>>();
+  const optional = { limit: 1, delimiter: "/" as string | undefined };
+  expectTypeOf(keys.scan({}, optional)).toEqualTypeOf<Level<string>>();
+  // Generic overloads would leave the parameters of a test double without a type.
+  const double: Pick<typeof keys, "scan"> = { scan: (range) => keys.scan(range) as never };
+  expect(double.scan({}).pages).toBeTypeOf("function");
 });

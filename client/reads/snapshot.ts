@@ -10,7 +10,7 @@ import type {
   Entry,
   Key,
   Keys,
-  LevelOf,
+  Level,
   OnInvalid,
   Range,
   Scan,
@@ -48,8 +48,15 @@ export interface SnapshotKeys<T> {
     keys: K,
     options?: Call & OnInvalid,
   ): Promise<{ [I in keyof K]: Entry<T> | null }>;
-  scan<Options extends SnapshotScanOptions & Delimited>(range: Range, options: Options): LevelOf<T, Options>;
-  scan(range: Range, options: SnapshotScanOptions & { readonly keysOnly: true }): Scan<undefined>;
+  scan(
+    range: Range,
+    options: SnapshotScanOptions & { readonly keysOnly: true; readonly delimiter?: never },
+  ): Scan<undefined>;
+  scan(
+    range: Range,
+    options: SnapshotScanOptions & Delimited & { readonly keysOnly: true },
+  ): Level<undefined>;
+  scan(range: Range, options: SnapshotScanOptions & Delimited): Level<T>;
   scan(range: Range, options?: SnapshotScanOptions): Scan<T>;
 }
 

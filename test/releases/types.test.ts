@@ -12,9 +12,21 @@ import { releases } from "./list.ts";
 /** Release 0.7.0 is incompatible with some types of these releases, and no build can match both. */
 const beforeTheCheck = ["2427d1a", "c9b19ee", "8f93904", "406752c1"];
 
+/**
+ * A program has one `KvorumError`, that of the installed build. The comparison has two, and their difference,
+ * which release 0.7.0 made, would count against every new overload with an `onInvalid` callback.
+ */
+function withRejectedBy(release: Declarations): Declarations {
+  const path = "dist/client/base/errors.d.ts";
+  const member = "readonly rejectedBy: string | undefined;";
+  return { ...release, [path]: release[path]!.replace(/class KvorumError.*\{/, `$& ${member}`) };
+}
+
 it.each(releases)("programs and test doubles that compiled against %s still compile", (release) => {
   const accepted = beforeTheCheck.includes(release) ? recordedDeclarations("98d3d571") : undefined;
-  expect(incompatibilities(recordedDeclarations(release), declarationsOf(root), accepted)).toEqual({});
+  const recorded = recordedDeclarations(release);
+  const declared = release === "406752c1" ? withRejectedBy(recorded) : recorded;
+  expect(incompatibilities(declared, declarationsOf(root), accepted)).toEqual({});
 });
 
 it("the comparison reports each kind of incompatible change, and passes optional additions", () => {
