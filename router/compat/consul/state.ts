@@ -109,7 +109,7 @@ export async function readPages(
     if (bytes > responseBytesMax)
       throw new Problem("request_too_large", `the response would exceed ${responseBytesMax} bytes`);
     reserve(request, more);
-    items.push(...page.items);
+    items.push(...(level === undefined ? page.items : page.items.map(nameOnly)));
     // A change between two pages may be missed, so only the earliest clock of all pages is guaranteed.
     clockMicros = Math.min(clockMicros, page.clockMicros);
     stalenessMs = Math.max(stalenessMs, page.stalenessMs ?? 0);
@@ -130,6 +130,11 @@ export function reserve({ exchange, backend }: CompatRequest, bytes: number): vo
       rejectedBy: "request_bodies",
       retryAfterMs: 200,
     });
+}
+
+/** Copies the key, because a view would keep all the skipped rows of its response in memory (R41). */
+function nameOnly({ key, stored }: ScannedItem): ScannedItem {
+  return { key: Uint8Array.from(key), stored: { ...stored, value: noBytes } };
 }
 
 /** Estimates the item's size in a response. Base64 makes a value a third longer. */

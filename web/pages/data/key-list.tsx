@@ -41,8 +41,11 @@ export function KeyList({ kv, prefix, grouping, selected, linkTo, version, reloa
       grouping === "none"
         ? kv.scan({ prefix }, options)
         : kv.scan({ prefix }, { ...options, delimiter: grouping });
-    for await (const first of listing.pages()) return first;
-    return { entries: [], cursor: null };
+    // A page of a level may be short. The limit ends the loop.
+    let whole: LevelPage<undefined> = { entries: [], cursor: null };
+    for await (const part of listing.pages())
+      whole = { entries: [...whole.entries, ...part.entries], cursor: part.cursor };
+    return whole;
   });
   useRefresh(page, version);
   const controls = (
