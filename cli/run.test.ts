@@ -149,6 +149,7 @@ describe("exit codes", () => {
   it.each([
     { argv: ["get"], names: "key" },
     { argv: ["get", "k", "l"], names: "too many arguments" },
+    { argv: ["lock", "k", "echo", "hi"], names: "put -- before the command" },
     { argv: ["get", "k", "--nope"], names: "--nope" },
     { argv: ["gett", "k"], names: "gett" },
     { argv: ["get", ""], names: "key" },

@@ -80,8 +80,10 @@ function checkArguments(command: Command, args: readonly string[]): void {
   const missing = command.args[args.length];
   if (missing?.startsWith("<")) throw new UsageError(`${command.name}: ${missing} is missing`);
   const isOpen = command.args.at(-1)?.includes("...") === true;
-  if (args.length > command.args.length && !isOpen)
-    throw tooManyArguments(command.name, args.slice(command.args.length));
+  const hasExtra = args.length > command.args.length && !isOpen;
+  if (hasExtra && command.passes === "always")
+    throw new UsageError(`${command.name}: too many arguments: put -- before the command to run`);
+  if (hasExtra) throw tooManyArguments(command.name, args.slice(command.args.length));
   for (const [at, arg] of args.entries()) {
     const declared = command.args[at] ?? command.args.at(-1);
     // Only a value can be empty. An empty path would name the working directory.
