@@ -1,6 +1,6 @@
 // @module-tag slow
 import { expect, it } from "vitest";
-import { type Mutant, noCalls, type Plan, productAssembly, runSeed } from "./mod.ts";
+import { type Mutant, noCalls, type Plan, planStoreRun, productAssembly, runSeed } from "./mod.ts";
 import { withLargeResults } from "./mutants/store-plans.ts";
 
 /** No faults and little load, so that only the mutant's behaviour shows. */
@@ -36,4 +36,11 @@ it("R69: evicts idempotency records only after the last copy of a write", () => 
     mix: { ...noCalls, put: 1 },
   });
   expect(runSeed(1, { assembly: productAssembly, adjust }).violation).toBeUndefined();
+});
+
+it("does not call a listing too large whose slices have waited for their shards", () => {
+  const seed = 670_629_221;
+  expect(
+    runSeed(seed, { assembly: productAssembly, adjust: () => planStoreRun(seed) }).violation,
+  ).toBeUndefined();
 });

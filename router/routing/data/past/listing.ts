@@ -36,6 +36,8 @@ const concurrentShardsMax = 8;
  * With fewer slices that ended before their part did, a timeout is due to slow shards and not to the work.
  */
 const partialSlicesMin = 2;
+/** The work of one slice takes less, so a slice that takes this long has waited for its shard. */
+const stalledSliceMsMin = 100;
 
 export interface VersionsIntent extends VersionSelection, Patience {
   readonly keyspace: string;
@@ -84,7 +86,7 @@ export class Listing {
   #earliestMicros: number;
   #isNearLimit = false;
   #failure: Failure | undefined;
-  /** Whether a slice has failed that had half of the timeout or more. */
+  /** Whether a slice has failed that had half of the timeout or more, or has taken a quarter of it. */
   #hasStalled = false;
   #partialSlices = 0;
   #readsInFlight = 0;
@@ -182,6 +184,8 @@ export class Listing {
           this.#hasStalled ||= leftMs >= timeoutMs / 2;
           return;
         }
+        const tookMs = leftMs - (this.#deadlineMs - this.#context.clock.nowMs());
+        this.#hasStalled ||= tookMs >= Math.max(timeoutMs / 4, stalledSliceMsMin);
         this.#keepNewest(slice);
         from = slice.rest;
         if (from !== undefined) this.#partialSlices += 1;
