@@ -23,6 +23,7 @@ export abstract class MovingWatch {
   #close: () => void = () => {};
   #stopped = false;
   #neverPauses = false;
+  #neverMoves = false;
 
   constructor(options: MovingWatchOptions) {
     this.#options = options;
@@ -52,6 +53,11 @@ export abstract class MovingWatch {
   /** Accepts all events from now on, without pausing the stream. */
   disableBackpressure(): void {
     this.#neverPauses = true;
+  }
+
+  /** Keeps the next connection. One that ends before a periodic progress event advances no idle shard. */
+  stopMoving(): void {
+    this.#neverMoves = true;
   }
 
   stop(): void {
@@ -88,7 +94,7 @@ export abstract class MovingWatch {
       ({ router }, done) => router.watch(intent, this.#listener(isSuperseded, done)),
       next,
     );
-    if (random.chance(moves.share)) clock.after(random.below(moves.afterMsMax), next);
+    if (random.chance(moves.share) && !this.#neverMoves) clock.after(random.below(moves.afterMsMax), next);
   }
 
   #listener(isSuperseded: () => boolean, done: () => void): WatchListener {

@@ -99,7 +99,10 @@ export class PastWorkload {
   stopFeeds(): string | undefined {
     this.#finalMicros ??= this.#context.ledger.transactions.at(-1)?.micros ?? 0;
     const micros = this.#finalMicros;
-    for (const feed of this.#feeds) feed.disableBackpressure();
+    for (const feed of this.#feeds) {
+      feed.disableBackpressure();
+      feed.stopMoving();
+    }
     const lag = this.#feeds.map((feed) => feed.lagBehind(micros)).find((found) => found !== undefined);
     if (lag === undefined) for (const feed of this.#feeds) feed.stop();
     return lag;
