@@ -23,7 +23,7 @@ export interface Subject extends Pick<Space, "caller" | "keyspace"> {
 
 /**
  * Makes each of these methods of an object or prototype run in one span. They must return promises. One whose
- * name has `Many` is a batch, and must get an array.
+ * name has `Many` is a batch, whose size is that of its first argument. That may not be checked yet.
  */
 export function addSpans<T extends object>(
   target: T,
@@ -36,7 +36,7 @@ export function addSpans<T extends object>(
     const run = methods[name];
     methods[name] = function (this: T, ...args) {
       const { caller, keyspace, collection } = subjectOf(this);
-      const batchSize = /Many/.test(name) ? (args[0] as unknown[]).length : undefined;
+      const batchSize = /Many/.test(name) && Array.isArray(args[0]) ? args[0].length : undefined;
       return caller.tracer.span({ kind, name, keyspace, collection, batchSize }, () => run.apply(this, args));
     };
   }

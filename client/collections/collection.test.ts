@@ -41,6 +41,7 @@ it("R66: an undeclared index, a TTL and a client in the place of a transaction a
   expect(() => collection.index("constructor")).toThrow("c.index: name must be a declared index");
   expect(() => collection.in(kv as never)).toThrow("tx must be");
   await expect(collection.put("k", 1, { ttl: "1s" } as never)).rejects.toThrow("options.ttl");
+  await expect(collection.getMany(null as never)).rejects.toThrow("keys must be an array");
   expect(received).toEqual([]);
 });
 
