@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { constants } from "node:os";
 import type { Context, Io } from "../../command.ts";
+import { shellExitCode } from "../../machine/exit-status.ts";
 import { isGroupRunning } from "../../machine/process-groups.ts";
 import { plainText } from "../../output/values.ts";
 import { sameSignalMs } from "../../stop-signals.ts";
@@ -117,6 +117,6 @@ export class ProcessGroup {
 
 function exitCodeOf(child: ChildProcess): Promise<number> {
   return new Promise((resolve) => {
-    child.once("exit", (code, signal) => resolve(code ?? 128 + (signal ? constants.signals[signal] : 0)));
+    child.once("exit", (code, signal) => resolve(shellExitCode(code, signal)));
   });
 }

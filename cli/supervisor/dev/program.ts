@@ -1,5 +1,5 @@
 import { type ChildProcess, spawn } from "node:child_process";
-import { constants } from "node:os";
+import { shellExitCode } from "../../machine/exit-status.ts";
 
 const stopLimitMs = 3000;
 
@@ -17,9 +17,7 @@ export class Program {
         print(`${program}: ${error.message}`);
         resolve(127);
       });
-      this.#child.once("exit", (code, signal) => {
-        resolve(code ?? 128 + (signal === null ? 0 : constants.signals[signal]));
-      });
+      this.#child.once("exit", (code, signal) => resolve(shellExitCode(code, signal)));
     });
   }
 
