@@ -339,6 +339,7 @@ export {
   splitTag,
 } from "./log/split.ts";
 export {
+  addsData,
   type Branch,
   carriedBytes,
   comparedDelete,

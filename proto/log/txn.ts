@@ -142,6 +142,11 @@ export function isDeletion(op: TxnOp): boolean {
   return op.kind === "put" ? op.lifetime?.kind === "until" && op.lifetime.ms === 0 : op.kind === "delete";
 }
 
+/** Whether the operation may add data. The value that a put replaces is unknown, so every put counts. */
+export function addsData(op: TxnOp): boolean {
+  return (op.kind === "put" && !isDeletion(op)) || op.kind === "append" || op.kind === "increment";
+}
+
 /** The bytes of the values that an operation or a condition writes or compares. */
 export function carriedBytes(item: TxnOp | TxnCompare): number {
   const comparedBytes = item.kind === "put" ? (item.compare?.value.length ?? 0) : 0;

@@ -4,7 +4,7 @@
  * that such work has, and a reserve above the limit bounds what they can add.
  * @module
  */
-import { isDeletion, type TxnOp } from "#proto";
+import { addsData, isDeletion, type TxnOp } from "#proto";
 import type { Failure } from "../outcome.ts";
 import type { RouteCache } from "../routes/route-cache.ts";
 import type { TxnIntent } from "../txn.ts";
@@ -16,11 +16,6 @@ const reserveShare = 0.1;
 /** The size lags, so the writes of about a second have exceeded even a small limit when it takes effect. */
 const reserveBytesMin = 64 * 2 ** 20;
 const lockValueBytesMax = 1_024;
-
-/** A router does not know the value that a put replaces, so every put counts. */
-function addsData(op: TxnOp): boolean {
-  return (op.kind === "put" && !isDeletion(op)) || op.kind === "append" || op.kind === "increment";
-}
 
 /** Whether the operation creates a small key that expires, as a lock or a queue's worker does. */
 function takesLock(op: TxnOp): boolean {
