@@ -10,7 +10,7 @@ import { markRepeats } from "./repeats.ts";
 import { Replacements } from "./replacements.ts";
 import { Report } from "./report.ts";
 import { rewriteOf, rewritten } from "./rewrite.ts";
-import type { Source } from "./source.ts";
+import { batchRowOf, type Source } from "./source.ts";
 import { Writer } from "./writer.ts";
 
 /** `kvorum import`: validates all rows, then writes them in order. A failure reports the rows written. */
@@ -30,9 +30,7 @@ export const importRows: Run = async (context) => {
     const opened = rewritten(await openSource(context, environment.clock, report), rewrite, report);
     source = { ...opened, rows: markRepeats(opened, environment.clock, report) };
     if (values.get(dryRun, false)) {
-      const checked = await check(environment, source, progress, ({ row, ...rest }) =>
-        replacements.add({ ...rest, ...row }),
-      );
+      const checked = await check(environment, source, progress, (row) => replacements.add(batchRowOf(row)));
       return report.printDryRun(source, checked, await replacements.flush());
     }
     if (values.get(stream, false)) {

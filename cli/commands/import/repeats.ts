@@ -1,18 +1,15 @@
 import { isExpired, type Timers } from "#backup";
 import { plural } from "#runtime";
 import { bytesOf } from "../../output/values.ts";
-import { excerpt, type Notes, type NumberedRow, type Source } from "./source.ts";
+import { excerpt, type Notes, type NumberedRow, placeOf, type Source } from "./source.ts";
 
 /** Limits of the first keys, which are remembered in order to notice that one comes again. */
 const seenKeysMax = 250_000;
 const seenBytesMax = 16 * 2 ** 20;
 
 /** Marks each row that replaces an earlier row of the source, and warns of them at the end. */
-export async function* markRepeats(
-  { name, unit, rows }: Source,
-  clock: Timers,
-  notes: Notes,
-): AsyncIterable<NumberedRow> {
+export async function* markRepeats(source: Source, clock: Timers, notes: Notes): AsyncIterable<NumberedRow> {
+  const { unit, rows } = source;
   const seen = new Set<string>();
   let seenBytes = 0;
   let hasForgotten = false;
@@ -40,6 +37,6 @@ export async function* markRepeats(
   if (first === undefined || unit === undefined) return;
   const count = `${hasForgotten ? "at least " : ""}${plural(repeats, unit)}`;
   notes.warn(
-    `${name}, ${unit} ${first.number}: the key "${excerpt(first.row.key)}" is repeated; the last ${unit} of a key stays, which replaces ${count} in all`,
+    `${placeOf(source, first.number)}: the key "${excerpt(first.row.key)}" is repeated; the last ${unit} of a key stays, which replaces ${count} in all`,
   );
 }

@@ -18,6 +18,10 @@ export interface NumberedRow {
 /** A numbered row in the form that a batch takes. */
 export type BatchRow = Row & Omit<NumberedRow, "row">;
 
+export function batchRowOf({ number, isRepeat, row }: NumberedRow): BatchRow {
+  return { number, isRepeat, ...row };
+}
+
 export interface Source {
   /** The name in messages. It contains no password. */
   readonly name: string;

@@ -3,7 +3,7 @@ import { plural } from "#runtime";
 import { newAction, withAction } from "../../api/action.ts";
 import type { KeyProgress } from "../../output/key-progress.ts";
 import type { Replacements } from "./replacements.ts";
-import type { BatchRow, NumberedRow, Source } from "./source.ts";
+import { type BatchRow, batchRowOf, type NumberedRow, type Source } from "./source.ts";
 
 /** Writes rows in order, and knows after a failure which of them were written. */
 export class Writer {
@@ -60,9 +60,9 @@ export class Writer {
   }
 
   async *#live(rows: AsyncIterable<NumberedRow>): AsyncIterable<BatchRow> {
-    for await (const { number, row, isRepeat } of rows) {
-      if (isExpired(row, this.#environment.clock)) this.expired += 1;
-      else yield { number, isRepeat, ...row };
+    for await (const numbered of rows) {
+      if (isExpired(numbered.row, this.#environment.clock)) this.expired += 1;
+      else yield batchRowOf(numbered);
     }
   }
 }
