@@ -36,11 +36,8 @@ interface KeyListProps {
 export function KeyList({ kv, prefix, grouping, selected, linkTo, version, reload, follow }: KeyListProps) {
   const { cursor, pager } = useCursors();
   const page = usePoll<LevelPage<undefined>>(`page ${cursor}`, async () => {
-    const options = { keysOnly: true, limit: pageKeys, cursor } as const;
-    const listing =
-      grouping === "none"
-        ? kv.scan({ prefix }, options)
-        : kv.scan({ prefix }, { ...options, delimiter: grouping });
+    const delimiter = grouping === "none" ? undefined : grouping;
+    const listing = kv.scan({ prefix }, { keysOnly: true, limit: pageKeys, cursor, delimiter });
     // A page of a level may be short. The limit ends the loop.
     let whole: LevelPage<undefined> = { entries: [], cursor: null };
     for await (const part of listing.pages())

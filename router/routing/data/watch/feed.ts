@@ -147,8 +147,7 @@ export class Feed extends WheelTimer {
   join(subscriber: Subscriber): void {
     this.#subscribers.add(subscriber);
     const state = this.#state;
-    if (!("coverage" in state)) return this.#poll(this.#exactCoverage());
-    if (state.kind === "resting") return this.#poll(this.#exactCoverage());
+    if (!("coverage" in state) || state.kind === "resting") return this.#poll(this.#exactCoverage());
     const { range, values } = state.coverage;
     // Only the current filter is certain to match the new subscriber's keys.
     const filter = state.kind === "polling" ? state.filter : undefined;

@@ -96,7 +96,7 @@ export class Feeds implements FeedOwner {
     this.#feeds.get(shard)?.followLeader();
   }
 
-  /** @returns false if the shard has no feed that is between two polls */
+  /** @returns false unless the shard has a feed that is resting */
   tryToPollWith(shard: GroupId, floors: ClockFloors): boolean {
     return this.#feeds.get(shard)?.tryToPollWith(floors) ?? false;
   }
