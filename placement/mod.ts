@@ -4,7 +4,7 @@
  * @module
  */
 
-export { clusterView } from "./admin/views.ts";
+export { clusterView } from "./admin/views/views.ts";
 export {
   type JoinOutcome,
   joinAsRouter,

@@ -30,11 +30,11 @@ import {
 import type { GroupView } from "#raft/host";
 import type { Sender } from "#transport";
 import { handleAdmin } from "./admin/admin.ts";
-import { archiveViews } from "./admin/archive-views.ts";
-import type { AdminContext } from "./admin/context.ts";
-import { hasScrubs, scrubSummary } from "./admin/scrub-views.ts";
-import { tiersView } from "./admin/tier-views.ts";
-import { keyspaceView } from "./admin/views.ts";
+import type { AdminContext } from "./admin/request/context.ts";
+import { archiveViews } from "./admin/views/archive-views.ts";
+import { hasScrubs, scrubSummary } from "./admin/views/scrub-views.ts";
+import { tiersView } from "./admin/views/tier-views.ts";
+import { keyspaceView } from "./admin/views/views.ts";
 import { Agent } from "./agent/agent.ts";
 import { serveJoins } from "./agent/join.ts";
 import type { PlacementDependencies } from "./dependencies.ts";

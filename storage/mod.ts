@@ -13,12 +13,6 @@ export {
 } from "./assembly/salvage.ts";
 export { openStack, type StackParts } from "./assembly/stack.ts";
 export { CachedEngine } from "./cache/cached-engine.ts";
-export { Ballast, createBallast, releaseBallast } from "./disk/ballast.ts";
-export { readDamage } from "./disk/damage-record.ts";
-export { measureDataDirectory } from "./disk/disk-usage.ts";
-export { replaceFile } from "./disk/file-system.ts";
-export { raiseMarginLimit } from "./disk/margin-limit.ts";
-export { openFilesLimit, storeFilesMax } from "./disk/open-files.ts";
 export {
   type Batch,
   type Caches,
@@ -36,10 +30,9 @@ export {
   type Rows,
   type ScanOptions,
   type WritePressure,
-} from "./engine.ts";
-export { EngineWrapper } from "./engine-wrapper.ts";
-export { isDamage, StorageError } from "./errors.ts";
-export { FetchingEngine } from "./fetch/fetching-engine.ts";
+} from "./contract/engine.ts";
+export { EngineWrapper } from "./contract/engine-wrapper.ts";
+export { isDamage, StorageError } from "./contract/errors.ts";
 export {
   type Fetch,
   type Fetches,
@@ -49,7 +42,14 @@ export {
   readOrMiss,
   whenFetched,
   withReadAhead,
-} from "./fetch.ts";
+} from "./contract/fetch.ts";
+export { Ballast, createBallast, releaseBallast } from "./disk/ballast.ts";
+export { readDamage } from "./disk/damage-record.ts";
+export { measureDataDirectory } from "./disk/disk-usage.ts";
+export { replaceFile } from "./disk/file-system.ts";
+export { raiseMarginLimit } from "./disk/margin-limit.ts";
+export { openFilesLimit, storeFilesMax } from "./disk/open-files.ts";
+export { FetchingEngine } from "./fetch/fetching-engine.ts";
 export type { JournalFile, JournalFiles } from "./journal/files.ts";
 export { JournaledEngine } from "./journal/journaled-engine.ts";
 export { overlayCursor } from "./journal/overlay-cursor.ts";

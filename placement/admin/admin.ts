@@ -2,10 +2,30 @@ import { type AdminResponse, systemKeyspace } from "#proto";
 import { mismatchDetail } from "../state/apply/apply.ts";
 import { isRoutine } from "../state/events.ts";
 import { stateSchema } from "../state/records.ts";
-import { archiveHandlers } from "./archives.ts";
-import { listAudit } from "./audit.ts";
-import { canStopNode } from "./can-stop.ts";
-import { awaitSettingsDelivered, setConfig } from "./config.ts";
+import { archiveHandlers } from "./cluster/archives.ts";
+import { listAudit } from "./cluster/audit.ts";
+import { awaitSettingsDelivered, setConfig } from "./cluster/config.ts";
+import { closeCluster, openCluster } from "./cluster/rebuild.ts";
+import { scrubHandlers } from "./cluster/scrub.ts";
+import {
+  awaitKeyspaceCreated,
+  awaitKeyspacePatched,
+  createKeyspace,
+  deleteKeyspace,
+  patchKeyspace,
+} from "./keyspaces/keyspaces.ts";
+import { awaitStandbyKnown, changeStandby, unlessStandby } from "./keyspaces/standby.ts";
+import { ensureSystemKeyspace } from "./keyspaces/system-keyspace.ts";
+import { canStopNode } from "./nodes/can-stop.ts";
+import { compactNode, getNode } from "./nodes/node-storage.ts";
+import {
+  decommissionNode,
+  deleteNode,
+  drainNode,
+  patchNode,
+  recommissionNode,
+  undrainNode,
+} from "./nodes/nodes.ts";
 import {
   type AdminContext,
   type Handler,
@@ -15,37 +35,17 @@ import {
   readOnly,
   replayOf,
   takeShard,
-} from "./context.ts";
-import { fingerprint } from "./fingerprint.ts";
-import { holdingsOf } from "./holdings.ts";
-import {
-  awaitKeyspaceCreated,
-  awaitKeyspacePatched,
-  createKeyspace,
-  deleteKeyspace,
-  patchKeyspace,
-} from "./keyspaces.ts";
-import { findShard, listShards } from "./lookup.ts";
-import { compactNode, getNode } from "./node-storage.ts";
-import {
-  decommissionNode,
-  deleteNode,
-  drainNode,
-  patchNode,
-  recommissionNode,
-  undrainNode,
-} from "./nodes.ts";
-import { cancelOperation } from "./operations.ts";
-import { AdminError, Parameters } from "./parameters.ts";
-import { rebalance } from "./rebalance.ts";
-import { closeCluster, openCluster } from "./rebuild.ts";
-import { scrubHandlers } from "./scrub.ts";
-import { loadHistory, shardMap } from "./shard-map.ts";
-import { mergeShards, moveReplica, scatterShard, splitShard, transferLeader } from "./shards.ts";
-import { takeSnapshots } from "./snapshot.ts";
-import { awaitStandbyKnown, changeStandby, unlessStandby } from "./standby.ts";
-import { ensureSystemKeyspace } from "./system-keyspace.ts";
-import { awaitTokensConfirmed, tokenHandlers } from "./tokens.ts";
+} from "./request/context.ts";
+import { fingerprint } from "./request/fingerprint.ts";
+import { AdminError, Parameters } from "./request/parameters.ts";
+import { findShard, listShards } from "./shards/lookup.ts";
+import { cancelOperation } from "./shards/operations.ts";
+import { rebalance } from "./shards/rebalance.ts";
+import { loadHistory, shardMap } from "./shards/shard-map.ts";
+import { mergeShards, moveReplica, scatterShard, splitShard, transferLeader } from "./shards/shards.ts";
+import { takeSnapshots } from "./shards/snapshot.ts";
+import { awaitTokensConfirmed, tokenHandlers } from "./tokens/tokens.ts";
+import { holdingsOf } from "./views/holdings.ts";
 import {
   clusterView,
   eventView,
@@ -56,7 +56,7 @@ import {
   operationView,
   shardView,
   whyView,
-} from "./views.ts";
+} from "./views/views.ts";
 
 /** Handles one admin request. The context's model reflects every decision made before the request arrived. */
 export function handleAdmin(

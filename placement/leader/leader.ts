@@ -19,9 +19,9 @@ import {
 } from "#proto";
 import { type Cancel, invariant } from "#runtime";
 import type { Sender } from "#transport";
-import type { PendingCheck } from "../admin/context.ts";
-import { respondToDamage } from "../admin/damage.ts";
-import { fingerprint } from "../admin/fingerprint.ts";
+import { respondToDamage } from "../admin/nodes/damage.ts";
+import type { PendingCheck } from "../admin/request/context.ts";
+import { fingerprint } from "../admin/request/fingerprint.ts";
 import { groupThatNeeds } from "../checkers/damage.ts";
 import { awaitsJoiningNodes } from "../checkers/keyspaces.ts";
 import type { PlacementDependencies } from "../dependencies.ts";

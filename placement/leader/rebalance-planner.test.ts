@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { distributionOf } from "../admin/distribution.ts";
+import { distributionOf } from "../admin/shards/distribution.ts";
 import { CohortIndex } from "../model/cohorts.ts";
 import type { GroupModel, Model } from "../model/model.ts";
 import { PlanCache } from "../schedulers/plan-cache.ts";

@@ -1,7 +1,7 @@
 import { expect, it, vi } from "vitest";
-import { distributionOf } from "../admin/distribution.ts";
-import { planView } from "../admin/rebalance.ts";
-import { clusterView, whyView } from "../admin/views.ts";
+import { distributionOf } from "../admin/shards/distribution.ts";
+import { planView } from "../admin/shards/rebalance.ts";
+import { clusterView, whyView } from "../admin/views/views.ts";
 import { PlanCache } from "../schedulers/plan-cache.ts";
 import { planDecommission } from "../schedulers/plans.ts";
 import { neverScrubbed } from "../state/scrubs.ts";

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import type { NodeId, ReplicaReport } from "#proto";
-import { clusterView, keyspaceView, nodeView } from "../admin/views.ts";
+import { clusterView, keyspaceView, nodeView } from "../admin/views/views.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import type { Layout } from "../planner/layout.ts";
 import { modelOf, operationOf, reportOf, type ShardSpec } from "../testing/model-fixture.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { decodeNodeReport, encodeNodeReport, type ReplicaReport } from "#proto";
-import { canLose } from "../admin/can-lose.ts";
+import { canLose } from "../admin/views/can-lose.ts";
 import { modelOf, reportOf } from "../testing/model-fixture.ts";
 import { GroupModels } from "./group-models.ts";
 import { livenessOf } from "./liveness.ts";

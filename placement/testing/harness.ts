@@ -30,7 +30,7 @@ import { silentLogger } from "#runtime";
 import type { Engine, OverlayBatch, Range } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { JoinExchange, Mesh, Rpc } from "#transport";
-import { jobView, operationView } from "../admin/views.ts";
+import { jobView, operationView } from "../admin/views/views.ts";
 import { type JoinOutcome, requestToJoin } from "../agent/join.ts";
 import type { PlacementDependencies } from "../dependencies.ts";
 import { Placement } from "../placement.ts";

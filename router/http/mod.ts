@@ -20,13 +20,13 @@ export {
   type TokenRule,
 } from "./auth/access.ts";
 export { Authenticator, type TokenSources } from "./auth/authenticator.ts";
-export type { ActivityQuery, ClusterMonitor } from "./handlers/dashboard.ts";
+export { deletableBy, leaseOwnerOf } from "./handlers/coordination/leases.ts";
 export { type NodeName, nodeNames, problemOf, servedHead } from "./handlers/failures.ts";
-export { sandboxHead } from "./handlers/key.ts";
-export { deletableBy, leaseOwnerOf } from "./handlers/leases.ts";
+export { sandboxHead } from "./handlers/keys/key.ts";
+export { KeyScheduler, readsMaxOf, type Task } from "./handlers/keys/sequence.ts";
+export type { ActivityQuery, ClusterMonitor } from "./handlers/pages/dashboard.ts";
+export type { ClusterTop, HotKey } from "./handlers/pages/top.ts";
 export { headFields } from "./handlers/results.ts";
-export { KeyScheduler, readsMaxOf, type Task } from "./handlers/sequence.ts";
-export type { ClusterTop, HotKey } from "./handlers/top.ts";
 export { readAttribution } from "./request/attribution.ts";
 export { base64OfBytes, bufferOf, bytesIn, jsonOfBytes, textIn } from "./request/byte-values.ts";
 export { checkKey, defaultContentType, readContentType } from "./request/data-request.ts";

@@ -19,7 +19,7 @@ import {
   type ShardDescriptor,
   type TxnOp,
 } from "#proto";
-import { isForeignWrite } from "../service/standby-gate.ts";
+import { isForeignWrite } from "../service/writes/standby-gate.ts";
 import { ownedRanges } from "../store/owned-rows.ts";
 import { hashRows } from "../store/ranges.ts";
 import { storedKeys } from "../store/user-rows.ts";

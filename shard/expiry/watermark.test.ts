@@ -27,7 +27,7 @@ import {
 import { OverlayBatch } from "#storage";
 import type { LogCommand } from "../apply/command.ts";
 import { logCommands } from "../apply/command-table.ts";
-import type { MergeOutcome, SplitOutcome } from "../service/proposer.ts";
+import type { MergeOutcome, SplitOutcome } from "../service/replicas/proposer.ts";
 import { testKeyspace } from "../testing/cluster.ts";
 import { ClusterFixture } from "../testing/cluster-fixture.ts";
 import { ReplicaFixture, testCommand, testDescriptor } from "../testing/replica-fixture.ts";

@@ -49,7 +49,7 @@ import { initialRows } from "../store/state-rows.ts";
 import { ServiceCaller } from "../testing/caller.ts";
 import { prepareStep, putOp, stepOperation } from "../testing/commit-steps.ts";
 import { testCommand, testDescriptor, writeRows } from "../testing/replica-fixture.ts";
-import { snapshotSettingsOf } from "./cut-handler.ts";
+import { snapshotSettingsOf } from "./cuts/cut-handler.ts";
 import { ShardService } from "./service.ts";
 
 /** A host of one replica that commits at once, unless set to hold or reject proposals. */

@@ -38,18 +38,28 @@ import type { LockStats } from "../locking/stats.ts";
 import type { ReadCounts } from "../stats/load.ts";
 import { type SplitSpec, type SplitSuggestion, splitByLoad, splitBySize } from "../stats/split-keys.ts";
 import type { KeyOrder } from "../store/key-order.ts";
-import { ChangeLogCleaner } from "./change-log-cleaner.ts";
-import { ChangesHandler } from "./changes-handler.ts";
-import { CutCleaner } from "./cut-cleaner.ts";
-import { CutHandler, snapshotSettingsOf } from "./cut-handler.ts";
-import type { CutOrigin } from "./cut-places.ts";
-import { DumpHandler } from "./dump-handler.ts";
-import { GetHandler } from "./get-handler.ts";
-import { KeyReadAhead } from "./key-read-ahead.ts";
-import { LapsedChunks } from "./lapsed-chunks.ts";
-import { type HistoryStats, LocalShards, type ShardEvents, type ShardReport } from "./local-shards.ts";
-import type { MaintenanceContext } from "./maintenance-queue.ts";
-import { PastReads } from "./past-reads.ts";
+import { CutHandler, snapshotSettingsOf } from "./cuts/cut-handler.ts";
+import type { CutOrigin } from "./cuts/cut-places.ts";
+import { WritePauses } from "./cuts/write-pauses.ts";
+import { ChangeLogCleaner } from "./maintenance/change-log-cleaner.ts";
+import { CutCleaner } from "./maintenance/cut-cleaner.ts";
+import { LapsedChunks } from "./maintenance/lapsed-chunks.ts";
+import type { MaintenanceContext } from "./maintenance/maintenance-queue.ts";
+import { VersionKeeper } from "./maintenance/version-keeper.ts";
+import { ChangesHandler } from "./reads/changes-handler.ts";
+import { DumpHandler } from "./reads/dump-handler.ts";
+import { GetHandler } from "./reads/get-handler.ts";
+import { KeyReadAhead } from "./reads/key-read-ahead.ts";
+import { PastReads } from "./reads/past-reads.ts";
+import { pageLimits, ReadThrottle } from "./reads/read-throttle.ts";
+import { ShardScanHandler } from "./reads/scan-handler.ts";
+import { VersionsHandler } from "./reads/versions-handler.ts";
+import {
+  type HistoryStats,
+  LocalShards,
+  type ShardEvents,
+  type ShardReport,
+} from "./replicas/local-shards.ts";
 import {
   expireProposal,
   floorProposal,
@@ -63,15 +73,10 @@ import {
   splitProposal,
   type Undecided,
   watermarkProposal,
-} from "./proposer.ts";
-import { PurgeHandler } from "./purge-handler.ts";
-import { pageLimits, ReadThrottle } from "./read-throttle.ts";
-import { ShardScanHandler } from "./scan-handler.ts";
-import type { GateRoutes } from "./standby-gate.ts";
-import { VersionKeeper } from "./version-keeper.ts";
-import { VersionsHandler } from "./versions-handler.ts";
-import { type ShardSettings, type WriteGate, WriteHandler } from "./write-handler.ts";
-import { WritePauses } from "./write-pauses.ts";
+} from "./replicas/proposer.ts";
+import { PurgeHandler } from "./writes/purge-handler.ts";
+import type { GateRoutes } from "./writes/standby-gate.ts";
+import { type ShardSettings, type WriteGate, WriteHandler } from "./writes/write-handler.ts";
 
 export interface ShardServiceOptions {
   readonly engine: Engine;

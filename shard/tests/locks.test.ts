@@ -11,7 +11,7 @@ import {
   type ScanResponse,
   type Verdict,
 } from "#proto";
-import type { SplitOutcome } from "../service/proposer.ts";
+import type { SplitOutcome } from "../service/replicas/proposer.ts";
 import { ShardCluster, testKeyspace } from "../testing/cluster.ts";
 import {
   bytes,

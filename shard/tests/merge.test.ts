@@ -11,7 +11,7 @@ import {
   type WriteResult,
 } from "#proto";
 import { validateMergeStep, validateNeighbours } from "../apply/merge.ts";
-import type { MergeOutcome } from "../service/proposer.ts";
+import type { MergeOutcome } from "../service/replicas/proposer.ts";
 import { confChange, testKeyspace } from "../testing/cluster.ts";
 import { ClusterFixture } from "../testing/cluster-fixture.ts";
 import { testDescriptor } from "../testing/replica-fixture.ts";

@@ -12,7 +12,7 @@ import type { Core, MemberChange } from "#raft/core";
 import { type BulkMessage, decodeBulk, encodeBulk } from "#raft/host";
 import type { Batch } from "#storage";
 import { calmLink } from "#transport/testing";
-import type { SplitOutcome } from "../service/proposer.ts";
+import type { SplitOutcome } from "../service/replicas/proposer.ts";
 import { ownedRanges } from "../store/owned-rows.ts";
 import { type ClusterOptions, confChange, testKeyspace } from "../testing/cluster.ts";
 import { ClusterFixture } from "../testing/cluster-fixture.ts";

@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { type GroupId, type NodeId, type SplitCommand, supportedClusterVersion } from "#proto";
 import type { LogCommand } from "../apply/command.ts";
 import { logCommands } from "../apply/command-table.ts";
-import type { SplitOutcome } from "../service/proposer.ts";
+import type { SplitOutcome } from "../service/replicas/proposer.ts";
 import { ShardCluster } from "../testing/cluster.ts";
 
 const none = new Uint8Array(0);

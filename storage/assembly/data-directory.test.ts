@@ -14,9 +14,9 @@ import { crc32 } from "node:zlib";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
 import { CachedEngine, rowCacheSize } from "../cache/cached-engine.ts";
+import type { Engine } from "../contract/engine.ts";
+import { StorageError } from "../contract/errors.ts";
 import { measureDataDirectory } from "../disk/disk-usage.ts";
-import type { Engine } from "../engine.ts";
-import { StorageError } from "../errors.ts";
 import { openRocks } from "../rocks/rocks.ts";
 import { openDataDirectory } from "./data-directory.ts";
 

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { realClock, seededRandom, silentLogger, VirtualClock } from "#runtime";
-import type { Engine } from "../engine.ts";
+import type { Engine } from "../contract/engine.ts";
 import { reclaimLimits } from "../limits/reclaim.ts";
 import { RocksDatabase } from "../rocks/rocks-database.ts";
 import { ColdEngine } from "../testing/cold-engine.ts";

@@ -6,8 +6,8 @@ import { setTimeout as delay } from "node:timers/promises";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { type DiskUsage, noBytes } from "#proto";
 import { silentLogger, VirtualClock } from "#runtime";
+import type { Engine } from "../contract/engine.ts";
 import { measureDataDirectory } from "../disk/disk-usage.ts";
-import type { Engine } from "../engine.ts";
 import { openDataDirectory } from "./data-directory.ts";
 
 const mebibyte = 2 ** 20;

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { realClock, silentLogger } from "#runtime";
-import { type Engine, families } from "../engine.ts";
+import { type Engine, families } from "../contract/engine.ts";
 import { openRocks } from "../rocks/rocks.ts";
 import { loadBinding } from "../rocks/rocks-binding.ts";
 import { guardFamily } from "../rocks/rocks-database.ts";

@@ -5,9 +5,9 @@
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { Engine } from "../contract/engine.ts";
+import { isDamage, StorageError } from "../contract/errors.ts";
 import { readDamage } from "../disk/damage-record.ts";
-import type { Engine } from "../engine.ts";
-import { isDamage, StorageError } from "../errors.ts";
 import type { Finding } from "../offline/finding.ts";
 import { readJournalRows } from "../offline/journal-rows.ts";
 import { lockWithoutChange } from "../offline/locks.ts";

@@ -1,7 +1,7 @@
 import type { Clock, Logger, Random } from "#runtime";
 import { CachedEngine, type CacheSize } from "../cache/cached-engine.ts";
-import type { DiskReader } from "../disk-reader.ts";
-import type { BlockCache, Engine } from "../engine.ts";
+import type { DiskReader } from "../contract/disk-reader.ts";
+import type { BlockCache, Engine } from "../contract/engine.ts";
 import { FetchingEngine } from "../fetch/fetching-engine.ts";
 import type { JournalFiles } from "../journal/files.ts";
 import { JournaledEngine } from "../journal/journaled-engine.ts";

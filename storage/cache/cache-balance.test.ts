@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import type { CacheUsage } from "../engine.ts";
+import type { CacheUsage } from "../contract/engine.ts";
 import {
   type MemoryPlan,
   memoryBytesMin,

@@ -2,7 +2,7 @@
  * Shifts memory between the row cache and the block cache by their measured hits (ADR 34).
  * @module
  */
-import type { CacheUsage } from "../engine.ts";
+import type { CacheUsage } from "../contract/engine.ts";
 
 /** Each cache keeps this share of the total, so that it still has hits to show when the load changes. */
 export const shareMin = 0.2;

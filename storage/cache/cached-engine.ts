@@ -10,8 +10,8 @@ import type {
   Rows,
   ScanOptions,
   WriteOptions,
-} from "../engine.ts";
-import { EngineWrapper } from "../engine-wrapper.ts";
+} from "../contract/engine.ts";
+import { EngineWrapper } from "../contract/engine-wrapper.ts";
 import { changesOf } from "../rows/op-batch.ts";
 import { nextRowCapacity } from "./cache-balance.ts";
 import { RowCache } from "./row-cache.ts";

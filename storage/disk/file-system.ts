@@ -1,8 +1,8 @@
 import { mkdirSync, statfsSync } from "node:fs";
 import { open, readdir, rename, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import type { DiskSpace } from "../engine.ts";
-import { StorageError } from "../errors.ts";
+import type { DiskSpace } from "../contract/engine.ts";
+import { StorageError } from "../contract/errors.ts";
 
 export function spaceOf(path: string): DiskSpace {
   const { bavail, bsize, blocks } = statfsSync(path);

@@ -1,4 +1,4 @@
-import { isReadError, markUnreadable, StorageError } from "../errors.ts";
+import { isReadError, markUnreadable, StorageError } from "../contract/errors.ts";
 
 /**
  * Runs a read of the file at `path`, and repeats it once if the disk fails it.

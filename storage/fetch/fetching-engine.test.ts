@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { seededRandom, silentLogger, VirtualClock } from "#runtime";
-import type { Engine } from "../engine.ts";
-import { missed, readEach, whenFetched } from "../fetch.ts";
+import type { Engine } from "../contract/engine.ts";
+import { missed, readEach, whenFetched } from "../contract/fetch.ts";
 import { JournaledEngine } from "../journal/journaled-engine.ts";
 import { type FetchLimits, fetchLimits } from "../limits/fetch.ts";
 import { scannedRows } from "../rows/merged-rows.ts";

@@ -1,4 +1,4 @@
-import type { DiskReader, RangeRead } from "../disk-reader.ts";
+import type { DiskReader, RangeRead } from "../contract/disk-reader.ts";
 import type {
   Batch,
   Done,
@@ -9,9 +9,9 @@ import type {
   Rows,
   ScanOptions,
   WriteOptions,
-} from "../engine.ts";
-import { EngineWrapper } from "../engine-wrapper.ts";
-import { type Fetch, type Fetches, missed } from "../fetch.ts";
+} from "../contract/engine.ts";
+import { EngineWrapper } from "../contract/engine-wrapper.ts";
+import { type Fetch, type Fetches, missed } from "../contract/fetch.ts";
 import { keyText } from "../rows/key-text.ts";
 import { changesOf } from "../rows/op-batch.ts";
 import { rangeOf, spanOf } from "../rows/spans.ts";

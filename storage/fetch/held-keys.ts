@@ -1,4 +1,4 @@
-import { missed } from "../fetch.ts";
+import { missed } from "../contract/fetch.ts";
 
 interface HeldKey {
   /** `missed` until the first read or write of the key completes. */

@@ -1,6 +1,6 @@
-import type { RangeRead } from "../disk-reader.ts";
-import type { Rows } from "../engine.ts";
-import { missed } from "../fetch.ts";
+import type { RangeRead } from "../contract/disk-reader.ts";
+import type { Rows } from "../contract/engine.ts";
+import { missed } from "../contract/fetch.ts";
 import { keyText } from "../rows/key-text.ts";
 import type { Change } from "../rows/merged-rows.ts";
 import { SortedMap } from "../rows/sorted-map.ts";

@@ -1,6 +1,6 @@
-import type { DiskRead } from "../disk-reader.ts";
-import { byFamily, type Family, type Rows } from "../engine.ts";
-import { missed } from "../fetch.ts";
+import type { DiskRead } from "../contract/disk-reader.ts";
+import { byFamily, type Family, type Rows } from "../contract/engine.ts";
+import { missed } from "../contract/fetch.ts";
 import { keyText } from "../rows/key-text.ts";
 import type { OpBatch } from "../rows/op-batch.ts";
 import { HeldKeys } from "./held-keys.ts";

@@ -1,6 +1,6 @@
 import { type Clock, invariant } from "#runtime";
-import type { DiskRead } from "../disk-reader.ts";
-import { type Fetch, missed } from "../fetch.ts";
+import type { DiskRead } from "../contract/disk-reader.ts";
+import { type Fetch, missed } from "../contract/fetch.ts";
 import type { FetchLimits } from "../limits/fetch.ts";
 import type { FetchScheduler, Wait } from "./scheduler.ts";
 

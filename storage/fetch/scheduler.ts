@@ -1,7 +1,7 @@
 import type { Clock, Logger } from "#runtime";
-import type { DiskRead, DiskReader } from "../disk-reader.ts";
-import type { Rows } from "../engine.ts";
-import type { Fetch } from "../fetch.ts";
+import type { DiskRead, DiskReader } from "../contract/disk-reader.ts";
+import type { Rows } from "../contract/engine.ts";
+import type { Fetch } from "../contract/fetch.ts";
 import type { FetchLimits } from "../limits/fetch.ts";
 import type { HeldRows } from "./held-rows.ts";
 

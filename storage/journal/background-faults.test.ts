@@ -1,8 +1,8 @@
 import { describe, expect, it, vi } from "vitest";
 import { seededRandom, silentLogger, VirtualClock } from "#runtime";
 import { openStack } from "../assembly/stack.ts";
-import type { Family } from "../engine.ts";
-import { isDamage, StorageError } from "../errors.ts";
+import type { Family } from "../contract/engine.ts";
+import { isDamage, StorageError } from "../contract/errors.ts";
 import { reclaimLimits } from "../limits/reclaim.ts";
 import { pressureOf } from "../limits/write-pressure.ts";
 import { MemoryDisk } from "../testing/memory-disk.ts";

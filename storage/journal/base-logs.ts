@@ -1,6 +1,6 @@
 import { keyAfter } from "#proto";
 import { invariant } from "#runtime";
-import type { Engine } from "../engine.ts";
+import type { Engine } from "../contract/engine.ts";
 import { LogRows, readLogKey, writeLogKey } from "./log-rows.ts";
 
 /**

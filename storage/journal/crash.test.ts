@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { metaTags } from "#proto";
 import { type Random, seededRandom, VirtualClock } from "#runtime";
-import { type Engine, type Family, families } from "../engine.ts";
+import { type Engine, type Family, families } from "../contract/engine.ts";
 import { keyText } from "../rows/key-text.ts";
 import { MemoryDisk } from "../testing/memory-disk.ts";
 import { openMemory } from "../testing/memory-engine.ts";

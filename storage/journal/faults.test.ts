@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { metaTags } from "#proto";
 import { seededRandom, VirtualClock } from "#runtime";
-import type { Engine, Family } from "../engine.ts";
-import { StorageError } from "../errors.ts";
+import type { Engine, Family } from "../contract/engine.ts";
+import { StorageError } from "../contract/errors.ts";
 import { MemoryDisk } from "../testing/memory-disk.ts";
 import { openMemory } from "../testing/memory-engine.ts";
 import { MemoryFiles } from "../testing/memory-files.ts";

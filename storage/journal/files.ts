@@ -1,4 +1,4 @@
-import type { Done } from "../engine.ts";
+import type { Done } from "../contract/engine.ts";
 
 /** A journal file with positional reads and writes. */
 export interface JournalFile {

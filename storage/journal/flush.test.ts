@@ -1,8 +1,8 @@
 import { expect, it, vi } from "vitest";
 import { noBytes } from "#proto";
 import { seededRandom, VirtualClock } from "#runtime";
-import type { Engine } from "../engine.ts";
-import { StorageError } from "../errors.ts";
+import type { Engine } from "../contract/engine.ts";
+import { StorageError } from "../contract/errors.ts";
 import { MemoryDisk } from "../testing/memory-disk.ts";
 import { openMemory } from "../testing/memory-engine.ts";
 import { MemoryFiles } from "../testing/memory-files.ts";

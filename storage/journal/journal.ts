@@ -1,5 +1,5 @@
 import { type Cancel, type Clock, invariant, type Random } from "#runtime";
-import type { Done } from "../engine.ts";
+import type { Done } from "../contract/engine.ts";
 import type { JournalLimits } from "../limits/journal.ts";
 import { FileSupply, type FreeFile, type Prepared } from "./file-supply.ts";
 import type { JournalFile, JournalFiles } from "./files.ts";

@@ -11,14 +11,14 @@ import type {
   Rows,
   ScanOptions,
   WriteOptions,
-} from "../engine.ts";
-import { EngineWrapper } from "../engine-wrapper.ts";
-import { StorageError } from "../errors.ts";
+} from "../contract/engine.ts";
+import { EngineWrapper } from "../contract/engine-wrapper.ts";
+import { StorageError } from "../contract/errors.ts";
+import { stopped, WriteCallbacks } from "../contract/write-callbacks.ts";
 import { type JournalLimits, journalLimits } from "../limits/journal.ts";
 import { noPressure } from "../limits/write-pressure.ts";
 import { type Change, overlaid, pageBytes, pageOf, restOf, rowsOf } from "../rows/merged-rows.ts";
 import { changesOf, OpBatch } from "../rows/op-batch.ts";
-import { stopped, WriteCallbacks } from "../write-callbacks.ts";
 import { logsInBase } from "./base-logs.ts";
 import type { JournalFiles } from "./files.ts";
 import { Journal } from "./journal.ts";

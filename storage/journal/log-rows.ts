@@ -6,7 +6,7 @@
  * @module
  */
 import { ofWords, writeSorted } from "#proto";
-import type { Range } from "../engine.ts";
+import type { Range } from "../contract/engine.ts";
 
 const logKeyBytes = 17;
 /** Deleted entries leave the front of an array once there are this many and they outnumber live ones. */

@@ -1,4 +1,4 @@
-import type { Family, Range } from "../engine.ts";
+import type { Family, Range } from "../contract/engine.ts";
 import { keyBytes, keyText } from "../rows/key-text.ts";
 import { type Change, inOrder, overlaid } from "../rows/merged-rows.ts";
 import type { Journal } from "./journal.ts";

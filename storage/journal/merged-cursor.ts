@@ -1,6 +1,6 @@
 import { invariant } from "#runtime";
-import type { CursorDone, CursorPage, Family, RangeCursor } from "../engine.ts";
-import { StorageError } from "../errors.ts";
+import type { CursorDone, CursorPage, Family, RangeCursor } from "../contract/engine.ts";
+import { StorageError } from "../contract/errors.ts";
 import { keyText } from "../rows/key-text.ts";
 import { type Change, overlaid, rowsOf } from "../rows/merged-rows.ts";
 

@@ -1,5 +1,5 @@
-import type { Engine, Range, RangeSize } from "../engine.ts";
-import { missed } from "../fetch.ts";
+import type { Engine, Range, RangeSize } from "../contract/engine.ts";
+import { missed } from "../contract/fetch.ts";
 import { countedRowsMax, countedSize } from "../rows/counted-size.ts";
 import { deletionsMax, type Memtable } from "./memtable.ts";
 import { rowEnd, rowHeaderBytes } from "./rows.ts";

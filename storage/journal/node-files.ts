@@ -1,9 +1,9 @@
 import { close, fdatasync, fstatSync, openSync, readSync, write, writevSync } from "node:fs";
 import { mkdir, open, readdir, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
+import type { Done } from "../contract/engine.ts";
 import { syncPath } from "../disk/file-system.ts";
 import { readTwice } from "../disk/read-twice.ts";
-import type { Done } from "../engine.ts";
 import type { JournalFile, JournalFiles } from "./files.ts";
 import { InFlightCounter } from "./in-flight.ts";
 

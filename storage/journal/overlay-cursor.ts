@@ -1,4 +1,4 @@
-import type { Engine, Range, RangeCursor } from "../engine.ts";
+import type { Engine, Range, RangeCursor } from "../contract/engine.ts";
 import { inOrder } from "../rows/merged-rows.ts";
 import type { OverlayBatch } from "../rows/overlay.ts";
 import { MergedCursor } from "./merged-cursor.ts";

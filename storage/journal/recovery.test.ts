@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom, VirtualClock } from "#runtime";
-import type { Engine } from "../engine.ts";
-import { StorageError } from "../errors.ts";
+import type { Engine } from "../contract/engine.ts";
+import { StorageError } from "../contract/errors.ts";
 import { MemoryDisk } from "../testing/memory-disk.ts";
 import { openMemory } from "../testing/memory-engine.ts";
 import { MemoryFiles } from "../testing/memory-files.ts";

@@ -1,4 +1,4 @@
-import { truncatedRecovery } from "../errors.ts";
+import { truncatedRecovery } from "../contract/errors.ts";
 import type { FreeFile } from "./file-supply.ts";
 import type { JournalFile, JournalFiles } from "./files.ts";
 import type { LiveFile, Recovered } from "./journal.ts";

@@ -1,5 +1,5 @@
-import type { Engine } from "../engine.ts";
-import { openFailed } from "../errors.ts";
+import type { Engine } from "../contract/engine.ts";
+import { openFailed } from "../contract/errors.ts";
 import type { JournalFiles } from "./files.ts";
 import type { Recovered } from "./journal.ts";
 import { type LogRows, readLogKey } from "./log-rows.ts";

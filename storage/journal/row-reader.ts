@@ -1,4 +1,4 @@
-import { damageOf, journalDamage, StorageError } from "../errors.ts";
+import { damageOf, journalDamage, StorageError } from "../contract/errors.ts";
 import type { Journal } from "./journal.ts";
 import type { LogRow } from "./log-rows.ts";
 import { type Page, pageOf } from "./records.ts";

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { type Family, families } from "../engine.ts";
+import { type Family, families } from "../contract/engine.ts";
 import { RowTable } from "./row-table.ts";
 import { familyCode, keyBytesAt, rowHeaderBytes, writeRow } from "./rows.ts";
 import { Tail } from "./tail.ts";

@@ -1,4 +1,4 @@
-import type { Range } from "../engine.ts";
+import type { Range } from "../contract/engine.ts";
 import { hashOfKey } from "../rows/key-hash.ts";
 import type { Page } from "./records.ts";
 import { familyCode, keyBytesAt, kindAt, rowHeaderBytes } from "./rows.ts";

@@ -1,4 +1,4 @@
-import type { Batch } from "../engine.ts";
+import type { Batch } from "../contract/engine.ts";
 import { readLogKey } from "./log-rows.ts";
 import type { Memtable } from "./memtable.ts";
 import { align, contentBytesAt, recordHeaderBytes } from "./records.ts";

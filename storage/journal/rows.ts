@@ -1,6 +1,6 @@
 import { crc32 } from "node:zlib";
 import { invariant } from "#runtime";
-import { type Batch, type Family, families } from "../engine.ts";
+import { type Batch, type Family, families } from "../contract/engine.ts";
 import type { Page } from "./records.ts";
 
 /**

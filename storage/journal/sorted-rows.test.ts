@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { metaTags } from "#proto";
 import { seededRandom, VirtualClock } from "#runtime";
-import type { Batch } from "../engine.ts";
+import type { Batch } from "../contract/engine.ts";
 import { keyText } from "../rows/key-text.ts";
 import { MemoryDisk } from "../testing/memory-disk.ts";
 import { openMemory } from "../testing/memory-engine.ts";

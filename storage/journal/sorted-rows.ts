@@ -1,4 +1,4 @@
-import type { Range } from "../engine.ts";
+import type { Range } from "../contract/engine.ts";
 import { keyText } from "../rows/key-text.ts";
 import { SortedMap } from "../rows/sorted-map.ts";
 import type { RowTable } from "./row-table.ts";

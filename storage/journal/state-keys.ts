@@ -4,7 +4,7 @@
  * @module
  */
 import { metaTags } from "#proto";
-import type { Family, Range } from "../engine.ts";
+import type { Family, Range } from "../contract/engine.ts";
 
 const stateTags: readonly number[] = [metaTags.hostApplied, metaTags.shardState];
 

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { groupRow, metaTags, noBytes } from "#proto";
 import { seededRandom, VirtualClock } from "#runtime";
-import type { Engine, Family } from "../engine.ts";
+import type { Engine, Family } from "../contract/engine.ts";
 import { noPressure, pressureOf } from "../limits/write-pressure.ts";
 import { MemoryDisk } from "../testing/memory-disk.ts";
 import { openMemory } from "../testing/memory-engine.ts";

@@ -1,5 +1,5 @@
 import { type Cancel, type Clock, invariant } from "#runtime";
-import type { Batch, Engine, WritePressure } from "../engine.ts";
+import type { Batch, Engine, WritePressure } from "../contract/engine.ts";
 import type { JournalLimits } from "../limits/journal.ts";
 import { pressureOf } from "../limits/write-pressure.ts";
 import type { Journal } from "./journal.ts";

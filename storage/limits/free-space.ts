@@ -1,4 +1,4 @@
-import type { DiskSpace } from "../engine.ts";
+import type { DiskSpace } from "../contract/engine.ts";
 
 /** Without a margin, the low-space threshold is 5 % of the disk or 2 GiB, whichever is less (R36). */
 const lowShare = 0.05;

@@ -3,7 +3,7 @@
  * to do (R102, ADR 85).
  * @module
  */
-import type { Engine, WritePressure } from "../engine.ts";
+import type { Engine, WritePressure } from "../contract/engine.ts";
 import { writeBuffersMax } from "./memory-plan.ts";
 
 type Debt = Readonly<Record<"level0Files" | "pendingBytes" | "unflushed" | "sealedBuffers", number>>;

@@ -1,4 +1,4 @@
-import type { Range } from "../engine.ts";
+import type { Range } from "../contract/engine.ts";
 
 /** A defect in the files of a stopped node. */
 export interface Finding {

@@ -4,7 +4,7 @@
  */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
-import type { Batch } from "../engine.ts";
+import type { Batch } from "../contract/engine.ts";
 import {
   align,
   type FileId,

@@ -1,6 +1,6 @@
 import { accessSync, constants, existsSync, symlinkSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { StorageError } from "../errors.ts";
+import { StorageError } from "../contract/errors.ts";
 import { lockDirectory } from "../rocks/directory-lock.ts";
 import { loadBinding } from "../rocks/rocks-binding.ts";
 

@@ -2,7 +2,7 @@
  * Decodes the records of RocksDB's MANIFEST. Each is an edit of the set of files: a list of tagged fields.
  * @module
  */
-import { StorageError } from "../errors.ts";
+import { StorageError } from "../contract/errors.ts";
 
 const tags = {
   comparator: 1,

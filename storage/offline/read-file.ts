@@ -1,5 +1,5 @@
 import { closeSync, fstatSync, openSync, readSync } from "node:fs";
-import { isReadError } from "../errors.ts";
+import { isReadError } from "../contract/errors.ts";
 
 export const sectorBytes = 512;
 

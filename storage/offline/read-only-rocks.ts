@@ -1,5 +1,5 @@
-import { byFamily, type Family, type Range, type Rows, type ScanOptions } from "../engine.ts";
-import { StorageError } from "../errors.ts";
+import { byFamily, type Family, type Range, type Rows, type ScanOptions } from "../contract/engine.ts";
+import { StorageError } from "../contract/errors.ts";
 import { loadBinding, type NativeColumn } from "../rocks/rocks-binding.ts";
 import { RocksColumn } from "../rocks/rocks-column.ts";
 import { guardFamily } from "../rocks/rocks-database.ts";

@@ -9,8 +9,8 @@ import {
   type Range,
   type Rows,
   type ScanOptions,
-} from "../engine.ts";
-import { type Fetches, noFetches } from "../fetch.ts";
+} from "../contract/engine.ts";
+import { type Fetches, noFetches } from "../contract/fetch.ts";
 import { OpBatch } from "../rows/op-batch.ts";
 
 export type RowSource = Pick<Engine, "get" | "scan">;

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { StorageError } from "../errors.ts";
+import { StorageError } from "../contract/errors.ts";
 import type { RowSource } from "./reading-engine.ts";
 import { salvageRange } from "./salvage-range.ts";
 

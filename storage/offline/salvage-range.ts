@@ -3,8 +3,8 @@
  * @module
  */
 import { keyAfter } from "#proto";
-import type { Range, Rows, ScanOptions } from "../engine.ts";
-import { StorageError } from "../errors.ts";
+import type { Range, Rows, ScanOptions } from "../contract/engine.ts";
+import { StorageError } from "../contract/errors.ts";
 import { keyText } from "../rows/key-text.ts";
 import { type Change, inOrder, overlaid, pageOf, rowsOf } from "../rows/merged-rows.ts";
 import type { RowSource } from "./reading-engine.ts";

@@ -7,8 +7,8 @@
 import { existsSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { keyAfter } from "#proto";
-import { families } from "../engine.ts";
-import { damageOf, StorageError } from "../errors.ts";
+import { families } from "../contract/engine.ts";
+import { damageOf, StorageError } from "../contract/errors.ts";
 import { defaultOptions } from "../rocks/rocks-creation.ts";
 import { guardFamily } from "../rocks/rocks-database.ts";
 import type { SequenceFile } from "../rocks/sequence-file.ts";

@@ -1,5 +1,5 @@
 import { noBytes } from "#proto";
-import { type Engine, families, type Range } from "../engine.ts";
+import { type Engine, families, type Range } from "../contract/engine.ts";
 import { type ReclaimLimits, reclaimLimits } from "../limits/reclaim.ts";
 import { firstSlice } from "./plan.ts";
 

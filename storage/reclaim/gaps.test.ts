@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { noBytes } from "#proto";
 import { seededRandom, silentLogger, VirtualClock } from "#runtime";
-import type { Engine } from "../engine.ts";
+import type { Engine } from "../contract/engine.ts";
 import { reclaimLimits } from "../limits/reclaim.ts";
 import { MemoryDisk } from "../testing/memory-disk.ts";
 import { openMemory } from "../testing/memory-engine.ts";

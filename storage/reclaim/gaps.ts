@@ -1,4 +1,4 @@
-import type { Engine, Range, Rows, ScanOptions } from "../engine.ts";
+import type { Engine, Range, Rows, ScanOptions } from "../contract/engine.ts";
 import { keyText } from "../rows/key-text.ts";
 import { SortedMap } from "../rows/sorted-map.ts";
 import { firstEndingAfter, overlapping, rangeOf, type Span, spanOf } from "../rows/spans.ts";

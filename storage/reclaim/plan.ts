@@ -3,7 +3,7 @@
  * @module
  */
 import { noBytes } from "#proto";
-import { type Engine, type Family, families, type Range } from "../engine.ts";
+import { type Engine, type Family, families, type Range } from "../contract/engine.ts";
 import { freeSpaceLevelOf, lowSpaceThresholdBytes, reservedBytes } from "../limits/free-space.ts";
 import type { ReclaimLimits } from "../limits/reclaim.ts";
 import { rangeOf, type Span, spanOf } from "../rows/spans.ts";

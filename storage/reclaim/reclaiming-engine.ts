@@ -13,13 +13,13 @@ import {
   type Rows,
   type ScanOptions,
   type WriteOptions,
-} from "../engine.ts";
-import { EngineWrapper } from "../engine-wrapper.ts";
+} from "../contract/engine.ts";
+import { EngineWrapper } from "../contract/engine-wrapper.ts";
+import { stopped } from "../contract/write-callbacks.ts";
 import type { ReclaimLimits } from "../limits/reclaim.ts";
 import { pressureOf } from "../limits/write-pressure.ts";
 import { changesOf } from "../rows/op-batch.ts";
 import { rangeOf, spanOf } from "../rows/spans.ts";
-import { stopped } from "../write-callbacks.ts";
 import { Gaps } from "./gaps.ts";
 import { decodeGarbage, encodeGarbage, type Garbage, GarbageMap, sumOf } from "./garbage-map.ts";
 import { chooseSpan, firstSlice, hasBlobGarbage, isDraining, liveBytes } from "./plan.ts";

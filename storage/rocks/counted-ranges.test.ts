@@ -4,7 +4,7 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
-import type { Engine, Range } from "../engine.ts";
+import type { Engine, Range } from "../contract/engine.ts";
 import { countedRowsMax } from "../rows/counted-size.ts";
 import { MemoryDisk, openMemory } from "../testing/mod.ts";
 import { CountedRanges } from "./counted-ranges.ts";

@@ -1,4 +1,4 @@
-import type { Engine, Family, Range } from "../engine.ts";
+import type { Engine, Family, Range } from "../contract/engine.ts";
 import { type CountedSize, countedBytesMax, countedRowsMax } from "../rows/counted-size.ts";
 import { keyText } from "../rows/key-text.ts";
 import { firstEndingAfter, rangeOf, type Span, spanOf } from "../rows/spans.ts";

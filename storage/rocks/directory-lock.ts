@@ -1,6 +1,6 @@
 import { join } from "node:path";
+import { openFailed, StorageError } from "../contract/errors.ts";
 import { spaceOf } from "../disk/file-system.ts";
-import { openFailed, StorageError } from "../errors.ts";
 import { loadBinding } from "./rocks-binding.ts";
 
 /**

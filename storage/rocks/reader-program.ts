@@ -5,7 +5,7 @@
  * @module
  */
 import type { MessagePort } from "node:worker_threads";
-import type { DiskRead, KeyRead, RangeRead } from "../disk-reader.ts";
+import type { DiskRead, KeyRead, RangeRead } from "../contract/disk-reader.ts";
 import type { NativeIterator } from "./rocks-binding.ts";
 import type { SharedDatabase, Sharing } from "./shared-database.ts";
 

@@ -1,5 +1,5 @@
-import type { Rows } from "../engine.ts";
-import { StorageError } from "../errors.ts";
+import type { Rows } from "../contract/engine.ts";
+import { StorageError } from "../contract/errors.ts";
 import { type ReaderRequest, type ReaderResponse, type ReaderSetup, serveReads } from "./reader-program.ts";
 import { RocksThread } from "./rocks-thread.ts";
 

@@ -18,7 +18,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
-import { type Engine, families } from "../engine.ts";
+import { type Engine, families } from "../contract/engine.ts";
 import { hashOfKey } from "../rows/key-hash.ts";
 import { nextPage } from "../testing/next-page.ts";
 import { openRocks } from "./rocks.ts";

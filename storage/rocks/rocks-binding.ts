@@ -4,7 +4,7 @@
  * @module
  */
 import { createRequire } from "node:module";
-import { StorageError } from "../errors.ts";
+import { StorageError } from "../contract/errors.ts";
 import { currentPlatform, findLibrary, libraryVersion, packageOf, platforms } from "./rocks-platform.ts";
 
 type Resolve = () => void;

@@ -1,7 +1,7 @@
 import { setImmediate as nextIteration } from "node:timers/promises";
 import type { Logger } from "#runtime";
+import type { BlockCache, CacheUsage, IndexMemory } from "../contract/engine.ts";
 import { dropTablePages } from "../disk/page-cache.ts";
-import type { BlockCache, CacheUsage, IndexMemory } from "../engine.ts";
 import { planMemory } from "../limits/memory-plan.ts";
 import { loadBinding } from "./rocks-binding.ts";
 import type { RocksDatabase } from "./rocks-database.ts";

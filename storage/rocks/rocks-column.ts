@@ -1,7 +1,7 @@
 import { invariant } from "#runtime";
-import type { Range, Rows, ScanOptions } from "../engine.ts";
-import { StorageError } from "../errors.ts";
-import { missed } from "../fetch.ts";
+import type { Range, Rows, ScanOptions } from "../contract/engine.ts";
+import { StorageError } from "../contract/errors.ts";
+import { missed } from "../contract/fetch.ts";
 import type { Binding, NativeColumn, NativeIterator } from "./rocks-binding.ts";
 
 /** The library copies keys and values of up to this size into shared buffers, and allocates larger ones. */

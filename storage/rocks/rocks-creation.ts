@@ -1,6 +1,6 @@
 import { readdirSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { truncatedRecovery } from "../errors.ts";
+import { truncatedRecovery } from "../contract/errors.ts";
 
 /** The options of a database that has only its default column family, which Kvorum does not use. */
 export const defaultOptions = `[Version]

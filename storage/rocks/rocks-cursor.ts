@@ -1,6 +1,6 @@
 import { invariant } from "#runtime";
-import type { CursorDone, Family, Range, RangeCursor, Rows } from "../engine.ts";
-import { StorageError } from "../errors.ts";
+import type { CursorDone, Family, Range, RangeCursor, Rows } from "../contract/engine.ts";
+import { StorageError } from "../contract/errors.ts";
 import { spanOf } from "../rows/spans.ts";
 import type { ReaderThread } from "./reader-thread.ts";
 import type { RocksReader } from "./rocks-reader.ts";

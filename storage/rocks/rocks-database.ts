@@ -1,9 +1,9 @@
 import { existsSync, realpathSync } from "node:fs";
 import { setImmediate as nextIteration } from "node:timers/promises";
+import { byFamily, type Family } from "../contract/engine.ts";
+import { damageOf, StorageError } from "../contract/errors.ts";
 import { emptyDirectory } from "../disk/file-system.ts";
 import { openFilesLimit, tableFilesMax } from "../disk/open-files.ts";
-import { byFamily, type Family } from "../engine.ts";
-import { damageOf, StorageError } from "../errors.ts";
 import { writeBufferBytesFor } from "../limits/memory-plan.ts";
 import { writeBufferNumberMax } from "../limits/write-pressure.ts";
 import {

@@ -15,12 +15,12 @@ import {
   type Rows,
   type ScanOptions,
   type WriteOptions,
-} from "../engine.ts";
-import { StorageError } from "../errors.ts";
-import { type Fetches, noFetches } from "../fetch.ts";
+} from "../contract/engine.ts";
+import { StorageError } from "../contract/errors.ts";
+import { type Fetches, noFetches } from "../contract/fetch.ts";
+import { stopped, WriteCallbacks } from "../contract/write-callbacks.ts";
 import { countedBytesMax, countedSize } from "../rows/counted-size.ts";
 import { changesOf, OpBatch } from "../rows/op-batch.ts";
-import { stopped, WriteCallbacks } from "../write-callbacks.ts";
 import { CountedRanges } from "./counted-ranges.ts";
 import { RocksCursor } from "./rocks-cursor.ts";
 import type { RocksDatabase } from "./rocks-database.ts";

@@ -1,6 +1,6 @@
 import { closeSync, existsSync, openSync, readSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { isReadError, markDamage, markUnreadable } from "../errors.ts";
+import { isReadError, markDamage, markUnreadable } from "../contract/errors.ts";
 
 /** RocksDB's report of a failed read or opening of a file. Only a positional read names its range. */
 const readFailure = /While (?:pread offset (\d+) len (\d+)|[a-z ]*read[a-z ]*): (.+): /;

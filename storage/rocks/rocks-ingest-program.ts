@@ -4,7 +4,7 @@
  * @module
  */
 import type { MessagePort } from "node:worker_threads";
-import type { Family } from "../engine.ts";
+import type { Family } from "../contract/engine.ts";
 import type { SharedDatabase, Sharing } from "./shared-database.ts";
 import type { IngestLink } from "./write-chain.ts";
 

@@ -1,6 +1,6 @@
 import { invariant } from "#runtime";
-import type { Done } from "../engine.ts";
-import { StorageError } from "../errors.ts";
+import type { Done } from "../contract/engine.ts";
+import { StorageError } from "../contract/errors.ts";
 import type { OpBatch } from "../rows/op-batch.ts";
 import { commitAttemptsMax, type RocksDatabase } from "./rocks-database.ts";
 import {

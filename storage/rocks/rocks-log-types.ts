@@ -1,6 +1,6 @@
 import { closeSync, openSync, readdirSync, readSync } from "node:fs";
 import { join } from "node:path";
-import { markDamage, StorageError } from "../errors.ts";
+import { markDamage, StorageError } from "../contract/errors.ts";
 
 /** A log has blocks, and each block has records of `u32 checksum | u16 length | u8 type | content`. */
 const blockBytes = 32 * 1024;

@@ -1,5 +1,5 @@
 import type { Clock } from "#runtime";
-import type { WritePressure } from "../engine.ts";
+import type { WritePressure } from "../contract/engine.ts";
 import { debtShareOf, noPressure, writeRateOf } from "../limits/write-pressure.ts";
 import type { RocksDatabase } from "./rocks-database.ts";
 

@@ -1,7 +1,7 @@
 import { type Clock, invariant } from "#runtime";
-import type { DiskRead, DiskReader, JobDone } from "../disk-reader.ts";
-import { type Family, families, type Range, type Rows, type ScanOptions } from "../engine.ts";
-import { missed } from "../fetch.ts";
+import type { DiskRead, DiskReader, JobDone } from "../contract/disk-reader.ts";
+import { type Family, families, type Range, type Rows, type ScanOptions } from "../contract/engine.ts";
+import { missed } from "../contract/fetch.ts";
 import { openEnd } from "../rows/spans.ts";
 import { ReadBudget } from "./read-budget.ts";
 import { ReaderThread } from "./reader-thread.ts";

@@ -1,6 +1,6 @@
 import type { Logger } from "#runtime";
+import type { DiskSpace } from "../contract/engine.ts";
 import { spaceOf } from "../disk/file-system.ts";
-import type { DiskSpace } from "../engine.ts";
 import { neededMarginBytes } from "../limits/free-space.ts";
 import type { RocksDatabase } from "./rocks-database.ts";
 

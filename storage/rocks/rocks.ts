@@ -1,8 +1,8 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock, Logger } from "#runtime";
+import { openFailed, StorageError } from "../contract/errors.ts";
 import { makeDirectory, spaceOf } from "../disk/file-system.ts";
-import { openFailed, StorageError } from "../errors.ts";
 import { memtableBudgetBytes } from "../limits/free-space.ts";
 import { busyMemoryBytesMin, planMemory } from "../limits/memory-plan.ts";
 import { RocksBlockCache } from "./rocks-block-cache.ts";

@@ -1,4 +1,4 @@
-import { byFamily, type Family, type SampledRow } from "../engine.ts";
+import { byFamily, type Family, type SampledRow } from "../contract/engine.ts";
 
 /** The heap of a sample besides its key's bytes: the string's header, and its slots in a sorted map. */
 const overheadBytes = 48;

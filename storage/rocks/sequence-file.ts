@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import type { Clock, Logger } from "#runtime";
+import { truncatedRecovery } from "../contract/errors.ts";
 import { WatermarkFile } from "../disk/watermark-file.ts";
-import { truncatedRecovery } from "../errors.ts";
 
 const fileName = "sequence";
 

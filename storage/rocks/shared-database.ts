@@ -4,7 +4,7 @@
  * not prevent within a process, and the two instances delete each other's files.
  * @module
  */
-import type { Family } from "../engine.ts";
+import type { Family } from "../contract/engine.ts";
 import type { Binding, NativeColumn, NativeOptions } from "./rocks-binding.ts";
 
 type SharedColumn = Family | "chain";

@@ -1,4 +1,4 @@
-import { byFamily, type Family, families, type RangeSize, type SampledRow } from "../engine.ts";
+import { byFamily, type Family, families, type RangeSize, type SampledRow } from "../contract/engine.ts";
 import { hashOfKey } from "../rows/key-hash.ts";
 import { keyBytes, keyText } from "../rows/key-text.ts";
 import { SortedMap } from "../rows/sorted-map.ts";

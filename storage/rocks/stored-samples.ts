@@ -1,6 +1,6 @@
 import { invariant } from "#runtime";
-import { type Family, families, type Range, type SampledRow } from "../engine.ts";
-import { StorageError } from "../errors.ts";
+import { type Family, families, type Range, type SampledRow } from "../contract/engine.ts";
+import { StorageError } from "../contract/errors.ts";
 import type { RocksDatabase } from "./rocks-database.ts";
 import type { SampleLimits } from "./sample-budget.ts";
 import { fullRateOneIn, oneInMax, SizeSamples, sampleLimits, samplesPerStep } from "./size-samples.ts";

@@ -1,4 +1,4 @@
-import { truncatedRecovery } from "../errors.ts";
+import { truncatedRecovery } from "../contract/errors.ts";
 import type { RocksColumn } from "./rocks-column.ts";
 
 /** The first byte of a key. In the key of a link, a u64 follows. */

@@ -1,4 +1,4 @@
-import type { Engine, Range, RangeSize } from "../engine.ts";
+import type { Engine, Range, RangeSize } from "../contract/engine.ts";
 
 /** Limits of one count: small, because it runs on the main thread, for each shard every few seconds. */
 export const countedRowsMax = 256;

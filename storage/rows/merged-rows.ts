@@ -1,5 +1,5 @@
 import { keyAfter } from "#proto";
-import type { Engine, Range, Rows, ScanOptions } from "../engine.ts";
+import type { Engine, Range, Rows, ScanOptions } from "../contract/engine.ts";
 import { keyText } from "./key-text.ts";
 
 /** A put or delete of one key. `text` is the key as `keyText` returns it. */

@@ -1,5 +1,5 @@
 import { invariant } from "#runtime";
-import type { Batch, Family } from "../engine.ts";
+import type { Batch, Family } from "../contract/engine.ts";
 
 /** A batch stored as three parallel arrays, in the order in which the changes were added. */
 export class OpBatch implements Batch {

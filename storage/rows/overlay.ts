@@ -1,5 +1,5 @@
-import type { Batch, Engine, Family, Range, Rows, ScanOptions } from "../engine.ts";
-import { readEach } from "../fetch.ts";
+import type { Batch, Engine, Family, Range, Rows, ScanOptions } from "../contract/engine.ts";
+import { readEach } from "../contract/fetch.ts";
 import { keyText } from "./key-text.ts";
 import { type Change, inOrder, overlaid, pageOf, scannedRows } from "./merged-rows.ts";
 import { SortedMap } from "./sorted-map.ts";

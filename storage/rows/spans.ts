@@ -1,4 +1,4 @@
-import type { Family, Range } from "../engine.ts";
+import type { Family, Range } from "../contract/engine.ts";
 import { keyBytes, keyText } from "./key-text.ts";
 
 /** Sorts after every key text, whose characters are bytes. */

@@ -1,5 +1,5 @@
 import { type Clock, type Random, silentLogger } from "#runtime";
-import type { DiskRead, DiskReader, JobDone } from "../disk-reader.ts";
+import type { DiskRead, DiskReader, JobDone } from "../contract/disk-reader.ts";
 import type {
   Batch,
   Done,
@@ -10,10 +10,10 @@ import type {
   Rows,
   ScanOptions,
   WriteOptions,
-} from "../engine.ts";
-import { EngineWrapper } from "../engine-wrapper.ts";
+} from "../contract/engine.ts";
+import { EngineWrapper } from "../contract/engine-wrapper.ts";
+import { missed } from "../contract/fetch.ts";
 import { FetchingEngine } from "../fetch/fetching-engine.ts";
-import { missed } from "../fetch.ts";
 import { fetchLimits } from "../limits/fetch.ts";
 import { hashOfKey } from "../rows/key-hash.ts";
 import { keyBytes } from "../rows/key-text.ts";

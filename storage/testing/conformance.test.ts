@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { realClock, seededRandom, silentLogger, VirtualClock } from "#runtime";
 import { openStack } from "../assembly/stack.ts";
 import { CachedEngine } from "../cache/cached-engine.ts";
-import type { Engine } from "../engine.ts";
+import type { Engine } from "../contract/engine.ts";
 import type { JournalFiles } from "../journal/files.ts";
 import { openJournalFiles } from "../journal/node-files.ts";
 import { reclaimLimits } from "../limits/reclaim.ts";

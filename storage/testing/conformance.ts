@@ -8,8 +8,8 @@ import {
   type Range,
   type RangeCursor,
   type ScanOptions,
-} from "../engine.ts";
-import { StorageError } from "../errors.ts";
+} from "../contract/engine.ts";
+import { StorageError } from "../contract/errors.ts";
 import { OverlayBatch } from "../rows/overlay.ts";
 import { nextPage } from "./next-page.ts";
 

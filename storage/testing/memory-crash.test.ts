@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { seededRandom, VirtualClock } from "#runtime";
-import type { Engine } from "../engine.ts";
-import { StorageError } from "../errors.ts";
+import type { Engine } from "../contract/engine.ts";
+import { StorageError } from "../contract/errors.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 import { openMemory } from "./memory-engine.ts";
 

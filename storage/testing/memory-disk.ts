@@ -1,6 +1,6 @@
 import type { Random } from "#runtime";
-import { type Family, families } from "../engine.ts";
-import { StorageError } from "../errors.ts";
+import { type Family, families } from "../contract/engine.ts";
+import { StorageError } from "../contract/errors.ts";
 import { SortedMap } from "../rows/sorted-map.ts";
 import { type Keep, MemoryFolder } from "./memory-folder.ts";
 

@@ -16,14 +16,14 @@ import {
   type ScanOptions,
   type WriteOptions,
   type WritePressure,
-} from "../engine.ts";
-import { StorageError } from "../errors.ts";
-import { type Fetches, noFetches } from "../fetch.ts";
+} from "../contract/engine.ts";
+import { StorageError } from "../contract/errors.ts";
+import { type Fetches, noFetches } from "../contract/fetch.ts";
+import { stopped } from "../contract/write-callbacks.ts";
 import { noPressure, writeRateOf } from "../limits/write-pressure.ts";
 import { keyText } from "../rows/key-text.ts";
 import { changesOf, OpBatch } from "../rows/op-batch.ts";
 import { SortedMap } from "../rows/sorted-map.ts";
-import { stopped } from "../write-callbacks.ts";
 import type { MemoryDisk, Row, SlowTables, Undo } from "./memory-disk.ts";
 
 export interface MemoryOptions {

@@ -1,5 +1,5 @@
 import { type Clock, invariant } from "#runtime";
-import type { Done } from "../engine.ts";
+import type { Done } from "../contract/engine.ts";
 import type { JournalFile, JournalFiles } from "../journal/files.ts";
 import { InFlightCounter } from "../journal/in-flight.ts";
 import type { MemoryDisk } from "./memory-disk.ts";

@@ -1,4 +1,4 @@
-import type { CursorPage, RangeCursor } from "../engine.ts";
+import type { CursorPage, RangeCursor } from "../contract/engine.ts";
 
 /** @returns undefined after the last page */
 export function nextPage(

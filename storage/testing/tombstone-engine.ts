@@ -7,8 +7,8 @@ import type {
   Rows,
   ScanOptions,
   WriteOptions,
-} from "../engine.ts";
-import { EngineWrapper } from "../engine-wrapper.ts";
+} from "../contract/engine.ts";
+import { EngineWrapper } from "../contract/engine-wrapper.ts";
 import { keyText } from "../rows/key-text.ts";
 import { changesOf } from "../rows/op-batch.ts";
 import { SortedMap } from "../rows/sorted-map.ts";

@@ -1,5 +1,5 @@
 import { acknowledgedBytesMin, type Frame } from "#client/shared";
-import type { OutputListener, WatchOutput } from "../handlers/watch-output.ts";
+import type { OutputListener, WatchOutput } from "../handlers/watches/watch-output.ts";
 import type { Target } from "../request/target.ts";
 import { Exchange, type ExchangeOptions, type OpenStream, type RequestFields } from "../server/exchange.ts";
 import { tokenEndProblem } from "../server/server-exchange.ts";

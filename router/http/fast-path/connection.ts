@@ -2,7 +2,7 @@ import type { Socket } from "node:net";
 import { noBytes } from "#proto";
 import { operationOf, resources } from "../api/resources.ts";
 import { fullPermissions, type Permissions } from "../auth/access.ts";
-import { acceptsPage } from "../handlers/scan.ts";
+import { acceptsPage } from "../handlers/ranges/scan.ts";
 import type { BodyLimits, Receiver } from "../request/body.ts";
 import { directTarget } from "../request/direct-target.ts";
 import type { Target } from "../request/target.ts";

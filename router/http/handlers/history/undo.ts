@@ -1,0 +1,207 @@
+import { createHash } from "node:crypto";
+import { type ApiType, encode, type FieldReader, ProtocolError, readTimeMicros } from "#proto";
+import {
+  type KeyRange,
+  revertedResults,
+  type Services,
+  type Span,
+  skippedResults,
+  type UndoIntent,
+  type UndoneKey,
+  type UndoPosition,
+  undoPasses,
+} from "#router/routing";
+import { Problem } from "../../api/problem.ts";
+import { allows, authoriseRange, type Permissions } from "../../auth/access.ts";
+import { requireType } from "../../request/accept.ts";
+import { readAttribution } from "../../request/attribution.ts";
+import {
+  checkSelector,
+  isRecordedCursor,
+  readRecordedCursor,
+  recordedCursorOf,
+  rejectBody,
+} from "../../request/bulk-request.ts";
+import { jsonOfBytes } from "../../request/byte-values.ts";
+import { rejectConditions } from "../../request/conditions.ts";
+import { readRequest } from "../../request/data-request.ts";
+import { badParameter, type Query } from "../../request/query.ts";
+import type { Exchange } from "../../server/exchange.ts";
+import { problemOf } from "../failures.ts";
+import { readAttributionFilter, readSelectedKeys } from "./history.ts";
+
+/** The keys of each reverted result that a page lists. It lists all skipped keys. */
+const samplesMax = 10;
+
+type Selection = Omit<UndoIntent, "timeoutMs" | "attribution" | "mayRead" | "mayWrite" | "rest">;
+
+/**
+ * `POST /v1/undo`.
+ * @throws Problem if the request is invalid
+ */
+export function serveUndo(exchange: Exchange, services: Pick<Services, "undo">): void {
+  requireType(exchange, "application/json");
+  rejectConditions(exchange.headers, "idempotency-key");
+  const { keyspace, permissions, query, timeoutMs } = readRequest(exchange);
+  rejectBody(exchange, "an undo takes no body: put its selection in the query");
+  const selection = { keyspace, range: rangeIn(query), ...filtersIn(query) };
+  // Write access includes read access.
+  authoriseRange(permissions, "write", selection.range);
+  const digest = digestOf(selection);
+  const mayRead = (key: Uint8Array): boolean => allows(permissions, "read", key);
+  const mayWrite = (range: KeyRange): boolean => isWritable(permissions, range);
+  const intent = { ...selection, ...readCursor(exchange, query, digest), mayRead, mayWrite, timeoutMs };
+  if (exchange.audit?.holds(() => serveUndo(exchange, services))) return;
+  services.undo(intent, (outcome) => {
+    if (outcome.kind === "failed") return exchange.fail(problemOf(outcome, ""));
+    const { keys, action, firstMicros, rest } = outcome;
+    const page: ApiType<"UndoPage"> = {
+      ...summaryOf(keys),
+      written: outcome.writtenKeys,
+      in_doubt: outcome.keysInDoubt,
+      ...(firstMicros === undefined ? {} : { first: firstMicros }),
+      earliest: outcome.earliestMicros,
+      near_limit: outcome.isNearLimit,
+      until: outcome.untilMicros,
+      resolved: outcome.resolvedMicros,
+      action,
+      cursor: rest === undefined ? null : recordedCursorOf({ action }, [digest, ...positionFields(rest)]),
+    };
+    const count = keys.filter(({ result }) => result === "restored" || result === "deleted").length;
+    exchange.audit?.note({ count, action, isPartial: rest !== undefined });
+    exchange.json(200, "Cache-Control: no-store\r\n", page);
+  });
+}
+
+function isWritable(permissions: Permissions, range: KeyRange): boolean {
+  try {
+    authoriseRange(permissions, "write", range);
+    return true;
+  } catch (error) {
+    if (error instanceof Problem) return false;
+    throw error;
+  }
+}
+
+/** @throws Problem */
+function rangeIn(query: Query): KeyRange {
+  const isAll = query.take("all") === true;
+  if (query.take("key.history") === undefined) checkSelector(query, "undo");
+  else if (isAll) throw badParameter("all", "cannot be combined with key");
+  return readSelectedKeys(query);
+}
+
+/** @throws Problem */
+function filtersIn(query: Query): Omit<Selection, "keyspace" | "range"> {
+  const sinceMicros = query.take("since.time");
+  const untilMicros = query.take("until");
+  const { by, action } = readAttributionFilter(query);
+  const type = query.take("type");
+  const isDryRun = query.take("dry_run") === true;
+  if (sinceMicros === undefined && !(isDryRun && action !== undefined))
+    throw badParameter("since", "required, except in a dry run with action");
+  if (untilMicros !== undefined && untilMicros < (sinceMicros ?? 0))
+    throw badParameter("until", "must not be before since");
+  if (type === "expire") throw badParameter("type", "an expiry cannot be undone; expected put or delete");
+  return { sinceMicros, untilMicros, by, action, type, isDryRun };
+}
+
+/** A cursor is valid for one selection. With another, an undo would leave out the keys before it. */
+function digestOf({ keyspace, range, sinceMicros, by, action, type, isDryRun }: Selection): number {
+  const fields = [keyspace, range.start, range.end, sinceMicros, by, action, type, isDryRun];
+  return createHash("sha256").update(encode(fields)).digest().readUInt32BE(0);
+}
+
+/** @throws Problem bad_parameter */
+function readCursor(
+  exchange: Exchange,
+  query: Query,
+  digest: number,
+): Pick<UndoIntent, "attribution" | "rest"> {
+  const cursor = query.take("cursor");
+  if (cursor === undefined) return { attribution: readAttribution(exchange) };
+  const read = (f: FieldReader) => ({ digest: f.integer(), position: readPosition(f) });
+  const found = isRecordedCursor(cursor) ? readRecordedCursor(exchange, cursor, read) : undefined;
+  const untilMicros = found?.rest.position.untilMicros;
+  if (found?.rest.digest === digest && (query.take("until") ?? untilMicros) === untilMicros)
+    return { attribution: found.attribution, rest: found.rest.position };
+  throw new Problem("bad_parameter", 'parameter "cursor": belongs to a request with other parameters');
+}
+
+/** Spans are written as the differences of their bounds, which are small numbers. */
+function positionFields(at: UndoPosition): readonly unknown[] {
+  const bounds = at.kept.flat();
+  const steps = bounds.map((micros, i) => micros - (bounds[i - 1] ?? 0));
+  const { start, end } = at.linkedRange;
+  return [
+    at.untilMicros,
+    at.resolvedMicros,
+    at.pass,
+    at.start,
+    at.linkedKeys,
+    start,
+    end,
+    steps,
+    at.hasGrown,
+    at.surveys,
+    at.linkedBytes,
+    at.isDivided,
+    at.hasRecords,
+    at.hasBypassed,
+  ];
+}
+
+/** @throws ProtocolError */
+function readPosition(f: FieldReader): UndoPosition {
+  const readFlag = (): boolean | undefined => f.optional((r) => r.boolean());
+  const position = {
+    untilMicros: readTimeMicros(f),
+    resolvedMicros: readTimeMicros(f),
+    pass: f.choice(undoPasses),
+    start: f.optional((r) => r.bytes()),
+    linkedKeys: f.integer(),
+    linkedRange: { start: f.bytes(), end: f.bytes() },
+    kept: readSpans(f),
+    hasGrown: f.boolean(),
+    surveys: f.integer(),
+  };
+  // The cursor of a router of the previous release ends here.
+  return {
+    ...position,
+    linkedBytes: f.optional((r) => r.integer()) ?? 0,
+    isDivided: readFlag() ?? (position.pass === "linked" && position.start !== undefined),
+    hasRecords: readFlag() ?? false,
+    hasBypassed: readFlag() ?? false,
+  };
+}
+
+function readSpans(f: FieldReader): Span[] {
+  let micros = 0;
+  const bounds = f.list((step) => {
+    if (typeof step !== "number" || !(step >= 0)) throw new ProtocolError("cursor: invalid span");
+    micros += step;
+    return micros;
+  });
+  return bounds.flatMap((last, i) => (i % 2 === 0 ? [] : [[bounds[i - 1] ?? last, last] as const]));
+}
+
+function summaryOf(keys: readonly UndoneKey[]): Pick<ApiType<"UndoPage">, "counts" | "samples" | "skipped"> {
+  const results = [...revertedResults, ...skippedResults];
+  const counts = Object.fromEntries(results.map((result) => [result, 0])) as Record<
+    UndoneKey["result"],
+    number
+  >;
+  const samples: ApiType<"UndoneKey">[] = [];
+  const skipped: ApiType<"UndoneKey">[] = [];
+  for (const { key, result, value } of keys) {
+    counts[result] += 1;
+    if (skippedResults.some((reason) => reason === result)) skipped.push({ key: jsonOfBytes(key), result });
+    else if (counts[result] <= samplesMax)
+      samples.push({
+        key: jsonOfBytes(key),
+        result,
+        ...(value && result === "restored" && { value: jsonOfBytes(value) }),
+      });
+  }
+  return { counts, samples, skipped };
+}

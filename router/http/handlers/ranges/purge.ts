@@ -1,0 +1,70 @@
+/**
+ * `purge=true` on a delete: after the delete, the versions of its keys are erased too.
+ * @module
+ */
+import { commitTimesSince } from "#proto";
+import type { PurgeIntent, PurgeOutcome, Router } from "#router/routing";
+import type { Clock } from "#runtime";
+import { Problem } from "../../api/problem.ts";
+import { cursorOf, positionOf } from "../../request/key-range.ts";
+import { badParameter, type Query } from "../../request/query.ts";
+
+export interface PurgeOptions {
+  readonly router: Pick<Router, "purge" | "clusterVersion">;
+  readonly clock: Clock;
+}
+
+/** The first character of a cursor into the purge. No cursor of the delete before it has that. */
+const marker = "~";
+/** A purge gets at least this long, even if its delete has taken the whole timeout. */
+const purgeMsMin = 250;
+
+/** The purge of one request. It defeats an undo, so the caller must have checked for the admin level. */
+export class PurgeRequest {
+  readonly #options: PurgeOptions;
+  readonly #intent: PurgeIntent;
+  readonly #deadlineMs: number;
+
+  /**
+   * Create it before the delete, which must not happen if the purge cannot.
+   * @throws Problem
+   */
+  constructor(options: PurgeOptions, intent: PurgeIntent) {
+    const version = options.router.clusterVersion();
+    if (version < commitTimesSince) {
+      const detail = `purge needs cluster version ${commitTimesSince}, and the cluster is at ${version}: a node runs an older version`;
+      throw new Problem("unavailable", detail, { outcome: "not_applied" });
+    }
+    this.#options = options;
+    this.#intent = intent;
+    this.#deadlineMs = options.clock.nowMs() + intent.timeoutMs;
+  }
+
+  run(done: (outcome: PurgeOutcome) => void): void {
+    const { router, clock } = this.#options;
+    const timeoutMs = Math.max(purgeMsMin, this.#deadlineMs - clock.nowMs());
+    router.purge({ ...this.#intent, timeoutMs }, done);
+  }
+}
+
+/** The error of a request whose delete is complete, and whose purge is not. */
+export function unfinishedPurge(outcome: PurgeOutcome): Problem {
+  const cause = outcome.kind === "failed" ? ` (${outcome.detail})` : "";
+  const detail = `the delete was applied, but old versions remain${cause}: repeat the request`;
+  return new Problem("timeout", detail, { outcome: "unknown" });
+}
+
+export function purgeCursorOf(rest: Uint8Array | undefined): string | null {
+  return rest === undefined ? null : marker + cursorOf(rest);
+}
+
+/**
+ * @returns where the purge continues; undefined while the delete does.
+ * @throws Problem bad_parameter
+ */
+export function readPurgeCursor(query: Query): Uint8Array | undefined {
+  const cursor = query.take("cursor");
+  if (cursor?.startsWith(marker) !== true) return undefined;
+  if (query.take("purge") !== true) throw badParameter("cursor", "belongs to a request with purge=true");
+  return positionOf(cursor.slice(marker.length));
+}

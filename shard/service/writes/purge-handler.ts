@@ -1,0 +1,102 @@
+import {
+  appendPurgeResponse,
+  appendReadRejection,
+  decodePurgeRequest,
+  encodePurge,
+  type GroupId,
+  type PurgeRequest,
+  type ReadRejection,
+  standbyText,
+} from "#proto";
+import type { GroupHost } from "#raft/host";
+import type { Responder } from "#transport";
+import type { PurgeApplied } from "../../apply/command.ts";
+import type { ShardStateMachine } from "../../apply/state-machine.ts";
+import { blockerOfRead, type ReadWaits } from "../../locking/read-waits.ts";
+import { rangeFootprint } from "../../transactions/footprint.ts";
+import type { LocalShards } from "../replicas/local-shards.ts";
+import { notLeader } from "../replicas/not-leader.ts";
+import type { Proposal } from "../replicas/proposer.ts";
+
+/** `done` receives undefined if the command may not have been applied. */
+type Propose = (
+  group: GroupId,
+  proposal: Proposal<PurgeApplied>,
+  done: (applied: PurgeApplied | undefined) => void,
+) => void;
+
+/** How long a slice waits for its shard's state, and then for locks. The router then sends it again. */
+const waitMsMax = 900;
+
+/** Proposes the slices of routers' purges. They free space, so they pass on a full disk (R36). */
+export class PurgeHandler {
+  readonly #shards: LocalShards;
+  readonly #host: GroupHost;
+  readonly #locks: ReadWaits;
+  readonly #isStandby: () => boolean;
+  readonly #propose: Propose;
+
+  constructor(
+    shards: LocalShards,
+    host: GroupHost,
+    locks: ReadWaits,
+    isStandby: () => boolean,
+    propose: Propose,
+  ) {
+    this.#isStandby = isStandby;
+    this.#host = host;
+    this.#locks = locks;
+    this.#shards = shards;
+    this.#propose = propose;
+  }
+
+  /** @throws ProtocolError if the request does not decode; no response is sent */
+  handle(responder: Responder, number: number, message: Uint8Array, start: number, end: number): void {
+    const request = decodePurgeRequest(message.subarray(start, end));
+    const { shard: group, version, keyspace, span } = request;
+    const machine = this.#shards.get(group)?.machine;
+    const reject = (result: ReadRejection): void =>
+      responder.respond(number, { clockMicros: machine?.clockMicros ?? 0, result }, appendReadRejection);
+    if (machine === undefined) return reject(this.#shards.redirect(version, keyspace, span.start));
+    const redirect = (): void =>
+      reject(notLeader(machine.leadership.isLeader ? undefined : machine.leadership.leaderNode));
+    if (!machine.leadership.isLeader) return redirect();
+    const current = machine.mismatch(version, keyspace, span.start);
+    if (current !== undefined) return reject({ kind: "epoch_mismatch", current });
+    const proposal: Proposal<PurgeApplied> = {
+      resultIfVoid: () => undefined,
+      encode: () => encodePurge(request),
+      resultOf: (applied) => applied as PurgeApplied,
+    };
+    const onApplied = (applied: PurgeApplied | undefined): void => {
+      if (applied === undefined) return redirect();
+      const { clockMicros, purged } = applied;
+      if (purged === undefined) reject({ kind: "epoch_mismatch", current: [machine.currentDescriptor] });
+      else responder.respond(number, { clockMicros, ...purged }, appendPurgeResponse);
+    };
+    // Checked after every wait (R82). Reads have no rejection for a standby, and this one ends the purge.
+    const propose = (): void => {
+      if (this.#isStandby()) reject({ kind: "too_busy", detail: standbyText });
+      else this.#propose(group, proposal, onApplied);
+    };
+    // A new leader may have yet to apply the prepare of an acknowledged transaction.
+    this.#host.read(group, { lease: false, timeoutMs: waitMsMax }, ({ kind }) => {
+      if (kind === "refused") return redirect();
+      this.#afterParts(machine, request, reject, propose);
+    });
+  }
+
+  /** An acknowledged transaction saves its versions at its finish, so the purge must follow that (R87). */
+  #afterParts(
+    machine: ShardStateMachine,
+    { span, inSlots }: PurgeRequest,
+    reject: (result: ReadRejection) => void,
+    resume: () => void,
+  ): void {
+    const footprint = rangeFootprint({ ...span, ...(inSlots && { keys: inSlots }) });
+    const part = blockerOfRead(machine, footprint);
+    if (part === undefined) return resume();
+    const waiting = { machine, footprint, reserves: undefined, earlier: undefined, timeoutMs: waitMsMax };
+    this.#locks.wait({ ...waiting, resume, reject }, part);
+  }
+}

@@ -1,0 +1,410 @@
+import {
+  appendWriteResponse,
+  checkCommand,
+  commandDeadline,
+  commandGrows,
+  commandId,
+  commandKey,
+  commandKeyspace,
+  commandStep,
+  commandTag,
+  commandValueBytes,
+  commandVersion,
+  commandWindow,
+  decodedTxn,
+  encodeIdempotencyLimits,
+  type GroupId,
+  hasClientIdentity,
+  type IdempotencyLimits,
+  type KeepHistory,
+  operationTags,
+  ProtocolError,
+  rebuildWritesSince,
+  requestedShard,
+  requestHeaderBytes,
+  type ShardDescriptor,
+  separateResultsSince,
+  untimedStepDetail,
+  type WriteResponse,
+  type WriteResult,
+} from "#proto";
+import type { GroupHost, ProposeOutcome } from "#raft/host";
+import type { Clock } from "#runtime";
+import type { Responder } from "#transport";
+import type { ShardStateMachine } from "../../apply/state-machine.ts";
+import { deferredWrite } from "../../apply/write.ts";
+import type { Locking } from "../../locking/locking.ts";
+import type { SnapshotSettings } from "../cuts/cut-handler.ts";
+import type { WritePauses } from "../cuts/write-pauses.ts";
+import type { LocalShard, LocalShards } from "../replicas/local-shards.ts";
+import { notLeader } from "../replicas/not-leader.ts";
+import { type AdmissionQueue, WriteAdmission } from "./admission.ts";
+import { RejectedWrites } from "./rejected-writes.ts";
+import { closureReason, type GateRoutes, isForeignWrite } from "./standby-gate.ts";
+import { type Waits, WriteTiming } from "./write-timing.ts";
+
+/** The live settings that the service uses. */
+export interface ShardSettings {
+  readonly maxValueBytes: number;
+  /** Limits the bytes of writes in flight on this node. */
+  readonly maxInflightBytes: number;
+  /** The retention of changes for watchers. */
+  readonly watch: KeepHistory;
+  /** Undefined until the node has received the settings; shards then keep the limits in their logs. */
+  readonly requestLimits?: IdempotencyLimits | undefined;
+  readonly snapshots?: SnapshotSettings;
+  /** Undefined until the node has received the settings, like `requestLimits`. */
+  readonly historyKeepBytes?: number | undefined;
+}
+
+/**
+ * Limits a router session's sequence numbers after its lowest unacknowledged one. One stalled write keeps all
+ * later records alive, so the router must back off before they fill memory or have to be dropped at once
+ * (R13).
+ */
+const windowMax = 2 ** 18;
+/** The time allowed for a rejection to reach the router. */
+const rejectionMarginMs = 100;
+/** The longest timeout of any caller. */
+const queueTimeoutMsMax = 60_000;
+
+/** The node state that decides whether writes are accepted. */
+export interface WriteGate {
+  settings(): ShardSettings;
+  /** Returns the reason why this node must not propose in `shard` now, if any (R25, R35). */
+  closedReason(shard: ShardDescriptor): string | undefined;
+  /** The version that all nodes support (R11). */
+  clusterVersion(): number;
+  /** May propose commands that must precede the write in the log (R26). */
+  beforeWrite(group: GroupId): void;
+  readonly routes: GateRoutes | undefined;
+  readonly pauses: Pick<WritePauses, "queueOf">;
+}
+
+/** A write request and the destination of its response. */
+interface PendingWrite {
+  readonly command: Uint8Array;
+  readonly shard: LocalShard;
+  readonly responder: Responder;
+  readonly number: number;
+  readonly isRebuild: boolean;
+  /** The write's waits; undefined until it has waited. */
+  waits: Waits | undefined;
+  /** The number of writes that the request adds to the shard's load. */
+  count: number;
+}
+
+/** Validates, admits and proposes routers' writes on the leader (R12). `apply/write.ts` applies them. */
+export class WriteHandler {
+  readonly #host: GroupHost;
+  readonly #shards: LocalShards;
+  readonly #gate: WriteGate;
+  readonly #clock: Clock;
+  readonly #locking: Locking;
+  readonly #admission: WriteAdmission;
+  readonly #timing: WriteTiming;
+  readonly #rejected: RejectedWrites = new RejectedWrites();
+
+  constructor(host: GroupHost, shards: LocalShards, gate: WriteGate, clock: Clock, locking: Locking) {
+    this.#locking = locking;
+    this.#clock = clock;
+    this.#admission = new WriteAdmission(clock, host);
+    this.#timing = new WriteTiming(clock, () => gate.clusterVersion());
+    this.#host = host;
+    this.#shards = shards;
+    this.#gate = gate;
+  }
+
+  /** @throws ProtocolError if the request does not decode; no response is sent */
+  handle(
+    responder: Responder,
+    number: number,
+    message: Uint8Array,
+    start: number,
+    end: number,
+    isRebuild = false,
+  ): void {
+    if (end - start <= requestHeaderBytes) throw new ProtocolError("write request: too short");
+    if (this.#rejected.has(responder, number)) return;
+    const command = message.subarray(start + requestHeaderBytes, end);
+    const shard = this.#shards.find(requestedShard(message, start));
+    if (shard?.machine.descriptor === undefined)
+      return this.#reject({ responder, number }, this.#redirect(command));
+    const write = { command, shard, responder, number, isRebuild, waits: undefined, count: 1 };
+    const result = this.#validate(write);
+    if (result !== undefined) return this.#reject(write, result);
+    write.count = countOf(command);
+    if (releasesLocks(command)) this.#propose(write);
+    else this.#pace(write);
+  }
+
+  /** Admits the write at the rate that the stores of the shard's replicas accept (R102). */
+  #pace(write: PendingWrite): void {
+    const { group } = write.shard.machine;
+    const bytes = write.command.length;
+    const paced = this.#admission.pacedOf(bytes);
+    if (paced.tryPass(group, bytes)) return this.#admit(write);
+    const endWait = this.#beginWait(write, "queueMs");
+    const timeOut = (): void =>
+      this.#reject(write, {
+        kind: "too_busy",
+        rejectedBy: "compaction_debt",
+        detail: "a replica cannot keep up with the writes",
+      });
+    const start = (): void => {
+      if (endWait()) this.#admit(write);
+    };
+    const { maxInflightBytes } = this.#gate.settings();
+    if (!paced.wait(group, { bytes, start, timeOut }, maxInflightBytes, this.#queueTimeoutMs(write)))
+      timeOut();
+  }
+
+  #admit(write: PendingWrite): void {
+    const queue = this.#admission.queueOf(write.command.length);
+    if (queue.isOpen(this.#gate.settings().maxInflightBytes)) this.#proposeUnlocked(write);
+    else this.#enqueue(write, queue);
+  }
+
+  /** Queues the write, within the configured limit, so that the router need not send it again. */
+  #enqueue(write: PendingWrite, queue: AdmissionQueue): void {
+    const endWait = this.#beginWait(write, "queueMs");
+    const timeOut = (): void =>
+      this.#reject(write, {
+        kind: "too_busy",
+        rejectedBy: "proposed_writes",
+        detail: "too many bytes of writes are in flight on this node",
+      });
+    const start = (): void => {
+      if (endWait()) this.#proposeUnlocked(write);
+    };
+    const queued = { bytes: write.command.length, start, timeOut };
+    if (!queue.wait(queued, this.#gate.settings().maxInflightBytes, this.#queueTimeoutMs(write))) timeOut();
+  }
+
+  /** @returns a function that ends the wait. It returns false if the write has been rejected. */
+  #beginWait(write: PendingWrite, kind: keyof Waits): () => boolean {
+    const waited = this.#timing.wait(kind, write.waits);
+    return () => {
+      if (!this.#isStillValid(write)) return false;
+      write.waits = waited();
+      return true;
+    };
+  }
+
+  /** Validates a write again, because the state may have changed while it waited. Rejects it if necessary. */
+  #isStillValid(write: PendingWrite): boolean {
+    if (this.#rejected.has(write.responder, write.number)) return false;
+    const { machine } = write.shard;
+    const isReady = this.#shards.isOpen(machine) && machine.descriptor !== undefined;
+    const result = isReady ? this.#validate(write) : this.#redirect(write.command);
+    if (result !== undefined) this.#reject(write, result);
+    return result === undefined;
+  }
+
+  /** Proposes the write once no snapshot's pause and no transaction's lock is in its way. */
+  #proposeUnlocked(write: PendingWrite): void {
+    const { machine } = write.shard;
+    const paused = this.#gate.pauses.queueOf(machine.group);
+    if (paused !== undefined) {
+      const endWait = this.#beginWait(write, "snapshotMs");
+      paused.push(() => {
+        if (endWait()) this.#admit(write);
+      });
+    } else if (this.#locking.writes.concerns(machine, write.command)) this.#contend(write);
+    else this.#propose(write);
+  }
+
+  #contend(write: PendingWrite): void {
+    const endWait = this.#beginWait(write, "lockMs");
+    this.#locking.writes.enter(write.shard.machine, {
+      command: write.command,
+      timeoutMs: this.#queueTimeoutMs(write),
+      propose: (hasWaited, done) => {
+        if (!hasWaited || endWait()) this.#propose(write, done);
+        else done?.();
+      },
+      reject: (result) => this.#reject(write, result),
+    });
+  }
+
+  /** Ends shortly before the caller's deadline, so that it learns that the write was not applied (R24). */
+  #queueTimeoutMs({ command, shard }: PendingWrite): number {
+    const nowMicros = Math.max(shard.machine.clockMicros, this.#clock.wallMicros());
+    return Math.min((commandDeadline(command) - nowMicros) / 1000 - rejectionMarginMs, queueTimeoutMsMax);
+  }
+
+  /** Replicas must retain the same records, so changed limits go through the log, ahead of the write. */
+  #proposeLimits({ group, idempotency: { limits } }: ShardStateMachine): void {
+    const { keepMs, keepPerShard } = this.#gate.settings().requestLimits ?? limits;
+    const separatesResults = this.#gate.clusterVersion() >= separateResultsSince;
+    const isSame = keepMs === limits.keepMs && keepPerShard === limits.keepPerShard;
+    if (isSame && (limits.separatesResults === true || !separatesResults)) return;
+    this.#host.propose(group, encodeIdempotencyLimits({ keepMs, keepPerShard, separatesResults }), () => {});
+  }
+
+  #reject(
+    { responder, number, shard }: Pick<PendingWrite, "responder" | "number"> & Partial<PendingWrite>,
+    result: WriteResult,
+  ): void {
+    this.#rejected.add(responder, number);
+    responder.respond(number, { clockMicros: shard?.machine.clockMicros ?? 0, result }, appendWriteResponse);
+  }
+
+  #redirect(command: Uint8Array): WriteResult {
+    if (malformedReason(command) !== undefined) return { kind: "no_replica" };
+    return this.#shards.redirect(commandVersion(command), commandKeyspace(command), commandKey(command));
+  }
+
+  /** Proposes the command's bytes unchanged. */
+  #propose(write: PendingWrite, done?: () => void): void {
+    const { command, shard } = write;
+    const { group } = shard.machine;
+    // A step may store a receipt, and the transaction of a client session may overflow into a record.
+    if (command[0] === operationTags.step || commandId(command).length > 0 || isClientSessionTxn(command))
+      this.#proposeLimits(shard.machine);
+    this.#gate.beforeWrite(group);
+    const queue = this.#admission.queueOf(command.length);
+    const permit = queue.occupy(command.length);
+    const proposedAtMs = queue.startTimer();
+    const onOutcome = (outcome: ProposeOutcome): void => {
+      if (outcome.kind === "applied" && (outcome.result as WriteResponse).result === deferredWrite)
+        return this.#host.propose(group, command, onOutcome);
+      done?.();
+      queue.release(permit, outcome.kind === "applied" ? proposedAtMs : undefined);
+      if (outcome.kind === "applied") this.#respond(write, outcome.result as WriteResponse, outcome.index);
+      else this.#reject(write, resultOf(outcome));
+    };
+    this.#host.propose(group, command, onOutcome);
+  }
+
+  /** @param index - of the entry that has applied the write */
+  #respond(write: PendingWrite, applied: WriteResponse, index: number): void {
+    const { machine, load } = write.shard;
+    const { result } = applied;
+    let response = applied;
+    load.addWrite(write.count);
+    load.sample.addWrite(write.command);
+    if (result.kind === "locked") {
+      this.#locking.stats.conflicts += 1;
+      const holder = this.#locking.writes.holderAgainst(machine, write.command);
+      response = { ...applied, result: { ...result, holder } };
+    }
+    const bytes = result.kind === "evaluated" ? result.response.length : 0;
+    const timed = this.#timing.annotate(response, machine.group, index, write.waits);
+    write.responder.respond(write.number, timed, appendWriteResponse, bytes);
+  }
+
+  #validate({ command, shard, isRebuild }: PendingWrite): WriteResult | undefined {
+    const { machine } = shard;
+    const descriptor = machine.currentDescriptor;
+    if (!machine.leadership.isLeader) return notLeader(machine.leadership.leaderNode);
+    const malformed = malformedReason(command);
+    if (malformed !== undefined) return { kind: "bad_command", detail: malformed };
+    const key = commandKey(command);
+    const version = commandVersion(command);
+    const current = machine.mismatch(version, commandKeyspace(command), key);
+    // Reject only a version that is certainly stale. A newer one may be from a split that awaits apply.
+    if (current !== undefined && version <= descriptor.epoch.version)
+      return { kind: "epoch_mismatch", current };
+    const tooNew = machine.checkClusterVersion(command, this.#gate.clusterVersion());
+    if (tooNew !== undefined) return { kind: "not_now", detail: tooNew };
+    if (machine.versions.isActive && isUntimed(command))
+      return { kind: "bad_command", detail: untimedStepDetail };
+    return (
+      this.#checkClusterState(command, isRebuild) ??
+      this.#checkNodeLimits(command, descriptor) ??
+      this.#checkDiskSpace(command, machine)
+    );
+  }
+
+  /** Rejects a write that needs space on a full disk (R36). An idempotent replay needs none. */
+  #checkDiskSpace(command: Uint8Array, machine: ShardStateMachine): WriteResult | undefined {
+    const space = this.#host.spaceStatus(machine.group);
+    if (space === "enough" || !commandGrows(command) || machine.hasIdempotencyRecord(command))
+      return undefined;
+    return space === "none"
+      ? { kind: "storage_full" }
+      : {
+          kind: "not_now",
+          detail: "this node's disk is nearly full; leadership is moving to another replica",
+        };
+  }
+
+  #checkClusterState(command: Uint8Array, isRebuild: boolean): WriteResult | undefined {
+    const { routes } = this.#gate;
+    if (routes === undefined) return undefined;
+    if (isForeignWrite(command, routes)) return { kind: "standby" };
+    const detail = closureReason(command, isRebuild, routes);
+    if (detail === undefined || this.#gate.clusterVersion() < rebuildWritesSince) return undefined;
+    // The router retries, because the outdated routes may be this node's.
+    return { kind: "not_now", detail };
+  }
+
+  #checkNodeLimits(command: Uint8Array, descriptor: ShardDescriptor): WriteResult | undefined {
+    const closedReason = this.#gate.closedReason(descriptor);
+    if (closedReason !== undefined) return { kind: "not_now", detail: closedReason };
+    const { maxValueBytes } = this.#gate.settings();
+    if (commandValueBytes(command) > maxValueBytes)
+      return { kind: "bad_command", detail: `value is larger than ${maxValueBytes} bytes` };
+    if (commandWindow(command) > windowMax && !releasesLocks(command))
+      return {
+        kind: "too_busy",
+        rejectedBy: "write_window",
+        detail: "too many writes were sent after one that is still unacknowledged",
+      };
+    return undefined;
+  }
+}
+
+/** Finish, resolve and forget pass all admission limits: the queued writes may be waiting for them (R56). */
+function releasesLocks(command: Uint8Array): boolean {
+  return command[0] === operationTags.step && !("part" in commandStep(command));
+}
+
+/** A transaction whose parts get no common commit time would end the shard's history (R75). */
+function isUntimed(command: Uint8Array): boolean {
+  if (command[0] !== operationTags.step) return false;
+  const step = commandStep(command);
+  const spans = step.kind === "prepare" || (step.kind === "decide" && step.parts.length > 0);
+  return spans && step.provenance === undefined;
+}
+
+function isClientSessionTxn(command: Uint8Array): boolean {
+  return command[0] === operationTags.txn && hasClientIdentity(command);
+}
+
+/** Returns the reason why the command is malformed, if it is. */
+function malformedReason(command: Uint8Array): string | undefined {
+  try {
+    checkCommand(command);
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof ProtocolError)) throw error;
+    return error.message;
+  }
+}
+
+function resultOf(outcome: Exclude<ProposeOutcome, { kind: "applied" }>): WriteResult {
+  if (outcome.kind !== "refused") return { kind: outcome.kind };
+  switch (outcome.reason) {
+    case "no_replica":
+      return { kind: "no_replica" };
+    case "stopped":
+      return { kind: "not_now", detail: "the node is stopping" };
+    case "uncommitted_limit":
+      return {
+        kind: "too_busy",
+        rejectedBy: "uncommitted_log",
+        detail: "too many bytes of the shard's log are uncommitted",
+      };
+    default:
+      return notLeader(outcome.leaderNode);
+  }
+}
+
+/** Each operation of a batch's group counts as a write, so that grouping hides no load from placement. */
+function countOf(command: Uint8Array): number {
+  if (commandTag(command) !== operationTags.txn || commandId(command).length === 0) return 1;
+  const { mode, then: ops } = decodedTxn(command);
+  return mode === "independent" ? ops.length : 1;
+}
