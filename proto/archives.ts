@@ -4,9 +4,6 @@
  */
 import { formatTimeToMs } from "./times.ts";
 
-/** The cluster version from which placement records archives, and a standby its replayer's contact. */
-export const archivesSince = 7;
-
 /** How often an archiver reports. Each report is one entry in placement's log. */
 export const archiveReportEveryMs = 10_000;
 

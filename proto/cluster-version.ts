@@ -2,13 +2,10 @@ import type { FieldReader } from "./codec/msgpack.ts";
 
 /**
  * The cluster version that this build supports. A build that adds something that earlier builds cannot read
- * or apply, such as a log command, increments it and proposes the addition only from that version on. A
+ * or apply, such as a log command, increments it and gives the addition a row in `gates`. A
  * cluster's version is the minimum over its nodes and never decreases (R11).
  */
 export const supportedClusterVersion = 9;
-
-/** From this version on, every node responds to polls of its clock, and entries carry steps (R112, R113). */
-export const clusterClockSince = 9;
 
 /** Returns an error message if this build is too old for the cluster, and undefined otherwise. */
 export function buildTooOldError(supports: number, clusterVersion: number): string | undefined {

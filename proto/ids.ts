@@ -43,8 +43,6 @@ export function isName(text: string): boolean {
  * user can name it.
  */
 export const systemKeyspace = "_system";
-/** The cluster version from which the internal keyspace may be created. */
-export const systemKeyspaceSince = 5;
 /**
  * A router trusts placement's list of keyspaces for this long after it requested it. A creation is
  * acknowledged no sooner than this after its commit (R100).

@@ -10,12 +10,11 @@ export {
   archiveAheadText,
   archiveLimits,
   archiveReportEveryMs,
-  archivesSince,
   isArchiveAhead,
   reportText,
   shortArchiveId,
 } from "./archives.ts";
-export { buildTooOldError, clusterClockSince, supportedClusterVersion } from "./cluster-version.ts";
+export { buildTooOldError, supportedClusterVersion } from "./cluster-version.ts";
 export { ByteReader } from "./codec/byte-reader.ts";
 export { ByteWriter } from "./codec/byte-writer.ts";
 export {
@@ -38,6 +37,7 @@ export {
   KvorumError,
   type Outcome,
 } from "./errors.ts";
+export { type Feature, gates, hasFeature } from "./gates.ts";
 export {
   type Address,
   addressOf,
@@ -54,7 +54,6 @@ export {
   placementGroup,
   type ReplicaId,
   systemKeyspace,
-  systemKeyspaceSince,
 } from "./ids.ts";
 export { consulContentType, consulFlagsMax } from "./keys/consul-flags.ts";
 export {
@@ -111,16 +110,7 @@ export {
   valueBytesOfRow,
   valueRowOf,
 } from "./keys/value-row.ts";
-export {
-  derivedLeaseIdsSince,
-  isLeaseId,
-  type LeaseId,
-  leaseIdOfHex,
-  leaseOfRowKey,
-  leaseOwnersSince,
-  leaseRowKey,
-  leasesSince,
-} from "./leases/ids.ts";
+export { isLeaseId, type LeaseId, leaseIdOfHex, leaseOfRowKey, leaseRowKey } from "./leases/ids.ts";
 export {
   decodeLeaseMembers,
   decodeMember,
@@ -133,17 +123,11 @@ export {
 export {
   type ApplyLimit,
   applySliceBytes,
-  boundedEntriesSince,
   isUnlimitedTxn,
   txnLoadedBytesMax,
   txnRewrittenBytesMax,
 } from "./log/apply-limits.ts";
-export {
-  anyKeySessionsSince,
-  type ClientWrite,
-  clientSessionsSince,
-  idempotencyKeyOf,
-} from "./log/client-write.ts";
+export { type ClientWrite, idempotencyKeyOf } from "./log/client-write.ts";
 export {
   type Attempt,
   checkCommand,
@@ -193,7 +177,6 @@ export {
   type BranchTrial,
   type CommitStep,
   type CountedRange,
-  commitStepsSince,
   type Decide,
   decodeCommitStep,
   encodeCommitStep,
@@ -205,7 +188,6 @@ export {
   readAddress,
   readIntegers,
   stepMinClusterVersion,
-  stepOptionsSince,
   type TxnPart,
   type TxnTry,
   txnReadBytesMax,
@@ -223,20 +205,17 @@ export {
   type CutOwnership,
   type CutTtl,
   cutLabelFields,
-  cutLabelsSince,
   cutNameLength,
   cutTag,
   decodeCutCommand,
   encodeCutCommand,
   readCutLabel,
-  snapshotsSince,
   snapshotTtlMsMax,
 } from "./log/cut.ts";
 export {
   type DeleteSlice,
   decodeDeleteSlice,
   deleteSliceKey,
-  deleteSlicesSince,
   encodeDeleteSlice,
   type Sliced,
 } from "./log/delete-slice.ts";
@@ -276,7 +255,6 @@ export {
   idempotencyLimitsTag,
   initialIdempotencyLimits,
   isIdempotencyKey,
-  separateResultsSince,
   timeOfId,
 } from "./log/idempotency.ts";
 export {
@@ -299,7 +277,6 @@ export {
   type Attribution,
   attributionBytesMax,
   commitTimeFields,
-  commitTimesSince,
   type Extent,
   extentOf,
   extents,
@@ -311,7 +288,7 @@ export {
   untimedStepDetail,
 } from "./log/provenance.ts";
 export { decodePurge, encodePurge, type Purge, purgeTag } from "./log/purge.ts";
-export { decodeScrubMark, encodeScrubMark, failedChecksSince, scrubSince, scrubTag } from "./log/scrub.ts";
+export { decodeScrubMark, encodeScrubMark, scrubTag } from "./log/scrub.ts";
 export {
   type CommitRecord,
   decodeSettle,
@@ -352,7 +329,6 @@ export {
   type Lifetime,
   lifetimeOf,
   markKeepMs,
-  marksSince,
   type PutOp,
   type TouchOp,
   type Txn,
@@ -363,7 +339,6 @@ export {
   txnKeys,
   txnMinClusterVersion,
   txnOpsMax,
-  txnsSince,
 } from "./log/txn.ts";
 export {
   type BranchFailure,
@@ -379,7 +354,7 @@ export {
   type TxnResult,
 } from "./log/txn-result.ts";
 export { type OverloadMechanism, overloadMechanisms } from "./overload.ts";
-export { type AuditEntry, type AuditType, auditRecords, auditSince, auditTypes } from "./placement/audit.ts";
+export { type AuditEntry, type AuditType, auditRecords, auditTypes } from "./placement/audit.ts";
 export {
   type Membership,
   type PlacementTypes,
@@ -438,7 +413,7 @@ export {
   temperatureOf,
 } from "./placement/reports.ts";
 export { type Codec, codecOf, type TypeOf } from "./placement/schema.ts";
-export { closedText, floorLeadMsMax, openText, rebuildSince, rebuildWritesSince } from "./rebuild.ts";
+export { closedText, floorLeadMsMax, openText } from "./rebuild.ts";
 export {
   type AdminRequest,
   type AdminResponse,
@@ -459,7 +434,6 @@ export {
   encodeChangesRequest,
   encodeChangesResult,
   type Position,
-  pacedFeedsSince,
   paceMsMax,
 } from "./rpc/changes.ts";
 export {
@@ -479,7 +453,6 @@ export {
   type DiagnosisRequest,
   diagnosisCodecs,
   diagnosisMethod,
-  diagnosisSince,
   type ProcessResources,
   type SampleSeries,
   type SlowRequest,
@@ -502,7 +475,6 @@ export {
   kvMethods,
   type LeaderTiming,
   type LockHolder,
-  leaderTimingSince,
   type PastTime,
   type ReadRejection,
   type ReadRequest,
@@ -524,14 +496,12 @@ export {
   encodeNodeView,
   type MonitorRequest,
   monitorMethod,
-  monitorSince,
   type NodeView,
 } from "./rpc/monitor.ts";
 export {
   type Compaction,
   type DiskUsage,
   nodeStorageMethod,
-  nodeStorageVersion,
   type StorageRequest,
   type StorageStatus,
   storageRequestCodec,
@@ -577,7 +547,6 @@ export {
   type ReservationResult,
   reservationLimits,
   reservationMethods,
-  reservationsSince,
 } from "./rpc/reservations.ts";
 export {
   compareRouteVersions,
@@ -617,7 +586,6 @@ export {
   type ScanPage,
   type ScanRequest,
   type ScanResponse,
-  sharedScansSince,
 } from "./rpc/scan.ts";
 export {
   type RowsDigest,
@@ -637,7 +605,6 @@ export {
   type TokenRate,
   type TopReport,
   topReportCodec,
-  topSince,
 } from "./rpc/top.ts";
 export {
   appendVersionsSlice,
@@ -660,10 +627,9 @@ export {
   describeSettings,
   knownSettings,
   type Settings,
-  sharingSince,
   valueBytesMax,
 } from "./settings.ts";
-export { type SizeLimit, sizeLimitBytesMin, sizeLimitsSince } from "./size-limit.ts";
+export { type SizeLimit, sizeLimitBytesMin } from "./size-limit.ts";
 export {
   isWriteOp,
   standbyChangeBytesMax,
@@ -671,14 +637,12 @@ export {
   standbyContactKey,
   standbyPositionKey,
   standbySilentMs,
-  standbySince,
   standbyText,
 } from "./standby.ts";
 export {
   hasSecretForm,
   type StoredToken,
   secretPrefix,
-  storedTokensSince,
   type TokenGrant,
   type TokenReply,
   type TokenRequest,
@@ -692,7 +656,7 @@ export {
   tokenTrustMs,
   tokenTypes,
 } from "./stored-tokens.ts";
-export { type KeyspaceTier, keyspaceTiers, type Tier, tierLabel, tiers, tiersSince } from "./tiers.ts";
+export { type KeyspaceTier, keyspaceTiers, type Tier, tierLabel, tiers } from "./tiers.ts";
 export { formatTime, formatTimeToMs, parseDurationMs, parseTime, timeMicrosMax } from "./times.ts";
 export {
   type AccessLevel,

@@ -3,11 +3,6 @@
  * @module
  */
 
-/** The cluster version that introduced closed clusters and imported tokens. */
-export const rebuildSince = 7;
-/** The cluster version from which routers mark the writes of a rebuild, and leaders check the mark. */
-export const rebuildWritesSince = 8;
-
 /**
  * How far a revision floor may be ahead of the cluster's wall clock. A shard's clock never goes back, so a
  * wrong floor must not last for long (R25).

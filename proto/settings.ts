@@ -43,9 +43,6 @@ export interface Settings {
   readonly merge_empty: boolean;
 }
 
-/** The cluster version from which an overloaded process is shared, and `sharing_enabled` can change (R11). */
-export const sharingSince = 6;
-
 type SettingName = keyof Settings;
 
 interface Rule {

@@ -1,6 +1,3 @@
-/** The cluster version from which a keyspace can have a size limit (R11). */
-export const sizeLimitsSince = 6;
-
 /** The lowest limit. A smaller number was probably meant in another unit. */
 export const sizeLimitBytesMin = 1_024;
 

@@ -4,9 +4,6 @@
  */
 import type { TxnOp } from "./log/txn.ts";
 
-/** The cluster version that introduced the standby state. */
-export const standbySince = 6;
-
 /** The row of the internal keyspace that holds the replayer's position, as JSON. */
 export const standbyPositionKey: Uint8Array = Buffer.from("standby/position");
 

@@ -5,9 +5,6 @@
 import { type Codec, codecOf, type TypeOf } from "./placement/schema.ts";
 import { accessLevels } from "./token-file.ts";
 
-/** The cluster version from which tokens may be stored, and every process serves `tokenMethods`. */
-export const storedTokensSince = 6;
-
 /** Starts the secret of every stored token. */
 export const secretPrefix = "kvorum_";
 

@@ -12,6 +12,3 @@ export type KeyspaceTier = (typeof keyspaceTiers)[number];
 
 /** The node label whose value `cold` denotes a cold node. Any other value, or none, means warm. */
 export const tierLabel = "tier";
-
-/** The cluster version from which tiers exist. Below it, every node is warm. */
-export const tiersSince = 5;

@@ -284,6 +284,11 @@ it("only the listed files of the product change V8's flags", () => {
   ]);
 });
 
+it("R11: the product declares its version gates in one table", () => {
+  const sources = files.filter((file) => !testing.test(file) && !file.startsWith("test/"));
+  expect(sources.filter((file) => /\bconst \w+Since = \d/.test(read(file)))).toEqual([]);
+});
+
 it("the lock file names no host", () => {
   expect(read("package-lock.json")).not.toMatch(/"resolved"|https?:\/\/[^"]*(registry|npmjs)/);
 });
@@ -301,8 +306,9 @@ function importViolations(file: string, name: string): string[] {
   const inTests = testing.test(file) || from === "test";
   // The client ships alone, so it holds the framing and the backoff that these modules share with it.
   if (name === "#client/shared" && (["router/http", "backup"].includes(from) || inTests)) return [];
-  // Leaves that commands load without the rest of their module.
-  if (/^#proto\/(times|responses)$/.test(name) && ["cli", "backup", "sim"].includes(from)) return [];
+  // Leaves that commands and the dashboard load without the rest of their module.
+  if (/^#proto\/(gates|times|responses)$/.test(name) && ["cli", "backup", "sim", "web"].includes(from))
+    return [];
   if (name.startsWith("#")) {
     // Tests may use the fixtures of other modules.
     const entry = inTests ? name.slice(1).replace(/\/fixture$/, "") : name.slice(1);

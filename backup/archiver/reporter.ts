@@ -1,4 +1,4 @@
-import { type ApiType, archiveLimits, archiveReportEveryMs, archivesSince, reportText } from "#proto";
+import { type ApiType, archiveLimits, archiveReportEveryMs, gates, reportText } from "#proto";
 import { type Coverage, gapsOf, rangesOf, type TimeRange } from "../archive/archive-index.ts";
 import type { Timers } from "../base/environment.ts";
 import { BackupError, hasCode } from "../base/errors.ts";
@@ -86,7 +86,7 @@ export class Reporter {
       const failure = isOld ? "version" : error.kind;
       if (failure === this.#failure) return;
       this.#failure = failure;
-      const why = isOld ? `that needs cluster version ${archivesSince}` : error.message;
+      const why = isOld ? `that needs cluster version ${gates.archives}` : error.message;
       log(
         `warning: cannot report to the cluster, so its status and alerts do not cover this archive: ${why}`,
       );

@@ -1,4 +1,4 @@
-import { type ApiType, commitTimesSince, pacedFeedsSince, paceMsMax } from "#proto";
+import { type ApiType, gates, hasFeature, paceMsMax } from "#proto";
 import { basePath, durationOf, type Received } from "#proto/responses";
 import type { KeyspaceFacts } from "../archive/archive-index.ts";
 import type { Survey } from "../archive/index-changes.ts";
@@ -59,8 +59,8 @@ export function clusterSource(
       const { cluster_id: cluster, version, keyspaces_created: lastKeyspace } = status;
       if (cluster == null || version == null)
         throw new BackupError("unavailable", "the cluster is still being bootstrapped");
-      if (version < commitTimesSince || lastKeyspace === undefined) {
-        const what = `--follow needs cluster version ${commitTimesSince}, but the cluster is at version ${version}`;
+      if (!hasFeature(version, "commitTimes") || lastKeyspace === undefined) {
+        const what = `--follow needs cluster version ${gates.commitTimes}, but the cluster is at version ${version}`;
         throw new ClusterError("failed", `${what}: upgrade every node and router first`, {
           status: 400,
         });
@@ -68,7 +68,7 @@ export function clusterSource(
       const isCurrent = known?.cluster === cluster && known.lastKeyspace === lastKeyspace;
       const listed = isCurrent && early !== undefined ? early : await list();
       known = { cluster, lastKeyspace };
-      isPaced = version >= pacedFeedsSince;
+      isPaced = hasFeature(version, "pacedFeeds");
       const keyspaces = listed.map(factsOf);
       const configuration = await configurations.read(status, listed);
       // The clocks of the responding node and of a shard's leader may be off in opposite directions (R25).

@@ -1,4 +1,4 @@
-import { rebuildSince } from "#proto";
+import { hasFeature } from "#proto";
 import type { Received } from "#proto/responses";
 import { type Cluster, fetchOne } from "../base/cluster.ts";
 import { hasCode } from "../base/errors.ts";
@@ -36,7 +36,7 @@ export class ConfigurationReader {
 
   async #tokens({ version, tokens_version }: Received<"Cluster">): Promise<Configuration["tokens"]> {
     if (tokens_version === 0) return [];
-    if ((version ?? 0) < rebuildSince) return undefined;
+    if (!hasFeature(version, "rebuild")) return undefined;
     try {
       return (await fetchOne<"TokenHashes">(this.#cluster, hashesPath)).tokens as Configuration["tokens"];
     } catch (error) {

@@ -1,4 +1,4 @@
-import { rebuildSince } from "#proto";
+import { gates, hasFeature } from "#proto";
 import { asDocument, basePath, type Received } from "#proto/responses";
 import { invariant } from "#runtime";
 import {
@@ -118,8 +118,8 @@ export class Rebuild {
   async #checkCluster(): Promise<Received<"Cluster">> {
     const status = await this.#awaitCluster();
     const { cluster: name, version, standby, closed, rebuild_source: earlier } = status;
-    if ((version ?? 0) < rebuildSince) {
-      const what = `a rebuild needs cluster version ${rebuildSince}, but the cluster is at version ${version}`;
+    if (!hasFeature(version, "rebuild")) {
+      const what = `a rebuild needs cluster version ${gates.rebuild}, but the cluster is at version ${version}`;
       throw new BackupError("failed", `${what}: found it with this release`);
     }
     if (standby === true)

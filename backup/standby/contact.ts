@@ -1,4 +1,4 @@
-import { type ApiType, archivesSince, reportText, standbyContactEveryMs, standbySilentMs } from "#proto";
+import { type ApiType, gates, reportText, standbyContactEveryMs, standbySilentMs } from "#proto";
 import type { Archive } from "../archive/reader.ts";
 import { sendJson } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
@@ -78,7 +78,7 @@ export class Contact {
       if (!(error instanceof BackupError)) throw error;
       const isUnsupported = hasCode(error, "no_such_route") || hasCode(error, "blocked");
       if (isUnsupported && !this.#isUnsupported)
-        log(`warning: below cluster version ${archivesSince} the standby cannot show the archive's end`);
+        log(`warning: below cluster version ${gates.archives} the standby cannot show the archive's end`);
       this.#isUnsupported ||= isUnsupported;
     }
   }

@@ -2,7 +2,7 @@
  * The requests for a cluster's standby state, and its description.
  * @module
  */
-import type { ApiType } from "#proto";
+import { type ApiType, gates } from "#proto";
 import { formatTime } from "#proto/times";
 import type { Cluster } from "../base/cluster.ts";
 import { BackupError, ClusterError } from "../base/errors.ts";
@@ -19,7 +19,7 @@ export async function fetchStatus(cluster: Cluster): Promise<Status> {
   } catch (error) {
     if (!(error instanceof ClusterError) || error.problem.code !== "no_such_route") throw error;
     const advice = "upgrade every node and router first";
-    throw new BackupError("failed", `a standby needs cluster version 6: ${advice}`);
+    throw new BackupError("failed", `a standby needs cluster version ${gates.standby}: ${advice}`);
   }
 }
 

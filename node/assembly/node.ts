@@ -13,7 +13,7 @@ import {
   type ClusterId,
   decodeKey,
   defaultSettings,
-  failedChecksSince,
+  hasFeature,
   type NodeId,
   type NodeInfo,
   nodeStorageMethod,
@@ -529,7 +529,7 @@ export class AssembledNode {
     this.#damage = { state: "serving", reason };
     this.#lineage.keepInMemory();
     // An older placement leader would never decide.
-    if (this.clusterVersion() < failedChecksSince) return this.withdraw();
+    if (!hasFeature(this.clusterVersion(), "failedChecks")) return this.withdraw();
     this.placement.announceDamage(reason);
     // The read that has found the damage is still on the stack.
     this.#options.clock.soon(() => {

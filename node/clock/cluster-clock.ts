@@ -1,4 +1,4 @@
-import { type Address, clusterClockSince, defaultSettings } from "#proto";
+import { type Address, defaultSettings, gates, hasFeature } from "#proto";
 import type { Cancel, Clock, Logger, Random } from "#runtime";
 import { Notices, type Wire } from "#transport";
 import { type ClockMessage, decodeClockMessage, encodeClockMessage } from "./messages.ts";
@@ -125,7 +125,7 @@ export class ClusterClock implements Clock {
   }
 
   get #doAllRespond(): boolean {
-    return this.#membership().clusterVersion >= clusterClockSince;
+    return hasFeature(this.#membership().clusterVersion, "clusterClock");
   }
 
   #systemOffsetMs(): number {
@@ -249,6 +249,6 @@ export class ClusterClock implements Clock {
 /** Until a process knows better, it assumes nodes that respond, and so confirms nothing by itself. */
 const unknownMembership: ClockMembership = {
   nodes: 0,
-  clusterVersion: clusterClockSince,
+  clusterVersion: gates.clusterClock,
   skewMsMax: defaultSettings.max_clock_skew_ms,
 };

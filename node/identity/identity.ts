@@ -1,7 +1,6 @@
 import {
   type Charter,
   type ClusterId,
-  decode,
   decodeCharter,
   encode,
   encodeCharter,
@@ -11,6 +10,7 @@ import {
   type ReplicaId,
 } from "#proto";
 import type { Batch, Engine } from "#storage";
+import { unwrap } from "./legacy-wrapper.ts";
 
 /** The default keyspace and the first state of a new cluster. */
 export interface BootstrapSpec {
@@ -84,22 +84,6 @@ export function whyNotOwner(
 }
 
 const identityKey = Uint8Array.of(metaTags.node);
-
-/**
- * On-disk format. The release of cluster version 5 wraps the row, up to twice, in rows that name one of these
- * as their cluster (ADR 18). No valid name contains a space.
- */
-const wrapperNames: readonly unknown[] = [
-  "version 4 or later (start a newer build)",
-  "version 5 or later (start a newer build)",
-];
-
-/** A wrapper holds null if the directory had no identity yet. */
-function unwrap(row: Uint8Array | undefined): Uint8Array | undefined {
-  const fields = row === undefined ? undefined : decode(row);
-  if (!Array.isArray(fields) || !wrapperNames.includes(fields[1])) return row;
-  return unwrap(fields[4] instanceof Uint8Array ? fields[4] : undefined);
-}
 
 /** @throws ProtocolError if the row cannot be decoded */
 export function readIdentity(engine: Engine): Identity | undefined {

@@ -5,10 +5,9 @@ import {
   diagnosisCodecs as codecs,
   type DiagnosisRequest,
   diagnosisMethod,
-  diagnosisSince,
   encodeMonitorRequest,
+  gates,
   monitorMethod,
-  monitorSince,
   nodeOf,
   type RouteNode,
   type SampleSeries,
@@ -24,7 +23,7 @@ const keepers = 2;
 const candidatesMax = 6;
 
 export function diagnosisQuestion<T>(request: DiagnosisRequest, decode: Question<T>["decode"]): Question<T> {
-  return { method: diagnosisMethod, since: diagnosisSince, body: codecs.request.encode(request), decode };
+  return { method: diagnosisMethod, since: gates.diagnosis, body: codecs.request.encode(request), decode };
 }
 
 /**
@@ -62,7 +61,7 @@ export class Charts {
     const afterMs = Math.max(query.afterMs, startMs);
     const isWanted = ({ name }: { readonly name: string }): boolean => name === (only ?? name);
     const body = encodeMonitorRequest({ kind: "activity", afterMs });
-    const question = { method: monitorMethod, since: monitorSince, body, decode: codecs.activity.decode };
+    const question = { method: monitorMethod, since: gates.monitor, body, decode: codecs.activity.decode };
     this.#peers.all((peers) =>
       this.#peers.gather(peers.filter(isWanted), question, ({ found, missing }) => {
         const own = [{ name: this.#listedName, samples: this.log.after(afterMs) }].filter(isWanted);

@@ -6,14 +6,13 @@ import {
   diagnosisMethod,
   encodeMonitorRequest,
   encodeNodeView,
+  gates,
   type MonitorRequest,
   monitorMethod,
-  monitorSince,
   type NodeView,
   placementGroup,
   type RouteNode,
   topReportCodec,
-  topSince,
 } from "#proto";
 import type { ActivityQuery, ClusterMonitor, ClusterTop, SlowLog } from "#router/http";
 import type { Cancel } from "#runtime";
@@ -55,7 +54,7 @@ export class Monitor implements ClusterMonitor {
     this.#peers = new MonitorPeers(options);
     const { router, services } = options.service;
     this.#topLog = new TopLog(router.traffic, services.accounts, options.clock);
-    const topQuestion = { ...questionOf({ kind: "top" }, topReportCodec.decode), since: topSince };
+    const topQuestion = { ...questionOf({ kind: "top" }, topReportCodec.decode), since: gates.top };
     this.#top = new SharedTop(options.clock, (done) =>
       this.#peers.all((peers) =>
         this.#peers.gather(peers, topQuestion, ({ found, missing }) =>
@@ -150,7 +149,7 @@ export class Monitor implements ClusterMonitor {
 }
 
 function questionOf<T>(request: MonitorRequest, decode: Question<T>["decode"]): Question<T> {
-  return { method: monitorMethod, since: monitorSince, body: encodeMonitorRequest(request), decode };
+  return { method: monitorMethod, since: gates.monitor, body: encodeMonitorRequest(request), decode };
 }
 
 function summarise({ node, nodes, groups }: ApiType<"LocalView">): NodeView {

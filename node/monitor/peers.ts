@@ -1,4 +1,4 @@
-import { type Address, addressOf, monitorSince, ProtocolError, type RouteNode } from "#proto";
+import { type Address, addressOf, hasFeature, ProtocolError, type RouteNode } from "#proto";
 import type { Clock } from "#runtime";
 import type { AssembledNode } from "../assembly/node.ts";
 
@@ -55,7 +55,7 @@ export class MonitorPeers {
     const { clock, service } = this.#options;
     const respond = (): void => done([...this.nodes(), ...this.#routers]);
     const isFresh = clock.nowMs() - this.#routersAtMs < routersMaxAgeMs;
-    if (isFresh || service.clusterVersion() < monitorSince) return respond();
+    if (isFresh || !hasFeature(service.clusterVersion(), "monitor")) return respond();
     if (this.#waiting.push(respond) > 1) return;
     service.router.admin({ operation: "routers.list", parameters: {} }, timeoutMs, (outcome) => {
       if (outcome.kind === "ok" && Array.isArray(outcome.body)) {

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { emptyTxn, leaseRowKey, snapshotsSince, systemKeyspace, type TxnOp } from "#proto";
+import { emptyTxn, gates, leaseRowKey, systemKeyspace, type TxnOp } from "#proto";
 import { ConsulService } from "#router/compat";
 import { HttpServer } from "#router/http";
 import type { TxnOutcome } from "#router/routing";
@@ -316,7 +316,7 @@ describe("R73: a read of several pages shows no part of a transaction", () => {
     const write = (text: string) => f.commit([put("t/a", text), put("t/z", text)]);
     await f.settle(write("old"));
     const { router } = f.node("n1");
-    vi.spyOn(router, "clusterVersion").mockReturnValue(snapshotsSince - 1);
+    vi.spyOn(router, "clusterVersion").mockReturnValue(gates.snapshots - 1);
     const scan = router.scan.bind(router);
     vi.spyOn(router, "scan")
       .mockImplementationOnce(scan)

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
-import { derivedLeaseIdsSince, idempotencyKeyOf } from "#proto";
+import { gates, hasFeature, idempotencyKeyOf } from "#proto";
 import { applied, hourMs, keysOf, LeaseCluster, put, timeoutMs } from "../testing/leases.ts";
 
 class Cluster extends LeaseCluster {
@@ -151,7 +151,7 @@ describe("the rounds of a lease", () => {
       random: cluster.random,
       execute: router.execute.bind(router),
       read: router.read.bind(router),
-      clusterVersion: () => derivedLeaseIdsSince - 1,
+      clusterVersion: () => gates.derivedLeaseIds - 1,
       cache: { isStandby: false, mayBeStale: false },
     });
     const retry = cluster.wait("the retry", (done) => outdated.grant({ ttlMs: hourMs, id, timeoutMs }, done));
@@ -172,7 +172,7 @@ describe("the rounds of a lease", () => {
 });
 
 it("R11: a grant from before cluster version 7 is replayed after it", () => {
-  const cluster = new Cluster({ supports: derivedLeaseIdsSince - 1 });
+  const cluster = new Cluster({ supports: gates.derivedLeaseIds - 1 });
   cluster.grant(hourMs);
   const id = cluster.timedKey();
   const { leases } = cluster.any.services;
@@ -184,6 +184,6 @@ it("R11: a grant from before cluster version 7 is replayed after it", () => {
     cluster.start(name);
     cluster.until("healthy", () => cluster.isHealthy);
   }
-  cluster.until("the version", () => cluster.node("n1").clusterVersion() >= derivedLeaseIdsSince);
+  cluster.until("the version", () => hasFeature(cluster.node("n1").clusterVersion(), "derivedLeaseIds"));
   expect(cluster.tryGrant("n1", id)).toMatchObject({ lease });
 });

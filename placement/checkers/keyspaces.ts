@@ -1,4 +1,11 @@
-import { defaultSlots, evenBoundaries, firstVacancy, type KeyspaceTier, type Partition } from "#proto";
+import {
+  defaultSlots,
+  evenBoundaries,
+  firstVacancy,
+  hasFeature,
+  type KeyspaceTier,
+  type Partition,
+} from "#proto";
 import { plural } from "#runtime";
 import {
   type Checker,
@@ -12,7 +19,6 @@ import { obstacleText, unusableNodes } from "../model/obstacles.ts";
 import { isNearlyFull } from "../planner/disks.ts";
 import { countHosts, type Located, needsDistinctHosts } from "../planner/failure-domains.ts";
 import { type Site, spreadShards } from "../planner/initial-placement.ts";
-import { initialVacanciesSince } from "../state/command-versions.ts";
 import type { Command } from "../state/commands.ts";
 import { findKeyspace } from "../state/state.ts";
 import { tierOfNode } from "../state/tiers.ts";
@@ -130,7 +136,7 @@ function countVacancies(
   replicas: number,
   distinctHosts: boolean,
 ): number {
-  if ((state.cluster?.version ?? 1) < initialVacanciesSince) return 0;
+  if (!hasFeature(state.cluster?.version, "initialVacancies")) return 0;
   const replicasOn = (nodes: readonly Located[]): number =>
     Math.min(replicas, distinctHosts ? countHosts(nodes) : nodes.length);
   const members = [...state.nodes.values()].filter(({ membership }) => isStaying(membership));

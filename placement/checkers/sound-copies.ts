@@ -3,7 +3,7 @@
  * copy is probably sound, and may be the only sound one (R117).
  * @module
  */
-import { isVacancy, type NodeId, type ReplicaDescriptor, scrubSince } from "#proto";
+import { hasFeature, isVacancy, type NodeId, type ReplicaDescriptor } from "#proto";
 import { type GroupModel, isJoint, isVoter, type Model, titleOf } from "../model/model.ts";
 import { needsDistinctHosts, sharesHost } from "../planner/failure-domains.ts";
 import { isMismatched } from "../state/scrubs.ts";
@@ -32,7 +32,7 @@ export function needsReading(model: Model, group: GroupModel): boolean {
  */
 export function whyCopyIsNeeded(model: Model, group: GroupModel): string | undefined {
   // No node of such a cluster can be asked to read a replica.
-  if ((model.state.cluster?.version ?? 1) < scrubSince) return undefined;
+  if (!hasFeature(model.state.cluster?.version, "scrub")) return undefined;
   if (isMismatched(model.state, group.id)) return mismatchText(group);
   const read = model.copiesRead?.get(group.id);
   if (read === undefined) return `the other copies of ${titleOf(group)} are being read`;

@@ -1,4 +1,4 @@
-import type { LoadReport, NodeId, SplitHint } from "#proto";
+import { hasFeature, type LoadReport, type NodeId, type SplitHint } from "#proto";
 import type { GroupModel, Load, Model } from "./model.ts";
 
 /**
@@ -30,15 +30,12 @@ export function sumOfLoads(loads: Iterable<LoadReport>): Load {
   return sum;
 }
 
-/** Below this cluster version, some nodes report no reads of leaders, and would attract every busy shard. */
-const leaderReadsSince = 8;
-
 /**
  * The requests per second that move with a shard's leadership. After a transfer, the old leader's average
  * falls as the new one's rises, so only their sum is steady.
  */
 export function leaderLoadOf(model: Pick<Model, "nodes" | "state">, shard: GroupModel): number {
-  const countsReads = (model.state.cluster?.version ?? 1) >= leaderReadsSince;
+  const countsReads = hasFeature(model.state.cluster?.version, "leaderReads");
   const { writesPerSecond = 0, leaderReadsPerSecond = 0 } = loadOf(model, shard) ?? {};
   return writesPerSecond + (countsReads ? leaderReadsPerSecond : 0);
 }

@@ -1,4 +1,4 @@
-import type { NodeId, ReplicaDescriptor } from "#proto";
+import { hasFeature, type NodeId, type ReplicaDescriptor } from "#proto";
 import { lacksSuccessor } from "../model/absence.ts";
 import {
   bytesOf,
@@ -13,7 +13,6 @@ import { preemptibleMove } from "../model/priority.ts";
 import { conflictsAmong, type Located, sharesHost } from "../planner/failure-domains.ts";
 import type { ReplicaMove } from "../planner/layout.ts";
 import { lowest } from "../planner/rank.ts";
-import { emptyMergesSince } from "../state/command-versions.ts";
 import type { Command, CommandOf } from "../state/commands.ts";
 import type { MemberStep, MoveInfo, OperationKind, Step, Task } from "../state/records.ts";
 import { MoveLimiter } from "./move-limiter.ts";
@@ -233,7 +232,7 @@ export function automatic(
   command: CommandOf<"operation.begin">,
   trigger: "size" | "load",
 ): Command {
-  return (state.cluster?.version ?? 1) >= emptyMergesSince ? { ...command, trigger } : command;
+  return hasFeature(state.cluster?.version, "emptyMerges") ? { ...command, trigger } : command;
 }
 
 /** Returns the step that splits a shard at known boundaries. */

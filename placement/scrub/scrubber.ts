@@ -1,4 +1,4 @@
-import { type GroupId, placementGroup, type ReplicaDescriptor, scrubSince } from "#proto";
+import { type GroupId, hasFeature, placementGroup, type ReplicaDescriptor } from "#proto";
 import type { Cancel } from "#runtime";
 import type { PlacementDependencies } from "../dependencies.ts";
 import { isVoter, type Model, nameOf } from "../model/model.ts";
@@ -91,7 +91,7 @@ export class Scrubber {
   }
 
   get #isEnabled(): boolean {
-    return this.#leader.active && (this.#state().cluster?.version ?? 1) >= scrubSince;
+    return this.#leader.active && hasFeature(this.#state().cluster?.version, "scrub");
   }
 
   #advance(): void {

@@ -1,26 +1,5 @@
-import {
-  archivesSince,
-  auditSince,
-  commitTimesSince,
-  failedChecksSince,
-  isVacancy,
-  leaseOwnersSince,
-  rebuildSince,
-  type Settings,
-  scrubSince,
-  sharingSince,
-  sizeLimitsSince,
-  snapshotsSince,
-  standbySince,
-  storedTokensSince,
-  tiersSince,
-} from "#proto";
+import { gates, hasFeature, isVacancy, type Settings } from "#proto";
 import type { Command } from "./commands.ts";
-
-/** The cluster version from which a new shard can have vacancies (R31). */
-export const initialVacanciesSince = 8;
-/** The cluster version of `merge_empty`, of pinned shards, and of an operation's `trigger`. */
-export const emptyMergesSince = 8;
 
 /**
  * The cluster version from which each command may be proposed. Below it, some member could not apply the
@@ -37,33 +16,33 @@ const since: Readonly<Record<Command["name"], number>> = {
   "cluster.raise": 1,
   "keyspace.create": 1,
   "keyspace.delete": 1,
-  "keyspace.tier": tiersSince,
-  "keyspace.history": commitTimesSince,
-  "keyspace.limit": sizeLimitsSince,
-  "keyspace.full": sizeLimitsSince,
-  "shards.tier": tiersSince,
-  "shards.quiet": tiersSince,
+  "keyspace.tier": gates.tiers,
+  "keyspace.history": gates.commitTimes,
+  "keyspace.limit": gates.sizeLimits,
+  "keyspace.full": gates.sizeLimits,
+  "shards.tier": gates.tiers,
+  "shards.quiet": gates.tiers,
   "shards.report": 1,
   "shards.born": 1,
   "shards.retire": 1,
   "shards.split": 1,
   "shards.merge": 1,
-  "cluster.standby": standbySince,
-  "cluster.close": rebuildSince,
-  "cluster.open": rebuildSince,
-  "tokens.import": rebuildSince,
-  "token.put": storedTokensSince,
-  "token.revoke": storedTokensSince,
-  "tokens.used": storedTokensSince,
-  "archive.report": archivesSince,
-  "archive.base": archivesSince,
-  "archive.forget": archivesSince,
-  "scrub.mark": scrubSince,
-  "scrub.record": scrubSince,
-  "scrub.fail": failedChecksSince,
-  "scrub.start": scrubSince,
-  "scrub.end": scrubSince,
-  "cluster.recovered": 4,
+  "cluster.standby": gates.standby,
+  "cluster.close": gates.rebuild,
+  "cluster.open": gates.rebuild,
+  "tokens.import": gates.rebuild,
+  "token.put": gates.storedTokens,
+  "token.revoke": gates.storedTokens,
+  "tokens.used": gates.storedTokens,
+  "archive.report": gates.archives,
+  "archive.base": gates.archives,
+  "archive.forget": gates.archives,
+  "scrub.mark": gates.scrub,
+  "scrub.record": gates.scrub,
+  "scrub.fail": gates.failedChecks,
+  "scrub.start": gates.scrub,
+  "scrub.end": gates.scrub,
+  "cluster.recovered": gates.recovery,
   "logs.compacted": 1,
   "config.set": 1,
   "operation.begin": 1,
@@ -75,28 +54,28 @@ const since: Readonly<Record<Command["name"], number>> = {
   "job.extend": 1,
   "job.task": 1,
   "job.end": 1,
-  audit: auditSince,
+  audit: gates.audit,
   once: 1,
 };
 
 /** Settings that can change only from a version on, because older builds drop them from the command. */
 const settingsSince: ReadonlyMap<string, number> = new Map<keyof Settings, number>([
-  ["max_open_snapshots", snapshotsSince],
-  ["snapshot_keep_bytes", snapshotsSince],
-  ["snapshot_pause_ms", snapshotsSince],
-  ["history_keep_bytes", commitTimesSince],
-  ["cold_after_ms", tiersSince],
-  ["warm_after_ms", tiersSince],
-  ["cold_qps", tiersSince],
-  ["warm_qps", tiersSince],
-  ["audit_keep_ms", auditSince],
-  ["audit_keep_records", auditSince],
-  ["audit_keep_bytes", auditSince],
-  ["sharing_enabled", sharingSince],
-  ["max_leases_per_token", leaseOwnersSince],
-  ["max_leases_per_file_token", leaseOwnersSince],
-  ["scrub_interval_ms", scrubSince],
-  ["merge_empty", emptyMergesSince],
+  ["max_open_snapshots", gates.snapshots],
+  ["snapshot_keep_bytes", gates.snapshots],
+  ["snapshot_pause_ms", gates.snapshots],
+  ["history_keep_bytes", gates.commitTimes],
+  ["cold_after_ms", gates.tiers],
+  ["warm_after_ms", gates.tiers],
+  ["cold_qps", gates.tiers],
+  ["warm_qps", gates.tiers],
+  ["audit_keep_ms", gates.audit],
+  ["audit_keep_records", gates.audit],
+  ["audit_keep_bytes", gates.audit],
+  ["sharing_enabled", gates.sharing],
+  ["max_leases_per_token", gates.leaseOwners],
+  ["max_leases_per_file_token", gates.leaseOwners],
+  ["scrub_interval_ms", gates.scrub],
+  ["merge_empty", gates.emptyMerges],
 ]);
 
 /** Names what a command uses, each with the version that it needs. */
@@ -108,19 +87,19 @@ function needsOf(command: Command): (readonly [string, number])[] {
       ...Object.keys(command.changes).map((name) => [name, settingsSince.get(name) ?? 1] as const),
     ];
   if (command.name === "keyspace.create" && command.placements.flat().some(isVacancy))
-    return [["a missing replica", initialVacanciesSince]];
+    return [["a missing replica", gates.initialVacancies]];
   if (command.name === "keyspace.create" && command.maxBytes !== undefined)
-    return [["max_bytes", sizeLimitsSince]];
+    return [["max_bytes", gates.sizeLimits]];
   if (command.name === "keyspace.create" && command.historyMs !== undefined)
-    return [["history_ms", commitTimesSince]];
-  if (command.name === "keyspace.create" && command.tier !== undefined) return [["tier", tiersSince]];
+    return [["history_ms", gates.commitTimes]];
+  if (command.name === "keyspace.create" && command.tier !== undefined) return [["tier", gates.tiers]];
   return [own];
 }
 
 /** Returns the reason why a command may not be proposed yet, or undefined if it may. */
 export function checkClusterVersion(command: Command, clusterVersion: number): string | undefined {
   if (command.name === "once") return checkClusterVersion(command.command, clusterVersion);
-  if (command.name === "audit" && command.command !== undefined && clusterVersion >= auditSince)
+  if (command.name === "audit" && command.command !== undefined && hasFeature(clusterVersion, "audit"))
     return checkClusterVersion(command.command, clusterVersion);
   const [what, needed] = needsOf(command).find(([, version]) => version > clusterVersion) ?? [];
   if (what === undefined) return undefined;

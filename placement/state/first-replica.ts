@@ -2,10 +2,16 @@
  * The initial state of group 0.
  * @module
  */
-import { type Charter, type Founder, type NodeId, placementGroup, type ReplicaDescriptor } from "#proto";
+import {
+  type Charter,
+  type Founder,
+  hasFeature,
+  type NodeId,
+  placementGroup,
+  type ReplicaDescriptor,
+} from "#proto";
 import type { ReplicaInit } from "#raft/host";
 import { invariant } from "#runtime";
-import { emptyMergesSince } from "./command-versions.ts";
 import { firstIndex, firstTerm } from "./machine.ts";
 import type { KeyspaceSpec } from "./records.ts";
 import { emptyState, ownDescriptor } from "./state.ts";
@@ -107,7 +113,10 @@ function writeFirstRows(
   tables.putCounters({ node, keyspace: 1, shard: 1, replica: voters.length + 1, operation: 1 });
   tables.putClock(wallMicros);
   // New keyspaces get the first replica count until the setting is changed.
-  tables.putSettings({ ...tables.state.settings, replicas, merge_empty: supports >= emptyMergesSince }, 1);
+  tables.putSettings(
+    { ...tables.state.settings, replicas, merge_empty: hasFeature(supports, "emptyMerges") },
+    1,
+  );
   tables.putOwn(ownDescriptor(1, voters));
   for (const founder of founders) {
     tables.putNode({

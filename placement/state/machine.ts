@@ -1,9 +1,9 @@
 import {
-  clusterClockSince,
   decodeConfContext,
   encode,
   FieldReader,
   type GroupId,
+  hasFeature,
   type NodeId,
   ProtocolError,
   type ReplicaId,
@@ -58,7 +58,7 @@ export class PlacementMachine implements StateMachine {
     const { clock, steppedMs } = this.#options;
     const { cluster, settings } = this.state;
     const wallMicros = clock.wallMicros();
-    if ((cluster?.version ?? 1) < clusterClockSince) return encodeEntry(wallMicros, commands);
+    if (!hasFeature(cluster?.version, "clusterClock")) return encodeEntry(wallMicros, commands);
     const keepMs = Math.max(settings.audit_keep_ms, idempotencyRetentionMicros / 1_000);
     const steppedMicros = Math.ceil((steppedMs?.(keepMs) ?? 0) * 1_000);
     return encodeEntry(wallMicros, commands, Math.max(0, wallMicros - steppedMicros));

@@ -134,7 +134,7 @@ export interface RowWriter {
 export class Tables {
   /**
    * The leader's wall clock at the entry, without its recent steps forward. Records age by it (R113). Entries
-   * below `clusterClockSince` lack it, and their records age by the timestamp.
+   * below `gates.clusterClock` lack it, and their records age by the timestamp.
    */
   steadyMicros: number | undefined;
   readonly state: PlacementState;

@@ -4,12 +4,6 @@ import { hexOf, latin1Of } from "../codec/bytes.ts";
 export type LeaseId = string;
 
 export const leaseIdBytes = 16;
-/** The cluster version that introduced leases. */
-export const leasesSince = 5;
-/** The cluster version from which a lease names its owner, and the limits on leases can change (R11). */
-export const leaseOwnersSince = 6;
-/** The cluster version from which all routers recognise the retry of a grant that took one entry (R11). */
-export const derivedLeaseIdsSince = 7;
 
 const idPattern = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/;
 /** The first group of an id is the hash tag of its rows, so that they are always in one shard. */

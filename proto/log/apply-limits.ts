@@ -5,9 +5,6 @@
  */
 import type { Txn } from "./txn.ts";
 
-/** The cluster version from which leaders propose bounded entries. */
-export const boundedEntriesSince = 9;
-
 /** Limit of the values that one transaction loads in one shard. It bounds the time of the apply. */
 export const txnLoadedBytesMax: number = 256 * 2 ** 20;
 /** Limit of the stored values that one transaction writes again in one shard. It bounds the memory. */

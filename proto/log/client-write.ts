@@ -12,11 +12,6 @@ export interface ClientWrite {
   readonly startedMs: number;
 }
 
-/** The cluster version that introduced client sessions, and idempotency keys in compact commands. */
-export const clientSessionsSince = 5;
-/** The cluster version from which a session also records the transactions whose keys a split may divide. */
-export const anyKeySessionsSince = 9;
-
 /**
  * The idempotency key of a write that its session cannot record. It is a UUIDv7 of the start time, so a retry
  * is rejected once the record has expired. Records are stored under it, so it must never change.

@@ -42,10 +42,10 @@ export type PlainOperation =
 
 /**
  * How a client identifies a write, beyond a transaction's `id`. A command has at most one of the three. Both
- * of these need `clientSessionsSince`.
+ * of these need `gates.clientSessions`.
  */
 export interface ClientIdentity {
-  /** Of the commit steps only a decide may have one, from `anyKeySessionsSince` on. */
+  /** Of the commit steps only a decide may have one, from `gates.anyKeySessions` on. */
   readonly client?: ClientWrite | undefined;
   /** A compact command's idempotency key, with the fingerprint of the equivalent transaction. */
   readonly keyed?: { readonly id: string; readonly fingerprint: Fingerprint } | undefined;
@@ -53,7 +53,7 @@ export interface ClientIdentity {
 
 export type KvOperation = ClientIdentity &
   Operation & {
-    /** Needs `commitTimesSince`. A commit step has its own, which is stored with its part. */
+    /** Needs `gates.commitTimes`. A commit step has its own, which is stored with its part. */
     readonly attribution?: Attribution | undefined;
   };
 

@@ -4,17 +4,15 @@
  * encoded keys.
  * @module
  */
+
 import { encodeTransient, FieldReader, ProtocolError } from "../codec/msgpack.ts";
+import { gates } from "../gates.ts";
 import { encodedKeyBytesMax } from "../keys/keys.ts";
 import type { Fingerprint } from "./idempotency.ts";
 import { type Provenance, provenanceFields, readProvenance, readTimeMicros } from "./provenance.ts";
 import { type Branch, decodeTxn, emptyTxn, encodeTxn, type Txn, txnKeys, txnOpsMax } from "./txn.ts";
 import { type BranchFailure, failureFields, readFailure } from "./txn-result.ts";
 
-/** The cluster version that introduced the steps. */
-export const commitStepsSince = 5;
-/** The cluster version that introduced `skipsReceipt`, `countsSlots` and commit times. */
-export const stepOptionsSince = 6;
 /** Limit of shards in one transaction. The router enforces it. */
 export const txnShardsMax = 256;
 /** Limit of the bytes that one transaction reads on all shards together, counted ranges included. */
@@ -165,7 +163,7 @@ export function stepMinClusterVersion(step: CommitStep): number {
     "part" in step
       ? step.provenance !== undefined || step.part.ranges.some((range) => range.countsSlots === true)
       : step.kind === "finish" && (step.skipsReceipt === true || step.commitMicros !== undefined);
-  return hasOption ? stepOptionsSince : commitStepsSince;
+  return hasOption ? gates.stepOptions : gates.commitSteps;
 }
 
 function stepFields(step: CommitStep): readonly unknown[] {

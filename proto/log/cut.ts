@@ -6,10 +6,6 @@ import { encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
  * @module
  */
 export const cutTag = 90;
-/** The cluster version that introduced snapshots. */
-export const snapshotsSince = 5;
-/** The cluster version that introduced the labels of cuts, their listing, and the places for backups. */
-export const cutLabelsSince = 6;
 /** The longest time that a snapshot stays open without a renewal. */
 export const snapshotTtlMsMax = 3_600_000;
 /** The length of a cut's name, which is lower-case hex. */
@@ -35,7 +31,7 @@ export interface CutLabel extends CutOwnership {
 export interface CutTtl {
   readonly name: string;
   readonly ttlMs: number;
-  /** Only in a release, and from `cutLabelsSince` on. */
+  /** Only in a release, and from `gates.cutLabels` on. */
   readonly label?: CutLabel | undefined;
 }
 

@@ -3,9 +3,6 @@ import { encodedKeyBytesMax } from "../keys/keys.ts";
 import { type Purge, purgeFields, readPurge } from "./purge.ts";
 import { txnOpsMax } from "./txn.ts";
 
-/** The cluster version that introduced the command that deletes a slice of a range. */
-export const deleteSlicesSince = 6;
-
 /** The lowest key, because no key is empty. */
 const firstKey = Uint8Array.of(0);
 

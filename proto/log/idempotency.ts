@@ -67,9 +67,6 @@ export interface IdempotencyLimits {
   readonly separatesResults?: boolean;
 }
 
-/** The cluster version that introduced `separatesResults`. */
-export const separateResultsSince = 6;
-
 /**
  * The limits of a shard whose log has not set any. They must never change, because replicas of different
  * builds must retain the same records (R38). New defaults of the settings reach a shard through its log.

@@ -2,11 +2,11 @@
  * What the history of a key records about the origin of a change.
  * @module
  */
+
 import { FieldReader, ProtocolError } from "../codec/msgpack.ts";
+import { gates } from "../gates.ts";
 import { timeMicrosMax } from "../times.ts";
 
-/** The cluster version that introduced commit times, and with them key history and the ordered feed. */
-export const commitTimesSince = 6;
 /** Maximum length of each field of an attribution, in UTF-8. */
 export const attributionBytesMax = 64;
 
@@ -81,7 +81,7 @@ export function readTimeMicros(f: FieldReader): number {
   return micros;
 }
 
-/** A commit time is a trailing field, which transactions below `commitTimesSince` lack. */
+/** A commit time is a trailing field, which transactions below `gates.commitTimes` lack. */
 export function commitTimeFields(commitMicros: number | undefined): readonly unknown[] {
   return commitMicros === undefined ? [] : [commitMicros];
 }
@@ -104,4 +104,4 @@ export function readCommitTime(
  * cluster version, and starts again. The text is a wire format and must not change: shards of release
  * 406752c1 send nothing else that identifies this rejection, and its routers compare the text too.
  */
-export const untimedStepDetail: string = `this router is below cluster version ${commitTimesSince}, which a transaction over several shards needs in a keyspace with key history: upgrade it`;
+export const untimedStepDetail: string = `this router is below cluster version ${gates.commitTimes}, which a transaction over several shards needs in a keyspace with key history: upgrade it`;

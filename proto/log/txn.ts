@@ -1,12 +1,12 @@
 import { invariant } from "#runtime";
 import { noBytes } from "../codec/bytes.ts";
 import { decode, encodeTransient, FieldReader, ProtocolError } from "../codec/msgpack.ts";
+import { gates } from "../gates.ts";
 import { encodedKeyBytesMax } from "../keys/keys.ts";
 import { contentTypeBytesMax } from "../keys/value-row.ts";
-import { bytesOfLeaseId, type LeaseId, leaseIdBytes, leaseIdOfBytes, leasesSince } from "../leases/ids.ts";
+import { bytesOfLeaseId, type LeaseId, leaseIdBytes, leaseIdOfBytes } from "../leases/ids.ts";
 import { readMembers } from "../leases/members.ts";
 import { type Condition, conditionField, optionalCondition } from "./condition.ts";
-import { commitTimesSince } from "./provenance.ts";
 
 /**
  * A transaction: conditions and operations that one shard evaluates at apply, in log order. It also encodes
@@ -159,10 +159,6 @@ export const txnOpsMax = 1_000;
 export const ttlMsMax = 315_360_000_000;
 /** A mark lasts this long, or until its key expires. Part of the log's meaning: never change it. */
 export const markKeepMs = 600_000;
-/** The cluster version that introduced transactions, TTLs and watches. */
-export const txnsSince = 4;
-/** The cluster version that introduced `mark` and `unmodified`. */
-export const marksSince = 5;
 /** The latest time that a `Date` can represent, in ms since 1970. */
 export const dateMsMax = 8_640_000_000_000_000;
 
@@ -214,12 +210,12 @@ export function hasBasicEncoding(op: PutOp | TouchOp): boolean {
 export function txnMinClusterVersion(txn: Txn): number {
   const items = txnItems(txn);
   if (items.some((item) => "condition" in item && item.condition?.latestChangeMicros !== undefined))
-    return commitTimesSince;
-  if (items.some(({ kind }) => kind === "mark" || kind === "unmodified")) return marksSince;
+    return gates.commitTimes;
+  if (items.some(({ kind }) => kind === "mark" || kind === "unmodified")) return gates.marks;
   const usesLease = items.some(
     (item) => item.kind === "members" || ("lease" in item && item.lease !== undefined),
   );
-  return usesLease ? leasesSince : txnsSince;
+  return usesLease ? gates.leases : gates.txns;
 }
 
 /**

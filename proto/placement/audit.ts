@@ -4,9 +4,6 @@
  */
 import { type Codec, codecOf, type TypeOf } from "./schema.ts";
 
-/** The cluster version that introduced the audit log. */
-export const auditSince = 6;
-
 /** Each type is retained separately, so a flood of one evicts no other. */
 export const auditTypes = ["admin", "data", "denied", "auth"] as const;
 

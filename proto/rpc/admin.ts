@@ -12,7 +12,7 @@ export interface AdminRequest {
   readonly parameters: Readonly<Record<string, unknown>>;
   /**
    * Stored in the log entry of the request's change, if that is applied; for `audit.append`, by themselves.
-   * They are no parameter, so a retry from another address has the same fingerprint. Needs `auditSince`.
+   * They are no parameter, so a retry from another address has the same fingerprint. Needs `gates.audit`.
    */
   readonly audit?: readonly AuditEntry[] | undefined;
 }

@@ -11,8 +11,6 @@ import { type PrefixFilter, prefixFilterFields, readPrefixFilter } from "./prefi
  */
 export const changesMethod = 20;
 
-/** From this cluster version on, every router accepts the `pace` of an ordered watch. */
-export const pacedFeedsSince = 9;
 /** A watch has a progress event at least this often. */
 export const paceMsMax = 4_000;
 
@@ -60,12 +58,12 @@ export interface ChangesRequest {
   readonly log?: GroupId | undefined;
   /**
    * Set by an ordered feed (R79), to the resolved time that it knows. The response then has touches, commits
-   * and the resolved time, and is sent as soon as that time is higher. Needs `commitTimesSince`.
+   * and the resolved time, and is sent as soon as that time is higher. Needs `gates.commitTimes`.
    */
   readonly resolvedMicros?: number | undefined;
   /**
    * Like `floor`, but only if the shard's clock is below this time, which the clock then reaches. The router
-   * must have seen that time on some shard's clock (R25). Needs `commitTimesSince`.
+   * must have seen that time on some shard's clock (R25). Needs `gates.commitTimes`.
    */
   readonly floorMicros?: number | undefined;
   /** The shard may omit the changes of keys that do not match. Builds of cluster version 6 ignore this. */

@@ -37,7 +37,7 @@ export type CutStep =
   | { readonly kind: "cancel"; readonly barrier: string }
   | ({ readonly kind: "renew" } & CutTtl)
   | { readonly kind: "close"; readonly names: readonly string[] }
-  /** Changes nothing. From `cutLabelsSince` on. */
+  /** Changes nothing. From `gates.cutLabels` on. */
   | { readonly kind: "list" };
 
 /** `key` is an encoded key or boundary that the shard must hold. */

@@ -5,8 +5,6 @@
 import { type Codec, codecOf, type TypeOf } from "../placement/schema.ts";
 
 export const diagnosisMethod = 58;
-/** The cluster version from which every process serves `diagnosisMethod`. */
-export const diagnosisSince = 6;
 
 const schema = {
   /** What one process used. The shares and delays cover the interval, and the sizes are those at its end. */
@@ -34,7 +32,7 @@ const schema = {
     cacheMisses: "number",
     /** HTTP data requests by latency bucket, not cumulative. The last bucket is unbounded. */
     latencies: "number[]",
-    /** A build before `diagnosisSince` neither sends nor reads it. */
+    /** A build before `gates.diagnosis` neither sends nor reads it. */
     resources: "Resources?",
   },
   /** The response to the monitor request `activity`. */

@@ -44,8 +44,6 @@ const writeKinds = {
   timed: 8,
 } as const;
 const timingBytes = 17;
-/** The cluster version from which a write response may carry a `LeaderTiming`. */
-export const leaderTimingSince = 5;
 const readKinds = { found: 1, absent: 2 } as const;
 /** Means "no limit" in a request and "not reported" in a response. */
 const noStaleness = 0xffffffff;

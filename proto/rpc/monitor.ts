@@ -5,12 +5,10 @@
 import { encode, FieldReader } from "../codec/msgpack.ts";
 
 export const monitorMethod = 50;
-/** The cluster version from which every process serves `monitorMethod`. */
-export const monitorSince = 5;
 
 export type MonitorRequest =
   | { readonly kind: "activity"; readonly afterMs: number }
-  /** From `topSince`. The response is a `TopReport`. */
+  /** From `gates.top`. The response is a `TopReport`. */
   | { readonly kind: "top" }
   | { readonly kind: "view" };
 

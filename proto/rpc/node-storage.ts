@@ -1,11 +1,10 @@
 import { type Codec, codecOf, type TypeOf } from "../placement/schema.ts";
 
 /**
- * The RPC method by which the placement leader reads a node's disk usage or starts a compaction. Cluster
- * version 5.
+ * The RPC method by which the placement leader reads a node's disk usage or starts a compaction. Needs
+ * `gates.nodeStorage`.
  */
 export const nodeStorageMethod = 17;
-export const nodeStorageVersion = 5;
 
 const schema = {
   StorageRequest: { action: ["status", "compact"] },

@@ -4,8 +4,8 @@ import { type Purge, purgeFields, readPurge } from "../log/purge.ts";
 import { type ReadRequest, type RejectedRead, readReadRejection } from "./kv.ts";
 
 /**
- * The RPC with which a router has a shard's leader apply one slice of a purge. It needs `commitTimesSince`. A
- * rejection has the same format as for a read.
+ * The RPC with which a router has a shard's leader apply one slice of a purge. It needs `gates.commitTimes`.
+ * A rejection has the same format as for a read.
  */
 export const purgeMethod = 41;
 

@@ -4,9 +4,6 @@
  */
 import { encode, FieldReader } from "../codec/msgpack.ts";
 
-/** The cluster version from which every process serves `reservationMethods`. */
-export const reservationsSince = 6;
-
 /** A `ReservationRequest` to the node that keeps the queue; an `Exclusion` from there to every process. */
 export const reservationMethods = { reserve: 44, exclude: 45 } as const;
 

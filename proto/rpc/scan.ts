@@ -65,8 +65,6 @@ export interface ScanRequest extends ShardReadParams {
 
 export type OtherShard = Pick<ScanRequest, "shard" | "version" | "start" | "end">;
 
-/** The cluster version from which a scan request may have `others`. */
-export const sharedScansSince = 7;
 /** The most shards in `others`. */
 export const otherShardsMax = 63;
 

@@ -5,8 +5,6 @@
 import { fnv1a } from "#runtime";
 import { type Codec, codecOf, type TypeOf } from "../placement/schema.ts";
 
-/** The cluster version from which every process serves the monitor request `top`. */
-export const topSince = 6;
 /** A report has only this many bytes of a key. */
 const keyHeadBytesMax = 256;
 

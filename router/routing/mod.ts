@@ -43,7 +43,6 @@ export { staleRoutesText } from "./core/routes/staleness.ts";
 export { type KeyInterval, KeyTraffic } from "./core/traffic/key-traffic.ts";
 export { type PlainWrite, plainWriteOf, type SessionWrite, type TxnIntent } from "./core/txn.ts";
 export type { InKeyspace, RangeCount, TxnRequest } from "./core/txn-request.ts";
-export { derivedKeysSince } from "./core/write-identity.ts";
 export { commandOpsMax } from "./data/bulk-writes.ts";
 export type { VersionsIntent, VersionsOutcome, VersionsPage } from "./data/past/listing.ts";
 export type { PurgeIntent, PurgeOutcome } from "./data/past/purge.ts";

@@ -1,7 +1,7 @@
 import {
   type AdminRequest,
   type Code,
-  deleteSlicesSince,
+  hasFeature,
   keyAfter,
   type NodeId,
   noBytes,
@@ -371,7 +371,7 @@ export class Router {
         unlessFenced(executed, () =>
           this.#execute({ ...write, keyspace, timeoutMs, isRebuild, requester }, false, executed),
         ),
-      hasSlices: () => this.clusterVersion() >= deleteSlicesSince,
+      hasSlices: () => hasFeature(this.clusterVersion(), "deleteSlices"),
       deleteSlice: (write, timeoutMs, deleted) => {
         this.stats.writes++;
         const reject = (failure: Failure): void => deleted({ ...failure, outcome: "not_applied" });
@@ -385,7 +385,7 @@ export class Router {
     unlessFenced(done, () => run(new RangeDelete(access, this.context, intent).run(), done));
   }
 
-  /** Deletes the versions that key history has of some keys. The caller checks for `commitTimesSince`. */
+  /** Deletes the versions that key history has of some keys. The caller checks for `gates.commitTimes`. */
   purge(intent: PurgeIntent, done: (outcome: PurgeOutcome) => void): void {
     this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs, permit) => {
       permit.release();

@@ -1,4 +1,4 @@
-import { reservationMethods, type Settings, sharingSince } from "#proto";
+import { hasFeature, reservationMethods, type Settings } from "#proto";
 import type { Rpc } from "#transport";
 import { AuditLog } from "./access/audit/audit-log.ts";
 import { Accounts } from "./access/tenants/accounts.ts";
@@ -51,7 +51,7 @@ export class Services {
     rpc.serve(reservationMethods.exclude, this.reservations.exclusions.serve);
 
     // Below that version, the setting could not switch sharing off.
-    const isShared = (): boolean => this.#isSharingEnabled && clusterVersion() >= sharingSince;
+    const isShared = (): boolean => this.#isSharingEnabled && hasFeature(clusterVersion(), "sharing");
     const sharing = new Sharing(clock, context.inFlight, isShared);
     this.accounts = new Accounts(sharing, random.fork("clients"), cache);
     this.rates = new RateLimits(this.accounts, { clock, rpc, cache });

@@ -1,12 +1,7 @@
 import {
-  anyKeySessionsSince,
   checkedCommand,
-  clientSessionsSince,
-  clusterClockSince,
   commandKey,
   commandStep,
-  commitStepsSince,
-  commitTimesSince,
   cutTag,
   type DecodedWrite,
   decodeCutCommand,
@@ -24,9 +19,9 @@ import {
   decodeTrimVersions,
   decodeWatermark,
   decodeWrite,
-  deleteSlicesSince,
   type ExpireCommand,
   expireTag,
+  gates,
   type HistoryLimits,
   hasAttribution,
   hasClientIdentity,
@@ -41,18 +36,14 @@ import {
   operationTags,
   purgeTag,
   recallWrite,
-  scrubSince,
   scrubTag,
-  separateResultsSince,
   settleTag,
-  snapshotsSince,
   splitTag,
   stepMinClusterVersion,
   type TrimVersions,
   trimVersionsTag,
   txnKeys,
   txnMinClusterVersion,
-  txnsSince,
   watermarkTag,
 } from "#proto";
 import { scrubbedRanges } from "../store/owned-rows.ts";
@@ -80,17 +71,17 @@ import { applyWrite } from "./write.ts";
 const mergeStep = { read: decodeMergeStep, apply: applyMergeStep } satisfies Partial<LogCommand<MergeStep>>;
 
 function identitySince(bytes: Uint8Array): number {
-  if (hasAttribution(bytes)) return commitTimesSince;
-  return hasClientIdentity(bytes) ? clientSessionsSince : 1;
+  if (hasAttribution(bytes)) return gates.commitTimes;
+  return hasClientIdentity(bytes) ? gates.clientSessions : 1;
 }
 
 function stepSince(bytes: Uint8Array): number {
-  if (hasClientIdentity(bytes)) return anyKeySessionsSince;
+  if (hasClientIdentity(bytes)) return gates.anyKeySessions;
   return Math.max(identitySince(bytes), stepMinClusterVersion(commandStep(bytes)));
 }
 
 function settleSince(bytes: Uint8Array): number {
-  return "commitMicros" in decodeSettle(bytes) ? commitTimesSince : commitStepsSince;
+  return "commitMicros" in decodeSettle(bytes) ? gates.commitTimes : gates.commitSteps;
 }
 
 const compactWrite = {
@@ -112,9 +103,6 @@ function decodedWrite(
     apply: (shard, write, at) => applyWrite(shard, recallWrite(write), at),
   };
 }
-
-/** The cluster version that introduced the expiry watermark. */
-export const watermarkSince = 5;
 
 /** Has no effect on a frozen shard. */
 function applyIdempotencyLimits(shard: ShardState, limits: IdempotencyLimits): ClockResult {
@@ -146,7 +134,7 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: operationTags.txn,
     name: "transaction",
-    since: txnsSince,
+    since: gates.txns,
     sinceOf: (bytes) => Math.max(identitySince(bytes), txnMinClusterVersion(decodedTxn(bytes))),
     ...decodedWrite(prefetchTxn),
     writtenKeys: (write: DecodedWrite) => txnKeys(decodedTxn(recallWrite(write))),
@@ -154,14 +142,14 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: operationTags.step,
     name: "commit step",
-    since: commitStepsSince,
+    since: gates.commitSteps,
     sinceOf: stepSince,
     ...decodedWrite(prefetchStep),
   },
   {
     tag: operationTags.slice,
     name: "delete slice",
-    since: deleteSlicesSince,
+    since: gates.deleteSlices,
     read: checkedCommand,
     prefetch: prefetchDeleteSlice,
     apply: applyWrite,
@@ -169,7 +157,7 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: settleTag,
     name: "settle",
-    since: commitStepsSince,
+    since: gates.commitSteps,
     sinceOf: settleSince,
     read: decodeSettle,
     prefetch: prefetchSettle,
@@ -178,7 +166,7 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: expireTag,
     name: "expire",
-    since: txnsSince,
+    since: gates.txns,
     read: decodeExpire,
     prefetch: prefetchExpire,
     writtenKeys: ({ keys }: ExpireCommand) => keys.map(({ key }) => key),
@@ -187,16 +175,16 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: watermarkTag,
     name: "expiry watermark",
-    since: watermarkSince,
+    since: gates.watermark,
     read: decodeWatermark,
     apply: applyWatermark,
   },
   {
     tag: idempotencyLimitsTag,
     name: "idempotency limits",
-    since: txnsSince,
+    since: gates.txns,
     sinceOf: (bytes) =>
-      decodeIdempotencyLimits(bytes).separatesResults === true ? separateResultsSince : txnsSince,
+      decodeIdempotencyLimits(bytes).separatesResults === true ? gates.separateResults : gates.txns,
     read: decodeIdempotencyLimits,
     apply: applyIdempotencyLimits,
   },
@@ -204,7 +192,7 @@ export const logCommands: readonly LogCommand[] = [
     tag: noopTag,
     name: "floor",
     since: 1,
-    sinceOf: (bytes) => (decodeNoop(bytes) === undefined ? 1 : commitTimesSince),
+    sinceOf: (bytes) => (decodeNoop(bytes) === undefined ? 1 : gates.commitTimes),
     read: decodeNoop,
     apply: (shard, floorMicros: number | undefined) => {
       if (floorMicros !== undefined) shard.nextTimestamp(floorMicros);
@@ -214,7 +202,7 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: historyLimitsTag,
     name: "history limits",
-    since: commitTimesSince,
+    since: gates.commitTimes,
     read: decodeHistoryLimits,
     apply: (shard, limits: HistoryLimits) => {
       if (shard.frozen === undefined) shard.versions.setLimits(limits, shard.clockMicros);
@@ -224,9 +212,9 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: trimVersionsTag,
     name: "trim versions",
-    since: commitTimesSince,
+    since: gates.commitTimes,
     sinceOf: (bytes) =>
-      decodeTrimVersions(bytes).steadyMicros === undefined ? commitTimesSince : clusterClockSince,
+      decodeTrimVersions(bytes).steadyMicros === undefined ? gates.commitTimes : gates.clusterClock,
     read: decodeTrimVersions,
     prefetch: (shard, { slices }: TrimVersions, rows) =>
       shard.versions.prefetchTrim(rows, shard.currentDescriptor, slices),
@@ -240,7 +228,7 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: purgeTag,
     name: "purge",
-    since: commitTimesSince,
+    since: gates.commitTimes,
     read: decodePurge,
     prefetch: prefetchPurge,
     apply: applyPurge,
@@ -248,8 +236,8 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: keepHistoryTag,
     name: "keep history",
-    since: txnsSince,
-    sinceOf: (bytes) => (decodeKeepHistory(bytes).isTimed === true ? commitTimesSince : txnsSince),
+    since: gates.txns,
+    sinceOf: (bytes) => (decodeKeepHistory(bytes).isTimed === true ? gates.commitTimes : gates.txns),
     read: decodeKeepHistory,
     apply: (shard, retention: KeepHistory, { tx }) => {
       shard.keepHistory(retention, tx);
@@ -259,12 +247,12 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: cutTag,
     name: "snapshot",
-    since: snapshotsSince,
+    since: gates.snapshots,
     read: decodeCutCommand,
     prefetch: prefetchCut,
     apply: applyCut,
   },
-  { tag: scrubTag, name: "scrub mark", since: scrubSince, read: decodeScrubMark, apply: applyScrubMark },
+  { tag: scrubTag, name: "scrub mark", since: gates.scrub, read: decodeScrubMark, apply: applyScrubMark },
   { tag: splitTag, name: "split", since: 1, read: decodeSplit, apply: applySplit },
   { tag: mergeTags.freeze, name: "freeze", since: 1, ...mergeStep },
   { tag: mergeTags.merge, name: "merge", since: 1, ...mergeStep },

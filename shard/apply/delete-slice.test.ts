@@ -3,7 +3,6 @@ import {
   checkCommand,
   type DeleteSlice,
   deleteSliceKey,
-  deleteSlicesSince,
   emptyTxn,
   encodeCommand,
   encodeDeleteSlice,
@@ -11,6 +10,7 @@ import {
   encodeKeepHistory,
   encodeTxn,
   encodeWatermark,
+  gates,
   type KvCommand,
   type KvOperation,
   latin1Of,
@@ -183,10 +183,10 @@ describe("a slice of a range delete", () => {
   it("R11, R82: needs its cluster version, and is foreign to a standby", () => {
     const shard = new Shard([]);
     const command = encodeCommand(shard.sliceCommand(sliceOf("a", "e")));
-    expect(shard.machine.checkClusterVersion(command, deleteSlicesSince - 1)).toMatch(
+    expect(shard.machine.checkClusterVersion(command, gates.deleteSlices - 1)).toMatch(
       /needs cluster version/,
     );
-    expect(shard.machine.checkClusterVersion(command, deleteSlicesSince)).toBeUndefined();
+    expect(shard.machine.checkClusterVersion(command, gates.deleteSlices)).toBeUndefined();
     const routes = { isStandby: true, isClusterClosed: false, keyspace: () => undefined };
     expect(isForeignWrite(command, routes)).toBe(true);
   });

@@ -1,4 +1,5 @@
-import { ByteWriter, FieldReader, ProtocolError, readU32, readU64 } from "#proto";
+import { ByteWriter, ProtocolError, readU32, readU64 } from "#proto";
+import { decodeLegacyEntry, legacyFormat } from "./legacy-entry.ts";
 
 /** The commands proposed in one turn, and the leader's wall clock at that time, in µs. */
 export interface ShardEntry {
@@ -6,7 +7,7 @@ export interface ShardEntry {
   /** How far that clock has recently stepped forward, in seconds (R113). Only a bounded entry has it. */
   readonly steppedS?: number | undefined;
   readonly commands: readonly Uint8Array[];
-  /** Apply limits the stored values that the commands load (R115). Needs `boundedEntriesSince`. */
+  /** Apply limits the stored values that the commands load (R115). Needs `gates.boundedEntries`. */
   readonly isBounded?: boolean;
 }
 
@@ -17,8 +18,6 @@ const boundedFormat = 3;
 const headerBytes = 9;
 const boundedHeaderBytes = 13;
 const lengthBytes = 4;
-/** The first byte of a legacy entry, which is a MessagePack array of three elements. */
-const legacyFormat = 0x93;
 
 const writer = new ByteWriter();
 
@@ -54,13 +53,4 @@ export function decodeEntry(data: Uint8Array): ShardEntry {
   }
   if (!isBounded) return { stampMicros, commands, isBounded };
   return { stampMicros, commands, isBounded, steppedS: readU32(data, headerBytes) };
-}
-
-function decodeLegacyEntry(data: Uint8Array): ShardEntry {
-  const f = FieldReader.of(data, "shard entry");
-  f.choice([1]);
-  return {
-    stampMicros: f.integer(),
-    commands: f.list((command) => new FieldReader([command], "shard entry's command").bytes()),
-  };
 }

@@ -216,7 +216,7 @@ export class ShardState {
   }
 
   /**
-   * A router below `commitTimesSince` has committed a transaction over several shards. Its parts have
+   * A router below `gates.commitTimes` has committed a transaction over several shards. Its parts have
    * unrelated times, so no earlier time shows it whole.
    */
   noteUntimedCommit(tx: RowWriter): void {

@@ -1,7 +1,7 @@
 import {
-  boundedEntriesSince,
   commandTag,
   type GroupId,
+  hasFeature,
   type NodeId,
   ProtocolError,
   type ReplicaId,
@@ -125,7 +125,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   }
 
   encodeEntry(commands: readonly Uint8Array[]): Uint8Array {
-    const isBounded = this.#clusterVersion() >= boundedEntriesSince;
+    const isBounded = hasFeature(this.#clusterVersion(), "boundedEntries");
     const stampMicros = this.#clock.wallMicros();
     return encodeEntry({ stampMicros, commands, isBounded, steppedS: this.#steppedS?.() });
   }

@@ -5,6 +5,7 @@ import {
   dumpMethods,
   encodeScrubMark,
   type GroupId,
+  hasFeature,
   initialIdempotencyLimits,
   type KeyspaceDescriptor,
   kvMethods,
@@ -25,7 +26,6 @@ import type { Clock } from "#runtime";
 import { type Engine, whenFetched } from "#storage";
 import type { Rpc } from "#transport";
 import type { ClockResult, LogCommand } from "../apply/command.ts";
-import { watermarkSince } from "../apply/command-table.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { stepProofMs } from "../dedup/time-watermark.ts";
 import type { ExpiryLog } from "../expiry/led-shard.ts";
@@ -195,7 +195,7 @@ export class ShardService implements StateMachineFactory {
     const versionThrottle = new ReadThrottle(clock, pageLimits);
     const scanThrottle = new ReadThrottle(clock, pageLimits);
     this.#throttles = [readThrottle, versionThrottle, scanThrottle];
-    const overdue = new OverdueReads(clock, this.#expiry, () => clusterVersion() >= watermarkSince);
+    const overdue = new OverdueReads(clock, this.#expiry, () => hasFeature(clusterVersion(), "watermark"));
     this.pastReads = new PastReads(host, this.#shards, clock, (group, floorMicros, done) =>
       this.#proposeMaintenance(group, floorProposal(floorMicros), done),
     );

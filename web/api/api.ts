@@ -12,6 +12,7 @@ import {
   textOf,
 } from "#client/internal";
 import type { ApiType } from "#proto";
+import { hasFeature } from "#proto/gates";
 import { withoutInternal } from "../logic/conditions.ts";
 import { compareNames } from "../logic/format.ts";
 import { HistoryError } from "./history-error.ts";
@@ -40,17 +41,13 @@ const pollTimeoutMs = 4_000;
 /** A page of key history can pass all versions of its keys. */
 const historyTimeoutMs = 30_000;
 
-/** The cluster version from which placement serves the dashboard's own listings. */
-const listingsSince = 5;
-const routineEventsSince = 6;
-
 export function hasListings({ cluster }: Status): boolean {
-  return (cluster.version ?? 1) >= listingsSince;
+  return hasFeature(cluster.version, "dashboardListings");
 }
 
 /** Whether placement can omit routine events. */
 export function hasRoutineEvents({ cluster }: Status): boolean {
-  return (cluster.version ?? 1) >= routineEventsSince;
+  return hasFeature(cluster.version, "routineEvents");
 }
 
 /**

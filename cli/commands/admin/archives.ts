@@ -1,4 +1,4 @@
-import type { ApiType } from "#proto";
+import { type ApiType, gates } from "#proto";
 import { formatTime } from "#proto/times";
 import { plural } from "#runtime";
 import { openAdmin } from "../../api/admin.ts";
@@ -68,7 +68,10 @@ async function fetchArchives(context: Context): Promise<readonly Archive[]> {
   } catch (error) {
     if (!(error instanceof RequestError) || error.problem.code !== "no_such_route") throw error;
     const advice = "upgrade every node and router first";
-    throw new CommandError(exitCodes.failed, `a record of archives needs cluster version 7: ${advice}`);
+    throw new CommandError(
+      exitCodes.failed,
+      `a record of archives needs cluster version ${gates.archives}: ${advice}`,
+    );
   }
 }
 

@@ -1,4 +1,4 @@
-import { type ApiType, scrubSince } from "#proto";
+import { type ApiType, gates } from "#proto";
 import { plural } from "#runtime";
 import { openAdmin } from "../../api/admin.ts";
 import { print } from "../../api/documents.ts";
@@ -142,6 +142,6 @@ export const scrub: Run = async (context) => {
   } catch (error) {
     if (!(error instanceof RequestError) || error.problem.code !== "no_such_route") throw error;
     const advice = "upgrade every node and router first";
-    throw new CommandError(exitCodes.failed, `a scrub needs cluster version ${scrubSince}: ${advice}`);
+    throw new CommandError(exitCodes.failed, `a scrub needs cluster version ${gates.scrub}: ${advice}`);
   }
 };

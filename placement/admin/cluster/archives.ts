@@ -2,7 +2,7 @@
  * The admin operations on the records of archives (R94).
  * @module
  */
-import { archiveLimits, archivesSince, shortArchiveId, timeMicrosMax } from "#proto";
+import { archiveLimits, shortArchiveId, timeMicrosMax } from "#proto";
 import type { ArchiveReport } from "../../state/records.ts";
 import { requireVersion } from "../request/cluster-version.ts";
 import {
@@ -20,7 +20,7 @@ import { archiveViews } from "../views/archive-views.ts";
 export const archiveHandlers: Readonly<Record<string, Handler>> = {
   "archives.list": readOnly(({ model }, parameters) => {
     parameters.end();
-    requireVersion(model.state, archivesSince, "a record of archives needs");
+    requireVersion(model.state, "archives", "a record of archives needs");
     return list(archiveViews(model));
   }),
   "archives.report": reportArchive,
@@ -32,7 +32,7 @@ function changeArchive(name: "archive.base" | "archive.forget"): Handler {
   return (context, parameters, respond) => {
     const id = parameters.requiredText("name");
     parameters.end();
-    requireVersion(context.model.state, archivesSince, "a record of archives needs");
+    requireVersion(context.model.state, "archives", "a record of archives needs");
     if (!context.model.state.archives.has(id)) throw new AdminError("not_found", `archive ${id} not found`);
     submit(
       context,
@@ -47,7 +47,7 @@ function reportArchive({ model, record }: AdminContext, parameters: Parameters, 
   const cluster = parameters.requiredText("cluster");
   const baseServedMicros = parameters.integer("base_served", 1) ?? 0;
   const report = reportOf(parameters);
-  requireVersion(model.state, archivesSince, "a record of archives needs");
+  requireVersion(model.state, "archives", "a record of archives needs");
   if (cluster !== model.state.cluster?.id)
     throw new AdminError("conflict", "the archive belongs to another cluster");
   record({ name: "archive.report", report, baseServedMicros }, (result) => {

@@ -2,7 +2,7 @@
  * The admin operations that close and open a cluster (R95). Both can be repeated.
  * @module
  */
-import { floorLeadMsMax, rebuildSince } from "#proto";
+import { floorLeadMsMax } from "#proto";
 import type { Model } from "../../model/model.ts";
 import { requireVersion } from "../request/cluster-version.ts";
 import { type AdminContext, type Respond, submit } from "../request/context.ts";
@@ -42,5 +42,5 @@ export function openCluster(context: AdminContext, parameters: Parameters, respo
 
 /** @throws AdminError blocked (R11) */
 export function requireRebuildVersion({ state }: Model, what: string): void {
-  requireVersion(state, rebuildSince, `${what} needs`);
+  requireVersion(state, "rebuild", `${what} needs`);
 }

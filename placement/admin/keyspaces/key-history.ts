@@ -2,7 +2,7 @@
  * The `history_ms` of requests that create or change a keyspace.
  * @module
  */
-import { commitTimesSince, historyMsMax, historyMsMin, isSameRange } from "#proto";
+import { historyMsMax, historyMsMin, isSameRange } from "#proto";
 import { defaultKeyspace } from "../../checkers/keyspaces.ts";
 import type { Model } from "../../model/model.ts";
 import { findKeyspace } from "../../state/state.ts";
@@ -17,7 +17,7 @@ export function takeHistoryMs({ state }: Model, parameters: Parameters): number 
     const allowed = `0, or from ${historyMsMin} (1 s) to ${historyMsMax} (365 days)`;
     throw new AdminError("bad_parameter", `history_ms: must be ${allowed}`);
   }
-  requireVersion(state, commitTimesSince, "key history needs");
+  requireVersion(state, "commitTimes", "key history needs");
   return ms;
 }
 

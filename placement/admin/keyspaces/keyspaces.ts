@@ -1,11 +1,11 @@
 import {
   defaultSlots,
+  hasFeature,
   isName,
   type KeyspaceTier,
   keyspaceListTrustMs,
   keyspaceTiers,
   systemKeyspace,
-  tiersSince,
 } from "#proto";
 import { plural } from "#runtime";
 import { defaultKeyspace, planKeyspace } from "../../checkers/keyspaces.ts";
@@ -166,8 +166,8 @@ export function awaitKeyspacePatched(
  */
 function isLogged({ state }: Model, tier: KeyspaceTier | undefined): tier is KeyspaceTier {
   if (tier === undefined) return false;
-  if (tier === "warm") return (state.cluster?.version ?? 1) >= tiersSince;
-  requireVersion(state, tiersSince, `tier ${tier} needs`);
+  if (tier === "warm") return hasFeature(state.cluster?.version, "tiers");
+  requireVersion(state, "tiers", `tier ${tier} needs`);
   return true;
 }
 

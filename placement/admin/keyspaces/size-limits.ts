@@ -2,7 +2,7 @@
  * The `max_bytes` of requests that create or change a keyspace.
  * @module
  */
-import { type RouteTable, sizeLimitBytesMin, sizeLimitsSince } from "#proto";
+import { type RouteTable, sizeLimitBytesMin } from "#proto";
 import { keyspaceSize } from "../../checkers/size-limits.ts";
 import type { Model } from "../../model/model.ts";
 import { findKeyspace } from "../../state/state.ts";
@@ -18,7 +18,7 @@ export function takeMaxBytes({ state }: Model, parameters: Parameters): number |
       "bad_parameter",
       `max_bytes: must be at least ${sizeLimitBytesMin}, or 0 for no limit`,
     );
-  requireVersion(state, sizeLimitsSince, "a size limit needs");
+  requireVersion(state, "sizeLimits", "a size limit needs");
   return bytes;
 }
 

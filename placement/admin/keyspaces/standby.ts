@@ -2,7 +2,7 @@
  * Placement's part of a standby (R82). Only routers send these requests; no HTTP route leads here.
  * @module
  */
-import { standbySince, standbyText } from "#proto";
+import { standbyText } from "#proto";
 import { requireVersion } from "../request/cluster-version.ts";
 import {
   type AdminContext,
@@ -23,7 +23,7 @@ export function changeStandby(context: AdminContext, parameters: Parameters, res
   const next = standby.serial + Number(on && !standby.on);
   const serial = parameters.integer("serial", 1) ?? next;
   parameters.end();
-  requireVersion(context.model.state, standbySince, "a standby needs");
+  requireVersion(context.model.state, "standby", "a standby needs");
   if (serial !== next)
     throw new AdminError("conflict", `the standby's serial would be ${next}, not ${serial}`);
   if (standby.on === on) return respond({ kind: "ok", status: 200, body: {} });

@@ -1,4 +1,4 @@
-import { defaultSlots, evenBoundaries, systemKeyspace, systemKeyspaceSince } from "#proto";
+import { defaultSlots, evenBoundaries, systemKeyspace } from "#proto";
 import { plural } from "#runtime";
 import { planKeyspace } from "../../checkers/keyspaces.ts";
 import type { Model, NodeModel } from "../../model/model.ts";
@@ -17,7 +17,7 @@ export function ensureSystemKeyspace(context: AdminContext, parameters: Paramete
   parameters.end();
   if (findKeyspace(model.state, systemKeyspace) !== undefined)
     return respond({ kind: "ok", status: 200, body: {} });
-  requireVersion(model.state, systemKeyspaceSince, "this request needs");
+  requireVersion(model.state, "systemKeyspace", "this request needs");
   submit(context, { command: planSystemKeyspace(model), status: 200, body: {}, isOperation: false }, respond);
 }
 

@@ -1,10 +1,4 @@
-import {
-  type ApiType,
-  type Compaction,
-  formatTimeToMs,
-  nodeStorageVersion,
-  type StorageStatus,
-} from "#proto";
+import { type ApiType, type Compaction, formatTimeToMs, gates, hasFeature, type StorageStatus } from "#proto";
 import { type AdminContext, type Respond, takeNode } from "../request/context.ts";
 import { AdminError, type Parameters } from "../request/parameters.ts";
 import { nodeView } from "../views/views.ts";
@@ -20,7 +14,7 @@ export function getNode(context: AdminContext, parameters: Parameters, respond: 
     const compaction = status?.compaction === undefined ? null : compactionView(status.compaction);
     respond({ kind: "ok", status: 200, body: { ...view, disk, compaction } satisfies ApiType<"Node"> });
   };
-  if (node.liveness === "down" || clusterVersionOf(context) < nodeStorageVersion) reply();
+  if (node.liveness === "down" || !hasFeature(context.model.state.cluster?.version, "nodeStorage")) reply();
   else context.storage(node.row.id, { action: "status" }, reply);
 }
 
@@ -32,12 +26,12 @@ export function compactNode(context: AdminContext, parameters: Parameters, respo
   const { model } = context;
   const { row, liveness } = takeNode(model, parameters);
   parameters.end();
-  if (clusterVersionOf(context) < nodeStorageVersion) {
+  if (!hasFeature(context.model.state.cluster?.version, "nodeStorage")) {
     const older = [...model.nodes.values()]
-      .filter((node) => (node.reported?.info.supports ?? node.row.supports) < nodeStorageVersion)
+      .filter((node) => !hasFeature(node.reported?.info.supports ?? node.row.supports, "nodeStorage"))
       .map((node) => node.row.name);
     const remedy = older.length === 0 ? "try again shortly" : `upgrade ${older.join(", ")} first`;
-    throw new AdminError("conflict", `compaction needs cluster version ${nodeStorageVersion}: ${remedy}`);
+    throw new AdminError("conflict", `compaction needs cluster version ${gates.nodeStorage}: ${remedy}`);
   }
   if (liveness === "down") throw new AdminError("conflict", `${row.name} is down`);
   context.storage(row.id, { action: "compact" }, (status) => {
@@ -50,10 +44,6 @@ export function compactNode(context: AdminContext, parameters: Parameters, respo
         detail: `${row.name} did not respond; it may have started to compact`,
       });
   });
-}
-
-function clusterVersionOf({ model }: AdminContext): number {
-  return model.state.cluster?.version ?? 1;
 }
 
 function diskView({ usage, garbageBytes }: StorageStatus): ApiType<"DiskUsage"> {

@@ -1,4 +1,4 @@
-import type { ApiType, NodeId } from "#proto";
+import { type ApiType, gates, hasFeature, type NodeId } from "#proto";
 import { type Model, nameOf } from "../../model/model.ts";
 import { isAutomatic } from "../../model/priority.ts";
 import type { Blocker, Plan } from "../../schedulers/plan-cache.ts";
@@ -9,9 +9,6 @@ import { AdminError, type Parameters } from "../request/parameters.ts";
 import { etaView } from "../views/views.ts";
 import { planWarnings, warningsField } from "../views/warnings.ts";
 import { distributionOf } from "./distribution.ts";
-
-/** The cluster version from which a job's task can be a split (R11). */
-const splitTasksSince = 8;
 
 export const planPending = {
   kind: "pending",
@@ -26,8 +23,8 @@ export function rebalance(context: AdminContext, parameters: Parameters, respond
   const maySplit = parameters.boolean("split");
   parameters.end();
   const version = model.state.cluster?.version ?? 1;
-  if (maySplit === true && version < splitTasksSince) {
-    const detail = `split needs cluster version ${splitTasksSince}, but the cluster is at version ${version}: upgrade every node first`;
+  if (maySplit === true && !hasFeature(version, "splitTasks")) {
+    const detail = `split needs cluster version ${gates.splitTasks}, but the cluster is at version ${version}: upgrade every node first`;
     throw new AdminError("conflict", detail);
   }
   const planned =

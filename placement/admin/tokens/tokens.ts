@@ -11,7 +11,6 @@ import {
   isTokenName,
   parseDurationMs,
   type StoredToken,
-  storedTokensSince,
   tokenLimits,
   tokenNameRule,
 } from "#proto";
@@ -61,7 +60,7 @@ export const tokenHandlers: Readonly<Record<string, Handler>> = {
 
 function create(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { state, wallMicros } = context.model;
-  requireVersion(state, storedTokensSince, "stored tokens need");
+  requireVersion(state, "storedTokens", "stored tokens need");
   const name = takeName(parameters);
   const identity = { id: state.tokensVersion + 1, name, digest: takeDigest(parameters), replaced: [] };
   const token = { ...identity, grants: takeGrants(parameters), createdMicros: wallMicros };

@@ -1,4 +1,4 @@
-import { type ApiType, formatTimeToMs, type GroupId, scrubSince } from "#proto";
+import { type ApiType, formatTimeToMs, type GroupId, hasFeature } from "#proto";
 import type { Model } from "../../model/model.ts";
 import type { ScrubRow } from "../../state/records.ts";
 import { neverScrubbed, scrubAgeMs, scrubRowOf } from "../../state/scrubs.ts";
@@ -6,7 +6,7 @@ import { neverScrubbed, scrubAgeMs, scrubRowOf } from "../../state/scrubs.ts";
 type Records = Pick<Model, "state" | "wallMicros">;
 
 export function hasScrubs({ state }: Records): boolean {
-  return (state.cluster?.version ?? 1) >= scrubSince;
+  return hasFeature(state.cluster?.version, "scrub");
 }
 
 export function scrubSummary({ state, wallMicros }: Records): ApiType<"ScrubSummary"> {

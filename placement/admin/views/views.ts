@@ -1,7 +1,7 @@
 import {
   type ApiType,
-  archivesSince,
   formatTimeToMs,
+  hasFeature,
   hexOf,
   type KeyspaceDescriptor,
   type ReplicaDescriptor,
@@ -74,7 +74,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
     empty_nodes: emptyNodes(model),
     config: { ...state.settings },
     tiers: tiersView(model),
-    ...((state.cluster?.version ?? 1) < archivesSince ? {} : { archives: archiveViews(model) }),
+    ...(hasFeature(state.cluster?.version, "archives") ? { archives: archiveViews(model) } : {}),
     ...(hasScrubs(model) ? { scrub: scrubSummary(model) } : {}),
     shard_clocks: clocksView(model),
     ...(state.standby.on ? { standby: true } : {}),

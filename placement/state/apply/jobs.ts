@@ -1,4 +1,4 @@
-import type { NodeId } from "#proto";
+import { hasFeature, type NodeId } from "#proto";
 import { invariant } from "#runtime";
 import type { CommandOf, NewJob } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
@@ -16,8 +16,6 @@ import { type Applied, done, rejected } from "./result.ts";
 const finishedJobsMax = 200;
 /** The number of attempts after which a task fails. */
 const taskAttemptsMax = 3;
-/** The cluster version from which a task records the target that replaced its planned one (R11). */
-const redirectsSince = 8;
 
 /** Jobs of these kinds have no work to wait for and finish immediately. */
 const immediateKinds: ReadonlySet<JobRow["kind"]> = new Set(["update_node", "undrain", "recommission"]);
@@ -124,7 +122,7 @@ export function startTask(tables: Tables, c: CommandOf<"operation.begin">, id: n
   const task = job?.tasks[c.task];
   if (job?.state !== "running" || task?.state !== "waiting") return `task ${c.task} is not waiting`;
   const to = c.move?.to ?? task.to;
-  const isRedirected = to !== task.to && (tables.state.cluster?.version ?? 1) >= redirectsSince;
+  const isRedirected = to !== task.to && hasFeature(tables.state.cluster?.version, "redirects");
   const started = isRedirected ? { ...task, to, reason: c.reason } : task;
   putTask(tables, job, c.task, { ...started, state: "running", attempts: task.attempts + 1, operation: id });
   return undefined;

@@ -1,6 +1,5 @@
-import { buildTooOldError, isName, type Membership } from "#proto";
+import { buildTooOldError, hasFeature, isName, type Membership } from "#proto";
 import { plural } from "#runtime";
-import { emptyMergesSince } from "../command-versions.ts";
 import type { CommandOf } from "../commands.ts";
 import { findNode, groupsOn, nextNodeId } from "../state.ts";
 import type { Tables } from "../tables.ts";
@@ -69,7 +68,8 @@ export function raiseVersion(tables: Tables, c: CommandOf<"cluster.raise">, stam
   const outdated = [...nodes.values()].find((row) => row.supports < c.version);
   if (outdated !== undefined)
     return rejected(`${outdated.name} only supports cluster version ${outdated.supports}`);
-  if (cluster.version < emptyMergesSince && c.version >= emptyMergesSince) pinEarlierShards(tables);
+  if (!hasFeature(cluster.version, "emptyMerges") && hasFeature(c.version, "emptyMerges"))
+    pinEarlierShards(tables);
   tables.putCluster(clusterAt(tables.state, cluster, c.version));
   const reason = `cluster version raised from ${cluster.version} to ${c.version}, which all nodes support`;
   return done(c.version, { atMicros: stampMicros, kind: "cluster_version_raised", reason });

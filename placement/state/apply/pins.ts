@@ -2,7 +2,7 @@
  * A *pinned* shard starts at a boundary that an operator has chosen, which no automatic merge removes.
  * @module
  */
-import { emptyMergesSince } from "../command-versions.ts";
+import { hasFeature } from "#proto";
 import type { ShardRow } from "../records.ts";
 import type { PlacementState } from "../state.ts";
 import type { Tables } from "../tables.ts";
@@ -11,7 +11,7 @@ type Pin = Pick<ShardRow, "isPinned">;
 
 /** The pin of a new shard. Below its version there is none, because older members would not store it. */
 export function newPin({ cluster }: PlacementState): Pin {
-  return (cluster?.version ?? 1) >= emptyMergesSince ? { isPinned: true } : {};
+  return hasFeature(cluster?.version, "emptyMerges") ? { isPinned: true } : {};
 }
 
 export function pinOf({ isPinned }: ShardRow): Pin {

@@ -2,7 +2,7 @@
  * Keeps the records of scrubs (R106).
  * @module
  */
-import { type GroupId, placementGroup, scrubSince } from "#proto";
+import { type GroupId, hasFeature, placementGroup } from "#proto";
 import type { Command, CommandOf } from "../commands.ts";
 import type { Comparison } from "../records.ts";
 import {
@@ -100,7 +100,7 @@ function endRun(tables: Tables, { id, state, skips }: CommandOf<"scrub.end">): A
 /** Starts the age of the groups that have no record, so that neither a new one nor an upgrade is overdue. */
 export function trackScrubs(tables: Tables, stampMicros: number): void {
   const { state } = tables;
-  if ((state.cluster?.version ?? 1) < scrubSince) return;
+  if (!hasFeature(state.cluster?.version, "scrub")) return;
   for (const { id } of scrubRowsOf(state))
     if (!state.scrubs.has(id)) tables.putScrub(neverScrubbed(id, stampMicros));
 }

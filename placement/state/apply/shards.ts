@@ -1,6 +1,7 @@
 import {
   compareBytes,
   type GroupId,
+  hasFeature,
   isName,
   isSameRange,
   isVacancy,
@@ -28,9 +29,6 @@ import { mergedRow, obeyTierLabels, tierFieldsOf, withTier } from "./tiers.ts";
  * Applies the commands for keyspaces and shards.
  * @module
  */
-
-/** The cluster version from which deleting a keyspace also retires the children of its unrecorded splits. */
-const retiredChildrenSince = 6;
 
 export function createKeyspace(
   tables: Tables,
@@ -119,7 +117,7 @@ export function deleteKeyspace(
     .map((row) => row.descriptor)
     .filter((shard) => shard.keyspace === c.id)
     .map((shard) => shard.id);
-  const retiresChildren = (state.cluster?.version ?? 1) >= retiredChildrenSince;
+  const retiresChildren = hasFeature(state.cluster?.version, "retiredChildren");
   const ids = [...shards, ...(retiresChildren ? unrecordedChildren(tables, c.id) : [])];
   for (const id of ids) tables.retireShard(id);
   tables.deleteKeyspace(c.id);

@@ -2,7 +2,7 @@
  * Applies the commands for tiers.
  * @module
  */
-import { type GroupId, type KeyspaceDescriptor, type KeyspaceTier, tiersSince } from "#proto";
+import { type GroupId, hasFeature, type KeyspaceDescriptor, type KeyspaceTier } from "#proto";
 import type { CommandOf } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
 import type { ClusterRow, ShardRow } from "../records.ts";
@@ -18,7 +18,7 @@ type TierFields = Pick<ShardRow, "cold" | "quietMs">;
  * something else, and an upgrade must not empty the nodes that have it.
  */
 export function clusterAt({ nodes }: PlacementState, cluster: ClusterRow, version: number): ClusterRow {
-  const gainsTiers = cluster.version < tiersSince && version >= tiersSince;
+  const gainsTiers = !hasFeature(cluster.version, "tiers") && hasFeature(version, "tiers");
   const ignores = gainsTiers && [...nodes.values()].some(hasColdLabel);
   return { ...cluster, version, ...(ignores ? { ignoresTierLabels: true } : {}) };
 }
@@ -40,10 +40,10 @@ export function withTier(
 }
 
 /**
- * From this cluster version, only the event records the change of tier of a keyspace with more shards.
- * Writing a decision for each would stall all members of placement (R13).
+ * Only the event records the change of tier of a keyspace with more shards. Writing a decision for each would
+ * stall all members of placement (R13).
  */
-const decisionsLimit = { since: 8, shardsMax: 2_000 };
+const decidedShardsMax = 2_000;
 
 /** Under `auto`, the shards start on the tier that they had, so the change itself moves nothing. */
 export function setKeyspaceTier(tables: Tables, c: CommandOf<"keyspace.tier">, stampMicros: number): Applied {
@@ -58,7 +58,7 @@ export function setKeyspaceTier(tables: Tables, c: CommandOf<"keyspace.tier">, s
   const event = { atMicros: stampMicros, kind: "keyspace_changed", reason };
   const rows = [...state.shards.values()].filter(({ descriptor }) => descriptor.keyspace === c.id);
   const hasDecisions =
-    rows.length <= decisionsLimit.shardsMax || (state.cluster?.version ?? 1) < decisionsLimit.since;
+    rows.length <= decidedShardsMax || !hasFeature(state.cluster?.version, "tierDecisionsLimit");
   for (const row of rows) {
     putTierFields(tables, row, before === "cold" && c.tier === "auto" ? { cold: true } : {});
     if (hasDecisions) tables.recordDecision(row.descriptor.id, event);

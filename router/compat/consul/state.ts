@@ -1,10 +1,10 @@
 import {
   type Consistency,
+  hasFeature,
   keyAfter,
   consulKeyspace as keyspace,
   noBytes,
   prefixEnd,
-  snapshotsSince,
 } from "#proto";
 import { Problem } from "#router/http";
 import { type KeyRange, Level, type ReadSpec, type ScanIntent, type ScannedItem } from "#router/routing";
@@ -69,7 +69,8 @@ export async function readAtOneInstant(
   const states = await readAll({ consistency });
   const isOneKey = selections.length === 1 && selections[0]?.isSingle === true;
   const isOneInstant = states.every(({ instant }) => instant !== undefined && instant === states[0]?.instant);
-  if (isOneKey || isOneInstant || request.backend.router.clusterVersion() < snapshotsSince) return states;
+  if (isOneKey || isOneInstant || !hasFeature(request.backend.router.clusterVersion(), "snapshots"))
+    return states;
   request.exchange.release();
   try {
     return await snapshots.use(request.calls.leftMs, (snapshot) =>

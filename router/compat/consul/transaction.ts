@@ -1,11 +1,4 @@
-import {
-  commitStepsSince,
-  consulKeyspace as keyspace,
-  leasesSince,
-  snapshotsSince,
-  type TxnResult,
-  txnOpsMax,
-} from "#proto";
+import { hasFeature, consulKeyspace as keyspace, type TxnResult, txnOpsMax } from "#proto";
 import { authorise, authoriseRange, Problem } from "#router/http";
 import type { ScannedItem, TxnRequest } from "#router/routing";
 import type { CompatRequest } from "../service.ts";
@@ -60,7 +53,7 @@ export async function transact(
   const hasTree = operations.some(isOfTree);
   const isReadOnly = operations.every(isReading);
   if (operations.length === 0) return { kind: "done", results: [] };
-  if (isReadOnly && backend.router.clusterVersion() >= snapshotsSince) {
+  if (isReadOnly && hasFeature(backend.router.clusterVersion(), "snapshots")) {
     // Single keys are validated first, because only a write to one of them then costs a snapshot.
     const validated = hasTree ? undefined : await attempt(request, operations);
     return validated ?? (await read(request, operations, snapshots));
@@ -114,7 +107,7 @@ async function attempt(
   const found = await Promise.all(operations.map((operation) => itemsFor(request, operation)));
   const builder = await evaluate(request, operations, found.flat());
   if (builder.rejections.length > 0) return { kind: "rejected", rejections: builder.rejections };
-  const txn = builder.build(request.backend.router.clusterVersion() >= commitStepsSince);
+  const txn = builder.build(hasFeature(request.backend.router.clusterVersion(), "commitSteps"));
   request.check(keyspace, ...txn.then);
   const { succeeded, results } = await commit(request, txn, builder.addsNoData);
   if (succeeded)
@@ -130,7 +123,7 @@ async function evaluate(
   items: readonly ScannedItem[],
 ): Promise<TxnBuilder> {
   const entries = items.map(({ key, stored }) => entryOf(key, stored));
-  const hasLeases = request.backend.router.clusterVersion() >= leasesSince;
+  const hasLeases = hasFeature(request.backend.router.clusterVersion(), "leases");
   const builder = new TxnBuilder(entries, await lockFactsFor(request, operations), hasLeases);
   for (const [at, operation] of operations.entries()) builder.add(operation, at);
   return builder;

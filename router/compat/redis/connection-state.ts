@@ -1,4 +1,4 @@
-import { latin1Of, marksSince } from "#proto";
+import { hasFeature, latin1Of } from "#proto";
 import {
   type Authenticator,
   authorise,
@@ -431,7 +431,7 @@ export class RedisConnectionState {
   #watch([, ...keys]: Arguments, responder: Responder): void {
     if (this.#isInMulti) throw new ReplyError("ERR WATCH inside MULTI is not allowed");
     // Until every node supports the `mark` operation (R11), only the key's revision can be compared.
-    const kind = this.#options.clusterVersion() >= marksSince ? "mark" : "get";
+    const kind = hasFeature(this.#options.clusterVersion(), "marks") ? "mark" : "get";
     const ops = keys.map((key) => ({ kind, key }) as const);
     this.#check({ ops });
     this.#countOperations(ops.length);

@@ -1,7 +1,7 @@
 import {
   type Attribution,
   carriedBytes,
-  commitStepsSince,
+  hasFeature,
   type TxnCompare,
   type TxnOp,
   txnOpsMax,
@@ -102,7 +102,8 @@ export class Pipeline {
       this.transact([work], { keys: keysOf(work), conditions: () => conditions }, (reply) =>
         responder.respond(Array.isArray(reply) ? (reply[0] as Reply) : reply === nullArray ? 0 : reply),
       );
-    } else if (!fitsTransaction(ops) || clusterVersion() < commitStepsSince) this.#addByKey(work, responder);
+    } else if (!fitsTransaction(ops) || !hasFeature(clusterVersion(), "commitSteps"))
+      this.#addByKey(work, responder);
     else if (ops.every(({ kind }) => kind === "put" || kind === "delete")) this.#addWrites(work, responder);
     else if (ops.every(({ kind }) => kind === "get") && choice().freshness.consistency !== "stale")
       this.#addReads(work, responder);

@@ -1,4 +1,4 @@
-import { anyKeySessionsSince, clientSessionsSince, sequenceMax } from "#proto";
+import { hasFeature, sequenceMax } from "#proto";
 import type { Router, SessionWrite } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import type { Exchange } from "../server/exchange.ts";
@@ -54,7 +54,8 @@ function parseSession(header: string): SessionWrite {
 /** The header that offers sessions to a client that sends idempotency keys, and `.all` to a session. */
 export function sessionsOffer({ id, client }: WriteIdentity, router: Pick<Router, "clusterVersion">): string {
   if (id !== undefined)
-    return router.clusterVersion() >= clientSessionsSince ? "Kvorum-Sessions: true\r\n" : "";
-  const mayCoverMore = client?.coversAnyKeys === false && router.clusterVersion() >= anyKeySessionsSince;
+    return hasFeature(router.clusterVersion(), "clientSessions") ? "Kvorum-Sessions: true\r\n" : "";
+  const mayCoverMore =
+    client?.coversAnyKeys === false && hasFeature(router.clusterVersion(), "anyKeySessions");
   return mayCoverMore ? "Kvorum-Sessions: all\r\n" : "";
 }

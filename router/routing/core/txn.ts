@@ -1,12 +1,11 @@
 import {
   type ApplyLimit,
   type Attribution,
-  anyKeySessionsSince,
   type ClientWrite,
   carriedBytes,
-  clientSessionsSince,
-  commitStepsSince,
+  gates,
   hasBasicEncoding,
+  hasFeature,
   type IdempotencyRejection,
   type PlainOperation,
   type Txn,
@@ -24,14 +23,14 @@ import type { TxnRequest } from "./txn-request.ts";
 export interface SessionWrite extends ClientWrite {
   /**
    * The session records the write whatever its keys are. All attempts of a write agree on this, so they look
-   * for its record in one place (R59). Needs `anyKeySessionsSince`.
+   * for its record in one place (R59). Needs `gates.anyKeySessions`.
    */
   readonly coversAnyKeys?: boolean | undefined;
 }
 
 /** The cluster version that a session's write needs. */
 export function sessionSince({ coversAnyKeys }: SessionWrite): number {
-  return coversAnyKeys === true ? anyKeySessionsSince : clientSessionsSince;
+  return coversAnyKeys === true ? gates.anyKeySessions : gates.clientSessions;
 }
 
 /** The argument of `Router.execute`. Keys are user keys, not encoded ones. */
@@ -71,7 +70,7 @@ export type PlainWrite = PlainOperation & { readonly key: Uint8Array };
 export function plainWriteOf({ txn, id }: TxnIntent, clusterVersion = 1): PlainWrite | undefined {
   const op = txn.then[0];
   if (op === undefined || txn.then.length > 1 || txn.mode !== "independent") return undefined;
-  if (op.keyspace !== undefined || (id !== undefined && clusterVersion < clientSessionsSince))
+  if (op.keyspace !== undefined || (id !== undefined && !hasFeature(clusterVersion, "clientSessions")))
     return undefined;
   const isPlainPut = op.kind === "put" && op.lifetime === undefined && hasBasicEncoding(op);
   const isPlain = isPlainPut || op.kind === "delete";
@@ -118,7 +117,7 @@ export function crossShardDetail(txn: Txn, keyspace: KeyspaceRoutes, cache: Rout
   const shards = [...new Set(ids)].sort((a, b) => a - b).join(", ");
   const advice =
     keyspace.descriptor.partition === "hash" ? "; keys with the same {tag} are always in the same shard" : "";
-  return `the keys span shards ${shards}, which needs cluster version ${commitStepsSince}${advice}`;
+  return `the keys span shards ${shards}, which needs cluster version ${gates.commitSteps}${advice}`;
 }
 
 /** Whether a put of the transaction names a lease. */

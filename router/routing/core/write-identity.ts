@@ -35,9 +35,6 @@ export function idempotencyKeyIn({ id, client }: TxnIntent): string | undefined 
   return client === undefined ? id : idempotencyKeyOf(client);
 }
 
-/** The cluster version from which all routers look for a record under a derived idempotency key (R70). */
-export const derivedKeysSince = 6;
-
 /**
  * A second idempotency key for the same request. It keeps the time of a UUIDv7, and its suffix has a leading
  * zero, so it equals neither a client's key nor that of an operation in a batch. Records are stored under it:

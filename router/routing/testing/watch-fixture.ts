@@ -7,7 +7,6 @@ import {
   type ChangesResult,
   type CommitId,
   changesMethod,
-  commitTimesSince,
   compareBytes,
   containsRange,
   decodeChangesRequest,
@@ -17,6 +16,7 @@ import {
   encodeRouteTable,
   encodeValueRow,
   type GroupId,
+  gates,
   inRange,
   type KeyspaceDescriptor,
   kvMethods,
@@ -89,7 +89,7 @@ export class WatchFixture extends Fixture {
 
   /** @param boundaries - the shard boundaries, as keys of a range keyspace */
   constructor(random: Random, boundaries: readonly string[] = [], options: Partial<RouterOptions> = {}) {
-    const all = { clusterVersion: () => commitTimesSince, ...options };
+    const all = { clusterVersion: () => gates.commitTimes, ...options };
     super([], all);
     this.#options = all;
     this.#random = random;

@@ -1,9 +1,9 @@
 import {
-  clusterClockSince,
   encodeHistoryLimits,
   encodeTrimVersions,
   type GroupId,
   type HistoryLimits,
+  hasFeature,
   type KeyspaceDescriptor,
   trimSlicesMax,
 } from "#proto";
@@ -120,7 +120,7 @@ export class VersionKeeper {
       (saved.bytes - before.bytes) / versionSlice.bytes,
     );
     const slices = Math.min(2 + Math.floor(sweepLead * savedSlices), trimSlicesMax);
-    const isKnown = this.#time.clusterVersion() >= clusterClockSince;
+    const isKnown = hasFeature(this.#time.clusterVersion(), "clusterClock");
     return encodeTrimVersions(slices, isKnown ? steadyMicros : undefined);
   }
 

@@ -15,15 +15,14 @@ import {
   encodeIdempotencyLimits,
   type GroupId,
   hasClientIdentity,
+  hasFeature,
   type IdempotencyLimits,
   type KeepHistory,
   operationTags,
   ProtocolError,
-  rebuildWritesSince,
   requestedShard,
   requestHeaderBytes,
   type ShardDescriptor,
-  separateResultsSince,
   untimedStepDetail,
   type WriteResponse,
   type WriteResult,
@@ -236,7 +235,7 @@ export class WriteHandler {
   /** Replicas must retain the same records, so changed limits go through the log, ahead of the write. */
   #proposeLimits({ group, idempotency: { limits } }: ShardStateMachine): void {
     const { keepMs, keepPerShard } = this.#gate.settings().requestLimits ?? limits;
-    const separatesResults = this.#gate.clusterVersion() >= separateResultsSince;
+    const separatesResults = hasFeature(this.#gate.clusterVersion(), "separateResults");
     const isSame = keepMs === limits.keepMs && keepPerShard === limits.keepPerShard;
     if (isSame && (limits.separatesResults === true || !separatesResults)) return;
     this.#host.propose(group, encodeIdempotencyLimits({ keepMs, keepPerShard, separatesResults }), () => {});
@@ -335,7 +334,7 @@ export class WriteHandler {
     if (routes === undefined) return undefined;
     if (isForeignWrite(command, routes)) return { kind: "standby" };
     const detail = closureReason(command, isRebuild, routes);
-    if (detail === undefined || this.#gate.clusterVersion() < rebuildWritesSince) return undefined;
+    if (detail === undefined || !hasFeature(this.#gate.clusterVersion(), "rebuildWrites")) return undefined;
     // The router retries, because the outdated routes may be this node's.
     return { kind: "not_now", detail };
   }

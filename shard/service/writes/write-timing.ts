@@ -1,4 +1,4 @@
-import { type GroupId, type LeaderTiming, leaderTimingSince, type WriteResponse } from "#proto";
+import { type GroupId, hasFeature, type LeaderTiming, type WriteResponse } from "#proto";
 import type { Clock } from "#runtime";
 
 /** A write that spends less time on its leader is not reported on. */
@@ -45,7 +45,7 @@ export class WriteTiming {
     const { queueMs = 0, snapshotMs = 0, lockMs = 0 } = waits ?? {};
     if (
       queueMs + snapshotMs + lockMs + commitMs < reportedMsMin ||
-      this.#clusterVersion() < leaderTimingSince
+      !hasFeature(this.#clusterVersion(), "leaderTiming")
     )
       return response;
     return { ...response, timing: { queueMs, snapshotMs, lockMs, commitMs } };

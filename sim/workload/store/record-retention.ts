@@ -1,5 +1,5 @@
 /** The check that large results and reads evict no idempotency record (R69). @module */
-import { emptyTxn, separateResultsSince, type TxnOp } from "#proto";
+import { emptyTxn, hasFeature, type TxnOp } from "#proto";
 import { type Procedure, sleep, type TxnOutcome, wait } from "#router/routing";
 import type { VirtualClock } from "#runtime";
 import { Violation } from "../../checker/violation.ts";
@@ -25,7 +25,7 @@ export function* checkRecordRetention(clock: VirtualClock, endpoint: Endpoint): 
       endpoint.request<boolean>(
         ({ router }, respond) =>
           router.admin(request, 5000, ({ kind }) =>
-            respond(kind === "ok" && router.clusterVersion() >= separateResultsSince),
+            respond(kind === "ok" && hasFeature(router.clusterVersion(), "separateResults")),
           ),
         done,
       ),

@@ -1,4 +1,4 @@
-import { anyKeySessionsSince, txnItems } from "#proto";
+import { hasFeature, txnItems } from "#proto";
 import {
   all,
   type Failure,
@@ -186,7 +186,7 @@ export class StoreClient {
   #execute(intent: TxnIntent, reservation: string | undefined): RouterRequest<TxnOutcome> {
     const { count, clientSession } = this.context;
     return ({ router, services }, done) => {
-      clientSession.isOfferedAll ||= router.clusterVersion() >= anyKeySessionsSince;
+      clientSession.isOfferedAll ||= hasFeature(router.clusterVersion(), "anyKeySessions");
       const { reservations } = services;
       let isHeld = false;
       const execute = (passed: TxnIntent): void => {

@@ -1,4 +1,4 @@
-import { auditSince } from "#proto";
+import { gates, hasFeature } from "#proto";
 import type { AdminOutcome } from "#router/routing";
 import { Problem } from "../../api/problem.ts";
 import { authorise } from "../../auth/access.ts";
@@ -28,8 +28,8 @@ export function serveAudit(exchange: Exchange, { router, services }: Backend, no
     throw badParameter("cursor", "must be the cursor of a page of audit records");
   const timeoutMs = query.timeoutMs();
   const version = router.clusterVersion();
-  if (version < auditSince) {
-    const reason = `the audit log needs cluster version ${auditSince}, but the cluster is at version ${version}: upgrade every node and router first`;
+  if (!hasFeature(version, "audit")) {
+    const reason = `the audit log needs cluster version ${gates.audit}, but the cluster is at version ${version}: upgrade every node and router first`;
     throw new Problem("blocked", reason, { fields: { blockers: [{ reason }] } });
   }
   const request = { operation: "audit.list", parameters: { since, until, by, type, limit, cursor } };

@@ -1,6 +1,5 @@
-import { type Attribution, batchIdempotencyKey, type TxnOpSuccess, txnsSince } from "#proto";
+import { type Attribution, batchIdempotencyKey, gates, hasFeature, type TxnOpSuccess } from "#proto";
 import {
-  derivedKeysSince,
   executeGroup,
   executeInBulk,
   executeOps,
@@ -59,12 +58,12 @@ export class BatchHandler {
     const id = idempotencyKey(exchange);
     const attribution = readAttribution(exchange);
     // An earlier cluster version has no command for several operations (R11).
-    const isBulk = readBulk(exchange) && this.#options.router.clusterVersion() >= txnsSince;
+    const isBulk = readBulk(exchange) && hasFeature(this.#options.router.clusterVersion(), "txns");
     const freshness = readFreshness(query);
     const operations = listOf(parse()).map((value, i) => readOperation(value, `ops[${i}]`, rules));
     const sizes = query.take("groups");
-    if (sizes !== undefined && this.#options.router.clusterVersion() < derivedKeysSince)
-      throw badParameter("groups", `needs cluster version ${derivedKeysSince}`);
+    if (sizes !== undefined && !hasFeature(this.#options.router.clusterVersion(), "derivedKeys"))
+      throw badParameter("groups", `needs cluster version ${gates.derivedKeys}`);
     const groups = sizes === undefined ? undefined : readGroups(sizes, operations);
     exchange.countOperations(operations.length);
     const isRead = operations.every(({ name }) => name === "get");

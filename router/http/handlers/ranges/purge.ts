@@ -2,7 +2,7 @@
  * `purge=true` on a delete: after the delete, the versions of its keys are erased too.
  * @module
  */
-import { commitTimesSince } from "#proto";
+import { gates, hasFeature } from "#proto";
 import type { PurgeIntent, PurgeOutcome, Router } from "#router/routing";
 import type { Clock } from "#runtime";
 import { Problem } from "../../api/problem.ts";
@@ -31,8 +31,8 @@ export class PurgeRequest {
    */
   constructor(options: PurgeOptions, intent: PurgeIntent) {
     const version = options.router.clusterVersion();
-    if (version < commitTimesSince) {
-      const detail = `purge needs cluster version ${commitTimesSince}, and the cluster is at ${version}: a node runs an older version`;
+    if (!hasFeature(version, "commitTimes")) {
+      const detail = `purge needs cluster version ${gates.commitTimes}, and the cluster is at ${version}: a node runs an older version`;
       throw new Problem("unavailable", detail, { outcome: "not_applied" });
     }
     this.#options = options;

@@ -1,4 +1,4 @@
-import { type AuditEntry, type AuditType, auditSince, auditTypes, formatTime } from "#proto";
+import { type AuditEntry, type AuditType, auditTypes, formatTime, hasFeature } from "#proto";
 import type { Cancel, Clock, Logger, Random } from "#runtime";
 import type { Admin } from "../../core/calls/admin-call.ts";
 import { AuditOutbox } from "./outbox.ts";
@@ -47,7 +47,7 @@ export interface AuditLogOptions {
 }
 
 /**
- * A process's side of the audit log (R84). Every record goes to the process's log and, from `auditSince` on,
+ * A process's side of the audit log (R84). Every record goes to the process's log and, from `gates.audit` on,
  * to placement.
  */
 export class AuditLog {
@@ -122,7 +122,7 @@ export class AuditLog {
 
   /** The `audit` of an admin request: what placement stores if it applies the change. */
   ifApplied(subject: AuditTrail | AuditEvent): readonly AuditEntry[] | undefined {
-    if (this.#options.clusterVersion() < auditSince) return undefined;
+    if (!hasFeature(this.#options.clusterVersion(), "audit")) return undefined;
     const entry = "entry" in subject ? subject.entry : this.#entryOf(subject);
     return [{ ...entry, version: appliedVersion, outcome: "ok" }];
   }
@@ -205,7 +205,7 @@ export class AuditLog {
     const { key, version: _, atMicros, ...fields } = entry;
     this.#options.logger.info({ audit: { key, time: formatTime(atMicros), ...fields } }, "audit");
     // An older placement leader knows no audit log (R11).
-    if (this.#options.clusterVersion() < auditSince || this.#outbox.add(entry)) return;
+    if (!hasFeature(this.#options.clusterVersion(), "audit") || this.#outbox.add(entry)) return;
     // An operation publishes its start and its result, which count as one record.
     if (entry.outcome === "started") return;
     this.stats.dropped += 1;

@@ -1,8 +1,8 @@
 import {
   addressOf,
+  hasFeature,
   type NodeId,
   ProtocolError,
-  storedTokensSince,
   type TokenReply,
   type TokenRequest,
   tokenListCodec,
@@ -84,7 +84,7 @@ export class TokenSync {
    */
   notReadyReasons(): readonly string[] {
     const { clock, clusterVersion } = this.#options;
-    const isMissing = this.table.version === undefined && clusterVersion() >= storedTokensSince;
+    const isMissing = this.table.version === undefined && hasFeature(clusterVersion(), "storedTokens");
     if (isMissing && clock.nowMs() < this.#unreadyUntilMs) return ["the stored tokens are not loaded"];
     this.#unreadyUntilMs = Number.NEGATIVE_INFINITY;
     return [];
@@ -100,7 +100,7 @@ export class TokenSync {
     const { clock, clusterVersion } = this.#options;
     const { table } = this;
     // No token is stored below this version, and an older node cannot serve the request (R11).
-    const isTooEarly = clusterVersion() < storedTokensSince;
+    const isTooEarly = !hasFeature(clusterVersion(), "storedTokens");
     if (isTooEarly) this.#confirmedAtMs = clock.nowMs();
     const to = isTooEarly ? undefined : (this.#leader ?? this.#nextMember());
     if (to === undefined) return this.#pollLater();

@@ -1,4 +1,4 @@
-import { commitTimesSince, formatTime, type KeyspaceDescriptor, keepsHistory } from "#proto";
+import { formatTime, gates, hasFeature, type KeyspaceDescriptor, keepsHistory } from "#proto";
 import type { Failure } from "../outcome.ts";
 
 /**
@@ -13,7 +13,7 @@ export function beforeWindow(micros: number, earliestMicros: number): Failure {
 
 /**
  * Returns the reason, if the router knows one, why a keyspace's past cannot be read. A node below
- * `commitTimesSince` would ignore the time, and return the present.
+ * `gates.commitTimes` would ignore the time, and return the present.
  * @param micros - undefined for a listing without a latest time
  */
 export function checkPast(
@@ -22,8 +22,8 @@ export function checkPast(
   micros: number | undefined,
 ): Failure | undefined {
   const { name, recoveredMicros = 0 } = keyspace;
-  if (clusterVersion < commitTimesSince) {
-    const detail = `key history needs cluster version ${commitTimesSince}, and the cluster is at ${clusterVersion}: a node runs an older version`;
+  if (!hasFeature(clusterVersion, "commitTimes")) {
+    const detail = `key history needs cluster version ${gates.commitTimes}, and the cluster is at ${clusterVersion}: a node runs an older version`;
     return { kind: "failed", code: "unavailable", detail, attempts: 0 };
   }
   if (!keepsHistory(keyspace)) {

@@ -2,10 +2,10 @@ import { describe, expect, it } from "vitest";
 import {
   appendReadRejection,
   ByteWriter,
-  cutLabelsSince,
   cutMethod,
   decodeCutRequest,
   emptyTxn,
+  gates,
   kvMethods,
 } from "#proto";
 import {
@@ -40,7 +40,7 @@ class Outage extends Fixture {
   readonly outcomes: ({ readonly kind: string } & Partial<Omit<Failure, "kind">>)[] = [];
 
   constructor() {
-    super([], { limits: { requests: 100, bytes: 2 ** 20 }, clusterVersion: () => cutLabelsSince });
+    super([], { limits: { requests: 100, bytes: 2 ** 20 }, clusterVersion: () => gates.cutLabels });
     const routes = [
       { shard: shard(healthy, 0, 256, { end: middle }), leader: 1 },
       { shard: shard(failing, 0, 256, { start: middle }), leader: 2 },

@@ -4,6 +4,7 @@ import {
   type Code,
   type CommitResponse,
   decodeCommitResponse,
+  hasFeature,
   isVacancy,
   type KvOperation,
   kvMethods,
@@ -13,7 +14,6 @@ import {
   type OverloadMechanism,
   ProtocolError,
   readWriteResponse,
-  rebuildWritesSince,
   standbyText,
   type TxnResult,
   type WriteResponse,
@@ -106,7 +106,7 @@ export class WriteCall extends Call {
   }
 
   override get method(): number {
-    const isMarked = this.isRebuild && this.context.clusterVersion() >= rebuildWritesSince;
+    const isMarked = this.isRebuild && hasFeature(this.context.clusterVersion(), "rebuildWrites");
     return isMarked ? kvMethods.rebuildWrite : kvMethods.write;
   }
 

@@ -1,4 +1,4 @@
-import { type NodeId, otherShardsMax, sharedScansSince } from "#proto";
+import { hasFeature, type NodeId, otherShardsMax } from "#proto";
 import type { Context } from "../../core/calls/call.ts";
 import { chooseReplica } from "../../core/calls/replica-choice.ts";
 import type { Failure, PageOutcome } from "../../core/outcome.ts";
@@ -58,7 +58,8 @@ export class PageRound<Part> {
     const { mayShare, shardsAtOnce = requests.size } = this.#options;
     const isWhole = requests.size > 1 && shardsAtOnce >= requests.size;
     const isShort = requests.size <= sharedPagesMax;
-    const isShared = mayShare && isWhole && isShort && this.#context.clusterVersion() >= sharedScansSince;
+    const isShared =
+      mayShare && isWhole && isShort && hasFeature(this.#context.clusterVersion(), "sharedScans");
     const planned = this.#plan(requests, isShared);
     this.#missingPages = requests.size;
     this.#unstarted = planned.splice(shardsAtOnce).reverse();

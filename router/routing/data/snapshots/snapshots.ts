@@ -3,11 +3,11 @@ import {
   type CutOwnership,
   type CutStep,
   compareBytes,
-  cutLabelsSince,
+  gates,
+  hasFeature,
   hexOf,
   type KeyspaceDescriptor,
   noBytes,
-  snapshotsSince,
   snapshotTtlMsMax,
   systemKeyspace,
 } from "#proto";
@@ -121,7 +121,7 @@ export class Snapshots {
     done: (outcome: ListOutcome) => void,
   ): void {
     const list = (admitted: Admitted): Procedure<ListOutcome> => this.#list(admitted, request.keyspace);
-    this.#run(request, list, done, cutLabelsSince, "lists of snapshots");
+    this.#run(request, list, done, gates.cutLabels, "lists of snapshots");
   }
 
   /** A snapshot's range and keyspace names (undefined for each unknown one); undefined for an invalid id. */
@@ -267,7 +267,7 @@ export class Snapshots {
     return outcome.results;
   }
 
-  readonly #hasLabels = (): boolean => this.#options.clusterVersion() >= cutLabelsSince;
+  readonly #hasLabels = (): boolean => hasFeature(this.#options.clusterVersion(), "cutLabels");
 
   /** Admits a request, and runs its procedure. */
   #run<Outcome>(
@@ -291,7 +291,7 @@ export class Snapshots {
   }
 
   /** An older node would not know the steps, and would read its live rows in place of a cut (R11). */
-  #versionFailure(since = snapshotsSince, what = "snapshots"): Failure | undefined {
+  #versionFailure(since: number = gates.snapshots, what = "snapshots"): Failure | undefined {
     const version = this.#options.clusterVersion();
     if (version >= since) return undefined;
     const detail = `${what} need cluster version ${since}, and the cluster is at ${version}: a node runs an older version`;

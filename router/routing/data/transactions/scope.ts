@@ -3,6 +3,7 @@ import {
   encodeMember,
   equalBytes,
   type Fingerprint,
+  hasFeature,
   timeOfId,
   txnReadBytesMax,
   type Vote,
@@ -10,7 +11,7 @@ import {
 import type { Context } from "../../core/calls/call.ts";
 import { type Failure, isIdempotencyConflict, type TxnOutcome } from "../../core/outcome.ts";
 import { type Procedure, rejection, start } from "../../core/procedure.ts";
-import { derivedIdempotencyKey, derivedKeysSince } from "../../core/write-identity.ts";
+import { derivedIdempotencyKey } from "../../core/write-identity.ts";
 import { Coordinator, type CoordinatorSpec, undecided } from "./coordinator.ts";
 import { fingerprintOfRequest, homeOf, type Resolved, scopeOf, type Target } from "./plan.ts";
 import type { StepResult, StepSender } from "./step-sender.ts";
@@ -118,7 +119,7 @@ class BoundTransaction {
   }
 
   get #mayDerive(): boolean {
-    return this.#through.clusterVersion() >= derivedKeysSince;
+    return hasFeature(this.#through.clusterVersion(), "derivedKeys");
   }
 
   /**

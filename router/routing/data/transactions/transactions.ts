@@ -1,10 +1,10 @@
 import {
   type Code,
-  commitStepsSince,
   encodeTxn,
+  gates,
+  hasFeature,
   inRange,
   type Provenance,
-  stepOptionsSince,
   systemKeyspace,
   txnKeys,
   untimedStepDetail,
@@ -150,7 +150,7 @@ export class Transactions {
   }
 
   #canSpan({ intent, maySpan }: Admitted): boolean {
-    return maySpan && intent.txn.mode !== "independent" && this.#clusterVersion() >= commitStepsSince;
+    return maySpan && intent.txn.mode !== "independent" && hasFeature(this.#clusterVersion(), "commitSteps");
   }
 
   /** Handles a response to the single entry that is no result: the shards are not as the cache had them. */
@@ -193,7 +193,7 @@ export class Transactions {
       outcome: "not_applied",
     });
     if (!this.#canSpan(admitted)) {
-      const needed = `cluster version ${commitStepsSince}: upgrade every node and router`;
+      const needed = `cluster version ${gates.commitSteps}: upgrade every node and router`;
       return rejected("cross_shard", `a transaction over ranges or several keyspaces needs ${needed}`);
     }
     stats.crossShardTxns++;
@@ -224,7 +224,7 @@ export class Transactions {
       hasOptions: provenance !== undefined,
       provenance,
     });
-    if (this.#clusterVersion() < stepOptionsSince) {
+    if (!hasFeature(this.#clusterVersion(), "stepOptions")) {
       const outcome = yield* coordinate(through, specOf(undefined));
       // A shard that keeps history shows that the version has risen, which this router has yet to learn.
       // Only the text identifies that rejection, because the shard may be of release 406752c1.

@@ -1,9 +1,9 @@
 // @module-tag slow
 import { describe, expect, it } from "vitest";
-import type { Change } from "#proto";
+import { type Change, gates } from "#proto";
 import { type Random, seededRandom } from "#runtime";
 import { everything, TestWatcher, WatchFixture } from "../../testing/watch-fixture.ts";
-import { decodeToken, layoutsSince, tokenCharsMax } from "./token.ts";
+import { decodeToken, tokenCharsMax } from "./token.ts";
 
 const name = ({ key, revision }: Change): string => `${Buffer.from(key)}@${revision}`;
 const keysOf = (count: number) => Array.from({ length: count }, (_, i) => `k${String(i).padStart(3, "0")}`);
@@ -15,7 +15,7 @@ class Client {
   readonly fixture: WatchFixture;
   readonly connections: TestWatcher[];
 
-  constructor(boundaries: readonly string[], random = seededRandom(1), version = layoutsSince) {
+  constructor(boundaries: readonly string[], random = seededRandom(1), version: number = gates.layouts) {
     this.fixture = new WatchFixture(random, boundaries, { clusterVersion: () => version });
     this.connections = [new TestWatcher(this.fixture, everything)];
     this.fixture.clock.advance(1_000);
@@ -151,7 +151,7 @@ describe("R111: a plain watch", () => {
 
   it("reports all shards as behind if it cannot pass the unavailable one", () => {
     const keys = keysOf(100);
-    const client = new Client(keys.slice(1), seededRandom(1), layoutsSince - 1);
+    const client = new Client(keys.slice(1), seededRandom(1), gates.layouts - 1);
     client.setDown(true, keys[0]!);
     client.putEach(keys.slice(1));
     client.fixture.clock.advance(reportedMs);

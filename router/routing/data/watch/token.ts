@@ -17,12 +17,9 @@ export interface TokenContent {
   readonly origin?: number | undefined;
   /** Progress through the initial state, while that is being delivered. */
   readonly iterator?: KeyPosition | undefined;
-  /** Absent below `layoutsSince`. */
+  /** Absent below `gates.layouts`. */
   readonly layout?: TokenLayout | undefined;
 }
-
-/** The cluster version from which a token has its layout. */
-export const layoutsSince = 9;
 
 /** What lets a watch resume while some of its shards are unavailable (R111). */
 export interface TokenLayout {

@@ -1,4 +1,4 @@
-import type { Change, GroupId, ShardDescriptor } from "#proto";
+import { type Change, type GroupId, hasFeature, type ShardDescriptor } from "#proto";
 import { invariant } from "#runtime";
 import {
   BaseWatch,
@@ -15,7 +15,7 @@ import { InitialState, putOf } from "./initial-state.ts";
 import { KeyIterator } from "./key-iterator.ts";
 import { listedShardsMax, PositionTracker, sharesShard, type WatchPosition } from "./position-tracker.ts";
 import { ShardCursor } from "./shard-cursor.ts";
-import { digestOf, encodeToken, layoutsSince, type TokenContent, type TokenLayout } from "./token.ts";
+import { digestOf, encodeToken, type TokenContent, type TokenLayout } from "./token.ts";
 
 /** If a token cannot list all shards, clocks are bumped before its low watermark is this old, in µs. */
 const floorAgeMax = 30_000_000;
@@ -161,7 +161,7 @@ export class Watch extends BaseWatch {
     const canHold = (cursor: ShardCursor): boolean =>
       isOnlyCursor(cursor, this.cursors) && this.#tracker.isPastLastLog(cursor);
     if (behind.length === 0 || behind.length === tracked.length || heldCount > heldBackMax) return false;
-    if (this.context.clusterVersion() < layoutsSince || !behind.every(canHold)) return false;
+    if (!hasFeature(this.context.clusterVersion(), "layouts") || !behind.every(canHold)) return false;
     this.savePosition();
     for (const cursor of behind) this.#heldBack.add(cursor);
     return true;
@@ -278,7 +278,7 @@ export class Watch extends BaseWatch {
 
   #layoutOf(position: WatchPosition): TokenLayout | undefined {
     // A token with held-back shards proves the version, which this router may not have learned yet.
-    if (this.context.clusterVersion() < layoutsSince && this.#heldBack.isEmpty) return undefined;
+    if (!hasFeature(this.context.clusterVersion(), "layouts") && this.#heldBack.isEmpty) return undefined;
     return {
       digest: digestOf(this.cursors),
       isDirect: this.#tracker.isDirect(this.#tracked, position),

@@ -1,4 +1,4 @@
-import { type Code, commitTimesSince, equalBytes, type KeyspaceDescriptor } from "#proto";
+import { type Code, equalBytes, gates, hasFeature, type KeyspaceDescriptor } from "#proto";
 import type { Context } from "../../core/calls/call.ts";
 import { originOf } from "../../core/routes/origin.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
@@ -126,8 +126,8 @@ export class Watches {
     selection: Selection,
   ): OrderedPosition | Rejection | undefined {
     const version = this.#clusterVersion();
-    if (version < commitTimesSince) {
-      const detail = `watches in commit order need cluster version ${commitTimesSince}, and the cluster is at ${version}: a node runs an older version`;
+    if (!hasFeature(version, "commitTimes")) {
+      const detail = `watches in commit order need cluster version ${gates.commitTimes}, and the cluster is at ${version}: a node runs an older version`;
       return { code: "unavailable", detail };
     }
     if (from !== undefined) return this.#check(decodeOrderedToken(from), keyspace, selection);

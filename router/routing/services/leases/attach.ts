@@ -1,6 +1,7 @@
 import {
   type Branch,
   encodeMember,
+  hasFeature,
   type LeaseId,
   latin1Of,
   leaseKeysMax,
@@ -13,7 +14,7 @@ import type { TxnOutcome } from "../../core/outcome.ts";
 import { all, type Procedure, rejection, wait } from "../../core/procedure.ts";
 import type { TxnIntent } from "../../core/txn.ts";
 import type { TxnRequest } from "../../core/txn-request.ts";
-import { derivedIdempotencyKey, derivedKeysSince, idempotencyKeyIn } from "../../core/write-identity.ts";
+import { derivedIdempotencyKey, idempotencyKeyIn } from "../../core/write-identity.ts";
 import type { Calls } from "./calls.ts";
 import { readMembers } from "./members.ts";
 import type { Pruner } from "./pruner.ts";
@@ -63,7 +64,7 @@ export class Attacher {
   }
 
   get #maySecondTry(): boolean {
-    return this.#clusterVersion() >= derivedKeysSince;
+    return hasFeature(this.#clusterVersion(), "derivedKeys");
   }
 
   /**

@@ -1,10 +1,9 @@
 import { createHash } from "node:crypto";
 import {
-  derivedLeaseIdsSince,
   encodeLeaseMembers,
+  hasFeature,
   type LeaseId,
   leaseIdOfHex,
-  leaseOwnersSince,
   leaseRowKey,
   lifetimeOf,
   type TxnResult,
@@ -69,7 +68,7 @@ export class Granter {
     const withDrawnId = (): Procedure<Lease> => this.#createWithDrawnId(calls, intent, id);
     if (timeOfId(Buffer.from(id)) === undefined) return yield* withDrawnId();
     const withDerivedId = (): Procedure<Lease> => this.#create(calls, intent, deriveId(id));
-    const mayDerive = this.#clusterVersion() >= derivedLeaseIdsSince;
+    const mayDerive = hasFeature(this.#clusterVersion(), "derivedLeaseIds");
     const outcome = yield* attempt(mayDerive ? withDerivedId() : withDrawnId());
     if (!isIdempotencyConflict(outcome)) return orFail<Lease>(outcome);
     // The first attempt may have taken the other form, at a router that knew another cluster version. Both
@@ -85,7 +84,7 @@ export class Granter {
   *#create(calls: Calls, intent: GrantIntent, candidate: Candidate): Procedure<Lease> {
     const { lease } = candidate;
     // An older router would not recognise its retry of a grant that names an owner.
-    const owner = this.#clusterVersion() >= leaseOwnersSince ? intent.owner : undefined;
+    const owner = hasFeature(this.#clusterVersion(), "leaseOwners") ? intent.owner : undefined;
     const excess = owner && (yield* this.#limit.take(owner, lease, calls.leftMs));
     // The lease that has reached the limit may be this one, from an attempt whose response was lost.
     if (excess !== undefined && (intent.id === undefined || (yield* findLease(calls, lease)) === undefined))

@@ -1,10 +1,11 @@
 import {
   decodeLeaseMembers,
+  gates,
+  hasFeature,
   keyAfter,
   type LeaseId,
   type LeaseMember,
   leaseRowKey,
-  leasesSince,
 } from "#proto";
 import type { Random } from "#runtime";
 import { standbyFailure } from "../../core/admission/standby-gate.ts";
@@ -152,9 +153,9 @@ export class Leases {
     procedure: (calls: Calls) => Procedure<Outcome | Failure>,
     done: (outcome: Outcome | Failure) => void,
   ): void {
-    if (this.#options.clusterVersion() >= leasesSince)
+    if (hasFeature(this.#options.clusterVersion(), "leases"))
       return run(procedure(new Calls(this.#options, timeoutMs, requester)), done);
-    const detail = `leases need cluster version ${leasesSince}: upgrade every node and router`;
+    const detail = `leases need cluster version ${gates.leases}: upgrade every node and router`;
     done(rejection("unavailable", detail).failure);
   }
 

@@ -2,12 +2,13 @@ import {
   addressOf,
   decodeReservationResult,
   encodeReservationRequest,
+  gates,
+  hasFeature,
   type NodeId,
   type ReservationRequest,
   type ReservationResult,
   reservationLimits,
   reservationMethods,
-  reservationsSince,
 } from "#proto";
 import { Places } from "../../core/admission/reserve.ts";
 import type { Context } from "../../core/calls/call.ts";
@@ -103,8 +104,8 @@ export class Reservations {
   #send(request: ReservationRequest, timeoutMs: number, done: (outcome: ReserveOutcome) => void): void {
     const { clock, peers, rpc } = this.#context;
     const version = this.#clusterVersion();
-    if (version < reservationsSince)
-      return done(unavailable(`reservations need cluster version ${reservationsSince}, not ${version}`));
+    if (!hasFeature(version, "reservations"))
+      return done(unavailable(`reservations need cluster version ${gates.reservations}, not ${version}`));
     const node = this.#queueNode();
     if (node === undefined) return done(unavailable("no node responds"));
     const sentAtMs = clock.nowMs();

@@ -1,4 +1,4 @@
-import { type ApiType, archivesSince, type Code, standbyPositionKey, systemKeyspace } from "#proto";
+import { type ApiType, type Code, gates, hasFeature, standbyPositionKey, systemKeyspace } from "#proto";
 import type { Cancel, Random } from "#runtime";
 import type { AdminOutcome } from "../../core/calls/admin-call.ts";
 import type { Failure } from "../../core/outcome.ts";
@@ -173,7 +173,7 @@ export class Standby {
 
   *#contact(calls: Calls, report: ApiType<"ReplayerReport">): Procedure<Advanced> {
     const { cache, clock, clusterVersion } = this.#options;
-    if (clusterVersion() < archivesSince) throw rejection("blocked", contactVersionText);
+    if (!hasFeature(clusterVersion(), "archives")) throw rejection("blocked", contactVersionText);
     if (!cache.isStandby) throw rejection("conflict", notStandbyText);
     const time = clock.wallMicros();
     const { revision, position } = yield* this.#readPosition(calls);
@@ -273,7 +273,7 @@ export class Standby {
 }
 
 const notStandbyText = "this cluster is not a standby";
-const contactVersionText = `a replayer's contact needs cluster version ${archivesSince}: upgrade every node and router first`;
+const contactVersionText = `a replayer's contact needs cluster version ${gates.archives}: upgrade every node and router first`;
 const movedText = "the standby's position has changed";
 const loadingText =
   "the standby is loading, so its data is no state of the source: wait, or promote it anyway with force";
@@ -307,7 +307,10 @@ function* admin(calls: Calls, operation: string, parameters: Record<string, unkn
   if (result.kind === "ok") return result.body;
   // A placement leader of an earlier release has no such operation.
   if (result.code === "no_such_route")
-    throw rejection("blocked", "a standby needs cluster version 6: upgrade every node and router first");
+    throw rejection(
+      "blocked",
+      `a standby needs cluster version ${gates.standby}: upgrade every node and router first`,
+    );
   throw failed(result.code, result.detail, result.outcome ?? "not_applied");
 }
 
