@@ -9,7 +9,7 @@ const bare = (code: string): string => code.replace(/\s+/g, " ").trim();
 
 const examples = readdirSync(here, { recursive: true, encoding: "utf8" })
   .filter((name) => name.endsWith(".ts"))
-  .concat("../../adapters/adapters.test.ts")
+  .concat("../../adapters/adapters.isolated.test.ts")
   .map((name) => bare(read(name)))
   .join("\n");
 

@@ -1,7 +1,7 @@
 // @module-tag slow
 /**
  * Follows each piece of advice that a damaged node gives, as docs/guides/damage.md describes it.
- * `node/damage/release.test.ts` has the shard without a quorum, and `damage.test.ts` the only node.
+ * `node/damage/release.cluster.test.ts` has the shard without a quorum, and `damage.test.ts` the only node.
  */
 import { randomBytes } from "node:crypto";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";

@@ -27,30 +27,23 @@ it("npm test and npm run test:slow run every project once", () => {
   expect(named.toSorted()).toEqual(projects.toSorted());
 });
 
-const socket = 'import { connect } from "node:net";';
-const harness = 'import {\n  start,\n} from "./testing/harness.ts";';
-
 it.each([
-  ["a/x.test.ts", 'import { x } from "./x.ts";', "unit"],
-  ["a/x.test.ts", 'import type { Socket } from "node:net";', "unit"],
-  ["a/x.test.ts", harness, "cluster"],
-  ["a/x.fuzz.test.ts", harness, "fuzz"],
-  ["a/x.fuzz.test.ts", socket, "system"],
-  ["a/x.test.ts", 'import { listen } from "./testing/fixture.ts";', "system"],
-  ["a/x.test.ts", ["vi", "stubEnv()"].join("."), "isolated"],
-  ["a/x.test.ts", "// test project: cluster", "cluster"],
-  ["test/integration/x.test.ts", socket, "integration"],
-])("%s with %j belongs to %s", (file, source, project) => {
-  const sources: Record<string, string> = {
-    [file]: source,
-    "a/x.ts": socket,
-    "a/testing/fixture.ts": socket,
-  };
-  expect(projectOf(file, (path) => sources[path] ?? "")).toBe(project);
+  ["a/x.test.ts", "unit"],
+  ["a/cluster.test.ts", "unit"],
+  ["a/x.cluster.test.ts", "cluster"],
+  ["a/x.fuzz.isolated.test.mjs", "isolated"],
+  ["node/tests/x.test.ts", "cluster"],
+  ["node/tests/x.system.test.ts", "system"],
+  ["test/integration/x.test.ts", "integration"],
+])("%s belongs to %s", (file, project) => {
+  expect(projectOf(file)).toBe(project);
 });
 
-it("an override that names no project is an error", () => {
-  expect(() => projectOf("a/x.test.ts", () => "// test project: slow")).toThrow(/unknown test project/);
+it("a file that changes global state has a process of its own", () => {
+  const globalChange =
+    /\bvi\.(mock|doMock|resetModules|stubEnv|stubGlobal|useFakeTimers|spyOn\((globalThis|process))/;
+  const shared = [...filesByProject(fileURLToPath(root))].filter(([project]) => project !== "isolated");
+  expect(shared.flatMap(([, files]) => files).filter((file) => globalChange.test(read(file)))).toEqual([]);
 });
 
 const [whollySlow, partlySlow, notSlow] = [

@@ -1,10 +1,10 @@
 /**
- * Assigns every test file to one vitest project. The rules read a file's name and imports, so a test that
- * moves keeps its project. A comment line `// test project: NAME` overrides them.
+ * Assigns every test file to one vitest project. A file names its project by a suffix, as in
+ * `real-files.system.test.ts`, or takes that of its folder.
  * @module
  */
 import { readFileSync } from "node:fs";
-import { join, posix } from "node:path";
+import { join } from "node:path";
 import { listFiles } from "./files.ts";
 
 /**
@@ -29,53 +29,24 @@ export const projects = [
   "timing",
 ] as const;
 
-/** Returns the content of a file, given its path relative to the repository. */
-export type ReadFile = (path: string) => string;
+/** The project of the files below a folder that name none. Elsewhere it is `unit`. */
+const folders: Readonly<Record<string, Project>> = {
+  "cli/commands/": "system",
+  "node/tests/": "cluster",
+  "router/http/": "system",
+  "shard/tests/": "cluster",
+  "sim/kit/": "cluster",
+  "test/integration/": "integration",
+  "test/releases/": "integration",
+  "test/scenarios/": "scenarios",
+};
 
-const systemModule = /^(node:(child_process|https?|net|os|tls|v8|worker_threads)|@nats-io\/.*)$/;
-const globalChange =
-  /\bvi\.(mock|doMock|resetModules|stubEnv|stubGlobal|useFakeTimers|spyOn\((globalThis|process))/;
-const clusterModule = /^(#sim|kvorum\/testing)$|^\..*(cluster|harness)\.ts$/;
 const testFile = /\.test\.(ts|mjs)$/;
-const supportFile = /(^|\/)(testing|support)\/|(fixture|harness)\.ts$/;
 
-/** @throws Error if an override names an unknown project */
-export function projectOf(file: string, read: ReadFile): Project {
-  const override = /^\/\/ test project: (\S+)/m.exec(read(file))?.[1];
-  if (override !== undefined) {
-    const project = projects.find((name) => name === override);
-    if (project === undefined) throw new Error(`${file}: unknown test project "${override}"`);
-    return project;
-  }
-  if (/^test\/(integration|releases)\//.test(file)) return "integration";
-  if (file.startsWith("test/scenarios/")) return "scenarios";
-  const sources = withSupport(file, read).map(read);
-  const imports = sources.flatMap(valueImportsOf);
-  if (sources.some((source) => globalChange.test(source))) return "isolated";
-  if (imports.some((name) => systemModule.test(name))) return "system";
-  if (/[/.-](fuzz|chaos|crash)\.test\.ts$/.test(file)) return "fuzz";
-  // The Raft core's test cluster is a few pure state machines.
-  if (file.startsWith("raft/core/")) return "unit";
-  if (sources.some((source) => /\bstartTestCluster\(/.test(source))) return "cluster";
-  return imports.some((name) => clusterModule.test(name)) ? "cluster" : "unit";
-}
-
-/** The test file and the test support that it imports by relative path, directly or transitively. */
-function withSupport(file: string, read: ReadFile): string[] {
-  const files = new Set([file]);
-  for (const importer of files) {
-    for (const name of valueImportsOf(read(importer))) {
-      const path = posix.join(importer, "..", name);
-      if (name.startsWith(".") && supportFile.test(path)) files.add(path);
-    }
-  }
-  return [...files];
-}
-
-/** Relies on the formatter's layout. The scanner in source.ts would add seconds to every start of vitest. */
-function valueImportsOf(source: string): string[] {
-  const imports = source.matchAll(/^(?:import|export) (?!type )[^;"=()]*from "([^"]+)";$/gm);
-  return [...imports].map((match) => match[1] ?? "");
+/** @param file - relative to the repository */
+export function projectOf(file: string): Project {
+  const named = projects.find((project) => file.replace(testFile, "").endsWith(`.${project}`));
+  return named ?? Object.entries(folders).find(([folder]) => file.startsWith(folder))?.[1] ?? "unit";
 }
 
 /** Whether a test file can have tests that pass a value of vitest's `--tags-filter`. */
@@ -90,10 +61,10 @@ function mayMatch(source: string, tagsFilter: string | undefined): boolean {
  * @returns the test files of each project
  */
 export function filesByProject(root: string, tagsFilter?: string): ReadonlyMap<Project, readonly string[]> {
-  const read: ReadFile = (path) => readFileSync(join(root, path), "utf8");
+  const read = (path: string): string => readFileSync(join(root, path), "utf8");
   const files = new Map(projects.map((project): [Project, string[]] => [project, []]));
   for (const file of listFiles(root)) {
-    if (testFile.test(file) && mayMatch(read(file), tagsFilter)) files.get(projectOf(file, read))?.push(file);
+    if (testFile.test(file) && mayMatch(read(file), tagsFilter)) files.get(projectOf(file))?.push(file);
   }
   return files;
 }

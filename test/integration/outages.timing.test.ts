@@ -1,5 +1,4 @@
 // @module-tag slow
-// test project: timing
 import { setTimeout as delay } from "node:timers/promises";
 import { beforeAll, expect, it } from "vitest";
 import {

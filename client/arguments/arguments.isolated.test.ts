@@ -1,4 +1,4 @@
-/** The decisions of ADR 38, case by case. `arguments.fuzz.test.ts` covers wrong types everywhere. */
+/** The decisions of ADR 38, case by case. `arguments.fuzz.isolated.test.ts` covers wrong types everywhere. */
 import { runInNewContext } from "node:vm";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import * as z from "zod";

@@ -1,4 +1,3 @@
-// test project: cluster
 import { expect, it } from "vitest";
 import { runFocused } from "../run.ts";
 import { clocks, scripted } from "./mod.ts";

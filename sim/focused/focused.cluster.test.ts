@@ -1,5 +1,4 @@
 // @module-tag slow
-// test project: cluster
 import { expect, it } from "vitest";
 import { productAssembly } from "../cluster/product-assembly.ts";
 import { calmPlan } from "../mutants/calm-plan.ts";

@@ -1,4 +1,3 @@
-// test project: system
 import { expect, it, onTestFinished } from "vitest";
 import { encodeFrames, multiplexType } from "#client/shared";
 import { parseTokenFile, type TokenRule } from "#router/http";

@@ -1,5 +1,4 @@
 // @module-tag slow
-// test project: isolated
 // The counters patch built-in prototypes.
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";

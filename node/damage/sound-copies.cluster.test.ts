@@ -1,5 +1,4 @@
 // @module-tag slow
-// test project: cluster
 import { expect, it } from "vitest";
 import { type ApiType, dataKey, equalBytes, isVacancy, noBytes } from "#proto";
 import { silentLogger } from "#runtime";

@@ -1,5 +1,4 @@
 // @module-tag slow
-// test project: isolated
 /** `kvorum/opentelemetry` with the real SDK and the real HTTP instrumentation (ADR 81). */
 import { createRequire } from "node:module";
 import { context, SpanKind, SpanStatusCode, trace } from "@opentelemetry/api";

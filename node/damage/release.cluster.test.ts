@@ -1,4 +1,3 @@
-// test project: cluster
 import { expect, it } from "vitest";
 import { silentLogger } from "#runtime";
 import { MemoryDisk, openMemory } from "#storage/testing";

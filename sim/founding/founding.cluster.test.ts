@@ -1,4 +1,3 @@
-// test project: cluster
 import { describe, expect, it } from "vitest";
 import { OneCluster } from "./checker.ts";
 import { runFounding } from "./run.ts";

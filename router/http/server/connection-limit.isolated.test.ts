@@ -1,4 +1,3 @@
-// test project: isolated
 import dns from "node:dns";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";

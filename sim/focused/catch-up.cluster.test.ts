@@ -1,5 +1,4 @@
 // @module-tag slow
-// test project: cluster
 import { expect, it } from "vitest";
 import { catchUp, catchUpCases } from "./catch-up.ts";
 import { runFocused } from "./run.ts";

@@ -114,7 +114,7 @@ it.each(holders)("every route of the HTTP API rejects the %s token", async (hold
       const id = operationId.replace(/(ByQuery)?(InKeyspace)?$/, "");
       // The pages are large or absent here, and `allowed` lists them by name.
       if (/^get(Start|Docs|DashboardFile|OpenApi)/.test(id)) continue;
-      // It shows a token its own keys, which needs the monitor: node/monitor/top.test.ts checks that.
+      // It shows a token its own keys, which needs the monitor: node/monitor/top.cluster.test.ts checks that.
       if (id === "getTop" && holder === "stranger") continue;
       const request = attempts[id] ?? exampleOf(operation);
       const query = [request.query, operationId.includes("ByQuery") && `key=${key}`]

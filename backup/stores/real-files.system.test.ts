@@ -1,4 +1,3 @@
-// test project: system
 import { existsSync, readdirSync, readFileSync, readlinkSync, realpathSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { expect, it, onTestFinished, vi } from "vitest";
