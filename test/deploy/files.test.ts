@@ -45,7 +45,7 @@ it("the Compose file and the chart let the keyspaces of a new cluster inherit it
 it("the chart and the guides' commands name the package's version", () => {
   const { version } = JSON.parse(read("package.json"));
   expect(parse(read("deploy/helm/kvorum/Chart.yaml")).appVersion).toBe(version);
-  for (const page of ["deployment", "operations"])
+  for (const page of ["deployment", "upgrade"])
     expect(new Set(read(`docs/guides/${page}.md`).match(/kvorum-[\d.]+tgz/g))).toEqual(
       new Set([`kvorum-${version}.tgz`]),
     );
