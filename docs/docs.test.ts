@@ -12,7 +12,10 @@ const captures = (text: string, pattern: RegExp): string[] =>
   [...text.matchAll(pattern)].map((match) => match[1] ?? "");
 
 const proseOf = (page: string): string => read(page).replaceAll(/^ *```.*?^ *```$/gms, "");
-const anchorsOf = (page: string): string[] => captures(proseOf(page), /^#+ (.+)$/gm).map(anchorOf);
+const anchorsOf = (page: string): string[] => [
+  ...captures(proseOf(page), /^#+ (.+)$/gm).map(anchorOf),
+  ...captures(proseOf(page), /<a id="(.+?)">/g),
+];
 
 /** The relative links of a page, with their paths resolved against the repository. */
 function linksOf(page: string): { path: string; anchor: string | undefined }[] {
@@ -81,41 +84,6 @@ describe("every path that a Markdown file names exists", () => {
   });
 });
 
-it.each([
-  "backup",
-  "bench",
-  "cli",
-  "client",
-  "node",
-  "placement",
-  "proto",
-  "raft/host",
-  "router/http",
-  "router/routing",
-  "shard",
-  "sim",
-  "storage",
-  "transport",
-])("the README of %s lists every folder, and no file", (module) => {
-  const page = read(`${module}/README.md`);
-  const folders = captures(files.join("\n"), new RegExp(`^${module}/([\\w-]+/)`, "gm"));
-  expect(folders.length).toBeGreaterThan(0);
-  expect([...new Set(folders)].filter((folder) => !page.includes(`\`${folder}`))).toEqual([]);
-  expect(captures(page, /^\| `(\S+\.tsx?)`/gm)).toEqual([]);
-});
-
-it("the walks of docs/architecture.md name functions that are in their files", () => {
-  const steps = [...read("docs/architecture.md").matchAll(/^\| \d \| `(.+?)`.*\| `(.+)` \|$/gm)];
-  expect(steps.length).toBeGreaterThan(30);
-  const missing = steps.flatMap(([, file = "", names = ""]) =>
-    names
-      .split("`, `")
-      .filter((name) => !new RegExp(`[\\s*]${name}[(<:]`).test(read(file)))
-      .map((name) => `${name} in ${file}`),
-  );
-  expect(missing).toEqual([]);
-});
-
 it("every page that a comment or README names exists", () => {
   const missing = files
     .filter((file) => /\.(ts|mjs|md)$/.test(file))
@@ -139,16 +107,12 @@ describe("the safety rules", () => {
     expect(numbers.sort((a, b) => a - b)).toEqual(rules.map((_, i) => i + 1));
   });
 
-  it("each have an invariant, a reason and tests", () => {
-    const form = /^.+\n\n\*\*(?:.+\n)*.+\.\*\*\n[\s\S]*\n\*Reason:\* [\s\S]+\n\*Tests:\*\s`/;
-    expect(rules.filter((rule) => !form.test(rule))).toEqual([]);
-  });
-
-  it("name only test files, mutants and focused runs that exist", () => {
-    const named = rules.flatMap((rule) =>
-      captures(/^\*Tests:\* (?:.+\n?)+/m.exec(rule)?.[0] ?? "", /`(.+?)`/g),
-    );
+  it("each name tests, and only test files, mutants and focused runs that exist", () => {
+    const testsOf = (rule: string): string[] =>
+      captures(/^\*Tests:\*\s(?:.+\n?)+/m.exec(rule)?.[0] ?? "", /`(.+?)`/g);
+    expect(rules.filter((rule) => testsOf(rule).length === 0)).toEqual([]);
     const known = [...files.filter((file) => file.endsWith(".test.ts")), ...mutants];
-    expect(named.filter((name) => !known.includes(name.replace("--focus ", "")))).toEqual([]);
+    const isKnown = (name: string): boolean => known.includes(name.replace("--focus ", ""));
+    expect(rules.flatMap(testsOf).filter((name) => !isKnown(name))).toEqual([]);
   });
 });

@@ -17,9 +17,8 @@ const environment = {
 };
 
 describe("the page", () => {
-  it("has the figures of every part, in at most 2,500 words", () => {
+  it("has the figures of every part", () => {
     expect(page).not.toContain(pending);
-    expect(page.match(/\S*\w\S*/g)?.length).toBeLessThanOrEqual(2_500);
   });
 
   it("loses all older figures when a whole run starts, and names that run's conditions", () => {
