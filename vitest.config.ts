@@ -18,18 +18,20 @@ const fromSources: ViteUserConfig = { ssr: { resolve: { conditions: ["source"] }
 /** `--mode=built`, which `npm test` passes after it has built. */
 const fromBuild: ViteUserConfig = { plugins: [builtModules(pathOf("."))] };
 
-/** `npm test` runs these projects at a low priority, beside the tests that wait. */
-const background = { testTimeout: 600_000, hookTimeout: 600_000 };
+/** A worker runs much code for a short time, so the compiler's default inlining costs more than it gains. */
+const compilerFlags = ["--max-inlined-bytecode-size-cumulative=200", "--no-flush-bytecode"];
+
+/** These trade memory and pauses for CPU time, which suits the tests that measure neither. */
+const heapFlags = ["--min-semi-space-size=32", "--max-semi-space-size=64", "--single-threaded-gc"];
 
 const realClusters = { testTimeout: 180_000, hookTimeout: 180_000 };
 
 const settings: Readonly<Record<Project, TestProjectInlineConfiguration["test"]>> = {
-  unit: {},
-  fuzz: background,
-  cluster: background,
+  unit: { execArgv: [...compilerFlags, ...heapFlags] },
+  // `npm test` runs this project at a low priority, beside the tests that wait.
+  simulated: { execArgv: [...compilerFlags, ...heapFlags], testTimeout: 600_000, hookTimeout: 600_000 },
   system: {},
   isolated: { isolate: true },
-  scenarios: background,
   timing: { ...realClusters, maxWorkers: 1, sequence: { groupOrder: 1 } },
   // One cluster works while the other waits. More would starve each other of CPU and disk.
   integration: {
@@ -38,6 +40,12 @@ const settings: Readonly<Record<Project, TestProjectInlineConfiguration["test"]>
     sequence: { groupOrder: 2 },
   },
 };
+
+const setupFiles = [
+  "scripts/test/cpu-time-setup.mjs",
+  "test/support/property-seed.ts",
+  "test/support/aws-setup.ts",
+];
 
 const tagsFilter = process.argv.find((flag) => flag.startsWith("--tags-filter="))?.split("=")[1];
 
@@ -52,11 +60,10 @@ const config: ViteUserConfigFnObject = ({ mode }) => ({
         name,
         include: [...files],
         tags: [{ name: "slow", description: "npm run test:slow runs these tests, and npm test does not" }],
-        setupFiles: ["cpu-time", "property-seed", "aws-setup"].map((setup) =>
-          pathOf(`test/support/${setup}.ts`),
-        ),
+        setupFiles: setupFiles.map(pathOf),
         pool: "forks",
-        // The files of a project share their workers, so that each module is compiled once per core.
+        execArgv: compilerFlags,
+        // The files of a project share their workers, so that each module is compiled once per worker.
         isolate: false,
         // Node loads these itself.
         server: { deps: { external: [/\/dist\/.*\.js$/] } },

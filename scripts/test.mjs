@@ -7,7 +7,8 @@ import { mkdirSync, rmSync } from "node:fs";
 import { constants, setPriority } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { costsOf, failuresOf, readOutcome, reporterFlags, summaryOf } from "./test/report.mjs";
+import { countsChildren, cpuMs } from "./test/cpu-time.mjs";
+import { costsOf, failuresOf, readOutcome, reporterFlags, summaryOf, totalOf } from "./test/report.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const bin = (/** @type {string} */ name) => join(root, "node_modules/.bin", name);
@@ -18,6 +19,30 @@ const reports = join(root, isSlow ? ".cache/test/slow" : ".cache/test");
 
 /** At the lowest priority, a background stage would get almost no CPU time on a busy machine. */
 const backgroundNiceness = 5;
+
+/**
+ * The CPU time that each stage of `npm test` should stay within in a fresh clone, in seconds. The summary
+ * reports it, and an excess is no failure (test/README.md).
+ * @type {Readonly<Record<string, number>>}
+ */
+const budgetsS = {
+  "set-up": 45,
+  "type check": 35,
+  "type check of the scripts": 2,
+  "type check of the dashboard": 3,
+  lint: 20,
+  simulation: 25,
+  "unit tests": 70,
+  "simulated tests": 110,
+  "system, isolated tests": 80,
+  "timing, integration tests": 60,
+};
+
+/**
+ * Each worker loads and optimises the server again, which costs more than most test files. Two stages run at
+ * a time, so each takes half of the cores. The slow tests run long enough to repay more workers.
+ */
+const maxWorkers = mode === undefined ? "50%" : "100%";
 
 /**
  * @typedef {object} Stage
@@ -43,6 +68,7 @@ function vitest(...projects) {
     "run",
     ...selection,
     `--tags-filter=${isSlow ? "slow" : "!slow"}`,
+    `--maxWorkers=${maxWorkers}`,
     ...flags,
   ];
   return { name: `${projects.join(", ")} tests`, command, report };
@@ -50,7 +76,7 @@ function vitest(...projects) {
 
 /** @returns {Stage} the tests of `folders` that need no build and are not slow */
 function folderTests() {
-  const { command, report } = vitest("unit", "cluster", "fuzz", "system", "isolated");
+  const { command, report } = vitest("unit", "simulated", "system", "isolated");
   return { name: `tests of ${folders.join(", ")}`, command: [...command, ...folders], report };
 }
 
@@ -68,7 +94,7 @@ const testStages = [
   vitest("unit"),
   // Results under a virtual clock do not depend on real time, so this stage uses the CPU time that the later
   // ones leave while they wait.
-  { ...vitest("cluster", "fuzz", "scenarios"), isBackground: true },
+  { ...vitest("simulated"), isBackground: true },
   vitest("system", "isolated"),
   vitest("timing", "integration"),
 ];
@@ -130,8 +156,24 @@ function run({ command: [program = "", ...args], isBackground = false }) {
   });
 }
 
-/** @type {Parameters<typeof summaryOf>[0][number][]} */
+/** @type {import("./test/report.mjs").Result[]} */
 const results = [];
+let recordedCpuMs = 0;
+
+/**
+ * Adds a stage that has just ended to the results. Linux adds the CPU time of a process to its parent's when
+ * it ends, so the time since the last call is this stage's, even if others are running.
+ * @param {string} name
+ * @param {number} ms - its wall time
+ * @param {import("./test/report.mjs").Outcome} outcome
+ */
+function record(name, ms, outcome) {
+  const previousMs = recordedCpuMs;
+  recordedCpuMs = cpuMs();
+  const cost = countsChildren ? { cpuMs: recordedCpuMs - previousMs } : {};
+  const budgetS = mode === undefined ? budgetsS[name] : undefined;
+  results.push({ name, ms, ...cost, budgetS, ...outcome });
+}
 
 /**
  * @param {Stage} stage
@@ -143,7 +185,7 @@ async function perform(stage) {
   if (!isBackground) process.stdout.write(heading);
   const startMs = performance.now();
   const { badExits, output } = await run(stage);
-  results.push({ name, ms: performance.now() - startMs, ...readOutcome(report, badExits) });
+  record(name, performance.now() - startMs, readOutcome(report, badExits));
   return isBackground ? heading + output : "";
 }
 
@@ -153,13 +195,7 @@ if (!isFast && folders.length > 0) {
 }
 const setupArgs = ["scripts/setup.mjs", isFast ? "packages" : "test"];
 const setup = spawnSync(process.execPath, setupArgs, { cwd: root, stdio: "inherit" });
-results.push({
-  name: "set-up",
-  ms: performance.now(),
-  passed: 0,
-  failed: setup.status === 0 ? 0 : 1,
-  causes: [],
-});
+record("set-up", performance.now(), { passed: 0, failed: setup.status === 0 ? 0 : 1, causes: [] });
 rmSync(reports, { recursive: true, force: true });
 mkdirSync(reports, { recursive: true });
 const outputs = [];
@@ -169,10 +205,9 @@ for (const stage of stages) {
   outputs.push(stage.isBackground ? perform(stage) : await perform(stage));
 }
 process.stdout.write((await Promise.all(outputs)).join(""));
-const passed = results.reduce((sum, result) => sum + result.passed, 0);
-const failed = results.reduce((sum, result) => sum + result.failed, 0);
+const total = totalOf(results, performance.now());
+const { passed, failed } = total;
 const failures = results.flatMap((result) => failuresOf(result.name, result));
-const total = { name: "total", ms: performance.now(), passed, failed, causes: [] };
 const costs = costsOf(stages.flatMap(({ report }) => report ?? []));
 process.stdout.write(`\n== CPU time of the most expensive test files\n${costs}`);
 process.stdout.write(`\n== summary\n${summaryOf([...results, total])}`);

@@ -116,18 +116,46 @@ function failedTests(files) {
   );
 }
 
+/**
+ * @typedef {object} Times
+ * @property {number} ms - the wall time
+ * @property {number | undefined} [cpuMs] - the CPU time of all its processes, where the system reports it
+ * @property {number | undefined} [budgetS] - the CPU time that it should stay within
+ */
+
+/** @typedef {Outcome & Times & { name: string }} Result - of one stage */
+
+/**
+ * @param {ReadonlyArray<Result>} stages
+ * @param {number} ms - the wall time of the run, in which stages overlap
+ * @returns {Result} the sums, without a time that one of the stages lacks
+ */
+export function totalOf(stages, ms) {
+  const sum = (/** @type {"passed" | "failed" | "cpuMs" | "budgetS"} */ field) =>
+    stages.reduce((total, stage) => total + (stage[field] ?? 0), 0);
+  const sumOfAll = (/** @type {"cpuMs" | "budgetS"} */ field) =>
+    stages.every((stage) => stage[field] !== undefined) ? sum(field) : undefined;
+  const times = { ms, cpuMs: sumOfAll("cpuMs"), budgetS: sumOfAll("budgetS") };
+  return { name: "total", ...times, passed: sum("passed"), failed: sum("failed"), causes: [] };
+}
+
 /** The full list is in the stage's own output. */
 const causesMax = 10;
 
 /**
- * @param {ReadonlyArray<Outcome & { name: string, ms: number }>} stages
- * @returns {string} a line for each stage with its time, followed by the causes of its failure
+ * @param {ReadonlyArray<Result>} stages
+ * @returns {string} a line for each stage with its times, followed by the causes of its failure
  */
 export function summaryOf(stages) {
-  const lines = stages.flatMap(({ name, ms, failed, causes }) => [
-    `${secondsOf(ms)}  ${failed > 0 ? "FAILED" : "ok    "}  ${name}`,
-    ...causes.slice(0, causesMax).map((cause) => `${" ".repeat(21)}${cause}`),
-    ...(causes.length > causesMax ? [`${" ".repeat(21)}and ${causes.length - causesMax} more`] : []),
-  ]);
-  return `${lines.join("\n")}\n`;
+  const lines = stages.flatMap(({ name, ms, cpuMs, budgetS, failed, causes }) => {
+    const budgetMs = budgetS === undefined ? undefined : budgetS * 1000;
+    const times = [ms, cpuMs, budgetMs].map((time) => (time === undefined ? "        -" : secondsOf(time)));
+    const isOver = cpuMs !== undefined && budgetMs !== undefined && cpuMs > budgetMs;
+    const more = causes.length > causesMax ? [`and ${causes.length - causesMax} more`] : [];
+    return [
+      `${times.join("")}  ${failed > 0 ? "FAILED" : "ok    "}  ${name}${isOver ? " (over its budget)" : ""}`,
+      ...[...causes.slice(0, causesMax), ...more].map((cause) => `${" ".repeat(39)}${cause}`),
+    ];
+  });
+  return `${["     wall      CPU   budget", ...lines].join("\n")}\n`;
 }

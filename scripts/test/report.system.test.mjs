@@ -4,7 +4,16 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, it, onTestFinished } from "vitest";
-import { costsOf, countReport, failuresOf, readOutcome, reporterFlags, summaryOf } from "./report.mjs";
+import { countsChildren, cpuMs } from "./cpu-time.mjs";
+import {
+  costsOf,
+  countReport,
+  failuresOf,
+  readOutcome,
+  reporterFlags,
+  summaryOf,
+  totalOf,
+} from "./report.mjs";
 
 /** @param {...string} statuses */
 const file = (...statuses) => ({
@@ -78,17 +87,33 @@ it("says how vitest ended if it left no report", () => {
   });
 });
 
-it("the summary has each stage's time, and the causes below their stage", () => {
-  const summary = summaryOf([
-    { name: "lint", ms: 1_240, passed: 1, failed: 0, causes: [] },
-    { name: "unit tests", ms: 181_000, passed: 9, failed: 1, causes: ["a.test.ts did not run to its end"] },
-  ]);
-  expect(summary.split("\n")).toEqual([
-    "    1.2 s  ok      lint",
-    "  181.0 s  FAILED  unit tests",
-    "                     a.test.ts did not run to its end",
+it("the summary has each stage's times and their total, and the causes below their stage", () => {
+  const causes = ["a.test.ts did not run to its end"];
+  const stages = [
+    { name: "lint", ms: 1_240, cpuMs: 2_500, budgetS: 2, passed: 1, failed: 0, causes: [] },
+    { name: "unit tests", ms: 181_000, cpuMs: 60_000, budgetS: 70, passed: 9, failed: 1, causes },
+  ];
+  const total = totalOf(stages, 182_000);
+  expect(total).toMatchObject({ passed: 10, failed: 1 });
+  expect(summaryOf([...stages, total]).split("\n")).toEqual([
+    "     wall      CPU   budget",
+    "    1.2 s    2.5 s    2.0 s  ok      lint (over its budget)",
+    "  181.0 s   60.0 s   70.0 s  FAILED  unit tests",
+    "                                       a.test.ts did not run to its end",
+    "  182.0 s   62.5 s   72.0 s  FAILED  total",
     "",
   ]);
+});
+
+it("the summary shows no CPU time or budget where there is none", () => {
+  const total = totalOf([{ name: "lint", ms: 1_240, passed: 1, failed: 0, causes: [] }], 2_000);
+  expect(summaryOf([total])).toContain("    2.0 s        -        -  ok      total\n");
+});
+
+it.runIf(countsChildren)("the CPU time includes that of a child process that has ended", () => {
+  const startMs = cpuMs();
+  spawnSync(process.execPath, ["-e", "while (process.cpuUsage().user < 100_000);"]);
+  expect(cpuMs() - startMs).toBeGreaterThanOrEqual(80);
 });
 
 it("lists the twenty most expensive files of all stages, and the total of all files", () => {

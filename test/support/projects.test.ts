@@ -30,9 +30,10 @@ it("npm test and npm run test:slow run every project once", () => {
 it.each([
   ["a/x.test.ts", "unit"],
   ["a/cluster.test.ts", "unit"],
-  ["a/x.cluster.test.ts", "cluster"],
+  ["a/x.cluster.test.ts", "simulated"],
+  ["a/x.fuzz.test.ts", "simulated"],
   ["a/x.fuzz.isolated.test.mjs", "isolated"],
-  ["node/tests/x.test.ts", "cluster"],
+  ["node/tests/x.test.ts", "simulated"],
   ["node/tests/x.system.test.ts", "system"],
   ["test/integration/x.test.ts", "integration"],
 ])("%s belongs to %s", (file, project) => {

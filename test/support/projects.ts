@@ -9,43 +9,44 @@ import { listFiles } from "./files.ts";
 
 /**
  * - `unit`: pure and quick. `npm run test:fast` runs these.
- * - `fuzz`: searches over seeds.
- * - `cluster`: several nodes in one process, under a virtual clock.
+ * - `simulated`: several nodes under a virtual clock (`.cluster`), searches over seeds (`.fuzz`), and the
+ *   simulator's scenarios. They are one project so that they share the server's optimised code.
  * - `system`: uses sockets, child processes or temporary files.
  * - `isolated`: changes global state, so each file has a process of its own.
- * - `scenarios`: the simulator's regression scenarios and mutants.
  * - `integration`: the built command, as real processes.
  * - `timing`: integration tests with a limit in real time, which run while no other cluster does.
  */
 export type Project = (typeof projects)[number];
-export const projects = [
-  "unit",
-  "fuzz",
-  "cluster",
-  "system",
-  "isolated",
-  "scenarios",
-  "integration",
-  "timing",
-] as const;
+export const projects = ["unit", "simulated", "system", "isolated", "integration", "timing"] as const;
+
+const suffixes: Readonly<Record<string, Project>> = {
+  unit: "unit",
+  cluster: "simulated",
+  fuzz: "simulated",
+  system: "system",
+  isolated: "isolated",
+  integration: "integration",
+  timing: "timing",
+};
 
 /** The project of the files below a folder that name none. Elsewhere it is `unit`. */
 const folders: Readonly<Record<string, Project>> = {
   "cli/commands/": "system",
-  "node/tests/": "cluster",
+  "node/tests/": "simulated",
   "router/http/": "system",
-  "shard/tests/": "cluster",
-  "sim/kit/": "cluster",
+  "shard/tests/": "simulated",
+  "sim/kit/": "simulated",
   "test/integration/": "integration",
   "test/releases/": "integration",
-  "test/scenarios/": "scenarios",
+  "test/scenarios/": "simulated",
 };
 
 const testFile = /\.test\.(ts|mjs)$/;
 
 /** @param file - relative to the repository */
 export function projectOf(file: string): Project {
-  const named = projects.find((project) => file.replace(testFile, "").endsWith(`.${project}`));
+  const name = file.replace(testFile, "");
+  const named = Object.entries(suffixes).find(([suffix]) => name.endsWith(`.${suffix}`))?.[1];
   return named ?? Object.entries(folders).find(([folder]) => file.startsWith(folder))?.[1] ?? "unit";
 }
 
