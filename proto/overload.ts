@@ -1,5 +1,5 @@
 /**
- * The mechanisms that reject a request with `too_busy`, in path order. Clients see the names in the field
+ * The limits that reject a request with `too_busy`, in path order. Clients see the names in the field
  * `rejected_by`, so none may change. docs/internals/overload.md describes each.
  */
 export const overloadMechanisms = [

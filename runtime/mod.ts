@@ -4,18 +4,20 @@
  * and a seed (R37).
  * @module
  */
-export { type Backoff, backoffMs, jittered } from "./backoff.ts";
 export { type Cancel, type Clock, realClock } from "./clock.ts";
 export { EarliestTimer } from "./earliest-timer.ts";
 export { caughtExceptions, reportException } from "./exceptions.ts";
+export { FairQueue, type Queued } from "./fair-queue.ts";
 export { fnv1a, fnv1aText, fnvBasis } from "./fnv.ts";
 export { IdleSampler } from "./idle-sampler.ts";
 export { InvariantError, invariant, setViolationHandler, unreachable } from "./invariant.ts";
+export { jittered } from "./jitter.ts";
 export { type Logger, silentLogger } from "./logger.ts";
 export { Pace } from "./pace.ts";
 export { plural } from "./plural.ts";
 export { pushed } from "./pushed.ts";
 export { cryptoRandom, type Random, seededRandom } from "./random.ts";
+export { fitsReserve, Places, reserveShare } from "./reserve.ts";
 export { rounded } from "./rounded.ts";
 export { parseSavedJson } from "./saved-json.ts";
 export {

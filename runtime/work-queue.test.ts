@@ -40,7 +40,7 @@ describe("a work queue", () => {
     f.release("first");
     expect(f.started).toEqual(["first", "oversized"]);
     f.release("oversized");
-    expect([f.started.at(-1), f.queue.used]).toEqual(["last", 1]);
+    expect([f.started.at(-1), f.queue.isOpenFor(9), f.queue.isOpenFor(10)]).toEqual(["last", true, false]);
   });
 
   it("rejects a job at its deadline, and starts those that it has held back", () => {

@@ -26,17 +26,13 @@ export class WorkQueue {
   /** The waiting jobs in arrival order, each with the timer of its deadline. */
   readonly #waiting = new Map<Job, Cancel | undefined>();
   #startedJobs = 0;
+  /** The total size of the started jobs. */
   #used = 0;
   #isDispatching = false;
 
   constructor(clock: Clock, capacity: number) {
     this.#clock = clock;
     this.capacity = capacity;
-  }
-
-  /** The total size of the started jobs. */
-  get used(): number {
-    return this.#used;
   }
 
   get waitingJobs(): number {

@@ -81,6 +81,8 @@ const modules: Readonly<Record<string, Module>> = {
 
 /** Every module may import these two. They import no other module. */
 const open = ["runtime", "proto"];
+/** These may import `#client/shared`, although they may not import the client. */
+const sharingWithClient = ["transport", "placement", "router/routing", "router/http", "backup"];
 const testPackages = ["vitest", "fast-check", "vite", "zod", "valibot", "croner"];
 
 /** Files next to the sources that run only in tests. */
@@ -305,7 +307,7 @@ function importViolations(file: string, name: string): string[] {
   }
   const inTests = testing.test(file) || from === "test";
   // The client ships alone, so it holds the framing and the backoff that these modules share with it.
-  if (name === "#client/shared" && (["router/http", "backup"].includes(from) || inTests)) return [];
+  if (name === "#client/shared" && (sharingWithClient.includes(from) || inTests)) return [];
   // Leaves that commands and the dashboard load without the rest of their module.
   if (/^#proto\/(gates|times|responses)$/.test(name) && ["cli", "backup", "sim", "web"].includes(from))
     return [];

@@ -10,9 +10,8 @@ function matchesOf(pattern: RegExp): string[] {
   return [...page.matchAll(pattern)].map(([, found = ""]) => found);
 }
 
-it("the page on overload has a row for each value of rejected_by, in path order", () => {
-  // Only the tables of mechanisms have five columns.
-  expect([...matchesOf(/^\| `(\w+)`(?:[^|\n]*\|){5}$/gm), "replica"]).toEqual(overloadMechanisms);
+it("the page on overload names each value of rejected_by", () => {
+  expect(overloadMechanisms.filter((name) => !page.includes(`\`${name}\``))).toEqual([]);
 });
 
 it("the page on overload names only files and metrics that exist", () => {

@@ -1,6 +1,6 @@
 /**
- * The backoff of the client, the command and `backup/`. Servers have theirs in `runtime`, which the client
- * must not load. This file imports nothing, so that the others can load it without the client.
+ * The backoff of all modules. It is here because the client ships alone. This file imports nothing, so that
+ * the others can load it without the client.
  * @module
  */
 

@@ -62,6 +62,15 @@ describe("a shard dump", () => {
     expect([...found.values()]).toContain("meanwhile");
   });
 
+  it("R41: is rejected while eight are open on its node", () => {
+    const c = new Cluster(["n1"], { shards: 1, replicas: 1, partition: "hash" });
+    const open = (): Opened => c.open(Uint8Array.of(0), c.node("n1"));
+    const [first] = Array.from({ length: 8 }, open);
+    expect(open).toThrow('"rejectedBy":"open_dumps"');
+    first?.dump.close();
+    expect(open().kind).toBe("opened");
+  });
+
   it("is released if the next page is not requested in time", () => {
     const c = made();
     c.putAll(keys, "v");

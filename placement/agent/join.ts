@@ -1,3 +1,4 @@
+import { backoffMs } from "#client/shared";
 import {
   type Address,
   buildTooOldError,
@@ -14,7 +15,7 @@ import {
   supportedClusterVersion,
   type VersionedSettings,
 } from "#proto";
-import { backoffMs, type Cancel, type Clock, type Logger } from "#runtime";
+import type { Cancel, Clock, Logger } from "#runtime";
 import type { JoinExchange, JoinResponse } from "#transport";
 import { isRouterTooOld } from "../model/routers.ts";
 

@@ -33,6 +33,7 @@ export { checkKey, defaultContentType, readContentType } from "./request/data-re
 export { decodeBytes, decodeText } from "./request/escapes.ts";
 export { parseJson } from "./request/json-body.ts";
 export { checkOp } from "./request/operations.ts";
+export { requirePlace } from "./request/places.ts";
 export { badParameter, Query } from "./request/query.ts";
 export { splitUrl } from "./request/target.ts";
 export { addRoute } from "./server/add-route.ts";

@@ -20,7 +20,6 @@ export type { Work } from "./access/tenants/share.ts";
 export { TokenTable } from "./access/tokens/token-table.ts";
 export { beforeWindow } from "./core/admission/past-window.ts";
 export { type ReadPermit, subjectOf } from "./core/admission/read-admission.ts";
-export { fitsReserve, Places } from "./core/admission/reserve.ts";
 export type { AdminOutcome } from "./core/calls/admin-call.ts";
 export type { Requested, Requester, RouterLimits } from "./core/calls/in-flight.ts";
 export type { ReadSpec } from "./core/calls/replica-read-call.ts";

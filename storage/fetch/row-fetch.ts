@@ -70,7 +70,16 @@ export class RowFetch implements Fetch {
       ready();
     };
     const deadlineMs = clock.nowMs() + timeoutMs;
-    const wait: Wait = { rowFetch: this, queue, reads, deadlineMs, done, inFlight: 0, isExhausted: false };
+    const wait: Wait = {
+      rowFetch: this,
+      queue,
+      reads,
+      deadlineMs,
+      done,
+      queued: undefined,
+      inFlight: 0,
+      isExhausted: false,
+    };
     scheduler.add(wait);
   }
 

@@ -1,4 +1,4 @@
-import type { Clock, Logger } from "#runtime";
+import { type Clock, FairQueue, invariant, type Logger, type Queued } from "#runtime";
 import type { DiskRead, DiskReader } from "../contract/disk-reader.ts";
 import type { Rows } from "../contract/engine.ts";
 import type { Fetch } from "../contract/fetch.ts";
@@ -14,6 +14,8 @@ export interface Wait {
   /** Monotonic ms. */
   readonly deadlineMs: number;
   readonly done: () => void;
+  /** Its position in the scheduler's queue, exactly while it has `reads`. */
+  queued: Queued<string, Wait> | undefined;
   inFlight: number;
   /** A read has failed, or the fetch holds too many bytes. */
   isExhausted: boolean;
@@ -34,8 +36,8 @@ export class FetchScheduler {
   readonly #parts: SchedulerParts;
   readonly #held: HeldRows<Fetch>;
   readonly #waits: Map<Fetch, Wait> = new Map();
-  /** The queue whose turn is next comes first. A wait whose reads have all started may remain listed. */
-  readonly #queues: Map<string, Wait[]> = new Map();
+  readonly #queues: FairQueue<string, Wait> = new FairQueue();
+  /** The reads of all waits that have not started. Only `#countReads` changes it. */
   #queuedReads = 0;
   #isScheduled = false;
 
@@ -45,9 +47,9 @@ export class FetchScheduler {
   }
 
   add(wait: Wait): void {
+    invariant(!this.#waits.has(wait.rowFetch), "a fetch has one wait at a time (R101)");
     this.#waits.set(wait.rowFetch, wait);
-    this.#queuedReads += wait.reads.length;
-    this.#enqueue(wait);
+    this.#countReads(wait, wait.reads.length);
     this.#schedule();
   }
 
@@ -64,12 +66,24 @@ export class FetchScheduler {
     for (const rowFetch of this.#waits.keys()) this.release(rowFetch);
   }
 
+  /** Must follow every change of a wait's `reads`. Queues or removes the wait accordingly. */
+  #countReads(wait: Wait, change: number): void {
+    this.#queuedReads += change;
+    if (wait.reads.length > 0) wait.queued ??= this.#enqueue(wait);
+    else if (wait.queued !== undefined) {
+      this.#queues.remove(wait.queued);
+      wait.queued = undefined;
+    }
+    invariant(
+      this.#queues.isEmpty ? this.#queuedReads === 0 : this.#queuedReads > 0,
+      "the count of queued reads agrees with the queues (R101)",
+    );
+  }
+
   /** A fetch that has started goes first, because it frees its rows when it ends. */
-  #enqueue(wait: Wait): void {
-    const queue = this.#queues.get(wait.queue);
-    if (queue === undefined) this.#queues.set(wait.queue, [wait]);
-    else if (this.#held.has(wait.rowFetch)) queue.unshift(wait);
-    else queue.push(wait);
+  #enqueue(wait: Wait): Queued<string, Wait> {
+    if (this.#held.has(wait.rowFetch)) return this.#queues.addFirst(wait.queue, wait);
+    return this.#queues.add(wait.queue, wait);
   }
 
   /** The reads of one iteration of the event loop share their jobs. */
@@ -103,8 +117,9 @@ export class FetchScheduler {
         late.push(wait);
         continue;
       }
-      const read = wait.reads.pop() as DiskRead;
-      this.#queuedReads -= 1;
+      const read = wait.reads.pop();
+      invariant(read !== undefined, "a queued wait has a read (R101)");
+      this.#countReads(wait, -1);
       wait.inFlight += 1;
       this.#held.hold(wait.rowFetch, read);
       waits.push(wait);
@@ -118,19 +133,11 @@ export class FetchScheduler {
 
   /** The wait that starts the next read. */
   #next(): Wait | undefined {
-    if (this.#held.bytes > this.#parts.limits.heldBytesMax) {
-      const oldest = this.#waits.get(this.#held.oldestHolder as Fetch);
-      return oldest !== undefined && oldest.reads.length > 0 ? oldest : undefined;
-    }
-    for (const [name, queue] of this.#queues) {
-      while (queue[0]?.reads.length === 0) queue.shift();
-      this.#queues.delete(name);
-      const [wait] = queue;
-      if (wait === undefined) continue;
-      if (queue.length > 1 || wait.reads.length > 1) this.#queues.set(name, queue);
-      return wait;
-    }
-    return undefined;
+    if (this.#held.bytes <= this.#parts.limits.heldBytesMax) return this.#queues.nextTurn()?.item;
+    // Only the oldest fetch proceeds, so that it ends and frees its rows.
+    const oldest = this.#held.oldestHolder;
+    invariant(oldest !== undefined, "held bytes belong to a fetch (R101)");
+    return this.#waits.get(oldest)?.queued?.item;
   }
 
   #finishJob(waits: readonly Wait[], reads: readonly DiskRead[], results: readonly Rows[] | Error): void {
@@ -138,6 +145,7 @@ export class FetchScheduler {
     if (results instanceof Error) this.#parts.logger.error({ err: results }, "a background read failed");
     for (const [at, wait] of waits.entries()) {
       if (this.#waits.get(wait.rowFetch) !== wait) continue;
+      invariant(wait.inFlight > 0, "a started read ends once (R101)");
       wait.inFlight -= 1;
       if (results instanceof Error) wait.isExhausted = true;
       else this.#finishRead(wait, reads[at] as DiskRead, results[at]);
@@ -153,13 +161,14 @@ export class FetchScheduler {
     const rest = result === undefined ? read : this.#held.fetched(wait.rowFetch, read, result);
     wait.isExhausted ||= this.#held.bytesOf(wait.rowFetch) > this.#parts.limits.heldBytesMax;
     if (rest === undefined) return;
-    this.#queuedReads += 1;
-    if (wait.reads.push(rest) === 1) this.#enqueue(wait);
+    wait.reads.push(rest);
+    this.#countReads(wait, 1);
   }
 
   #dropReads(wait: Wait): void {
-    this.#queuedReads -= wait.reads.length;
+    const { length } = wait.reads;
     wait.reads.length = 0;
+    this.#countReads(wait, -length);
   }
 
   #endIfComplete(wait: Wait): void {

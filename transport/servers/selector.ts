@@ -1,13 +1,6 @@
+import { type Backoff, backoffMs } from "#client/shared";
 import type { Address } from "#proto";
-import {
-  type Backoff,
-  backoffMs,
-  type Cancel,
-  type Clock,
-  jittered,
-  type Logger,
-  type Random,
-} from "#runtime";
+import { type Cancel, type Clock, jittered, type Logger, type Random } from "#runtime";
 import { destinationOf, joinAddress, type LaneName } from "../mesh/subjects.ts";
 import type { ServerWire } from "../wire.ts";
 import { type Choice, chooseServer, rankOf, type Survey } from "./choice.ts";

@@ -1,5 +1,6 @@
-import { Problem } from "#router/http";
-import { type KeyRange, Places } from "#router/routing";
+import { requirePlace } from "#router/http";
+import type { KeyRange } from "#router/routing";
+import { Places } from "#runtime";
 import type { CompatRequest } from "../service.ts";
 
 const defaultWaitsMax = 5_000;
@@ -15,17 +16,12 @@ export type WaitTarget = { readonly keyspace: string; readonly range: KeyRange }
 export class BlockingQueries {
   readonly #ends = new Set<() => void>();
   readonly #places: Places;
+  readonly #requests: Places;
 
-  constructor(waitsMax: number = defaultWaitsMax) {
-    this.#places = new Places(waitsMax);
-  }
-
-  get count(): number {
-    return this.#ends.size;
-  }
-
-  countOf(principal: string): number {
-    return this.#places.heldBy(principal);
+  /** @param requests - the places of the other requests. A query leaves its own while it waits. */
+  constructor(requests: Places, waitsMax: number = defaultWaitsMax) {
+    this.#places = new Places(waitsMax, "blocking queries are already waiting");
+    this.#requests = requests;
   }
 
   /** Ends every wait, so that each query responds with the current state. */
@@ -42,11 +38,8 @@ export class BlockingQueries {
   async changed(request: CompatRequest, target: WaitTarget, waitMs: number): Promise<boolean> {
     const { backend, exchange } = request;
     const { name } = exchange.permissions.principal;
-    if (!this.#places.hasPlaceFor(name))
-      throw new Problem("too_busy", this.#places.fullText(name, "blocking queries are already waiting"), {
-        rejectedBy: "open_streams",
-        retryAfterMs: 1_000,
-      });
+    requirePlace(this.#places, name);
+    exchange.freePlace?.();
     const free = this.#places.take(name);
     let close = (): void => {};
     let end = (): void => {};
@@ -89,6 +82,7 @@ export class BlockingQueries {
     } finally {
       cancel();
       free();
+      exchange.freePlace = this.#requests.take(name);
       this.#ends.delete(end);
       exchange.response.off("close", end);
       close();

@@ -1,6 +1,6 @@
 import { type Code, errorCodes, consulKeyspace as keyspace } from "#proto";
-import { authorise, type Backend, Problem, type ServerExchange, splitUrl } from "#router/http";
-import { fitsReserve, Places } from "#router/routing";
+import { authorise, type Backend, Problem, requirePlace, type ServerExchange, splitUrl } from "#router/http";
+import { Places } from "#runtime";
 import { addressesOf } from "../cluster.ts";
 import { ensureKeyspace, isMissingKeyspace } from "../keyspaces.ts";
 import { Parameters } from "../parameters.ts";
@@ -32,11 +32,11 @@ export class ConsulService extends CompatService {
   readonly #blocking: BlockingQueries;
   #isClosed = false;
   #isCreating = false;
-  /** Requests in flight, including blocked queries. */
   readonly #requests: Places;
 
   constructor(backend: Backend, requestsMax: number = defaultRequestsMax, waitsMax?: number) {
-    const blocking = new BlockingQueries(waitsMax);
+    const requests = new Places(requestsMax, "Consul requests are in flight");
+    const blocking = new BlockingQueries(requests, waitsMax);
     const shared = { snapshots: new SharedSnapshots(backend), writeQueue: new WriteQueue(backend) };
     const consulKv: CompatRoute = {
       paths: ["/v1/kv", "/v1/kv/", "/v1/kv/*"],
@@ -50,7 +50,7 @@ export class ConsulService extends CompatService {
     };
     super({ consulKv, consulTxn, consulStatus, consulAgent, ...sessionRoutes(blocking) }, backend);
     this.#blocking = blocking;
-    this.#requests = new Places(requestsMax);
+    this.#requests = requests;
     this.#backend = backend;
     this.#startCreation();
   }
@@ -58,21 +58,8 @@ export class ConsulService extends CompatService {
   /** @throws Problem */
   protected override async serve(exchange: ServerExchange, handle: () => Promise<void>): Promise<void> {
     const { name } = exchange.permissions.principal;
-    const { limit, count } = this.#requests;
-    const used = count - this.#blocking.count;
-    const own = this.#requests.heldBy(name) - this.#blocking.countOf(name);
-    if (used >= limit && !fitsReserve(limit, used, own, 1))
-      throw new Problem(
-        "too_busy",
-        `${used} Consul requests are in flight on this node; the limit is ${limit}`,
-        {
-          rejectedBy: "consul_requests",
-          retryAfterMs: 1_000,
-          close: true,
-        },
-      );
-    const free = this.#requests.take(name);
-    exchange.onWait = free;
+    requirePlace(this.#requests, name, { rejectedBy: "consul_requests", close: true });
+    exchange.freePlace = this.#requests.take(name);
     try {
       await handle();
     } catch (error) {
@@ -82,7 +69,7 @@ export class ConsulService extends CompatService {
       this.#startCreation();
       throw new Problem("unavailable", `the keyspace ${keyspace} is being created`, { retryAfterMs: 1_000 });
     } finally {
-      free();
+      exchange.freePlace();
     }
   }
 

@@ -1,7 +1,7 @@
 import type { Readable } from "node:stream";
 import { noBytes } from "#proto";
-import { fitsReserve, type Principal } from "#router/routing";
-import type { Clock } from "#runtime";
+import type { Principal } from "#router/routing";
+import { type Clock, fitsReserve } from "#runtime";
 import { Problem } from "../api/problem.ts";
 import type { Registered } from "../api/resources.ts";
 

@@ -93,8 +93,8 @@ export abstract class Exchange implements AccountedRequest, Requester {
   /** Bytes reserved in the body budget. */
   reservedBytes = 0;
   hasWaited = false;
-  /** Frees what the request's handler holds, once it waits for an unavailable shard. */
-  onWait: (() => void) | undefined = undefined;
+  /** Frees the request's place in its protocol's limit. It does so while it waits for a shard or a change. */
+  freePlace: (() => void) | undefined = undefined;
   /** Runs the handler again; absent if the request may change something. */
   serveAgain: (() => void) | undefined = undefined;
   /** See `DeferredRead.isBlocking`. */
@@ -343,7 +343,7 @@ export abstract class Exchange implements AccountedRequest, Requester {
   beginWait({ bytes }: RouterLimits): boolean {
     if (!this.#options.budget.beginWait(this, bytes)) return false;
     this.job?.leaveWindow();
-    this.onWait?.();
+    this.freePlace?.();
     return true;
   }
 

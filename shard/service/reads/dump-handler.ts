@@ -10,7 +10,7 @@ import {
   readReadRequest,
   type ShardDescriptor,
 } from "#proto";
-import type { Cancel } from "#runtime";
+import { type Cancel, Places } from "#runtime";
 import type { Responder } from "#transport";
 import { DumpCursor } from "../../store/user-rows.ts";
 import { rangeFootprint } from "../../transactions/footprint.ts";
@@ -18,6 +18,8 @@ import { type PendingRead, ReadHandler } from "./read-handler.ts";
 
 /** An open dump pins files that compaction has replaced. */
 const dumpsMax = 8;
+/** A replica does not know the principal of a dump, so all dumps have one owner, and none has a reserve. */
+const owner = "backups";
 /** Limits of a page, which is encoded without yielding (R13). */
 const pageRows = 1_000;
 const pageBytes = 256 * 1024;
@@ -32,12 +34,14 @@ interface OpenDump {
   /** The page that was last requested, or the requests that wait while it is read. */
   last: RawPage | Send[];
   cancel: Cancel;
+  readonly freePlace: () => void;
 }
 
 /** Serves point-in-time dumps of a shard's keys, page by page, for backups. */
 export class DumpHandler extends ReadHandler<ReadRequest> {
   protected override readonly kind = "dump";
   readonly #dumps = new Map<number, OpenDump>();
+  readonly #places = new Places(dumpsMax, "shard dumps are open");
   #opened = 0;
 
   /**
@@ -84,12 +88,9 @@ export class DumpHandler extends ReadHandler<ReadRequest> {
     const { request, shard, responder, number } = read;
     if (this.waitsForLocks(read, rangeFootprint({ start: request.key, end }), stalenessMs)) return;
     const { clockMicros, watermarkMs } = shard.machine;
-    if (this.#dumps.size >= dumpsMax) {
-      const result = {
-        kind: "too_busy",
-        rejectedBy: "open_dumps",
-        detail: `${dumpsMax} shard dumps are already open on this node`,
-      } as const;
+    const detail = this.#places.rejectionOf(owner);
+    if (detail !== undefined) {
+      const result = { kind: "too_busy", rejectedBy: "open_dumps", detail } as const;
       responder.respond(number, { clockMicros, result }, appendReadRejection);
       return;
     }
@@ -97,7 +98,8 @@ export class DumpHandler extends ReadHandler<ReadRequest> {
     const cursor = new DumpCursor(this.engine, { keyspace, start, end }, watermarkMs);
     this.#opened += 1;
     const id = this.#opened;
-    const dump: OpenDump = { cursor, clockMicros, page: -1, last: [], cancel: () => {} };
+    const freePlace = this.#places.take(owner);
+    const dump: OpenDump = { cursor, clockMicros, page: -1, last: [], cancel: () => {}, freePlace };
     this.#dumps.set(id, dump);
     this.#resetIdleTimer(id, dump);
     responder.respond(number, { clockMicros, view: id, end }, appendOpenedDump);
@@ -113,6 +115,7 @@ export class DumpHandler extends ReadHandler<ReadRequest> {
     if (dump === undefined) return;
     this.#dumps.delete(id);
     dump.cancel();
+    dump.freePlace();
     dump.cursor.close();
   }
 }

@@ -1,34 +1,50 @@
+import type { GroupId, NodeId } from "#proto";
 import type { GroupHost } from "#raft/host";
-import { type Clock, type Permit, WorkQueue } from "#runtime";
-import { PacedWrites, type QueuedWrite } from "./paced-writes.ts";
+import { type Cancel, type Clock, FairQueue, invariant, Pace, type Queued } from "#runtime";
+import { ProposalWindow } from "./proposal-window.ts";
 
-const mebibyte = 2 ** 20;
-/** The limit never falls below this: with fewer bytes in flight, slow writes have another cause. */
-const limitBytesMin = 4 * mebibyte;
-/** The latency target, well below the callers' timeouts. */
-const latencyMsMax = 1_000;
-/** The room that admits a write of any size. */
-const admissionBytes = 1;
 const largeBytesMin = 64 * 1024;
 /** The share of the configured limit for large writes; the rest is for small ones. */
 const largeShare = 3 / 4;
+/** The writes of each queue that wait for a rate may take this share of the configured limit. */
+const pacedShare = 1 / 4;
+/** The interval at which the shards that have exceeded their rate are tried again. */
+const resumeEveryMs = 10;
+
+/** The limit that a write has met on arrival, by its value of `rejected_by`. */
+export type Hold = "compaction_debt" | "proposed_writes";
+
+/** A queued write. Exactly one of its methods is called, once. */
+export interface QueuedWrite {
+  readonly group: GroupId;
+  readonly bytes: number;
+  readonly hold: Hold;
+  /** The write is admitted. It may still be rejected, or wait for a lock, so it occupies nothing yet. */
+  start(): void;
+  /** The write was not admitted in time. */
+  timeOut(): void;
+}
+
+interface Waiter {
+  readonly write: QueuedWrite;
+  readonly cancelTimer: Cancel;
+}
+
+export interface AdmissionParts {
+  readonly clock: Clock;
+  readonly host: Pick<GroupHost, "writeLimit">;
+  /** The configured limit of the bytes in flight, for both queues. */
+  readonly maxBytes: () => number;
+}
 
 /** Admission control for a node's writes. Large and small ones have a queue each, so as not to interfere. */
 export class WriteAdmission {
   readonly #small: AdmissionQueue;
   readonly #large: AdmissionQueue;
-  readonly #pacedSmall: PacedWrites;
-  readonly #pacedLarge: PacedWrites;
 
-  constructor(clock: Clock, host: Pick<GroupHost, "writeLimit">) {
-    this.#pacedSmall = new PacedWrites(clock, host);
-    this.#pacedLarge = new PacedWrites(clock, host);
-    this.#small = new AdmissionQueue(clock, 1 - largeShare);
-    this.#large = new AdmissionQueue(clock, largeShare);
-  }
-
-  pacedOf(bytes: number): PacedWrites {
-    return bytes < largeBytesMin ? this.#pacedSmall : this.#pacedLarge;
+  constructor(parts: AdmissionParts) {
+    this.#small = new AdmissionQueue(parts, 1 - largeShare);
+    this.#large = new AdmissionQueue(parts, largeShare);
   }
 
   queueOf(bytes: number): AdmissionQueue {
@@ -37,86 +53,147 @@ export class WriteAdmission {
 }
 
 /**
- * Limits the bytes that are proposed but not yet applied; further writes queue in FIFO order. The limit is
- * adjusted by AIMD: it halves when a write takes over 1 s, and grows while writes take under 500 ms. Without
- * it, queueing delay under overload would make every write time out (R42).
- *
- * The limits are soft: one write of any size may exceed them, so small writes cannot starve a large one.
+ * Admits a write when the proposal window has room (R42), and the stores of its shard's replicas accept its
+ * bytes (R102, R103). Shards take turns, so a bulk load into one does not starve another. A shard that has
+ * exceeded its rate is paused, and its writes have a separate limit, so it never holds back the other shards.
  */
 export class AdmissionQueue {
-  readonly #clock: Clock;
+  readonly #parts: AdmissionParts;
   readonly #share: number;
-  /** Its capacity is the adjusted limit. */
-  readonly #queue: WorkQueue;
-  #queuedBytes = 0;
-  #loweredAtMs = Number.NEGATIVE_INFINITY;
+  readonly #window: ProposalWindow;
+  /** The pace of each node that has limited a shard. All shards that a node limits share its rate. */
+  readonly #paces = new Map<NodeId, Pace>();
+  readonly #waiting = new FairQueue<GroupId, Waiter>();
+  readonly #waitingBytes: Record<Hold, number> = { compaction_debt: 0, proposed_writes: 0 };
+  #isResumeScheduled = false;
+  #isDispatching = false;
 
   /** @param share - the queue's fraction of the configured limit */
-  constructor(clock: Clock, share: number) {
-    this.#clock = clock;
+  constructor(parts: AdmissionParts, share: number) {
+    this.#parts = parts;
     this.#share = share;
-    this.#queue = new WorkQueue(clock, Number.POSITIVE_INFINITY);
+    this.#window = new ProposalWindow(parts.clock);
   }
 
-  get bytes(): number {
-    return this.#queue.used + this.#queuedBytes;
-  }
-
-  /**
-   * Whether a write may be proposed now.
-   * @param maxBytes - the configured limit for both queues
-   */
-  isOpen(maxBytes: number): boolean {
-    return this.#queue.used < maxBytes * this.#share && this.#queue.isOpenFor(admissionBytes);
+  /** Whether the window has room for a write of any size. */
+  get hasRoom(): boolean {
+    return this.#window.hasRoom(this.#parts.maxBytes() * this.#share);
   }
 
   /**
-   * Queues a write that has found the queue closed.
-   * @returns false if that is full, or no time is left
+   * Checks a new write. Unless the rate holds it, it is counted against that rate.
+   * @returns undefined if it may be proposed now
    */
-  wait(write: QueuedWrite, maxBytes: number, timeoutMs: number): boolean {
-    if (this.bytes >= maxBytes * this.#share || timeoutMs <= 0) return false;
-    this.#queuedBytes += write.bytes;
-    this.#queue.submit({
-      size: () => admissionBytes,
-      waitMsMax: () => timeoutMs,
-      start: (permit) => {
-        // The write may still have to wait for a lock, so it takes its bytes only when it is proposed.
-        permit.release();
-        this.#queuedBytes -= write.bytes;
-        write.start();
-      },
-      reject: () => {
-        this.#queuedBytes -= write.bytes;
-        write.timeOut();
-      },
+  holdOf(group: GroupId, bytes: number): Hold | undefined {
+    // A write does not take the rate for which others wait.
+    const isWithinRate =
+      this.#waitingBytes.compaction_debt === 0
+        ? this.#trySpend(group, bytes)
+        : this.#parts.host.writeLimit(group) === undefined;
+    if (!isWithinRate) return "compaction_debt";
+    return this.hasRoom && !this.#waiting.has(group) ? undefined : "proposed_writes";
+  }
+
+  /**
+   * Queues a write that is held.
+   * @returns false if the queue is full, or no time is left
+   */
+  wait(write: QueuedWrite, timeoutMs: number): boolean {
+    if (this.#isFullFor(write) || timeoutMs <= 0) return false;
+    const { group, hold } = write;
+    const isFirst = !this.#waiting.has(group);
+    const cancelTimer = this.#parts.clock.after(timeoutMs, () => {
+      this.#remove(queued);
+      write.timeOut();
     });
+    const queued = this.#waiting.add(group, { write, cancelTimer });
+    this.#waitingBytes[hold] += write.bytes;
+    if (isFirst && hold === "compaction_debt") this.#pause(group);
     return true;
   }
 
-  /** Counts a write that is being proposed. */
-  occupy(bytes: number): Permit {
-    return this.#queue.occupy(bytes);
+  /**
+   * Counts a write that is being proposed.
+   * @returns the time to pass to `release`
+   */
+  occupy(bytes: number): number | undefined {
+    return this.#window.occupy(bytes);
   }
 
-  /** The time to pass to `release`; undefined if so little is proposed that its latency says nothing. */
-  startTimer(): number | undefined {
-    return this.#queue.used > limitBytesMin / 2 ? this.#clock.nowMs() : undefined;
+  /**
+   * Frees a write's bytes, and starts the next writes before it returns.
+   * @param proposedAtMs - undefined if the time that the write has taken says nothing about the load
+   */
+  release(bytes: number, proposedAtMs: number | undefined): void {
+    this.#window.release(bytes, proposedAtMs);
+    this.#dispatch();
   }
 
-  /** @param proposedAtMs - undefined if the time that the write has taken says nothing about the load */
-  release(permit: Permit, proposedAtMs: number | undefined): void {
-    if (proposedAtMs !== undefined) this.#adjustLimit(permit.size, proposedAtMs);
-    permit.release();
+  #isFullFor({ group, hold }: QueuedWrite): boolean {
+    const maxBytes = this.#parts.maxBytes();
+    const waitingBytes = this.#waitingBytes[hold];
+    if (hold === "proposed_writes")
+      return this.#window.proposedBytes + waitingBytes >= maxBytes * this.#share;
+    // The second half of the room is for the first write of each shard.
+    return waitingBytes >= (maxBytes * pacedShare) / (this.#waiting.has(group) ? 2 : 1);
   }
 
-  #adjustLimit(bytes: number, proposedAtMs: number): void {
-    const nowMs = this.#clock.nowMs();
-    const tookMs = nowMs - proposedAtMs;
-    if (tookMs <= latencyMsMax / 2) this.#queue.capacity += bytes / 4;
-    // Writes admitted before the last decrease do not lower the limit again.
-    if (tookMs <= latencyMsMax || proposedAtMs <= this.#loweredAtMs) return;
-    this.#queue.capacity = Math.max(limitBytesMin, Math.min(this.#queue.capacity, this.#queue.used) / 2);
-    this.#loweredAtMs = nowMs;
+  /** Does not recurse, although a write that fails at once is released within its `start`. */
+  #dispatch(): void {
+    if (this.#isDispatching || this.#waiting.isEmpty) return;
+    this.#isDispatching = true;
+    try {
+      this.#startWaiting();
+    } finally {
+      this.#isDispatching = false;
+    }
+  }
+
+  #startWaiting(): void {
+    while (this.hasRoom) {
+      const queued = this.#waiting.nextTurn();
+      if (queued === undefined) return;
+      const { write, cancelTimer } = queued.item;
+      if (write.hold === "compaction_debt" && !this.#trySpend(write.group, write.bytes)) {
+        this.#pause(write.group);
+        continue;
+      }
+      cancelTimer();
+      this.#remove(queued);
+      write.start();
+    }
+  }
+
+  #remove(queued: Queued<GroupId, Waiter>): void {
+    const { hold, bytes } = queued.item.write;
+    const waitingBytes = this.#waitingBytes;
+    this.#waiting.remove(queued);
+    waitingBytes[hold] -= bytes;
+    invariant(waitingBytes[hold] >= 0, "a write returns the bytes with which it was queued (R41)");
+    invariant(
+      !this.#waiting.isEmpty || waitingBytes.compaction_debt + waitingBytes.proposed_writes === 0,
+      "an empty queue of writes holds no bytes (R41)",
+    );
+  }
+
+  #pause(group: GroupId): void {
+    this.#waiting.pause(group);
+    if (this.#isResumeScheduled) return;
+    this.#isResumeScheduled = true;
+    this.#parts.clock.after(resumeEveryMs, () => {
+      this.#isResumeScheduled = false;
+      this.#waiting.resumeAll();
+      this.#dispatch();
+    });
+  }
+
+  #trySpend(group: GroupId, bytes: number): boolean {
+    const limit = this.#parts.host.writeLimit(group);
+    if (limit === undefined) return true;
+    const pace = this.#paces.get(limit.node) ?? new Pace(this.#parts.clock);
+    this.#paces.set(limit.node, pace);
+    if (!pace.isOpen(limit.bytesPerS)) return false;
+    pace.spend(bytes);
+    return true;
   }
 }

@@ -37,7 +37,7 @@ import type { SnapshotSettings } from "../cuts/cut-handler.ts";
 import type { WritePauses } from "../cuts/write-pauses.ts";
 import type { LocalShard, LocalShards } from "../replicas/local-shards.ts";
 import { notLeader } from "../replicas/not-leader.ts";
-import { type AdmissionQueue, WriteAdmission } from "./admission.ts";
+import { type Hold, WriteAdmission } from "./admission.ts";
 import { RejectedWrites } from "./rejected-writes.ts";
 import { closureReason, type GateRoutes, isForeignWrite } from "./standby-gate.ts";
 import { type Waits, WriteTiming } from "./write-timing.ts";
@@ -66,6 +66,10 @@ const windowMax = 2 ** 18;
 const rejectionMarginMs = 100;
 /** The longest timeout of any caller. */
 const queueTimeoutMsMax = 60_000;
+const holdDetails: Readonly<Record<Hold, string>> = {
+  compaction_debt: "a replica cannot keep up with the writes",
+  proposed_writes: "too many bytes of writes are in flight on this node",
+};
 
 /** The node state that decides whether writes are accepted. */
 export interface WriteGate {
@@ -107,7 +111,7 @@ export class WriteHandler {
   constructor(host: GroupHost, shards: LocalShards, gate: WriteGate, clock: Clock, locking: Locking) {
     this.#locking = locking;
     this.#clock = clock;
-    this.#admission = new WriteAdmission(clock, host);
+    this.#admission = new WriteAdmission({ clock, host, maxBytes: () => gate.settings().maxInflightBytes });
     this.#timing = new WriteTiming(clock, () => gate.clusterVersion());
     this.#host = host;
     this.#shards = shards;
@@ -134,50 +138,33 @@ export class WriteHandler {
     if (result !== undefined) return this.#reject(write, result);
     write.count = countOf(command);
     if (releasesLocks(command)) this.#propose(write);
-    else this.#pace(write);
-  }
-
-  /** Admits the write at the rate that the stores of the shard's replicas accept (R102). */
-  #pace(write: PendingWrite): void {
-    const { group } = write.shard.machine;
-    const bytes = write.command.length;
-    const paced = this.#admission.pacedOf(bytes);
-    if (paced.tryPass(group, bytes)) return this.#admit(write);
-    const endWait = this.#beginWait(write, "queueMs");
-    const timeOut = (): void =>
-      this.#reject(write, {
-        kind: "too_busy",
-        rejectedBy: "compaction_debt",
-        detail: "a replica cannot keep up with the writes",
-      });
-    const start = (): void => {
-      if (endWait()) this.#admit(write);
-    };
-    const { maxInflightBytes } = this.#gate.settings();
-    if (!paced.wait(group, { bytes, start, timeOut }, maxInflightBytes, this.#queueTimeoutMs(write)))
-      timeOut();
+    else this.#admit(write);
   }
 
   #admit(write: PendingWrite): void {
-    const queue = this.#admission.queueOf(write.command.length);
-    if (queue.isOpen(this.#gate.settings().maxInflightBytes)) this.#proposeUnlocked(write);
-    else this.#enqueue(write, queue);
+    const bytes = write.command.length;
+    const hold = this.#admission.queueOf(bytes).holdOf(write.shard.machine.group, bytes);
+    if (hold === undefined) this.#proposeUnlocked(write);
+    else this.#enqueue(write, hold);
+  }
+
+  /** Admits a write after a snapshot's pause. It has already been counted against its shard's rate. */
+  #readmit(write: PendingWrite): void {
+    if (this.#admission.queueOf(write.command.length).hasRoom) this.#proposeUnlocked(write);
+    else this.#enqueue(write, "proposed_writes");
   }
 
   /** Queues the write, within the configured limit, so that the router need not send it again. */
-  #enqueue(write: PendingWrite, queue: AdmissionQueue): void {
+  #enqueue(write: PendingWrite, hold: Hold): void {
     const endWait = this.#beginWait(write, "queueMs");
     const timeOut = (): void =>
-      this.#reject(write, {
-        kind: "too_busy",
-        rejectedBy: "proposed_writes",
-        detail: "too many bytes of writes are in flight on this node",
-      });
+      this.#reject(write, { kind: "too_busy", rejectedBy: hold, detail: holdDetails[hold] });
     const start = (): void => {
       if (endWait()) this.#proposeUnlocked(write);
     };
-    const queued = { bytes: write.command.length, start, timeOut };
-    if (!queue.wait(queued, this.#gate.settings().maxInflightBytes, this.#queueTimeoutMs(write))) timeOut();
+    const bytes = write.command.length;
+    const queued = { group: write.shard.machine.group, bytes, hold, start, timeOut };
+    if (!this.#admission.queueOf(bytes).wait(queued, this.#queueTimeoutMs(write))) timeOut();
   }
 
   /** @returns a function that ends the wait. It returns false if the write has been rejected. */
@@ -207,7 +194,7 @@ export class WriteHandler {
     if (paused !== undefined) {
       const endWait = this.#beginWait(write, "snapshotMs");
       paused.push(() => {
-        if (endWait()) this.#admit(write);
+        if (endWait()) this.#readmit(write);
       });
     } else if (this.#locking.writes.concerns(machine, write.command)) this.#contend(write);
     else this.#propose(write);
@@ -263,13 +250,12 @@ export class WriteHandler {
       this.#proposeLimits(shard.machine);
     this.#gate.beforeWrite(group);
     const queue = this.#admission.queueOf(command.length);
-    const permit = queue.occupy(command.length);
-    const proposedAtMs = queue.startTimer();
+    const proposedAtMs = queue.occupy(command.length);
     const onOutcome = (outcome: ProposeOutcome): void => {
       if (outcome.kind === "applied" && (outcome.result as WriteResponse).result === deferredWrite)
         return this.#host.propose(group, command, onOutcome);
       done?.();
-      queue.release(permit, outcome.kind === "applied" ? proposedAtMs : undefined);
+      queue.release(command.length, outcome.kind === "applied" ? proposedAtMs : undefined);
       if (outcome.kind === "applied") this.#respond(write, outcome.result as WriteResponse, outcome.index);
       else this.#reject(write, resultOf(outcome));
     };

@@ -1,6 +1,7 @@
+import { type Backoff, backoffMs } from "#client/shared";
 import { type AdminRequest, type ApiType, type NodeId, noBytes } from "#proto";
-import { type AdminOutcome, Places, type Router } from "#router/routing";
-import { type Backoff, backoffMs, type Clock } from "#runtime";
+import type { AdminOutcome, Router } from "#router/routing";
+import { type Clock, Places } from "#runtime";
 import type { Operation } from "../../api/operation.ts";
 import type { QueryName } from "../../api/parameters.ts";
 import { Problem } from "../../api/problem.ts";
@@ -10,6 +11,7 @@ import { checkKey } from "../../request/data-request.ts";
 import { decodeText } from "../../request/escapes.ts";
 import { idempotencyKey } from "../../request/idempotency-key.ts";
 import { keyOf } from "../../request/json-body.ts";
+import { requirePlace } from "../../request/places.ts";
 import type { Query } from "../../request/query.ts";
 import type { Target } from "../../request/target.ts";
 import { type Exchange, fieldValue } from "../../server/exchange.ts";
@@ -36,7 +38,7 @@ export class AdminHandlers {
   readonly #options: AdminOptions;
   readonly #streams: EventStreams;
   /** The event streams, including those that are still fetching their first events. */
-  readonly #places = new Places(streamsMax);
+  readonly #places = new Places(streamsMax, "event streams are open");
 
   constructor(options: AdminOptions) {
     this.#options = options;
@@ -119,12 +121,7 @@ export class AdminHandlers {
     const since = lastEventId(headers["last-event-id"]) ?? query.take("since") ?? 0;
     const streams = type === "text/event-stream";
     const { name } = exchange.permissions.principal;
-    if (streams && !this.#places.hasPlaceFor(name)) {
-      throw new Problem("too_busy", this.#places.fullText(name, "event streams are open"), {
-        rejectedBy: "open_streams",
-        retryAfterMs: 1_000,
-      });
-    }
+    if (streams) requirePlace(this.#places, name);
     if (streams && !response.destroyed) response.once("close", this.#places.take(name));
     const last = query.take("last");
     const withRoutine = query.take("routine") ?? true;

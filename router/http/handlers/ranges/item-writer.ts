@@ -1,6 +1,7 @@
 /**
  * Writes the items of scans and backups as JSON, from bytes to bytes. The result equals that of
  * `JSON.stringify`, which would need each key and value decoded to a string, and the text encoded again.
+ * docs/benchmarks-mechanisms.md has the gains of `#integer` and `isPlain`.
  * @module
  */
 import { isUtf8 } from "node:buffer";

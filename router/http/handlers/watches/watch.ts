@@ -1,10 +1,11 @@
 import { compareBytes, keyAfter, noBytes, prefixEnd } from "#proto";
-import { type KeyRange, Places, type Router, type WatchIntent } from "#router/routing";
-import type { Cancel, Clock } from "#runtime";
+import type { KeyRange, Router, WatchIntent } from "#router/routing";
+import { type Cancel, type Clock, Places } from "#runtime";
 import { Problem } from "../../api/problem.ts";
 import { authoriseRange } from "../../auth/access.ts";
 import { requireType } from "../../request/accept.ts";
 import { checkKey, readRequest } from "../../request/data-request.ts";
+import { requirePlace } from "../../request/places.ts";
 import { badParameter, type Query } from "../../request/query.ts";
 import type { Exchange } from "../../server/exchange.ts";
 import type { WatchOutput } from "./watch-output.ts";
@@ -35,7 +36,7 @@ export class WatchHandler {
 
   constructor(options: WatchOptions) {
     this.#options = options;
-    this.#places = new Places(options.watchesMax ?? defaultWatchesMax);
+    this.#places = new Places(options.watchesMax ?? defaultWatchesMax, "watches are open");
   }
 
   get count(): number {
@@ -54,11 +55,7 @@ export class WatchHandler {
     const ranges = readRanges(query);
     for (const range of ranges) authoriseRange(permissions, "read", range);
     const { name } = permissions.principal;
-    if (!this.#places.hasPlaceFor(name))
-      throw new Problem("too_busy", this.#places.fullText(name, "watches are open"), {
-        rejectedBy: "open_streams",
-        retryAfterMs: 1_000,
-      });
+    requirePlace(this.#places, name);
     const lastId = exchange.headers["last-event-id"];
     const from = typeof lastId === "string" ? lastId : query.take("from");
     const values = query.take("values") !== "false";

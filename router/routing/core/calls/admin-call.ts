@@ -1,3 +1,4 @@
+import { type Backoff, backoffMs } from "#client/shared";
 import {
   type Address,
   type AdminRequest,
@@ -11,7 +12,7 @@ import {
   type Outcome,
   ProtocolError,
 } from "#proto";
-import { type Backoff, backoffMs, type Cancel, jittered } from "#runtime";
+import { type Cancel, jittered } from "#runtime";
 import type { RpcResult } from "#transport";
 import type { Context } from "./call.ts";
 import { callViaRelay } from "./relay.ts";

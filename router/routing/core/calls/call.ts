@@ -1,3 +1,4 @@
+import { type Backoff, backoffMs } from "#client/shared";
 import {
   addressOf,
   appendRelayHeader,
@@ -10,15 +11,7 @@ import {
   relayMethod,
   relayStatus,
 } from "#proto";
-import {
-  type Backoff,
-  backoffMs,
-  type Cancel,
-  type Clock,
-  jittered,
-  type Logger,
-  type Random,
-} from "#runtime";
+import { type Cancel, type Clock, jittered, type Logger, type Random } from "#runtime";
 import { Request, type Rpc, type RpcFailure } from "#transport";
 import type { ReadAdmission } from "../admission/read-admission.ts";
 import type { Failure, RouterStats, Served } from "../outcome.ts";
@@ -241,7 +234,6 @@ export abstract class Call extends ShardCall {
       for (let open = this.latest; open !== undefined; open = open.older)
         this.context.peers.recordTimeout(open.node, open.sentAtMs);
       this.expire("no response before the deadline");
-      this.context.ended.current = undefined;
       return;
     }
     const route = cache.lookup(this.keyspace, this.key);
@@ -301,7 +293,6 @@ export abstract class Call extends ShardCall {
   #failOverBudget(shard: GroupId): void {
     this.#outage = { unavailableShard: shard, isOverWaitBudget: true };
     this.expire("too many requests are waiting for unavailable shards");
-    this.context.ended.current = undefined;
   }
 
   /** Whether the call waits for the end of its shard's outage. */
@@ -379,8 +370,7 @@ export abstract class Call extends ShardCall {
       logger.warn({ node: attempt.node, err: error }, "malformed response from a shard");
       this.onMalformed(attempt);
     }
-    if (this.finished) this.context.ended.current = undefined;
-    else this.#responded = undefined;
+    if (!this.finished) this.#responded = undefined;
   }
 
   /** @internal */
@@ -388,7 +378,6 @@ export abstract class Call extends ShardCall {
     this.#close(attempt);
     if (reason === "unreachable") this.context.peers.recordUnreachable(attempt.node);
     this.onNoResponse(attempt, reason, sent);
-    if (this.finished) this.context.ended.current = undefined;
   }
 
   /** @internal The relay could not reach the target either. */
@@ -396,7 +385,6 @@ export abstract class Call extends ShardCall {
     this.#close(attempt);
     this.context.peers.clearRelay(attempt.target);
     this.onNoResponse(attempt, "unreachable", sent);
-    if (this.finished) this.context.ended.current = undefined;
   }
 
   protected send(attempt: Attempt, bytes: number): void {
@@ -523,12 +511,24 @@ export abstract class Call extends ShardCall {
   protected end(): void {
     const { rpc, wheel } = this.context;
     this.finished = true;
-    this.context.ended.current = this;
     wheel.clear(this);
     this.shardCalls?.leave(this);
     if (this.#wait?.kind === "outage") this.#wait.calls.waiting -= 1;
     else if (this.#wait?.kind === "home") this.#wait.cancel?.();
     for (let open = this.latest; open !== undefined; open = open.older) rpc.forget(open);
     this.#permit.release();
+  }
+
+  /** Passes the outcome of the ended call to its caller, who can read the call's timing meanwhile. */
+  protected deliver<Outcome>(done: (outcome: Outcome) => void, outcome: Outcome): void {
+    const { ended } = this.context;
+    // A callback may end another call.
+    const outer = ended.current;
+    ended.current = this;
+    try {
+      done(outcome);
+    } finally {
+      ended.current = outer;
+    }
   }
 }

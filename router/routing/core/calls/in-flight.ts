@@ -1,5 +1,4 @@
-import { invariant } from "#runtime";
-import { reserveShare } from "../admission/reserve.ts";
+import { invariant, reserveShare } from "#runtime";
 
 export interface RouterLimits {
   /** Maximum number of requests in flight. */
@@ -43,21 +42,32 @@ export interface Requested {
 }
 
 /** What some permits of a router hold. Only a permit changes it. */
-interface Totals {
-  requests: number;
-  bytes: number;
+class Pool {
+  requests = 0;
+  bytes = 0;
+
+  /** Whether a further request fits `scale` times the limits. An oversized one fits an empty pool. */
+  admits(bytes: number, limits: RouterLimits, scale = 1): boolean {
+    if (this.requests >= limits.requests * scale) return false;
+    return this.requests === 0 || this.bytes + bytes <= limits.bytes * scale;
+  }
+
+  add(requests: number, bytes: number): void {
+    this.requests += requests;
+    this.bytes += bytes;
+  }
 }
 
 /**
  * Admission control: limits the requests and bytes in flight in a router. Each request holds a permit until
- * it ends. Requests that wait for an unavailable shard are counted apart (R111).
+ * it ends. A request that waits for an unavailable shard moves its permit to a second pool (R111).
  */
 export class InFlight {
   limits: RouterLimits;
   /** Raises the limits by their reserves. The accounts then keep the largest users out of those (R86). */
   hasReserve = false;
-  readonly #active: Totals = { requests: 0, bytes: 0 };
-  readonly #waiting: Totals = { requests: 0, bytes: 0 };
+  readonly #active = new Pool();
+  readonly #waiting = new Pool();
 
   constructor(limits: RouterLimits) {
     this.limits = limits;
@@ -85,10 +95,7 @@ export class InFlight {
 
   /** @returns undefined at a limit. An oversized request is admitted if nothing else is in flight. */
   admit(bytes: number, requester?: Requester): InFlightPermit | undefined {
-    const active = this.#active;
-    if (active.requests >= this.limits.requests * this.#scale) return undefined;
-    if (active.requests > 0 && !this.#hasRoomFor(active, bytes)) return undefined;
-    return this.join(bytes, requester);
+    return this.#active.admits(bytes, this.limits, this.#scale) ? this.join(bytes, requester) : undefined;
   }
 
   /** Counts a sub-request or a continuation of an admitted request. Never rejects. */
@@ -101,8 +108,8 @@ export class InFlight {
    * @returns false if that would exceed the limit and other requests hold bytes too
    */
   grow(permit: InFlightPermit, bytes: number): boolean {
-    const totals = permit.hasWaited ? this.#waiting : this.#active;
-    if (totals.bytes > permit.bytes && !this.#hasRoomFor(totals, bytes)) return false;
+    const pool = permit.hasWaited ? this.#waiting : this.#active;
+    if (pool.bytes > permit.bytes && pool.bytes + bytes > this.limits.bytes * this.#scale) return false;
     permit.add(bytes);
     return true;
   }
@@ -110,10 +117,6 @@ export class InFlight {
   /** Whether a further request would need the reserve. */
   isAtLimit(bytes: number): boolean {
     return this.#active.requests >= this.limits.requests || this.#active.bytes + bytes > this.limits.bytes;
-  }
-
-  #hasRoomFor(totals: Totals, bytes: number): boolean {
-    return totals.bytes + bytes <= this.limits.bytes * this.#scale;
   }
 
   get #scale(): number {
@@ -126,20 +129,20 @@ export class InFlight {
  * release would let the router exceed its limits permanently.
  */
 export class InFlightPermit implements Requester {
-  /** The totals in which the permit counts; undefined after the release. */
-  #totals: Totals | undefined;
-  readonly #active: Totals;
-  readonly #waiting: Totals;
+  /** The pool in which the permit counts; undefined after the release. */
+  #pool: Pool | undefined;
+  readonly #active: Pool;
+  readonly #waiting: Pool;
   readonly #requester: Requester | undefined;
   #bytes: number;
 
-  constructor(active: Totals, waiting: Totals, bytes: number, requester: Requester | undefined) {
-    this.#totals = active;
+  constructor(active: Pool, waiting: Pool, bytes: number, requester: Requester | undefined) {
+    this.#pool = active;
     this.#active = active;
     this.#waiting = waiting;
     this.#requester = requester;
     this.#bytes = bytes;
-    count(active, 1, bytes);
+    active.add(1, bytes);
   }
 
   get bytes(): number {
@@ -148,24 +151,23 @@ export class InFlightPermit implements Requester {
 
   /** Whether the permit counts in the budget for waiting requests. */
   get hasWaited(): boolean {
-    return this.#totals === this.#waiting;
+    return this.#pool === this.#waiting;
   }
 
   /** @internal `InFlight.grow` checks the limit first. */
   add(bytes: number): void {
-    invariant(this.#totals !== undefined, "a released permit takes no more bytes (R41)");
-    count(this.#totals, 0, bytes);
+    invariant(this.#pool !== undefined, "a released permit takes no more bytes (R41)");
+    this.#pool.add(0, bytes);
     this.#bytes += bytes;
   }
 
   beginWait(budget: RouterLimits): boolean {
-    const active = this.#totals;
+    const active = this.#pool;
     const waiting = this.#waiting;
     // A call may outlast its request, as the finish of a transaction does.
     if (active === undefined) return true;
     if (active === waiting) return this.#requester?.beginWait(budget) ?? true;
-    const isFull = waiting.requests >= budget.requests || waiting.bytes + this.#bytes > budget.bytes;
-    if (isFull && waiting.requests > 0) return false;
+    if (!waiting.admits(this.#bytes, budget)) return false;
     // The permit moves first, because the requester may start other requests when it leaves a queue.
     this.#moveTo(waiting);
     if (this.#requester?.beginWait(budget) ?? true) return true;
@@ -174,7 +176,7 @@ export class InFlightPermit implements Requester {
   }
 
   endWait(resume: () => void): void {
-    if (this.#totals === undefined || this.#requester?.endWait === undefined) resume();
+    if (this.#pool === undefined || this.#requester?.endWait === undefined) resume();
     else this.#requester.endWait(resume);
   }
 
@@ -187,15 +189,10 @@ export class InFlightPermit implements Requester {
     this.#moveTo(undefined);
   }
 
-  #moveTo(next: Totals | undefined): void {
-    invariant(this.#totals !== undefined, "a permit is released once (R41)");
-    count(this.#totals, -1, -this.#bytes);
-    if (next !== undefined) count(next, 1, this.#bytes);
-    this.#totals = next;
+  #moveTo(next: Pool | undefined): void {
+    invariant(this.#pool !== undefined, "a permit is released once (R41)");
+    this.#pool.add(-1, -this.#bytes);
+    if (next !== undefined) next.add(1, this.#bytes);
+    this.#pool = next;
   }
-}
-
-function count(totals: Totals, requests: number, bytes: number): void {
-  totals.requests += requests;
-  totals.bytes += bytes;
 }

@@ -14,6 +14,24 @@ function read(fixture: Fixture, spec: ReadSpec = linearizable, timeoutMs = 5_000
   return outcomes;
 }
 
+it("the timing of a call is visible only within its callback, even if that ends another call", () => {
+  const fixture = new Fixture([{ shard: shard(7, 0, 256), leader: 2 }]);
+  const { router, clock } = fixture;
+  const starts: (number | undefined)[] = [];
+  const note = (): void => void starts.push(router.endedCall()?.startMs);
+  const intent = { keyspace: "default", key, timeoutMs: 5_000, ...linearizable };
+  const firstMs = clock.nowMs();
+  router.read(intent, () => {
+    respondToRead(fixture.reads[1], { kind: "found", stored });
+    note();
+  });
+  clock.advance(10);
+  router.read(intent, note);
+  respondToRead(fixture.reads[0], { kind: "found", stored });
+  note();
+  expect(starts).toEqual([firstMs + 10, firstMs, undefined]);
+});
+
 describe("replica choice", () => {
   const led = { shard: shard(7, 0, 256), leader: 2 };
   it.each<{ name: string; self?: number; spec: ReadSpec; want: number }>([

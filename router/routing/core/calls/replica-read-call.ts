@@ -46,7 +46,7 @@ export interface ReadSpec extends Requested {
  */
 export abstract class ReplicaReadCall<Outcome> extends Call {
   protected readonly spec: ReadSpec;
-  protected readonly done: (outcome: Outcome | Failure) => void;
+  readonly #done: (outcome: Outcome | Failure) => void;
   #consistency: Consistency;
   /** Replicas that rejected the read. Reset when none is left to try. */
   #rejectedBy: readonly NodeId[] = noNodes;
@@ -70,7 +70,7 @@ export abstract class ReplicaReadCall<Outcome> extends Call {
   ) {
     super(context, keyspace, key, timeoutMs, permit);
     this.spec = spec;
-    this.done = done;
+    this.#done = done;
     this.#consistency = spec.consistency;
     if (spec.isFloor === true) this.#future = "reached";
   }
@@ -102,6 +102,11 @@ export abstract class ReplicaReadCall<Outcome> extends Call {
     this.context.hedges.recordResponse();
     if (!this.#maySkipLeader) this.recordAvailable();
     this.end();
+  }
+
+  /** Passes the outcome to the caller, after the end of the call. */
+  protected done(outcome: Outcome | Failure): void {
+    this.deliver(this.#done, outcome);
   }
 
   /** The request fields that all kinds of read share. */

@@ -1,5 +1,6 @@
+import { type Backoff, backoffMs } from "#client/shared";
 import type { GroupId } from "#proto";
-import { type Backoff, backoffMs, jittered, type Random } from "#runtime";
+import { jittered, type Random } from "#runtime";
 import { CircuitBreaker } from "./circuit-breaker.ts";
 import { RouterSession } from "./router-session.ts";
 import { WheelTimer } from "./timer-wheel.ts";

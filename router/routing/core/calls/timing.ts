@@ -24,6 +24,7 @@ export interface CallTiming {
 /**
  * The call whose callback is running. A request's last call explains its latency, and this slot brings it to
  * the listener through any layers of scans, transactions and leases. It costs a fast request no allocation.
+ * Only `Call.deliver` sets it.
  */
 export interface EndedCall {
   current: { timing(): CallTiming } | undefined;

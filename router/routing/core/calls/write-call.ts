@@ -361,7 +361,8 @@ export class WriteCall extends Call {
     } else {
       if (this.#onResponded === undefined) throw new ProtocolError(`a plain write got ${response.kind}`);
       this.#release();
-      this.#onResponded({ kind: "responded", response, clockMicros, replayed, shard, servedBy, attempts });
+      const kind = "responded";
+      this.deliver(this.#onResponded, { kind, response, clockMicros, replayed, shard, servedBy, attempts });
     }
   }
 
@@ -471,7 +472,7 @@ export class WriteCall extends Call {
 
   #finish(outcome: TxnOutcome): void {
     this.#release();
-    this.#done(outcome);
+    this.deliver(this.#done, outcome);
   }
 
   #release(): void {

@@ -1,3 +1,4 @@
+import { type Backoff, backoffMs } from "#client/shared";
 import {
   type Address,
   addressOf,
@@ -16,15 +17,7 @@ import {
   type RouteVersion,
   type ShardDescriptor,
 } from "#proto";
-import {
-  type Backoff,
-  backoffMs,
-  type Cancel,
-  type Clock,
-  jittered,
-  type Logger,
-  type Random,
-} from "#runtime";
+import { type Cancel, type Clock, jittered, type Logger, type Random } from "#runtime";
 import type { Rpc, Sender } from "#transport";
 import { hasReplicaOn, type KeyspaceRoutes, type RouteEntry, RouteMap } from "./route-map.ts";
 import { type Fetched, fetchRoutePages, pageOf, pageTimeoutMs, serveRoutePages } from "./route-pages.ts";

@@ -1,3 +1,4 @@
+import { type Backoff, backoffMs } from "#client/shared";
 import {
   type Code,
   type Fingerprint,
@@ -9,7 +10,7 @@ import {
   txnShardsMax,
   txnSlotsMax,
 } from "#proto";
-import { type Backoff, backoffMs, jittered } from "#runtime";
+import { jittered } from "#runtime";
 import { advancesPosition } from "../../core/admission/standby-gate.ts";
 import { awaitShards } from "../../core/calls/await-shard.ts";
 import { type Context, homeWaitMs } from "../../core/calls/call.ts";

@@ -1,3 +1,4 @@
+import { type Backoff, backoffMs } from "#client/shared";
 import {
   addressOf,
   type ByteWriter,
@@ -12,7 +13,7 @@ import {
   ProtocolError,
   type ShardDescriptor,
 } from "#proto";
-import { type Backoff, backoffMs, jittered } from "#runtime";
+import { jittered } from "#runtime";
 import { Request, type RpcFailure } from "#transport";
 import type { Context } from "../../core/calls/call.ts";
 import { chooseReplica } from "../../core/calls/replica-choice.ts";

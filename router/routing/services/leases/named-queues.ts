@@ -1,4 +1,4 @@
-import { type Clock, invariant } from "#runtime";
+import { type Clock, FairQueue, invariant } from "#runtime";
 import type { Failure } from "../../core/outcome.ts";
 
 export interface NamedQueuesOptions<Job> {
@@ -16,12 +16,10 @@ export interface NamedQueuesOptions<Job> {
   readonly fail?: ((job: Job, failure: Failure) => void) | undefined;
 }
 
-interface Queue<Job> {
-  readonly name: string;
-  /** The jobs from the position `started` on are waiting. Removing each at its start would copy the rest. */
-  jobs: Job[];
-  started: number;
-  running: number;
+/** The runs in flight of one queue. */
+interface Runs {
+  count: number;
+  /** How many runs have succeeded since the queue last had none in flight. */
   successes: number;
 }
 
@@ -33,9 +31,9 @@ interface Queue<Job> {
 export class NamedQueues<Job> {
   readonly #clock: Clock;
   readonly #options: NamedQueuesOptions<Job>;
-  readonly #queues = new Map<string, Queue<Job>>();
-  /** The queues that may be able to start a run, in round-robin order. */
-  readonly #ready = new Set<Queue<Job>>();
+  /** A queue is paused while it is at its limit of runs. */
+  readonly #waiting = new FairQueue<string, Job>();
+  readonly #runs = new Map<string, Runs>();
   #running = 0;
   #isScheduled = false;
 
@@ -45,58 +43,51 @@ export class NamedQueues<Job> {
   }
 
   add(name: string, job: Job): void {
-    const queue = this.#queues.get(name) ?? { name, jobs: [], started: 0, running: 0, successes: 0 };
-    this.#queues.set(name, queue);
-    queue.jobs.push(job);
-    this.#wake(queue);
+    this.#waiting.add(name, job);
+    this.#schedule();
   }
 
-  #wake(queue: Queue<Job>): void {
-    this.#ready.add(queue);
-    if (this.#isScheduled) return;
+  #schedule(): void {
+    if (this.#isScheduled || this.#waiting.isEmpty) return;
     this.#isScheduled = true;
-    this.#clock.soon(() => this.#startReady());
+    this.#clock.soon(() => {
+      this.#startRuns();
+      this.#isScheduled = false;
+    });
   }
 
-  #startReady(): void {
-    const { perQueueMax, totalMax, take, run } = this.#options;
-    // A queue that is added again during the iteration is visited again.
-    for (const queue of this.#ready) {
-      if (this.#running >= totalMax) break;
-      this.#ready.delete(queue);
-      if (queue.running >= perQueueMax) continue;
-      const [first, ...others] = dequeue(queue, take?.(queue.jobs.slice(queue.started)) ?? 1);
-      if (first === undefined) {
-        if (queue.running === 0) this.#queues.delete(queue.name);
-        continue;
-      }
-      queue.running += 1;
-      this.#running += 1;
-      this.#ready.add(queue);
-      const { successes } = queue;
-      run([first, ...others], (failure) => this.#release(queue, successes, failure));
+  #startRuns(): void {
+    const { perQueueMax, totalMax } = this.#options;
+    while (this.#running < totalMax) {
+      const first = this.#waiting.nextTurn();
+      if (first === undefined) return;
+      const runs = this.#runs.get(first.key) ?? { count: 0, successes: 0 };
+      if (runs.count < perQueueMax) this.#startRun(first.key, first.item, runs);
+      else this.#waiting.pause(first.key);
     }
-    this.#isScheduled = false;
   }
 
-  #release(queue: Queue<Job>, successesAtStart: number, failure: Failure | undefined): void {
-    invariant(queue.running > 0, "a run leaves its queue once");
-    queue.running -= 1;
+  #startRun(name: string, first: Job, runs: Runs): void {
+    const { take, run } = this.#options;
+    const count = take?.(this.#waiting.itemsOf(name)) ?? 1;
+    const others = this.#waiting.take(name, Math.max(1, count)).slice(1);
+    this.#runs.set(name, runs);
+    runs.count += 1;
+    this.#running += 1;
+    const { successes } = runs;
+    run([first, ...others], (failure) => this.#release(name, runs, successes, failure));
+  }
+
+  #release(name: string, runs: Runs, successesAtStart: number, failure: Failure | undefined): void {
+    invariant(runs.count > 0, "a run leaves its queue once");
+    runs.count -= 1;
     this.#running -= 1;
-    this.#wake(queue);
+    if (runs.count === 0) this.#runs.delete(name);
+    this.#waiting.resume(name);
+    this.#schedule();
     const { fail } = this.#options;
-    if (failure === undefined) queue.successes += 1;
-    else if (fail !== undefined && queue.successes === successesAtStart)
-      for (const job of dequeue(queue, queue.jobs.length)) fail(job, failure);
+    if (failure === undefined) runs.successes += 1;
+    else if (fail !== undefined && runs.successes === successesAtStart)
+      for (const job of this.#waiting.take(name, Number.POSITIVE_INFINITY)) fail(job, failure);
   }
-}
-
-function dequeue<Job>(queue: Queue<Job>, count: number): Job[] {
-  const jobs = queue.jobs.slice(queue.started, queue.started + count);
-  queue.started += jobs.length;
-  if (2 * queue.started >= queue.jobs.length) {
-    queue.jobs = queue.jobs.slice(queue.started);
-    queue.started = 0;
-  }
-  return jobs;
 }

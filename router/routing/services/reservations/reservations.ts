@@ -10,7 +10,7 @@ import {
   reservationLimits,
   reservationMethods,
 } from "#proto";
-import { Places } from "../../core/admission/reserve.ts";
+import { Places } from "#runtime";
 import type { Context } from "../../core/calls/call.ts";
 import type { InKeyspace } from "../../core/txn-request.ts";
 import { digestOf, Exclusions } from "./exclusions.ts";
@@ -54,7 +54,7 @@ export class Reservations {
   readonly exclusions: Exclusions;
   /** The outcomes of requests for keys, by state. */
   readonly stats = { granted: 0, waiting: 0, unavailable: 0 };
-  readonly #places = new Places(openKeysMax);
+  readonly #places = new Places(openKeysMax, "keys are being reserved");
   readonly #context: Context;
   readonly #clusterVersion: () => number;
 
@@ -70,9 +70,10 @@ export class Reservations {
    * @returns a function that frees the places, or the outcome if the principal has none left
    */
   admit({ owner, keys }: Pick<ReserveIntent, "owner" | "keys">): (() => void) | ReserveOutcome {
-    if (!this.#places.hasPlaceFor(owner)) {
+    const rejection = this.#places.rejectionOf(owner);
+    if (rejection !== undefined) {
       this.stats.unavailable += 1;
-      return unavailable(this.#places.fullText(owner, "keys are being reserved"));
+      return unavailable(rejection);
     }
     const places = keys.map(() => this.#places.take(owner));
     return () => {

@@ -1,5 +1,6 @@
+import { type Backoff, backoffMs } from "#client/shared";
 import { type Change, type CommitId, compareBytes, type ShardDescriptor } from "#proto";
-import { type Backoff, backoffMs, invariant } from "#runtime";
+import { invariant } from "#runtime";
 import {
   BaseWatch,
   openingCheckMs,

@@ -17,26 +17,26 @@ export function fitsReserve(limit: number, used: number, own: number, amount: nu
   return own + amount <= limit * (1 + reserveShare) - (used + amount);
 }
 
-/** Counts things of which a process allows a limited number, such as watches, by principal. */
+/** Limits the number of things that a process has open, such as watches. Each takes one place. */
 export class Places {
-  readonly limit: number;
+  readonly #limit: number;
+  readonly #state: string;
   readonly #byPrincipal = new Map<string, number>();
   #count = 0;
 
-  constructor(limit: number) {
-    this.limit = limit;
+  /** @param state - what the places are, such as "watches are open" */
+  constructor(limit: number, state: string) {
+    this.#limit = limit;
+    this.#state = state;
   }
 
-  get count(): number {
-    return this.#count;
-  }
-
-  hasPlaceFor(principal: string): boolean {
-    return this.#count < this.limit || fitsReserve(this.limit, this.#count, this.heldBy(principal), 1);
-  }
-
-  heldBy(principal: string): number {
-    return this.#byPrincipal.get(principal) ?? 0;
+  /** @returns the detail of a rejection; undefined if the principal may take a place */
+  rejectionOf(principal: string): string | undefined {
+    const limit = this.#limit;
+    const count = this.#count;
+    const own = this.#heldBy(principal);
+    if (count < limit || fitsReserve(limit, count, own, 1)) return undefined;
+    return `${count} ${this.#state} on this node, ${own} of them for ${principal}; the limit is ${limit}`;
   }
 
   /**
@@ -52,17 +52,12 @@ export class Places {
     };
   }
 
-  /**
-   * The detail of a rejection.
-   * @param state - what the places are, such as "watches are open"
-   */
-  fullText(principal: string, state: string): string {
-    const own = this.heldBy(principal);
-    return `${this.#count} ${state} on this node, ${own} of them for ${principal}; the limit is ${this.limit}`;
+  #heldBy(principal: string): number {
+    return this.#byPrincipal.get(principal) ?? 0;
   }
 
   #add(principal: string, change: number): void {
-    const own = this.heldBy(principal) + change;
+    const own = this.#heldBy(principal) + change;
     this.#count += change;
     if (own === 0) this.#byPrincipal.delete(principal);
     else this.#byPrincipal.set(principal, own);

@@ -3,23 +3,23 @@ import { Places } from "./reserve.ts";
 
 function takeAll(places: Places, principal: string): (() => void)[] {
   const taken: (() => void)[] = [];
-  while (places.hasPlaceFor(principal)) taken.push(places.take(principal));
+  while (places.rejectionOf(principal) === undefined) taken.push(places.take(principal));
   return taken;
 }
 
 it("R86: one principal gets exactly the limit, and each further one half of the remaining reserve", () => {
-  const places = new Places(5_000);
+  const places = new Places(5_000, "watches are open");
   const counts = ["a", "b", "c", "d", "a"].map((name) => takeAll(places, name).length);
   expect(counts).toEqual([5_000, 625, 312, 156, 0]);
-  expect(places.fullText("b", "watches are open")).toBe(
+  expect(places.rejectionOf("b")).toBe(
     "6093 watches are open on this node, 625 of them for b; the limit is 5000",
   );
 });
 
 it("frees a place once, however often it is told to", () => {
-  const places = new Places(2);
+  const places = new Places(2, "watches are open");
   const [free] = takeAll(places, "a");
   free?.();
   free?.();
-  expect([places.count, takeAll(places, "a").length]).toEqual([1, 1]);
+  expect(takeAll(places, "a")).toHaveLength(1);
 });
