@@ -1,5 +1,5 @@
 import { expect, expectTypeOf, it } from "vitest";
-import type { Admin } from "./admin.ts";
+import type { Admin, ScrubAdmin } from "./admin.ts";
 import { ClientFixture, problem, type ScriptedResponse } from "./testing/fixture.ts";
 
 const running = { id: "12", kind: "drain", state: "running", reason: "asked for" };
@@ -54,4 +54,25 @@ it("an implementation of release 0.7.0 needs no dry runs of moves and settings",
     changeSettings: async (fields) => fields,
   } satisfies Partial<Admin>;
   expectTypeOf(double).toExtend<Pick<Admin, "moveReplica" | "changeSettings">>();
+});
+
+it("kv.admin has the types of all its methods, and still is an Admin and a ScrubAdmin", async () => {
+  const fixture = new ClientFixture();
+  const { admin } = fixture.kv;
+  expectTypeOf(admin).toExtend<Admin>();
+  expectTypeOf(admin).toExtend<ScrubAdmin>();
+  expectTypeOf<Admin>().not.toHaveProperty("startScrub");
+  fixture.answer = () => ({ body: {} });
+  const preview = admin.changeSettings({ replicas: 1, dry_run: true });
+  expectTypeOf(preview).resolves.toHaveProperty("warnings").toEqualTypeOf<readonly string[]>();
+  await fixture.settle(preview);
+  await fixture.settle(admin.startScrub());
+  await fixture.settle(admin.getScrub());
+  await fixture.settle(admin.cancelScrub());
+  expect(fixture.received.map(({ what }) => what)).toEqual([
+    "PATCH /v1/admin/config?dry_run=true",
+    "POST /v1/admin/scrub",
+    "GET /v1/admin/scrub",
+    "DELETE /v1/admin/scrub",
+  ]);
 });

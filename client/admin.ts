@@ -137,10 +137,7 @@ export interface Admin {
   waitForOperation(operation: string, options?: Call): Returns<"Operation">;
 }
 
-/**
- * The admin API with the comparison of replicas: `kv.admin as ScrubAdmin`. The type is separate, so that test
- * doubles of `Admin` and of `Kvorum` need not add its methods.
- */
+/** The admin API with the comparison of replicas. A test double of `Admin` need not have these methods. */
 export interface ScrubAdmin extends Admin {
   getScrub(fields?: None, options?: Call): Returns<"Scrub">;
   /** The scrub has ended when the `run` of `getScrub` is no longer running. */
@@ -148,7 +145,17 @@ export interface ScrubAdmin extends Admin {
   cancelScrub(fields?: None, options?: Call): Returns<"ScrubReceipt">;
 }
 
-type RoutedMethods = Omit<ScrubAdmin, "waitForOperation">;
+/**
+ * The type of `kv.admin`. It gains members with the admin API, so a test double implements `Admin`,
+ * `ScrubAdmin` or a `Pick` of this type instead.
+ */
+export interface ClientAdmin extends ScrubAdmin {
+  /** A dry run returns only `warnings`. */
+  changeSettings(fields: Fields<"Settings"> & { readonly dry_run: true }, options?: Call): Returns<"Preview">;
+  changeSettings(fields: Fields<"Settings">, options?: Call): Returns<"Settings">;
+}
+
+type RoutedMethods = Omit<ClientAdmin, "waitForOperation">;
 
 /**
  * Method and path. `*` stands for the first argument. A field named after `?` goes in the query instead of
@@ -274,7 +281,7 @@ export function adminMethodsOf(
   return Object.fromEntries(methods);
 }
 
-export function adminOf(caller: Caller): ScrubAdmin {
+export function adminOf(caller: Caller): ClientAdmin {
   const rejecting: Record<string, Signature> = {
     waitForOperation: { operation: nameOrId, options: callOptions },
   };
@@ -282,7 +289,7 @@ export function adminOf(caller: Caller): ScrubAdmin {
     const subjects = path.includes("*") ? { [/(\w+)s\/\*/.exec(path)?.[1] ?? "id"]: nameOrId } : {};
     rejecting[name] = { ...subjects, fields: fieldsOf(hasBody), options: callOptions };
   }
-  const admin: ScrubAdmin = {
+  const admin: ClientAdmin = {
     ...adminMethodsOf((request, options) => send(caller, request, options)),
     async waitForOperation(id, options = {}) {
       const deadline = new Deadline(caller, options);

@@ -14,7 +14,7 @@ import type {
 } from "./base/types.ts";
 import { clientMethods } from "./arguments/arguments.ts";
 import { addChecks, warnings } from "./arguments/check.ts";
-import { type Admin, adminOf } from "./admin.ts";
+import { adminOf, type ClientAdmin } from "./admin.ts";
 import { anyValue, bytes, type Codec } from "./values/codec.ts";
 import { type Addresses, callerFor, type KvorumOptions, optionsOf } from "./client-options.ts";
 import type { Caller } from "./calls/caller.ts";
@@ -57,7 +57,7 @@ const callers = new WeakMap<object, Caller>();
  */
 export class Kvorum extends TypedKeys<Value> {
   readonly #space: Space;
-  #admin: Admin | undefined;
+  #admin: ClientAdmin | undefined;
 
   static {
     addSpans(Kvorum.prototype, (kv) => kv.#space, "method", ["lock", "undo"]);
@@ -81,8 +81,8 @@ export class Kvorum extends TypedKeys<Value> {
     Object.defineProperty(this, warnings, { value: caller.seams.warn });
   }
 
-  /** The admin API: nodes, shards, keyspaces and cluster settings. It is also a `ScrubAdmin`. */
-  get admin(): Admin {
+  /** The admin API: nodes, shards, keyspaces and cluster settings. */
+  get admin(): ClientAdmin {
     this.#admin ??= adminOf(this.#space.caller);
     return this.#admin;
   }

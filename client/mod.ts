@@ -3,7 +3,7 @@
  * no dependencies. In Node and Bun it normally uses its own connections, and elsewhere `fetch`.
  * @module
  */
-export type { Admin, PlanOptions, ScrubAdmin } from "./admin.ts";
+export type { Admin, ClientAdmin, PlanOptions, ScrubAdmin } from "./admin.ts";
 export {
   type Attempt,
   type Code,

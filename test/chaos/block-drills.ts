@@ -5,7 +5,7 @@
 import { randomBytes } from "node:crypto";
 import { closeSync, openSync, readdirSync, readFileSync, writeSync } from "node:fs";
 import { join } from "node:path";
-import type { Kvorum, ScrubAdmin } from "#client";
+import type { Kvorum } from "#client";
 import { underLoad } from "../support/client/admin.ts";
 import { BadSector } from "../support/launcher/bad-sector.ts";
 import type { Member } from "../support/launcher/cluster.ts";
@@ -44,7 +44,7 @@ export function badSectorDrill(scope: Scope, options: BankOptions): Promise<read
     const { path, offset } = locate(banked, n2, shard);
     n2.expectsDamage = true;
     sector.fail(path, { offset });
-    await (kv.admin as ScrubAdmin).startScrub({ shard: shard.id });
+    await kv.admin.startScrub({ shard: shard.id });
     let hasWarned = false;
     const outcome = await until(
       "n2 replaces its store",
@@ -82,7 +82,7 @@ export function secondBadBlockDrill(scope: Scope, options: BankOptions): Promise
     await checkColdKeys(one);
     flipBitOf(banked, n3, one);
     flipBitOf(banked, n2, two);
-    await (kv.admin as ScrubAdmin).startScrub({ shard: one.id });
+    await kv.admin.startScrub({ shard: one.id });
     const startMs = performance.now();
     let slowestMs = 0;
     for (let isRepaired = false; !isRepaired; ) {

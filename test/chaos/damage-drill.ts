@@ -120,12 +120,12 @@ async function damage(cluster: Cluster, kv: Kvorum, member: Member, say: DrillOp
   for (let flip = 0; flip < flipsMax; flip++) {
     const path = flipBit(join(cluster.folder, name), ".sst", (bytes) => Math.floor(bytes / (2.7 + flip)));
     say(`flipped a bit in ${path}`);
-    await (kv.admin as ScrubAdmin).startScrub();
+    await kv.admin.startScrub();
     const outcome = await until(
       "the scrub ends",
       async () => {
         if (!member.running || (await member.metric("kvorum_storage_resets_total")) > 0) return "found";
-        const isOver = (await (kv.admin as ScrubAdmin).getScrub()).run?.state !== "running";
+        const isOver = (await kv.admin.getScrub()).run?.state !== "running";
         const isUnharmed =
           (await member.metric("kvorum_node_ready")) === 1 &&
           (await member.metric("kvorum_storage_resets_total")) === 0;
@@ -144,13 +144,13 @@ export async function scrub(kv: Kvorum): Promise<Awaited<ReturnType<ScrubAdmin["
     until(
       "the scrub ends",
       async () => {
-        const status = await (kv.admin as ScrubAdmin).getScrub();
+        const status = await kv.admin.getScrub();
         return status.run?.state !== "running" && status;
       },
       patience,
     );
   await untilIdle();
-  await (kv.admin as ScrubAdmin).startScrub();
+  await kv.admin.startScrub();
   return await untilIdle();
 }
 

@@ -7,7 +7,7 @@ import { randomBytes } from "node:crypto";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { Kvorum, type ScrubAdmin } from "#client";
+import { Kvorum } from "#client";
 import { flipAt, rocksFiles } from "#storage/testing/stopped-files";
 import { moveRowsToTables } from "../chaos/damage-drill.ts";
 import { Cluster, type ClusterOptions, type Member } from "../support/launcher/cluster.ts";
@@ -53,7 +53,7 @@ async function fixture(options: Partial<ClusterOptions> = {}) {
       member.expectsDamage = true;
       member.start();
       await until("the damage is found", async () => {
-        await (kv.admin as ScrubAdmin).startScrub({}, { timeout: "2s" }).catch(() => {});
+        await kv.admin.startScrub({}, { timeout: "2s" }).catch(() => {});
         return readFileSync(fileOf(member, "damaged"), "utf8");
       });
     },

@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { Kvorum, type ScrubAdmin } from "#client";
+import { Kvorum } from "#client";
 import { flipBit } from "#storage/testing/flip-bit";
 import { damageDrill, moveRowsToTables } from "../chaos/damage-drill.ts";
 import { Cluster } from "../support/launcher/cluster.ts";
@@ -35,7 +35,7 @@ it("R105: the only node keeps its damaged store, and its readable keys can be sa
   expect(await kvorum(["backup", "backup", "--url", node.client.url], folder)).toMatchObject({ code: 0 });
   await kv.put("late", { n: 1 }, { ttl: "1h" });
   flipBit(join(folder, "n1"), ".sst", (bytes) => Math.floor(bytes * 0.9));
-  await (kv.admin as ScrubAdmin).startScrub().catch(() => {});
+  await kv.admin.startScrub().catch(() => {});
   const untilItSays = (text: string) =>
     until(text, async () => (await node.client.call("GET", "/readyz")).body.includes(text));
   await untilItSays("kvorum salvage");

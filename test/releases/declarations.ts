@@ -25,6 +25,9 @@ const forms = ["$", "$<string>", "$<any>", "$<any, any>", "typeof $"];
 /** The unions that programs only pass in, and that may therefore gain alternatives. */
 const argumentUnions = ["kvorum/raft Input"];
 
+/** The interfaces that only the client implements, and that may therefore gain required members. */
+const resultInterfaces = ["kvorum ClientAdmin"];
+
 /** The declarations that the exports of a built checkout reach. */
 export function declarationsOf(checkout: string): Declarations {
   const read = (path: string): string => readFileSync(join(checkout, path), "utf8");
@@ -97,9 +100,10 @@ function checksOf(release: Declarations, other: Declarations, folder: string): C
       forms.flatMap((form) => {
         const name = `${posix.join("kvorum", path)} ${declared}`;
         const [old, current] = modules.map((module) => form.replace("$", `${module}.${declared}`));
+        const fits = (from = "", to = ""): Check => ({ name, code: `(value: ${from}): ${to} => value;` });
         return [
-          { name, code: `(value: ${old}): ${current} => value;` },
-          ...(argumentUnions.includes(name) ? [] : [{ name, code: `(value: ${current}): ${old} => value;` }]),
+          ...(resultInterfaces.includes(name) ? [] : [fits(old, current)]),
+          ...(argumentUnions.includes(name) ? [] : [fits(current, old)]),
           // An object fits a type that has lost an optional member.
           { name, code: `(member: keyof ${old}): keyof ${current} => member;` },
         ];

@@ -5,7 +5,7 @@
  */
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import type { Kvorum, ScrubAdmin } from "#client";
+import type { Kvorum } from "#client";
 import { shardsOf } from "../support/client/admin.ts";
 import type { HttpClient } from "../support/client/http.ts";
 import type { Scope } from "../support/launcher/scope.ts";
@@ -37,7 +37,7 @@ export async function recordVersion8(scope: Scope, checkout: string, folder: str
   await splitAndMerge(kv, client);
   await writeSampledRows(kv);
   const recording = {
-    scrub: await scrub(kv.admin as ScrubAdmin),
+    scrub: await scrub(kv.admin),
     shards: await readShards(client),
     operations: await readOperations(kv),
     sampledBytes: await readSampledBytes(client),

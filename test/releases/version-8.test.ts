@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, it } from "vitest";
-import { Kvorum, type ScrubAdmin } from "#client";
+import { Kvorum } from "#client";
 import { shardsOf } from "../support/client/admin.ts";
 import type { HttpClient } from "../support/client/http.ts";
 import { root } from "../support/launcher/root.ts";
@@ -59,7 +59,7 @@ describe.each(recorded)("release %s", (release) => {
   });
 
   it("R106: its scrub results remain, and another scrub passes", async () => {
-    const admin = kv.admin as ScrubAdmin;
+    const { admin } = kv;
     const passed = { shards: { unchecked: 0, mismatch: 0 } };
     expect(await admin.getScrub()).toMatchObject({ ...passed, run: recording.scrub });
     expect(await scrub(admin)).toMatchObject({ skipped: 0 });

@@ -1,4 +1,4 @@
-import { type Kvorum, KvorumError, op, type ScrubAdmin, unavailableShardOf } from "#client";
+import { type Kvorum, KvorumError, op, unavailableShardOf } from "#client";
 import type { Random } from "#runtime";
 import { Violation } from "../../checker/violation.ts";
 import { pickOne, pickSome } from "../../workload/choices.ts";
@@ -145,7 +145,7 @@ class Outage {
   async checkOperations(): Promise<void> {
     const run = this.#run;
     const { shard, survivor, spare } = this.#layout;
-    const admin = this.#retrying.admin as Kvorum["admin"] & ScrubAdmin;
+    const admin = this.#retrying.admin;
     const move = { from: survivor.name, to: spare.name };
     this.#mayFail(admin.splitShard(shard, { at: "d/8" }));
     this.#mayFail(admin.moveReplica(shardOf(run, "", "spread"), move));

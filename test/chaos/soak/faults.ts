@@ -1,6 +1,5 @@
 /** Kills, replaces and damages nodes in turn. @module */
 import { setTimeout as delay } from "node:timers/promises";
-import type { ScrubAdmin } from "#client";
 import { flipBit } from "#storage/testing/flip-bit";
 import { until } from "../../support/wait.ts";
 import { say } from "../drill.ts";
@@ -79,7 +78,7 @@ async function replace(cluster: SoakCluster, host: number): Promise<void> {
 
 /** Resolves after the node has found the damage and has replaced its store (R104, R105). */
 async function damage(cluster: SoakCluster, host: number): Promise<void> {
-  const admin = cluster.operator.admin as ScrubAdmin;
+  const { admin } = cluster.operator;
   const member = cluster.nodeOf(host);
   const resets = "kvorum_storage_resets_total";
   const before = await until(`${member.name} has metrics`, () => cluster.metricsOf(member));
