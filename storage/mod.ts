@@ -4,7 +4,12 @@
  * @module
  */
 
-export { checkFormat, openDataDirectory, resetDataDirectory } from "./assembly/data-directory.ts";
+export {
+  checkFormat,
+  claimDataDirectory,
+  openDataDirectory,
+  resetDataDirectory,
+} from "./assembly/data-directory.ts";
 export {
   closeDespiteDamage,
   type DamagedStore,
@@ -43,7 +48,7 @@ export {
   whenFetched,
   withReadAhead,
 } from "./contract/fetch.ts";
-export { Ballast, createBallast, releaseBallast } from "./disk/ballast.ts";
+export { Ballast, createBallast } from "./disk/ballast.ts";
 export { readDamage } from "./disk/damage-record.ts";
 export { measureDataDirectory } from "./disk/disk-usage.ts";
 export { replaceFile } from "./disk/file-system.ts";
@@ -69,7 +74,6 @@ export { memoryBytesMin } from "./limits/memory-plan.ts";
 export { noPressure, pressureOf } from "./limits/write-pressure.ts";
 export { compactAll } from "./reclaim/full-compaction.ts";
 export { liveBytes } from "./reclaim/plan.ts";
-export { lockDirectory } from "./rocks/directory-lock.ts";
 export { openRocks } from "./rocks/rocks.ts";
 export { loadBinding } from "./rocks/rocks-binding.ts";
 export { keyBytes, keyText } from "./rows/key-text.ts";

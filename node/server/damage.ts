@@ -2,12 +2,14 @@
  * Keeps a process running while its node replaces a damaged store (R105), so that it needs no supervisor.
  * @module
  */
-import { isDamage, lockDirectory, readDamage } from "#storage";
+import type { Logger } from "#runtime";
+import { claimDataDirectory, isDamage, readDamage } from "#storage";
 import type { RunningNode } from "../config/options.ts";
 import { Latch } from "./latch.ts";
 
 export interface NodeRuns {
   readonly dataDir: string;
+  readonly logger: Logger;
   /** Opens the store and starts the node. The start, or later the node, may fail with damage. */
   readonly run: () => Promise<RunningNode>;
   /** Resolves after the damaged store has been replaced. */
@@ -17,7 +19,7 @@ export interface NodeRuns {
 /** Starts a node, and starts it again on a new store whenever it has ended because of damage. */
 export async function runAcrossDamage(runs: NodeRuns): Promise<RunningNode> {
   const fatal = new Latch();
-  const unlock = lockDirectory(runs.dataDir);
+  const unlock = await claimDataDirectory(runs.dataDir, runs.logger);
   const first = await startOnSoundStore(runs).catch((error: unknown) => {
     unlock();
     throw error;

@@ -17,7 +17,6 @@ import {
   openDataDirectory,
   openFilesLimit,
   raiseMarginLimit,
-  releaseBallast,
   resetDataDirectory,
   StorageError,
 } from "#storage";
@@ -71,9 +70,9 @@ export async function startNode(requested: NodeOptions, onDamaged?: () => void):
   const connections = new ConnectionLimit({ clock: realClock(), logger, servedMax });
   await mkdir(dataDir, { recursive: true });
   await checkFormat(dataDir).catch(throwStorageError);
-  await releaseBallast(dataDir, { logger });
   return await runAcrossDamage({
     dataDir,
+    logger,
     run: async () => await runNode(options, await credentials(), connections),
     replaceStore: async (reason) => {
       onDamaged?.();

@@ -2,10 +2,11 @@ import { existsSync } from "node:fs";
 import { readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { cryptoRandom } from "#runtime";
+import { cryptoRandom, type Logger } from "#runtime";
 import { rowCacheSize } from "../cache/cached-engine.ts";
 import type { Batch, Engine } from "../contract/engine.ts";
 import { damageOf, openFailed, StorageError, truncatedRecovery } from "../contract/errors.ts";
+import { releaseBallast } from "../disk/ballast.ts";
 import { clearDamage, readDamage, recordDamage } from "../disk/damage-record.ts";
 import { emptyDirectory, makeDirectory, replaceFile, spaceOf, syncPath } from "../disk/file-system.ts";
 import { WatermarkFile } from "../disk/watermark-file.ts";
@@ -15,6 +16,7 @@ import { fileName } from "../journal/records.ts";
 import type { JournalWatermark } from "../journal/watermark.ts";
 import { planMemory } from "../limits/memory-plan.ts";
 import { reclaimLimits } from "../limits/reclaim.ts";
+import { lockDirectory, lockPathOf } from "../rocks/directory-lock.ts";
 import { openRocks, type RocksOptions } from "../rocks/rocks.ts";
 import { loadBinding } from "../rocks/rocks-binding.ts";
 import { deleteDatabase } from "../rocks/rocks-database.ts";
@@ -29,6 +31,25 @@ const formatName = "format";
  * 18), 3 has the table and blob files of RocksDB 11, and 4 has thinned size samples (ADR 84).
  */
 const supportedFormat = 4;
+
+/**
+ * Locks a data directory for a starting node, and deletes its ballast if the disk is full (R36). The lock is
+ * taken first, because a running node needs its ballast for its own next start.
+ * @returns a function that releases the lock
+ * @throws StorageError as `lockDirectory` does
+ */
+export async function claimDataDirectory(dir: string, logger: Logger): Promise<() => void> {
+  // A full disk may have no room for a new lock file, and no process holds a lock that has no file.
+  if (!existsSync(lockPathOf(dir))) await releaseBallast(dir, { logger });
+  const unlock = lockDirectory(dir);
+  try {
+    await releaseBallast(dir, { logger });
+    return unlock;
+  } catch (error) {
+    unlock();
+    throw error;
+  }
+}
 
 /**
  * Opens a node's data directory, creating it if necessary, and returns the stack over RocksDB. After it
@@ -59,7 +80,7 @@ export async function openDataDirectory(dir: string, options: RocksOptions): Pro
 /**
  * Replaces a damaged store by one that has only the rows of `fill`. The record of the damage is deleted last,
  * so no crash leaves a directory that opens with a part of the old store, or without those rows (R105).
- * The caller must hold the lock of `lockDirectory`.
+ * The caller must hold the lock of `claimDataDirectory`.
  * @throws StorageError `open_failed` if no damage is recorded, and otherwise as `openDataDirectory` does
  */
 export async function resetDataDirectory(

@@ -1,7 +1,7 @@
 import { accessSync, constants, existsSync, symlinkSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { StorageError } from "../contract/errors.ts";
-import { lockDirectory } from "../rocks/directory-lock.ts";
+import { lockDirectory, lockPathOf } from "../rocks/directory-lock.ts";
 import { loadBinding } from "../rocks/rocks-binding.ts";
 
 /**
@@ -12,7 +12,7 @@ import { loadBinding } from "../rocks/rocks-binding.ts";
 export function lockWithoutChange(dir: string, scratch: string): () => void {
   // Linux often remounts a failing disk in this mode. No lock can be taken there.
   if (isOnReadOnlyMount(dir)) return () => {};
-  const unlock = existsSync(join(dir, "lock")) ? lockDirectory(dir) : undefined;
+  const unlock = existsSync(lockPathOf(dir)) ? lockDirectory(dir) : undefined;
   try {
     const unlockDatabase = lockDatabase(resolve(dir, "rocksdb", "LOCK"), scratch);
     return () => {

@@ -3,6 +3,11 @@ import { openFailed, StorageError } from "../contract/errors.ts";
 import { spaceOf } from "../disk/file-system.ts";
 import { loadBinding } from "./rocks-binding.ts";
 
+/** The first `lockDirectory` creates this file, and nothing deletes it. */
+export function lockPathOf(dir: string): string {
+  return join(dir, "lock");
+}
+
 /**
  * Locks a data directory until the returned function runs or the process ends. RocksDB's own lock does not
  * protect a damaged store, which is closed while it awaits its replacement, and then deleted (R105).
@@ -10,7 +15,7 @@ import { loadBinding } from "./rocks-binding.ts";
  */
 export function lockDirectory(dir: string): () => void {
   const binding = loadBinding();
-  const path = join(dir, "lock");
+  const path = lockPathOf(dir);
   let token: number;
   try {
     token = binding.tryFileLock(path);
