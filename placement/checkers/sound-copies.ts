@@ -6,7 +6,8 @@
 import { hasFeature, isVacancy, type NodeId, type ReplicaDescriptor } from "#proto";
 import { type GroupModel, isJoint, isVoter, type Model, titleOf } from "../model/model.ts";
 import { needsDistinctHosts, sharesHost } from "../planner/failure-domains.ts";
-import { isMismatched } from "../state/scrubs.ts";
+import type { ScrubRow } from "../state/records.ts";
+import { evidenceNodesOf, isMismatched } from "../state/scrubs.ts";
 import { hasQuorum } from "./replacement.ts";
 
 /** How long the result of a check counts, from its end. */
@@ -53,15 +54,27 @@ export function whyCopyIsNeeded(model: Model, group: GroupModel): string | undef
 }
 
 /**
- * A repair may have moved the replica to another node since, so the evidence decides, and not the members.
- * @returns the advice for an unresolved mismatch in which a copy on `node` was compared, if there is one
+ * Checks whether a node's store is evidence of an unresolved mismatch. The nodes of the recorded comparison
+ * count, and not the group's members, because a repair may have moved the replica since.
+ * @returns the advice for that mismatch, if there is one
  */
 export function whyStoreIsEvidence(model: Model, node: NodeId): string | undefined {
-  for (const { id, state, mismatch } of model.state.scrubs.values()) {
-    if (state !== "mismatch" || mismatch?.replicas.some(({ nodeId }) => nodeId === node) !== true) continue;
-    return mismatchText(model.shards.get(id) ?? model.placement);
-  }
+  for (const row of model.state.scrubs.values())
+    if (evidenceNodesOf(row).includes(node)) return mismatchText(model.shards.get(row.id) ?? model.placement);
   return undefined;
+}
+
+/**
+ * Whether a damaged store is evidence of the row's mismatch, and is not among the `compared` replicas. The
+ * result of such a check would replace the evidence, and so release that store (R117).
+ */
+export function omitsDamagedEvidence(
+  model: Model,
+  row: ScrubRow,
+  compared: readonly { readonly nodeId: NodeId }[],
+): boolean {
+  const omitted = evidenceNodesOf(row).filter((node) => !compared.some(({ nodeId }) => nodeId === node));
+  return omitted.some((node) => model.nodes.get(node)?.damage !== undefined);
 }
 
 function mismatchText(group: GroupModel): string {

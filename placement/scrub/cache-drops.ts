@@ -1,4 +1,4 @@
-import type { Clock } from "#runtime";
+import { type Clock, invariant } from "#runtime";
 import type { Caches } from "#storage";
 
 /**
@@ -17,7 +17,7 @@ export class CacheDrops {
     this.#clock = clock;
   }
 
-  /** Calls `done`, possibly at once, when no cached block is older than `ageMsMax` is now. */
+  /** Calls `done`, possibly at once, after a drop that started at most `ageMsMax` before this call. */
   ensure(ageMsMax: number, done: () => void): void {
     this.#ensureSince(this.#clock.nowMs() - ageMsMax, done);
   }
@@ -30,8 +30,9 @@ export class CacheDrops {
     this.#startedMs = this.#clock.nowMs();
     this.#caches.drop(() => {
       const waiting = this.#waiting;
+      invariant(waiting !== undefined, "a drop of the caches ends once");
       this.#waiting = undefined;
-      waiting?.();
+      waiting();
     });
   }
 }

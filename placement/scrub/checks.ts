@@ -1,8 +1,10 @@
 import type { GroupId, NodeId, ReplicaDescriptor } from "#proto";
+import { invariant } from "#runtime";
+import { omitsDamagedEvidence } from "../checkers/sound-copies.ts";
 import type { PlacementDependencies } from "../dependencies.ts";
 import { type Model, nameOf } from "../model/model.ts";
 import type { Command, ProposalOutcome } from "../state/commands.ts";
-import { differingKinds, scrubRowOf } from "../state/scrubs.ts";
+import { checkCoverage, differingKinds, scrubRowOf } from "../state/scrubs.ts";
 import { type CheckResult, GroupCheck } from "./group-check.ts";
 
 /** What checks need of the placement leader. */
@@ -65,13 +67,20 @@ export class Checks {
   }
 
   /**
-   * Starts a check, and cancels those that have one of its nodes.
+   * Starts a check, and cancels an earlier one of its group. A verification also cancels the scrubs on its
+   * nodes; any other check needs idle nodes.
    * @param done - runs after the result has been logged, unless the check is cancelled
    */
   start(model: Model, plan: CheckPlan, done: (result: CheckResult, isFull: boolean) => void): void {
     const { rpc, clock } = this.#parts;
     const { purpose, group, replicas, run, freshSinceMs } = plan;
-    this.#cancelIf(({ check }, id) => id === group || replicas.some((r) => check.nodes.includes(r.nodeId)));
+    const sharesNode = ({ check }: Running): boolean => replicas.some((r) => check.nodes.includes(r.nodeId));
+    const mayYield = (other: Running): boolean => purpose === "verification" && other.purpose === "scrub";
+    invariant(
+      [...this.#running.values()].filter(sharesNode).every(mayYield),
+      "only a verification takes the nodes of a check, and only those of a scrub (R117)",
+    );
+    this.#cancelIf((running, id) => id === group || sharesNode(running));
     this.#started += 1;
     const atMicros = clock.wallMicros();
     const isUrgent = purpose === "verification" || run !== undefined;
@@ -105,7 +114,7 @@ export class Checks {
     }
   }
 
-  /** A failure that repeats the record is not logged. If the command is lost, the next check proposes it. */
+  /** Logs a failure, unless the group's row already shows it. If the command is lost, the next check does. */
   #recordFailure({ state }: Model, group: GroupId, { problems, unreadable }: CheckResult): void {
     const row = scrubRowOf(state, group);
     const isNews = row.state === "ok" || unreadable.some((node) => row.unreadable?.includes(node) !== true);
@@ -124,23 +133,15 @@ export class Checks {
     if (differingKinds(comparison).length > 0)
       this.#parts.logger.error({ comparison }, "the replicas of a shard differ");
     this.#leader.record({ name: "scrub.record", comparison, run }, (result) =>
-      done(typeof result !== "string" && result.ok && result.value === 1),
+      done(typeof result !== "string" && result.ok && result.value === checkCoverage.full),
     );
   }
 }
 
-/**
- * A further mismatch must not replace the evidence that keeps a damaged store, whose replica a repair has
- * moved since (R117).
- */
+/** Turns a further mismatch into a failed check, if its record would release a damaged store (R117). */
 function keepingEvidence(model: Model, group: GroupId, result: CheckResult): CheckResult {
-  const { state, mismatch } = scrubRowOf(model.state, group);
   const { compared } = result;
-  if (state !== "mismatch" || compared === undefined || differingKinds(compared).length === 0) return result;
-  const isOmitted = (node: NodeId): boolean => !compared.replicas.some(({ nodeId }) => nodeId === node);
-  const hasKeptStore = mismatch?.replicas.some(
-    ({ nodeId }) => isOmitted(nodeId) && model.nodes.get(nodeId)?.damage !== undefined,
-  );
-  if (hasKeptStore !== true) return result;
+  if (compared === undefined || differingKinds(compared).length === 0) return result;
+  if (!omitsDamagedEvidence(model, scrubRowOf(model.state, group), compared.replicas)) return result;
   return { ...result, compared: undefined, problems: [...result.problems, "its replicas still differ"] };
 }

@@ -9,6 +9,7 @@ import {
   scrubReplyCodec,
   scrubRequestCodec,
 } from "#proto";
+import { invariant } from "#runtime";
 import type { PlacementDependencies } from "../dependencies.ts";
 import type { Comparison } from "../state/records.ts";
 
@@ -20,7 +21,7 @@ const silent: ScrubReply = { kind: "failed", reason: "does not respond" };
 export interface CheckResult {
   /** The replicas that were hashed at one index; undefined if there are none. */
   readonly compared: Omit<Comparison, "atMicros"> | undefined;
-  /** Why the others were not. */
+  /** Why the other replicas were not compared. */
   readonly problems: readonly string[];
   /** The nodes on which a read has returned an error. */
   readonly unreadable: readonly NodeId[];
@@ -48,6 +49,7 @@ export class GroupCheck {
   #hasEnded = false;
 
   constructor(options: GroupCheckOptions) {
+    invariant(options.replicas.length > 0, "a check has a replica to read, or it would never end");
     this.#options = options;
   }
 
@@ -62,7 +64,8 @@ export class GroupCheck {
       this.#call(replica, "prepare", (reply) => {
         this.#replies.set(replica, reply);
         if (this.#replies.size < replicas.length) return;
-        // A node that is still emptying its caches has held its response for a while.
+        // A node responds with `reading` while it empties its caches. It delays that response, so the
+        // repetition needs no pause.
         if ([...this.#replies.values()].some(({ kind }) => kind === "reading")) this.start();
         else this.#mark();
       });
@@ -92,6 +95,7 @@ export class GroupCheck {
   }
 
   #end(problems: string[]): void {
+    invariant(!this.#hasEnded, "a check has one result, and none after it is cancelled");
     this.#hasEnded = true;
     const { nameOf, request, done } = this.#options;
     const first = [...this.#replies.values()].find((reply) => reply.kind === "done");

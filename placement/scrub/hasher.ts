@@ -1,7 +1,7 @@
 import { createHash, type Hash } from "node:crypto";
 import type { RowsDigest } from "#proto";
 import type { ScrubbedRange, ScrubMark } from "#raft/host";
-import type { Cancel, Clock } from "#runtime";
+import { type Cancel, type Clock, invariant } from "#runtime";
 import { type Engine, overlayCursor, type RangeCursor } from "#storage";
 
 /** Limits of a page, which is hashed without yielding (R13). */
@@ -9,7 +9,10 @@ const pageRows = 1_000;
 const pageBytes = 512 * 1024;
 /** The pause after a page, as a multiple of the time that reading and hashing it took in any thread. */
 const pauseFactors = { background: 35, urgent: 1 };
-/** A page that took longer has waited for the disk or for a busy thread, which costs no CPU time. */
+/**
+ * The most time of one page that counts towards the pause. A page that took longer has waited for the disk or
+ * for a busy thread, which costs no CPU time.
+ */
 const pageMsMax = 5;
 const lengthBytes = 4;
 
@@ -20,6 +23,7 @@ class RowsHash {
   #bytes = 0;
 
   add(fields: readonly Uint8Array[]): void {
+    invariant(fields.length % 2 === 0, "a page has a value for each key");
     const bytes = sizeOf(fields);
     // One call per page is several times cheaper than one per field.
     const framed = Buffer.allocUnsafe(bytes + lengthBytes * fields.length);

@@ -1,6 +1,6 @@
 import { placementGroup, type ScrubReply, type ScrubRequest } from "#proto";
 import type { ScrubMark } from "#raft/host";
-import type { Cancel } from "#runtime";
+import { type Cancel, invariant } from "#runtime";
 import type { PlacementDependencies } from "../dependencies.ts";
 import { encodeCommand } from "../state/commands.ts";
 import { CacheDrops } from "./cache-drops.ts";
@@ -11,7 +11,10 @@ const pollMs = 500;
 /** A check that is not polled for this long has lost its placement leader. */
 const idleMsMax = 5_000;
 const markWaitMsMax = 5_000;
-/** Cursors pin the files that compactions replace. A check speeds up after half of this, and then fails. */
+/**
+ * The time limit of a check, because its cursors pin the files that compactions replace. After half of it,
+ * the check reads at the pace of an urgent one.
+ */
 const readMsMax = 3_600_000;
 
 type Respond = (reply: ScrubReply) => void;
@@ -116,6 +119,10 @@ export class LocalCheck {
 
   #enter(check: Check, stage: Stage): void {
     if (this.#check !== check) return;
+    invariant(
+      stage.kind !== "done" || check.stage.kind === "reading",
+      "digests come only from a hasher that is open, and so has read every row (R106)",
+    );
     if (check.stage.kind === "reading") check.stage.hasher.close();
     check.stage = stage;
     this.#respond(check);

@@ -1,5 +1,6 @@
 import { type GroupId, hasFeature, placementGroup, type ReplicaDescriptor } from "#proto";
-import type { Cancel } from "#runtime";
+import { type Cancel, invariant } from "#runtime";
+import { omitsDamagedEvidence } from "../checkers/sound-copies.ts";
 import type { PlacementDependencies } from "../dependencies.ts";
 import { isVoter, type Model, nameOf } from "../model/model.ts";
 import type { ScrubRow, ScrubRun } from "../state/records.ts";
@@ -9,7 +10,10 @@ import { type CheckLeader, Checks } from "./checks.ts";
 import { Verifier, type VerifierLeader } from "./verifier.ts";
 
 const tickMsMax = 1_000;
-/** A check wakes its group and writes two entries. This gap bounds the cost of many small shards. */
+/**
+ * The pause between the starts of two background checks, unless `scrub_interval_ms` is very short. It bounds
+ * the cost of many small shards, because each check wakes its group and writes two entries.
+ */
 const backgroundGapMsMax = 3_000;
 /** How many ticks a list of due groups is used for. Making it visits every shard. */
 const listTicks = 10;
@@ -20,9 +24,9 @@ const retryMsMax = 600_000;
 /** A run tries a group this often, which outlasts an election or a split. */
 const attemptsMax = 5;
 const attemptPauseMs = 1_000;
-/** The search for idle nodes follows every check of a run, so it passes over only this many groups. */
+/** The most groups with busy nodes that one search of the queue skips. A search follows every check. */
 const waitingMax = 1_000;
-/** Only a few background checks start before the next list. */
+/** The most due groups that are queued. Only a few background checks start before the next list. */
 const backgroundQueueMax = 1_000;
 /** Background checks empty a node's caches at most this often in one `scrub_interval_ms`. */
 const dropsPerInterval = 7;
@@ -32,6 +36,13 @@ const skipsListedMax = 100;
 export interface ScrubLeader extends CheckLeader, VerifierLeader {
   readonly active: boolean;
 }
+
+/** The scrubber checks the groups that are due, unless an operator has requested a run. */
+type Mode =
+  | { readonly kind: "background" }
+  | { readonly kind: "run"; readonly id: number; readonly sinceMs: number };
+
+const background: Mode = { kind: "background" };
 
 interface Failure {
   readonly attempts: number;
@@ -50,9 +61,8 @@ export class Scrubber {
   readonly #checks: Checks;
   readonly #verifier: Verifier;
   readonly #failures = new Map<GroupId, Failure>();
-  /** The run that the checks, failures and queue belong to; undefined in the background. */
-  #run: ScrubRun | undefined;
-  #runSinceMs = 0;
+  /** The mode that the checks, failures and queue belong to. */
+  #mode = background;
   #queue = new Set<GroupId>();
   /** Built with the queue. */
   #model: Model | undefined;
@@ -72,7 +82,7 @@ export class Scrubber {
   stop(): void {
     this.#cancelTick();
     this.#verifier.stop();
-    this.#switchTo(undefined);
+    this.#switchTo(background);
   }
 
   /** The checks in flight. */
@@ -97,50 +107,70 @@ export class Scrubber {
   #advance(): void {
     if (!this.#isEnabled) return;
     const { scrubRun, settings } = this.#state();
-    const run = scrubRun?.state === "running" ? scrubRun : undefined;
-    if (run === undefined && settings.scrub_interval_ms === 0) return this.#switchTo(undefined);
-    if (run?.id !== this.#run?.id) this.#switchTo(run);
-    const nowMs = this.#parts.clock.nowMs();
-    const gapMs = Math.min(backgroundGapMsMax, settings.scrub_interval_ms / listTicks);
-    if (run === undefined && nowMs - this.#startedMs < gapMs) return;
-    const isRoundOver = run !== undefined && this.#queue.size + this.#checks.count === 0;
-    if (isRoundOver || nowMs - this.#listedMs >= listTicks * this.#tickMs) this.#list();
-    if (this.#model !== undefined) this.#startChecks(this.#model);
+    if (scrubRun?.state === "running") this.#advanceRun(scrubRun);
+    else if (settings.scrub_interval_ms > 0) this.#advanceBackground(settings.scrub_interval_ms);
+    else this.#switchTo(background);
   }
 
-  #switchTo(run: ScrubRun | undefined): void {
+  #advanceRun(run: ScrubRun): void {
+    if (this.#mode.kind !== "run" || this.#mode.id !== run.id)
+      this.#switchTo({ kind: "run", id: run.id, sinceMs: this.#parts.clock.nowMs() });
+    const isRoundOver = this.#queue.size + this.#checks.count === 0;
+    if (isRoundOver || this.#isListOld) {
+      const open = this.#openRows(run);
+      this.#replaceQueue(this.#readyAmong(open, attemptPauseMs));
+      if (open.length === 0) this.#endRun(run);
+    }
+    this.#startChecks();
+  }
+
+  #advanceBackground(intervalMs: number): void {
+    if (this.#mode.kind !== "background") this.#switchTo(background);
+    const { clock } = this.#parts;
+    const nowMs = clock.nowMs();
+    if (nowMs - this.#startedMs < Math.min(backgroundGapMsMax, intervalMs / listTicks)) return;
+    if (this.#isListOld) {
+      const ready = this.#readyAmong(this.#dueRows(), Math.min(retryMsMax, intervalMs));
+      const wallMicros = clock.wallMicros();
+      // A failed check goes to the end of the queue, or many of them would keep all others waiting.
+      const waitedMs = (row: ScrubRow): number => {
+        const failure = this.#failures.get(row.id);
+        return failure === undefined ? scrubAgeMs(row, wallMicros) : nowMs - failure.atMs;
+      };
+      this.#replaceQueue(longestWaiting(ready, waitedMs, backgroundQueueMax));
+    }
+    this.#startChecks();
+  }
+
+  #switchTo(mode: Mode): void {
     this.#checks.cancel("scrub");
     this.#failures.clear();
-    this.#run = run;
-    this.#runSinceMs = this.#parts.clock.nowMs();
+    this.#mode = mode;
     this.#listedMs = Number.NEGATIVE_INFINITY;
   }
 
-  #list(): void {
-    const run = this.#run;
-    const state = this.#state();
+  get #isListOld(): boolean {
+    return this.#parts.clock.nowMs() - this.#listedMs >= listTicks * this.#tickMs;
+  }
+
+  /** The rows whose groups have no scrub in flight, and none that has failed within `pauseMs`. */
+  #readyAmong(rows: readonly ScrubRow[], pauseMs: number): ScrubRow[] {
     const nowMs = this.#parts.clock.nowMs();
-    this.#listedMs = nowMs;
-    for (const id of this.#failures.keys()) if (!descriptorOf(state, id)) this.#failures.delete(id);
-    const wanted = run === undefined ? this.#dueRows() : this.#openRows(run);
-    const pauseMs = run ? attemptPauseMs : Math.min(retryMsMax, state.settings.scrub_interval_ms);
-    const isPaused = (id: GroupId): boolean => {
+    return rows.filter(({ id }) => {
       const failure = this.#failures.get(id);
-      return failure !== undefined && nowMs - failure.atMs < pauseMs;
-    };
-    const ready = wanted.filter(({ id }) => !this.#checks.has(id, "scrub") && !isPaused(id));
-    // A failed check goes to the end of the queue, or many of them would keep all others waiting.
-    const wallMicros = this.#parts.clock.wallMicros();
-    const waitedMs = (row: ScrubRow): number => {
-      const failure = this.#failures.get(row.id);
-      return failure === undefined ? scrubAgeMs(row, wallMicros) : nowMs - failure.atMs;
-    };
-    const ordered = run === undefined ? longestWaiting(ready, waitedMs, backgroundQueueMax) : ready;
-    this.#queue = new Set(ordered.map(({ id }) => id));
-    const model = this.#queue.size === 0 ? undefined : this.#leader.recentModel();
+      const isPaused = failure !== undefined && nowMs - failure.atMs < pauseMs;
+      return !isPaused && !this.#checks.has(id, "scrub");
+    });
+  }
+
+  /** Also forgets the failures of the groups that no longer exist. */
+  #replaceQueue(rows: readonly ScrubRow[]): void {
+    const state = this.#state();
+    for (const id of this.#failures.keys()) if (!descriptorOf(state, id)) this.#failures.delete(id);
+    this.#listedMs = this.#parts.clock.nowMs();
+    const model = rows.length === 0 ? undefined : this.#leader.recentModel();
     this.#model = model?.warm === true ? model : undefined;
-    if (this.#model === undefined) this.#queue.clear();
-    if (run !== undefined && wanted.length === 0) this.#endRun(run);
+    this.#queue = new Set(this.#model === undefined ? [] : rows.map(({ id }) => id));
   }
 
   #dueRows(): ScrubRow[] {
@@ -152,14 +182,13 @@ export class Scrubber {
       if (row.unreadable !== undefined) return true;
       return scrubAgeMs(row, wallMicros) >= (row.state === "unchecked" ? uncheckedMs : intervalMs);
     };
-    return scrubRowsOf(state).filter((row) => isDue(row) && !this.#hasDamagedEvidence(row));
+    return scrubRowsOf(state).filter((row) => isDue(row) && !this.#keepsDamagedStore(row));
   }
 
-  /** After a repair, a check could pass without the copy that differed, which would release it (R117). */
-  #hasDamagedEvidence({ state, mismatch }: ScrubRow): boolean {
-    if (state !== "mismatch") return false;
-    const nodes = this.#leader.recentModel()?.nodes;
-    return mismatch?.replicas.some(({ nodeId }) => nodes?.get(nodeId)?.damage !== undefined) === true;
+  /** After a repair, a background check could omit the damaged copy and pass, so none is started. */
+  #keepsDamagedStore(row: ScrubRow): boolean {
+    const model = row.state === "mismatch" ? this.#leader.recentModel() : undefined;
+    return model !== undefined && omitsDamagedEvidence(model, row, []);
   }
 
   #openRows(run: ScrubRun): ScrubRow[] {
@@ -181,7 +210,9 @@ export class Scrubber {
     );
   }
 
-  #startChecks(model: Model): void {
+  #startChecks(): void {
+    const model = this.#model;
+    if (model === undefined) return;
     const busy = this.#checks.busyNodes();
     let waiting = 0;
     for (const group of this.#queue) {
@@ -190,7 +221,7 @@ export class Scrubber {
       if (!voters.some(({ nodeId }) => busy.has(nodeId))) {
         this.#queue.delete(group);
         if (!this.#start(model, group, voters)) continue;
-        if (this.#run === undefined) return;
+        if (this.#mode.kind === "background") return;
       } else {
         waiting += 1;
         // The first group that waits reserves its nodes, so that later ones cannot starve it.
@@ -203,14 +234,17 @@ export class Scrubber {
   /** @returns whether the check has started */
   #start(model: Model, group: GroupId, voters: readonly ReplicaDescriptor[]): boolean {
     const { clock } = this.#parts;
-    const run = this.#run;
+    const mode = this.#mode;
+    const attempts = this.#attemptsOf(group);
+    invariant(!this.#checks.has(group, "scrub"), "a group is not queued while it is scrubbed");
+    invariant(mode.kind !== "run" || attempts < attemptsMax, "a run gives up a group after its last attempt");
     const working = (group === placementGroup ? model.placement : model.shards.get(group))?.working;
     const replicas = voters.filter(({ replicaId }) => working?.has(replicaId));
     const absent = voters
       .filter((voter) => !replicas.includes(voter))
       .map(({ nodeId }) => `the replica on ${nameOf(model, nodeId)} is unavailable`);
-    // The available replicas are read once, when the others have had time to return.
-    const acceptsPart = this.#attemptsOf(group) === attemptsMax - 1;
+    // The last attempt reads the available replicas alone. The earlier ones wait for the others to return.
+    const acceptsPart = attempts === attemptsMax - 1;
     if (replicas.length === 0 || (absent.length > 0 && !acceptsPart)) {
       this.#fail(group, absent);
       return false;
@@ -218,12 +252,16 @@ export class Scrubber {
     const nowMs = clock.nowMs();
     this.#startedMs = nowMs;
     const dropMs = this.#state().settings.scrub_interval_ms / dropsPerInterval;
-    const freshSinceMs = run === undefined ? nowMs - dropMs : this.#runSinceMs;
-    const plan = { purpose: "scrub", group, replicas, run: run?.id, freshSinceMs } as const;
+    const ofMode =
+      mode.kind === "run"
+        ? { run: mode.id, freshSinceMs: mode.sinceMs }
+        : { run: undefined, freshSinceMs: nowMs - dropMs };
+    const plan = { purpose: "scrub", group, replicas, ...ofMode } as const;
     this.#checks.start(model, plan, ({ problems }, isFull) => {
+      invariant(this.#mode === mode, "a change of mode cancels the scrubs in flight");
       if (isFull) this.#failures.delete(group);
       else this.#fail(group, [...absent, ...problems]);
-      if (run !== undefined) this.#advance();
+      if (mode.kind === "run") this.#advance();
     });
     return true;
   }
@@ -238,7 +276,10 @@ export class Scrubber {
   }
 }
 
-/** Returns the rows that have waited longest, in order. Sorting only the times of the others is faster. */
+/**
+ * Returns the `count` rows that have waited longest, in order. The cutoff is found in a typed array, which
+ * sorts much faster than the rows.
+ */
 function longestWaiting(
   rows: readonly ScrubRow[],
   waitedMs: (row: ScrubRow) => number,

@@ -11,7 +11,7 @@ const pauseMsMin = 1_000;
 const pauseMsMax = 600_000;
 /** A block that was cached after the damage was reported counts as read from the disk for this long. */
 const cacheAgeMsMax = 600_000;
-/** The search for idle nodes follows every check, so it passes over only this many groups. */
+/** The most groups with busy nodes that one search of the queue skips. A search follows every check. */
 const waitingMax = 1_000;
 
 /** What the verifier needs of the placement leader. */

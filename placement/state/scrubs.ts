@@ -6,6 +6,12 @@ import { type GroupId, type NodeId, placementGroup, type ShardDescriptor } from 
 import type { Comparison, ScrubRow, ScrubRun } from "./records.ts";
 import type { PlacementState } from "./state.ts";
 
+/**
+ * The result of the command `scrub.record`. A full check has read every present voter, over the present
+ * range.
+ */
+export const checkCoverage = { partial: 0, full: 1 } as const;
+
 export function descriptorOf(state: PlacementState, group: GroupId): ShardDescriptor | undefined {
   return group === placementGroup ? state.own : state.shards.get(group)?.descriptor;
 }
@@ -21,6 +27,11 @@ export function scrubRowOf({ scrubs, cluster }: PlacementState, group: GroupId):
 /** The replicas of such a shard are evidence, which a move would replace with the leader's copy. */
 export function isMismatched({ scrubs }: PlacementState, group: GroupId): boolean {
   return scrubs.get(group)?.state === "mismatch";
+}
+
+/** The nodes whose copies were compared in the row's mismatch, unless that is resolved. */
+export function evidenceNodesOf({ state, mismatch }: ScrubRow): NodeId[] {
+  return state === "mismatch" ? (mismatch?.replicas.map(({ nodeId }) => nodeId) ?? []) : [];
 }
 
 export function withUnreadable({ unreadable: _, ...row }: ScrubRow, nodes: readonly NodeId[]): ScrubRow {

@@ -13,6 +13,7 @@ import {
   writeSorted,
 } from "#proto";
 import type { ScrubbedRange } from "#raft/host";
+import { invariant } from "#runtime";
 import { type Engine, type Family, type Range, scannedRows } from "#storage";
 import {
   type ArchiveRow,
@@ -207,6 +208,9 @@ export class Tables {
   }
 
   putScrub(row: ScrubRow): void {
+    invariant(row.state !== "mismatch" || row.mismatch !== undefined, "a mismatch has its evidence (R106)");
+    invariant(row.state !== "ok" || row.wasChecked, "only a full check makes a group ok (R106)");
+    invariant(row.unreadable?.length !== 0, "a list of unreadable replicas is never empty");
     // An unreadable replica changes the shard's health.
     if (row.unreadable !== this.state.scrubs.get(row.id)?.unreadable) this.changedShards.push(row.id);
     this.state.scrubs.set(row.id, row);
@@ -214,6 +218,7 @@ export class Tables {
   }
 
   putScrubRun(row: ScrubRun): void {
+    invariant(row.id >= (this.state.scrubRun?.id ?? 0), "the id of the latest scrub never falls");
     this.state.scrubRun = row;
     this.#put(tables.scrubRun, 0, row);
   }

@@ -3,9 +3,11 @@
  * @module
  */
 import { type GroupId, hasFeature, placementGroup } from "#proto";
+import { invariant } from "#runtime";
 import type { Command, CommandOf } from "../commands.ts";
 import type { Comparison } from "../records.ts";
 import {
+  checkCoverage,
   coversVoters,
   descriptorOf,
   differingKinds,
@@ -39,7 +41,7 @@ export function applyScrubCommand(tables: Tables, command: ScrubCommand, stampMi
   }
 }
 
-/** @returns the value 1 if the check was full: it has read every present voter, over the present range */
+/** @returns a value of `checkCoverage` */
 function recordCheck(tables: Tables, c: CommandOf<"scrub.record">, atMicros: number): Applied {
   const { state } = tables;
   const { comparison, run } = c;
@@ -56,11 +58,12 @@ function recordCheck(tables: Tables, c: CommandOf<"scrub.record">, atMicros: num
     tables.putScrub(withUnreadable(row, unread));
   }
   const kinds = differingKinds(comparison);
-  if (kinds.length === 0) return done(Number(isFull));
+  const coverage = isFull ? checkCoverage.full : checkCoverage.partial;
+  if (kinds.length === 0) return done(coverage);
   recordMismatch(tables, comparison);
   const reason = `the replicas of shard ${group} differ in their ${kinds.join(", ")} at index ${comparison.index}`;
   const about = group === placementGroup ? {} : { shard: group };
-  return done(Number(isFull), { atMicros, kind: "scrub_mismatch", reason, ...about });
+  return done(coverage, { atMicros, kind: "scrub_mismatch", reason, ...about });
 }
 
 function recordFailure(tables: Tables, { group, unreadable }: CommandOf<"scrub.fail">): Applied {
@@ -107,6 +110,7 @@ export function trackScrubs(tables: Tables, stampMicros: number): void {
 
 /** A child has its parent's rows, in place, so the parent's record holds for it. */
 export function splitScrub(tables: Tables, parent: GroupId, child: GroupId): void {
+  invariant(tables.state.shards.has(child), "a split records a child before its scrub row");
   const row = tables.state.scrubs.get(parent);
   if (row !== undefined) tables.putScrub({ ...row, id: child });
 }
@@ -114,6 +118,7 @@ export function splitScrub(tables: Tables, parent: GroupId, child: GroupId): voi
 /** The merged shard gets the worse of each field. */
 export function mergeScrubs(tables: Tables, source: GroupId, target: GroupId): void {
   const { state } = tables;
+  invariant(state.shards.has(source), "a merge combines the scrub rows before it retires its source");
   if (!state.scrubs.has(source) && !state.scrubs.has(target)) return;
   const a = scrubRowOf(state, source);
   const b = scrubRowOf(state, target);
