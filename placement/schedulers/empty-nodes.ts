@@ -25,36 +25,65 @@ type Explanation = Omit<ApiType<"EmptyNodes">, "nodes">;
 /** Moves to a node are tried for at most this many shards, because dashboards poll the status. */
 const triedShardsMax = 256;
 
-/**
- * Explains each node that is a voter of no user shard, unless it is leaving the cluster. Nodes with the same
- * explanation share an entry.
- * @param planned - the layout after a plan; by default the present one is explained
- */
-export function emptyNodes(model: Model, planned?: Layout): ApiType<"EmptyNodes">[] {
+/** The distribution of the replicas, now or after a plan. */
+interface Distribution {
+  readonly layout: Layout;
+  /** The shards whose moves to an empty node are tried. */
+  readonly shards: readonly GroupModel[];
+  /** The operation that is moving a replica to a node. */
+  readonly arrivals: ReadonlyMap<NodeId, number>;
+}
+
+/** Explains each node that is a voter of no user shard, unless it is leaving the cluster. */
+export function emptyNodes(model: Model): ApiType<"EmptyNodes">[] {
+  const empty = nodesWithoutVoters(model, representatives(model), ({ descriptor }) =>
+    descriptor.replicas.filter(isVoter).map(({ nodeId }) => nodeId),
+  );
+  if (empty.length === 0) return [];
+  const { shards } = selectSample(model);
+  const layout = buildLayout(model, { background: false, pinMismatched: true, select: selectSample });
+  return explain(model, empty, { layout, shards, arrivals: arrivalsOf(model) });
+}
+
+/** Like `emptyNodes`, for the layout that a plan would leave. */
+export function emptyNodesAfter(model: Model, layout: Layout): ApiType<"EmptyNodes">[] {
+  const empty = nodesWithoutVoters(model, model.shards.values(), ({ id }) => layout.on(id));
+  if (empty.length === 0) return [];
+  return explain(model, empty, { layout, shards: selectAll(model).shards, arrivals: new Map() });
+}
+
+function nodesWithoutVoters(
+  model: Model,
+  shards: Iterable<GroupModel>,
+  votersOf: (shard: GroupModel) => readonly NodeId[],
+): NodeModel[] {
   const empty = new Map([...model.nodes].filter(([, { row }]) => isStaying(row.membership)));
-  const select = planned === undefined ? selectSample : selectAll;
-  for (const shard of planned === undefined ? representatives(model) : model.shards.values()) {
+  for (const shard of shards) {
     if (isInternal(shard)) continue;
-    const { id, descriptor } = shard;
-    const voters = planned?.on(id) ?? descriptor.replicas.filter(isVoter).map((r) => r.nodeId);
-    for (const node of voters) empty.delete(node);
-    if (empty.size === 0) return [];
+    for (const node of votersOf(shard)) empty.delete(node);
+    if (empty.size === 0) break;
   }
-  const shards = select(model).shards.filter((shard) => !isInternal(shard));
+  return [...empty.values()];
+}
+
+/** Nodes with the same explanation share an entry. */
+function explain(
+  model: Model,
+  empty: readonly NodeModel[],
+  { layout, shards, arrivals }: Distribution,
+): ApiType<"EmptyNodes">[] {
   const byTier: Record<Tier, GroupModel[]> = { warm: [], cold: [] };
-  for (const shard of shards) byTier[tierOfShard(model.state, shard.id)].push(shard);
-  const layout = planned ?? buildLayout(model, { background: false, pinMismatched: true, select });
-  const arrivals = planned === undefined ? arrivalsOf(model) : undefined;
+  for (const shard of shards) if (!isInternal(shard)) byTier[tierOfShard(model.state, shard.id)].push(shard);
   const byReason = new Map<string, ApiType<"EmptyNodes">>();
-  for (const [id, node] of empty) {
-    const candidates = byTier[tierOfNode(model.state, id)];
+  for (const node of empty) {
+    const { id, name } = node.row;
     const explanation =
       byCondition(model, node) ??
-      byArrival(arrivals?.get(id)) ??
-      byLayout(model, layout, node, candidates) ??
+      byArrival(arrivals.get(id)) ??
+      byLayout(model, layout, node, byTier[tierOfNode(model.state, id)]) ??
       byScheduling(model, node);
     const earlier = byReason.get(explanation.reason)?.nodes ?? [];
-    byReason.set(explanation.reason, { nodes: [...earlier, node.row.name], ...explanation });
+    byReason.set(explanation.reason, { nodes: [...earlier, name], ...explanation });
   }
   return [...byReason.values()];
 }

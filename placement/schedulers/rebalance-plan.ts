@@ -5,7 +5,7 @@ import type { Steps } from "../model/steps.ts";
 import { layoutInSteps } from "../planner/build-layout.ts";
 import type { Layout } from "../planner/layout.ts";
 import { imbalanceMax } from "../planner/splits.ts";
-import { emptyNodes, keepsApart } from "./empty-nodes.ts";
+import { emptyNodesAfter, keepsApart } from "./empty-nodes.ts";
 import type { Plan } from "./plan-cache.ts";
 import { rebalanceInSteps } from "./plans.ts";
 import { modelAfterSplits, neededSplits } from "./rebalance-splits.ts";
@@ -30,7 +30,7 @@ function* explainedPlan(model: Model): Steps<{ plan: Plan; splits: NonNullable<P
   const layout = yield* layoutInSteps(model, { background: false });
   const moves = yield* rebalanceInSteps(model, layout);
   yield;
-  const plan = { ...moves, emptyNodes: emptyNodes(model, layout) };
+  const plan = { ...moves, emptyNodes: emptyNodesAfter(model, layout) };
   const splits = yield* neededSplits(model, layout);
   const rest = remainderText(plan, layout, splits.length > 0);
   const nodes = [...layout.nodes.values()].filter((node) => node.acceptsReplicas).length;
