@@ -1,12 +1,18 @@
-// @module-tag slow
 import { expect, it } from "vitest";
 import { decodeEntry } from "#shard";
 import type { Engine } from "#storage";
 import { productAssembly, runSeed } from "./mod.ts";
 import { type Mutant, patching } from "./mutants/mutant.ts";
+import type { Plan } from "./plan.ts";
 import { planStoreRun } from "./store-plan.ts";
 
-it.each([1, 2, 3])("R101: a command reads only the rows that were fetched for it, with seed %i", (seed) => {
+const title = "R101: a command reads only the rows that were fetched for it, with seed %i";
+
+// Every replica runs the same code, so the cheap run has one.
+it.each([11])(title, (seed) => checkReads(seed, { faultMs: 1_000, replicas: 1, isScrubbed: false }));
+it.each([1, 2, 3])(title, { tags: ["slow"] }, (seed) => checkReads(seed, { faultMs: 2_000 }));
+
+function checkReads(seed: number, size: Partial<Plan>): void {
   const engines = new Map<string, Engine>();
   const blockedTags: (number | undefined)[] = [];
   let checked = 0;
@@ -36,12 +42,12 @@ it.each([1, 2, 3])("R101: a command reads only the rows that were fetched for it
   };
   const plan = {
     ...planStoreRun(seed),
+    ...size,
     faults: [],
-    faultMs: 2_000,
     coldReads: { missShare: 1, delayMsMax: 2 },
   };
   const { violation } = runSeed(seed, { assembly: productAssembly, adjust: () => plan, mutant: probe });
   expect(violation).toBeUndefined();
   expect(checked).toBeGreaterThan(100);
   expect(blockedTags).toEqual([]);
-});
+}

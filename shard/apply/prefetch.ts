@@ -1,6 +1,7 @@
 /**
  * Dry runs of the commands that read rows (R101). They change nothing. Conditions are not evaluated, so they
- * cover both branches of a transaction.
+ * cover both branches of a transaction. A row is noted with `need`. A range is fetched by running the scan
+ * that apply will run, whose result is discarded.
  * @module
  */
 import {
@@ -9,6 +10,7 @@ import {
   commandKey,
   commandStep,
   commandTxn,
+  dataKey,
   decodeDeleteSlice,
   decodedTxn,
   type ExpireCommand,
@@ -29,7 +31,7 @@ import { hasVersionBetween, isLatestChange } from "../store/latest-change.ts";
 import type { NeededRows } from "../store/needed-rows.ts";
 import { ttlIndexRange } from "../store/owned-rows.ts";
 import { sliceKeys } from "../store/slice-keys.ts";
-import { hasEntryBetween, markOf } from "../store/ttl-index.ts";
+import { expiryRow, hasEntryBetween } from "../store/ttl-index.ts";
 import { isStored } from "../store/user-rows.ts";
 import { hiddenKeys, purgeVersions } from "../store/version-purge.ts";
 import { receiptRequest } from "../transactions/receipts.ts";
@@ -100,7 +102,7 @@ export function prefetchCut(shard: ShardState, command: CutCommand, rows: Needed
 function needRecord(shard: ShardState, command: Uint8Array, rows: NeededRows): void {
   const row = recordRowOf(shard, command);
   if (row === undefined) return;
-  rows.get("meta", row);
+  rows.need("meta", row);
   rows.records += 1;
 }
 
@@ -115,7 +117,7 @@ function needFinish(shard: ShardState, { txnId, verdict }: Finish, key: Uint8Arr
   if (verdict === "abort") return;
   rows.records += 1;
   const part = shard.transactions.part(txnId, key);
-  if (part === undefined) rows.get("meta", receiptRequest(shard.currentDescriptor.keyspace, key, txnId).row);
+  if (part === undefined) rows.need("meta", receiptRequest(shard.currentDescriptor.keyspace, key, txnId).row);
   else readEach(part.prepare.part.txn[verdict], (op) => needOp(shard, op, rows));
 }
 
@@ -151,9 +153,9 @@ function needChange(shard: ShardState, key: Uint8Array, rows: NeededRows): void 
 }
 
 function needValue(shard: ShardState, key: Uint8Array, rows: NeededRows): void {
-  isStored(rows, shard.currentDescriptor.keyspace, key);
+  rows.need("data", dataKey(shard.currentDescriptor.keyspace, key));
 }
 
 function needTtlEntry(shard: ShardState, key: Uint8Array, rows: NeededRows): void {
-  markOf(rows, shard.currentDescriptor.keyspace, key);
+  rows.need("meta", expiryRow(shard.currentDescriptor.keyspace, key));
 }

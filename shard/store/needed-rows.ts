@@ -30,10 +30,15 @@ export class NeededRows implements RowBatch {
     return this.#batch.readBytes - this.#readBytesBefore >= applySliceBytes;
   }
 
-  get(family: Family, key: Uint8Array): undefined {
+  /** Notes a row for `preload`. */
+  need(family: Family, key: Uint8Array): void {
     const keys = this.#keys.get(family);
     if (keys === undefined) this.#keys.set(family, [key]);
     else keys.push(key);
+  }
+
+  get(family: Family, key: Uint8Array): undefined {
+    this.need(family, key);
     return undefined;
   }
 
