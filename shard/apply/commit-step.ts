@@ -1,7 +1,5 @@
 import {
   type CommitResponse,
-  commandClientWrite,
-  commandId,
   commandKey,
   commandKeyspace,
   commandStep,
@@ -15,7 +13,7 @@ import type { Effect } from "../dedup/sessions/effect.ts";
 import type { ApplyContext, ClockResult } from "./command.ts";
 import { decide, resolve } from "./home.ts";
 import { lockedEffect } from "./locks.ts";
-import { findClientWrite, findRow, isCrossShard, recordClientWrite, requestOf, txnEffect } from "./once.ts";
+import { addRecord, findRecord, identityOf, isCrossShard, txnEffect } from "./once.ts";
 import { finish, prepare } from "./participant.ts";
 import type { ShardState } from "./shard-state.ts";
 
@@ -68,20 +66,13 @@ function decideOnce(
   tx: OverlayBatch,
   wallMicros: number,
 ): Effect {
-  const write = commandClientWrite(command);
-  const id = commandId(command);
-  const request = id.length === 0 ? undefined : requestOf(command, id);
-  const known =
-    write === undefined
-      ? request && findRow(shard, tx, request, wallMicros)
-      : findClientWrite(shard, command, tx, wallMicros, write);
+  const identity = identityOf(command);
+  const known = identity && findRecord(shard, identity, tx, wallMicros);
   if (known !== undefined && !isCrossShard(known)) return known;
   const response = decide(shard, command, step, tx, wallMicros);
-  if (response === "locked" || response.kind !== "decided") return effectOf(shard, response);
-  const encoded = encodeCommitResponse(response);
-  const effect = txnEffect(shard, encoded, false);
-  if (write !== undefined) recordClientWrite(shard, command, tx, wallMicros, write, effect);
-  else if (request !== undefined) shard.idempotency.record(tx, request, encoded, shard.clockMicros);
+  const effect = effectOf(shard, response);
+  const isDecided = response !== "locked" && response.kind === "decided";
+  if (isDecided && identity !== undefined) addRecord(shard, identity, tx, wallMicros, effect);
   return effect;
 }
 

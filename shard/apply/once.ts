@@ -33,6 +33,16 @@ import { TxnEvaluator } from "./txn.ts";
 
 const crossShard = encodeCommitResponse({ kind: "cross_shard" });
 
+/** What a write is recorded under: a sequence number in its client's session, or an idempotency key. */
+type Identity = SessionIdentity | { readonly kind: "key"; readonly request: IdempotentRequest };
+
+interface SessionIdentity {
+  readonly kind: "session";
+  readonly command: Uint8Array;
+  readonly write: ClientWrite;
+  readonly keyHash: number;
+}
+
 /** Evaluates a transaction or a compact command, unless its identity has a record or excludes it. */
 export function evaluateOnce(
   shard: ShardState,
@@ -41,50 +51,46 @@ export function evaluateOnce(
   wallMicros: number,
   allowance: Allowance,
 ): Effect {
-  const client = commandClientWrite(command);
-  if (client !== undefined) return evaluateInClientSession(shard, command, tx, wallMicros, allowance, client);
+  const identity = identityOf(command);
+  if (identity === undefined) return evaluate(shard, command, tx, wallMicros, allowance);
+  const known = findRecord(shard, identity, tx, wallMicros);
+  if (known !== undefined) return known;
+  const effect = evaluate(shard, command, tx, wallMicros, allowance);
+  // The decide of a transaction over several shards follows under the same sequence number.
+  if (identity.kind === "session" && isCrossShard(effect)) return effect;
+  addRecord(shard, identity, tx, wallMicros, effect);
+  return effect;
+}
+
+/** @returns undefined if the write has no identity, so that it is never recorded */
+export function identityOf(command: Uint8Array): Identity | undefined {
+  const write = commandClientWrite(command);
+  if (write !== undefined) return { kind: "session", command, write, keyHash: keyHashOf(command) };
   const id = commandId(command);
-  if (id.length === 0) return evaluate(shard, command, tx, wallMicros, allowance);
-  const request = requestOf(command, id);
-  const known = findRow(shard, tx, request, wallMicros);
-  if (known !== undefined) return known;
-  const effect = evaluate(shard, command, tx, wallMicros, allowance);
-  shard.idempotency.record(tx, request, responseOf(effect), shard.clockMicros);
-  return effect;
+  return id.length === 0 ? undefined : { kind: "key", request: requestOf(command, id) };
 }
 
-/**
- * A transaction whose keys are in several shards is not recorded, because its decide follows under the same
- * sequence number.
- */
-function evaluateInClientSession(
+/** @returns undefined if the write may be evaluated; otherwise its replay or its rejection */
+export function findRecord(
   shard: ShardState,
-  command: Uint8Array,
+  identity: Identity,
   tx: OverlayBatch,
   wallMicros: number,
-  allowance: Allowance,
-  write: ClientWrite,
-): Effect {
-  const known = findClientWrite(shard, command, tx, wallMicros, write);
-  if (known !== undefined) return known;
-  const effect = evaluate(shard, command, tx, wallMicros, allowance);
-  if (!isCrossShard(effect)) recordClientWrite(shard, command, tx, wallMicros, write, effect);
-  return effect;
+): Effect | undefined {
+  return identity.kind === "session"
+    ? findInSession(shard, identity, tx, wallMicros)
+    : findRow(shard, tx, identity.request, wallMicros);
 }
 
-/**
- * Looks for the record of a write in its client session and, if that was full, in an idempotency row (R59).
- * @returns undefined if the write may be evaluated; otherwise its replay or its rejection
- */
-export function findClientWrite(
+/** Looks in the write's client session and, if that was full, in an idempotency row (R59). */
+function findInSession(
   shard: ShardState,
-  command: Uint8Array,
+  { command, write, keyHash }: SessionIdentity,
   tx: OverlayBatch,
   wallMicros: number,
-  write: ClientWrite,
 ): Effect | undefined {
   const { clients } = shard;
-  const known = clients.find(write, keyHashOf(command));
+  const known = clients.find(write, keyHash);
   if (typeof known === "string") return rejection(shard, known);
   if (known !== undefined) return txnEffect(shard, responseOf(known), true);
   const inRow = clients.mayHaveRow(write)
@@ -95,16 +101,19 @@ export function findClientWrite(
   return reason === undefined ? undefined : rejection(shard, reason);
 }
 
-export function recordClientWrite(
+/** A write whose session is full is recorded in an idempotency row (R59). */
+export function addRecord(
   shard: ShardState,
-  command: Uint8Array,
+  identity: Identity,
   tx: OverlayBatch,
   wallMicros: number,
-  write: ClientWrite,
   effect: Effect,
 ): void {
-  if (!shard.clients.record(write, keyHashOf(command), effect, wallMicros / 1_000))
-    shard.idempotency.record(tx, overflowOf(command, write), responseOf(effect), shard.clockMicros);
+  const isInSession = identity.kind === "session";
+  if (isInSession && shard.clients.record(identity.write, identity.keyHash, effect, wallMicros / 1_000))
+    return;
+  const request = isInSession ? overflowOf(identity.command, identity.write) : identity.request;
+  shard.idempotency.record(tx, request, responseOf(effect), shard.clockMicros);
 }
 
 /** Whether the effect says that the request was sent to one shard, and has not run. */
@@ -163,7 +172,7 @@ export function recordRowOf(shard: ShardState, command: Uint8Array): Uint8Array 
   return id.length === 0 ? undefined : idempotencyRowOf(command, id);
 }
 
-export function requestOf(command: Uint8Array, id: Uint8Array): IdempotentRequest {
+function requestOf(command: Uint8Array, id: Uint8Array): IdempotentRequest {
   return { row: idempotencyRowOf(command, id), id, fingerprint: commandFingerprint(command) };
 }
 
@@ -171,7 +180,7 @@ function overflowOf(command: Uint8Array, write: ClientWrite): IdempotentRequest 
   return requestOf(command, Buffer.from(idempotencyKeyOf(write), "latin1"));
 }
 
-export function findRow(
+function findRow(
   shard: ShardState,
   tx: OverlayBatch,
   request: IdempotentRequest,
