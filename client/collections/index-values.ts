@@ -10,6 +10,7 @@ import {
   checkDeclared,
   type Declared,
   type Definition,
+  entryKeyOf,
   indexError,
   isMultiValued,
   isUnique,
@@ -50,7 +51,7 @@ export function entriesOf<T>(own: Declared<T>, index: StoredIndex, key: string, 
   try {
     const suffix = `!${isUnique(index) ? "" : key}`;
     const entries = [...valuesOf(own, index.name, record).keys()].map((value) => value + suffix);
-    const bytesLeft = keyBytesMax - toBytes(`${own.name}!index/${prefixOf(index)}`).length;
+    const bytesLeft = keyBytesMax - toBytes(entryKeyOf(own, prefixOf(index))).length;
     if (entries.every((entry) => toBytes(entry).length <= bytesLeft)) return entries;
     throw new RangeError(`its entry exceeds ${keyBytesMax} bytes`);
   } catch (cause) {

@@ -84,11 +84,18 @@ export function txViewsOf<T>(own: Declared<T>, tx: Tx): TxViews<T> {
   return viewsOf(own, tx.keyspace(keyspace)) as object as TxViews<T>;
 }
 
-/** Each write needs the prefixes several times, and the tuple of a number is slow to make. */
+/** The key of an index entry in the keyspace. */
+export function entryKeyOf({ name }: { readonly name: string }, entry: string): string {
+  return `${name}!index/${entry}`;
+}
+
+/** Caches `prefixOf`. Each write needs a prefix several times, and the tuple of a number is slow to make. */
 const prefixes = new Map<string, string>();
+const prefixesMax = 1_000;
 
 /** The common prefix of the entries of an index. */
 export function prefixOf({ name, generation }: StoredIndex): string {
+  if (prefixes.size >= prefixesMax) prefixes.clear();
   return getOrCreate(prefixes, `${generation} ${name}`, () => `${tuple(name, generation)}/`);
 }
 

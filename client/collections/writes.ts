@@ -13,6 +13,7 @@ import {
   type Declared,
   type Definition,
   definitionKey,
+  entryKeyOf,
   indexError,
   initialDefinition,
   isUnique,
@@ -73,13 +74,15 @@ export async function setEntries<T>(
   const changed = [...listed, ...list].filter((entry) => listed.has(entry) !== wanted.has(entry));
   changed.push(...suspects);
   if (changed.length === 0) return;
-  const unknown = changed.filter((entry) => {
+  // The entries whose holder must be read. That of an index that is not unique names its record, so no other
+  // record can hold it.
+  const unknown: string[] = [];
+  for (const entry of changed) {
     const index = trusted.find((one) => one.state !== "dropped" && entry.startsWith(prefixOf(one)));
-    // The entry of an index that is not unique names its record, so no other record can hold it.
-    if (index === undefined || !isUnique(index)) return index === undefined;
-    if (!wanted.has(entry)) TxRoot.bufferOf(tx).assume(own.keyspace, entryKeyOf(own, entry), key);
-    return wanted.has(entry);
-  });
+    if (index !== undefined && !isUnique(index)) continue;
+    if (index === undefined || wanted.has(entry)) unknown.push(entry);
+    else TxRoot.bufferOf(tx).assume(own.keyspace, entryKeyOf(own, entry), key);
+  }
   // The requests of concurrent writes overlap here. In the serial part, a write sees the entries of the
   // earlier ones.
   await entries.getMany(unknown);
@@ -105,10 +108,6 @@ export async function setEntries<T>(
     }
     setList(lists, key, list);
   });
-}
-
-function entryKeyOf<T>({ name }: Declared<T>, entry: string): string {
-  return `${name}!index/${entry}`;
 }
 
 /** Requests the record's unique entries together with the definition, if that has not changed. */
