@@ -434,7 +434,7 @@ export {
   encodeChangesRequest,
   encodeChangesResult,
   type Position,
-  paceMsMax,
+  progressEveryMs,
 } from "./rpc/changes.ts";
 export {
   appendCutResponse,

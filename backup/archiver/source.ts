@@ -1,4 +1,4 @@
-import { type ApiType, gates, hasFeature, paceMsMax } from "#proto";
+import { type ApiType, gates, hasFeature, progressEveryMs } from "#proto";
 import { basePath, durationOf, type Received } from "#proto/responses";
 import type { KeyspaceFacts } from "../archive/archive-index.ts";
 import type { Survey } from "../archive/index-changes.ts";
@@ -45,7 +45,7 @@ export function clusterSource(
   const open = (path: string, query: Query): Promise<Lines> =>
     client.open(streams++).lines({ method: "GET", path, query }, true);
   const list = (): Promise<readonly Received<"Keyspace">[]> => listKeyspaces(client.open());
-  const paceMs = Math.min(intervalMs, paceMsMax);
+  const paceMs = Math.min(intervalMs, progressEveryMs);
   let isPaced = false;
   let known: Omit<Survey, "keyspaces"> | undefined;
   return {

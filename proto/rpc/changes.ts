@@ -11,8 +11,11 @@ import { type PrefixFilter, prefixFilterFields, readPrefixFilter } from "./prefi
  */
 export const changesMethod = 20;
 
-/** A watch has a progress event at least this often. */
-export const paceMsMax = 4_000;
+/**
+ * The longest interval between the progress events of a watch, and therefore also the limit of its `pace`.
+ * The API promises 5 s.
+ */
+export const progressEveryMs = 4_000;
 
 /**
  * The revision up to which all changes of a range have been delivered. `of` is the shard whose history they

@@ -84,9 +84,7 @@ export class ApiService implements Service {
       leases: (exchange, body) => leases.serveAll(exchange, body),
       lease: (exchange) => leases.serveOne(exchange),
     };
-    const multiplex = new MultiplexHandler(multiplexing, (exchange, body) =>
-      inner[exchange.target.name as keyof InnerHandlers](exchange, body),
-    );
+    const multiplex = new MultiplexHandler(multiplexing, inner);
     this.#directHandlers = {
       ...inner,
       count: (exchange) => serveCount(exchange, { router, clock, nodeName }),

@@ -51,6 +51,7 @@ export type { DumpOutcome } from "./data/scan/dump-call.ts";
 export type { DumpPage, DumpReader } from "./data/scan/dump-reader.ts";
 export { Level, type ListedItem } from "./data/scan/level.ts";
 export type { RangeDeleteIntent } from "./data/scan/range-delete.ts";
+export { itemOverheadBytes } from "./data/scan/scan-merge.ts";
 export type { ListedSnapshot } from "./data/snapshots/listing.ts";
 export type { OpenOutcome } from "./data/snapshots/opener.ts";
 export type {

@@ -1,4 +1,4 @@
-import { paceMsMax } from "#proto";
+import { progressEveryMs } from "#proto";
 
 /** The type of a query parameter. `Query` parses by it, and the OpenAPI document describes it. */
 export type QueryKind = {
@@ -142,7 +142,7 @@ export const queryKinds = {
   pace: {
     kind: "duration",
     minMs: 100,
-    maxMs: paceMsMax as number,
+    maxMs: progressEveryMs as number,
     description:
       "With `order=commit`: idle shards are advanced only at this interval. Transactions arrive up to that much later, and cost far less in a keyspace of many shards",
   },

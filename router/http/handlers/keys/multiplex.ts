@@ -35,12 +35,24 @@ export interface MultiplexOptions {
  * Serves a request for a key, a transaction, a page of a scan, or the grant or revocation of a lease.
  * @throws Problem
  */
-export type InnerHandler = (exchange: Exchange, body: Uint8Array) => void;
-export type InnerHandlers = Readonly<Record<"key" | "txn" | "scan" | "leases" | "lease", InnerHandler>>;
+type InnerHandler = (exchange: Exchange, body: Uint8Array) => void;
+export type InnerHandlers = Readonly<Record<InnerRoute, InnerHandler>>;
+
+/** The routes that can be multiplexed. */
+type InnerRoute = "key" | "txn" | "scan" | "leases" | "lease";
+
+const innerMethods: Readonly<Record<InnerRoute, readonly string[]>> = {
+  key: resources.key.methods,
+  txn: resources.txn.methods,
+  scan: ["GET"],
+  leases: ["POST"],
+  lease: ["DELETE"],
+};
 
 type OuterExchange = Exchange & ChunkedResponse;
 
 interface InnerRequest extends RequestFields {
+  readonly route: InnerRoute;
   readonly method: string;
   readonly target: Target;
   readonly body: Uint8Array;
@@ -52,11 +64,11 @@ interface InnerRequest extends RequestFields {
  */
 export class MultiplexHandler {
   readonly #options: MultiplexOptions;
-  readonly #handler: InnerHandler;
+  readonly #handlers: InnerHandlers;
 
-  constructor(options: MultiplexOptions, handler: InnerHandler) {
+  constructor(options: MultiplexOptions, handlers: InnerHandlers) {
     this.#options = options;
-    this.#handler = handler;
+    this.#handlers = handlers;
   }
 
   /** @throws Problem if any frame is malformed, in which case no request has started */
@@ -78,7 +90,7 @@ export class MultiplexHandler {
       const exchange = new InnerExchange(request, id, shared, index, responses);
       exchange.permissions = outer.permissions;
       exchange.address = outer.address;
-      admit(exchange, request.body, () => this.#handler(exchange, request.body));
+      admit(exchange, request.body, () => this.#handlers[request.route](exchange, request.body));
     }
   }
 }
@@ -105,7 +117,7 @@ function readRequest(head: string, body: Uint8Array, index: number): InnerReques
   const [line, method = "", url = ""] = requestLine.exec(head) ?? [];
   if (line === undefined) throw badFrame(index, "its head must start with a method and a path");
   const target = directTarget(url);
-  if (target === undefined || !canShare(method, target))
+  if (target === undefined || !isInnerRoute(target.name) || !innerMethods[target.name].includes(method))
     throw badFrame(
       index,
       "only requests for a key, transactions, scans, grants and revocations can be multiplexed",
@@ -119,14 +131,12 @@ function readRequest(head: string, body: Uint8Array, index: number): InnerReques
     throw badFrame(index, `a ${method} for a key takes no body`);
   if (target.name === "scan" && (body.length > 0 || !acceptsPage(fields.headers.accept)))
     throw badFrame(index, "a scan takes no body, and must accept a page of JSON");
-  return { method, target, headers: fields.headers, contentType: fields.contentType, body };
+  const { headers, contentType } = fields;
+  return { route: target.name, method, target, headers, contentType, body };
 }
 
-function canShare(method: string, { name }: Target): boolean {
-  if (name === "scan") return method === "GET";
-  if (name === "leases") return method === "POST";
-  if (name === "lease") return method === "DELETE";
-  return (name === "key" || name === "txn") && resources[name].methods.includes(method);
+function isInnerRoute(name: Target["name"]): name is InnerRoute {
+  return name !== undefined && Object.hasOwn(innerMethods, name);
 }
 
 function badFrame(index: number, why: string): Problem {

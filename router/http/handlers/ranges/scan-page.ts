@@ -1,4 +1,4 @@
-import type { Router, ScanOutcome } from "#router/routing";
+import { itemOverheadBytes, type Router, type ScanOutcome } from "#router/routing";
 import type { Clock } from "#runtime";
 import { cursorOf } from "../../request/key-range.ts";
 import type { Exchange } from "../../server/exchange.ts";
@@ -6,8 +6,6 @@ import { type NodeName, problemOf, servedHead } from "../failures.ts";
 import { type ItemFormat, ItemWriter } from "./item-writer.ts";
 import { bytesOfItems, type ChunkIntent, readChunk, type Scanned, scannedHead } from "./scan-lines.ts";
 
-/** What the router adds to an item's key and value when it fits items into a page. */
-const itemOverheadBytes = 64;
 /**
  * A level may need a read for each result. Its page starts none after this long, or after a quarter of the
  * timeout, so that it arrives before the client retries.

@@ -42,7 +42,7 @@ export interface PageSize {
 
 /** A smaller share is not worth a request. */
 const shareBytesMin = 16 * 1024;
-/** Per-item size in addition to the key and value. */
+/** What an item counts towards the size of a page, besides its key and value. */
 export const itemOverheadBytes = 64;
 /** A page of up to this many rows reads no shard ahead. It usually ends in the next one. */
 const shortPageRowsMax = 100;

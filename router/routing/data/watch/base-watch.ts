@@ -18,8 +18,6 @@ import { sharesShard } from "./position-tracker.ts";
 import { hullOf, type Selection } from "./selection.ts";
 import type { CursorOwner, CursorStart, ShardCursor } from "./shard-cursor.ts";
 
-/** Maximum interval between progress events. The API promises 5 s. */
-export const progressEveryMs = 4_000;
 /** Limits the cursors that poll on their own at once, because their responses are buffered in memory. */
 export const readsMax = 4;
 /** A cursor is *behind* once its shard has failed it for this long, which is longer than an election. */

@@ -1,9 +1,8 @@
-import { type Change, type GroupId, hasFeature, type ShardDescriptor } from "#proto";
+import { type Change, type GroupId, hasFeature, progressEveryMs, type ShardDescriptor } from "#proto";
 import { invariant } from "#runtime";
 import {
   BaseWatch,
   openingCheckMs,
-  progressEveryMs,
   type WatchEvent,
   type WatchListener,
   type WatchScope,

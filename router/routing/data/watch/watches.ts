@@ -1,8 +1,8 @@
-import { type Code, equalBytes, gates, hasFeature, type KeyspaceDescriptor } from "#proto";
+import { type Code, equalBytes, gates, hasFeature, type KeyspaceDescriptor, progressEveryMs } from "#proto";
 import type { Context } from "../../core/calls/call.ts";
 import { originOf } from "../../core/routes/origin.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
-import { type BaseWatch, progressEveryMs, type WatchListener } from "./base-watch.ts";
+import type { BaseWatch, WatchListener } from "./base-watch.ts";
 import { ClockBumps } from "./ordered/clock-bumps.ts";
 import { type OrderedSpec, OrderedWatch } from "./ordered/ordered-watch.ts";
 import { decodeOrderedToken, endOfTime, type OrderedPosition } from "./ordered/position.ts";
