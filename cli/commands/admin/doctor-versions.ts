@@ -35,20 +35,30 @@ function isBefore(version: string, other: string): boolean {
   return version.localeCompare(other, "en", { numeric: true }) < 0;
 }
 
-/** @param isDevelopment - a development cluster gets no advice, because it runs on whatever is installed */
-export function machineVersionFindings(isDevelopment: boolean): Finding[] {
-  return [nodeFinding(process.versions.node, isDevelopment), natsFinding(isDevelopment)];
+/** Whether a version on this machine gets a warning. */
+type NeedsAdvice = (software: Software, version: string) => boolean;
+
+/**
+ * A version that a server uses too gets its warning from `serverVersionFindings`.
+ * @param isDevelopment - a development cluster gets no advice, because it runs on whatever is installed
+ */
+export function machineVersionFindings(scrapes: readonly Scrape[], isDevelopment: boolean): Finding[] {
+  const needsAdvice: NeedsAdvice = ({ sample, advisedMin }, version) =>
+    !isDevelopment &&
+    isBefore(version, advisedMin) &&
+    !scrapes.some(({ metrics }) => sample.exec(metrics)?.[1] === version);
+  return [nodeFinding(process.versions.node, needsAdvice), natsFinding(needsAdvice)];
 }
 
-function nodeFinding(version: string, isDevelopment: boolean): Finding {
+function nodeFinding(version: string, needsAdvice: NeedsAdvice): Finding {
   const check = "node";
   const detail = `${version} (${nodeRequiredMin} or newer is required)`;
   if (isBefore(version, nodeRequiredMin)) return { check, verdict: "failed", detail };
-  if (isDevelopment || !isBefore(version, node.advisedMin)) return { check, verdict: "ok", detail };
+  if (!needsAdvice(node, version)) return { check, verdict: "ok", detail };
   return { check, verdict: "warning", detail: `${version} on this machine: ${node.advice}` };
 }
 
-function natsFinding(isDevelopment: boolean): Finding {
+function natsFinding(needsAdvice: NeedsAdvice): Finding {
   const check = "nats-server";
   const path = findNatsServer();
   // Only dev and a machine that runs NATS itself need it.
@@ -56,7 +66,7 @@ function natsFinding(isDevelopment: boolean): Finding {
   try {
     const text = execFileSync(path, ["--version"], { encoding: "utf8", timeout: 5000 }).trim();
     const [version] = /\d+\.\d+\.\d+/.exec(text) ?? [];
-    if (isDevelopment || version === undefined || !isBefore(version, nats.advisedMin))
+    if (version === undefined || !needsAdvice(nats, version))
       return { check, verdict: "ok", detail: `${path} ${text}` };
     return { check, verdict: "warning", detail: `${path} ${text} on this machine: ${nats.advice}` };
   } catch (error) {

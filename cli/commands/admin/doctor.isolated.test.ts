@@ -96,20 +96,22 @@ it("warns of a missing archive, unless the cluster is too old to record one", as
 });
 
 it.each([
-  ["20.19.0", "2.9.10", 4],
-  ["20.20.2", "2.10.26", 4],
+  ["20.19.0", "2.9.10", 2],
+  ["20.20.2", "2.10.26", 2],
   ["22.0.0", "2.10.27", 0],
   ["100.0.0", "2.11.0", 0],
-])("judges Node %s and nats-server %s, here and at the servers", async (node, nats, count) => {
+])("judges Node %s and nats-server %s, here and at the servers, once each", async (node, nats, count) => {
   install(node, nats);
-  const expected = [
-    `node: ${node} on this machine`,
-    `v${nats} on this machine`,
-    `versions: Node ${node}, used by 127.0.0.1:`,
-    `versions: nats-server ${nats}, used by 127.0.0.1:`,
-  ];
+  const expected = (...texts: string[]): unknown[] =>
+    texts.slice(0, count).map((text) => expect.stringContaining(text));
+  expect(await warningsOf({ metrics: versions("24.0.0", "2.12.0") }, () => true)).toEqual(
+    expected(`node: ${node} on this machine`, `v${nats} on this machine`),
+  );
   expect(await warningsOf({ metrics: versions(node, nats) }, () => true)).toEqual(
-    expected.slice(0, count).map((text) => expect.stringContaining(text)),
+    expected(
+      `versions: Node ${node}, used by 127.0.0.1:`,
+      `versions: nats-server ${nats}, used by 127.0.0.1:`,
+    ),
   );
 });
 

@@ -54,7 +54,7 @@ export const doctor: Run = async (context) => {
   ]);
   const findings = [
     ...nodes,
-    ...machineVersionFindings(isDevelopment),
+    ...machineVersionFindings(scrapes, isDevelopment),
     disk(),
     ...others,
     ...history(scrapes),

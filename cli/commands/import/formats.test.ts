@@ -237,9 +237,10 @@ it.each([
 
 it.each([1, 1_000])("skips and counts a title and a footer, in chunks of %i bytes", async (chunkBytes) => {
   const flags = `${pairs} --skip-lines 2 --skip-footer 2 --json`;
-  const { out, values } = await importing(report, flags, { chunkBytes });
+  const { out, err, values } = await importing(report, flags, { chunkBytes });
   expect(values).toEqual({ 1: "5" });
   expect(JSON.parse(out).left_out).toEqual({ footer: 2, title: 1 });
+  expect(err).toContain("left out 3 rows (footer: 2, title: 1)");
 });
 
 it.each(["127.0.0.1:6379", "localhost", "[::1]:6379/1", ":secret@cache:6379"])(

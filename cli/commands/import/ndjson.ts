@@ -54,7 +54,7 @@ export function ndjsonSource(
     const item = parseSavedJson(name, text, number);
     if (!isPlain) rejectAmbiguous(asDocument(item), number);
     const row = parseRow(withJsonValue(asDocument(item), text) ?? item);
-    if (typeof row === "string") throw new TextError(name, number, explained(row, asDocument(item)));
+    if (typeof row === "string") throw new TextError(name, number, adviceFor(item) ?? row);
     if (exceedsTtlLimit(row, clock))
       throw new TextError(name, number, '"expires" is more than 3650 days ahead');
     warnOfFields(asDocument(item), number);
@@ -67,11 +67,14 @@ export function ndjsonSource(
   return { name, unit: "line", rows: rows() };
 }
 
-/** Adds the way to proceed to the causes that arise from JSON that is not an export. */
-function explained(cause: string, item: Document): string {
-  if (cause === '"key" is missing') return missingField("key", item);
-  if (cause === '"value" is missing') return missingField("value", item);
-  return cause.startsWith('"value"') && item["value"] === null
-    ? `"value" of the key "${excerpt(item["key"])}" is null: remove the line, or write "value":"null","content_type":"application/json"`
-    : cause;
+/** The cause and the remedy for an invalid line, if it is an object without a key or a value. */
+function adviceFor(line: unknown): string | undefined {
+  if (typeof line !== "object" || line === null || Array.isArray(line)) return undefined;
+  const item = asDocument(line);
+  const { key, value, error } = item;
+  // A failed export ends with a line that has only `error`.
+  if (key === undefined) return error === undefined ? missingField("key", item) : undefined;
+  if (value === undefined) return missingField("value", item);
+  if (value !== null) return undefined;
+  return `"value" of the key "${excerpt(key)}" is null: remove the line, or write "value":"null","content_type":"application/json"`;
 }

@@ -59,7 +59,7 @@ export class Report implements Notes {
     return this.#print(source, result, `${lines.join("\n")}\n`);
   }
 
-  #print({ name }: Source, result: Counts, text: string): number {
+  #print({ name, unit }: Source, result: Counts, text: string): number {
     this.progress.hide();
     const { imported, expired } = result;
     const reasons = [...this.#leftOut].sort();
@@ -69,7 +69,8 @@ export class Report implements Notes {
     if (expired > 0) this.log(`skipped ${plural(expired, "key")} that had expired`);
     if (leftOut === 0) return print(this.#context, result, () => text);
     const counts = reasons.map(([reason, count]) => `${reason.replaceAll("_", " ")}: ${count}`);
-    this.log(`left out ${plural(leftOut, "key")} (${counts.join(", ")})`);
+    // What a table leaves out, such as its title, has no key.
+    this.log(`left out ${plural(leftOut, unit === "row" ? unit : "key")} (${counts.join(", ")})`);
     return print(this.#context, { ...result, left_out: Object.fromEntries(reasons) }, () => text);
   }
 }
