@@ -9,7 +9,7 @@ const readsPerRoundMax = 64;
 /** The backlog of one span, and the position up to which it has been read back. */
 interface Cursor {
   untilMicros: number;
-  /** The `untilMicros` that the last segment has. */
+  /** The end of the backlog, as the last segment has recorded it. */
   storedMicros: number;
   /** The transactions for the next segment. */
   unstored: readonly TransactionPart[];
@@ -19,7 +19,7 @@ interface Cursor {
   /** The size of `loaded`, in characters. */
   size: number;
   nextSegment: number;
-  /** The time at which the backlog ends in the segment before that; undefined before the first read. */
+  /** The end of the backlog in the segment before `nextSegment`; undefined before the first read. */
   readMicros?: number;
 }
 
@@ -55,7 +55,7 @@ export class Backlogs {
     return Math.min(...this.#unloaded.map(({ loadedMicros }) => loadedMicros));
   }
 
-  /** No backlog needs an earlier segment. */
+  /** The earliest segment that any backlog needs. */
   get firstSegment(): number {
     return Math.min(...[...this.#cursors.values()].map(firstSegmentOf));
   }
@@ -72,7 +72,7 @@ export class Backlogs {
     }));
   }
 
-  /** Notes that a segment has `records`. */
+  /** Notes that `records` were stored in a segment. */
   markStored(): void {
     for (const cursor of this.#cursors.values()) {
       cursor.storedMicros = cursor.untilMicros;
@@ -119,7 +119,7 @@ export class Backlogs {
    */
   async load(store: Store, { head: last }: Tail, takenMicros: number, wantedMicros: number): Promise<void> {
     for (let reads = 0; reads < readsPerRoundMax; reads++) {
-      // What no segment has yet is a time without transactions.
+      // A cursor that has read the last segment is complete: the rest of its backlog has no transactions.
       for (const cursor of this.#unloaded)
         if (cursor.nextSegment > last.segment) cursor.loadedMicros = cursor.untilMicros;
       const [lowest] = this.#unloaded.toSorted((a, b) => a.loadedMicros - b.loadedMicros);
@@ -161,7 +161,7 @@ function firstSegmentOf({ loaded, nextSegment }: Cursor): number {
   return loaded[0]?.segment ?? nextSegment;
 }
 
-/** Adds what the cursor's next segment has. */
+/** Loads the transactions of the cursor's next segment, and moves the cursor past it. */
 function advance(cursor: Cursor, { transactions, untilMicros }: Backlog): void {
   const later = transactions.filter(({ timeMicros }) => timeMicros > cursor.loadedMicros);
   for (const transaction of later) cursor.loaded.push({ ...transaction, segment: cursor.nextSegment });

@@ -11,7 +11,10 @@ import type { Timers } from "../base/environment.ts";
 export class Retention {
   readonly #clock: Timers;
   readonly #offsetMicros: number;
-  /** What a release without a retention clock has stored before this time ages from its commit time. */
+  /**
+   * The retention clock when it took over an archive of a release without one; otherwise 0. Data from before
+   * that time ages from its commit time.
+   */
   readonly #inheritedMicros: number;
 
   constructor(clock: Timers, tail: Tail | undefined) {
@@ -69,7 +72,10 @@ export class Retention {
   }
 }
 
-/** A commit time from which on the archive needs less, with the retention clock when it was reached. */
+/**
+ * A base or the end of a span: a commit time after which older data is no longer needed. `recordedMicros` is
+ * the retention clock when the archive reached it.
+ */
 interface Mark {
   readonly timeMicros: number;
   readonly recordedMicros?: number;

@@ -8,9 +8,9 @@ import { agrees, type Choice, chooseTime, type Reading } from "./vote.ts";
 const pollMs = 500;
 /** The pause between two polls otherwise. A step of any node's clock ends it early. */
 const pauseMs = 10_000;
-/** A slower response says too little about a clock. */
+/** The longest round trip of a response that counts. A slower one measures a clock too imprecisely. */
 const roundTripMsMax = 4_000;
-/** Bounds what notices from invented addresses can make a process keep (R40). */
+/** The most peers in one poll, so that notices from invented addresses cannot fill the memory (R40). */
 const peersMax = 1_000;
 
 export interface ClusterClockParts {
@@ -246,7 +246,10 @@ export class ClusterClock implements Clock {
   }
 }
 
-/** Until a process knows better, it assumes nodes that respond, and so confirms nothing by itself. */
+/**
+ * The membership that is assumed until the real one is known. It has other nodes that respond, so a process
+ * cannot confirm its time alone.
+ */
 const unknownMembership: ClockMembership = {
   nodes: 0,
   clusterVersion: gates.clusterClock,

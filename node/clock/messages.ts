@@ -26,7 +26,10 @@ export type ClockMessage =
       readonly confirmedMicros: number | undefined;
     };
 
-/** It takes the place of the cluster id in the notices of the lineage check, which therefore ignores it. */
+/**
+ * The first field of a clock notice. A notice of the lineage check has the cluster id there, so that check
+ * ignores these.
+ */
 const topic = "clock";
 
 export function encodeClockMessage(message: ClockMessage): Uint8Array {

@@ -6,9 +6,12 @@ import type { Engine } from "#storage";
 const row = Uint8Array.of(metaTags.nodeClock);
 const observeEveryMs = 500;
 const storeEveryMs = 300_000;
-/** A smaller change of the wall clock against the monotonic one is no step. */
+/** The smallest change of the wall clock against the monotonic one that counts as a step. */
 const stepMsMin = 1_000;
-/** A shorter gap between the stored time and a start is no step, because the stored time is that coarse. */
+/**
+ * The shortest gap between the stored time and a start that counts as a step. The stored time may be
+ * `storeEveryMs` old.
+ */
 const gapMsMin = 2 * storeEveryMs;
 /** Beyond this number, the smallest step is dropped. */
 const stepsMax = 32;
@@ -59,7 +62,7 @@ export class ClockSteps {
   #steps: Step[];
   /** The wall clock minus the monotonic clock at the last reading. */
   #offsetMs: number;
-  /** On the monotonic clock. A step makes it due at once. */
+  /** When the wall time is stored next, on the monotonic clock. A step makes it due at once. */
   #storeAtMs = Number.NEGATIVE_INFINITY;
 
   /** @throws ProtocolError */

@@ -29,7 +29,7 @@ export interface SalvagePlan {
   readonly parts: readonly SalvagePart[];
   /** What the keys of `parts` lack, even if all their blocks are readable. */
   readonly losses: readonly string[];
-  /** What the operator should know, but makes no key of this node missing or wrong. */
+  /** Remarks for the operator. Unlike `losses`, they imply no missing or wrong key. */
   readonly notes: readonly string[];
 }
 

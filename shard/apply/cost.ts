@@ -23,7 +23,10 @@ import type { OverlayBatch } from "#storage";
 import { storedValueSize } from "../store/user-rows.ts";
 import type { ShardState } from "./shard-state.ts";
 
-/** The limit that a transaction exceeds, or the number of its operations that run. Undefined is all. */
+/**
+ * How much of a transaction runs: nothing, because it exceeds this limit; this number of operations; or, if
+ * undefined, all of them.
+ */
 export type Allowance = ApplyLimit | number | undefined;
 
 interface KeyCost {

@@ -6,7 +6,10 @@ import { applySliceBytes } from "#proto";
  */
 export class EntryBudget {
   isBounded = false;
-  /** All replicas must agree on it. Only the simulator changes it, to reach it with small values. */
+  /**
+   * The size of the budget. All replicas must agree on it, so only the simulator changes it, to reach it with
+   * small values.
+   */
   sliceBytes: number = applySliceBytes;
   #bytes = 0;
   #settledBytes = 0;
@@ -17,7 +20,7 @@ export class EntryBudget {
     this.#settledBytes = 0;
   }
 
-  /** The routers' remaining writes are left to a later entry. */
+  /** Whether the budget is used up. The routers' remaining writes are then left to a later entry. */
   get isSpent(): boolean {
     return this.#bytes >= this.sliceBytes;
   }

@@ -12,7 +12,10 @@ export const stepProofMs = 600_000;
 /** How far the time of a write may be ahead of the leader's wall clock. */
 export const aheadMsMax = 60_000;
 
-/** A watermark that is further ahead is suspended. A closer one stays, and protects retries of 10 minutes. */
+/**
+ * How far a watermark may be ahead of the wall clock before it is suspended. Up to this lead it stays in
+ * force, which protects retries for 10 minutes.
+ */
 const leadMsMax = 600_000 + aheadMsMax;
 /** A new watermark starts this far in the past, so that it admits the writes that are in flight. */
 const inFlightMs = 5_000;

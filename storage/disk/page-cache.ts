@@ -1,7 +1,7 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 
-/** A file that a compaction has deleted meanwhile is no failure. */
+/** Evicts each file with `dd`. It ignores a file that a compaction has deleted meanwhile. */
 const script = `for file in *.sst *.blob; do
   dd if="$file" iflag=nocache count=0 status=none || [ ! -e "$file" ] || exit 1
 done`;

@@ -5,7 +5,7 @@ import type { Cancel, Clock, Logger } from "#runtime";
 import { syncPath } from "./file-system.ts";
 
 const syncEveryMs = 1000;
-/** Every safe integer fits with a leading zero, so the content never changes its length. */
+/** The width of a number. Every safe integer fits with a leading zero, so the file keeps its length. */
 const digits = 17;
 
 /**

@@ -13,7 +13,7 @@ const manyRows: ScanOptions = { limit: 256, maxBytes: 2 ** 20 };
 const oneRow: ScanOptions = { limit: 1 };
 /** The end of a gap is searched among the keys that are at most this much longer than its start. */
 const searchBytesMax = 256;
-/** A search takes 16 scans for each byte, so the first one is limited to this. */
+/** The same limit for the first search, which is kept short because each byte costs 16 scans. */
 const searchBytesMin = 8;
 
 export type BoundedRange = Range & { readonly end: Uint8Array };

@@ -6,7 +6,10 @@ const waitMsMin = 0.3;
 const turnWaitMsMax = 20;
 /** A disk is slow if its mean wait for each read exceeds this, about what a read in a thread costs. */
 const meanWaitMsMax = 0.4;
-/** A thread that loses its core appears to wait too, rarely but long. The mean counts this much of a wait. */
+/**
+ * The most of one wait that counts towards the mean. A thread that is descheduled appears to wait too, rarely
+ * but for long.
+ */
 const countedWaitMsMax = 3;
 /** The weight of the latest read in the mean. */
 const latestReadWeight = 1 / 64;

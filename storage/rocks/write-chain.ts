@@ -3,7 +3,7 @@ import type { RocksColumn } from "./rocks-column.ts";
 
 /** The first byte of a key. In the key of a link, a u64 follows. */
 const tags = { origin: 1, write: 2, ingest: 3 } as const;
-/** A sound chain has three rows. */
+/** The most rows that are read from the chain. A sound one has three. */
 const rowsMax = 16;
 
 /** The state of the chain that the ingesting thread continues. */

@@ -19,7 +19,7 @@ export interface Scrape {
   readonly connectionError?: string;
 }
 
-/** A server that is down, and an unusable TLS flag, are left to the check of the cluster. */
+/** Fetches the metrics of each server. It reports no failure, because the check of the cluster does. */
 export function scrapeServers(context: Context): Promise<readonly Scrape[]> {
   return Promise.all(context.values.get(url, defaultUrls).map((base) => scrape(context, base)));
 }

@@ -3,7 +3,7 @@ import { plural } from "#runtime";
 import { bytesOf } from "../../output/values.ts";
 import { excerpt, type Notes, type NumberedRow, placeOf, type Source } from "./source.ts";
 
-/** Limits of the first keys, which are remembered in order to notice that one comes again. */
+/** Limits of the set of keys that detects repeats. Keys beyond them are not remembered. */
 const seenKeysMax = 250_000;
 const seenBytesMax = 16 * 2 ** 20;
 

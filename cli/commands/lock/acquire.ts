@@ -8,7 +8,7 @@ import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { plainText } from "../../output/values.ts";
 import { maxWait, ttl } from "./flags.ts";
 
-/** Leaves time for a renewal after a failover. */
+/** The default of `--ttl`. It leaves time for a renewal after a failover. */
 const defaultTtlMs = 15_000;
 /** The client's minimum, checked here before any request. */
 const ttlMsMin = 3_000;

@@ -6,7 +6,7 @@ import { isGroupRunning } from "../../machine/process-groups.ts";
 import { plainText } from "../../output/values.ts";
 import { sameSignalMs } from "../../stop-signals.ts";
 
-/** The group has no controlling terminal, so it receives these only from this process. */
+/** The signals that are forwarded to the group, which has no controlling terminal to receive them from. */
 const forwarded = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGWINCH"] as const;
 /** The polls for children that outlive the command back off between these intervals. */
 const pollMsMin = 10;

@@ -128,7 +128,10 @@ export class LogRetention {
     return lowest;
   }
 
-  /** A follower that takes no entries may never return. It gets those that cost less than a snapshot. */
+  /**
+   * The most bytes of log that are worth keeping for a follower. One that is down or without space may never
+   * return, so its log is limited; if it is down, to the entries that cost less to send than a snapshot.
+   */
   #usefulBytes({ node, liveLagBytes }: LaggingFollower, { stateBytes }: Retained): number {
     const { liveness, limits } = this.#parts;
     if (liveness.isWithoutSpace(node)) return limits.compactCapBytes;

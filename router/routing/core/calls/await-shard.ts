@@ -5,7 +5,7 @@ import type { Attempt, AwaitShard, Context, ShardAddress } from "./call.ts";
 import type { Requester } from "./in-flight.ts";
 import { ReplicaReadCall } from "./replica-read-call.ts";
 
-/** A read request needs a key. This one is in the first shard of any keyspace. */
+/** The key of a probe for a shard whose range starts with the empty key, which a read cannot have. */
 const firstKey = Uint8Array.of(0);
 
 /** A linearizable read whose result is not needed. */
@@ -23,7 +23,7 @@ class ProbeCall extends ReplicaReadCall<undefined> {
     else this.onRejection(attempt, result);
   }
 
-  /** A replica looks for locks only after its leader has confirmed the read. */
+  /** A locked key shows that the shard serves, because locks are checked after the leader confirms a read. */
   protected override onLocked(_: LockHolder): void {
     this.#onServed();
   }
@@ -75,7 +75,10 @@ export function* awaitShards(
   return undefined;
 }
 
-/** A long outage clears the shard's leader, which stays as evidence when the breaker's has lapsed. */
+/**
+ * Whether the shard has no known leader, or its circuit breaker reports an outage. A long outage clears the
+ * leader, so it is still noticed after the breaker has forgotten its misses.
+ */
 function isUnavailable({ cache, clock, shards }: Context, { keyspace, key }: ShardAddress): boolean {
   const route = cache.lookup(keyspace, key);
   if (route === undefined) return false;

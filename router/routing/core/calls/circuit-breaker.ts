@@ -2,7 +2,7 @@
 const noticeMs = 100;
 /** An outage is short for this long, which covers an election and the default timeout of a request. */
 const shortOutageMs = 5_000;
-/** Without a miss for this long, nothing is known of the shard any more. It may have recovered. */
+/** How long a miss counts as evidence of an outage. After that, the shard may have recovered. */
 const evidenceMs = 1_000;
 /** During an outage, one of the shard's reads is sent in each such interval. */
 export const readProbeMs = 100;
@@ -33,12 +33,15 @@ export class CircuitBreaker {
     else this.#misses = { firstMs: nowMs, latestMs: nowMs };
   }
 
-  /** A leader has responded. */
+  /** Ends the outage, because a leader has responded. */
   close(): void {
     this.#misses = undefined;
   }
 
-  /** A leader was named. The name may be stale, so the outage lasts until that leader responds. */
+  /**
+   * Lets the next read probe go at once, after a leader was named. The name may be stale, so the outage lasts
+   * until that leader responds.
+   */
   allowReadProbe(): void {
     this.#nextReadProbeMs = 0;
   }

@@ -11,7 +11,10 @@ export interface ListedItem extends ScannedItem {
 type Scanned = Exclude<ScanOutcome, Failure>;
 type Direction = Pick<ScanParams, "range" | "reverse">;
 
-/** The size of the first read, and the least of any. So many rows cost a shard about as much as the call. */
+/**
+ * The size of the first read, and the minimum of later ones. Reading that many rows costs a shard about as
+ * much as the request itself.
+ */
 const defaultSizeMin: PageSize = { limit: 32, maxBytes: 64 * 1024 };
 /** A read is at most this multiple of the results of the previous one, which bounds the discarded rows. */
 const growth = 8;

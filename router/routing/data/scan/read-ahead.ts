@@ -7,7 +7,10 @@ import type { ScanRequest } from "#proto";
 
 type Size = Pick<ScanRequest, "limit" | "maxBytes">;
 
-/** A shard counts as holding at least this many rows, because the first may have been read from its end. */
+/**
+ * The minimum estimate of the rows in a shard. The first shard may have returned few rows only because the
+ * scan started near its end.
+ */
 const shardRowsMin = 16;
 /** The most shards that one round reads beside the next. */
 export const shardsAheadMax = 63;

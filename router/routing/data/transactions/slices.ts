@@ -25,7 +25,8 @@ export function* continueSlices(
   const requestId = idempotencyKeyIn(intent);
   let results = first.results;
   let { attempts, replayed } = first;
-  // The shard fetches the rows of all operations of a command, also of those beyond its slice.
+  // A command has at most twice the operations of the last slice, because the shard fetches the rows of all
+  // its operations, even of those that it does not run.
   let opsMax = 2 * results.length;
   while (results.length < ops.length) {
     const start = results.length;
@@ -47,7 +48,7 @@ export function* continueSlices(
   return { ...first, results, attempts, replayed };
 }
 
-/** Whatever has stopped the rest, the request is partly applied (R24). */
+/** The failure of a request after its first slice. It is partly applied, so its outcome is unknown (R24). */
 function interrupted(outcome: TxnOutcome, applied: number, ops: readonly TxnOp[]): Failure {
   const { shard, servedBy, attempts } = outcome;
   const cause = outcome.kind === "failed" ? outcome.detail : "the shard has aborted them";

@@ -2,15 +2,21 @@ import type { Clock } from "#runtime";
 
 /** How much too early a timer may fire, by the wall clock. */
 const earlyMsMax = 20;
-/** How long after the time of a round a feed that has received no request polls by itself. */
+/** The grace period after a planned round. A feed that the round has not polled by then polls by itself. */
 const lateMsMax = 100;
-/** With fewer changes between two rounds, a further round would often be empty and cost more than polls. */
+/**
+ * The changes between two rounds that make a watch busy. With fewer, a further round would often be empty,
+ * and cost more than polls.
+ */
 const busyChangesMin = 4;
 
 export interface RoundLimits {
   /** The minimum interval between two rounds. */
   readonly gapMs: number;
-  /** With more changes than this between two rounds, the watch follows its shards and delivers as it can. */
+  /**
+   * The most bytes of changes that may wait for the next round. With more, the watch polls its shards
+   * continuously.
+   */
   readonly restBytesMax: number;
 }
 
@@ -78,7 +84,8 @@ export class Rounds {
     const { changes, bytes } = this.#arrived;
     const isBusy = changes >= busyChangesMin && bytes <= restBytesMax;
     this.#plannedMs = isBusy ? this.nextMs : undefined;
-    // The changes of the first rest arrive only after the next round has started.
+    // A watch that has just become busy keeps its count for one more round, because the changes of its first
+    // interval without polls arrive only after that round has started.
     if (wasBusy || !isBusy) this.#arrived = { changes: 0, bytes: 0 };
     return true;
   }
