@@ -3,6 +3,7 @@ import { fileURLToPath } from "node:url";
 import type { TestProjectInlineConfiguration, ViteUserConfig, ViteUserConfigFnObject } from "vitest/config";
 import { builtModules } from "./test/support/built-modules.ts";
 import { filesByProject, type Project } from "./test/support/projects.ts";
+import { bundledThreads } from "./test/support/thread-script.ts";
 
 const pathOf = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
 
@@ -13,7 +14,10 @@ const alias = [
   { find: /^kvorum\/(?=keyv|opentelemetry|unstorage|express)/, replacement: pathOf("adapters/") },
 ];
 
-const fromSources: ViteUserConfig = { ssr: { resolve: { conditions: ["source"] } } };
+const fromSources: ViteUserConfig = {
+  ssr: { resolve: { conditions: ["source"] } },
+  plugins: [bundledThreads(pathOf("."))],
+};
 
 /** `--mode=built`, which `npm test` passes after it has built. */
 const fromBuild: ViteUserConfig = { plugins: [builtModules(pathOf("."))] };

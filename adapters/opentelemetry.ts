@@ -63,7 +63,7 @@ interface Registry {
 const registryKey = Symbol.for("opentelemetry.js.api.1");
 
 /**
- * In the package `kvorum`, the import above resolves to the copy that the package bundles. Its `trace` and
+ * In the package `kvorum`, the import above may resolve to a newer copy than the program's. Its `trace` and
  * `context` would silently ignore what an older copy has registered, so only its pure functions are used.
  */
 function registry(): Registry {

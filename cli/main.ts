@@ -1,3 +1,4 @@
+import { enableCompileCache } from "./compile-cache.ts";
 import { processIo } from "./process-io.ts";
 import { run } from "./run.ts";
 
@@ -12,6 +13,7 @@ process.stderr.on("error", () => {});
 
 if ("pnp" in process.versions) await (await import("./plug-n-play.ts")).completeFileHandles();
 
+enableCompileCache();
 const io = processIo();
 const code = await run({ argv: process.argv.slice(2), environment: process.env, io });
 await io.flushed();

@@ -2,7 +2,8 @@
 #   docker build -f deploy/Dockerfile -t kvorum .
 ARG NODE_VERSION=24
 
-# The package runs on every platform, so it is built once, on the builder's own platform.
+# The package runs on every platform, so it is built once, on the builder's own platform. Its
+# dependencies are plain JavaScript, and get the tested versions of the lock file.
 FROM --platform=$BUILDPLATFORM node:${NODE_VERSION}-bookworm-slim AS build
 WORKDIR /src
 COPY . .
@@ -11,7 +12,10 @@ RUN --mount=type=cache,target=/root/.npm \
     npm ci \
     && npm pack \
     && mkdir /package \
-    && tar -xzf kvorum-*.tgz -C /package --strip-components=1
+    && tar -xzf kvorum-*.tgz -C /package --strip-components=1 \
+    && cp package-lock.json /package \
+    && npm ci --prefix /package --omit=dev --omit=optional --ignore-scripts \
+    && rm /package/package-lock.json
 
 FROM node:${NODE_VERSION}-bookworm-slim
 LABEL org.opencontainers.image.title=Kvorum org.opencontainers.image.licenses=Apache-2.0

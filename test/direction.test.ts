@@ -54,7 +54,7 @@ const modules: Readonly<Record<string, Module>> = {
     imports: [...adapters, "client", "node", "backup"],
     packages: ["pino", "@peculiar/x509", "reflect-metadata", "csv-parse", "@streamparser/json", "ioredis"],
   },
-  sim: { imports: [...product, "client", "node", "backup"] },
+  sim: { imports: [...product, "client", "node", "backup"], packages: ["light-my-request"] },
   web: { imports: ["client"], packages: ["preact", "uplot", "vite"] },
   bench: {
     imports: [...product, "client", "node", "sim", "test"],
@@ -98,7 +98,7 @@ const real: readonly RegExp[] = [
   /^router\/http\//,
   /^router\/compat\/redis\/(server|connection)\.ts$/,
   /^transport\/nats\//,
-  /^storage\/rocks\/(rocks[^/]*|reader-[^/]*|sequence-file)\.ts$/,
+  /^storage\/rocks\/(rocks[^/]*|reader-[^/]*|sequence-file|shared-database|thread-main)\.ts$/,
   /^storage\/(disk\/|assembly\/data-directory\.ts$)/,
   /^storage\/(assembly\/salvage|offline\/(journal-rows|locks|read-file|shadow)|testing\/stopped-files)\.ts$/,
   /^storage\/(journal\/node-files|testing\/flip-bit)\.ts$/,
@@ -281,7 +281,6 @@ it("only the listed files of the product change V8's flags", () => {
   expect(sources.filter((file) => read(file).includes("setFlagsFromString")).toSorted()).toEqual([
     "cli/commands/server/bundle.ts",
     "cli/commands/server/heap.ts",
-    "cli/commands/server/optimiser.ts",
     "cli/process-io.ts",
   ]);
 });

@@ -33,6 +33,8 @@ export default defineConfig({
     // The content security policy allows no data: URL.
     assetsInlineLimit: 0,
     modulePreload: false,
+    // A busy machine is no reason for a warning.
+    rolldownOptions: { checks: { pluginTimings: false } },
     license: { fileName: "LICENSES.md" },
   },
 });

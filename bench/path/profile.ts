@@ -31,7 +31,7 @@ export function profileReport({ nodes, samples = [], timeDeltas = [] }: Profiler
     const { functionName = "", url = "", lineNumber = 0 } = frames.get(id) ?? {};
     // The profiler's own overhead.
     if (url === "" && functionName === "dispatch") continue;
-    const file = url.replace(/^.*\/(dist\/vendor|dist|node_modules)\//, "");
+    const file = url.replace(/^.*\/(dist|node_modules)\//, "");
     const name = file === "" ? functionName : `${functionName || "(anonymous)"} ${file}:${lineNumber + 1}`;
     total += micros;
     add(functions, name, micros);

@@ -1,9 +1,18 @@
 import { spawnSync } from "node:child_process";
+import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { commitFile, commitOf } from "./commit.mjs";
-import { clientPackage, codeCacheWriter, compilerScript, dashboardFolder } from "./layout.mjs";
+import {
+  clientPackage,
+  codeCacheWriter,
+  compilerScript,
+  dashboardFolder,
+  rocksLicences,
+  sbomFile,
+} from "./layout.mjs";
 import { planBuild } from "./plan.mjs";
+import { sbomOf } from "./sbom.mjs";
 
 /** Stored with the output that it describes, so that removing dist/ removes both. */
 const stampName = "dist/.sources.json";
@@ -19,10 +28,19 @@ const projects = ["tsconfig.build.json", "tsconfig.cjs.json"];
 export function build(root) {
   const commit = commitOf(root, process.env["KVORUM_BUILD_COMMIT"]);
   if (!compileSources(root) || !bundleDashboard(root)) return false;
-  // The commit can change although no source does. An unchanged file is left for the nodes that read it.
-  const path = join(root, commitFile);
-  if (!existsSync(path) || readFileSync(path, "utf8") !== commit) writeFileSync(path, commit);
+  // The commit can change although no source does.
+  update(join(root, commitFile), commit);
+  update(join(root, sbomFile), sbomOf(root));
   return true;
+}
+
+/**
+ * Writes a file. An unchanged one is left for the nodes that read it.
+ * @param {string} path
+ * @param {string} text
+ */
+function update(path, text) {
+  if (!existsSync(path) || readFileSync(path, "utf8") !== text) writeFileSync(path, text);
 }
 
 /** @param {string} root */
@@ -89,16 +107,20 @@ function readStamp(stamp) {
 
 /**
  * @param {string} root
- * @returns {Record<string, string>} the size and modification time of every input, by path
+ * @returns {Record<string, string>} a fingerprint of every input, by path
  */
 function listSources(root) {
   const config = JSON.parse(readFileSync(join(root, "tsconfig.build.json"), "utf8"));
   /** @type {Record<string, string>} */
   const sources = {};
-  for (const path of ["package.json", "package-lock.json", "tsconfig.json", ...projects])
+  for (const path of ["package-lock.json", "tsconfig.json", ...projects, rocksLicences])
     note(root, path, sources);
-  note(root, `${clientPackage}/package.json`, sources);
-  for (const name of ["bundle.mjs", "distribution.mjs", "layout.mjs", "modules.mjs", "vendor.mjs"])
+  // A pack rewrites a manifest and restores it, which must not cause a build.
+  for (const path of ["package.json", `${clientPackage}/package.json`]) {
+    const text = readFileSync(join(root, path));
+    sources[path] = createHash("sha256").update(text).digest("hex");
+  }
+  for (const name of ["bundle.mjs", "distribution.mjs", "layout.mjs", "modules.mjs"])
     note(root, `scripts/setup/${name}`, sources);
   for (const pattern of config.include) {
     const folder = pattern.replace(/\/\*.*$/, "");

@@ -1,5 +1,6 @@
-// Bundles compiled modules, with all that they import, into CommonJS scripts.
-import { basename, dirname, relative } from "node:path";
+// Bundles Kvorum's own modules into CommonJS scripts. Other packages still load from node_modules.
+import { mkdirSync, writeFileSync } from "node:fs";
+import { dirname, isAbsolute, relative } from "node:path";
 import { build, normalizePath } from "vite";
 
 /**
@@ -7,7 +8,7 @@ import { build, normalizePath } from "vite";
  * @returns {Promise<string>} the file
  */
 export function bundleServer() {
-  return bundle("dist/node/server/start.js", "dist/node/server/bundle.cjs", {});
+  return writeBundle("dist/node/server/start.js", "dist/node/server/bundle.cjs", {});
 }
 
 /**
@@ -16,48 +17,71 @@ export function bundleServer() {
  * @returns {Promise<string>} the file
  */
 export function bundleTesting() {
-  return bundle("dist/sim/kit/mod.js", "dist/cjs/sim/kit/mod.js", {
+  return writeBundle("dist/sim/kit/mod.js", "dist/cjs/sim/kit/mod.js", {
     paths: { "#client": "../../client/mod.js" },
     intro: 'const bundleUrl = require("node:url").pathToFileURL(__filename).href;',
   });
 }
 
 /**
+ * @param {string} entry - the entry file of RocksDB's threads, as a source or compiled
+ * @returns {Promise<string>} the code that replaces storage/rocks/thread-script.ts
+ */
+export async function threadModule(entry) {
+  return `export const threadScript = ${JSON.stringify(await bundle(entry, {}, []))};\n`;
+}
+
+/** @typedef {{ paths?: Record<string, string>, intro?: string }} Output - `paths` maps remaining aliases */
+
+/**
  * @param {string} entry
  * @param {string} file
- * @param {{ paths?: Record<string, string>, intro?: string }} output - `paths` maps the imports that remain
+ * @param {Output} output
  */
-async function bundle(entry, file, output) {
-  await build({
+async function writeBundle(entry, file, output) {
+  const code = await bundle(entry, output, [moduleUrls(dirname(file))]);
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, code);
+  return file;
+}
+
+/**
+ * @param {string} entry
+ * @param {Output} output
+ * @param {import("vite").Plugin[]} plugins
+ * @returns {Promise<string>} the script
+ */
+async function bundle(entry, output, plugins) {
+  /** @param {string} specifier */
+  const isPackage = (specifier) => !/^[.#\0]/.test(specifier) && !isAbsolute(specifier);
+  const result = await build({
     configFile: false,
     publicDir: false,
     logLevel: "warn",
-    plugins: [moduleUrls(dirname(file))],
-    ssr: { noExternal: true },
+    plugins,
+    ssr: { resolve: { conditions: entry.endsWith(".ts") ? ["source"] : [] } },
     build: {
       ssr: entry,
-      outDir: dirname(file),
-      emptyOutDir: false,
+      write: false,
       minify: false,
       target: "esnext",
       rolldownOptions: {
         // A busy machine is no reason for a warning.
         checks: { pluginTimings: false },
-        external: Object.keys(output.paths ?? {}),
+        external: (specifier) => isPackage(specifier) || specifier in (output.paths ?? {}),
         output: {
           ...output,
           format: "cjs",
-          entryFileNames: basename(file),
           codeSplitting: false,
           strict: true,
           // V8 can treat a `const` as a constant in optimised code.
           topLevelVar: false,
-          comments: { legal: true, annotation: false, jsdoc: false },
+          comments: false,
         },
       },
     },
   });
-  return file;
+  return /** @type {import("vite").Rolldown.RolldownOutput} */ (result).output[0].code;
 }
 
 /**

@@ -2,11 +2,10 @@
 // file as a program in the repository, because vite is not installed yet when the set-up loads its modules.
 import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { bundleServer, bundleTesting } from "./bundle.mjs";
+import { bundleServer, bundleTesting, threadModule } from "./bundle.mjs";
 import { commitFile } from "./commit.mjs";
-import { clientPackage, dashboardFolder } from "./layout.mjs";
-import { importGraph, redirectImports, resolveImport } from "./modules.mjs";
-import { isVendored, vendorFolder, vendorPackages } from "./vendor.mjs";
+import { clientPackage, dashboardFolder, rocksLicences, sbomFile } from "./layout.mjs";
+import { reachedFrom, withoutAliases } from "./modules.mjs";
 
 /** Programs that cli/commands/dev/bench-program.ts starts by path, so that no import leads to them. */
 const programs = ["dist/bench/demo/main.js", "dist/bench/load/once.js"];
@@ -17,15 +16,13 @@ const launchers = {
   "dist/storage/rocks/rocks-install.js": "../../cli/commands/server/write-code-cache.js",
 };
 
-/** The scripts that `kvorum init` writes. The compiler does not copy them. */
-const shellScripts = ["cli/deployment/scripts/deploy.sh", "cli/deployment/scripts/install.sh"];
+/** What the compiler does not copy: the scripts that `kvorum init` writes, and licences. */
+const copied = ["cli/deployment/scripts/deploy.sh", "cli/deployment/scripts/install.sh", rocksLicences];
 
 /**
  * @typedef {object} Manifest
  * @property {Record<string, { types: string, default: string }>} exports
  * @property {Record<string, string>} browser - the files that bundlers for browsers replace
- * @property {Record<string, string>} [dependencies]
- * @property {Record<string, string>} peerDependencies
  */
 
 /** @type {Manifest} */
@@ -37,16 +34,16 @@ for (const [file, target] of Object.entries(launchers)) {
   write(file, `#!/usr/bin/env node\nimport "${target}";\n`);
   chmodSync(file, 0o755);
 }
-for (const script of shellScripts) write(`dist/${script}`, read(script));
+for (const file of copied) write(`dist/${file}`, read(file));
+write("dist/storage/rocks/thread-script.js", await threadModule("dist/storage/rocks/thread-main.js"));
 
-const modules = importGraph([...entriesOf(manifest), ...Object.keys(launchers), ...programs], isVendored);
-await vendorPackages(modules, Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies }));
+const modules = reachedFrom([...entriesOf(manifest), ...Object.keys(launchers), ...programs]);
 const bundles = [await bundleServer(), await bundleTesting()];
 const commonJs = assembleClient();
-const testingTypes = importGraph(["dist/sim/kit/mod.d.ts"], (file) => !file.startsWith("dist/sim/"));
-for (const file of testingTypes.keys()) commonJs.push(completeCommonJs(file));
-const assets = [commitFile, ...shellScripts.map((script) => `dist/${script}`)];
-ignoreOthers("dist", new Set([...modules.keys(), ...bundles, ...commonJs, ...assets]));
+const testingTypes = reachedFrom(["dist/sim/kit/mod.d.ts"], (file) => !file.startsWith("dist/sim/"));
+for (const file of testingTypes) commonJs.push(completeCommonJs(file));
+const assets = [commitFile, sbomFile, ...copied.map((file) => `dist/${file}`)];
+ignoreOthers("dist", new Set([...modules, ...bundles, ...commonJs, ...assets]));
 
 /**
  * @param {Manifest} manifest
@@ -67,7 +64,7 @@ function assembleClient() {
   write("dist/cjs/package.json", `${nearest.replaceAll("./dist/", "./")}\n`);
   const files = ["dist/cjs/package.json"];
   rmSync(`${clientPackage}/dist`, { recursive: true, force: true });
-  for (const file of importGraph(entriesOf(clientManifest)).keys()) {
+  for (const file of reachedFrom(entriesOf(clientManifest))) {
     if (file.endsWith(".d.ts")) write(file, structural(read(file)));
     write(`${clientPackage}/${file}`, withoutAliases(file, read(file)));
     files.push(completeCommonJs(file));
@@ -85,15 +82,6 @@ function completeCommonJs(file) {
   const counterpart = file.replace("dist/", "dist/cjs/");
   write(counterpart, withoutAliases(file, read(file.endsWith(".d.ts") ? file : counterpart)));
   return counterpart;
-}
-
-/**
- * Older resolvers, such as TypeScript's `moduleResolution: node`, do not know the field `imports`.
- * @param {string} file
- * @param {string} code
- */
-function withoutAliases(file, code) {
-  return redirectImports(file, code, (specifier) => resolveImport(file, specifier));
 }
 
 /**
@@ -115,7 +103,7 @@ function ignoreOthers(folder, shipped) {
   const rules = [".*"];
   for (const entry of readdirSync(folder, { withFileTypes: true })) {
     const path = `${folder}/${entry.name}`;
-    if (path === dashboardFolder || path === vendorFolder) continue;
+    if (path === dashboardFolder || entry.name.startsWith(".")) continue;
     if (entry.isDirectory()) ignoreOthers(path, shipped);
     // rocksdb.mjs copies the native libraries into the build, before or after this runs.
     else if (!shipped.has(path) && !path.endsWith(".node")) rules.push(`/${entry.name}`);

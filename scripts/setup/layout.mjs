@@ -6,6 +6,12 @@ export const clientPackage = "packages/client";
 /** What vite builds from web/. All of it is shipped. */
 export const dashboardFolder = "dist/web";
 
+/** Lists the third-party code in the package, in the format CycloneDX. */
+export const sbomFile = "dist/sbom.cdx.json";
+
+/** The licences of RocksDB's libraries. The build copies the file to the same path in dist/. */
+export const rocksLicences = "storage/rocks/LICENSES.txt";
+
 /** The program that writes the server's code cache. The cache itself is not shipped (ADR 69). */
 export const codeCacheWriter = "dist/cli/commands/server/write-code-cache.js";
 

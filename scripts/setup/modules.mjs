@@ -1,5 +1,5 @@
-// Reads and redirects the imports of the compiler's output. Paths are relative to the repository, which is
-// the working directory.
+// Follows the imports of the compiler's output, and resolves Kvorum's own aliases in it. Paths are relative
+// to the repository, which is the working directory.
 import { readFileSync } from "node:fs";
 import { posix } from "node:path";
 import { parseSync, Visitor } from "vite";
@@ -42,7 +42,7 @@ export function importsOf(file, code) {
  * @param {string} specifier
  * @returns {string | undefined} the `.js` file of a path or an alias; undefined for another package
  */
-export function resolveImport(file, specifier) {
+function resolveImport(file, specifier) {
   const path = specifier.startsWith(".") ? posix.join(file, "..", specifier) : aliases[specifier]?.default;
   return path === undefined ? undefined : posix.normalize(path).replace(/\.ts$/, ".js");
 }
@@ -50,34 +50,31 @@ export function resolveImport(file, specifier) {
 /**
  * @param {readonly string[]} entries - `.js` and `.d.ts` files
  * @param {(file: string) => boolean} [isLeftOut]
- * @returns {Map<string, string[]>} the entries and all files that they reach, each with its specifiers
+ * @returns {Set<string>} the entries and all files that they reach
  */
-export function importGraph(entries, isLeftOut = () => false) {
-  const graph = new Map();
+export function reachedFrom(entries, isLeftOut = () => false) {
   const files = new Set(entries.map((entry) => posix.normalize(entry)));
   for (const file of files) {
-    const specifiers = importsOf(file, readFileSync(file, "utf8")).map(({ specifier }) => specifier);
-    graph.set(file, specifiers);
-    for (const specifier of specifiers) {
+    for (const { specifier } of importsOf(file, readFileSync(file, "utf8"))) {
       const imported = resolveImport(file, specifier);
       if (imported === undefined || isLeftOut(imported)) continue;
       files.add(file.endsWith(".d.ts") ? imported.replace(/\.js$/, ".d.ts") : imported);
     }
   }
-  return graph;
+  return files;
 }
 
 /**
- * Replaces specifiers by relative paths.
+ * Replaces aliases by relative paths, because older resolvers, such as TypeScript's `moduleResolution: node`,
+ * do not know the field `imports`.
  * @param {string} file - where the code is in `dist/`
  * @param {string} code
- * @param {(specifier: string) => string | undefined} targetOf - the file to import; undefined keeps an import
  * @returns {string}
  */
-export function redirectImports(file, code, targetOf) {
+export function withoutAliases(file, code) {
   let redirected = code;
   for (const { specifier, start, end } of importsOf(file, code).reverse()) {
-    const target = targetOf(specifier);
+    const target = resolveImport(file, specifier);
     if (target === undefined) continue;
     const path = posix.relative(posix.dirname(file), target);
     const literal = JSON.stringify(path.startsWith("../") ? path : `./${path}`);

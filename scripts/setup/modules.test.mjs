@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { importsOf, redirectImports, resolveImport } from "./modules.mjs";
+import { importsOf, withoutAliases } from "./modules.mjs";
 
 it("finds every form of import, and none in a comment or a string", () => {
   const code = `import "a"; import {\n b } from 'b'; export * from "c"; export { d } from "d";
@@ -12,7 +12,7 @@ it("finds every form of import, and none in a comment or a string", () => {
 it("redirects aliases and paths, also after characters of several bytes", () => {
   const file = "dist/adapters/keyv.d.ts";
   const code = '/* µ 😀 */ import "#client"; import "keyv"; import "./connection.ts";';
-  expect(redirectImports(file, code, (specifier) => resolveImport(file, specifier))).toBe(
+  expect(withoutAliases(file, code)).toBe(
     '/* µ 😀 */ import "../client/mod.js"; import "keyv"; import "./connection.js";',
   );
 });

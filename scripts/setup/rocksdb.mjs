@@ -19,8 +19,10 @@ const copiesFolder = "dist/storage/rocks";
 /**
  * @typedef {object} Library
  * @property {string} platform - such as `linux-x64-glibc`
+ * @property {string} name - of its package
  * @property {string} path - of its package, relative to a project
  * @property {string} version
+ * @property {string} licence
  * @property {string} integrity
  * @property {string} copy - where storage/rocks/rocks-platform.ts looks for it
  */
@@ -30,14 +32,15 @@ const copiesFolder = "dist/storage/rocks";
  * @returns {Library[]} those of the lock file
  */
 export function librariesOf(root) {
-  /** @type {{ packages: Record<string, { version: string, integrity: string }> }} */
+  /** @type {{ packages: Record<string, { version: string, license: string, integrity: string }> }} */
   const { packages } = JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8"));
   return Object.entries(packages)
     .filter(([path]) => path.startsWith(packagePrefix))
-    .map(([path, { version, integrity }]) => {
+    .map(([path, { version, license, integrity }]) => {
+      const name = path.slice("node_modules/".length);
       const platform = path.slice(packagePrefix.length);
       const copy = join(root, copiesFolder, `rocksdb-js-${version}-${platform}.node`);
-      return { platform, path, version, integrity, copy };
+      return { platform, name, path, version, licence: license, integrity, copy };
     });
 }
 
@@ -65,9 +68,7 @@ export function downloadOtherLibraries(root) {
   if (missing.length === 0) return;
   const platforms = missing.map(({ platform }) => platform).join(", ");
   process.stderr.write(`downloading RocksDB for ${platforms}\n`);
-  const dependencies = Object.fromEntries(
-    missing.map(({ path, version }) => [path.slice("node_modules/".length), version]),
-  );
+  const dependencies = Object.fromEntries(missing.map(({ name, version }) => [name, version]));
   const packages = Object.fromEntries(
     missing.map(({ path, version, integrity }) => [path, { version, integrity }]),
   );

@@ -1,3 +1,4 @@
+import { type InjectOptions, inject, type Response } from "light-my-request";
 import { type Backend, HttpServer } from "#router/http";
 import { type Clock, type Random, silentLogger } from "#runtime";
 import type { NodeProcess } from "../cluster/assembly.ts";
@@ -26,7 +27,11 @@ export type BodyStream = NodeJS.ReadableStream;
 /** The routes whose responses are streams. */
 const streamingPaths = /\/(watch|events|multiplex)$/;
 
-/** The HTTP server of one node process. Requests are injected without a socket. */
+/**
+ * The HTTP server of one node process. Requests are injected without a socket, by version 6.6 of
+ * light-my-request. fastify's own `inject` may load a later one, which needs an ES module that Jest cannot
+ * require.
+ */
 export class SocketlessServer {
   readonly #server: HttpServer;
   /** Resolves when the server is ready. Without this warm-up, the first request would be delayed. */
@@ -53,14 +58,14 @@ export class SocketlessServer {
       corsOrigins: [],
       hosts: [name],
     });
-    this.opened = this.#server.inject({ url: "/healthz", headers: { host: name } });
+    this.opened = this.#inject({ url: "/healthz", headers: { host: name } });
   }
 
   /** @throws Error if the connection breaks or `signal` aborts the request */
   async send(request: Request, body: Uint8Array, signal: AbortSignal): Promise<HttpResponse> {
     const { pathname, search, host } = new URL(request.url);
-    const response = await this.#server.inject({
-      method: request.method,
+    const response = await this.#inject({
+      method: request.method as NonNullable<InjectOptions["method"]>,
       url: pathname + search,
       headers: { ...Object.fromEntries(request.headers), host },
       ...(body.length === 0 ? {} : { payload: Buffer.from(body) }),
@@ -74,6 +79,10 @@ export class SocketlessServer {
     const parts = response.stream();
     const isStreaming = response.statusCode === 200 && streamingPaths.test(pathname);
     return { status: response.statusCode, headers, body: isStreaming ? parts : await readAll(parts) };
+  }
+
+  async #inject(request: InjectOptions): Promise<Response> {
+    return await inject(await this.#server.requestListener(), request);
   }
 }
 

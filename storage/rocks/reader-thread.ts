@@ -1,6 +1,6 @@
 import type { Rows } from "../contract/engine.ts";
 import { StorageError } from "../contract/errors.ts";
-import { type ReaderRequest, type ReaderResponse, type ReaderSetup, serveReads } from "./reader-program.ts";
+import type { ReaderRequest, ReaderResponse, ReaderSetup } from "./reader-program.ts";
 import { RocksThread } from "./rocks-thread.ts";
 
 /** The fields are views of one response, so a caller that keeps one for long must copy it. */
@@ -8,13 +8,12 @@ type Done = (results: readonly Rows[] | StorageError, tookMs: number) => void;
 
 /** A worker thread that reads the database of the main thread. */
 export class ReaderThread {
-  readonly #thread: RocksThread<ReaderSetup, ReaderRequest, ReaderResponse>;
+  readonly #thread: RocksThread<ReaderRequest, ReaderResponse>;
   readonly #onError: (error: Error) => void;
 
   constructor(setup: ReaderSetup, onError: (error: Error) => void) {
     this.#onError = onError;
     this.#thread = new RocksThread(
-      serveReads,
       setup,
       (cause) => new StorageError("read_failed", `a reader thread failed: ${cause.message}`, cause),
     );

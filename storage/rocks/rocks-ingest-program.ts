@@ -1,14 +1,11 @@
-/**
- * The program of the thread that ingests rows, and its messages. Like a reader thread, it starts from the
- * source text of one function, which must therefore use nothing of this module but types.
- * @module
- */
+/** The program of the thread that ingests rows, and its messages. @module */
 import type { MessagePort } from "node:worker_threads";
 import type { Family } from "../contract/engine.ts";
 import type { SharedDatabase, Sharing } from "./shared-database.ts";
-import type { IngestLink } from "./write-chain.ts";
+import { type IngestLink, linkOf } from "./write-chain.ts";
 
 export interface IngestSetup extends Sharing {
+  readonly role: "ingester";
   readonly commitAttemptsMax: number;
   readonly link: IngestLink;
 }
@@ -27,14 +24,8 @@ export type IngestResponse = string | null;
 /** Writes the rows of each request atomically, and responds in order. */
 export function serveIngests(port: MessagePort, database: SharedDatabase, setup: IngestSetup): void {
   const { binding, columns } = database;
+  const { tag } = setup.link;
   let links = setup.link.number;
-
-  /** The key of a link, as in `WriteChain`. */
-  function linkOf(number: number): Buffer {
-    const key = Buffer.alloc(9, setup.link.tag);
-    key.writeBigUInt64BE(BigInt(number), 1);
-    return key;
-  }
 
   /** `RocksDatabase.write` explains the attempts. */
   function write(rows: PackedRows, attempt: number): IngestResponse {
@@ -45,8 +36,8 @@ export function serveIngests(port: MessagePort, database: SharedDatabase, setup:
     const { id } = transaction;
     try {
       for (let at = 0; at + 2 < offsets.length; at += 2) column.putSync(field(at), field(at + 1), id);
-      columns.chain.removeSync(linkOf(links), id);
-      columns.chain.putSync(linkOf(links + 1), Buffer.of(), id);
+      columns.chain.removeSync(linkOf(tag, links), id);
+      columns.chain.putSync(linkOf(tag, links + 1), Buffer.of(), id);
       transaction.commitSync();
       links += 1;
       return null;

@@ -3,18 +3,13 @@ import type { Done } from "../contract/engine.ts";
 import { StorageError } from "../contract/errors.ts";
 import type { OpBatch } from "../rows/op-batch.ts";
 import { commitAttemptsMax, type RocksDatabase } from "./rocks-database.ts";
-import {
-  type IngestResponse,
-  type IngestSetup,
-  type PackedRows,
-  serveIngests,
-} from "./rocks-ingest-program.ts";
+import type { IngestResponse, PackedRows } from "./rocks-ingest-program.ts";
 import { RocksThread } from "./rocks-thread.ts";
 
 /** Writes ingested rows in a thread, which starts on demand. It is no reader, because a write can block. */
 export class RocksIngester {
   readonly #db: RocksDatabase;
-  #thread: RocksThread<IngestSetup, PackedRows | "stop", IngestResponse> | undefined;
+  #thread: RocksThread<PackedRows | "stop", IngestResponse> | undefined;
 
   constructor(db: RocksDatabase) {
     this.#db = db;
@@ -22,8 +17,7 @@ export class RocksIngester {
 
   write(changes: OpBatch, done: Done): void {
     this.#thread ??= new RocksThread(
-      serveIngests,
-      { ...this.#db.sharing, commitAttemptsMax, link: this.#db.chain.ingestLink },
+      { role: "ingester", ...this.#db.sharing, commitAttemptsMax, link: this.#db.chain.ingestLink },
       (cause) => new StorageError("write_failed", `the ingesting thread failed: ${cause.message}`, cause),
     );
     const rows = pack(changes);

@@ -131,7 +131,8 @@ export class RocksReader implements DiskReader {
 
   /** The thread counts as busy until it has responded to an empty job, so no read waits for its start. */
   #addThread(): void {
-    const thread = new ReaderThread({ ...this.#db.sharing, ...requestLimits, openEnd }, this.#db.noteError);
+    const setup = { role: "reader", ...this.#db.sharing, ...requestLimits, openEnd } as const;
+    const thread = new ReaderThread(setup, this.#db.noteError);
     this.#threads.push(thread);
     this.#isStarting = true;
     thread.send({ kind: "read", reads: [] }, () => {

@@ -1,6 +1,8 @@
 import { once } from "node:events";
-import { type MessagePort, Worker } from "node:worker_threads";
-import { joinDatabase, type SharedDatabase, type Sharing } from "./shared-database.ts";
+import { Worker } from "node:worker_threads";
+import type { ReaderSetup } from "./reader-program.ts";
+import type { IngestSetup } from "./rocks-ingest-program.ts";
+import { threadScript } from "./thread-script.ts";
 
 /** A thread keeps no object between requests, so a larger heap would only hold garbage. */
 const resourceLimits = { maxYoungGenerationSizeMb: 2 };
@@ -9,25 +11,14 @@ const resourceLimits = { maxYoungGenerationSizeMb: 2 };
  * A worker thread that shares the database of the main thread, and responds to each request in order. It
  * keeps the process alive only while busy.
  */
-export class RocksThread<Setup extends Sharing, Request, Response> {
+export class RocksThread<Request, Response> {
   readonly #worker: Worker;
   /** The callbacks of the requests in flight, oldest first. */
   readonly #pending: ((response: Response) => void)[] = [];
 
-  /**
-   * @param serve - runs in the thread from its source text, so it must use nothing of its module but types
-   * @param failure - the error that stops the node if the thread fails, as its requests would never end (R8)
-   */
-  constructor(
-    serve: (port: MessagePort, database: SharedDatabase, setup: Setup) => void,
-    setup: Setup,
-    failure: (cause: Error) => Error,
-  ) {
-    const program = `
-      const { parentPort, workerData } = require("node:worker_threads");
-      const database = (${joinDatabase})(workerData, require("node:fs").realpathSync);
-      (${serve})(parentPort, database, workerData);`;
-    this.#worker = new Worker(program, {
+  /** @param failure - the error that stops the node if the thread fails, as its requests never end (R8) */
+  constructor(setup: ReaderSetup | IngestSetup, failure: (cause: Error) => Error) {
+    this.#worker = new Worker(threadScript, {
       eval: true,
       workerData: setup,
       execArgv: [],

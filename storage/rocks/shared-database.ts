@@ -4,6 +4,7 @@
  * not prevent within a process, and the two instances delete each other's files.
  * @module
  */
+import { realpathSync } from "node:fs";
 import type { Family } from "../contract/engine.ts";
 import type { Binding, NativeColumn, NativeOptions } from "./rocks-binding.ts";
 
@@ -26,11 +27,11 @@ export interface SharedDatabase {
 }
 
 /**
- * Runs in a thread from its source text, so it must use nothing of this module but types.
+ * Opens the column families in a thread.
  * @throws Error if the thread has not received the main thread's copy of the library, or if the database's
  *   directory has moved
  */
-export function joinDatabase(sharing: Sharing, realPathOf: (path: string) => string): SharedDatabase {
+export function joinDatabase(sharing: Sharing): SharedDatabase {
   const { library, path, options, names } = sharing;
   const addon = { exports: {} as Binding };
   // Unlike `require`, the system's loader finds a loaded library by name, after an upgrade has deleted it.
@@ -38,7 +39,7 @@ export function joinDatabase(sharing: Sharing, realPathOf: (path: string) => str
   const binding = addon.exports;
   if (!binding.registryStatus().some((open) => open.path === path))
     throw new Error(`${library} is not the library that has opened the database: restart the node`);
-  if (realPathOf(path) !== path) throw new Error(`${path} was moved while it was open: restart the node`);
+  if (realpathSync(path) !== path) throw new Error(`${path} was moved while it was open: restart the node`);
   const columns = {} as Record<SharedColumn, NativeColumn>;
   for (const column of Object.keys(names) as SharedColumn[]) {
     columns[column] = new binding.Database();

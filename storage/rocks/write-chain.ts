@@ -83,7 +83,7 @@ export class WriteChain {
   }
 }
 
-function linkOf(tag: number, number: number): Uint8Array {
+export function linkOf(tag: number, number: number): Uint8Array {
   const key = Buffer.allocUnsafe(9);
   key.writeUInt8(tag);
   key.writeBigUInt64BE(BigInt(number), 1);

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { beforeAll, describe, expect, it } from "vitest";
 import { keyFileOf, newKey, oldKey } from "#backup/testing";
 import { printFigure } from "../support/figures.ts";
+import { commandsOf } from "../support/guide-commands.ts";
 import { inheritedEnvironment } from "../support/launcher/processes.ts";
 import { root } from "../support/launcher/root.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
@@ -23,12 +24,6 @@ function machine(name: string): Machine {
   const found = machines.get(name);
   if (found === undefined) throw new Error(`no machine ${name}`);
   return found;
-}
-
-/** The lines of the first shell example under a heading. */
-function commandsOf(page: string, heading: string): string[] {
-  const section = readFileSync(join(root, "docs/guides", page), "utf8").split(`\n## ${heading}\n`)[1] ?? "";
-  return /^```sh\n(.*?)\n```$/ms.exec(section)?.[1]?.split("\n") ?? [];
 }
 
 const asOperator = (script: string): Promise<string> =>

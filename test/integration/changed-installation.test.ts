@@ -39,7 +39,7 @@ async function run(beforeOpen: string, whileOpen: string): Promise<{ output: str
   const filter = (path: string) => !/\.(node|map|ts)$/.test(path);
   for (const path of ["package.json", "dist/storage", "dist/runtime", "dist/node/config"])
     cpSync(join(root, path), join(cwd, path), { recursive: true, filter });
-  for (const path of ["node_modules", "dist/vendor"]) symlinkSync(join(root, path), join(cwd, path));
+  symlinkSync(join(root, "node_modules"), join(cwd, "node_modules"));
   writeFileSync(join(cwd, "program.mjs"), programOf(beforeOpen, whileOpen));
   const { code, out, err } = await runCommand(process.execPath, ["program.mjs"], { folder: cwd });
   const logs = readdirSync(join(cwd, "data/rocksdb")).filter((name) => name.startsWith("LOG"));
@@ -55,6 +55,11 @@ it.each([
 ])("R110: threads share the database after a copy of the library is %s", async (_, beforeOpen, whileOpen) => {
   const output = "thread: row,row\nmain: row,row\n";
   expect(await run(beforeOpen, whileOpen)).toEqual({ output, instances: 1 });
+});
+
+it("R110: threads start after an upgrade has removed the build's files", async () => {
+  const output = "thread: row,row\nmain: row,row\n";
+  expect(await run("", 'fs.rmSync("dist", { recursive: true })')).toEqual({ output, instances: 1 });
 });
 
 it.each([

@@ -1,7 +1,7 @@
 // @module-tag slow
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
@@ -161,12 +161,19 @@ async function loadedBy(...args: readonly string[]): Promise<readonly string[]> 
 }
 
 it("a plain backup, like the server, loads no library for encryption or S3", async () => {
-  const libraries = /\/vendor\/(age-encryption|@aws-sdk|minio)\b/;
+  const libraries = /\/node_modules\/(age-encryption|@aws-sdk|minio)\b/;
   const files = await loadedBy("backup", "plain-backup");
   expect(files.filter((file) => file.includes("/backup/encryption/"))).not.toEqual([]);
   expect(files.filter((file) => libraries.test(file))).toEqual([]);
   const bundle = readFileSync(join(kvorumMain, "../../node/server/bundle.cjs"), "utf8");
-  expect(["age-encryption.org", "AWS_PROFILE"].filter((text) => bundle.includes(text))).toEqual([]);
+  expect(["age-encryption", "@aws-sdk", "minio"].filter((name) => bundle.includes(`("${name}`))).toEqual([]);
+});
+
+it("the nodes have filled Node's compile cache in the installation, if this Node has one", () => {
+  const cache = join(kvorumMain, "../../.compile-cache");
+  const entries = existsSync(cache) ? readdirSync(cache, { recursive: true, encoding: "utf8" }) : [];
+  const own = entries.filter((entry) => entry.startsWith(`${process.version}-`) && entry.includes("/"));
+  expect(own.length > 0).toBe(!process.version.startsWith("v20."));
 });
 
 it("get loads no server code and no npm package", async () => {

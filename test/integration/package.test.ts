@@ -1,12 +1,13 @@
 // @module-tag slow
 import {
+  appendFileSync,
   cpSync,
+  existsSync,
   mkdirSync,
   readdirSync,
   readFileSync,
   rmSync,
   symlinkSync,
-  utimesSync,
   writeFileSync,
 } from "node:fs";
 import { basename, join } from "node:path";
@@ -20,19 +21,20 @@ import { root } from "../support/launcher/root.ts";
 import { importsOf } from "../support/source.ts";
 import { until } from "../support/wait.ts";
 
-/** Inside the repository, so that the package's dependencies resolve from its node_modules, offline. */
+/** Inside the repository, so that the adapters' peers and Node's types resolve from its node_modules. */
 const folder = join(root, ".cache/test/package");
+/** A copy of the built repository, whose manifests the hooks of `npm pack` may change. */
+const checkout = join(folder, "checkout");
 const app = join(folder, "app");
 const installed = join(app, "node_modules/kvorum");
 const main = join(installed, "dist/node/main.js");
 const tsc = join(root, "node_modules/typescript/bin/tsc");
 const stores = ["express-rate-limit", "express-session", "keyv", "unstorage"];
 const adapters = [...stores, "opentelemetry"];
-/**
- * An optional peer of `kvorum-client` only. `kvorum` bundles it, and with a peer
- * that is also bundled, `npm ci` of npm 10 rejects a project that has another version (ADR 81).
- */
+/** An optional peer of `kvorum-client`, and a dependency of `kvorum` (ADR 81). */
 const tracingApi = "@opentelemetry/api";
+/** The dependency that the project overrides. */
+const overridden = "node_modules/prom-client";
 
 /**
  * @returns its stdout
@@ -44,14 +46,26 @@ async function run(program: string, args: readonly string[], options = {}): Prom
   return out;
 }
 
-function manifestOf(name: string): Record<string, Record<string, unknown> | undefined> {
-  return JSON.parse(readFileSync(join(app, "node_modules", name, "package.json"), "utf8"));
+type Manifest = Record<string, Record<string, unknown> | undefined>;
+
+function manifestIn(packageFolder: string): Manifest {
+  return JSON.parse(readFileSync(join(packageFolder, "package.json"), "utf8"));
+}
+
+const manifestOf = (name: string): Manifest => manifestIn(join(app, "node_modules", name));
+
+interface Sbom {
+  readonly components: readonly {
+    readonly name: string;
+    readonly purl: string;
+    readonly externalReferences: readonly { readonly url: string }[];
+  }[];
 }
 
 /** The package's own modules and declarations, without the bundles. */
 function filesOf(name: string): readonly string[] {
   const paths = readdirSync(join(app, "node_modules", name), { recursive: true, encoding: "utf8" });
-  const bundled = /^(node_modules\/|dist\/vendor\/|dist\/cjs\/sim\/kit\/mod\.js)/;
+  const bundled = /^(node_modules\/|dist\/cjs\/sim\/kit\/mod\.js)/;
   return paths.filter((path) => /\.[jt]s$/.test(path) && !bundled.test(path));
 }
 
@@ -77,16 +91,59 @@ declare const jobs: string[];
 declare function run(job: string, options: { fence: number }): Promise<void>;
 `;
 
+async function copyCheckout(): Promise<void> {
+  const names = readdirSync(root).filter((name) => !/^(\..*|data|node_modules)$/.test(name));
+  mkdirSync(checkout);
+  // With the same modification times, the build is current.
+  await run("cp", ["-Rp", ...names, checkout], { folder: root });
+  symlinkSync(join(root, "node_modules"), join(checkout, "node_modules"));
+  // Empty files stand for the other platforms' libraries, which a pack would download and compress.
+  for (const [name, version] of Object.entries(manifestIn(root)["optionalDependencies"] ?? {})) {
+    const file = `${basename(name).replace("rocksdb-js", `rocksdb-js-${version}`)}.node`;
+    if (!existsSync(join(root, "node_modules", name)))
+      writeFileSync(join(checkout, "dist/storage/rocks", file), "");
+  }
+}
+
+/** @returns a tarball of prom-client that adds a line to the page of metrics */
+async function patchedPackage(): Promise<string> {
+  const copy = join(folder, "package");
+  cpSync(join(root, overridden), copy, { recursive: true });
+  const patch = `module.exports = class extends module.exports {
+    async metrics() { return (await super.metrics()) + "# overridden\\n"; }
+  };`;
+  appendFileSync(join(copy, "lib/registry.js"), patch);
+  await run("tar", ["-czf", "patched.tgz", "package"], { folder });
+  return join(folder, "patched.tgz");
+}
+
+/** Copies the repository's runtime packages into the project, so that npm needs no registry. */
+async function copyDependencies(): Promise<void> {
+  const lock: { packages: Record<string, { dev?: true; optional?: true }> } = JSON.parse(
+    readFileSync(join(root, "package-lock.json"), "utf8"),
+  );
+  const paths = Object.entries(lock.packages).flatMap(([path, { dev, optional }]) =>
+    dev || optional || path.lastIndexOf("node_modules/") !== 0 || path === overridden ? [] : [path],
+  );
+  await run("sh", ["-c", `tar -cf - -C "$0" "$@" | tar -xf -`, root, ...paths]);
+}
+
+async function packAndInstall(): Promise<void> {
+  const overrides = { [basename(overridden)]: `file:${await patchedPackage()}` };
+  const manifest = { name: "app", version: "1.0.0", type: "module", overrides };
+  writeFileSync(join(app, "package.json"), JSON.stringify(manifest));
+  await run("npm", ["pack", checkout, join(checkout, "packages/client")]);
+  const tarballs = readdirSync(app).filter((name) => name.endsWith(".tgz"));
+  // npm would look the peers up in the registry, although they are installed.
+  await run("npm", ["install", "--offline", "--legacy-peer-deps", "--omit=optional", ...tarballs]);
+}
+
 beforeAll(async () => {
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(app, { recursive: true });
-  writeFileSync(join(app, "package.json"), JSON.stringify({ type: "module" }));
-  for (const [name, source] of Object.entries({ kvorum: ".", "kvorum-client": "packages/client" })) {
-    const tarball = await run("npm", ["pack", join(root, source), "--ignore-scripts"]);
-    const target = join(app, "node_modules", name);
-    mkdirSync(target, { recursive: true });
-    await run("tar", ["-xzf", tarball.trim(), "--strip-components=1", "-C", target]);
-  }
+  await copyCheckout();
+  await copyDependencies();
+  await packAndInstall();
   const pages = { readme: "README.md", client: "docs/guides/client.md" };
   for (const [name, page] of Object.entries(pages))
     examplesOf(page).forEach((code, i) => {
@@ -144,24 +201,62 @@ describe("the package as it is packed", () => {
 
   it("depends on exactly the packages that it imports", () => {
     const { dependencies, peerDependencies } = manifestOf("kvorum");
-    // Served as a file by /docs.
-    const used = [...importedBy("kvorum"), "rapidoc"];
+    // /docs serves the first as a file. The others are peers of @peculiar/x509.
+    const used = ["rapidoc", "@peculiar/asn1-schema", "asn1js", ...importedBy("kvorum")];
     expect(Object.keys({ ...dependencies, ...peerDependencies }).sort()).toEqual(used.sort());
   });
 
-  it("has the version and licence of each package that is compiled into it", () => {
-    const licences = readFileSync(join(installed, "dist/vendor/LICENSES.md"), "utf8");
-    for (const name of ["fastify", "cookie", "minio"])
-      expect(licences).toMatch(new RegExp(`## ${name} - \\d`));
+  it.each(["node/server/bundle.cjs", "cjs/sim/kit/mod.js"])("loads its dependencies into %s", (path) => {
+    const bundle = readFileSync(join(installed, "dist", path), "utf8");
+    const names = ["fastify", "ajv", "@nats-io/transport-node", "@msgpack/msgpack"];
+    expect(names.filter((name) => !bundle.includes(`require("${name}")`))).toEqual([]);
   });
 
-  it("has a prepare hook that succeeds without the build scripts, as npm install in the unpacked tarball needs", async () => {
+  it("shows its dependencies to npm sbom", async () => {
+    const { components }: Sbom = JSON.parse(await run("npm", ["sbom", "--sbom-format=cyclonedx", "--omit=optional"]));
+    const dependencies = Object.keys(manifestOf("kvorum")["dependencies"] ?? {});
+    expect(components.map(({ name }) => name)).toEqual(expect.arrayContaining([...dependencies, "avvio"]));
+  });
+
+  it("lists the third-party code that it contains in an SBOM, and has the licence of each part", () => {
+    const read = (path: string): string => readFileSync(join(installed, path), "utf8");
+    const { components }: Sbom = JSON.parse(read("dist/sbom.cdx.json"));
+    const libraries = readdirSync(join(installed, "dist/storage/rocks")).flatMap((file) => {
+      const [, version, platform] = /^rocksdb-js-([\d.]+)-(.+)\.node$/.exec(file) ?? [];
+      return version === undefined ? [] : [`pkg:npm/%40harperfast/rocksdb-js-${platform}@${version}`];
+    });
+    expect(libraries).toHaveLength(4);
+    const inPage = ["preact", "uplot"].map(
+      (name) => `pkg:npm/${name}@${manifestIn(root)["devDependencies"]?.[name]}`,
+    );
+    const linked = ["rocksdb", "snappy", "zstd"].map((name) =>
+      expect.stringMatching(`^pkg:github/\\w+/${name}`),
+    );
+    expect(components.map(({ purl }) => purl)).toEqual(
+      expect.arrayContaining([...libraries, ...inPage, ...linked]),
+    );
+    for (const { name, externalReferences } of components)
+      expect(read(externalReferences[0]?.url ?? "")).toContain(
+        `\n## ${name.replace(/^@harperfast\/(rocksdb-js).*/, "$1")}`,
+      );
+  });
+
+  it.each([
+    ["kvorum", "."],
+    ["kvorum-client", "packages/client"],
+  ])("%s has no prepare hook, which its checkout keeps", (name, path) => {
+    expect(Object.keys(manifestOf(name)["scripts"] ?? {})).not.toContain("prepare");
+    expect(manifestIn(join(checkout, path))).toEqual(manifestIn(join(root, path)));
+  });
+
+  it("has hooks that succeed without the build scripts, as npm pack in the unpacked tarball needs", async () => {
     // A script of the user's project must not be mistaken for ours.
     mkdirSync(join(app, "scripts"));
     writeFileSync(join(app, "scripts/setup.mjs"), "process.exit(1);");
     for (const name of ["kvorum", "kvorum-client"]) {
-      const hook = String(manifestOf(name)["scripts"]?.["prepare"]);
-      expect(await run("sh", ["-c", hook], { folder: join(app, "node_modules", name) })).toBe("");
+      const { prepack, postpack } = manifestOf(name)["scripts"] ?? {};
+      const options = { folder: join(app, "node_modules", name) };
+      expect(await run("sh", ["-c", `${prepack} && ${postpack}`], options)).toBe("");
     }
   });
 
@@ -173,7 +268,7 @@ describe("the package as it is packed", () => {
     );
   });
 
-  it("runs every command, and what the README shows", async () => {
+  it("runs every command and what the README shows, on a server that an override has patched", async () => {
     const { http, nats } = await devPorts(3);
     const environment = { KVORUM_URL: `http://127.0.0.1:${http}` };
     const ran = new Set<string>();
@@ -222,6 +317,7 @@ describe("the package as it is packed", () => {
       { type: "ready" },
     ]);
     expect((await fetch(`${environment.KVORUM_URL}/docs`)).status).toBe(200);
+    expect(await (await fetch(`${environment.KVORUM_URL}/metrics`)).text()).toMatch(/^# overridden$/m);
 
     const { revision } = JSON.parse(await kvorum("put a 1 --json"));
     const login = ["--nats-token-file", join(data, "nats/token")];
@@ -368,11 +464,11 @@ describe("the client and the adapters", () => {
     },
   );
 
-  it("trace with the provider that an older API than the bundled one has registered, in both forms", async () => {
+  it("trace with the provider that an older API than their own has registered, in both forms", async () => {
     const api = join("node_modules", tracingApi);
     const project = join(app, "traced");
     // A copy of the API accepts a registration only from the same minor version or a later one.
-    cpSync(join(installed, api), join(project, api), { recursive: true });
+    cpSync(join(app, api), join(project, api), { recursive: true });
     writeFileSync(join(project, api, "build/src/version.js"), 'exports.VERSION = "1.0.0";');
     const code = `const api = require("@opentelemetry/api");
       const sdk = require("@opentelemetry/sdk-trace-node");
@@ -451,25 +547,21 @@ describe("the client and the adapters", () => {
 });
 
 it("npm ci --omit=dev --engine-strict accepts this version of Node (ADR 21)", async () => {
-  const checkout = join(folder, "engines");
-  for (const name of ["package.json", "package-lock.json"]) cpSync(join(root, name), join(checkout, name));
+  const project = join(folder, "engines");
+  for (const name of ["package.json", "package-lock.json"]) cpSync(join(root, name), join(project, name));
   const flags = ["--omit=dev", "--engine-strict", "--dry-run", "--offline", "--ignore-scripts"];
-  expect(await run("npm", ["ci", ...flags], { folder: checkout })).toMatch(/added \d+ packages/);
+  expect(await run("npm", ["ci", ...flags], { folder: project })).toMatch(/added \d+ packages/);
 });
 
-/** An install from a git URL runs the same `prepare` hook, but needs a registry. */
-it("an install by path builds a checkout that was never built", async () => {
-  const [checkout, user] = [join(folder, "checkout"), join(folder, "user")];
-  const filter = (path: string): boolean =>
-    path !== join(root, "data") && !/^(\..*|dist|node_modules)$/.test(basename(path));
-  for (const name of readdirSync(root))
-    cpSync(join(root, name), join(checkout, name), { recursive: true, filter });
-  // A lock file that is older than the installed packages keeps the set-up from running `npm ci`.
-  utimesSync(join(checkout, "package-lock.json"), 0, 0);
-  symlinkSync(join(root, "node_modules"), join(checkout, "node_modules"));
+/** `npm run verify` installs a checkout that was never built, by path and from a git URL. */
+it("an install by path completes the build of a checkout", async () => {
+  const user = join(folder, "user");
+  const lastOutput = join(checkout, "dist/sbom.cdx.json");
+  rmSync(lastOutput);
   mkdirSync(user);
   writeFileSync(join(user, "package.json"), "{}");
   await run("npm", ["install", "--offline", "--no-audit", checkout], { folder: user });
+  expect(existsSync(lastOutput)).toBe(true);
   const code = 'import("kvorum").then(({ Kvorum }) => console.log(Kvorum.name))';
   expect(await run(process.execPath, ["-e", code], { folder: user })).toBe("Kvorum\n");
   expect(await run(join(user, "node_modules/.bin/kvorum"), ["version"])).toMatch(/^kvorum \d/);

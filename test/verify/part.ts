@@ -43,6 +43,12 @@ export const byVitestSummary: Judge = (code, output) => {
   return partial === undefined ? passed : { result: "skipped", reason: `not all tests ran: ${partial}` };
 };
 
+/** `npm audit` exits with 1 both for an advisory and for a registry that does not respond with advisories. */
+export const byAuditReport: Judge = (code, output) =>
+  code !== 0 && output.includes("audit endpoint returned an error")
+    ? { result: "skipped", reason: "nothing was audited: the registry's audit endpoint returned an error" }
+    : byExitCode(code, output);
+
 export function verdictOf({ limitMinutes, judge = byExitCode }: Part, outcome: Outcome): Verdict {
   if (outcome.end === "exited") return judge(outcome.code, outcome.output);
   if (outcome.end === "interrupted") return { result: "interrupted", reason: "" };

@@ -3,7 +3,7 @@ import process from "node:process";
 import { releases } from "../releases/list.ts";
 import { buildStampOf } from "../upgrade/release-build.ts";
 import type { Need } from "./needs.ts";
-import { byVitestSummary, type Part, skippedAt } from "./part.ts";
+import { byAuditReport, byVitestSummary, type Part, skippedAt } from "./part.ts";
 import * as probes from "./probes.ts";
 import * as programs from "./programs.ts";
 
@@ -16,11 +16,23 @@ const { natsServer } = programs;
 /** The checks of a release. @param minutes - of each kind of chaos */
 export function releaseParts(minutes: number): readonly Part[] {
   return [
+    {
+      name: "audit",
+      summary: "Check the packages of the lock file for known vulnerabilities",
+      needs: [probes.npmRegistry],
+      // The dashboard's packages ship although they are development dependencies. Offline, npm finds nothing.
+      commands: [["npm", "audit", "--include=dev", "--offline=false"]],
+      limitMinutes: 5,
+      judge: byAuditReport,
+    },
     ...releases.map(upgradePart),
     installPart("tarball", "Install the tarballs with npm, pnpm, Yarn and Bun, and run a server", [
       natsServer,
     ]),
-    installPart("git", "Install from a git URL, and run a server", [probes.repository, natsServer]),
+    installPart("git", "Install from a git URL and by path, and run a server", [
+      probes.repository,
+      natsServer,
+    ]),
     installPart("runners", "Use kvorum/testing in Jest, node:test, Mocha, Vitest and Bun", []),
     installPart("no-root", "Run npm start without root and without nats-server", [
       root,

@@ -90,6 +90,7 @@ describe("a part that cannot run is skipped", () => {
 
   it.each([
     ["clients", "clients/main.js", exited(2, "tofu: tofu is missing\n"), "tofu: tofu is missing"],
+    ["audit", "npm audit", exited(1, "npm error audit endpoint returned an error\n"), "nothing was audited"],
     ["deploy", "vitest.mjs", exited(0, "   Tests  14 passed | 1 skipped (15)\n"), "14 passed | 1 skipped"],
     ["nodes", "nodes.mjs", exited(0, "  Tests  2 passed (2)\n  Tests  2 skipped (2)\n"), "2 skipped"],
   ])("%s, if its command has left checks out", async (name, command, outcome, reason) => {
@@ -101,6 +102,11 @@ describe("a part that cannot run is skipped", () => {
 
   it("but fails if vitest reports no tests", async () => {
     expect(await hostWhere("vitest.mjs", exited(0)).verify("--only", "deploy")).toBe(1);
+  });
+
+  it("but fails if the audit finds a vulnerability", async () => {
+    const host = hostWhere("npm audit", exited(1, "1 high severity vulnerability\n"));
+    expect(await host.verify("--only", "audit")).toBe(1);
   });
 
   it("but an upgrade needs no registry once its release is built", async () => {

@@ -18,6 +18,7 @@ import { layoutOf } from "../../args/layout.ts";
 import type { Setting } from "../../args/setting.ts";
 import { isLoopback, pair, UsageError, type Values } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
+import { flushCompileCache } from "../../compile-cache.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { defaultMemoryBytes, machineMemory } from "../../machine/memory.ts";
 import { loadServer, type Server } from "./bundle.ts";
@@ -25,7 +26,6 @@ import { letHeapGrow } from "./heap.ts";
 import { serveUntilStopped } from "./lifecycle.ts";
 import { stderrLogger } from "./logger.ts";
 import { natsAccess } from "./nats-access.ts";
-import { optimiseEarly } from "./optimiser.ts";
 
 /**
  * Internal: the file descriptor of the pipe through which a supervisor stops its nodes, and learns that they
@@ -204,12 +204,12 @@ function serve(
     start: async () => {
       server = await loadServer();
       server.setViolationHandler((error) => abort(error, "an assertion failed; stopping"));
+      flushCompileCache();
       // After the change of a flag, V8 rejects all code caches, including those of Node's own modules.
       letHeapGrow(options.memoryBytes);
       const announce = (): void => void pipe?.write("started\n");
       const running = await start(server, announce);
       announce();
-      optimiseEarly(clock);
       return running;
     },
     signals: process,

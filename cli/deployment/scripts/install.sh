@@ -106,7 +106,8 @@ if ! has nats-server; then
   # The package starts a server without authentication.
   systemctl disable --now nats-server
 fi
-[ $# = 0 ] || npm install --global --prefix /usr/local --no-fund --no-audit --loglevel error "$(realpath "$1")"
+[ $# = 0 ] || npm install --global --prefix /usr/local --no-fund --no-audit --loglevel error "$(realpath "$1")" ||
+  fail "npm could not install $1: the host needs an npm registry, or a tarball that contains its dependencies"
 # Writes the server's code cache. In releases up to 0.7.0, this program installs RocksDB instead.
 node /usr/local/lib/node_modules/kvorum/dist/storage/rocks/rocks-install.js
 

@@ -1,4 +1,4 @@
-import type { IncomingMessage, Server, ServerOptions } from "node:http";
+import type { IncomingMessage, RequestListener, Server, ServerOptions } from "node:http";
 import type { Socket } from "node:net";
 import {
   type FastifyInstance,
@@ -11,7 +11,7 @@ import {
   type LightMyRequestResponse,
 } from "fastify";
 import { noBytes } from "#proto";
-import { invariant } from "#runtime";
+import { InvariantError, invariant } from "#runtime";
 import { Problem } from "../api/problem.ts";
 import type { Registered } from "../api/resources.ts";
 import { plainAddress } from "../audit/request-audit.ts";
@@ -43,6 +43,13 @@ const discardedBytesMax = 4 * 1024 * 1024;
 /** The time within which a request must arrive completely. */
 const requestTimeoutMs = 300_000;
 export const backlog = 4_096;
+
+/** Without these, fastify loads its own compilers, which no route uses and which slow a node's start. */
+const compilersFactory = { buildValidator: noCompiler, buildSerializer: noCompiler };
+
+function noCompiler(): never {
+  throw new InvariantError("routes use only compileValidator, and have no response schema");
+}
 
 /** State that all listeners of a server share. */
 export interface ListenerOptions {
@@ -131,6 +138,12 @@ export class HttpListener {
     return this.#app.inject(request);
   }
 
+  /** Resolves to the function that serves a request of `node:http`, or of an imitation of it. */
+  async requestListener(): Promise<RequestListener> {
+    await this.#app.ready();
+    return this.#app.routing;
+  }
+
   /** Applies the body checks to a request from the fast path, and then serves it. Never throws. */
   serveFastPath(exchange: Exchange, body: Uint8Array, serve: () => void): void {
     try {
@@ -167,6 +180,7 @@ export class HttpListener {
       exposeHeadRoutes: false,
       http,
       ...(tls === undefined ? {} : { serverFactory: tlsServerFactory(tls, { ...http, ...timeouts }) }),
+      schemaController: { compilersFactory },
       rewriteUrl: maskForRouting,
       routerOptions: { maxParamLength: headBytesMax },
       clientErrorHandler: (error, socket) => clientErrors.respond(error, socket),

@@ -1,4 +1,5 @@
-import { type Metric, Registry } from "prom-client";
+import type { Metric } from "prom-client";
+import Registry from "prom-client/lib/registry.js";
 import type { LeaseApi, ReservationApi, RouteCache, Router, Services, StandbyApi } from "#router/routing";
 import { caughtExceptions } from "#runtime";
 import {

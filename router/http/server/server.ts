@@ -1,4 +1,4 @@
-import type { Server } from "node:http";
+import type { RequestListener, Server } from "node:http";
 import type { InjectOptions, LightMyRequestResponse } from "fastify";
 import { noBytes } from "#proto";
 import type { Cancel, Random } from "#runtime";
@@ -178,6 +178,11 @@ export class HttpServer {
   /** Serves a request without a socket, for tests and the simulator. */
   inject(request: InjectOptions): Promise<LightMyRequestResponse> {
     return this.#listener.inject(request);
+  }
+
+  /** Resolves to the function that serves a request, for a caller that imitates `node:http` itself. */
+  requestListener(): Promise<RequestListener> {
+    return this.#listener.requestListener();
   }
 
   get #listeners(): readonly HttpListener[] {

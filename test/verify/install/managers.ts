@@ -1,19 +1,25 @@
 /** Installs the packages with each package manager's defaults, and runs a server from the result. @module */
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
-import { join } from "node:path";
+import { copyFileSync, existsSync } from "node:fs";
+import { basename, join } from "node:path";
 import { pathToFileURL } from "node:url";
+import { commandsOf } from "../../support/guide-commands.ts";
 import { root } from "../../support/launcher/root.ts";
 import type { Scope } from "../../support/launcher/scope.ts";
 import { packTarball, UserProject } from "../../support/launcher/user-project.ts";
 import { devFlags } from "./dev-flags.ts";
 
+const pnpm = "pnpm@12.31.0";
+
+/** Yarn 1 rejects a package that declares a newer Node, as @nats-io/nuid and cookie do. */
+const ignoreEngines = process.versions.node.startsWith("20.") ? ["--ignore-engines"] : [];
+
 /** Besides npm. `mark` is a file that shows how the manager has installed. */
 const managers = [
-  { spec: "pnpm@12.31.0", command: "pnpm", mark: "node_modules/.pnpm" },
-  { spec: "yarn@1.22.22", command: "yarn", mark: "node_modules/.yarn-integrity" },
-  { spec: "@yarnpkg/cli-dist@4.19.0", command: "yarn", mark: ".pnp.cjs" },
-  { spec: "bun@1.5.0", command: "bun", mark: "bun.lock" },
+  { spec: pnpm, command: "pnpm", mark: "node_modules/.pnpm", flags: [] },
+  { spec: "yarn@1.22.22", command: "yarn", mark: "node_modules/.yarn-integrity", flags: ignoreEngines },
+  { spec: "@yarnpkg/cli-dist@4.19.0", command: "yarn", mark: ".pnp.cjs", flags: [] },
+  { spec: "bun@1.5.0", command: "bun", mark: "bun.lock", flags: [] },
 ];
 
 /** Uses the command, the pages and both forms of the client, and loads the exports that need no peer. */
@@ -47,30 +53,68 @@ console.log(kvorum("get", "users/ada"));
 export async function* installFromTarball(scope: Scope): AsyncIterable<string> {
   const tarball = await packTarball(scope, "kvorum");
   const specs = [`kvorum@file:${tarball}`, `kvorum-client@file:${await packTarball(scope, "kvorum-client")}`];
-  const project = await installAndUse(scope, "npm", specs);
-  yield "npm";
+  const project = await installAndUse(scope, "npm", ["--strict-allow-scripts", ...specs]);
+  yield "npm, without an install script";
 
   const files = await project.run(["tar", "-tzf", tarball]);
   for (const platform of ["darwin-arm64", "darwin-x64", "linux-arm64-glibc", "linux-x64-glibc"])
     assert.ok(files.includes(`-${platform}.node\n`), `the tarball has RocksDB for ${platform}`);
   yield "the tarball has RocksDB for each platform";
 
-  for (const { spec, command, mark } of managers) {
-    const tools = new UserProject(scope);
-    await tools.install(spec);
-    const { folder } = await installAndUse(scope, tools.bin(command), specs);
+  const noRegistry = ["--offline", "--cache", scope.folder()];
+  await installAndUse(scope, "npm", [...noRegistry, await withDependencies(scope, tarball)]);
+  yield "npm without a registry, from a tarball that contains its dependencies";
+
+  for (const { spec, command, mark, flags } of managers) {
+    const { folder } = await installAndUse(scope, await installTool(scope, spec, command), [
+      ...flags,
+      ...specs,
+    ]);
     assert.ok(existsSync(join(folder, mark)), `${spec} writes ${mark}`);
     yield spec;
   }
 }
 
 export async function* installFromGit(scope: Scope): AsyncIterable<string> {
-  const commit = await new UserProject(scope).run(["git", "-C", root, "rev-parse", "HEAD"]);
-  await installAndUse(scope, "npm", [`git+${pathToFileURL(root)}#${commit.trim()}`]);
+  const home = new UserProject(scope);
+  const commit = (await home.run(["git", "-C", root, "rev-parse", "HEAD"])).trim();
+  const url = `git+${pathToFileURL(root)}#${commit}`;
+  await installAndUse(scope, "npm", [url]);
   yield "npm, from a git URL";
+
+  const allowed = { "pnpm-workspace.yaml": `allowBuilds:\n  "kvorum@${url}": true\n` };
+  await installAndUse(scope, await installTool(scope, pnpm, "pnpm"), [url], allowed);
+  yield `${pnpm}, from a git URL that allowBuilds names`;
+
+  const clone = scope.folder();
+  await home.run(["git", "clone", "--quiet", root, clone]);
+  await home.install(clone);
+  assert.match(await home.run(["kvorum", "version"]), /^kvorum \d/);
+  yield "npm, by the path of a checkout that was never built";
 }
 
-async function installAndUse(scope: Scope, manager: string, specs: readonly string[]): Promise<UserProject> {
+/** Repacks a tarball as the deployment guide says. @returns the path of the result */
+async function withDependencies(scope: Scope, tarball: string): Promise<string> {
+  const project = new UserProject(scope);
+  copyFileSync(tarball, join(project.folder, basename(tarball)));
+  await project.run(["sh", "-ec", commandsOf("deployment.md", "Deploy without a registry").join("\n")]);
+  return join(project.folder, "package", basename(tarball));
+}
+
+/** @returns the path of the command */
+async function installTool(scope: Scope, spec: string, command: string): Promise<string> {
+  const tools = new UserProject(scope);
+  await tools.install(spec);
+  return tools.bin(command);
+}
+
+/** @param settings - the contents of files in the project, by name */
+async function installAndUse(
+  scope: Scope,
+  manager: string,
+  args: readonly string[],
+  settings: Readonly<Record<string, string>> = {},
+): Promise<UserProject> {
   const flags = await devFlags(scope.folder(), 1);
   const project = new UserProject(scope, {
     scripts: { use: `kvorum dev ${flags.join(" ")} -- node use.mjs` },
@@ -84,7 +128,8 @@ async function installAndUse(scope: Scope, manager: string, specs: readonly stri
   );
   project.write(".yarnrc.yml", `npmRegistryServer: "${registry}"\nglobalFolder: "${cache}"\n`);
   project.write("use.mjs", program);
-  await project.run([manager, "add", ...specs]);
+  for (const [name, content] of Object.entries(settings)) project.write(name, content);
+  await project.run([manager, "add", ...args]);
   assert.match(await project.run([manager, "run", "use"]), /"Ada"/);
   return project;
 }
