@@ -185,6 +185,18 @@ describe("R102: the rate of a node", () => {
     expect([f.rejected, f.startedGroups]).toEqual([[], Array(44).fill(3)]);
   });
 
+  it("does not hold a write that waits only for the window behind its shard's earlier writes", () => {
+    const f = new Fixture().congest();
+    f.bytesPerS = 0;
+    f.write(1, mebibyte);
+    f.bytesPerS = undefined;
+    const unlimited = f.write(1, mebibyte);
+    f.bytesPerS = 0;
+    f.clock.advance(100);
+    f.release();
+    expect(f.started).toEqual([unlimited]);
+  });
+
   it("counts a write once, although it then waits for the window", () => {
     const f = new Fixture().congest();
     f.bytesPerS = 1;
@@ -199,11 +211,15 @@ it.each([1, 2, 3, 4, 5])("R41, R102: random writes keep their order and all limi
   const [maxBytes, bytesMax, rateMax] = [40_000, 2_000, 50_000];
   const f = new Fixture(maxBytes, rateMax);
   const writes: Write[] = [];
+  const holds = new Map<Write, Hold | undefined>();
   const sum = (some: readonly Write[]): number => some.reduce((total, { bytes }) => total + bytes, 0);
   const waitingFor = (hold: Hold): Write[] => [...f.waiting.keys()].filter((w) => f.waiting.get(w) === hold);
   for (let step = 0; step < 400; step++) {
-    for (let i = random.below(5); i > 0; i--)
-      writes.push(f.write(1 + random.below(4), 1 + random.below(bytesMax), random.below(400)));
+    for (let i = random.below(5); i > 0; i--) {
+      const write = f.write(1 + random.below(4), 1 + random.below(bytesMax), random.below(400));
+      writes.push(write);
+      holds.set(write, f.waiting.get(write));
+    }
     // Phases of 50 steps alternate between slow and fast commits.
     f.release(random.below(step % 100 < 50 ? 2 : 8));
     if (random.chance(0.05)) f.bytesPerS = random.below(3) * (rateMax / 2);
@@ -220,8 +236,11 @@ it.each([1, 2, 3, 4, 5])("R41, R102: random writes keep their order and all limi
   f.clock.advance(1_000);
   expect([f.started.length + f.rejected.length, f.clock.pending]).toEqual([writes.length, 0]);
   expect(new Set(f.rejected.map(({ hold }) => hold)).size).toBe(2);
-  for (const group of [1, 2, 3, 4]) {
-    const order = f.started.filter((write) => write.group === group).map((write) => writes.indexOf(write));
-    expect(order).toEqual(order.toSorted((a, b) => a - b));
-  }
+  for (const group of [1, 2, 3, 4])
+    for (const isPaced of [false, true]) {
+      const order = f.started
+        .filter((write) => write.group === group && (holds.get(write) === "compaction_debt") === isPaced)
+        .map((write) => writes.indexOf(write));
+      expect(order).toEqual(order.toSorted((a, b) => a - b));
+    }
 });

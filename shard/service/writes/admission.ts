@@ -30,6 +30,11 @@ interface Waiter {
   readonly cancelTimer: Cancel;
 }
 
+/** A shard has a line for each hold, so that a write which has passed the rate never waits for it again. */
+function lineOf(group: GroupId, hold: Hold): number {
+  return hold === "compaction_debt" ? 2 * group + 1 : 2 * group;
+}
+
 export interface AdmissionParts {
   readonly clock: Clock;
   readonly host: Pick<GroupHost, "writeLimit">;
@@ -63,7 +68,7 @@ export class AdmissionQueue {
   readonly #window: ProposalWindow;
   /** The pace of each node that has limited a shard. All shards that a node limits share its rate. */
   readonly #paces = new Map<NodeId, Pace>();
-  readonly #waiting = new FairQueue<GroupId, Waiter>();
+  readonly #waiting = new FairQueue<number, Waiter>();
   readonly #waitingBytes: Record<Hold, number> = { compaction_debt: 0, proposed_writes: 0 };
   #isResumeScheduled = false;
   #isDispatching = false;
@@ -91,7 +96,8 @@ export class AdmissionQueue {
         ? this.#trySpend(group, bytes)
         : this.#parts.host.writeLimit(group) === undefined;
     if (!isWithinRate) return "compaction_debt";
-    return this.hasRoom && !this.#waiting.has(group) ? undefined : "proposed_writes";
+    const isFirst = !this.#waiting.has(lineOf(group, "proposed_writes"));
+    return this.hasRoom && isFirst ? undefined : "proposed_writes";
   }
 
   /**
@@ -101,14 +107,15 @@ export class AdmissionQueue {
   wait(write: QueuedWrite, timeoutMs: number): boolean {
     if (this.#isFullFor(write) || timeoutMs <= 0) return false;
     const { group, hold } = write;
-    const isFirst = !this.#waiting.has(group);
+    const line = lineOf(group, hold);
+    const isFirst = !this.#waiting.has(line);
     const cancelTimer = this.#parts.clock.after(timeoutMs, () => {
       this.#remove(queued);
       write.timeOut();
     });
-    const queued = this.#waiting.add(group, { write, cancelTimer });
+    const queued = this.#waiting.add(line, { write, cancelTimer });
     this.#waitingBytes[hold] += write.bytes;
-    if (isFirst && hold === "compaction_debt") this.#pause(group);
+    if (isFirst && hold === "compaction_debt") this.#pause(line);
     return true;
   }
 
@@ -135,7 +142,7 @@ export class AdmissionQueue {
     if (hold === "proposed_writes")
       return this.#window.proposedBytes + waitingBytes >= maxBytes * this.#share;
     // The second half of the room is for the first write of each shard.
-    return waitingBytes >= (maxBytes * pacedShare) / (this.#waiting.has(group) ? 2 : 1);
+    return waitingBytes >= (maxBytes * pacedShare) / (this.#waiting.has(lineOf(group, hold)) ? 2 : 1);
   }
 
   /** Does not recurse, although a write that fails at once is released within its `start`. */
@@ -155,7 +162,7 @@ export class AdmissionQueue {
       if (queued === undefined) return;
       const { write, cancelTimer } = queued.item;
       if (write.hold === "compaction_debt" && !this.#trySpend(write.group, write.bytes)) {
-        this.#pause(write.group);
+        this.#pause(queued.key);
         continue;
       }
       cancelTimer();
@@ -164,7 +171,7 @@ export class AdmissionQueue {
     }
   }
 
-  #remove(queued: Queued<GroupId, Waiter>): void {
+  #remove(queued: Queued<number, Waiter>): void {
     const { hold, bytes } = queued.item.write;
     const waitingBytes = this.#waitingBytes;
     this.#waiting.remove(queued);
@@ -176,8 +183,8 @@ export class AdmissionQueue {
     );
   }
 
-  #pause(group: GroupId): void {
-    this.#waiting.pause(group);
+  #pause(line: number): void {
+    this.#waiting.pause(line);
     if (this.#isResumeScheduled) return;
     this.#isResumeScheduled = true;
     this.#parts.clock.after(resumeEveryMs, () => {
