@@ -1,3 +1,4 @@
+import { readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { fileURLToPath } from "node:url";
 import type { TestProjectInlineConfiguration, ViteUserConfig, ViteUserConfigFnObject } from "vitest/config";
@@ -22,18 +23,22 @@ const fromSources: ViteUserConfig = {
 /** `--mode=built`, which `npm test` passes after it has built. */
 const fromBuild: ViteUserConfig = { plugins: [builtModules(pathOf("."))] };
 
-/** A worker runs much code for a short time, so the compiler's default inlining costs more than it gains. */
-const compilerFlags = ["--max-inlined-bytecode-size-cumulative=200", "--no-flush-bytecode"];
-
-/** These trade memory and pauses for CPU time, which suits the tests that measure neither. */
-const heapFlags = ["--min-semi-space-size=32", "--max-semi-space-size=64", "--single-threaded-gc"];
+/**
+ * The V8 flags of the workers and of the simulation in `npm test`. These processes run much code for a short
+ * time, so the compiler's default inlining costs more than it gains. The heap's flags trade memory and pauses
+ * for CPU time, which suits the tests that measure neither.
+ */
+const v8Flags: Record<"compiler" | "heap", string[]> = JSON.parse(
+  readFileSync(pathOf("test/support/v8-flags.json"), "utf8"),
+);
+const inMemory = { execArgv: [...v8Flags.compiler, ...v8Flags.heap] };
 
 const realClusters = { testTimeout: 180_000, hookTimeout: 180_000 };
 
 const settings: Readonly<Record<Project, TestProjectInlineConfiguration["test"]>> = {
-  unit: { execArgv: [...compilerFlags, ...heapFlags] },
+  unit: inMemory,
   // `npm test` runs this project at a low priority, beside the tests that wait.
-  simulated: { execArgv: [...compilerFlags, ...heapFlags], testTimeout: 600_000, hookTimeout: 600_000 },
+  simulated: { ...inMemory, testTimeout: 600_000, hookTimeout: 600_000 },
   system: {},
   isolated: { isolate: true },
   timing: { ...realClusters, maxWorkers: 1, sequence: { groupOrder: 1 } },
@@ -66,7 +71,7 @@ const config: ViteUserConfigFnObject = ({ mode }) => ({
         tags: [{ name: "slow", description: "npm run test:slow runs these tests, and npm test does not" }],
         setupFiles: setupFiles.map(pathOf),
         pool: "forks",
-        execArgv: compilerFlags,
+        execArgv: v8Flags.compiler,
         // The files of a project share their workers, so that each module is compiled once per worker.
         isolate: false,
         // Node loads these itself.

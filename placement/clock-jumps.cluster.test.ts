@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, it } from "vitest";
 import type { OperationRow } from "./state/records.ts";
 import { PlacementHarness } from "./testing/harness.ts";

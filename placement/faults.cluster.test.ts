@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, it } from "vitest";
 import { tiles } from "#proto";
 import { seededRandom } from "#runtime";

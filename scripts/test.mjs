@@ -3,7 +3,7 @@
 // with `-- FOLDER` that folder's tests. A failure does not stop later stages, so one run reports everything.
 // The last line is `N passed, N failed`.
 import { spawn, spawnSync } from "node:child_process";
-import { mkdirSync, rmSync } from "node:fs";
+import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { constants, setPriority } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -16,6 +16,8 @@ const [mode, ...folders] = process.argv.slice(2);
 const isFast = mode === "fast";
 const isSlow = mode === "slow";
 const reports = join(root, isSlow ? ".cache/test/slow" : ".cache/test");
+/** @type {Record<"compiler" | "heap", string[]>} */
+const v8Flags = JSON.parse(readFileSync(join(root, "test/support/v8-flags.json"), "utf8"));
 
 /** At the lowest priority, a background stage would get almost no CPU time on a busy machine. */
 const backgroundNiceness = 5;
@@ -30,11 +32,11 @@ const budgetsS = {
   "type check": 35,
   "type check of the scripts": 2,
   "type check of the dashboard": 3,
-  lint: 20,
-  simulation: 25,
-  "unit tests": 70,
-  "simulated tests": 110,
-  "system, isolated tests": 80,
+  lint: 40,
+  simulation: 15,
+  "unit tests": 90,
+  "simulated tests": 85,
+  "system, isolated tests": 65,
   "timing, integration tests": 60,
 };
 
@@ -48,6 +50,7 @@ const maxWorkers = mode === undefined ? "50%" : "100%";
  * @typedef {object} Stage
  * @property {string} name
  * @property {string[]} command
+ * @property {NodeJS.ProcessEnv} [env]
  * @property {string | undefined} [report] - where vitest writes its counts; a stage without a report
  *   counts as one test
  * @property {boolean} [isBackground] - runs at low priority beside the stages after it, and prints its output
@@ -80,8 +83,30 @@ function folderTests() {
   return { name: `tests of ${folders.join(", ")}`, command: [...command, ...folders], report };
 }
 
-/** @type {Stage} */
-const typeCheck = { name: "type check", command: [bin("tsc"), "-p", "tsconfig.json", "--noEmit"] };
+/** The compiler is a Go program. This setting makes it collect its garbage less often. */
+const compilerEnv = { ...process.env, GOGC: "300" };
+
+/**
+ * Checks what has changed since the last check of a project.
+ * @param {string} name
+ * @param {string} folder - of its tsconfig.json
+ * @returns {Stage}
+ */
+function typeCheck(name, folder) {
+  const state = join(root, ".cache/types", folder, "tsconfig.tsbuildinfo");
+  // Each further checker resolves the shared types again.
+  const flags = ["--incremental", "--tsBuildInfoFile", state, "--checkers", "1"];
+  return { name, command: [bin("tsc"), "-p", folder, ...flags], env: compilerEnv };
+}
+
+/**
+ * @param {...string} seeds - the flags that select them
+ * @returns {Stage}
+ */
+function simulation(...seeds) {
+  const command = [process.execPath, ...v8Flags.compiler, ...v8Flags.heap, "dist/sim/main.js", ...seeds];
+  return { name: "simulation", command, isBackground: true };
+}
 
 /** @type {Stage} */
 const lint = {
@@ -101,18 +126,15 @@ const testStages = [
 
 /** @returns {Stage[]} cheap stages first, so that their failures show early */
 function chooseStages() {
-  if (isSlow) return testStages;
-  if (isFast) return [typeCheck, lint, folders.length > 0 ? folderTests() : vitest("unit")];
+  if (isSlow) return [simulation("--from", "2", "--seeds", "5", "--fresh", "2"), ...testStages];
+  const types = typeCheck("type check", ".");
+  if (isFast) return [types, lint, folders.length > 0 ? folderTests() : vitest("unit")];
   return [
-    typeCheck,
-    { name: "type check of the scripts", command: [bin("tsc"), "-p", "scripts/tsconfig.json"] },
-    { name: "type check of the dashboard", command: [bin("tsc"), "-p", "web/tsconfig.json"] },
     { ...lint, isBackground: true },
-    {
-      name: "simulation",
-      command: [process.execPath, "dist/sim/main.js", "--seeds", "6", "--fresh", "2"],
-      isBackground: true,
-    },
+    simulation("--seeds", "1"),
+    types,
+    typeCheck("type check of the scripts", "scripts"),
+    typeCheck("type check of the dashboard", "web"),
     ...testStages,
   ];
 }
@@ -133,10 +155,11 @@ for (const signal of /** @type {const} */ (["SIGINT", "SIGTERM", "SIGHUP"])) {
  * @returns {Promise<{ badExits: string[], output: string }>} how it exited if it failed, and the output of a
  *   background stage
  */
-function run({ command: [program = "", ...args], isBackground = false }) {
+function run({ command: [program = "", ...args], env = process.env, isBackground = false }) {
   return new Promise((resolve) => {
     const child = spawn(program, args, {
       cwd: root,
+      env,
       stdio: isBackground ? ["ignore", "pipe", "pipe"] : "inherit",
     });
     running.add(child);
@@ -194,7 +217,7 @@ if (!isFast && folders.length > 0) {
   process.exit(2);
 }
 const setupArgs = ["scripts/setup.mjs", isFast ? "packages" : "test"];
-const setup = spawnSync(process.execPath, setupArgs, { cwd: root, stdio: "inherit" });
+const setup = spawnSync(process.execPath, setupArgs, { cwd: root, env: compilerEnv, stdio: "inherit" });
 record("set-up", performance.now(), { passed: 0, failed: setup.status === 0 ? 0 : 1, causes: [] });
 rmSync(reports, { recursive: true, force: true });
 mkdirSync(reports, { recursive: true });

@@ -106,29 +106,35 @@ describe("an archiver (R80)", () => {
     expect([pauseMs, fixture.ageMs(await fixture.check()) < 1_000]).toEqual([0, true]);
   });
 
-  it.each<Fault>(["fail before", "fail after", "kill after"])("survives a %s at any write", async (fault) => {
-    const options = { baseEveryMs: 1_000, keepMs: 500 };
-    for (let at = 1; at <= 24; at++) {
-      const fixture = new Fixture(at);
-      fixture.fault = (write) => (write === at ? fault : undefined);
-      let process = fixture.start(options);
-      await fixture.load(4_400, async () => {
-        if (!process.isKilled) return;
-        await fixture.check();
-        process = fixture.start(options);
-      });
-      expect(fixture.writes).toBeGreaterThan(at);
-      process.isKilled = true;
-      fixture.start();
-      await fixture.load(1_000);
-      const archive = await fixture.check();
-      expect([archive.gaps(), fixture.orphans(archive)]).toEqual([[], []]);
-      expect(archive.index.firstSegment).toBeGreaterThan(1);
-      expect(fixture.ageMs(archive)).toBeLessThan(1_000);
-    }
-  });
+  it.each<Fault>(["fail before", "fail after", "kill after"])(
+    "survives a %s at any write",
+    { tags: ["slow"] },
+    async (fault) => {
+      const options = { baseEveryMs: 1_000, keepMs: 500 };
+      for (let at = 1; at <= 24; at++) {
+        const fixture = new Fixture(at);
+        fixture.fault = (write) => (write === at ? fault : undefined);
+        let process = fixture.start(options);
+        await fixture.load(4_400, async () => {
+          if (!process.isKilled) return;
+          await fixture.check();
+          process = fixture.start(options);
+        });
+        expect(fixture.writes).toBeGreaterThan(at);
+        process.isKilled = true;
+        fixture.start();
+        await fixture.load(1_000);
+        const archive = await fixture.check();
+        expect([archive.gaps(), fixture.orphans(archive)]).toEqual([[], []]);
+        expect(archive.index.firstSegment).toBeGreaterThan(1);
+        expect(fixture.ageMs(archive)).toBeLessThan(1_000);
+      }
+    },
+  );
 
-  it("holds a bounded amount while the store is down, and then catches up without a gap", async () => {
+  it("holds a bounded amount while the store is down, and then catches up without a gap", {
+    tags: ["slow"],
+  }, async () => {
     const [fixture, { archiver }] = await started();
     fixture.fault = () => "fail before";
     await fixture.load(1_000);
@@ -235,33 +241,37 @@ describe("an archiver (R80)", () => {
   });
 
   const seeds = Array.from({ length: Number(process.env["SEEDS"] ?? 8) }, (_, i) => i + 1);
-  it.each(seeds)("restores only true states under random faults, seed %i", async (seed) => {
-    const fixture = new Fixture(seed);
-    const { random, cluster } = fixture;
-    const options = { baseEveryMs: 3_000, keepMs: pick(random, [2_000, undefined]) };
-    const processes = [fixture.start(options)];
-    const faults = ["fail before", "fail after", "fail after", "kill after"] as const;
-    fixture.fault = () => (random.chance(0.1) ? pick(random, faults) : undefined);
-    cluster.faults = 0.02;
-    const name = (): string => pick(random, ["p", "q"]);
-    const events = [
-      () => cluster.create(name()),
-      () => cluster.delete(name()),
-      () => cluster.compact(pick(random, cluster.names)),
-      () => cluster.recover(),
-      () => processes.push(fixture.start(options)),
-      () => fixture.store.objects.has(markerName) && fixture.check(),
-    ];
-    await fixture.load(20_000, () => {
-      if (processes.every(({ isKilled }) => isKilled)) processes.push(fixture.start(options));
-      return random.chance(0.1) && pick(random, events)();
+  for (const seed of seeds) {
+    it(`restores only true states under random faults, seed ${seed}`, {
+      tags: seed > 2 ? ["slow"] : [],
+    }, async () => {
+      const fixture = new Fixture(seed);
+      const { random, cluster } = fixture;
+      const options = { baseEveryMs: 3_000, keepMs: pick(random, [2_000, undefined]) };
+      const processes = [fixture.start(options)];
+      const faults = ["fail before", "fail after", "fail after", "kill after"] as const;
+      fixture.fault = () => (random.chance(0.1) ? pick(random, faults) : undefined);
+      cluster.faults = 0.02;
+      const name = (): string => pick(random, ["p", "q"]);
+      const events = [
+        () => cluster.create(name()),
+        () => cluster.delete(name()),
+        () => cluster.compact(pick(random, cluster.names)),
+        () => cluster.recover(),
+        () => processes.push(fixture.start(options)),
+        () => fixture.store.objects.has(markerName) && fixture.check(),
+      ];
+      await fixture.load(20_000, () => {
+        if (processes.every(({ isKilled }) => isKilled)) processes.push(fixture.start(options));
+        return random.chance(0.1) && pick(random, events)();
+      });
+      [fixture.fault, cluster.faults] = [() => undefined, 0];
+      processes.push(fixture.start(options));
+      await fixture.load(10_000);
+      expect(fixture.ageMs(await fixture.check())).toBeLessThan(1_000);
+      expect(processes.flatMap(({ end }) => end ?? [])).toEqual([]);
     });
-    [fixture.fault, cluster.faults] = [() => undefined, 0];
-    processes.push(fixture.start(options));
-    await fixture.load(10_000);
-    expect(fixture.ageMs(await fixture.check())).toBeLessThan(1_000);
-    expect(processes.flatMap(({ end }) => end ?? [])).toEqual([]);
-  });
+  }
 });
 
 describe("an archiver's health (R94)", () => {
@@ -394,7 +404,9 @@ describe("an archiver's health (R94)", () => {
     );
   });
 
-  it("takes no object that it prunes for a lost one, and logs pruning only after the deletes", async () => {
+  it("takes no object that it prunes for a lost one, and logs pruning only after the deletes", {
+    tags: ["slow"],
+  }, async () => {
     const [fixture] = await running({ baseEveryMs: 1_000, keepMs: 1_000 });
     await fixture.load(62_000);
     expect(fixture.logged.join()).toContain("pruned");
@@ -411,7 +423,9 @@ describe("an archiver's health (R94)", () => {
     expect(fixture.cluster.reports.at(-1)).not.toHaveProperty("error");
   });
 
-  it("delays no segment for a check or a report that never ends, and is then not ready", async () => {
+  it("delays no segment for a check or a report that never ends, and is then not ready", {
+    tags: ["slow"],
+  }, async () => {
     const [fixture, { archiver }] = await running();
     fixture.isStalled = true;
     fixture.cluster.report = () => new Promise(() => {});
@@ -421,39 +435,43 @@ describe("an archiver's health (R94)", () => {
   });
 
   const seeds = Array.from({ length: Number(process.env["SEEDS"] ?? 3) }, (_, i) => i + 1);
-  it.each(seeds)("reports only true states after random deletions and kills, seed %i", async (seed) => {
-    const fixture = new Fixture(seed);
-    const { random, cluster, store } = fixture;
-    const options = { baseEveryMs: 8_000, keepMs: pick(random, [100_000, undefined]) };
-    let process = fixture.start(options);
-    await fixture.load(3_000);
-    const events = [
-      () =>
-        store.objects.delete(
-          pick(
-            random,
-            [...store.objects.keys()].filter((name) => name !== markerName),
+  for (const seed of seeds) {
+    it(`reports only true states after random deletions and kills, seed ${seed}`, {
+      tags: seed > 1 ? ["slow"] : [],
+    }, async () => {
+      const fixture = new Fixture(seed);
+      const { random, cluster, store } = fixture;
+      const options = { baseEveryMs: 8_000, keepMs: pick(random, [100_000, undefined]) };
+      let process = fixture.start(options);
+      await fixture.load(3_000);
+      const events = [
+        () =>
+          store.objects.delete(
+            pick(
+              random,
+              [...store.objects.keys()].filter((name) => name !== markerName),
+            ),
           ),
-        ),
-      () => cluster.create(pick(random, ["p", "q"])),
-      () => {
-        process.isKilled = true;
+        () => cluster.create(pick(random, ["p", "q"])),
+        () => {
+          process.isKilled = true;
+          process = fixture.start(options);
+        },
+      ];
+      await fixture.load(20_000, () => random.chance(0.1) && pick(random, events)());
+      // An archive that has lost every index is left to its operator.
+      if (process.end?.includes("repair it from a copy")) {
+        store.objects.clear();
         process = fixture.start(options);
-      },
-    ];
-    await fixture.load(20_000, () => random.chance(0.1) && pick(random, events)());
-    // An archive that has lost every index is left to its operator.
-    if (process.end?.includes("repair it from a copy")) {
-      store.objects.clear();
-      process = fixture.start(options);
-    }
-    await fixture.run(120_000);
-    expect([process.end, process.archiver.status.problem]).toEqual([undefined, undefined]);
-    process.archiver.stop();
-    await fixture.run(5_000);
-    await checkReport(fixture);
-    await fixture.check();
-  });
+      }
+      await fixture.run(120_000);
+      expect([process.end, process.archiver.status.problem]).toEqual([undefined, undefined]);
+      process.archiver.stop();
+      await fixture.run(5_000);
+      await checkReport(fixture);
+      await fixture.check();
+    });
+  }
 
   it("costs an idle archive eight reads and six reports a minute", async () => {
     const [fixture] = await running();

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { describe, expect, it } from "vitest";
 import { segmentName } from "../archive/objects.ts";
 import { type Archive, openArchive } from "../archive/reader.ts";

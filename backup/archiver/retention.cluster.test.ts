@@ -1,3 +1,4 @@
+// @module-tag slow
 import { describe, expect, it } from "vitest";
 import { includes } from "../archive/archive-index.ts";
 import { openArchive } from "../archive/reader.ts";

@@ -105,6 +105,7 @@ it("R24: a write beyond the limit of waiting writes does not run, and takes no p
 
 it.each(["put", "delete"])(
   "R111: a %s that waits for an unavailable shard leaves its permit to others, within a limit",
+  { tags: ["slow"] },
   async (method) => {
     const fixture = new ClientFixture({ urls: "http://n1", batching: false, timeout: "10s" });
     const outage = { code: "unavailable", retryable: true, retry_after_ms: 3_000, unavailable_shard: 7 };

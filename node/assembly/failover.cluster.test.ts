@@ -1,3 +1,4 @@
+// @module-tag slow
 import { describe, expect, it } from "vitest";
 import type { GroupId } from "#proto";
 import { TestCluster } from "../testing/cluster.ts";
@@ -100,9 +101,7 @@ it("holds no election while a node reconnects to NATS or stalls, idle or under l
   expect(terms()).toEqual(before);
 });
 
-it("serves writes on every node while a broken NATS route makes two of them appear absent (R21)", {
-  tags: ["slow"],
-}, () => {
+it("serves writes on every node while a broken NATS route makes two of them appear absent (R21)", () => {
   const cluster = new TestCluster();
   const bootstrap = { partition: "hash", shards: 3, replicas: 3 } as const;
   for (const name of ["n1", "n2", "n3"])

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { describe, expect, it } from "vitest";
 import { seededRandom, VirtualClock } from "#runtime";
 import { families, OpBatch } from "#storage";

@@ -56,7 +56,9 @@ class Fixture extends TestCluster {
 }
 
 describe("the charts", () => {
-  it("count a node's past once: while it runs, after its death, and after its restart", () => {
+  it("count a node's past once: while it runs, after its death, and after its restart", {
+    tags: ["slow"],
+  }, () => {
     const f = new Fixture();
     f.clock.advance(8_000);
     for (let i = 0; i < 20; i++) f.put(`k${i}`, "v", f.node("n3"));

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { ApiType } from "#proto";
 import { legacyService } from "#router/compat";

@@ -117,7 +117,9 @@ describe("the cluster's record of an archive (R94)", () => {
     expect((await send("POST archives/unknown/base")).status).toBe(404);
   });
 
-  it("tells a live archiver from a silent one after all clocks have stepped back by an hour", async () => {
+  it("tells a live archiver from a silent one after all clocks have stepped back by an hour", {
+    tags: ["slow"],
+  }, async () => {
     const { clock } = cluster;
     const wallMicros = clock.wallMicros.bind(clock);
     await report();

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { describe, expect, it } from "vitest";
 import type { DumpOutcome, DumpPage, DumpReader } from "#router/routing";
 import type { AssembledNode } from "../mod.ts";

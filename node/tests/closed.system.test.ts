@@ -118,7 +118,7 @@ describe("R95: a cluster that is founded closed", () => {
   });
 });
 
-it("R95: founders agree on --start-closed, which a restart does not apply again", () => {
+it("R95: founders agree on --start-closed, which a restart does not apply again", { tags: ["slow"] }, () => {
   const cluster = new TestCluster([]);
   const founding = { expect: 3, shards: 1, replicas: 3, partition: "hash", isClosed: true } as const;
   const names = ["n1", "n2", "n3"];
@@ -184,7 +184,7 @@ describe("R95: an operation that was admitted before the cluster", () => {
     expect(cluster.values("a")).toEqual(["1"]);
   });
 
-  it("was closed reverts no key, and purges no version", () => {
+  it("was closed reverts no key, and purges no version", { tags: ["slow"] }, () => {
     const cluster = new TxnCluster("range");
     const { router, services } = cluster.front;
     cluster.setHistory(600_000);
@@ -235,7 +235,7 @@ describe("R95: the shards' leaders", () => {
     cluster.network.heal();
   }
 
-  it("reject the clients of a router that has missed the closing", async () => {
+  it("reject the clients of a router that has missed the closing", { tags: ["slow"] }, async () => {
     const cluster = await started(false);
     cluster.put("a", "1");
     changeUnnoticed(cluster, "close");
@@ -243,7 +243,7 @@ describe("R95: the shards' leaders", () => {
     expect(cluster.values("a", "z")).toEqual(["1", undefined]);
   });
 
-  it("reject the rebuild of a router that has missed the opening", async () => {
+  it("reject the rebuild of a router that has missed the opening", { tags: ["slow"] }, async () => {
     const cluster = await started(true);
     cluster.admin("cluster.close", { source: "a" });
     for (const text of await writeAll(cluster, rebuild)) expect(text).not.toContain('"code"');
@@ -253,7 +253,7 @@ describe("R95: the shards' leaders", () => {
     expect(cluster.values("a", "z")).toEqual(["1", "1"]);
   });
 
-  it("reject a write that has waited for a lock since before the closing", () => {
+  it("reject a write that has waited for a lock since before the closing", { tags: ["slow"] }, () => {
     const cluster = new TxnCluster("range");
     const nodes = [...cluster.nodes.values()];
     const finishes: (() => void)[] = [];
@@ -290,7 +290,7 @@ it("R11: a cluster below version 7 is not closed", () => {
   expect(cluster.admin("tokens.import", { tokens: [] })).toMatchObject({ code: "blocked" });
 });
 
-it("R95: a floor raises the revisions of every shard, by at most a day", async () => {
+it("R95: a floor raises the revisions of every shard, by at most a day", { tags: ["slow"] }, async () => {
   const cluster = await started(false);
   const revision = cluster.clock.wallMicros() + hourMicros;
   const raise = async (to: number, token = "root") =>
@@ -304,7 +304,9 @@ it("R95: a floor raises the revisions of every shard, by at most a day", async (
   }
 });
 
-it("R95: exported tokens work after an import, which spares the cluster's own", async () => {
+it("R95: exported tokens work after an import, which spares the cluster's own", {
+  tags: ["slow"],
+}, async () => {
   const [source, target] = [await started(false), await started(true)];
   const replaced = await source.create("app", [{ role: "write", prefix: "a" }], {
     ttl: "1h",

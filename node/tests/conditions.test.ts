@@ -1,3 +1,4 @@
+// @module-tag slow
 import { describe, expect, it } from "vitest";
 import { clusterView } from "#placement";
 import type { ApiType } from "#proto";

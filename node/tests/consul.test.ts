@@ -163,7 +163,9 @@ describe("R73: a transaction over a tree is serializable", () => {
     }
   });
 
-  it("deletes a tree of 1,000 keys or of more bytes than a count may read, and rejects a larger one whole", async () => {
+  it("deletes a tree of 1,000 keys or of more bytes than a count may read, and rejects a larger one whole", {
+    tags: ["slow"],
+  }, async () => {
     const f = await new Fixture().listen();
     await f.settle(f.commit(numbers(1_000).map((i) => put(`many/${i}`))));
     await f.settle(f.commit([put("many/last")]));
@@ -177,7 +179,9 @@ describe("R73: a transaction over a tree is serializable", () => {
     expect(await f.keys("")).toEqual([]);
   });
 
-  it("replacements of a tree that leaves no room for its counts commit, one after the other", async () => {
+  it("replacements of a tree that leaves no room for its counts commit, one after the other", {
+    tags: ["slow"],
+  }, async () => {
     const f = await new Fixture().listen();
     for (const part of numbers(2))
       await f.settle(f.commit(numbers(480).map((i) => put(`t/${part}-${i}`, Buffer.alloc(3_500)))));
@@ -187,7 +191,9 @@ describe("R73: a transaction over a tree is serializable", () => {
     expect(await f.keys("t/")).toHaveLength(1);
   });
 
-  it("a transaction that has conflicted delays writes to its keys, and not to the keys between them", async () => {
+  it("a transaction that has conflicted delays writes to its keys, and not to the keys between them", {
+    tags: ["slow"],
+  }, async () => {
     const f = await new Fixture().listen();
     // The notice to other nodes needs the internal keyspace.
     await f.session();
@@ -218,7 +224,7 @@ describe("R73: a transaction over a tree is serializable", () => {
     ).toEqual(["z 0", "z 1"]);
   });
 
-  it("DELETE ?recurse keeps time for its batches if slow commits conflict", async () => {
+  it("DELETE ?recurse keeps time for its batches if slow commits conflict", { tags: ["slow"] }, async () => {
     const f = await new Fixture().listen();
     await f.settle(f.commit([put("t/old")]));
     for (const disk of f.disks.values()) disk.faults.syncDelayMs = () => 200;
@@ -237,26 +243,32 @@ describe("R73: a transaction over a tree is serializable", () => {
   it.each([
     { through: "the same node", node: 0 },
     { through: "another node", node: 1 },
-  ])("commits while clients keep adding to the tree through $through", async ({ node }) => {
-    const f = await new Fixture().listen();
-    // With slow disks, some write is always in flight between a read and its commit.
-    for (const disk of f.disks.values()) disk.faults.syncDelayMs = () => 10;
-    const writers = numbers(3).map(
-      (i) => (round: number) => f.send("PUT", `kv/t/${i}-${round}`, `${round}`, node),
-    );
-    await f.beside(writers, async () => {
-      for (const round of numbers(4)) {
-        const reply = await f.txn([
-          op("get-tree", "t/"),
-          op("delete-tree", "t/"),
-          set("drained", `${round}`),
-        ]);
-        expect(reply.status).toBe(200);
-      }
-    });
-  });
+  ])(
+    "commits while clients keep adding to the tree through $through",
+    { tags: ["slow"] },
+    async ({ node }) => {
+      const f = await new Fixture().listen();
+      // With slow disks, some write is always in flight between a read and its commit.
+      for (const disk of f.disks.values()) disk.faults.syncDelayMs = () => 10;
+      const writers = numbers(3).map(
+        (i) => (round: number) => f.send("PUT", `kv/t/${i}-${round}`, `${round}`, node),
+      );
+      await f.beside(writers, async () => {
+        for (const round of numbers(4)) {
+          const reply = await f.txn([
+            op("get-tree", "t/"),
+            op("delete-tree", "t/"),
+            set("drained", `${round}`),
+          ]);
+          expect(reply.status).toBe(200);
+        }
+      });
+    },
+  );
 
-  it("DELETE ?recurse is one transaction if the tree fits one, and deletes a larger tree too", async () => {
+  it("DELETE ?recurse is one transaction if the tree fits one, and deletes a larger tree too", {
+    tags: ["slow"],
+  }, async () => {
     const f = await new Fixture().listen();
     await f.settle(f.commit(numbers(600).map((i) => put(`t/${i}`))));
     const txns = vi.spyOn(f.node("n1").router, "execute");
@@ -289,7 +301,7 @@ describe("R73: a read of several pages shows no part of a transaction", () => {
   it.each([
     { size: "many keys", parts: 2, keys: 600, bytes: 1 },
     { size: "large values", parts: 3, keys: 1, bytes: 600_000 },
-  ])("$size", async ({ parts, keys, bytes }) => {
+  ])("$size", { tags: ["slow"] }, async ({ parts, keys, bytes }) => {
     const f = await new Fixture().listen();
     for (const part of numbers(parts))
       await f.settle(f.commit(numbers(keys).map((i) => put(`t/m${part}-${i}`, Buffer.alloc(bytes)))));
@@ -341,7 +353,9 @@ describe("R73: a read of several pages shows no part of a transaction", () => {
   });
 });
 
-it("a list with a separator skips the keys of a subtree, and a blocking one notices their changes", async () => {
+it("a list with a separator skips the keys of a subtree, and a blocking one notices their changes", {
+  tags: ["slow"],
+}, async () => {
   const f = await new Fixture().listen();
   for (const part of numbers(4)) await f.settle(f.commit(numbers(600).map((i) => put(`t/big/${part}-${i}`))));
   await f.settle(f.commit([put("t/a"), put("t/z/1"), put("t/z/2")]));
@@ -361,7 +375,9 @@ it("a list with a separator skips the keys of a subtree, and a blocking one noti
   );
 });
 
-it("a blocking list of sessions reports one that ends while its watch opens", async () => {
+it("a blocking list of sessions reports one that ends while its watch opens", {
+  tags: ["slow"],
+}, async () => {
   const f = await new Fixture().listen();
   const session = await f.session();
   const listed = await f.settle(f.fetch("session/list"));

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { Kvorum } from "#client";
 import { type ApiType, noBytes, prefixEnd } from "#proto";

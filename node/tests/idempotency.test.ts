@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, it } from "vitest";
 import { emptyTxn, type Txn, type TxnOpResult } from "#proto";
 import type { TxnOutcome } from "#router/routing";

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { describe, expect, it, vi } from "vitest";
 import { executeOps, Router } from "#router/routing";
 import { silentLogger } from "#runtime";

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Large reads and range deletes through a whole cluster (R90). */
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { type ApiType, operationTags } from "#proto";

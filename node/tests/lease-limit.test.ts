@@ -1,3 +1,4 @@
+// @module-tag slow
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { Kvorum } from "#client";
 import { leaseIdOfHex } from "#proto";

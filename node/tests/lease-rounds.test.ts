@@ -171,7 +171,7 @@ describe("the rounds of a lease", () => {
   });
 });
 
-it("R11: a grant from before cluster version 7 is replayed after it", () => {
+it("R11: a grant from before cluster version 7 is replayed after it", { tags: ["slow"] }, () => {
   const cluster = new Cluster({ supports: gates.derivedLeaseIds - 1 });
   cluster.grant(hourMs);
   const id = cluster.timedKey();

@@ -137,7 +137,9 @@ describe("R61: a key is attached only to a live lease that lists it", () => {
     expect(() => cluster.grant(1_000, "interrupted")).toThrow("a different request");
   });
 
-  it("the limit counts attached keys only, and a request beyond it changes nothing", () => {
+  it("the limit counts attached keys only, and a request beyond it changes nothing", {
+    tags: ["slow"],
+  }, () => {
     const cluster = new LeaseCluster();
     const lease = cluster.grant(hourMs);
     const keys = keysOf(leaseKeysMax);

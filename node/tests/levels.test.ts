@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Scans with a delimiter, from the client and HTTP down to the shards. */
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { Kvorum, type Level, type Range } from "#client";

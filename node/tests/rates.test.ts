@@ -1,3 +1,4 @@
+// @module-tag slow
 import { describe, expect, it } from "vitest";
 import type { Principal, Services } from "#router/routing";
 import { TxnCluster } from "../testing/txn-cluster.ts";

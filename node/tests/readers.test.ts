@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, it } from "vitest";
 import type { Router } from "#router/routing";
 import { add, bytes, get, of, TxnCluster } from "../testing/txn-cluster.ts";

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import type { TxnOp } from "#proto";
 import { TenantCluster } from "../testing/tenants.ts";

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { connect, type Socket } from "node:net";
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import type { AccountedRequest } from "#router/routing";

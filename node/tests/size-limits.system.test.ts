@@ -1,3 +1,4 @@
+// @module-tag slow
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Kvorum } from "#client";
 import type { ApiType } from "#proto";

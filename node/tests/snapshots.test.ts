@@ -150,7 +150,9 @@ describe("a snapshot over all shards", () => {
     expect(written).toBeGreaterThan(2 * keys.length);
   });
 
-  it("R55: survives a split, a move and the loss of a node, and so does a backup part", () => {
+  it("R55: survives a split, a move and the loss of a node, and so does a backup part", {
+    tags: ["slow"],
+  }, () => {
     const c = new Cluster(1, "hash", ["n1", "n2", "n3", "n4"]);
     c.configure({ rebalance_enabled: false });
     c.putAll("old");
@@ -255,7 +257,7 @@ describe("a snapshot over all shards", () => {
     expect(c.list()).toEqual([]);
   });
 
-  it("R55: is named by the failure of a merge that it prevents, the oldest first", () => {
+  it("R55: is named by the failure of a merge that it prevents, the oldest first", { tags: ["slow"] }, () => {
     const c = new Cluster(2);
     const [oldest, newest] = [c.open(), c.open()];
     const nameOf = (id: string): string | undefined => c.list().find((listed) => listed.id === id)?.name;
@@ -318,7 +320,7 @@ describe("a snapshot over all shards", () => {
     expect(c.list()[0]?.openedMs).toBeGreaterThanOrEqual(beforeMs);
   });
 
-  it("is not starved by narrower snapshots, whose shards rest at different times", () => {
+  it("is not starved by narrower snapshots, whose shards rest at different times", { tags: ["slow"] }, () => {
     const c = new Cluster(1, "range");
     for (const at of ["d", "c", "b"]) expect(c.operate("shards.split", { id: 1, at })).toBe("done");
     const { snapshots } = c.any.router;

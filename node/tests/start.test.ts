@@ -1,3 +1,4 @@
+// @module-tag slow
 import { describe, expect, it, vi } from "vitest";
 import { defaultLimits, defaultTiming } from "#raft/host";
 import type { BootstrapSpec } from "../identity/identity.ts";

@@ -119,7 +119,9 @@ it("R88: a read-only transaction with one absent key needs no log while that key
   expect(stats.crossShardTxns).toBe(crossShardTxns);
 });
 
-it("R41: the values that a read-only transaction holds are charged, and limited like those it returns", () => {
+it("R41: the values that a read-only transaction holds are charged, and limited like those it returns", {
+  tags: ["slow"],
+}, () => {
   const cluster = new TxnCluster();
   const { router } = cluster.front;
   const value = Buffer.alloc(900_000);

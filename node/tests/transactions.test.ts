@@ -134,7 +134,7 @@ describe("a transaction over two shards", () => {
   });
 });
 
-it("a home that is down is named as the cause of its locks, and gets no new ones", () => {
+it("a home that is down is named as the cause of its locks, and gets no new ones", { tags: ["slow"] }, () => {
   const cluster = new TxnCluster("range", 1, 1);
   const [home, other] = cluster.shards().map(({ replicas }) => replicas[0]?.nodeId);
   const names = [...cluster.nodes].flatMap(([name, { nodeId }]) => (nodeId === home ? [] : [name]));
@@ -205,7 +205,9 @@ describe("R69: a retry is replayed", () => {
     expect(cluster.values("c", "x", "d", "w")).toEqual(["1", "1", "1", "1"]);
   }
 
-  it("after transactions with large results, whose own retries are not applied again", () => {
+  it("after transactions with large results, whose own retries are not applied again", {
+    tags: ["slow"],
+  }, () => {
     expectReplaysAfter(1_000, (cluster) => {
       const txns = [of(add("a"), get("b")), of(add("e"), get("y"))];
       for (let i = 0; i < 7; i++) for (const txn of txns) cluster.execute(txn, { id: `large-${i}` });
@@ -246,7 +248,7 @@ describe("in a hash keyspace", () => {
     expect([holds("", "", 16), holds("z", "a", 0), holds("z", "a", 1)]).toEqual([true, true, false]);
   });
 
-  it("counts a range beside 48,000 other keys in 65,536 slots", () => {
+  it("counts a range beside 48,000 other keys in 65,536 slots", { tags: ["slow"] }, () => {
     const cluster = new TxnCluster("hash", 1, 1);
     cluster.admin("keyspaces.create", { name: "wide", shards: 1, slots: 65_536 });
     const inWide = { keyspace: "wide" };

@@ -91,7 +91,9 @@ function load(c: Upgrading): { readonly written: Set<string>; end: () => void } 
 }
 
 describe("a rolling upgrade (R11)", () => {
-  it("with two builds under load, the new format is written only when every node can read it", () => {
+  it("with two builds under load, the new format is written only when every node can read it", {
+    tags: ["slow"],
+  }, () => {
     const c = new Upgrading(names, spec, { supports: 1 });
     const { written, end } = load(c);
     for (const name of ["n1", "n2"]) {
@@ -119,7 +121,9 @@ describe("a rolling upgrade (R11)", () => {
     }
   });
 
-  it("a build that skips the version check is detected: the others reject its entries and continue without it", () => {
+  it("a build that skips the version check is detected: the others reject its entries and continue without it", {
+    tags: ["slow"],
+  }, () => {
     const c = new Upgrading(names, spec, { supports: 1 });
     c.checksVersion = false;
     const { end } = load(c);

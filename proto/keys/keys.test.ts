@@ -152,17 +152,18 @@ describe("slots", () => {
   });
 
   it("boundaries tile them evenly", () => {
-    fc.assert(
-      fc.property(fc.integer({ min: 1, max: 64 }), (parts) => {
-        const bounds = evenBoundaries(256, parts);
-        expect(bounds).toHaveLength(parts + 1);
-        for (let slot = 0; slot < 256; slot++) {
-          const encoded = concatBytes(slotBoundary(slot), Uint8Array.of(0x61));
-          const owners = bounds.slice(1).filter((end, i) => inRange(encoded, bounds[i]!, end));
-          expect(owners).toHaveLength(1);
-        }
-      }),
+    const keys = Array.from({ length: 256 }, (_, slot) =>
+      concatBytes(slotBoundary(slot), Uint8Array.of(0x61)),
     );
+    for (let parts = 1; parts <= 64; parts++) {
+      const bounds = evenBoundaries(256, parts);
+      expect(bounds).toHaveLength(parts + 1);
+      const ownersOf = (key: Uint8Array) => bounds.slice(1).filter((end, i) => inRange(key, bounds[i]!, end));
+      expect(
+        keys.filter((key) => ownersOf(key).length !== 1),
+        `${parts} parts`,
+      ).toEqual([]);
+    }
   });
 });
 

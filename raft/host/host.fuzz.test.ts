@@ -15,11 +15,15 @@ describe("hosts with many groups under random faults", () => {
     return report;
   }
 
-  it.each(seeds)("lose, duplicate and reorder nothing, and converge: SEED=%i", (seed) => {
-    run(seed);
-  });
+  for (const seed of seeds) {
+    it(`lose, duplicate and reorder nothing, and converge: SEED=${seed}`, {
+      tags: seed > 3 ? ["slow"] : [],
+    }, () => {
+      run(seed);
+    });
+  }
 
-  it.skipIf(fixed !== undefined)("cover every kind of event", () => {
+  it.skipIf(fixed !== undefined)("cover every kind of event", { tags: ["slow"] }, () => {
     const counts = seeds.flatMap((seed) => Object.entries(run(seed)));
     const missing = new Set(counts.map(([name]) => name));
     for (const [name, count] of counts) if (count > 0) missing.delete(name);

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, it, onTestFinished } from "vitest";
 import { encodeFrames, multiplexType } from "#client/shared";
 import { parseTokenFile, type TokenRule } from "#router/http";

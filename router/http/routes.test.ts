@@ -1,3 +1,4 @@
+// @module-tag slow
 import fc from "fast-check";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { openApi } from "./api/openapi.ts";

@@ -50,7 +50,7 @@ it("names the checks that failed", () => {
   expect(failuresOf("unit tests", { passed: 5, failed: 0 })).toEqual([]);
 });
 
-it("names the failed tests of a vitest run, and the failures outside of tests", () => {
+it("names the failed tests of a vitest run, and the failures outside of tests", { tags: ["slow"] }, () => {
   const folder = mkdtempSync(join(tmpdir(), "kvorum-report-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const sources = {

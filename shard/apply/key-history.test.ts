@@ -337,9 +337,10 @@ class Model {
 
 describe("key history in a shard (R77)", () => {
   const seeds = process.env["SEED"] === undefined ? [1, 2, 3] : [Number(process.env["SEED"])];
-  it.each(seeds)(
-    "has the state at every time of its window, alike on all replicas (R38): seed %i",
-    (seed) => {
+  for (const seed of seeds) {
+    it(`has the state at every time of its window, alike on all replicas (R38): seed ${seed}`, {
+      tags: seed > 1 ? ["slow"] : [],
+    }, () => {
       const model = new Model(seededRandom(seed));
       for (let round = 0; round < 20; round++) {
         for (let i = 0; i < 40; i++) model.step();
@@ -350,8 +351,8 @@ describe("key history in a shard (R77)", () => {
       model.fixture.trimAll();
       expect(model.fixture.versions()).toEqual([]);
       expect(model.fixture.shards.filter(({ versions }) => versions.hasVersions)).toEqual([]);
-    },
-  );
+    });
+  }
 
   it("sweeps in slices, across reloads and a split, and keeps what is in the window", () => {
     const f = new Fixture();

@@ -215,7 +215,9 @@ describe("R26: while deletion lags", () => {
     expect(changes({ revision: upTo })).toMatchObject({ changes: [{ kind: "expire" }, { kind: "put" }] });
   });
 
-  it("keys stay absent over restarts, a new leader, a split and a merge, and are deleted in the end", () => {
+  it("keys stay absent over restarts, a new leader, a split and a merge, and are deleted in the end", {
+    tags: ["slow"],
+  }, () => {
     const s = new Backlog();
     const { cluster } = s;
     s.pass(1_000);
@@ -248,7 +250,9 @@ describe("R26: while deletion lags", () => {
     expect(s.get(3, "stays", "stale")).toBe("found");
   });
 
-  it("R11: no watermark is proposed below cluster version 5, and reads are served", () => {
+  it("R11: no watermark is proposed below cluster version 5, and reads are served", {
+    tags: ["slow"],
+  }, () => {
     const s = new Backlog(4);
     s.pass(2_000);
     expect([s.get(2, "lock", "linearizable"), s.stored(1)]).toEqual(["found", [302, false]]);

@@ -304,7 +304,9 @@ describe("with a window of a second", () => {
     expect(ask(1, { after })).toMatchObject({ kind: "compacted" });
   });
 
-  it("nothing is retained without watchers, and even an idle shard deletes its history", () => {
+  it("nothing is retained without watchers, and even an idle shard deletes its history", {
+    tags: ["slow"],
+  }, () => {
     fixture.put(group, "a", "1");
     expect(historyRows(1)).toBe(0);
     now();
@@ -314,7 +316,9 @@ describe("with a window of a second", () => {
     expect([1, 2, 3].map(historyRows)).toEqual([0, 0, 0]);
   });
 
-  it("a replica that was cut off while the others deleted their history deletes its own", () => {
+  it("a replica that was cut off while the others deleted their history deletes its own", {
+    tags: ["slow"],
+  }, () => {
     const { cluster } = fixture;
     now();
     for (let i = 0; i < 5; i++) fixture.put(group, "a", "x".repeat(1_024));
@@ -327,7 +331,7 @@ describe("with a window of a second", () => {
     expect(historyRows(3)).toBe(0);
   });
 
-  it("an occasional poll keeps the history alive indefinitely", () => {
+  it("an occasional poll keeps the history alive indefinitely", { tags: ["slow"] }, () => {
     const after = now();
     for (let i = 0; i < 8; i++) {
       fixture.cluster.run(50_000);

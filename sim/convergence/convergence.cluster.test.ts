@@ -1,3 +1,4 @@
+// @module-tag slow
 import { describe, expect, it } from "vitest";
 import { neededBytes } from "./checks/moved-bytes.ts";
 import { remainingWork } from "./checks/rest.ts";
@@ -11,7 +12,7 @@ function expectConvergence(plan: ConvergencePlan): ReturnType<typeof runConverge
   return result;
 }
 
-describe("placement converges", { tags: ["slow"] }, () => {
+describe("placement converges", () => {
   it.each([
     { seed: 79, subject: "a repair whose leaders change while balancing resumes" },
     { seed: 108, subject: "a decommission that changes the shares of small disks" },

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** What `kv.transaction` and `kv.update` do with a callback that misbehaves, against a real cluster. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { counter, Kvorum, op, type Tx, when } from "#client";

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** `kv.collection` against a real cluster. */
 import { afterAll, beforeAll, beforeEach, describe, expect, expectTypeOf, it } from "vitest";
 import * as z from "zod";

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** The ordered feed from the client to the shards (R79). */
 import { expect, it } from "vitest";
 import { counter, op } from "#client";

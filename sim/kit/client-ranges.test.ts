@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Every method that takes a range selects the same keys: those that satisfy all its fields (R66). */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type Entry, type Kvorum, op, type Range, when } from "#client";

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, it } from "vitest";
 import { startTestCluster, type TestCluster } from "./mod.ts";
 
@@ -40,7 +41,6 @@ const failures = ["placement", "source", "learner"].flatMap((role) =>
 
 it.each(failures)(
   "R10: such a merge ends, and loses nothing, if the $role node loses power after step $step",
-  { tags: ["slow"] },
   async ({ role, step }) => {
     await using cluster = await startTestCluster({ nodes: 6, shards: 2 });
     const { kv, admin, list, values, source, target, operation } = await beginMerge(cluster);

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { KvorumError, op, when } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** A client with a single address, whose calls are slow enough to be hedged (ADR 42). */
 import { expect, it } from "vitest";
 import { op } from "#client";

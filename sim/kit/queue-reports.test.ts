@@ -1,3 +1,4 @@
+// @module-tag slow
 /** What a queue reports to its application: warnings, errors and the results of `add`. */
 import { afterAll, afterEach, expect, it } from "vitest";
 import * as z from "zod";

@@ -211,7 +211,9 @@ describe("workers", () => {
     expect(await kv.count({ prefix: "queues/{stop/0}/workers/" })).toBe(0);
   });
 
-  it("give back, in order, the jobs that they have claimed ahead of a slow one", async () => {
+  it("give back, in order, the jobs that they have claimed ahead of a slow one", {
+    tags: ["slow"],
+  }, async () => {
     await addAll("ahead", 12);
     const queue = kv.queue("ahead");
     void spawn()
@@ -224,7 +226,9 @@ describe("workers", () => {
     expect(await take(queue, 7, (job) => expect(job.attempt).toBe(1))).toEqual(numbers(12).slice(5));
   });
 
-  it("serve the partitions that other processes use, also from after their start", async () => {
+  it("serve the partitions that other processes use, also from after their start", {
+    tags: ["slow"],
+  }, async () => {
     const queue = kv.queue("spread");
     const taking = take(queue, 20);
     await cluster.advance(100);

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Client sessions from the client to the shards (R59). */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Kvorum, op } from "#client";

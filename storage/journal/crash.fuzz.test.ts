@@ -111,50 +111,54 @@ const seeds = only === undefined ? Array.from({ length: count }, (_, seed) => se
 
 // Odd seeds also flush, so that crashes interrupt each step of shrinking the journal.
 describe("a journaled engine after crashes", () => {
-  it.each(seeds)("recovers a prefix of the batches that includes all synced ones: seed %i", (seed) => {
-    const random = seededRandom(seed);
-    const disk = new MemoryDisk();
-    const delaysMs = random.below(3) * 5;
-    disk.faults.syncDelayMs = () => random.below(delaysMs + 1);
-    let states: State[] = [new Map()];
-    let synced = 0;
-    for (let life = 0; life < 6; life++) {
-      const clock = new VirtualClock();
-      const engine = open(disk, clock, random);
-      const found = textOf(stateOf(engine));
-      const at = states.findLastIndex((state) => textOf(state) === found);
-      expect(at, `life ${life} finds what was, with all up to batch ${synced}`).toBeGreaterThanOrEqual(
-        synced,
-      );
-      states = [states[at] ?? new Map()];
-      synced = 0;
-      for (let writes = random.below(150); writes > 0; writes--) {
-        const changes = nextChanges(states.at(-1) ?? new Map(), random);
-        const batch = engine.batch();
-        for (const { family, key, value } of changes) {
-          if (value === undefined) batch.delete(family, key);
-          else batch.put(family, key, value);
-        }
-        states.push(changed(states.at(-1) ?? new Map(), changes));
-        const number = states.length - 1;
-        const sync = random.chance(0.5);
-        engine.write(batch, { sync }, (error) => {
-          expect(error).toBeUndefined();
-          if (sync) synced = Math.max(synced, number);
-        });
-        if (seed % 2 === 1 && random.chance(0.04)) {
-          engine.maintenance.flush((error) => {
+  for (const seed of seeds) {
+    it(`recovers a prefix of the batches that includes all synced ones: seed ${seed}`, {
+      tags: seed >= 16 ? ["slow"] : [],
+    }, () => {
+      const random = seededRandom(seed);
+      const disk = new MemoryDisk();
+      const delaysMs = random.below(3) * 5;
+      disk.faults.syncDelayMs = () => random.below(delaysMs + 1);
+      let states: State[] = [new Map()];
+      let synced = 0;
+      for (let life = 0; life < 6; life++) {
+        const clock = new VirtualClock();
+        const engine = open(disk, clock, random);
+        const found = textOf(stateOf(engine));
+        const at = states.findLastIndex((state) => textOf(state) === found);
+        expect(at, `life ${life} finds what was, with all up to batch ${synced}`).toBeGreaterThanOrEqual(
+          synced,
+        );
+        states = [states[at] ?? new Map()];
+        synced = 0;
+        for (let writes = random.below(150); writes > 0; writes--) {
+          const changes = nextChanges(states.at(-1) ?? new Map(), random);
+          const batch = engine.batch();
+          for (const { family, key, value } of changes) {
+            if (value === undefined) batch.delete(family, key);
+            else batch.put(family, key, value);
+          }
+          states.push(changed(states.at(-1) ?? new Map(), changes));
+          const number = states.length - 1;
+          const sync = random.chance(0.5);
+          engine.write(batch, { sync }, (error) => {
             expect(error).toBeUndefined();
-            synced = Math.max(synced, number);
+            if (sync) synced = Math.max(synced, number);
           });
-          clock.advance(random.below(60));
+          if (seed % 2 === 1 && random.chance(0.04)) {
+            engine.maintenance.flush((error) => {
+              expect(error).toBeUndefined();
+              synced = Math.max(synced, number);
+            });
+            clock.advance(random.below(60));
+          }
+          if (random.chance(0.05)) {
+            expect(differences(stateOf(engine), states.at(-1) ?? new Map())).toEqual([]);
+          }
+          clock.advance(random.below(4));
         }
-        if (random.chance(0.05)) {
-          expect(differences(stateOf(engine), states.at(-1) ?? new Map())).toEqual([]);
-        }
-        clock.advance(random.below(4));
+        disk.crash(random, { keep: (["random", "none", "all"] as const)[random.below(3)] ?? "random" });
       }
-      disk.crash(random, { keep: (["random", "none", "all"] as const)[random.below(3)] ?? "random" });
-    }
-  });
+    });
+  }
 });

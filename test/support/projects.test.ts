@@ -47,6 +47,14 @@ it("a file that changes global state has a process of its own", () => {
   expect(shared.flatMap(([, files]) => files).filter((file) => globalChange.test(read(file)))).toEqual([]);
 });
 
+it("each safety rule names a test file that npm test runs", () => {
+  const quick = new Set([...filesByProject(fileURLToPath(root), "!slow").values()].flat());
+  const rules = read("docs/rules.md").split(/^### /m).slice(1);
+  const untested = rules.filter((rule) => !rule.split("`").some((name) => quick.has(name)));
+  expect(rules.length).toBeGreaterThan(40);
+  expect(untested.map((rule) => rule.split("\n", 1)[0])).toEqual([]);
+});
+
 const [whollySlow, partlySlow, notSlow] = [
   "test/integration/hosts.test.ts",
   "test/integration/disks.test.ts",

@@ -53,7 +53,7 @@ export function projectOf(file: string): Project {
 /** Whether a test file can have tests that pass a value of vitest's `--tags-filter`. */
 function mayMatch(source: string, tagsFilter: string | undefined): boolean {
   const isWhollySlow = /^\/\/ @module-tag slow$/m.test(source);
-  if (tagsFilter === "slow") return isWhollySlow || /\btags: \[[^\]]*"slow"/.test(source);
+  if (tagsFilter === "slow") return isWhollySlow || /\btags: .*"slow"/.test(source);
   return tagsFilter !== "!slow" || !isWhollySlow;
 }
 

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { connect, createServer, type Socket } from "node:net";
 import { afterEach, describe, expect, it } from "vitest";
 import { caughtExceptions, realClock, silentLogger } from "#runtime";
@@ -128,7 +129,7 @@ describe("NATS", () => {
     expect(received[0]).toBe(received[1]);
   });
 
-  it("repeated attempts at a frozen server leave only one socket open", { tags: ["slow"] }, async () => {
+  it("repeated attempts at a frozen server leave only one socket open", async () => {
     const port = await freePort();
     const sockets: Socket[] = [];
     const frozen = createServer((socket) => sockets.push(socket.resume())).listen(port, "127.0.0.1");

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { CliFixture, problem } from "../../testing/fixture.ts";
 

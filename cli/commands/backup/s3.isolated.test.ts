@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * The commands against a mock of S3, which also plays STS and the metadata services. test/s3 has a real
  * store. Every address here is that mock's, and test/support/aws-setup.ts disables the library's defaults.

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { readFileSync } from "node:fs";
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -189,7 +190,7 @@ it.each([
 it.each([
   ["JSON", '[{"key":"', ""],
   ["CSV", 'id,name\n1,"', pairs],
-])("limits a record of %s", { tags: ["slow"] }, async (_, start, flags) => {
+])("limits a record of %s", async (_, start, flags) => {
   const { err } = await importing(start.padEnd(27 * 2 ** 20, "x"), flags, { chunkBytes: 2 ** 16 });
   expect(err).toContain("longer than the limit of 24 MiB");
 });

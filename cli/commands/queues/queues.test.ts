@@ -1,3 +1,4 @@
+// @module-tag slow
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { bytes, Kvorum } from "#client";
 import { QueueDirectory } from "#client/internal";

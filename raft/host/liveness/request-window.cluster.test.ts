@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, it } from "vitest";
 import { defaultTiming } from "../config.ts";
 import { readMessages } from "../io/wire.ts";

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { describe, expect, it } from "vitest";
 import type { NodeId } from "#proto";
 import { HostHarness } from "../testing/harness.ts";

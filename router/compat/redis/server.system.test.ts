@@ -131,7 +131,7 @@ class Fixture {
   }
 }
 
-it("executes all commands that a client sent before it half-closed", async () => {
+it("executes all commands that a client sent before it half-closed", { tags: ["slow"] }, async () => {
   const fixture = new Fixture();
   const count = 3_000;
   const replies = await fixture.send(...Array.from({ length: count }, (_, i) => `SET key${i} x`));
@@ -437,7 +437,9 @@ it("R41: a large read that gets no memory in time fails, and the connection stay
   ]);
 });
 
-it("R41: a client that reads its replies may pipeline more than the limits hold", async () => {
+it("R41: a client that reads its replies may pipeline more than the limits hold", {
+  tags: ["slow"],
+}, async () => {
   const fixture = new Fixture();
   fixture.value = Buffer.alloc(2 ** 20);
   const socket = await fixture.connect();

@@ -1,3 +1,4 @@
+// @module-tag slow
 import dns from "node:dns";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";

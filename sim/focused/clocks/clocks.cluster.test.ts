@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, it } from "vitest";
 import { runFocused } from "../run.ts";
 import { clocks, scripted } from "./mod.ts";

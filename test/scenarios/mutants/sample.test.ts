@@ -2,14 +2,7 @@ import { expect, it } from "vitest";
 import { experiments, hunt } from "#sim";
 
 /** Quick mutants of different components. `npm run sim -- --mutants` runs all. */
-const sample = [
-  "vote-forgotten-on-restart",
-  "vote-within-the-lease",
-  "cut-behind-the-synced-offset",
-  "child-created-twice",
-  "ids-forgotten",
-  "id-not-checked",
-];
+const sample = ["vote-within-the-lease", "ids-forgotten"];
 
 it.each(sample)("the simulator catches the mutant %s", async (name) => {
   const experiment = experiments.find((other) => other.name === name);

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { describe, expect, it, onTestFinished } from "vitest";
 import { encodeFrames, type Frame, FrameReader, multiplexType } from "#client/shared";
 import { parseTokenFile, type TokenRule } from "../../auth/access.ts";

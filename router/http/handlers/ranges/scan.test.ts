@@ -1,3 +1,4 @@
+// @module-tag slow
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { connect, type Socket } from "node:net";
 import { setImmediate } from "node:timers/promises";

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, it, onTestFinished } from "vitest";
 import { parseTokenFile, type TokenRule } from "../../auth/access.ts";
 import { httpFixtures } from "../../testing/fixture.ts";
