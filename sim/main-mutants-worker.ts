@@ -6,7 +6,9 @@
 import process from "node:process";
 import { invariant } from "#runtime";
 import type { HuntRequest, WorkerMessage } from "./main-mutants.ts";
-import { experiments, hunt } from "./mutants/mod.ts";
+import { experiments, hunt, sharingControls } from "./mutants/mod.ts";
+
+const shared = sharingControls(experiments);
 
 function send(message: WorkerMessage): Promise<void> {
   return new Promise((resolve) => process.send?.(message, () => setImmediate(resolve)));
@@ -14,7 +16,7 @@ function send(message: WorkerMessage): Promise<void> {
 
 process.on("disconnect", () => process.exit());
 process.on("message", async (request: HuntRequest) => {
-  const experiment = experiments.find(({ name }) => name === request.name);
+  const experiment = shared.find(({ name }) => name === request.name);
   invariant(experiment !== undefined, "the parent requests only known mutants");
   const before = process.cpuUsage();
   const result = await hunt(experiment, request, (seed) => send({ kind: "running", seed }));

@@ -3,13 +3,25 @@
  * @module
  */
 import { type ChildProcess, fork } from "node:child_process";
+import process from "node:process";
 import { fileURLToPath } from "node:url";
-import type { HuntOptions, HuntResult } from "./mutants/hunt.ts";
+import { entryOf } from "./checker/entry-of.ts";
+import type { SeedRecord } from "./main-seeds.ts";
+import type { Experiment, HuntOptions, HuntResult } from "./mutants/hunt.ts";
 
 /** At least one of eight seeds exposes a mutant, which makes a miss less likely than 1 in 10^8. */
 export const huntSeedsMax = 150;
 /** At that rate, only one hunt in 200 needs more seeds than this. */
 const warnsAfterSeeds = 40;
+
+/** These save CPU time in the compiler and the garbage collector, as in the workers of the tests. */
+const workerFlags = [
+  "--max-inlined-bytecode-size-cumulative=200",
+  "--no-flush-bytecode",
+  "--min-semi-space-size=32",
+  "--max-semi-space-size=64",
+  "--single-threaded-gc",
+];
 
 export interface HuntRequest extends HuntOptions {
   readonly name: string;
@@ -21,6 +33,9 @@ export type WorkerMessage =
 
 export interface MutantsOptions {
   readonly hunt: HuntOptions;
+  readonly recorded: SeedRecord;
+  /** Called with the seed that has caught a mutant. */
+  readonly onCatch: (name: string, seed: number) => void;
   readonly workers: number;
   readonly hangsAfterMs: number;
   readonly verbose: boolean;
@@ -28,16 +43,21 @@ export interface MutantsOptions {
 }
 
 /** @returns the exit code */
-export async function huntAll(names: readonly string[], options: MutantsOptions): Promise<number> {
-  const { hunt, workers, hangsAfterMs, verbose, print } = options;
-  const queue = [...names];
+export async function huntAll(chosen: readonly Experiment[], options: MutantsOptions): Promise<number> {
+  const { hunt, recorded, workers, hangsAfterMs, verbose, print } = options;
+  const queue = groupByControl(chosen, options);
   const failed: string[] = [];
   let totalCpuMs = 0;
+  let stale = 0;
   const work = async (): Promise<void> => {
     let worker: ChildProcess | undefined;
-    for (let name = queue.shift(); name !== undefined; name = queue.shift()) {
-      worker ??= fork(fileURLToPath(new URL("main-mutants-worker.js", import.meta.url)));
-      const response = await request(worker, { ...hunt, name }, hangsAfterMs);
+    for (const name of takeGroups(queue)) {
+      worker ??= startWorker();
+      const response = await request(
+        worker,
+        { ...hunt, name, recordedSeed: recorded.get(name) },
+        hangsAfterMs,
+      );
       if (response.kind === "exited") {
         worker = undefined;
         failed.push(name);
@@ -46,7 +66,9 @@ export async function huntAll(names: readonly string[], options: MutantsOptions)
       }
       const { result, cpuMs } = response;
       totalCpuMs += cpuMs;
-      if (result.outcome !== "caught") failed.push(name);
+      if (result.outcome === "caught" && result.first !== undefined) options.onCatch(name, result.first.seed);
+      else failed.push(name);
+      if (result.tried > result.catches) stale += 1;
       if (result.first !== undefined && (verbose || result.outcome === "broken")) print(result.first.report);
       print(`mutant ${name}: ${describe(result, cpuMs, hunt)}`);
       for (const warning of warningsOf(result)) print(`  warning: ${warning}`);
@@ -55,9 +77,32 @@ export async function huntAll(names: readonly string[], options: MutantsOptions)
   };
   await Promise.all(Array.from({ length: workers }, work));
   if (failed.length > 0) print(`failed: ${failed.join(", ")}`);
+  if (stale > 0 && recorded.size > 0)
+    print(`${stale} hunts needed a second seed; --record updates the first`);
   print(`${Math.round(totalCpuMs / 1000)} s of CPU time`);
-  print(`${names.length - failed.length} passed, ${failed.length} failed`);
+  print(`${chosen.length - failed.length} passed, ${failed.length} failed`);
   return failed.length === 0 ? 0 : 1;
+}
+
+function startWorker(): ChildProcess {
+  const file = fileURLToPath(new URL("main-mutants-worker.js", import.meta.url));
+  return fork(file, { execArgv: [...workerFlags, ...process.execArgv] });
+}
+
+/** Groups the mutants whose first seeds have the same control run, so that one worker runs it once. */
+function groupByControl(chosen: readonly Experiment[], { hunt, recorded }: MutantsOptions): string[][] {
+  const groups = new Map<string, string[]>();
+  for (const experiment of chosen) {
+    const { name } = experiment;
+    const control = experiment.controlOf?.(recorded.get(name) ?? hunt.from);
+    entryOf(groups, control ?? name, () => []).push(name);
+  }
+  return [...groups.values()];
+}
+
+/** Removes one group at a time from the queue, and yields its names. */
+function* takeGroups(queue: string[][]): Generator<string> {
+  for (let group = queue.shift(); group !== undefined; group = queue.shift()) yield* group;
 }
 
 type WorkerResponse =
@@ -67,7 +112,7 @@ type WorkerResponse =
 /** Kills a worker whose run hangs inside one event. */
 function request(worker: ChildProcess, job: HuntRequest, hangsAfterMs: number): Promise<WorkerResponse> {
   return new Promise((resolve) => {
-    let seed = job.from;
+    let seed = job.recordedSeed ?? job.from;
     const end = (response: WorkerResponse): void => {
       clearTimeout(watchdog);
       worker.off("message", onMessage).off("exit", onExit);

@@ -15,7 +15,9 @@ import { type Focus, runFocused } from "./focused/run.ts";
 import { foundingExperiments } from "./founding/mutants.ts";
 import { runFounding } from "./founding/run.ts";
 import { huntAll, huntSeedsMax } from "./main-mutants.ts";
+import { readSeeds, recordUrl, writeSeeds } from "./main-seeds.ts";
 import { watchRuns } from "./main-watchdog.ts";
+import type { Experiment } from "./mutants/hunt.ts";
 import { experiments } from "./mutants/mod.ts";
 import { describeFailure, describePlan } from "./report.ts";
 import { type RunResult, runSeed } from "./run.ts";
@@ -31,9 +33,10 @@ const usage = `usage: npm run sim -- [--transactions] [--seeds N] [--from S] [--
        npm run sim -- --focus NAME [--seeds N] [--from S] [--minutes M] [--fresh N]
        npm run sim -- --convergence [--full-size] [--seeds N] [--from S] [--minutes M] [--fresh N] [--verbose]
        npm run sim -- --mutants [--only NAME,...] [--seeds N] [--from S] [--rate] [--workers N] [--verbose]
+       npm run sim -- --mutants --record [--only NAME,...] [--workers N]
        npm run sim -- --founding [--mutants] [--seeds N] [--from S]`;
 
-function main(): Promise<number> {
+async function main(): Promise<number> {
   const { values } = parseArgs({
     options: {
       seeds: { type: "string" },
@@ -48,6 +51,7 @@ function main(): Promise<number> {
       mutants: { type: "boolean" },
       only: { type: "string" },
       rate: { type: "boolean" },
+      record: { type: "boolean" },
       workers: { type: "string" },
       verbose: { type: "boolean" },
     },
@@ -57,10 +61,21 @@ function main(): Promise<number> {
   const { founding = false, rate = false, transactions = false, verbose = false } = values;
   const { convergence = false, "full-size": isFullSize = false } = values;
   if (isFullSize && !convergence) throw new Error("--full-size: needs --convergence");
+  const isRecording = values.record === true;
+  // A replay and a rate are about the seeds that they name.
+  const usesRecord = values.mutants === true && values.from === undefined && !rate;
+  if (isRecording && !usesRecord) throw new Error("--record: needs --mutants, without --from and --rate");
   if (values.mutants === true) {
     const hunt = { from, seedsMax: seeds ?? (rate ? rateSeeds : huntSeedsMax), triesAll: rate };
     const workers = positiveInteger(values.workers ?? String(availableParallelism()), "--workers");
-    return huntAll(chooseMutants(founding, values.only), { hunt, workers, hangsAfterMs, verbose, print });
+    const chosen = chooseMutants(founding, values.only);
+    const recorded = usesRecord ? readSeeds(recordUrl, print) : new Map<string, number>();
+    const updated = new Map(recorded);
+    const onCatch = (name: string, seed: number): void => void updated.set(name, seed);
+    const code = await huntAll(chosen, { hunt, recorded, onCatch, workers, hangsAfterMs, verbose, print });
+    const names = experiments.map(({ name }) => name);
+    if (isRecording) writeSeeds(recordUrl, updated, names);
+    return code;
   }
   if (founding) return searchFoundings(from, seeds ?? 300);
   const minutes = values.minutes === undefined ? undefined : Number(values.minutes);
@@ -187,12 +202,14 @@ function chooseFocus(name: string): Focus {
 }
 
 /** @param only - names, separated by commas */
-function chooseMutants(isFounding: boolean, only: string | undefined): readonly string[] {
-  const known = (isFounding ? foundingExperiments : experiments).map(({ name }) => name);
-  const chosen = only?.split(",") ?? known;
-  const unknown = chosen.find((name) => !known.includes(name));
-  if (unknown !== undefined) throw new Error(`--only: unknown mutant "${unknown}"`);
-  return chosen;
+function chooseMutants(isFounding: boolean, only: string | undefined): readonly Experiment[] {
+  const known = isFounding ? foundingExperiments : experiments;
+  if (only === undefined) return known;
+  return only.split(",").map((name) => {
+    const experiment = known.find((other) => other.name === name);
+    if (experiment === undefined) throw new Error(`--only: unknown mutant "${name}"`);
+    return experiment;
+  });
 }
 
 async function searchFoundings(from: number, seeds: number): Promise<number> {

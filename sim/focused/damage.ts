@@ -22,6 +22,8 @@ const keepServing = "all shards keep serving (R117)";
 
 type Case = (run: FocusedRun, random: Random) => Promise<void>;
 
+const withSecondBadBlock = { plan, phases: phasesOf([secondBadBlock]) };
+
 export const damage: Focus = {
   name: "damage",
   plan,
@@ -62,7 +64,7 @@ export const damage: Focus = {
           Placement.prototype.start = start;
         };
       },
-      runs: { plan, phases: phasesOf([secondBadBlock]) },
+      runs: withSecondBadBlock,
     },
     {
       name: "needed-node-withdraws",
@@ -75,7 +77,7 @@ export const damage: Focus = {
           node.withdraw();
         };
       },
-      runs: { plan, phases: phasesOf([secondBadBlock]) },
+      runs: withSecondBadBlock,
     },
   ],
 };

@@ -49,6 +49,8 @@ export const focusedExperiments: readonly Experiment[] = focuses.flatMap((focus)
     (mutant): Experiment => ({
       name: mutant.name,
       ...(mutant.stalls === undefined ? {} : { stalls: mutant.stalls }),
+      controlOf: (seed) =>
+        `${focus.name} ${focus.mutants.findIndex(({ runs }) => runs === mutant.runs)} ${seed}`,
       async run(seed, isMutated) {
         const biased = { ...focus, ...mutant.runs };
         const { violation, report } = await runFocused(biased, seed, isMutated ? { mutant } : {});

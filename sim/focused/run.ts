@@ -20,7 +20,10 @@ import { Requests } from "../workload/requests.ts";
 export interface FocusedMutant extends Omit<Mutant, "plan"> {
   /** Patches a class for the duration of a run. @returns a function that removes the patch */
   readonly install?: () => () => void;
-  /** Replaces the runs of its focus, if too few of those expose the bug. The control run has it too. */
+  /**
+   * Replaces the runs of its focus, if too few of those expose the bug. The control run has it too, and
+   * mutants with the same object share theirs.
+   */
   readonly runs?: Pick<Focus, "plan" | "phases">;
 }
 

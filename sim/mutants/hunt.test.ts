@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { InvariantError } from "#runtime";
 import { unexpectedException, Violation } from "../checker/violation.ts";
-import { type Experiment, hunt } from "./hunt.ts";
+import { type Experiment, hunt, sharingControls } from "./hunt.ts";
 
 type Failures = Readonly<Record<number, Violation>>;
 
@@ -30,6 +30,19 @@ describe("a hunt", () => {
     });
   });
 
+  it("tries the recorded seed first", async () => {
+    const result = await hunt(failing({ 2: unsafe, 9: unsafe }), { ...seeds, recordedSeed: 9 });
+    expect(result).toMatchObject({ outcome: "caught", tried: 1, first: { seed: 9 } });
+  });
+
+  it("searches every seed once if the recorded one passes, or also fails without the mutant", async () => {
+    const experiment = failing({ 4: unsafe, 9: unsafe }, { 9: unsafe });
+    const caught = { outcome: "caught", first: { seed: 4 } };
+    expect(await hunt(experiment, { ...seeds, recordedSeed: 2 })).toMatchObject({ ...caught, tried: 4 });
+    expect(await hunt(experiment, { ...seeds, recordedSeed: 9 })).toMatchObject({ ...caught, tried: 5 });
+    expect((await hunt(failing({}), { ...seeds, recordedSeed: 9 })).outcome).toBe("missed");
+  });
+
   it("misses a mutant that changes nothing", async () => {
     expect(await hunt(failing({}), seeds)).toMatchObject({ outcome: "missed", tried: 4 });
   });
@@ -51,4 +64,23 @@ describe("a hunt", () => {
     const result = await hunt(failing({ 2: unsafe, 3: unsafe }), { ...seeds, triesAll: true });
     expect(result).toMatchObject({ tried: 4, catches: 2, first: { seed: 2 } });
   });
+});
+
+it("experiments share only the control runs that are the same and have passed", async () => {
+  const controls: string[] = [];
+  const withPlan = (plan: string): Experiment => {
+    const { name, run } = failing({ 1: unsafe, 2: unsafe }, { 1: unsafe });
+    const controlOf = (seed: number): string => `${plan} ${seed}`;
+    return {
+      name,
+      controlOf,
+      run(seed, isMutated) {
+        if (!isMutated) controls.push(controlOf(seed));
+        return run(seed, isMutated);
+      },
+    };
+  };
+  for (const experiment of sharingControls(["a", "a", "b"].map(withPlan)))
+    expect(await hunt(experiment, seeds)).toMatchObject({ outcome: "caught", first: { seed: 2 } });
+  expect(controls).toEqual(["a 1", "a 2", "a 1", "b 1", "b 2"]);
 });

@@ -5,6 +5,7 @@
 import { InvariantError } from "#runtime";
 import { exceptionCheck, type Violation } from "../checker/violation.ts";
 import { productAssembly } from "../cluster/product-assembly.ts";
+import type { Plan } from "../plan.ts";
 import { describeFailure } from "../report.ts";
 import { runSeed } from "../run.ts";
 import { calmPlan } from "./calm-plan.ts";
@@ -20,6 +21,8 @@ export interface FailedRun {
 export interface Experiment extends Pick<Mutant, "name" | "stalls"> {
   /** @returns undefined if the run passed. The control run is the one that is not mutated. */
   run(seed: number, isMutated: boolean): FailedRun | undefined | Promise<FailedRun | undefined>;
+  /** Identifies the control run of a seed, if another experiment can have the same one. */
+  controlOf?(seed: number): string;
 }
 
 /** Replaces bounds of up to 90 s, which a stalled run would otherwise have to simulate. */
@@ -27,13 +30,16 @@ const waitMsMax = 6000;
 
 export function experimentOf(mutant: Mutant): Experiment {
   const { name, stalls } = mutant;
+  const planOf = (seed: number): Plan => {
+    const calm = { ...calmPlan(seed), ...(stalls === undefined ? {} : { waitMsMax }) };
+    return mutant.plan?.(calm) ?? calm;
+  };
   return {
     name,
     ...(stalls === undefined ? {} : { stalls }),
+    controlOf: (seed) => JSON.stringify(planOf(seed)),
     run(seed, isMutated) {
-      const calm = { ...calmPlan(seed), ...(stalls === undefined ? {} : { waitMsMax }) };
-      const plan = mutant.plan?.(calm) ?? calm;
-      const options = { assembly: productAssembly, adjust: () => plan };
+      const options = { assembly: productAssembly, adjust: () => planOf(seed) };
       const result = runSeed(seed, isMutated ? { ...options, mutant } : options);
       const { violation } = result;
       return (
@@ -43,9 +49,27 @@ export function experimentOf(mutant: Mutant): Experiment {
   };
 }
 
+/** @returns the same experiments, which do not repeat a control run that one of them has passed */
+export function sharingControls(experiments: readonly Experiment[]): readonly Experiment[] {
+  const passed = new Set<string>();
+  return experiments.map((experiment) => ({
+    ...experiment,
+    async run(seed, isMutated) {
+      const control = isMutated ? undefined : experiment.controlOf?.(seed);
+      if (control === undefined) return await experiment.run(seed, isMutated);
+      if (passed.has(control)) return undefined;
+      const failed = await experiment.run(seed, false);
+      if (failed === undefined) passed.add(control);
+      return failed;
+    },
+  }));
+}
+
 export interface HuntOptions {
   readonly from: number;
   readonly seedsMax: number;
+  /** The seed that caught the mutant last. It is tried before the `seedsMax` seeds, and like any of them. */
+  readonly recordedSeed?: number | undefined;
   /** Continues after the first catch, to measure the share of seeds that expose the mutant. */
   readonly triesAll?: boolean;
 }
@@ -67,14 +91,15 @@ export interface HuntResult {
  */
 export async function hunt(
   experiment: Experiment,
-  { from, seedsMax, triesAll = false }: HuntOptions,
+  options: HuntOptions,
   beforeRun: (seed: number) => Promise<void> | void = () => {},
 ): Promise<HuntResult> {
   const warnings: string[] = [];
   let first: HuntResult["first"];
   let [tried, catches] = [0, 0];
-  while (tried < seedsMax && (triesAll || first === undefined)) {
-    const seed = from + tried++;
+  for (const seed of seedsOf(options)) {
+    if (first !== undefined && options.triesAll !== true) break;
+    tried += 1;
     await beforeRun(seed);
     const failed = await experiment.run(seed, true);
     if (failed === undefined) continue;
@@ -93,6 +118,11 @@ export async function hunt(
   return first === undefined
     ? { outcome: "missed", tried, catches, warnings }
     : { outcome: "caught", tried, catches, first, warnings };
+}
+
+function* seedsOf({ from, seedsMax, recordedSeed }: HuntOptions): Generator<number> {
+  if (recordedSeed !== undefined) yield recordedSeed;
+  for (let seed = from; seed < from + seedsMax; seed++) if (seed !== recordedSeed) yield seed;
 }
 
 /** A patch that merely breaks a node makes a run fail one of these. */

@@ -29,7 +29,7 @@ import { stateMutants } from "./state-mutants.ts";
 import { storageMutants } from "./storage-mutants.ts";
 import { txnMutants } from "./txn-mutants.ts";
 
-export { hunt } from "./hunt.ts";
+export { hunt, sharingControls } from "./hunt.ts";
 export type { Mutant, MutantSite } from "./mutant.ts";
 
 export const mutants: readonly Mutant[] = [

@@ -30,6 +30,7 @@ interface Step {
 }
 
 const allAhead: Step = { of: "all machines", micros: monthMicros, forMs: 1_500, disturbs: false };
+const withAllAhead = runsWith(allAhead);
 
 export const archiveClocks: Focus = {
   name: "archive-clocks",
@@ -45,14 +46,14 @@ export const archiveClocks: Focus = {
     {
       name: "pruning-ignores-the-retention-clock",
       about: "R114: the archive's times and the archiver's wall clock suffice to prune",
-      runs: runsWith(allAhead),
+      runs: withAllAhead,
       install: () => replacing(Retention.prototype, "agedMicros", () => () => Number.POSITIVE_INFINITY),
     },
     {
       name: "bases-never-age",
       about: "R114: no base gets a reading of the retention clock, so none replaces an earlier one",
       stalls: "pruning begins",
-      runs: runsWith(allAhead),
+      runs: withAllAhead,
       install: () => replacing(Retention.prototype, "stamped", () => (index) => index),
     },
   ],

@@ -48,6 +48,8 @@ function hidingSteps(isHidden: (withinMs: number) => boolean): () => void {
   );
 }
 
+const allStep = scripted("all step");
+
 export const clocks: Focus = {
   name: "clocks",
   plan,
@@ -72,13 +74,13 @@ export const clocks: Focus = {
     {
       name: "step-trims-history",
       about: "R113: versions age by the wall clock alone",
-      runs: scripted("all step"),
+      runs: allStep,
       install: () => hidingSteps((withinMs) => withinMs === historyMs),
     },
     {
       name: "step-expires-records",
       about: "R113: idempotency records age by the wall clock alone",
-      runs: scripted("all step"),
+      runs: allStep,
       install: () => hidingSteps((withinMs) => withinMs < historyMs),
     },
     {

@@ -10,6 +10,8 @@ const under = (...kinds: readonly string[]): NonNullable<FocusedMutant["runs"]> 
   phases: phasesWith(kinds),
 });
 
+const withoutLoad = under();
+
 const keepsAll: Requester = { beginWait: () => true };
 
 /** Replaces the requester of each request that the router admits. */
@@ -60,7 +62,7 @@ export const mutants: readonly FocusedMutant[] = [
   {
     name: "election-has-the-small-budget",
     about: "R111: the budget of a long outage applies from its start",
-    runs: under(),
+    runs: withoutLoad,
     node: ({ router: { context } }) => {
       const budgetOf = context.inFlight.waitBudget.bind(context.inFlight);
       context.inFlight.waitBudget = () => budgetOf("long");
@@ -69,7 +71,7 @@ export const mutants: readonly FocusedMutant[] = [
   {
     name: "long-outage-has-no-budget",
     about: "R111: any number of calls wait for a shard, however long it is unavailable",
-    runs: under(),
+    runs: withoutLoad,
     node: ({ router: { context } }) => {
       const budgetOf = context.inFlight.waitBudget.bind(context.inFlight);
       context.inFlight.waitBudget = () => budgetOf("short");
@@ -90,7 +92,7 @@ export const mutants: readonly FocusedMutant[] = [
   {
     name: "watch-ends-with-one-shard",
     about: "R111: a plain watch ends when one of its shards is unavailable",
-    runs: under(),
+    runs: withoutLoad,
     stalls: "the watch names the shard",
     node: ({ router }) => {
       const watch = router.watch.bind(router);
