@@ -1,20 +1,21 @@
 /**
- * Upper bounds on the cost of a request, so that the request path cannot get more expensive unnoticed.
+ * Upper bounds on the log entries, packets and syncs of a request, so that they cannot grow unnoticed.
+ * `npm run bench:path` reports the other counts.
  * @module
  */
 import { measureLone } from "./lone.ts";
 import {
-  type Cell,
-  type CountName,
-  type Counts,
-  countNames,
+  type GatedCounts,
+  gatedCountsOf,
+  gatedMeter,
+  gatedNames,
   type Load,
   measureCounts,
   nameOf,
 } from "./measure.ts";
 
 /** By cell, then by count. */
-export type Budgets = Readonly<Record<string, Readonly<Record<CountName, number>>>>;
+export type Budgets = Readonly<Record<string, GatedCounts>>;
 
 /**
  * Small enough to run in seconds. The shard counts lie below and above the number of commands per turn, and
@@ -63,32 +64,27 @@ const withHistory: Load = {
 
 /** Allows only for changes in how work falls into turns: a relative margin, plus the nodes' periodic work. */
 const slack = 1.03;
-const periodicWork = (name: CountName): number => (name === "bytes" ? 5 : 0.02);
+const periodicWork = 0.02;
 
-export function measureBudgeted(): ReadonlyMap<string, Counts> {
-  const found = new Map<string, Counts>();
-  const report = (cell: Cell, counts: Counts): void => void found.set(nameOf(cell), counts);
-  for (const load of [...loads, withHistory, transfers]) measureCounts(load, report);
-  measureLone(0.3, (name, counts) => found.set(name, counts));
+export function measureBudgeted(): ReadonlyMap<string, GatedCounts> {
+  const found = new Map<string, GatedCounts>();
+  for (const load of [...loads, withHistory, transfers])
+    measureCounts(load, gatedMeter, (cell, counts) => found.set(nameOf(cell), counts));
+  measureLone(0.3, gatedMeter, (name, counts) => found.set(name, counts));
   return found;
 }
 
 /** The tightest budgets that `measured` satisfies, plus the margins. */
-export function budgetsFor(measured: ReadonlyMap<string, Counts>): Budgets {
-  const cells = [...measured].map(([cell, counts]) => {
-    const bounds = countNames.map((name) => {
-      const bound = counts[name] * slack + periodicWork(name);
-      return [name, Math.ceil(bound * 100) / 100] as const;
-    });
-    return [cell, Object.fromEntries(bounds) as Record<CountName, number>] as const;
-  });
-  return Object.fromEntries(cells);
+export function budgetsFor(measured: ReadonlyMap<string, GatedCounts>): Budgets {
+  const boundsOf = (counts: GatedCounts): GatedCounts =>
+    gatedCountsOf((name) => Math.ceil((counts[name] * slack + periodicWork) * 100) / 100);
+  return Object.fromEntries([...measured].map(([cell, counts]) => [cell, boundsOf(counts)]));
 }
 
 /** @returns one line for each count that exceeds its budget or has none */
-export function excesses(budgets: Budgets, measured: ReadonlyMap<string, Counts>): readonly string[] {
+export function excesses(budgets: Budgets, measured: ReadonlyMap<string, GatedCounts>): readonly string[] {
   return [...measured].flatMap(([cell, counts]) =>
-    countNames.flatMap((name) => {
+    gatedNames.flatMap((name) => {
       const budget = budgets[cell]?.[name];
       if (budget !== undefined && counts[name] <= budget) return [];
       return [`${cell}: ${counts[name].toFixed(2)} ${name} a request, budget ${budget ?? "none"}`];

@@ -81,9 +81,11 @@ export class PathCluster {
     return this.#loops[0]?.nowMs() ?? 0;
   }
 
-  /** Runs one iteration of each node's event loop. */
-  turn(): void {
-    for (const loop of this.#loops) loop.turn();
+  /** Runs one iteration of each node's event loop. @returns whether any has run a callback */
+  turn(): boolean {
+    let hasRun = false;
+    for (const loop of this.#loops) if (loop.turn()) hasRun = true;
+    return hasRun;
   }
 
   /** Like `turn`, and charges the process's CPU time to the member whose event loop is running. */

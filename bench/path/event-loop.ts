@@ -57,8 +57,8 @@ export class EventLoop implements Clock {
     this.#arrivals.push({ atPoll: this.#poll + polls, run });
   }
 
-  /** Runs one iteration. */
-  turn(): void {
+  /** Runs one iteration. @returns whether it has run a callback */
+  turn(): boolean {
     this.#poll += 1;
     this.#isBlocked = this.#immediates.length === 0;
     this.#timers.advance(this.#pollMs);
@@ -73,6 +73,7 @@ export class EventLoop implements Clock {
     const immediates = this.#immediates;
     this.#immediates = [];
     for (const run of immediates) run();
+    return !this.#isBlocked;
   }
 
   #wake(cause: "timer" | "io"): void {

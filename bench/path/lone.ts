@@ -3,8 +3,7 @@ import { type Random, seededRandom } from "#runtime";
 import { drawArrivals } from "../scenarios/service/arrivals.ts";
 import { Clients, type Operation, type Scheduled } from "./clients.ts";
 import { PathCluster } from "./cluster.ts";
-import { Counters } from "./counters.ts";
-import { type Counts, countsPer } from "./measure.ts";
+import type { Meter } from "./measure.ts";
 
 const gapMs = 10;
 /** Requests visit the shards in turn, so a group has quiesced again before its next one. */
@@ -27,8 +26,11 @@ interface Row {
  * The counts include the nodes' periodic work, and the work that follows a response. The row `idle` shows the
  * former for one gap.
  */
-export function measureLone(syncMs: number, report: (name: string, counts: Counts) => void): void {
-  const counters = new Counters();
+export function measureLone<T>(
+  syncMs: number,
+  meter: Meter<T>,
+  report: (name: string, counts: T) => void,
+): void {
   const measure = (shards: number, rowsOf: (clients: Clients) => readonly Row[]): void => {
     const cluster = new PathCluster({ shards, syncMs });
     const clients = new Clients(cluster, keys, seededRandom("path/clients"), timeoutMs);
@@ -41,17 +43,13 @@ export function measureLone(syncMs: number, report: (name: string, counts: Count
       const count = requests.length === 0 ? durationMs / gapMs : requests.length;
       report(
         name,
-        countsPer(count, cluster, counters, () => clients.runScheduled(requests, durationMs)),
+        meter(count, cluster, () => clients.runScheduled(requests, durationMs)),
       );
     }
     cluster.close();
   };
-  try {
-    measure(loneShards, (clients) => loneRows(clients.keyOfEachShard()));
-    measure(serviceShards, () => [serviceRow(100, 2_000), serviceRow(1_000, 600)]);
-  } finally {
-    counters.remove();
-  }
+  measure(loneShards, (clients) => loneRows(clients.keyOfEachShard()));
+  measure(serviceShards, () => [serviceRow(100, 2_000), serviceRow(1_000, 600)]);
 }
 
 function loneRows(shardKeys: readonly number[]): readonly Row[] {

@@ -10,7 +10,15 @@ import { count, counts, positive, someOf } from "../arguments.ts";
 import { budgetsFor, measureBudgeted } from "./budgets.ts";
 import { type Operation, operations, type Routing, routings } from "./clients.ts";
 import { measureLone } from "./lone.ts";
-import { type Counts, type Load, measureCounts, measureCpu, measureProfile, nameOf } from "./measure.ts";
+import {
+  type Counts,
+  type Load,
+  measureCounts,
+  measureCpu,
+  measureProfile,
+  nameOf,
+  withFullMeter,
+} from "./measure.ts";
 import { operationBudgetsFor } from "./operation-budgets.ts";
 import { measureOperationCosts } from "./operations.ts";
 import { measureRoundTrips } from "./round-trips.ts";
@@ -88,7 +96,7 @@ function runScale(settings: Settings, nodes: readonly number[]): void {
 
 function runLone({ syncMs }: Settings): void {
   const rows = new Map<string, Counts>();
-  measureLone(syncMs, (name, counts) => rows.set(name, counts));
+  withFullMeter((meter) => measureLone(syncMs, meter, (name, counts) => rows.set(name, counts)));
   process.stdout.write(`\n${loneTable([...rows])}\n`);
 }
 
@@ -127,8 +135,10 @@ async function run(settings: Settings): Promise<void> {
   const rows: PathRow[] = [];
   for (const load of loads) {
     const counted = { ...load, requests: Math.min(load.requests, countedMax) };
-    measureCounts(counted, (cell, counts) =>
-      rows.push({ cell, counts, cpuMicros: micros.get(nameOf(cell)) }),
+    withFullMeter((meter) =>
+      measureCounts(counted, meter, (cell, counts) =>
+        rows.push({ cell, counts, cpuMicros: micros.get(nameOf(cell)) }),
+      ),
     );
   }
   process.stdout.write(`\n${pathTable(rows)}\n`);

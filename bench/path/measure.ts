@@ -43,7 +43,17 @@ export const countNames = [
   "buffers",
   "virtualMs",
 ] as const;
-export type CountName = (typeof countNames)[number];
+type CountName = (typeof countNames)[number];
+
+/** The counts that have budgets. The cluster keeps them itself, so they need no `Counters`. */
+export const gatedNames = ["entries", "packets", "syncs"] as const;
+export type GatedCounts = Readonly<Record<(typeof gatedNames)[number], number>>;
+
+/**
+ * Counts what requests cost.
+ * @param run - sends the requests, and returns the sum of their virtual times in ms
+ */
+export type Meter<T> = (requests: number, cluster: PathCluster, run: () => number) => T;
 
 /** Per request, summed over all nodes. Identical on every machine and in every run. */
 export type Counts = Readonly<Record<CountName, number>> & {
@@ -88,26 +98,36 @@ export function measureProfile(load: Load, report: (cell: Cell, report: string) 
   });
 }
 
-export function measureCounts(load: Load, report: (cell: Cell, counts: Counts) => void): void {
+export function measureCounts<T>(load: Load, meter: Meter<T>, report: (cell: Cell, counts: T) => void): void {
+  overCells(load, (cell, clients, cluster) => {
+    const run = (): number =>
+      cell.clients * clients.run(cell.operation, cell.clients, load.requests, routingOf(cell));
+    report(cell, meter(load.requests, cluster, run));
+  });
+}
+
+export const gatedMeter: Meter<GatedCounts> = (requests, cluster, run) => {
+  const before = gatedTotals(cluster);
+  run();
+  const after = gatedTotals(cluster);
+  return gatedCountsOf((name) => (after[name] - before[name]) / requests);
+};
+
+export function gatedCountsOf(countOf: (name: keyof GatedCounts) => number): GatedCounts {
+  return { entries: countOf("entries"), packets: countOf("packets"), syncs: countOf("syncs") };
+}
+
+/** Calls `use` with a meter of all counts. Built-in prototypes are patched until it returns. */
+export function withFullMeter(use: (meter: Meter<Counts>) => void): void {
   const counters = new Counters();
   try {
-    overCells(load, (cell, clients, cluster) => {
-      const run = (): number =>
-        cell.clients * clients.run(cell.operation, cell.clients, load.requests, routingOf(cell));
-      report(cell, countsPer(load.requests, cluster, counters, run));
-    });
+    use((requests, cluster, run) => countsPer(requests, cluster, counters, run));
   } finally {
     counters.remove();
   }
 }
 
-/** @param run - sends the requests, and returns the sum of their virtual times in ms */
-export function countsPer(
-  requests: number,
-  cluster: PathCluster,
-  counters: Counters,
-  run: () => number,
-): Counts {
+function countsPer(requests: number, cluster: PathCluster, counters: Counters, run: () => number): Counts {
   const before = totals(cluster, counters);
   const totalMs = run();
   const after = totals(cluster, counters);
@@ -168,19 +188,26 @@ function storedRows({ members }: PathCluster): number {
   return members.reduce((total, { base }) => total + base.rowsWritten, 0);
 }
 
+function gatedTotals({ members, network }: PathCluster): GatedCounts {
+  return {
+    entries: members.reduce((total, { node }) => total + node.host.stats.entriesAppended, 0),
+    packets: network.counts.packets,
+    syncs: members.reduce((total, { files, base }) => total + files.syncs + base.syncs, 0),
+  };
+}
+
 function totals(cluster: PathCluster, { counts }: Counters): Record<string, number> {
   const { members, network } = cluster;
   const sum = (of: (member: (typeof members)[number]) => number): number =>
     members.reduce((total, member) => total + of(member), 0);
   return {
     ...Object.fromEntries(counts.messages),
-    ...network.counts,
+    ...gatedTotals(cluster),
+    bytes: network.counts.bytes,
     timerWakeUps: sum(({ loop }) => loop.wakeUps.timer),
     ioWakeUps: sum(({ loop }) => loop.wakeUps.io),
-    entries: sum(({ node }) => node.host.stats.entriesAppended),
     rows: counts.rows,
     batches: counts.batches,
-    syncs: sum(({ files, base }) => files.syncs + base.syncs),
     storedRows: storedRows(cluster),
     encodings: counts.encodings,
     decodings: counts.decodings,

@@ -17,12 +17,13 @@ it("each operation gives right results, and costs no more than its budget", {
   expect(above, advice).toEqual([]);
 });
 
-it("a budget accepts lower counts, and rejects one more entry and an unknown operation", () => {
+it("a budget accepts lower counts and any that it does not gate, and rejects one more entry and an unknown operation", () => {
   const costs: Costs = { entries: 3, packets: 20, calls: 3, seeks: 0, virtualMs: 2 };
   const budgets = operationBudgetsFor(new Map([["lease", costs]]));
   const check = (row: string, entries: number): readonly string[] =>
     operationExcesses(budgets, new Map([[row, { ...costs, entries }]]));
   expect(check("lease", 1)).toEqual([]);
   expect(check("lease", 4)).toEqual(["lease: 4.0 entries a call, budget 3.6"]);
+  expect(operationExcesses(budgets, new Map([["lease", { ...costs, seeks: 9, virtualMs: 9 }]]))).toEqual([]);
   expect(check("lock", 3)).toContain("lock: 3.0 entries a call, budget none");
 });

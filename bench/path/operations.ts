@@ -11,7 +11,7 @@ import { type Member, PathCluster } from "./cluster.ts";
 import { Served } from "./served.ts";
 
 export const costNames = ["entries", "packets", "calls", "seeks", "virtualMs"] as const;
-export type CostName = (typeof costNames)[number];
+type CostName = (typeof costNames)[number];
 
 /** Per call. An entry counts once, and not for each replica. */
 export type Costs = Readonly<Record<CostName, number>>;
@@ -130,6 +130,6 @@ function entriesOf(members: readonly Member[]): number {
   return [...lastIndexes.values()].reduce((sum, index) => sum + index, 0);
 }
 
-export function costsOf(costOf: (name: CostName) => number): Costs {
+function costsOf(costOf: (name: CostName) => number): Costs {
   return Object.fromEntries(costNames.map((name) => [name, costOf(name)])) as Record<CostName, number>;
 }

@@ -57,7 +57,8 @@ export class Served {
       for (let i = 0; i < realTurns; i++) await realTurn();
       if (isSettled) return await work;
       invariant(this.#cluster.nowMs < untilMs, `a call ends within ${settleMsMax} ms`);
-      this.#cluster.turn();
+      // An iteration without a callback settles no promise.
+      while (!this.#cluster.turn());
     }
   }
 
