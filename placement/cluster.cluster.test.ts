@@ -128,17 +128,17 @@ describe("node failures", () => {
     h.run(2_000);
     const gone = [...h.nodes.values()].find((node) => node !== h.leader())?.name ?? "";
     h.crash(gone);
-    h.until("suspect", () => {
+    h.poll("suspect", () => {
       const { items } = h.adminOk<{ items: { name: string; liveness: string }[] }>("nodes.list");
       return items.find((node) => node.name === gone)?.liveness === "suspect";
     });
-    h.until("other leaders", () => {
+    h.poll("other leaders", () => {
       const { items } = h.adminOk<{ items: ShardBody[] }>("shards.list");
       return items.every((shard) => shard.health === "under_replicated" && shard.leader !== gone);
     });
     expect(h.adminOk<{ can_lose: { nodes: number } }>("cluster.get").can_lose.nodes).toBe(0);
     h.start(gone);
-    h.until(
+    h.poll(
       "healthy and even",
       () => {
         const { items } = h.adminOk<{ items: ShardBody[] }>("shards.list");

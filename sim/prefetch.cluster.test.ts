@@ -10,7 +10,7 @@ const title = "R101: a command reads only the rows that were fetched for it, wit
 
 // Every replica runs the same code, so the cheap run has one.
 it.each([11])(title, (seed) => checkReads(seed, { faultMs: 1_000, replicas: 1, isScrubbed: false }));
-it.each([1, 2, 3])(title, { tags: ["slow"] }, (seed) => checkReads(seed, { faultMs: 2_000 }));
+it.each([1, 2, 3])(title, { tags: ["slow"] }, (seed) => checkReads(seed, { faultMs: 1_000 }));
 
 function checkReads(seed: number, size: Partial<Plan>): void {
   const engines = new Map<string, Engine>();

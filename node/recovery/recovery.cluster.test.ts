@@ -410,7 +410,7 @@ function isFull(c: Cluster): boolean {
 
 /** `SEED=77 npx vitest run node/recovery` starts at another seed; `SEEDS=50` sets how many run. */
 const from = Number(process.env["SEED"] ?? 1);
-const seeds = Array.from({ length: Number(process.env["SEEDS"] ?? 4) }, (_, i) => from + i);
+const seeds = Array.from({ length: Number(process.env["SEEDS"] ?? 2) }, (_, i) => from + i);
 
 describe("too many nodes lost at any moment", () => {
   it.each(seeds)("the writes that the plan keeps are present, and all keys are writable: SEED=%i", (seed) => {

@@ -77,9 +77,8 @@ describe("values beyond 1 MiB (R29)", () => {
     expect(small).toBeGreaterThan(20);
   });
 
-  it("R42: on slow links many clients do not collapse the throughput, and no leader is presumed dead", {
-    tags: ["slow"],
-  }, () => {
+  it("R42: on slow links many clients do not collapse the throughput, and no leader is presumed dead", () => {
+    const value = Buffer.alloc(mebibyte, "x");
     const through = (clients: number): { written: number; elections: number } => {
       const c = new TestCluster(names, { shards: 4, replicas: 3, partition: "hash" });
       // Placement must have quiesced. While it is active, its leader can lose its quorum on such links.
@@ -93,7 +92,7 @@ describe("values beyond 1 MiB (R29)", () => {
       const write = (n: number): void => {
         c.write(
           `key/${n}`,
-          Buffer.alloc(mebibyte, "x"),
+          value,
           ({ kind }) => {
             if (kind === "put") written += 1;
             c.clock.after(kind === "put" ? 0 : 200, () => write(n));
@@ -113,22 +112,21 @@ describe("values beyond 1 MiB (R29)", () => {
     expect(many.elections).toBe(0);
   });
 
-  it.each([0, 148, 185])(
+  it.each([0, 148, 185].slice(0, Number(process.env["SEEDS"] ?? 1)))(
     "R42: the largest value gets through busy nodes within its timeout: %i ms after the start",
-    { tags: ["slow"] },
     (afterMs) => {
       const c = new TestCluster(names, { shards: 4, replicas: 3, partition: "hash" });
       c.clock.advance(afterMs);
       c.network.setDefaultLink({ bytesPerMs: 12_500 });
       const nodes = [...c.nodes.values()];
-      const sizes = { small: 100, middle: mebibyte / 8, largest: mebibyte };
+      const values = { small: bytesOf(100), middle: bytesOf(mebibyte / 8), largest: bytesOf(mebibyte) };
       const outcomes = { small: [] as string[], middle: [] as string[], largest: [] as string[] };
-      const write = (size: keyof typeof sizes, n: number): void => {
+      const write = (size: keyof typeof values, n: number): void => {
         const onOutcome = ({ kind }: { readonly kind: string }): void => {
           outcomes[size].push(kind);
           write(size, n);
         };
-        c.write(`${size}/${n}`, Buffer.alloc(sizes[size], "x"), onOutcome, nodes[n % nodes.length]);
+        c.write(`${size}/${n}`, values[size], onOutcome, nodes[n % nodes.length]);
       };
       for (let n = 0; n < 24; n++) write("middle", n);
       for (let n = 0; n < 3; n++) write("small", n);

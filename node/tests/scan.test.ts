@@ -1,6 +1,7 @@
 // @module-tag slow
 import { describe, expect, it } from "vitest";
-import { executeOps, type RangeDeleteOutcome, type ScanIntent, type ScanOutcome } from "#router/routing";
+import { emptyTxn } from "#proto";
+import type { RangeDeleteOutcome, ScanIntent, ScanOutcome, TxnOutcome } from "#router/routing";
 import { TestCluster } from "../testing/cluster.ts";
 
 const none: Uint8Array = new Uint8Array(0);
@@ -28,17 +29,15 @@ class Cluster extends TestCluster {
   }
 
   putAll(keyspace: string, keys: readonly string[], kind: "put" | "delete" = "put"): void {
-    let open = keys.length;
-    for (const key of keys) {
-      const operation =
-        kind === "put" ? { kind, value: Buffer.from(`of ${key}`), contentType: "text/plain" } : { kind };
-      const ops = [{ ...operation, key: Buffer.from(key) }];
-      executeOps(this.any.router, { keyspace, ops, timeoutMs: 10_000 }, (outcome) => {
-        if (outcome.kind === "failed") throw new Error(outcome.detail);
-        open -= 1;
-      });
+    const ops = keys.map((key) => ({
+      ...(kind === "put" ? { kind, value: Buffer.from(`of ${key}`), contentType: "text/plain" } : { kind }),
+      key: Buffer.from(key),
+    }));
+    for (let at = 0; at < ops.length; at += 500) {
+      const intent = { keyspace, txn: { ...emptyTxn, then: ops.slice(at, at + 500) }, timeoutMs: 10_000 };
+      const outcome = this.wait<TxnOutcome>("the writes", (done) => this.any.router.execute(intent, done));
+      expect(outcome.kind).toBe("applied");
     }
-    this.until(`${keys.length} writes`, () => open === 0);
   }
 
   shardsOf(keyspace: string): readonly number[] {

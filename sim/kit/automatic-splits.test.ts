@@ -32,7 +32,12 @@ class Fixture implements AsyncDisposable {
 
   constructor(cluster: TestCluster) {
     this.cluster = cluster;
-    this.kv = cluster.client().keyspace("r");
+    this.kv = this.client();
+  }
+
+  /** A shard samples one key of a batch, so this client sends each request alone. */
+  client(urls: string | readonly string[] = this.cluster.nodes.map(({ url }) => url)): Kvorum {
+    return this.cluster.client({ urls, batching: false }).keyspace("r");
   }
 
   static async start(settings: object = {}): Promise<Fixture> {
@@ -57,11 +62,29 @@ class Fixture implements AsyncDisposable {
     return JSON.parse(text);
   }
 
-  /** Makes about 40 requests per second. Any failure fails the test. */
+  /** Makes about 40 requests per second, ten at a time. Any failure fails the test. */
   async load(seconds: number, request: Request): Promise<void> {
     for (let quarter = 0; quarter < 4 * seconds; quarter++) {
-      for (let i = 0; i < 10; i++) await request(this.kv, this.#random, this.#requests++);
-      await this.cluster.advance(220);
+      await Promise.all(Array.from({ length: 10 }, () => request(this.kv, this.#random, this.#requests++)));
+      await this.cluster.advance(240);
+    }
+  }
+
+  /** Writes until the shard has split, and expects three parts with similar shares of those writes. */
+  async expectThirds(draw: (random: Random, number: number) => string): Promise<void> {
+    const keys: string[] = [];
+    await this.load(9, (kv, random, number) => {
+      const key = draw(random, number);
+      keys.push(key);
+      return kv.put(key, "v");
+    });
+    const boundaries = await this.boundaries();
+    expect(boundaries).toHaveLength(2);
+    const parts = keys.map((key) => boundaries.filter((boundary) => boundary <= key).length);
+    for (const part of [0, 1, 2]) {
+      const share = parts.filter((other) => other === part).length / keys.length;
+      expect(share, `part ${part}`).toBeGreaterThan(0.1);
+      expect(share, `part ${part}`).toBeLessThan(0.45);
     }
   }
 
@@ -115,23 +138,17 @@ describe("a shard splits by load", () => {
 
   it("with Zipf's distribution, by the requests and not by the keys", async () => {
     await using fixture = await Fixture.start();
-    // A rate is reported in steps of 5 a second, which are too coarse for the usual load.
-    await fixture.load(24, (kv, random) =>
-      Promise.all(Array.from({ length: 4 }, () => kv.put(padded(zipf(random, 10_000)), "v"))),
-    );
-    expect(await fixture.shards()).toHaveLength(3);
-    await fixture.expectSpread(0.45);
+    await fixture.expectThirds((random) => padded(zipf(random, 10_000)));
   });
 
   it("with one hot prefix, inside that prefix", async () => {
     await using fixture = await Fixture.start();
-    await fixture.load(24, (kv, random) => {
+    await fixture.expectThirds((random) => {
       const tenant = random.chance(0.9) ? 5 : random.below(10);
-      return kv.put(`tenant-${tenant}/${padded(random.below(10_000))}`, "v");
+      return `tenant-${tenant}/${padded(random.below(10_000))}`;
     });
     const inside = expect.stringMatching(/^tenant-5\/\d+$/);
     expect(await fixture.boundaries()).toEqual([inside, inside]);
-    await fixture.expectSpread(0.45);
   });
 
   it("with a key that has half of the load, around that key and then no further", async () => {
@@ -143,16 +160,15 @@ describe("a shard splits by load", () => {
 
   it("with batches, whose operations need not stay together", async () => {
     await using fixture = await Fixture.start();
-    const put = (kv: Kvorum, random: Random) => kv.put(padded(random.below(10_000)), "v");
-    await fixture.load(9, (kv, random) => Promise.all(Array.from({ length: 8 }, () => put(kv, random))));
+    const put = (random: Random) => op.put(padded(random.below(10_000)), "v");
+    await fixture.load(9, (kv, random) => kv.batch(Array.from({ length: 4 }, () => put(random))));
     expect(await fixture.shards()).toHaveLength(3);
   });
 
   it("with ascending keys under several prefixes, between the prefixes", async () => {
     await using fixture = await Fixture.start();
-    await fixture.load(24, (kv, random, number) => kv.put(`log-${random.below(3)}/${padded(number)}`, "v"));
+    await fixture.expectThirds((random, number) => `log-${random.below(3)}/${padded(number)}`);
     expect(await fixture.boundaries()).toEqual(["log-1/", "log-2/"]);
-    await fixture.expectSpread(0.45);
   });
 
   it("with several collections, between them", async () => {
@@ -208,7 +224,7 @@ describe("a shard does not split by load", () => {
     await using fixture = await Fixture.start();
     const [shard] = await fixture.shards();
     const leader = fixture.cluster.nodes.find(({ name }) => name === shard?.leader);
-    const kv = fixture.cluster.client({ urls: leader?.url ?? "" }).keyspace("r");
+    const kv = fixture.client(leader?.url ?? "");
     await fixture.load(9, (_, random) =>
       random.chance(0.3) ? kv.scan({ prefix: "k" }).toArray() : kv.put(`k${random.below(20)}`, "v"),
     );
@@ -219,7 +235,7 @@ describe("a shard does not split by load", () => {
     await using fixture = await Fixture.start();
     const [shard] = await fixture.shards();
     const follower = fixture.cluster.nodes.find(({ name }) => name !== shard?.leader);
-    const kv = fixture.cluster.client({ urls: follower?.url ?? "" }).keyspace("r");
+    const kv = fixture.client(follower?.url ?? "");
     await fixture.load(9, async (_, random) => {
       const accounts = [random.below(500) * 2, random.below(500) * 2 + 1].map(padded);
       for (const account of accounts) await kv.get(account);

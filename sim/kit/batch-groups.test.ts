@@ -5,8 +5,10 @@ import { type Kvorum, KvorumError } from "#client";
 import { seededRandom } from "#runtime";
 import { startTestCluster, type TestCluster } from "./mod.ts";
 
-/** `SEED=7` replays one seed; `SEED=1-200` runs a range. */
-const [first = 1, last = first] = (process.env["SEED"] ?? "1-2").split("-").map(Number);
+/** `SEED=7` replays one seed; `SEED=1-200` or `SEEDS=200` runs a range. */
+const [first = 1, last = first] = (process.env["SEED"] ?? `1-${process.env["SEEDS"] ?? 1}`)
+  .split("-")
+  .map(Number);
 const seeds = Array.from({ length: last - first + 1 }, (_, i) => first + i);
 
 const entries = (count: number, value: string): [string, string][] =>

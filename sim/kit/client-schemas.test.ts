@@ -42,7 +42,7 @@ let kv: Kvorum;
 let warnings: string[];
 
 beforeAll(async () => {
-  cluster = await startTestCluster({ nodes: 1, shards: 1, seed: 1 });
+  cluster = await startTestCluster({ nodes: 1, partition: "range", seed: 1 });
 });
 afterAll(() => cluster[Symbol.asyncDispose]());
 beforeEach(async () => {

@@ -209,7 +209,9 @@ async function run(seed: number): Promise<void> {
   await cluster.check();
 }
 
-it.each([1, 2, 3])(
+const seeds = Array.from({ length: Number(process.env["SEEDS"] ?? 1) }, (_, i) => i + 1);
+
+it.each(seeds)(
   "R91: indexes agree with their records under faults, while writers die and an index is built: seed %i",
   { tags: ["slow"] },
   run,

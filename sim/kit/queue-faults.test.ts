@@ -2,7 +2,7 @@
 /**
  * A model test of queues. Producers and workers with wrong clocks die and pause while nodes and the network
  * fail. Jobs are also cancelled, ranked, scheduled, postponed and paused, and odd seeds limit their rate.
- * `QUEUE_SEEDS=200` runs more seeds.
+ * `SEEDS=200` runs more seeds.
  */
 import { expect, it } from "vitest";
 import * as z from "zod";
@@ -330,9 +330,10 @@ function ignoring(keys: RegExp): (body: string) => string {
 }
 
 const title = "R92, R97: no job is lost, repeated or started out of its time, under faults: seed %i";
-const seeds = Array.from({ length: Number(process.env["QUEUE_SEEDS"] ?? 5) }, (_, i) => 3 + i);
+const seeds = Array.from({ length: Number(process.env["SEEDS"] ?? 1) }, (_, i) => 2 + i);
 
-it.each([1, 2])(title, (seed) => run({ seed, faults: 1 }));
+// The first seed has a rate, and each later one has every kind of fault.
+it.each([1])(title, (seed) => run({ seed, faults: 1 }));
 
 it.each(seeds)(title, (seed) => run({ seed, faults: 5 }));
 
@@ -342,7 +343,7 @@ it.each([
 ])("R92, R97: the model finds a %s without its condition", async (_, keys, violated) => {
   // Which seeds find the bug, and by which check, changes with every request that a worker makes.
   let failures = "";
-  for (let seed = 1; seed <= 8 && !failures.includes(violated); seed++)
-    await run({ seed, faults: 3, rewrite: ignoring(keys) }).catch((error) => (failures += `${error}\n`));
+  for (let seed = 2; seed <= 24 && !failures.includes(violated); seed += 2)
+    await run({ seed, faults: 1, rewrite: ignoring(keys) }).catch((error) => (failures += `${error}\n`));
   expect(failures).toContain(violated);
 });

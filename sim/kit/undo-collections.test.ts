@@ -258,22 +258,21 @@ it("R99: beyond one round, a skipped record keeps its transaction too", async ()
   const own = large.client({ timeout: "60s" });
   await own.admin.changeKeyspace("default", { history_ms: 3_600_000 });
   const users = own.collection("users", { codec, indexes: { email } });
-  const writeAll = async (action: string): Promise<void> => {
-    for (let first = 0; first < 3_200; first += 100) {
-      const ids = Array.from({ length: 100 }, (_, i) => `${first + i}`);
-      const write = (tx: Tx) => Promise.all(ids.map((id) => users.in(tx).put(id, { email: action + id })));
-      await own.transaction(write, { action });
-    }
+  const writeHundred = async (action: string, first: number): Promise<void> => {
+    const ids = Array.from({ length: 100 }, (_, i) => `${first + i}`);
+    const write = (tx: Tx) => Promise.all(ids.map((id) => users.in(tx).put(id, { email: action + id })));
+    await own.transaction(write, { action });
   };
-  await writeAll("old");
-  await writeAll("new");
+  for (const first of [0, 900]) await writeHundred("old", first);
+  for (let first = 0; first < 3_200; first += 100) await writeHundred("new", first);
   await users.put("eve", { email: "old999" });
   const undone = await own.undo({ prefix: "users!" }, { action: "new" });
-  expect(undone).toMatchObject({ restored: 3_100, skipped: 100 });
+  expect(undone).toMatchObject({ restored: 100, deleted: 3_000, skipped: 100 });
   expect(reasonsOf(undone).filter((text) => !text.endsWith("linked"))).toEqual([
     "users!records/999 duplicate",
   ]);
-  expect(await users.index("email").count({ prefix: "old" })).toBe(3_101);
+  expect(await users.index("email").count({ prefix: "old" })).toBe(101);
+  expect(await users.index("email").count({ prefix: "new" })).toBe(100);
 });
 
 it.each([

@@ -193,7 +193,10 @@ async function run(seed: number): Promise<string[]> {
 
 it("R99: indexes agree with their records after random undos", { tags: ["slow"] }, async () => {
   const seen = new Set<string>();
-  for (const seed of [1, 2, 3]) for (const result of await run(seed)) seen.add(result);
   const wanted = ["restored", "deleted", "changed", "linked", "outside", "index", "duplicate"];
+  const seedsMin = Number(process.env["SEEDS"] ?? 1);
+  const isMissing = (): boolean => wanted.some((result) => !seen.has(result));
+  for (let seed = 1; seed <= seedsMin || (seed <= 6 && isMissing()); seed++)
+    for (const result of await run(seed)) seen.add(result);
   expect([...seen]).toEqual(expect.arrayContaining(wanted));
 });

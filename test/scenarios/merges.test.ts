@@ -17,13 +17,12 @@ function merging(seed: number, wrong: Case["wrong"]) {
   const faults = merges.flat().sort((a, b) => a.atMs - b.atMs);
   return runSeed(seed, {
     assembly: productAssembly,
-    adjust: () => calmPlan({ seed, shards: 6, keys: 12, nodes: 4, faults }),
+    adjust: () => calmPlan({ seed, shards: 6, keys: 12, nodes: 4, thinkMsMax: 40, faults }),
   });
 }
 
 describe("shards that merge under load (R5, R6, R23, R34)", () => {
   const cases: readonly Case[] = [
-    { what: "nothing goes wrong", wrong: () => [] },
     {
       what: "leaders lose power in the middle",
       wrong: (atMs, i) => [

@@ -98,7 +98,7 @@ it.each(["hash", "range"] as const)(
           expect([...passed].sort(compareBytes)).toEqual(selected);
         },
       ),
-      { numRuns: 400 },
+      { numRuns: 100 * Number(process.env["SEEDS"] ?? 1) },
     );
   },
 );

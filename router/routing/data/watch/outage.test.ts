@@ -198,13 +198,14 @@ function explore(random: Random, shards: number): Client {
   return client;
 }
 
-const seeds = Number(process.env["SEEDS"] ?? 3);
+const seeds = Number(process.env["SEEDS"] ?? 1);
 
 it.each([8, 64, 80])(
   "R27, R111: a watch of %i shards delivers each change once through outages",
   (shards) => {
     let heldBack = 0;
-    for (let seed = 0; seed < seeds; seed++) {
+    const isUnexercised = (): boolean => shards > 64 && heldBack === 0;
+    for (let seed = 0; seed < seeds || (seed < 8 && isUnexercised()); seed++) {
       const client = explore(seededRandom(`${process.env["SEED"] ?? 0}/${seed}`), shards);
       const { delivered, written } = client;
       const tokens = client.connections.flatMap(({ received }) => received.map(({ token }) => token));

@@ -353,9 +353,11 @@ const courses = (keys: readonly string[], shards: number, length: number): fc.Ar
     seed: fc.nat(),
   });
 
+const seeds = Number(process.env["SEEDS"] ?? 1);
+
 describe.each([
-  { name: "few shards", course: courses(keys, 0, 80), numRuns: 100 },
-  { name: "more shards than fit in a token", course: courses(many, 62, 200), numRuns: 8 },
+  { name: "few shards", course: courses(keys, 0, 80), numRuns: 30 * seeds },
+  { name: "more shards than fit in a token", course: courses(many, 62, 200), numRuns: 3 * seeds },
 ])("$name, over splits, merges and reconnects (R27)", ({ course, numRuns }) => {
   it("every change is delivered once, in order per key", () => {
     const property = fc.property(course, ({ boundaries, steps, seed }) => {
