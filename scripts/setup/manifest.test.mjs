@@ -32,7 +32,7 @@ it("kvorum accepts patches of its dependencies, and bundles none", () => {
   expect(bundleDependencies).toBeUndefined();
 });
 
-it("no dependency has an install script, and kvorum declares their peers, which Yarn does not add", () => {
+it("no dependency has an install script, or needs a peer, which Yarn may not find (ADR 107)", () => {
   /** @type {{ packages: Record<string, Record<string, object | undefined>> }} */
   const { packages } = read("package-lock.json");
   const installed = Object.entries(packages).filter(([path, { dev }]) => path !== "" && !dev);
@@ -40,5 +40,5 @@ it("no dependency has an install script, and kvorum declares their peers, which 
   const peers = installed.flatMap(([, { peerDependencies = {}, peerDependenciesMeta = {} }]) =>
     Object.keys(peerDependencies).filter((name) => !(name in peerDependenciesMeta)),
   );
-  expect(Object.keys(read("package.json").dependencies)).toEqual(expect.arrayContaining(peers));
+  expect(peers).toEqual([]);
 });

@@ -10,8 +10,6 @@ it("the SBOM has the versions that RocksDB's library reports", () => {
   const versionOf = (name) => linked.find(({ source }) => source.endsWith(`/${name}`))?.version;
   expect(loadBinding()).toHaveProperty("version", versionOf("rocksdb"));
   const library = readFileSync(libraryPath() ?? "");
-  const missing = ["lz4", "zstd", "zlib", "bzip2"].filter(
-    (name) => !library.includes(`${versionOf(name)}`),
-  );
+  const missing = ["lz4", "zstd", "zlib", "bzip2"].filter((name) => !library.includes(`${versionOf(name)}`));
   expect(missing).toEqual([]);
 });

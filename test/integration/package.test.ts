@@ -33,6 +33,8 @@ const stores = ["express-rate-limit", "express-session", "keyv", "unstorage"];
 const adapters = [...stores, "opentelemetry"];
 /** An optional peer of `kvorum-client`, and a dependency of `kvorum` (ADR 81). */
 const tracingApi = "@opentelemetry/api";
+/** The packages of RocksDB's libraries, with their version. */
+const libraries = Object.entries(manifestIn(root)["optionalDependencies"] ?? {});
 /** The dependency that the project overrides. */
 const overridden = "node_modules/prom-client";
 
@@ -91,18 +93,18 @@ declare const jobs: string[];
 declare function run(job: string, options: { fence: number }): Promise<void>;
 `;
 
+/** Where the tarball has the library of a package. */
+const libraryFileOf = (name: string, version: unknown): string =>
+  `dist/storage/rocks/${basename(name).replace("-js-", `-js-${version}-`)}.node`;
+
 async function copyCheckout(): Promise<void> {
   const names = readdirSync(root).filter((name) => !/^(\..*|data|node_modules)$/.test(name));
   mkdirSync(checkout);
   // With the same modification times, the build is current.
   await run("cp", ["-Rp", ...names, checkout], { folder: root });
   symlinkSync(join(root, "node_modules"), join(checkout, "node_modules"));
-  // Empty files stand for the other platforms' libraries, which a pack would download and compress.
-  for (const [name, version] of Object.entries(manifestIn(root)["optionalDependencies"] ?? {})) {
-    const file = `${basename(name).replace("rocksdb-js", `rocksdb-js-${version}`)}.node`;
-    if (!existsSync(join(root, "node_modules", name)))
-      writeFileSync(join(checkout, "dist/storage/rocks", file), "");
-  }
+  // A pack would otherwise download RocksDB's libraries, and take seconds to compress each.
+  for (const [name, version] of libraries) writeFileSync(join(checkout, libraryFileOf(name, version)), "");
 }
 
 /** @returns a tarball of prom-client that adds a line to the page of metrics */
@@ -136,6 +138,10 @@ async function packAndInstall(): Promise<void> {
   const tarballs = readdirSync(app).filter((name) => name.endsWith(".tgz"));
   // npm would look the peers up in the registry, although they are installed.
   await run("npm", ["install", "--offline", "--legacy-peer-deps", "--omit=optional", ...tarballs]);
+  for (const [name, version] of libraries) {
+    const library = join(root, "node_modules", name, "rocksdb-js.node");
+    if (existsSync(library)) cpSync(library, join(installed, libraryFileOf(name, version)));
+  }
 }
 
 beforeAll(async () => {
@@ -201,8 +207,8 @@ describe("the package as it is packed", () => {
 
   it("depends on exactly the packages that it imports", () => {
     const { dependencies, peerDependencies } = manifestOf("kvorum");
-    // /docs serves the first as a file. The others are peers of @peculiar/x509.
-    const used = ["rapidoc", "@peculiar/asn1-schema", "asn1js", ...importedBy("kvorum")];
+    // Served as a file by /docs.
+    const used = ["rapidoc", ...importedBy("kvorum")];
     expect(Object.keys({ ...dependencies, ...peerDependencies }).sort()).toEqual(used.sort());
   });
 
@@ -213,7 +219,9 @@ describe("the package as it is packed", () => {
   });
 
   it("shows its dependencies to npm sbom", async () => {
-    const { components }: Sbom = JSON.parse(await run("npm", ["sbom", "--sbom-format=cyclonedx", "--omit=optional"]));
+    const { components }: Sbom = JSON.parse(
+      await run("npm", ["sbom", "--sbom-format=cyclonedx", "--omit=optional"]),
+    );
     const dependencies = Object.keys(manifestOf("kvorum")["dependencies"] ?? {});
     expect(components.map(({ name }) => name)).toEqual(expect.arrayContaining([...dependencies, "avvio"]));
   });
@@ -221,11 +229,11 @@ describe("the package as it is packed", () => {
   it("lists the third-party code that it contains in an SBOM, and has the licence of each part", () => {
     const read = (path: string): string => readFileSync(join(installed, path), "utf8");
     const { components }: Sbom = JSON.parse(read("dist/sbom.cdx.json"));
-    const libraries = readdirSync(join(installed, "dist/storage/rocks")).flatMap((file) => {
+    const binaries = readdirSync(join(installed, "dist/storage/rocks")).flatMap((file) => {
       const [, version, platform] = /^rocksdb-js-([\d.]+)-(.+)\.node$/.exec(file) ?? [];
       return version === undefined ? [] : [`pkg:npm/%40harperfast/rocksdb-js-${platform}@${version}`];
     });
-    expect(libraries).toHaveLength(4);
+    expect(binaries).toHaveLength(4);
     const inPage = ["preact", "uplot"].map(
       (name) => `pkg:npm/${name}@${manifestIn(root)["devDependencies"]?.[name]}`,
     );
@@ -233,7 +241,7 @@ describe("the package as it is packed", () => {
       expect.stringMatching(`^pkg:github/\\w+/${name}`),
     );
     expect(components.map(({ purl }) => purl)).toEqual(
-      expect.arrayContaining([...libraries, ...inPage, ...linked]),
+      expect.arrayContaining([...binaries, ...inPage, ...linked]),
     );
     for (const { name, externalReferences } of components)
       expect(read(externalReferences[0]?.url ?? "")).toContain(
