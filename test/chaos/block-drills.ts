@@ -5,6 +5,7 @@
 import { randomBytes } from "node:crypto";
 import { closeSync, openSync, readdirSync, readFileSync, writeSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
 import type { Kvorum } from "#client";
 import { underLoad } from "../support/client/admin.ts";
 import { BadSector } from "../support/launcher/bad-sector.ts";
@@ -20,8 +21,10 @@ import {
   untilReportedHealthy,
 } from "./damage-drill.ts";
 
-const patience = { limitMs: 30 * 60_000, everyMs: 50 };
-const coldKeys = 2_000;
+const patience = { limitMs: 30 * 60_000, everyMs: 100 };
+const coldKeys = 500;
+/** The pause between two rounds of writes during the repairs. */
+const writePauseMs = 400;
 
 /** A keyspace of one shard, whose keys `cold/…` no request reads. */
 interface ColdShard {
@@ -85,7 +88,7 @@ export function secondBadBlockDrill(scope: Scope, options: BankOptions): Promise
     await kv.admin.startScrub({ shard: one.id });
     const startMs = performance.now();
     let slowestMs = 0;
-    for (let isRepaired = false; !isRepaired; ) {
+    for (let isRepaired = false; !isRepaired; await delay(writePauseMs)) {
       if (performance.now() - startMs > patience.limitMs) throw new Error("the two repairs do not end");
       const writeStartMs = performance.now();
       // A shard that stops serving fails its write.

@@ -10,18 +10,16 @@ import { flipBit } from "#storage/testing/flip-bit";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";
 import type { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
-import { Bank } from "../support/workload/bank.ts";
+import { Bank, type BankShape } from "../support/workload/bank.ts";
 
 export interface DrillOptions {
   /** The size of the data beside the bank. */
   readonly megabytes: number;
-  readonly damagedNodes: number;
-  /** The mean pause of each teller. */
-  readonly pauseMs: number;
+  readonly bankShape: BankShape;
   readonly say: (line: string) => void;
 }
 
-const patience = { limitMs: 30 * 60_000, everyMs: 200 };
+const patience = { limitMs: 30 * 60_000 };
 /** A flipped bit is not found if it is in an index, or in a block that no shard's range includes. */
 const flipsMax = 5;
 /** A store of up to this size may have all its rows in write buffers. */
@@ -29,9 +27,9 @@ const bufferedMegabytesMax = 300;
 
 /** @returns the violations */
 export function damageDrill(scope: Scope, options: DrillOptions): Promise<readonly string[]> {
-  const { megabytes, damagedNodes, say } = options;
+  const { megabytes, say } = options;
   return underBank(scope, options, async ({ cluster, kv, bank }) => {
-    for (const member of cluster.members.slice(0, damagedNodes)) {
+    for (const member of cluster.members) {
       if (megabytes <= bufferedMegabytesMax) await moveRowsToTables(kv, member.name);
       await damage(cluster, kv, member, say);
       await untilReportedHealthy(cluster, kv);
@@ -40,7 +38,7 @@ export function damageDrill(scope: Scope, options: DrillOptions): Promise<readon
   });
 }
 
-export interface BankOptions extends Omit<DrillOptions, "damagedNodes"> {
+export interface BankOptions extends DrillOptions {
   /** Further variables of each node. */
   readonly environment?: Readonly<Record<string, string>>;
 }
@@ -58,7 +56,7 @@ export interface BankedCluster {
  */
 export async function underBank(
   scope: Scope,
-  { megabytes, pauseMs, say, environment }: BankOptions,
+  { megabytes, bankShape, say, environment }: BankOptions,
   act: (banked: BankedCluster) => Promise<void>,
 ): Promise<readonly string[]> {
   const cluster = await Cluster.startHealthy({
@@ -72,7 +70,7 @@ export async function underBank(
   const kv = new Kvorum({ urls: cluster.clients.map(({ url }) => url), timeout: "30s" });
   const keys = await load(kv, megabytes);
   say(`loaded ${megabytes} MB in ${keys} keys`);
-  const bank = new Bank(kv, seededRandom("damage"), { pauseMs });
+  const bank = new Bank(kv, seededRandom("damage"), bankShape);
   await bank.start();
   const violations: string[] = [];
   try {

@@ -12,7 +12,7 @@ const { values } = parseArgs({
 });
 const megabytes = Number(values.megabytes);
 if (!Number.isInteger(megabytes) || megabytes < 5) throw new Error("--megabytes must be an integer from 5");
-const options = { megabytes, damagedNodes: 3, pauseMs: 100, say };
+const options = { megabytes, bankShape: { pauseMs: 100 }, say };
 const drills = { flips: damageDrill, sector: badSectorDrill, "second-block": secondBadBlockDrill };
 const [, drill] = Object.entries(drills).find(([name]) => name === values.case) ?? [];
 if (drill === undefined) throw new Error(`--case must be one of ${Object.keys(drills).join(", ")}`);

@@ -10,7 +10,7 @@ import { readFileName } from "#storage";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";
 import type { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
-import { Bank } from "../support/workload/bank.ts";
+import { Bank, quietBank } from "../support/workload/bank.ts";
 import { load, scrub, untilReportedHealthy } from "./damage-drill.ts";
 import { logHeaders } from "./file-damage/structure.ts";
 
@@ -24,16 +24,23 @@ interface Fixture {
 /** Damages the node, and resolves after its store is a new one. @returns the number of bulk keys */
 type Loss = (fixture: Fixture) => Promise<number>;
 
-const patience = { limitMs: 10 * 60_000, everyMs: 200 };
-/** More than RocksDB's smallest write buffer. */
-const flushedMegabytes = 40;
+const patience = { limitMs: 10 * 60_000 };
+/** The least budget, with which RocksDB's write buffer has 9 MiB. */
+const environment = { KVORUM_MEMORY: "256MiB" };
+/** More than the write buffer and the rows that are only in the journal. */
+const flushedMegabytes = 13;
 
 /** @returns the violations */
 export async function lostWritesDrill(scope: Scope, lose: Loss): Promise<readonly string[]> {
   const folder = scope.folder();
-  const cluster = await Cluster.startHealthy({ folder, defer: (end) => scope.defer(end), shards: 2 });
+  const cluster = await Cluster.startHealthy({
+    folder,
+    defer: (end) => scope.defer(end),
+    shards: 2,
+    environmentOf: () => ({ environment }),
+  });
   const kv = new Kvorum({ urls: cluster.clients.map(({ url }) => url), timeout: "30s" });
-  const bank = new Bank(kv, seededRandom("lost writes"), { pauseMs: 500 });
+  const bank = new Bank(kv, seededRandom("lost writes"), quietBank);
   await bank.start();
   const violations: string[] = [];
   let keys: number;
@@ -94,7 +101,7 @@ export const loseJournalEnd: Loss = async ({ kv, bank, node, dir }) => {
   );
   const keys = await load(kv, 1);
   const { committed } = bank.counts;
-  await until("more transfers commit", () => bank.counts.committed >= committed + 20, patience);
+  await until("more transfers commit", () => bank.counts.committed >= committed + 5, patience);
   await node.kill();
   const [text, , number, offset] = watermark;
   writeFileSync(join(dir, "journaled"), text);
@@ -108,7 +115,7 @@ export const loseJournalEnd: Loss = async ({ kv, bank, node, dir }) => {
   if (!started.logTail.includes("this data directory is out of date"))
     throw new Error(`n3 has not been rejected: ${started.logTail}`);
   const settings = await kv.admin.getSettings();
-  await kv.admin.changeSettings({ down_after_ms: 5_000 });
+  await kv.admin.changeSettings({ down_after_ms: 2_000 });
   await until("n3 is down", async () => (await kv.admin.getNode(node.name)).liveness === "down");
   await kv.admin.removeNode(node.name, { force: true });
   await kv.admin.changeSettings(settings);

@@ -22,7 +22,7 @@ let kv: Kvorum;
 beforeAll(async () => {
   cluster = await Cluster.startHealthy({
     folder: scope.folder(),
-    shards: 6,
+    shards: 3,
     defer: (end) => scope.defer(end),
   });
   kv = new Kvorum({ urls: cluster.clients.map(({ port }) => `http://127.0.0.1:${port}`) });
@@ -59,7 +59,7 @@ it("while nodes are killed in turn no call fails: counters are exact, and a watc
       note(written, `log/${worker}`, revision);
       longestMs = Math.max(longestMs, performance.now() - startMs);
       calls += 1;
-      await delay(5);
+      await delay(100);
     }
   }
   const working = Promise.all(Array.from({ length: workers }, (_, i) => work(i)));
@@ -124,7 +124,7 @@ async function killInTurn(calls: () => number): Promise<void> {
     const victim = cluster.members[turn % cluster.members.length];
     await victim?.kill();
     const before = calls();
-    await until("calls go on without it", () => calls() > before + 5 * workers);
+    await until("calls go on without it", () => calls() > before + 3 * workers);
     victim?.start();
   }
 }

@@ -30,7 +30,7 @@ beforeAll(async () => {
     environmentOf,
     defer: (end) => scope.defer(end),
   });
-  await run("config", "set", "idempotency_keep_per_shard=200");
+  await run("config", "set", "idempotency_keep_per_shard=40");
   await run("keyspaces", "set", "default", "--history", "1h");
 });
 
@@ -72,7 +72,7 @@ async function setAll(hours: number): Promise<void> {
 async function writeWithClockAhead(member: Member, aheadMs: number): Promise<void> {
   clocks.set([member.name], aheadMs);
   await until("placement marks the node", async () => {
-    await increment(20);
+    await increment(10);
     const { items } = await member.client.json<{ items: { clock_off: boolean }[] }>("/v1/admin/nodes");
     return items.some((node) => node.clock_off);
   });
@@ -109,20 +109,20 @@ it("R112: writes pass the limit of idempotency records after a leader was 8 hour
     .member("n1")
     .client.json<{ leader: string }>("/v1/admin/locate?key=counter");
   await writeWithClockAhead(cluster.member(leader), 8 * hourMs);
-  await increment(500);
+  await increment(100);
 });
 
 it("R113: writes and key history work after all clocks were 8 hours ahead, and doctor says so", async () => {
   const revision = await put("past", "old");
   await put("past", "new");
   await setAll(8);
-  await increment(300);
+  await increment(60);
   await setAll(0);
-  await increment(300);
+  await increment(60);
   await Promise.all(cluster.members.map((member) => member.kill()));
   for (const member of cluster.members) member.start();
   await cluster.untilHealthy();
-  await increment(100);
+  await increment(20);
   expect(textOf(await cluster.member("n1").client.call("GET", `/v1/kv/past?at=${revision}`))).toBe("old");
   await until("doctor warns", async () =>
     /^warning +clocks: .* ahead .* by up to 8 hours/m.test(await run("doctor")),

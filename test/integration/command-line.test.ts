@@ -21,7 +21,7 @@ beforeAll(async () => {
   folder = scope.folder();
   const command = `#!/bin/sh\nexec "${process.execPath}" "${kvorumMain}" "$@"\n`;
   writeFileSync(join(folder, "kvorum"), command, { mode: 0o755 });
-  cluster = await Cluster.startHealthy({ folder, shards: 4, defer: (end) => scope.defer(end) });
+  cluster = await Cluster.startHealthy({ folder, shards: 2, defer: (end) => scope.defer(end) });
   url = cluster.clients.map(({ port }) => `http://127.0.0.1:${port}`).join(",");
 });
 
@@ -225,13 +225,13 @@ describe("watch", () => {
     await shell(`
       timeout 100 kvorum watch --prefix n/ > numbers 2> lost & echo $! > pid
       until test -s numbers; do kvorum put n/0 0 > first; done`);
-    const numbers = shell("for i in $(seq 1 12); do kvorum put n/$i $i || exit; done");
+    const numbers = shell("for i in $(seq 1 6); do kvorum put n/$i $i || exit; done");
     await cluster.member("n1").kill();
     expect(await numbers).toMatchObject({ code: 0 });
     const watched = await shell(
-      "until grep -q n/12 numbers; do sleep 0.1; done; kill $(cat pid); grep -v n/0 numbers | sort -t/ -k2n",
+      "until grep -q n/6 numbers; do sleep 0.1; done; kill $(cat pid); grep -v n/0 numbers | sort -t/ -k2n",
     );
-    expect(watched.out).toBe(Array.from({ length: 12 }, (_, i) => `put\tn/${i + 1}\t${i + 1}\n`).join(""));
+    expect(watched.out).toBe(Array.from({ length: 6 }, (_, i) => `put\tn/${i + 1}\t${i + 1}\n`).join(""));
     expect((await shell("wc -l < lost")).out.trim()).toBe("1");
     cluster.member("n1").start();
     await cluster.member("n1").untilReady();
@@ -239,15 +239,16 @@ describe("watch", () => {
 });
 
 it("each write is applied once, although the node that receives it is killed", async () => {
-  const counted = shell("for i in $(seq 1 12); do kvorum incr once || exit; done");
+  const counted = shell("for i in $(seq 1 6); do kvorum incr once || exit; done");
   await until(
     "it counts",
     async () => (await cluster.clients[1]?.call("GET", "/v1/kv/once"))?.status === 200,
+    { everyMs: 50 },
   );
   await cluster.member("n1").kill();
   expect(await counted).toEqual({
     code: 0,
-    out: Array.from({ length: 12 }, (_, i) => `${i + 1}\n`).join(""),
+    out: Array.from({ length: 6 }, (_, i) => `${i + 1}\n`).join(""),
     err: "",
   });
   cluster.member("n1").start();

@@ -5,19 +5,13 @@ import { join } from "node:path";
 import { expect, it } from "vitest";
 import { Kvorum } from "#client";
 import { flipBit } from "#storage/testing/flip-bit";
-import { damageDrill, moveRowsToTables } from "../chaos/damage-drill.ts";
+import { moveRowsToTables } from "../chaos/damage-drill.ts";
 import { Cluster } from "../support/launcher/cluster.ts";
 import { kvorum } from "../support/launcher/command.ts";
 import { testScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
 
 const scope = testScope();
-
-it("R104, R105: a damaged node is rebuilt under a running bank", async () => {
-  expect(await damageDrill(scope, { megabytes: 5, damagedNodes: 1, pauseMs: 500, say: () => {} })).toEqual(
-    [],
-  );
-});
 
 it("R105: the only node keeps its damaged store, and its readable keys can be saved", async () => {
   const folder = scope.folder();

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Redis } from "ioredis";
@@ -12,7 +13,7 @@ import { until } from "../support/wait.ts";
 
 const scope = fileScope();
 
-describe("the pages Tokens, Top and Audit", { tags: ["slow"] }, () => {
+describe("the pages Tokens, Top and Audit", () => {
   const markup = "<img src=x onerror=alert(1)>";
   let origin: string;
   /** Of a stateless router's Redis listener. Its Consul API has the next port. */

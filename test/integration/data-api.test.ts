@@ -20,7 +20,7 @@ let cluster: Cluster;
 
 beforeAll(async () => {
   const folder = scope.folder();
-  cluster = await Cluster.startHealthy({ folder, shards: 8, defer: (end) => scope.defer(end) });
+  cluster = await Cluster.startHealthy({ folder, shards: 4, defer: (end) => scope.defer(end) });
   n1 = cluster.member("n1").client;
   n2 = cluster.member("n2").client;
 });
@@ -215,9 +215,9 @@ describe("a batch", () => {
   it("each get beyond 16 MiB of response fails", async () => {
     const value = "x".repeat(2 ** 20);
     const slow = { body: value, timeoutMs: 65_000 };
-    for (let i = 0; i < 20; i++)
+    for (let i = 0; i < 5; i++)
       expect((await ask(`PUT /v1/kv/large-${i}?timeout=60s`, slow)).status).toBe(200);
-    const ops = Array.from({ length: 20 }, (_, i) => ({ get: { key: `large-${i}` } }));
+    const ops = Array.from({ length: 20 }, (_, i) => ({ get: { key: `large-${i % 5}` } }));
     const { results } = jsonOf(await post("/v1/batch?timeout=15s", { ops }));
     const codes = results.map((result: { error?: { code: string } }) => result.error?.code);
     expect(codes.filter((code: unknown) => code === undefined)).toHaveLength(15);

@@ -1,13 +1,16 @@
+// @module-tag slow
 import { createHash, randomBytes } from "node:crypto";
 import { existsSync, readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";
+import { nodesOf } from "../support/client/admin.ts";
 import { revisionOf, textOf } from "../support/client/http.ts";
 import { readOwnReplica } from "../support/client/local-read.ts";
 import { printFigure } from "../support/figures.ts";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";
 import { traceSyncs, tracingUnavailable } from "../support/launcher/syncs.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
+import { until } from "../support/wait.ts";
 
 /** The tests share one cluster, and each leaves it healthy. */
 const scope = fileScope();
@@ -115,21 +118,23 @@ it("an emptied directory under its old name is rejected (R1), as is a second boo
   expect(textOf(await n1.client.call("GET", "/v1/kv/a"))).toBe("kept");
 });
 
-it("values of 1 MiB are replicated, and a follower that was down while the log was compacted catches up by snapshot", {
-  tags: ["slow"],
-}, async () => {
+it("values of 1 MiB are replicated, and a follower that was down while the log was compacted catches up by snapshot", async () => {
   const n3 = cluster.member("n3");
   const writers = [cluster.member("n1").client, cluster.member("n2").client];
   await n3.kill();
+  // The log is kept for a suspect only up to the shard's size (R9).
+  await until("n3 is suspected", async () =>
+    (await nodesOf(writers[0]!)).some(({ name, liveness }) => name === "n3" && liveness !== "up"),
+  );
 
   // Overwrite a few keys repeatedly, so that the log is compacted while the state stays small.
   const startMs = performance.now();
   const sums = new Map<string, { readonly sum: string; readonly revision: number }>();
-  const each = 24;
+  const each = 12;
   await Promise.all(
     Array.from({ length: 4 }, async (_, lane) => {
       for (let i = 0; i < each; i++) {
-        const key = `large/${lane}/${i % 4}`;
+        const key = `large/${lane}`;
         const value = randomBytes(mebibyte);
         const reply = await writers[lane % 2]!.call("PUT", `/v1/kv/${key}?timeout=30s`, {
           body: value,
@@ -179,9 +184,7 @@ it("a value of 8 MiB is replicated over NATS, whose packets have 1 MiB, once max
   expect(value.equals((await reader.call("GET", "/v1/kv/large?timeout=60s", { timeoutMs })).body)).toBe(true);
 });
 
-it("values of 8 MiB pass through every node and a router, and survive kill -9 (R29)", {
-  tags: ["slow"],
-}, async () => {
+it("values of 8 MiB pass through every node and a router, and survive kill -9 (R29)", async () => {
   const router = cluster.router(1);
   router.start();
   await router.untilReady();

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Runs the commands of examples/README.md, with free ports. A command's comment is part of its output. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,19 +11,26 @@ import { testScope } from "../support/launcher/test-scope.ts";
 
 const scope = testScope();
 const page = readFileSync(join(root, "examples/README.md"), "utf8");
+/** The first example runs on the default cluster. */
+const oneNode = { KVORUM_NODES: "1", KVORUM_SHARDS: "2" };
 
 it.each([
-  ["Shop", /the shop is at/, /the shop is at/],
-  ["Job queue", /attempt 3 of 3/, /0 active, \d failed/],
-  ["Settings service", /the settings are at/, /status: closed/],
-])("%s", { tags: ["slow"] }, async (title, ready, last) => {
+  ["Shop", /the shop is at/, /the shop is at/, {}],
+  ["Job queue", /attempt 3 of 3/, /0 active, \d failed/, oneNode],
+  ["Settings service", /the settings are at/, /status: closed/, oneNode],
+])("%s", async (title, ready, last, shape) => {
   const section = page.split(/^## /m).find((text) => text.startsWith(title)) ?? "";
   const [start, uses = ""] = [...section.matchAll(/^```sh\n(.*?)\n```$/gms)].map(([, block]) => block);
   const port = await freePorts(5);
   const logPath = join(scope.folder(), "example.log");
   const example = new ManagedProcess({
     command: ["sh", "-c", `cd "$0" && exec ${start}`, root],
-    environment: { KVORUM_HTTP_PORT: `${port}`, KVORUM_NATS_PORT: `${port + 3}`, PORT: `${port + 4}` },
+    environment: {
+      ...shape,
+      KVORUM_HTTP_PORT: `${port}`,
+      KVORUM_NATS_PORT: `${port + 3}`,
+      PORT: `${port + 4}`,
+    },
     logPath,
   });
   scope.defer(() => example.stop());

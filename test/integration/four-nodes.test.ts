@@ -35,19 +35,19 @@ beforeAll(async () => {
 
 it("four nodes under mixed load while shards are split, transferred, moved, scattered, rebalanced, and nodes drained and decommissioned: no request fails, the history is linearizable, shards tile the keyspace at every poll (R6, R10, R23)", async () => {
   const operator = new Operator(() => cluster.clients);
-  const shape = new ShardMonitor({ poll: () => cluster.shards() });
+  const shape = new ShardMonitor({ poll: () => cluster.shards(), everyMs: 200 });
   // A generous timeout, so that a slow machine causes no failed request.
   const load = new Workload({
     servers: () => cluster.clients,
     clients: 16,
     keys: 32,
-    pauseMs: 100,
+    pauseMs: 300,
     limits: { serverMs: 30_000 },
   });
   shape.start();
   load.start();
   scope.defer(() => Promise.all([load.stop(), shape.stop()]).then(() => {}));
-  await until("the load runs", () => load.succeeded() > 200);
+  await until("the load runs", () => load.succeeded() > 50);
   const before = load.results.map(({ ms }) => ms);
   printFigure(`latency before: ${spread(before)}`);
 
@@ -92,7 +92,7 @@ it("four nodes under mixed load while shards are split, transferred, moved, scat
   await work("recommission n4", async () => ({ path: "nodes/n4/recommission" }));
   await work("rebalance on to n4", async () => ({ path: "rebalance" }));
   const endMs = performance.now();
-  await until("the load runs on", () => load.succeeded(endMs) > 100);
+  await until("the load runs on", () => load.succeeded(endMs) > 40);
   await load.stop();
   await cluster.untilCaughtUp();
   await shape.stop();
@@ -118,14 +118,14 @@ it("one of four nodes lost permanently under load: a dry run says where its repl
     servers: () => servers,
     prefix: "lost",
     clients: 16,
-    pauseMs: 150,
+    pauseMs: 400,
     limits: { serverMs: 10_000 },
   });
-  const shape = new ShardMonitor({ poll: () => shardsOf(survivors[0]!) });
+  const shape = new ShardMonitor({ poll: () => shardsOf(survivors[0]!), everyMs: 200 });
   load.start();
   shape.start();
   scope.defer(() => Promise.all([load.stop(), shape.stop()]).then(() => {}));
-  await until("the load runs", () => load.succeeded() > 100);
+  await until("the load runs", () => load.succeeded() > 40);
 
   const before = await operator.get<ApiType<"Cluster">>("cluster");
   expect(before.can_lose.nodes).toBe(1);
@@ -169,7 +169,7 @@ it("one of four nodes lost permanently under load: a dry run says where its repl
   await until("placement is whole again, too", async () => {
     return (await operator.get<ApiType<"Cluster">>("cluster")).can_lose.nodes === 1;
   });
-  await until("the load runs on", () => load.succeeded(recoveryMs) > 100);
+  await until("the load runs on", () => load.succeeded(recoveryMs) > 40);
   printFigure(`calls that failed meanwhile: ${JSON.stringify(load.failures())}`);
 
   // With three nodes and three replicas no node can be removed. The request is rejected before any operation

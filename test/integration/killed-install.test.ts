@@ -20,8 +20,8 @@ it("R4: a node that is killed while it writes a snapshot in place keeps none of 
   });
   const kv = new Kvorum({ urls: cluster.clients.map(({ url }) => url), timeout: "30s" });
   await kv.admin.changeSettings({ rebalance_enabled: false, move_bytes_per_s: 2 * mib });
-  const keys = Array.from({ length: 10_000 }, (_, at) => `k${10_000 + at}`);
-  await kv.putMany(keys.map((key) => [key, randomBytes(1_000)] as const));
+  const keys = Array.from({ length: 5_000 }, (_, at) => `k${10_000 + at}`);
+  await kv.putMany(keys.map((key) => [key, randomBytes(2_000)] as const));
   const n4 = await cluster.add();
   const { shard: id } = await kv.admin.locateKey({ key: "k" });
   await until("the move starts", () => kv.admin.moveReplica(id, { from: "n3", to: "n4" }));
@@ -29,6 +29,7 @@ it("R4: a node that is killed while it writes a snapshot in place keeps none of 
   await until(
     "half has arrived",
     async () => (await n4.metric("kvorum_raft_snapshot_bytes_received_total")) > 5 * mib,
+    { everyMs: 200 },
   );
   expect(await n4.metric("kvorum_raft_snapshots_installed_total")).toBe(0);
   await n4.kill();

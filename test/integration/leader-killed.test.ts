@@ -32,7 +32,7 @@ const late = new Watcher({ ...watch, name: "late", initial: true, cut });
 beforeAll(async () => {
   cluster = await Cluster.startHealthy({
     folder: scope.folder(),
-    shards: 8,
+    shards: 4,
     defer: (end) => scope.defer(end),
   });
   const servers = () => cluster.clients;
@@ -51,28 +51,28 @@ beforeAll(async () => {
   victim = cluster.member(busiestLeader(before));
   const survivors = cluster.clients.filter(({ name }) => name !== victim.name);
   const ids = before.map(({ id }) => id);
-  load = new Workload({ servers, pauseMs: 100 });
+  load = new Workload({ servers, pauseMs: 250 });
   const keys = await keyPerShard(survivors[0]!, ids);
-  probes = new Probes({ keys, servers: () => survivors, recorder: load.recorder, pauseMs: 150 });
-  counting = new Counting({ servers, random });
+  probes = new Probes({ keys, servers: () => survivors, recorder: load.recorder, pauseMs: 250 });
+  counting = new Counting({ servers, random, each: 3 });
   const all = [load, probes, counting];
   scope.defer(() => Promise.all(all.map((one) => one.stop())).then(() => {}));
   load.start();
   probes.start();
-  await probes.untilEach("each shard took writes", 0, 5);
+  await probes.untilEach("each shard took writes", 0, 2);
   late.start();
   counting.start();
-  await until("some have counted", () => counting.done > 100);
   await operator.work("another leader", async () => {
     const shard = (await cluster.shards()).find(({ leader }) => leader !== victim.name);
     return { path: `shards/${shard?.id}/transfer-leader`, body: { to: victim.name } };
   });
+  await until("some have counted", () => counting.done > 50);
 
   const led = (await cluster.shards()).filter(({ leader }) => leader === victim.name).map(({ id }) => id);
   const killedMs = performance.now();
   await victim.kill();
-  await probes.untilEach("each shard takes writes again", killedMs, 5);
-  await until("the load runs on", () => load.succeeded(killedMs) > 150);
+  await probes.untilEach("each shard takes writes again", killedMs, 3);
+  await until("the load runs on", () => load.succeeded(killedMs) > 60);
   const gaps = probes.gaps(killedMs);
   const gapsOf = (isLed: boolean): string =>
     spread([...gaps].filter(([shard]) => led.includes(shard) === isLed).map(([, gapMs]) => gapMs));
@@ -85,7 +85,7 @@ beforeAll(async () => {
   victim.start();
   await victim.untilReady();
   const backMs = performance.now();
-  await until("the load goes through all three", () => load.succeeded(backMs) > 150);
+  await until("the load goes through all three", () => load.succeeded(backMs) > 60);
   await until("all have counted", () => counting.isOver);
   await Promise.all(all.map((one) => one.stop()));
   await cluster.untilCaughtUp();

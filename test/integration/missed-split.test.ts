@@ -1,3 +1,4 @@
+// @module-tag slow
 /** The election in a split's child whose quorum needs a node without its data. */
 import { randomBytes } from "node:crypto";
 import { expect, it } from "vitest";
@@ -8,9 +9,7 @@ import { until } from "../support/wait.ts";
 
 const scope = testScope();
 
-it("a node that passed a split by a snapshot completes the child's quorum (R5)", {
-  tags: ["slow"],
-}, async () => {
+it("a node that passed a split by a snapshot completes the child's quorum (R5)", async () => {
   const cluster = await Cluster.startHealthy({
     folder: scope.folder(),
     shards: 1,

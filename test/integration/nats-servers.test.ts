@@ -71,7 +71,7 @@ it("R109: a node and a router leave a server whose routes are cut, and are not r
     async () => {
       for (const { name, client } of all)
         if ((await client.call("GET", "/readyz")).status !== 200) unready.add(name);
-      return /^[12]12[12]$/.test(await layout());
+      return unready.size >= 2 && /^[12]12[12]$/.test(await layout());
     },
     { everyMs: 200 },
   );
@@ -88,7 +88,7 @@ it("R21, R109: they return without a failed call, and no peer appears absent", a
   const before = await disturbances();
   nats.setCut(0, false);
   // The old connections close a second after the move.
-  for (let roundsAtHome = 0; roundsAtHome < 12; await delay(100)) {
+  for (let roundsAtHome = 0; roundsAtHome < 6; await delay(250)) {
     expect(await serve(all, "10s")).toBe(true);
     if ((await layout()) === "0120") roundsAtHome++;
   }

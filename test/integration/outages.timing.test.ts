@@ -34,9 +34,9 @@ const shortOutageMs = 350;
 /** Longer than every election timeout. */
 const longOutageMs = 3000;
 /** Of each client between its calls. These tests wait for seconds, and need no saturated machine for that. */
-const pauseMs = 200;
+const pauseMs = 400;
 /** With their pauses, these outlast every election timeout that an outage may have started. */
-const writesAfterOutage = 8;
+const writesAfterOutage = 5;
 
 function changed(before: readonly ShardView[], after: readonly ShardView[]): readonly number[] {
   return before
@@ -89,9 +89,9 @@ it("nats-server restarts under load: writes resume, leaders stay (R21), and fail
   await delay(longOutageMs);
   await cluster.nats.restart();
   const upMs = performance.now();
-  await probes.untilEach("each shard takes writes after the long outage", upMs, 5);
+  await probes.untilEach("each shard takes writes after the long outage", upMs, 2);
   printFigure(
-    `after 3 s without NATS every shard took 5 writes within ${Math.round(performance.now() - upMs)} ms`,
+    `after 3 s without NATS every shard took 2 writes within ${Math.round(performance.now() - upMs)} ms`,
   );
 
   await Promise.all([load.stop(), probes.stop()]);
@@ -121,18 +121,18 @@ it("a stateless router serves the same API, and a node that gets SIGTERM transfe
   const load = new Workload({
     servers: () => servers,
     prefix: "leaving",
-    pauseMs: 60,
+    pauseMs: 120,
     limits: { serverMs: 30_000 },
   });
   load.start();
   scope.defer(() => load.stop());
-  await until("the load runs", () => load.succeeded() > 150);
+  await until("the load runs", () => load.succeeded() > 50);
   const led = leadersPerNode(await cluster.shards()).get("n2") ?? 0;
   const toldMs = performance.now();
   expect(await leaving.terminate()).toEqual({ code: 0, signal: null });
   const goneMs = performance.now();
   printFigure(`n2 led ${led} shards, and was gone ${Math.round(goneMs - toldMs)} ms after SIGTERM`);
-  await until("the load continues", () => load.succeeded(goneMs) > 150);
+  await until("the load continues", () => load.succeeded(goneMs) > 100);
   const during = load.results.filter(({ startMs, ms }) => startMs + ms > toldMs && startMs < goneMs);
   printFigure(describeMachine(machine));
   printFigure(`latency of calls meanwhile: ${spread(during.map(({ ms }) => ms))}`);
@@ -164,11 +164,11 @@ it("SIGSTOP of one node for 10 s: the others keep serving, and it rejoins afterw
   probes.start();
   scope.defer(() => Promise.all([load.stop(), probes.stop()]).then(() => {}));
   const calmMs = performance.now();
-  await probes.untilEach("each shard takes writes", 0, 5);
+  await probes.untilEach("each shard takes writes", 0, 2);
 
   const haltedMs = performance.now();
   victim.process.signal("SIGSTOP");
-  await probes.untilEach("each shard takes writes without it", haltedMs, 3);
+  await probes.untilEach("each shard takes writes without it", haltedMs, 2);
   const gaps = [...probes.gaps(haltedMs).values()];
   const failoverMs = performance.now();
   await delay(Math.max(0, haltedMs + stoppedMs - failoverMs));

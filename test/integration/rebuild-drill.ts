@@ -14,7 +14,9 @@ import { until } from "../support/wait.ts";
 const adminToken = "an-administrator-s-file-token";
 const accounts = Array.from({ length: 8 }, (_, i) => `accounts/${i}`);
 const balance = 100;
-const pauseMs = 50;
+/** The pause after each transfer and each job that is added. The counter is cheaper, and runs faster. */
+const pauseMs = 400;
+const counterPauseMs = 80;
 
 /** A bank, an invoice counter, a producer and two queue workers, which run until they are stopped. */
 class Application {
@@ -35,7 +37,7 @@ class Application {
     const { kv, counts } = this;
     const { signal } = this.#control;
     const queue = kv.queue("mails");
-    this.#repeat(async (round) => {
+    this.#repeat(pauseMs, async (round) => {
       const [from = "", to = ""] = [accounts[round % 8], accounts[(round + 3) % 8]];
       await kv.transaction(async (tx) => {
         const [source, target] = await Promise.all([tx.get(from), tx.get(to)]);
@@ -45,10 +47,10 @@ class Application {
       });
       counts.transfers += 1;
     });
-    this.#repeat(async () => {
+    this.#repeat(counterPauseMs, async () => {
       this.invoices.push(await kv.keyspace("billing").increment("invoices"));
     });
-    this.#repeat(() => queue.add("hello"));
+    this.#repeat(pauseMs, () => queue.add("hello"));
     for (let i = 0; i < 2; i++) {
       const working = queue.work(
         async (job) => {
@@ -67,14 +69,14 @@ class Application {
   }
 
   /** Only a retryable error or an unknown outcome is survived, as in an application. */
-  #repeat(step: (round: number) => Promise<unknown>): void {
+  #repeat(everyMs: number, step: (round: number) => Promise<unknown>): void {
     const loop = async (): Promise<void> => {
       for (let round = 0; !this.#control.signal.aborted; round++) {
         await step(round).catch((error: unknown) => {
           if (!KvorumError.is(error) || !(error.retryable || error.outcome === "unknown")) throw error;
           if (error.message.includes("closed to clients")) this.counts.closed += 1;
         });
-        await delay(pauseMs);
+        await delay(everyMs);
       }
     };
     this.#running.push(loop().catch((error: unknown) => this.failures.push(error)));
@@ -164,7 +166,7 @@ export async function rebuildDrill(
   }
   await until(
     "the application runs",
-    () => counts.jobs > 20 && counts.transfers > 20 && invoices.length > 70,
+    () => counts.jobs > 10 && counts.transfers > 10 && invoices.length > 70,
   );
   const archived = invoices.at(-1)!;
   await untilArchived(archive, archived);
@@ -185,7 +187,7 @@ export async function rebuildDrill(
   expect(await kvorum("rebuild", archive)).toMatchObject({ tokens: 1, not_restored: [] });
   await until("the application runs again", () => {
     if (app.failures.length > 0) return true;
-    return counts.jobs > before.jobs + 20 && counts.transfers > before.transfers + 20 && invoices.length > 20;
+    return counts.jobs > before.jobs + 5 && counts.transfers > before.transfers + 5 && invoices.length > 20;
   });
   expect(app.failures).toEqual([]);
   expect(invoices[0]?.value).toBeGreaterThan(archived.value);

@@ -9,6 +9,7 @@ import {
   renameSync,
   rmSync,
   statSync,
+  truncateSync,
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
@@ -36,10 +37,10 @@ import { type CommandResult, kvorum, runCommand } from "../support/launcher/comm
 import { kvorumMain, root } from "../support/launcher/root.ts";
 import { fileScope, testScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
-import { Bank } from "../support/workload/bank.ts";
+import { Bank, quietBank } from "../support/workload/bank.ts";
 
 const bulk = new Map(
-  Array.from({ length: 2_000 }, (_, at) => [`bulk/${at}`, randomBytes(500).toString("hex")]),
+  Array.from({ length: 500 }, (_, at) => [`bulk/${at}`, randomBytes(500).toString("hex")]),
 );
 
 interface Salvage extends CommandResult {
@@ -57,6 +58,11 @@ async function salvage(dir: string, flags: readonly string[] = [], sector?: BadS
   const saved = rows.filter(({ key }) => bulk.has(key));
   expect(saved.filter(({ key, value }) => !value.includes(bulk.get(key)))).toEqual([]);
   return { ...result, missing: bulk.size - new Set(saved.map(({ key }) => key)).size };
+}
+
+/** Each fingerprint and each copy would read the 64 MiB of a stopped node's ballast. */
+function shrinkBallast(dir: string): void {
+  truncateSync(join(dir, "ballast"), 1);
 }
 
 function largest(paths: readonly string[]): { readonly path: string; readonly bytes: number } {
@@ -84,6 +90,7 @@ describe("the directory of a stopped node", () => {
     for (const command of ["salvage", "recover"])
       expect((await kvorum([command, "n1"], folder)).err).toContain("the node is running");
     await cluster.member("n1").terminate();
+    shrinkBallast(join(folder, "n1"));
   });
 
   function copy(): string {
@@ -96,7 +103,7 @@ describe("the directory of a stopped node", () => {
     expect(await salvage(copy())).toMatchObject({
       code: 0,
       missing: 0,
-      err: "saved 2003 keys of the 2 shards on this node; skipped 0 damaged ranges and 0 leased keys\n",
+      err: "saved 503 keys of the 2 shards on this node; skipped 0 damaged ranges and 0 leased keys\n",
     });
   });
 
@@ -204,64 +211,55 @@ describe.each(releases)("the directory of release %s", (release) => {
 describe("three nodes under a bank", () => {
   const scope = testScope();
 
-  it("R118: each is killed, damaged and salvaged, and then serves from the same directory", async () => {
+  it("R118: one is killed, damaged in each way and salvaged, and then serves from the same directory", async () => {
     const folder = scope.folder();
     const sector = new BadSector(join(folder, "sector"));
     scope.defer(() => sector.heal());
     const cluster = await Cluster.startHealthy({ folder, shards: 2, defer: (end) => scope.defer(end) });
     const kv = new Kvorum({ urls: cluster.clients.map(({ url }) => url), timeout: "30s" });
     await kv.putMany([...bulk]);
-    const bank = new Bank(kv, seededRandom("salvage"), { pauseMs: 500 });
+    const bank = new Bank(kv, seededRandom("salvage"), quietBank);
     await bank.start();
     const untilTransfers = (): Promise<true> => {
       const { committed } = bank.counts;
-      return until("the bank commits", () => bank.counts.committed > committed + 10);
+      return until("the bank commits", () => bank.counts.committed > committed + 5);
     };
-    const damages: Record<string, (dir: string, sound: Salvage) => Promise<void>> = {
-      n1: async (dir, sound) => {
-        const { out, code } = sound;
-        renameSync(join(dir, "rocksdb", "CURRENT"), join(folder, "CURRENT"));
-        for (let run = 0; run < 2; run++) expect(await salvage(dir)).toMatchObject({ out, code });
-        renameSync(join(folder, "CURRENT"), join(dir, "rocksdb", "CURRENT"));
-        const last = logRecords(dir, "MANIFEST").at(-1);
-        flipAt(last, 5);
-        expect(await salvage(dir)).toMatchObject({
-          out,
-          code,
-          err: expect.stringContaining("a flipped bit"),
-        });
-        flipAt(last, 5);
-      },
-      n2: async (dir) => {
-        const { path, bytes } = largest(rocksFiles(dir, ".sst"));
-        sector.fail(path, { offset: 512 * Math.floor(bytes / 1024) });
-        const { code, err, missing } = await salvage(dir, [], sector);
-        expect(err).toMatch(/skipped unreadable keys after "b.* \(.*rocksdb.\d+.sst: Input.output error/);
-        expect(missing).toBeGreaterThan(0);
-        expect(missing).toBeLessThan(20);
-        expect(code).toBe(1);
-      },
-      n3: async (dir) => {
-        const record = journalRecords(dir).at(-5);
-        flipAt(record, 30);
-        const err = expect.stringContaining(`is damaged from byte ${record?.offset} to`);
-        expect(await salvage(dir)).toMatchObject({ code: 1, missing: 0, err });
-        flipAt(record, 30);
-      },
-    };
-    for (const member of cluster.members) {
-      const dir = join(folder, member.name);
-      await moveRowsToTables(kv, member.name);
-      await untilTransfers();
-      await member.kill();
-      const sound = await salvage(dir);
-      expect(sound).toMatchObject({ missing: 0, err: expect.not.stringMatching(/rocksdb|unreadable/) });
-      await damages[member.name]!(dir, sound);
-      await untilTransfers();
-      member.start();
-      await member.untilReady();
-      expect(existsSync(join(dir, "damaged"))).toBe(false);
-    }
+    const member = cluster.member("n2");
+    const dir = join(folder, member.name);
+    await moveRowsToTables(kv, member.name);
+    await untilTransfers();
+    await member.kill();
+    shrinkBallast(dir);
+    const { out, code, ...sound } = await salvage(dir);
+    expect(sound).toMatchObject({ missing: 0, err: expect.not.stringMatching(/rocksdb|unreadable/) });
+
+    renameSync(join(dir, "rocksdb", "CURRENT"), join(folder, "CURRENT"));
+    expect(await salvage(dir)).toMatchObject({ out, code });
+    renameSync(join(folder, "CURRENT"), join(dir, "rocksdb", "CURRENT"));
+
+    const last = logRecords(dir, "MANIFEST").at(-1);
+    flipAt(last, 5);
+    expect(await salvage(dir)).toMatchObject({ out, code, err: expect.stringContaining("a flipped bit") });
+    flipAt(last, 5);
+
+    const { path, bytes } = largest(rocksFiles(dir, ".sst"));
+    sector.fail(path, { offset: 512 * Math.floor(bytes / 1024) });
+    const partial = await salvage(dir, [], sector);
+    expect(partial.err).toMatch(/skipped unreadable keys after "b.* \(.*rocksdb.\d+.sst: Input.output error/);
+    expect(partial.missing).toBeGreaterThan(0);
+    expect(partial.missing).toBeLessThan(20);
+    expect(partial.code).toBe(1);
+
+    const record = journalRecords(dir).at(-5);
+    flipAt(record, 30);
+    const err = expect.stringContaining(`is damaged from byte ${record?.offset} to`);
+    expect(await salvage(dir)).toMatchObject({ code: 1, missing: 0, err });
+    flipAt(record, 30);
+
+    await untilTransfers();
+    member.start();
+    await member.untilReady();
+    expect(existsSync(join(dir, "damaged"))).toBe(false);
     expect(await bank.finish()).toEqual([]);
     expect(await kv.count({ prefix: "bulk/" })).toBe(bulk.size);
   }, 600_000);

@@ -18,7 +18,8 @@ it("R106: kvorum scrub passes on equal replicas, names those that it missed, and
   const url = `http://127.0.0.1:${cluster.member("n1").client.port}`;
   const run = (...args: string[]) => kvorum([...args, "--url", url], folder);
   const kv = new Kvorum({ url });
-  await Promise.all(Array.from({ length: 1_500 }, (_, i) => kv.put(`k${i}`, i, { ttl: "1h" })));
+  const entries = Array.from({ length: 1_500 }, (_, i) => [`k${i}`, i] as const);
+  await kv.putMany(entries, { ttl: "1h" });
   expect(await run("scrub")).toMatchObject({ code: 0, out: expect.stringContaining("all replicas agree") });
 
   const n3 = cluster.member("n3");

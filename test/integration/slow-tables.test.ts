@@ -1,3 +1,4 @@
+// @module-tag slow
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
@@ -10,7 +11,7 @@ import { until } from "../support/wait.ts";
 const scope = fileScope();
 const mebibyte = 2 ** 20;
 const value = randomBytes(60_000);
-const patiently = { limitMs: 120_000, everyMs: 250 };
+const patiently = { limitMs: 120_000 };
 
 /** Writes new keys from eight callers until it is stopped. */
 function startLoad(cluster: Cluster) {
@@ -48,7 +49,6 @@ function peakBytesOf(member: Member): number {
 }
 
 it("R102: with slow or stuck table writes, writes continue within the memory budget, and no node is suspected", {
-  tags: ["slow"],
   timeout: 300_000,
   skip: process.platform !== "linux",
 }, async () => {

@@ -9,7 +9,7 @@ import { Kvorum } from "#client";
 import type { HttpClient } from "../support/client/http.ts";
 import { Commands, type RestorableRange } from "../support/launcher/commands.ts";
 import { root } from "../support/launcher/root.ts";
-import { fileScope } from "../support/launcher/test-scope.ts";
+import { fileScope, testScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
 import { type Response, send } from "./contents.ts";
 import {
@@ -26,7 +26,6 @@ import { clockAt, startSingleNode } from "./single-node.ts";
 
 const here = join(root, "test/releases");
 const recorded = releases.filter((release) => existsSync(join(here, release, "features.json")));
-const scope = fileScope();
 
 it("has the recordings", () => {
   expect(recorded).toEqual(expect.arrayContaining(["406752c1", "98d3d571", "814d362c"]));
@@ -34,6 +33,9 @@ it("has the recordings", () => {
 
 // The tests of a release share its cluster. Those that only read come first.
 describe.each(recorded)("release %s", (release) => {
+  const shared = fileScope();
+  /** Ends the further nodes and the commands of a test, which would keep using CPU time. */
+  const scope = testScope();
   const features: Features = JSON.parse(readFileSync(join(here, release, "features.json"), "utf8"));
   const { secrets, leases, past } = features;
   let folder: string;
@@ -43,8 +45,8 @@ describe.each(recorded)("release %s", (release) => {
   let client: HttpClient;
   let kv: Kvorum;
 
-  const start = async (name: string): Promise<HttpClient> =>
-    (await startSingleNode(scope, { folder: join(folder, name), environment })).client;
+  const start = async (name: string, owner = scope): Promise<HttpClient> =>
+    (await startSingleNode(owner, { folder: join(folder, name), environment })).client;
   const connect = ({ url }: HttpClient): Kvorum =>
     new Kvorum({ url, timeout: "1m", seams: { wallMs: () => Date.now() + offsetMs } });
   const commandsOf = ({ url }: HttpClient): Commands => new Commands(scope, folder, [url], { environment });
@@ -54,11 +56,11 @@ describe.each(recorded)("release %s", (release) => {
   };
 
   beforeAll(async () => {
-    folder = scope.folder();
+    folder = shared.folder();
     execFileSync("tar", ["-xzf", join(here, release, "features.tar.gz"), "-C", folder]);
     offsetMs = features.recordedAtMs + 1_000 - Date.now();
     environment = clockAt(Date.now() + offsetMs);
-    client = await start("primary");
+    client = await start("primary", shared);
     kv = connect(client);
   });
 

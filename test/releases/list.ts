@@ -1,8 +1,17 @@
-import { readdirSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../support/launcher/root.ts";
+import type { Contents } from "./contents.ts";
 
-/** The releases, by their commit or tag: one for each folder of recordings. */
-export const releases: readonly string[] = readdirSync(join(root, "test/releases"), { withFileTypes: true })
+const here = join(root, "test/releases");
+
+function recordedAtMs(release: string): number {
+  const contents: Contents = JSON.parse(readFileSync(join(here, release, "contents.json"), "utf8"));
+  return contents.recordedAtMs;
+}
+
+/** The releases, by their commit or tag, from the oldest: one for each folder of recordings. */
+export const releases: readonly string[] = readdirSync(here, { withFileTypes: true })
   .filter((entry) => entry.isDirectory())
-  .map(({ name }) => name);
+  .map(({ name }) => name)
+  .sort((a, b) => recordedAtMs(a) - recordedAtMs(b));

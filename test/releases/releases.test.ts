@@ -5,7 +5,7 @@ import { beforeAll, describe, expect, it } from "vitest";
 import type { HttpClient } from "../support/client/http.ts";
 import { runCommand } from "../support/launcher/command.ts";
 import { kvorumMain, root } from "../support/launcher/root.ts";
-import { fileScope } from "../support/launcher/test-scope.ts";
+import { fileScope, testScope } from "../support/launcher/test-scope.ts";
 import { type Contents, readKeys, readKeyspaces, readShards, type StoredKey, send } from "./contents.ts";
 import { releases } from "./list.ts";
 import { clockAt, startSingleNode } from "./single-node.ts";
@@ -13,7 +13,6 @@ import { missingFrom } from "./surface.ts";
 
 const here = join(root, "test/releases");
 const read = (...path: string[]): string => readFileSync(join(here, ...path), "utf8");
-const scope = fileScope();
 
 it("has the recordings", () => {
   expect(releases).toEqual(
@@ -30,7 +29,16 @@ it("the comparison of surfaces passes additions and reports removals", () => {
   ]);
 });
 
-describe.each(releases)("release %s", (release) => {
+const [oldest, newest] = [releases[0], releases.at(-1)];
+
+for (const release of releases) {
+  const options = release === oldest || release === newest ? {} : { tags: ["slow"] };
+  describe(`release ${release}`, options, () => testRelease(release));
+}
+
+function testRelease(release: string): void {
+  const shared = fileScope();
+  const scope = testScope();
   const contents: Contents = JSON.parse(read(release, "contents.json"));
   const surface = read(release, "surface.txt");
   const paths = contents.keys.map(({ path }) => path);
@@ -42,10 +50,10 @@ describe.each(releases)("release %s", (release) => {
   let environment: Record<string, string>;
 
   beforeAll(async () => {
-    folder = scope.folder();
+    folder = shared.folder();
     execFileSync("tar", ["-xzf", join(here, release, "stored.tar.gz"), "-C", folder]);
     environment = clockAt(contents.recordedAtMs + 1_000);
-    ({ client } = await startSingleNode(scope, { folder, environment }));
+    ({ client } = await startSingleNode(shared, { folder, environment }));
   });
 
   it("its data directory opens after kill -9 with every key, keyspace, shard and setting", async () => {
@@ -103,13 +111,16 @@ describe.each(releases)("release %s", (release) => {
     expect(await countKeys(fresh)).toBe(saved.filter(({ status }) => status === 200).length);
   });
 
-  it("its routes, fields, codes, flags, variables, settings, metrics and exports still exist", async () => {
+  if (release !== newest) return;
+
+  it("the routes, fields, codes, flags, settings, metrics and exports of all releases exist", async () => {
     const args = [join(root, "dist/test/releases/print-surface.js"), String(client.port)];
     const { code, out, err } = await runCommand(process.execPath, args, { folder });
     expect(code, err).toBe(0);
-    expect(missingFrom(out + read("removed.txt"), surface)).toEqual([]);
+    for (const one of releases)
+      expect.soft(missingFrom(out + read("removed.txt"), read(one, "surface.txt")), one).toEqual([]);
   });
-});
+}
 
 async function countKeys(client: HttpClient): Promise<number> {
   const { items } = await client.json<{ items: { name: string }[] }>("/v1/admin/keyspaces");

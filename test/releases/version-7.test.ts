@@ -8,7 +8,7 @@ import { Kvorum } from "#client";
 import type { HttpClient } from "../support/client/http.ts";
 import { Commands } from "../support/launcher/commands.ts";
 import { root } from "../support/launcher/root.ts";
-import { fileScope } from "../support/launcher/test-scope.ts";
+import { fileScope, testScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
 import { send } from "./contents.ts";
 import { readStates } from "./features.ts";
@@ -18,7 +18,6 @@ import { changedSettings, postsOf, rate, type Version7, writeKeyFile } from "./v
 
 const here = join(root, "test/releases");
 const recorded = releases.filter((release) => existsSync(join(here, release, "version-7.json")));
-const scope = fileScope();
 
 it("has the recordings", () => {
   expect(recorded).toEqual(expect.arrayContaining(["98d3d571", "814d362c"]));
@@ -26,6 +25,9 @@ it("has the recordings", () => {
 
 // The tests of a release share its cluster. Those that only read come first.
 describe.each(recorded)("release %s", (release) => {
+  const shared = fileScope();
+  /** Ends the further nodes and the commands of a test, which would keep using CPU time. */
+  const scope = testScope();
   const recording: Version7 = JSON.parse(readFileSync(join(here, release, "version-7.json"), "utf8"));
   let folder: string;
   let key: readonly string[];
@@ -52,12 +54,14 @@ describe.each(recorded)("release %s", (release) => {
   };
 
   beforeAll(async () => {
-    folder = scope.folder();
+    folder = shared.folder();
     execFileSync("tar", ["-xzf", join(here, release, "version-7.tar.gz"), "-C", folder]);
     key = writeKeyFile(folder);
     offsetMs = recording.recordedAtMs + 1_000 - Date.now();
     environment = clockAt(Date.now() + offsetMs);
-    primary = await start("primary");
+    primary = (
+      await startSingleNode(shared, { folder: join(folder, "primary"), environment, foundingFlags: [] })
+    ).client;
     kv = connect(primary);
   });
 

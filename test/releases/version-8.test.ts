@@ -24,7 +24,6 @@ import {
 
 const here = join(root, "test/releases");
 const recorded = releases.filter((release) => existsSync(join(here, release, "version-8.json")));
-const scope = fileScope();
 
 it("has the recordings", () => {
   expect(recorded).toContain("814d362c");
@@ -32,6 +31,7 @@ it("has the recordings", () => {
 
 // The tests of a release share its cluster. Those that only read come first.
 describe.each(recorded)("release %s", (release) => {
+  const scope = fileScope();
   const recording: Version8 = JSON.parse(readFileSync(join(here, release, "version-8.json"), "utf8"));
   let client: HttpClient;
   let kv: Kvorum;

@@ -57,8 +57,8 @@ it("each safety rule names a test file that npm test runs", () => {
 
 const [whollySlow, partlySlow, notSlow] = [
   "test/integration/hosts.test.ts",
-  "test/integration/disks.test.ts",
   "test/releases/releases.test.ts",
+  "test/integration/bad-input.test.ts",
 ];
 
 it.each([

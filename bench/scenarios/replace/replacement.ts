@@ -30,7 +30,7 @@ export async function loseNode(cluster: Cluster): Promise<void> {
   await cluster.member("n3").kill();
   const isDown = async (): Promise<boolean> =>
     (await operator.nodes()).some(({ name, liveness }) => name === "n3" && liveness === "down");
-  await until("n3 is down", isDown);
+  await until("n3 is down", isDown, { everyMs: 50 });
 }
 
 export async function replaceNode(

@@ -119,7 +119,7 @@ async function crashUnderWrites(
     recordKey(Math.floor((at * run.fullNodeRows) / shards)),
   );
   const isServing = async (): Promise<boolean> => !(await kv.getMany(probes)).includes(null);
-  await until("every shard responds", isServing, { limitMs: restartMsMax });
+  await until("every shard responds", isServing, { limitMs: restartMsMax, everyMs: 50 });
   const gapMs = performance.now() - killedMs;
   const found = await kv.count({ prefix });
   if (found !== acknowledged) throw new Error(`${found} of ${acknowledged} acknowledged writes survived`);

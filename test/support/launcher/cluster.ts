@@ -1,15 +1,22 @@
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { pathToFileURL } from "node:url";
 import { type NatsServer, startNatsServer } from "#transport";
 import { isCaughtUp, type ShardView, shardsOf, type Tolerance } from "../client/admin.ts";
 import { HttpClient } from "../client/http.ts";
 import { until } from "../wait.ts";
 import { freePorts } from "./ports.ts";
 import { type Exit, ManagedProcess } from "./processes.ts";
-import { assertBuilt, kvorumMain } from "./root.ts";
+import { assertBuilt, kvorumMain, root } from "./root.ts";
 
 /** The value that `kvorum dev` uses for both the server and its clients (R28). */
 const maxPendingBytes = 256 * 2 ** 20;
+
+/** Benchmarks and chaos runs do not run under vitest, so their servers start as a user's do. */
+const nodeOptions =
+  process.env["VITEST"] === undefined
+    ? []
+    : [`--import=${pathToFileURL(join(root, "dist/test/support/launcher/unoptimised.js"))}`];
 
 /** Overrides where and how a node runs. */
 export interface NodeEnvironment {
@@ -83,7 +90,8 @@ export class Member {
   start(): ManagedProcess {
     if (this.running) return this.process;
     this.#told = false;
-    const { environment = {} } = this.#place;
+    const { environment: own = {} } = this.#place;
+    const environment = { ...own, NODE_OPTIONS: nodeOptions.concat(own["NODE_OPTIONS"] ?? []).join(" ") };
     const { logPath } = this;
     this.#process = new ManagedProcess({ command: this.#command, environment, logPath, stopPipe: true });
     return this.#process;

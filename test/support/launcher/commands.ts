@@ -60,6 +60,6 @@ export class Commands {
       const { ranges } = await this.json<{ ranges: RestorableRange[] }>("backup", "verify", archive);
       return ranges.some(({ to }) => to >= micros) && ranges;
     };
-    return until(`${archive} reaches ${micros}`, covers, { everyMs: 500, limitMs: 300_000 });
+    return until(`${archive} reaches ${micros}`, covers, { everyMs: 1_000, limitMs: 300_000 });
   }
 }

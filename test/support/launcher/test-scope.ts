@@ -1,7 +1,7 @@
 import { afterAll, afterEach, type TestContext } from "vitest";
 import { Scope } from "./scope.ts";
 
-/** A scope that ends with each test of this file. */
+/** A scope that ends with each test of the file, or of the enclosing `describe`. */
 export function testScope(): Scope {
   const scope = new Scope();
   afterEach(async ({ task }: TestContext) => {
@@ -10,7 +10,7 @@ export function testScope(): Scope {
   return scope;
 }
 
-/** A scope that ends with the file, for a cluster that its tests share. */
+/** A scope that ends with the file or the enclosing `describe`, for a cluster that its tests share. */
 export function fileScope(): Scope {
   const scope = new Scope();
   // If no test ever finishes, the setup has failed.

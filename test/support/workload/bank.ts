@@ -7,7 +7,6 @@ export const accountPrefix = "bank/account/";
 const accounts = Array.from({ length: 100 }, (_, i) => `${accountPrefix}${i}`);
 const opening = 1_000;
 export const bankSum: number = opening * accounts.length;
-const tellers = 12;
 const ledger = "bank/transfer/";
 
 type Account = { readonly balance: number /** The transfer that wrote it. */; readonly by: string };
@@ -16,10 +15,15 @@ type Transfer = { readonly from: string; readonly to: string; readonly amount: n
 export interface BankShape {
   /** The accounts are dealt out to these. By default they are in the client's keyspace, like the ledger. */
   readonly keyspaces?: readonly string[];
+  /** Twelve by default. */
+  readonly tellers?: number;
   /** The mean pause of each teller between two transfers. */
   readonly pauseMs?: number;
   readonly snapshotEveryMs?: number;
 }
+
+/** For a test that mostly waits for a repair. A transfer costs three nodes about 40 ms of CPU time. */
+export const quietBank: BankShape = { tellers: 2, pauseMs: 600, snapshotEveryMs: 2_000 };
 
 /**
  * Transfers between accounts through `kv.transaction`, each with an entry in a ledger. Snapshots must show
@@ -63,6 +67,7 @@ export class Bank {
         });
       });
     }
+    const { tellers = 12 } = this.#shape;
     const jobs = [() => this.#audit(), ...Array.from({ length: tellers }, () => () => this.#transfer())];
     this.#workers = jobs.map(async (job) => {
       while (!this.#isOver) await job().catch((error: unknown) => this.#onError(error));
