@@ -28,12 +28,12 @@ const backgroundNiceness = 5;
  * @type {Readonly<Record<string, number>>}
  */
 const budgetsS = {
-  "set-up": 45,
+  "set-up": 50,
   "type check": 35,
   "type check of the scripts": 2,
   "type check of the dashboard": 3,
   lint: 40,
-  simulation: 15,
+  simulation: 10,
   "unit tests": 90,
   "simulated tests": 85,
   "system, isolated tests": 65,

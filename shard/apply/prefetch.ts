@@ -10,7 +10,6 @@ import {
   commandKey,
   commandStep,
   commandTxn,
-  dataKey,
   decodeDeleteSlice,
   decodedTxn,
   type ExpireCommand,
@@ -31,7 +30,7 @@ import { hasVersionBetween, isLatestChange } from "../store/latest-change.ts";
 import type { NeededRows } from "../store/needed-rows.ts";
 import { ttlIndexRange } from "../store/owned-rows.ts";
 import { sliceKeys } from "../store/slice-keys.ts";
-import { expiryRow, hasEntryBetween } from "../store/ttl-index.ts";
+import { hasEntryBetween } from "../store/ttl-index.ts";
 import { isStored } from "../store/user-rows.ts";
 import { hiddenKeys, purgeVersions } from "../store/version-purge.ts";
 import { receiptRequest } from "../transactions/receipts.ts";
@@ -153,9 +152,9 @@ function needChange(shard: ShardState, key: Uint8Array, rows: NeededRows): void 
 }
 
 function needValue(shard: ShardState, key: Uint8Array, rows: NeededRows): void {
-  rows.need("data", dataKey(shard.currentDescriptor.keyspace, key));
+  rows.needValue(shard.currentDescriptor.keyspace, key);
 }
 
 function needTtlEntry(shard: ShardState, key: Uint8Array, rows: NeededRows): void {
-  rows.need("meta", expiryRow(shard.currentDescriptor.keyspace, key));
+  rows.needTtlEntry(shard.currentDescriptor.keyspace, key);
 }

@@ -1,6 +1,7 @@
-import { applySliceBytes } from "#proto";
+import { applySliceBytes, dataKey } from "#proto";
 import { type Family, type OverlayBatch, type Range, type Rows, readEach, type ScanOptions } from "#storage";
 import type { RowBatch } from "./ranges.ts";
+import { expiryRow } from "./ttl-index.ts";
 
 /** Values of the default maximum size fill a slice with this many keys. */
 const firstKeys = 8;
@@ -35,6 +36,14 @@ export class NeededRows implements RowBatch {
     const keys = this.#keys.get(family);
     if (keys === undefined) this.#keys.set(family, [key]);
     else keys.push(key);
+  }
+
+  needValue(keyspace: number, key: Uint8Array): void {
+    this.need("data", dataKey(keyspace, key));
+  }
+
+  needTtlEntry(keyspace: number, key: Uint8Array): void {
+    this.need("meta", expiryRow(keyspace, key));
   }
 
   get(family: Family, key: Uint8Array): undefined {
