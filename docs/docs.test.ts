@@ -12,10 +12,7 @@ const captures = (text: string, pattern: RegExp): string[] =>
   [...text.matchAll(pattern)].map((match) => match[1] ?? "");
 
 const proseOf = (page: string): string => read(page).replaceAll(/^ *```.*?^ *```$/gms, "");
-const anchorsOf = (page: string): string[] => [
-  ...captures(proseOf(page), /^#+ (.+)$/gm).map(anchorOf),
-  ...captures(proseOf(page), /<a id="(.+?)">/g),
-];
+const anchorsOf = (page: string): string[] => captures(proseOf(page), /^#+ (.+)$/gm).map(anchorOf);
 
 /** The relative links of a page, with their paths resolved against the repository. */
 function linksOf(page: string): { path: string; anchor: string | undefined }[] {

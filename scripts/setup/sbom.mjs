@@ -10,7 +10,8 @@ export const inspectedVersion = "2.15.0";
 
 /**
  * What RocksDB's libraries link statically, on every platform. Their packages do not say, so the versions
- * come from the libraries themselves. Snappy records none. RocksDB and zstd each have a copy of xxHash.
+ * come from the libraries themselves. Snappy and zstd's copy of libdivsufsort record none. RocksDB and zstd
+ * each have a copy of xxHash.
  * @type {readonly { source: string, version?: string, licence: string }[]}
  */
 export const linked = [
@@ -18,6 +19,7 @@ export const linked = [
   { source: "github/google/snappy", licence: "BSD-3-Clause" },
   { source: "github/lz4/lz4", version: "1.10.0", licence: "BSD-2-Clause" },
   { source: "github/facebook/zstd", version: "1.5.7", licence: "BSD-3-Clause" },
+  { source: "github/y-256/libdivsufsort", licence: "MIT" },
   { source: "github/madler/zlib", version: "1.3.2", licence: "Zlib" },
   { source: "generic/bzip2", version: "1.0.8", licence: "bzip2-1.0.6" },
   { source: "github/cyan4973/xxhash", version: "0.8.1", licence: "BSD-2-Clause" },
