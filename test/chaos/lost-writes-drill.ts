@@ -116,8 +116,7 @@ export const loseJournalEnd: Loss = async ({ kv, bank, node, dir }) => {
     throw new Error(`n3 has not been rejected: ${started.logTail}`);
   const settings = await kv.admin.getSettings();
   await kv.admin.changeSettings({ down_after_ms: 2_000 });
-  await until("n3 is down", async () => (await kv.admin.getNode(node.name)).liveness === "down");
-  await kv.admin.removeNode(node.name, { force: true });
+  await until("n3 is down, and is removed", () => kv.admin.removeNode(node.name, { force: true }));
   await kv.admin.changeSettings(settings);
   rmSync(dir, { recursive: true });
   node.start();

@@ -196,7 +196,12 @@ export function deleteNode(context: AdminContext, parameters: Parameters, respon
   const isEmpty = row.membership === "decommissioned" && replicas === 0;
   const isLost = force && liveness === "down" && row.downSinceMicros !== undefined;
   if (!isEmpty && !isLost) {
-    const how = force ? "force only deletes a node that is down" : "decommission it first";
+    // The leader sees that a node is down before the log records it.
+    const howForced =
+      liveness === "down"
+        ? "its failure is not recorded yet, so try again shortly"
+        : "force only deletes a node that is down";
+    const how = force ? howForced : "decommission it first";
     throw new AdminError(
       "conflict",
       `${row.name} is ${row.membership} and ${liveness}, and holds ${plural(replicas, "replica")}: ${how}`,

@@ -71,8 +71,10 @@ async function replace(cluster: SoakCluster, host: number): Promise<void> {
   const settings = await admin.getSettings();
   await cluster.replaceNode(host);
   await admin.changeSettings({ down_after_ms: outageMs });
-  await cluster.until(`${name} is down`, async () => (await admin.getNode(name)).liveness === "down");
-  await admin.removeNode(name, { force: true });
+  await cluster.until(`${name} is down, and is removed`, async () => {
+    await admin.removeNode(name, { force: true });
+    return true;
+  });
   await admin.changeSettings(settings);
 }
 
