@@ -2,7 +2,7 @@
 // other versions of Node. An argument selects a major version (`-- 24`), or is the path of a Node. A version
 // that is not on the PATH is installed from conda-forge by micromamba.
 //   --setup        only installs the versions, and prints the paths of their programs
-//   --short FILES  runs only these test files, separated by commas, and a few seeds of the simulator
+//   --short FILES  runs only these test files, separated by commas
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { delimiter, dirname, join, resolve } from "node:path";
@@ -23,7 +23,6 @@ const allFiles = [
   "test/integration/changed-installation.test.ts",
 ];
 const reports = join(root, ".cache/test/nodes");
-const simulation = ["dist/sim/main.js", "--seeds", "2"];
 
 /**
  * @param {string} version - a major version, or a path
@@ -47,7 +46,7 @@ function findOnPath(version) {
  * @param {string} name
  * @param {string} node - the path of its program
  * @param {string[]} args
- * @param {string} [report] - where vitest writes its counts; a command without one counts as one test
+ * @param {string} report - where vitest writes its counts
  */
 function run(name, node, args, report) {
   say(`\n== ${name}`);
@@ -70,13 +69,10 @@ function test(nodes, shortFiles) {
   for (const file of files) if (!existsSync(join(root, file))) throw new SetupError(`${file} does not exist`);
   rmSync(reports, { recursive: true, force: true });
   mkdirSync(reports, { recursive: true });
-  const results = nodes.flatMap(({ version, node }, at) => {
+  const results = nodes.map(({ version, node }, at) => {
     const report = join(reports, `${at}`);
     const args = [vitest, "run", "--mode=built", ...reporterFlags(report), ...files];
-    const tests = run(`tests under Node ${version}`, node, args, report);
-    return shortFiles === undefined
-      ? tests
-      : [tests, run(`simulation under Node ${version}`, node, simulation)];
+    return run(`tests under Node ${version}`, node, args, report);
   });
   const passed = results.reduce((sum, result) => sum + result.passed, 0);
   const failed = results.reduce((sum, result) => sum + result.failed, 0);

@@ -20,10 +20,11 @@ const reports = join(root, isSlow ? ".cache/test/slow" : ".cache/test");
 const v8Flags = JSON.parse(readFileSync(join(root, "test/support/v8-flags.json"), "utf8"));
 
 /**
- * The Node that runs the stages under a virtual clock. Their results do not depend on its version, so
+ * The Node that runs the stages without real I/O. Their results do not depend on its version, so
  * `.ci/run` names Node 24 for the slow ones, which needs less CPU time.
  */
 const simulatorNode = process.env["SIMULATOR_NODE"] ?? process.execPath;
+const inMemory = ["unit", "simulated"];
 
 /** At the lowest priority, a background stage would get almost no CPU time on a busy machine. */
 const backgroundNiceness = 5;
@@ -73,7 +74,7 @@ function vitest(...projects) {
   // The fast run builds nothing, so it tests the sources.
   const flags = ["--silent=passed-only", ...(isFast ? [] : ["--mode=built"]), ...reporterFlags(report)];
   const command = [
-    projects.every((project) => project === "simulated") ? simulatorNode : process.execPath,
+    projects.every((project) => inMemory.includes(project)) ? simulatorNode : process.execPath,
     "node_modules/vitest/vitest.mjs",
     "run",
     ...selection,

@@ -1,4 +1,5 @@
 // @module-tag slow
+// @module-tag long
 /** `kvorum backup --follow` beside wrong clocks, and beside a shard without a quorum. */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";

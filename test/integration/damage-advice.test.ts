@@ -1,4 +1,5 @@
 // @module-tag slow
+// @module-tag long
 /**
  * Follows each piece of advice that a damaged node gives, as docs/guides/damage.md describes it.
  * `node/damage/release.cluster.test.ts` has the shard without a quorum, and `damage.test.ts` the only node.
@@ -204,8 +205,9 @@ it(
     await n3.start().exited;
     expect(n3.process.logTail).toContain("replace the node, on an empty directory");
     await run(["config", "set", "down_after_ms=5s", "--url", n1.client.url]);
-    await until("n3 is down", async () => (await kv.admin.getNode("n3")).liveness === "down");
-    await run(["nodes", "rm", "n3", "--force", "--url", n1.client.url]);
+    await until("n3 is down, and is removed", () =>
+      run(["nodes", "rm", "n3", "--force", "--url", n1.client.url]),
+    );
     await startEmpty(n3);
     await untilWhole(kv);
 

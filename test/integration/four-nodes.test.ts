@@ -1,4 +1,5 @@
 // @module-tag slow
+// @module-tag long
 import { beforeAll, expect, it } from "vitest";
 import type { ApiType } from "#proto";
 import {

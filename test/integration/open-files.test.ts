@@ -1,4 +1,5 @@
 // @module-tag slow
+// @module-tag long
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";

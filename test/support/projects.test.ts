@@ -55,16 +55,18 @@ it("each safety rule names a test file that npm test runs", () => {
   expect(untested.map((rule) => rule.split("\n", 1)[0])).toEqual([]);
 });
 
-const [whollySlow, partlySlow, notSlow] = [
+const [long, whollySlow, partlySlow, notSlow] = [
+  "test/integration/salvage.test.ts",
   "test/integration/hosts.test.ts",
   "test/releases/releases.test.ts",
   "test/integration/bad-input.test.ts",
 ];
 
 it.each([
+  ["long", [long]],
   ["slow", [whollySlow, partlySlow]],
   ["!slow", [partlySlow, notSlow]],
 ])("the filter %s loads only the files that can match it", (filter, expected) => {
   const files = filesByProject(fileURLToPath(root), filter).get("integration");
-  expect([whollySlow, partlySlow, notSlow].filter((file) => files?.includes(file))).toEqual(expected);
+  expect([long, whollySlow, partlySlow, notSlow].filter((file) => files?.includes(file))).toEqual(expected);
 });
