@@ -1,4 +1,3 @@
-// @module-tag slow
 import { describe, expect, it } from "vitest";
 import { includes } from "../archive/archive-index.ts";
 import { openArchive } from "../archive/reader.ts";

@@ -88,13 +88,15 @@ export function secondBadBlockDrill(scope: Scope, options: BankOptions): Promise
     await kv.admin.startScrub({ shard: one.id });
     const startMs = performance.now();
     let slowestMs = 0;
-    for (let isRepaired = false; !isRepaired; await delay(writePauseMs)) {
+    // The order of the two events shows only to frequent polls, so the pauses begin after it is known.
+    let isN3Replaced = false;
+    for (let isRepaired = false; !isRepaired; await delay(isN3Replaced ? writePauseMs : 0)) {
       if (performance.now() - startMs > patience.limitMs) throw new Error("the two repairs do not end");
       const writeStartMs = performance.now();
       // A shard that stops serving fails its write.
       await Promise.all([one, two].map((shard) => shard.kv.put("warm", writeStartMs)));
       slowestMs = Math.max(slowestMs, performance.now() - writeStartMs);
-      const isN3Replaced = (await resetsOf(n3).catch(() => 0)) > 0;
+      isN3Replaced = (await resetsOf(n3).catch(() => 0)) > 0;
       if (isN3Replaced && !hasFoundDamage(n2))
         throw new Error("n3 has deleted its store before n2's was read");
       isRepaired = isN3Replaced && (await resetsOf(n2).catch(() => 0)) > 0;

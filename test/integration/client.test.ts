@@ -14,6 +14,7 @@ import { type AcknowledgedChange, watchViolations } from "../support/workload/wa
 /** By default two nodes are killed. With this set, nodes are killed in turn for that long. */
 const killMs = Number(process.env["KILL_SECONDS"] ?? 0) * 1_000;
 const workers = 6;
+const pauseMs = 100;
 
 const scope = new Scope();
 let cluster: Cluster;
@@ -47,7 +48,7 @@ it("while nodes are killed in turn no call fails: counters are exact, and a watc
   });
   await until("the watch has begun", () => isWatching);
 
-  let calls = 0;
+  const load = { calls: 0, pauseMs };
   let longestMs = 0;
   let isOver = false;
   async function work(worker: number): Promise<void> {
@@ -58,19 +59,19 @@ it("while nodes are killed in turn no call fails: counters are exact, and a watc
       const { revision } = await kv.put(`log/${worker}`, { turn });
       note(written, `log/${worker}`, revision);
       longestMs = Math.max(longestMs, performance.now() - startMs);
-      calls += 1;
-      await delay(100);
+      load.calls += 1;
+      await delay(load.pauseMs);
     }
   }
   const working = Promise.all(Array.from({ length: workers }, (_, i) => work(i)));
   // The race fails the test as soon as a call fails.
-  await Promise.race([working, killInTurn(() => calls)]);
+  await Promise.race([working, killInTurn(load)]);
   isOver = true;
   await working;
 
   const [visits, ...turns] = await kv.getMany(["visits", "turns/0", "turns/1", "turns/2"]);
-  expect(visits?.value).toBe(String(calls));
-  expect(turns.reduce((sum, entry) => sum + Number(entry?.value), 0)).toBe(calls);
+  expect(visits?.value).toBe(String(load.calls));
+  expect(turns.reduce((sum, entry) => sum + Number(entry?.value), 0)).toBe(load.calls);
   await until("the watch has received the last change", () =>
     [...written].every(([key, revisions]) => delivered.get(key)?.at(-1) === revisions.at(-1)),
   );
@@ -83,7 +84,7 @@ it("while nodes are killed in turn no call fails: counters are exact, and a watc
       revisions.map((revision) => ({ revision, isDelete: false })),
     );
   expect(watchViolations({ name: "the watch", delivered, violations: [] }, done, true)).toEqual([]);
-  printFigure(`${3 * calls} calls; the longest turn of three took ${Math.round(longestMs)} ms`);
+  printFigure(`${3 * load.calls} calls; the longest turn of three took ${Math.round(longestMs)} ms`);
 });
 
 it.skipIf(browserPath === undefined)("a page from another origin gets, puts and watches", async () => {
@@ -116,15 +117,22 @@ it.skipIf(browserPath === undefined)("a page from another origin gets, puts and 
   });
 });
 
-async function killInTurn(calls: () => number): Promise<void> {
+async function killInTurn(load: { calls: number; pauseMs: number }): Promise<void> {
+  const untilCalls = async (what: string, count: number): Promise<void> => {
+    const before = load.calls;
+    await until(what, () => load.calls > before + count);
+  };
   const endMs = performance.now() + killMs;
   for (let turn = 0; turn < 2 || performance.now() < endMs; turn++) {
     // The cluster cannot lose two nodes at once.
     if (turn > 0) await cluster.untilHealthy(underLoad);
     const victim = cluster.members[turn % cluster.members.length];
+    // Without pauses, every worker has a call in flight when the node dies.
+    load.pauseMs = 0;
+    await untilCalls("all workers are busy", 2 * workers);
     await victim?.kill();
-    const before = calls();
-    await until("calls go on without it", () => calls() > before + 3 * workers);
+    load.pauseMs = pauseMs;
+    await untilCalls("calls go on without it", 3 * workers);
     victim?.start();
   }
 }
