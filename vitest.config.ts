@@ -29,7 +29,7 @@ const fromBuild: ViteUserConfig = { plugins: [builtModules(pathOf("."))] };
  * for CPU time, which suits the tests that measure neither.
  */
 const v8Flags: Record<"compiler" | "heap", string[]> = JSON.parse(
-  readFileSync(pathOf("test/support/v8-flags.json"), "utf8"),
+  readFileSync(pathOf("sim/v8-flags.json"), "utf8"),
 );
 const inMemory = { execArgv: [...v8Flags.compiler, ...v8Flags.heap] };
 

@@ -17,7 +17,7 @@ const isFast = mode === "fast";
 const isSlow = mode === "slow";
 const reports = join(root, isSlow ? ".cache/test/slow" : ".cache/test");
 /** @type {Record<"compiler" | "heap", string[]>} */
-const v8Flags = JSON.parse(readFileSync(join(root, "test/support/v8-flags.json"), "utf8"));
+const v8Flags = JSON.parse(readFileSync(join(root, "sim/v8-flags.json"), "utf8"));
 
 /**
  * The Node that runs the stages without real I/O. Their results do not depend on its version, so

@@ -3,6 +3,7 @@
  * @module
  */
 import { type ChildProcess, fork } from "node:child_process";
+import { readFileSync } from "node:fs";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { entryOf } from "./checker/entry-of.ts";
@@ -15,13 +16,10 @@ export const huntSeedsMax = 150;
 const warnsAfterSeeds = 40;
 
 /** These save CPU time in the compiler and the garbage collector, as in the workers of the tests. */
-const workerFlags = [
-  "--max-inlined-bytecode-size-cumulative=200",
-  "--no-flush-bytecode",
-  "--min-semi-space-size=32",
-  "--max-semi-space-size=64",
-  "--single-threaded-gc",
-];
+const v8Flags: Record<"compiler" | "heap", string[]> = JSON.parse(
+  // This program runs from `dist/`, and the file is in the source tree.
+  readFileSync(new URL("../../sim/v8-flags.json", import.meta.url), "utf8"),
+);
 
 export interface HuntRequest extends HuntOptions {
   readonly name: string;
@@ -86,7 +84,7 @@ export async function huntAll(chosen: readonly Experiment[], options: MutantsOpt
 
 function startWorker(): ChildProcess {
   const file = fileURLToPath(new URL("main-mutants-worker.js", import.meta.url));
-  return fork(file, { execArgv: [...workerFlags, ...process.execArgv] });
+  return fork(file, { execArgv: [...v8Flags.compiler, ...v8Flags.heap, ...process.execArgv] });
 }
 
 /** Groups the mutants whose first seeds have the same control run, so that one worker runs it once. */
