@@ -23,12 +23,11 @@ export function processIo(): Io {
     // Some terminals do not know how wide they are.
     errColumns: stderr.columns || 80,
     nowMs: () => performance.now(),
-    sleep: (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
+    sleep: (ms) => new Promise((resolve) => setTimeout(resolve, Math.max(0, ms))),
     input: (path) => (path === undefined ? process.stdin : createReadStream(path)),
     ask,
     readFile: (path) => readFile(path),
-    // By default V8 lets the heap grow to four times its live size on a machine with free memory.
-    limitHeapGrowth: async () => (await import("node:v8")).setFlagsFromString("--heap-growing-percent=30"),
+    limitHeapGrowth: async () => (await import("./machine/heap.ts")).sizeHeapForStream(),
     onStop(run) {
       // One Ctrl-C may arrive twice: from the terminal, and forwarded by npm or timeout.
       for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, run);

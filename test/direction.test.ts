@@ -280,8 +280,7 @@ it("only the listed files of the product change V8's flags", () => {
   const sources = files.filter((file) => !testing.test(file) && !/^(test|bench)\/|\/testing\//.test(file));
   expect(sources.filter((file) => read(file).includes("setFlagsFromString")).toSorted()).toEqual([
     "cli/commands/server/bundle.ts",
-    "cli/commands/server/heap.ts",
-    "cli/process-io.ts",
+    "cli/machine/heap.ts",
   ]);
 });
 

@@ -20,9 +20,9 @@ import { isLoopback, pair, UsageError, type Values } from "../../args/setting.ts
 import type { Context, Run } from "../../command.ts";
 import { flushCompileCache } from "../../compile-cache.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { sizeHeapForServer } from "../../machine/heap.ts";
 import { defaultMemoryBytes, machineMemory } from "../../machine/memory.ts";
 import { loadServer, type Server } from "./bundle.ts";
-import { letHeapGrow } from "./heap.ts";
 import { serveUntilStopped } from "./lifecycle.ts";
 import { stderrLogger } from "./logger.ts";
 import { natsAccess } from "./nats-access.ts";
@@ -206,7 +206,7 @@ function serve(
       server.setViolationHandler((error) => abort(error, "an assertion failed; stopping"));
       flushCompileCache();
       // After the change of a flag, V8 rejects all code caches, including those of Node's own modules.
-      letHeapGrow(options.memoryBytes);
+      sizeHeapForServer(options.memoryBytes);
       const announce = (): void => void pipe?.write("started\n");
       const running = await start(server, announce);
       announce();

@@ -1,0 +1,53 @@
+/** Sizes V8's heap in a running process. V8 reads these flags again at each collection. @module */
+import { PerformanceObserver } from "node:perf_hooks";
+import { getHeapSpaceStatistics, setFlagsFromString } from "node:v8";
+import { roomyBytes } from "./memory.ts";
+
+const mebibyte = 2 ** 20;
+/** The two semi-spaces of the young generation take at most a sixteenth of a node's budget (ADR 34). */
+const budgetPerSemiSpace = 32;
+const streamSemiSpaceBytes = 16 * mebibyte;
+
+/**
+ * Lets the old generation grow to four times its live size, V8's own maximum, before a full collection; or to
+ * twice that size on a small budget. By default V8 gives a slowly filling heap little headroom, so streaming
+ * a snapshot causes several full collections per second. Each pauses the event loop for 5 to 25 ms, which
+ * dominates request latency while a replica moves.
+ */
+export function sizeHeapForServer(memoryBytes: number | undefined): void {
+  const isRoomy = memoryBytes === undefined || memoryBytes >= roomyBytes;
+  setFlagsFromString(`--heap-growing-percent=${isRoomy ? 300 : 100}`);
+  if (memoryBytes !== undefined) limitSemiSpace(memoryBytes / budgetPerSemiSpace);
+}
+
+/**
+ * Keeps the memory of a long stream near its live size. By default V8 lets the heap grow to four times that
+ * size on a machine with free memory.
+ */
+export function sizeHeapForStream(): void {
+  setFlagsFromString("--heap-growing-percent=30");
+  limitSemiSpace(streamSemiSpaceBytes);
+}
+
+/**
+ * V8 doubles a semi-space up to a limit that it derives from the host's memory: 16 MiB in Node 20, and 64 MiB
+ * in Node 24. That limit is fixed when the process starts, so the growth is turned off instead, whenever
+ * another doubling would exceed `bytesMax`. It is turned on again after V8 has shrunk an idle heap.
+ */
+function limitSemiSpace(bytesMax: number): void {
+  let growthFactor: 1 | 2 = 2;
+  const adjust = (): void => {
+    const allowed = 2 * semiSpaceBytes() <= bytesMax ? 2 : 1;
+    if (allowed === growthFactor) return;
+    growthFactor = allowed;
+    setFlagsFromString(`--semi-space-growth-factor=${growthFactor}`);
+  };
+  adjust();
+  new PerformanceObserver(adjust).observe({ type: "gc" });
+}
+
+/** `space_size` cannot be used, because it includes the second semi-space only while that is committed. */
+function semiSpaceBytes(): number {
+  const space = getHeapSpaceStatistics().find(({ space_name: name }) => name === "new_space");
+  return space === undefined ? 0 : space.space_used_size + space.space_available_size;
+}
