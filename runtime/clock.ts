@@ -36,7 +36,8 @@ export function realClock(): Clock {
       return Math.floor(steadyMs * 1000) + wallDriftMicros(steadyMs);
     },
     after(delayMs, run) {
-      const timer = setTimeout(run, delayMs);
+      // A deadline may have passed. Node 24 prints a warning about a negative delay.
+      const timer = setTimeout(run, Math.max(0, delayMs));
       timer.unref();
       return () => clearTimeout(timer);
     },

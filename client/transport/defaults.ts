@@ -15,7 +15,8 @@ export const defaultSeams: Omit<Seams, "fetch"> = {
   nowMs: () => performance.now(),
   wallMs: () => Date.now(),
   after(delayMs, run, _isAwaited, isWeak) {
-    const timer = setTimeout(run, Math.min(delayMs, delayMsMax));
+    // A deadline may have passed. Node 24 prints a warning about a negative delay.
+    const timer = setTimeout(run, Math.max(0, Math.min(delayMs, delayMsMax)));
     // In a browser, a timer is a number.
     if (isWeak) (timer as { unref?(): void }).unref?.();
     return () => clearTimeout(timer);

@@ -77,6 +77,9 @@ export class Run {
 
   /** Returns early if the run ends. */
   async waitUntil(elapsedMs: number): Promise<void> {
-    while (this.goesOn && this.elapsedMs < elapsedMs) await delay(Math.min(250, elapsedMs - this.elapsedMs));
+    for (let leftMs = elapsedMs - this.elapsedMs; this.goesOn && leftMs > 0; ) {
+      await delay(Math.min(250, leftMs));
+      leftMs = elapsedMs - this.elapsedMs;
+    }
   }
 }

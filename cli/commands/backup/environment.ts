@@ -32,7 +32,7 @@ export function environmentOf(context: Pick<Context, "values" | "io">): Environm
     nowMs: () => io.nowMs(),
     wallMicros: () => Date.now() * 1_000,
     after(delayMs, run) {
-      const timer = setTimeout(run, delayMs);
+      const timer = setTimeout(run, Math.max(0, delayMs));
       return () => clearTimeout(timer);
     },
   };
