@@ -4,7 +4,8 @@
  */
 export { rangeText, type TimeRange } from "./archive/archive-index.ts";
 export { type Checked, checkArchive } from "./archive/check.ts";
-export { gzipInThreadPool, segmentName } from "./archive/objects.ts";
+export { gzipInThreadPool } from "./archive/gzip.ts";
+export { segmentName } from "./archive/objects.ts";
 export { openArchive } from "./archive/reader.ts";
 export { aheadWarning } from "./archive/warnings.ts";
 export type { ArchiverOptions } from "./archiver/appender.ts";

@@ -9,16 +9,8 @@ import type { Store } from "../base/store.ts";
 import type { CommitPart } from "../format/part-copy.ts";
 import { type PartHead, type PartLine, PartOrder, PartReader } from "../format/parts.ts";
 import type { Base } from "./archive-index.ts";
-import {
-  type Compress,
-  DamageError,
-  documentOf,
-  isCount,
-  readAhead,
-  seal,
-  sealPieces,
-  unseal,
-} from "./objects.ts";
+import type { Compress } from "./gzip.ts";
+import { DamageError, documentOf, isCount, readAhead, seal, sealPieces, unseal } from "./objects.ts";
 
 /** A chunk ends with the lines that take it above this many bytes. */
 const chunkSize = 2 * 2 ** 20;

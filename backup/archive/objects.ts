@@ -3,13 +3,13 @@
  * @module
  */
 import { createHash } from "node:crypto";
-import { promisify } from "node:util";
-import { gunzipSync, gzip, gzipSync } from "node:zlib";
+import { gunzipSync } from "node:zlib";
 import { isName } from "#proto";
 import { asDocument, type Document } from "#proto/responses";
 import { decodeText, TextError } from "#runtime";
 import { BackupError } from "../base/errors.ts";
 import type { Store } from "../base/store.ts";
+import { type Compress, gzipNow } from "./gzip.ts";
 
 export const markerName = "archive.json";
 export const formatVersion = 1;
@@ -138,18 +138,6 @@ function withChecksum(pieces: readonly Uint8Array[]): Sealed {
   for (const piece of pieces) hash.update(piece);
   const sha256 = hash.digest("hex");
   return { bytes: Buffer.concat([...pieces, Buffer.from(`${JSON.stringify({ sha256 })}\n`)]), sha256 };
-}
-
-/** Produces gzip. It is injected, because work on another thread does not follow a virtual clock (R37). */
-export type Compress = (bytes: Uint8Array) => Uint8Array | Promise<Uint8Array>;
-
-function gzipNow(bytes: Uint8Array): Uint8Array {
-  return gzipSync(bytes, { level: 1 });
-}
-
-/** Each chunk of output needs a turn of the event loop, so they are large. */
-export function gzipInThreadPool(bytes: Uint8Array): Promise<Uint8Array> {
-  return promisify(gzip)(bytes, { level: 1, chunkSize: 2 ** 19 });
 }
 
 /** What a store returns in place of a plain object that an encrypted archive cannot have (R96). */

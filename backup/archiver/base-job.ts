@@ -1,6 +1,6 @@
 import type { Base } from "../archive/archive-index.ts";
 import { BaseWriter, type Put } from "../archive/bases.ts";
-import type { Compress } from "../archive/objects.ts";
+import type { Compress } from "../archive/gzip.ts";
 import { BackupError } from "../base/errors.ts";
 import type { Store } from "../base/store.ts";
 import { copyParts } from "../format/part-copy.ts";
