@@ -8,6 +8,7 @@ import { ManagedProcess } from "../../support/launcher/processes.ts";
 import { kvorumMain } from "../../support/launcher/root.ts";
 import { SlowDisk } from "../../support/launcher/slow-disk.ts";
 import { type UntilOptions, until } from "../../support/wait.ts";
+import type { Preload } from "../environments/preload.ts";
 import { Deployment, hosts, type Ports } from "./deployment.ts";
 
 export const patience: UntilOptions = { limitMs: 30 * 60_000, everyMs: 1_000 };
@@ -21,6 +22,8 @@ export interface SoakClusterOptions {
   /** The first of `portCount` free ports. */
   readonly firstPort: number;
   readonly memoryMib: number;
+  /** Shift the nodes' wall clocks. There is one for each host, under its number. */
+  readonly preloads: ReadonlyMap<string, Preload>;
 }
 
 /** The processes of a deployment: a node and a nats-server for each host. */
@@ -83,6 +86,11 @@ export class SoakCluster {
     this.#startNode(host);
   }
 
+  /** Steps the wall clock of the host's node. The host's nats-server keeps the right time. */
+  setClockOffset(host: number, offsetMs: number): void {
+    this.#preloadOf(host).set("wallOffsetMicros", offsetMs * 1_000);
+  }
+
   /** @returns the value of each series, by its name and labels */
   async metricsOf({ name, client }: Member): Promise<Readonly<Record<string, number>>> {
     const headers = { authorization: `Bearer ${this.deployment.token("metrics")}` };
@@ -122,6 +130,20 @@ export class SoakCluster {
     return { http, nats: http + 1, route: http + 2 };
   }
 
+  #preloadOf(host: number): Preload {
+    const preload = this.#options.preloads.get(`${host}`);
+    if (preload === undefined) throw new Error(`host ${host} has no preloaded library`);
+    return preload;
+  }
+
+  #environmentOf(host: number): Readonly<Record<string, string>> {
+    const disk = this.disk.environment;
+    const clock = this.#preloadOf(host).place.environment ?? {};
+    // Both libraries define the syncs, and the first definition is used.
+    const libraries = `${disk["LD_PRELOAD"]}:${clock["LD_PRELOAD"]}`;
+    return { ...this.deployment.environmentOf(host), ...disk, ...clock, LD_PRELOAD: libraries };
+  }
+
   #install(): void {
     for (const host of hosts) this.deployment.install(host, (other) => this.#portsOf(other));
   }
@@ -146,7 +168,7 @@ export class SoakCluster {
       join(logFolder, `${name}.log`),
       [process.execPath, kvorumMain, "node", "--config", configuration, "--memory", `${this.#memoryMib}MiB`],
       readFileSync(this.deployment.authorityPath),
-      { environment: { ...this.deployment.environmentOf(host), ...this.disk.environment } },
+      { environment: this.#environmentOf(host) },
     );
     this.members[id - 1] = member;
     this.#nodes.set(host, member);

@@ -1,4 +1,4 @@
-/** Kills, replaces and damages nodes in turn. @module */
+/** The faults of a soak, and their schedule. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import { flipBit } from "#storage/testing/flip-bit";
 import { until } from "../../support/wait.ts";
@@ -7,18 +7,31 @@ import type { Run } from "../run.ts";
 import type { SoakCluster } from "./cluster.ts";
 import { hosts } from "./deployment.ts";
 import { judgedMinutesMin } from "./levels.ts";
+import { firstPair, loseQuorum } from "./lost-quorum.ts";
 import { type Recording, steadyHost } from "./recording.ts";
 
 const outageMs = 15_000;
 /** A flipped bit does no harm if its block is cached, or holds no live row, so a table gets several. */
 const flipsPerTable = 8;
 const scrubsMax = 3;
+/** Twice the retention of key history and of the archive, in a run of an hour. */
+const clockStepMs = 10 * 60_000;
 
-/** `offset` is the start of a fault within its round. The faults that copy a node's data get more time. */
-const faults = [
-  { kind: "kill", inject: kill, offset: 0.1 },
-  { kind: "replace", inject: replace, offset: 0.2 },
-  { kind: "damage", inject: damage, offset: 0.6 },
+interface Fault {
+  readonly kind: string;
+  /** The start of the fault within its round. The faults that copy a node's data get more time. */
+  readonly offset: number;
+  /** Chooses the hosts of the fault, if it can. Earlier targets are preferred. */
+  readonly pick: (cluster: SoakCluster, targets: readonly number[]) => Promise<readonly number[] | undefined>;
+  readonly inject: (cluster: SoakCluster, hosts: readonly number[]) => Promise<void>;
+}
+
+const faults: readonly Fault[] = [
+  { kind: "kill", offset: 0.05, ...onOneNode(kill) },
+  { kind: "quorum", offset: 0.12, pick: firstPair, inject: loseQuorum },
+  { kind: "clock", offset: 0.2, ...onOneNode(stepClock) },
+  { kind: "replace", offset: 0.3, ...onOneNode(replace) },
+  { kind: "damage", offset: 0.62, ...onOneNode(damage) },
 ];
 export const faultKinds: readonly string[] = faults.map(({ kind }) => kind);
 
@@ -29,32 +42,47 @@ export async function injectFaults(run: Run, cluster: SoakCluster, recording: Re
     faults.map((fault) => ({ ...fault, round })),
   ).flat();
   let targets = hosts.filter((host) => host !== steadyHost);
-  for (const { kind, inject, offset, round } of schedule) {
+  for (const { kind, pick, inject, offset, round } of schedule) {
     await run.waitUntil(((round + offset) * run.durationMs) / rounds);
     if (run.violations.length > 0) return;
     if (!run.goesOn) throw new Error(`the earlier faults left no time for the ${kind} of round ${round + 1}`);
     await cluster.untilHealthy();
-    const host = await until("a node has data", () => firstWithData(cluster, targets));
-    targets = [...targets.filter((other) => other !== host), host];
-    const { name } = cluster.nodeOf(host);
+    const picked = await until(`the fault "${kind}" has a target`, () => pick(cluster, targets));
+    targets = [...targets.filter((host) => !picked.includes(host)), ...picked];
+    const names = picked.map((host) => cluster.nodeOf(host).name).join(" and ");
     const startMs = run.elapsedMs;
-    say(`${kind} ${name} on host ${host}`);
+    say(`${kind} ${names}`);
     try {
-      await inject(cluster, host);
+      await inject(cluster, picked);
       await cluster.untilHealthy();
     } finally {
-      recording.addFault({ kind, host, startMs, endMs: run.elapsedMs });
+      recording.addFault({ kind, hosts: picked, startMs, endMs: run.elapsedMs });
     }
     run.count(kind);
-    say(`${kind} ${name}: healthy after ${Math.round((run.elapsedMs - startMs) / 1_000)} s`);
+    say(`${kind} ${names}: healthy after ${Math.round((run.elapsedMs - startMs) / 1_000)} s`);
   }
 }
 
-async function firstWithData(cluster: SoakCluster, targets: readonly number[]): Promise<number | undefined> {
+function onOneNode(
+  inject: (cluster: SoakCluster, host: number) => Promise<void>,
+): Pick<Fault, "pick" | "inject"> {
+  return {
+    pick: firstWithData,
+    async inject(cluster, picked) {
+      for (const host of picked) await inject(cluster, host);
+    },
+  };
+}
+
+async function firstWithData(
+  cluster: SoakCluster,
+  targets: readonly number[],
+): Promise<number[] | undefined> {
   const nodes = await cluster.operator.admin.listNodes();
   const mostBytes = Math.max(...nodes.map(({ bytes }) => bytes ?? 0));
   const names = nodes.filter(({ bytes }) => (bytes ?? 0) > mostBytes / 3).map(({ name }) => name);
-  return targets.find((host) => names.includes(cluster.nodeOf(host).name));
+  const first = targets.find((host) => names.includes(cluster.nodeOf(host).name));
+  return first === undefined ? undefined : [first];
 }
 
 async function kill(cluster: SoakCluster, host: number): Promise<void> {
@@ -62,6 +90,20 @@ async function kill(cluster: SoakCluster, host: number): Promise<void> {
   await member.kill();
   await delay(outageMs);
   member.start();
+}
+
+/** Steps a host's clock ahead, behind, and back to the right time. Placement must report each (R112). */
+async function stepClock(cluster: SoakCluster, host: number): Promise<void> {
+  const { name } = cluster.nodeOf(host);
+  for (const offsetMs of [clockStepMs, 0, -clockStepMs, 0]) {
+    cluster.setClockOffset(host, offsetMs);
+    const isOff = offsetMs !== 0;
+    await until(`the clock of ${name} is reported as ${isOff ? "wrong" : "right"}`, async () => {
+      const nodes = await cluster.operator.admin.listNodes();
+      return nodes.some((node) => node.name === name && node.clock_off === isOff);
+    });
+    if (isOff) await delay(outageMs);
+  }
 }
 
 /** Follows the manual's steps for a host that has lost its disk. */

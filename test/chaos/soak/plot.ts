@@ -34,7 +34,7 @@ export function plot(
     return `<g transform="translate(${left} ${top})">\n${parts.join("\n")}\n</g>`;
   });
   const title = `Five nodes with ${options.memoryMib} MiB of memory each, and ${options.dataMib} MiB of data`;
-  const key = "Shaded: a node is killed (K), replaced (R) or damaged (D), until the cluster is healthy.";
+  const key = "Shaded: a kill (K), lost quorum (Q), wrong clock (C), replacement (R) or damage (D).";
   return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" width="${width}"
 font-family="sans-serif" font-size="12" fill="#222">
 <title>${title}</title>

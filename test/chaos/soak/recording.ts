@@ -44,7 +44,7 @@ export interface Sample {
 /** The period from a fault until the cluster was healthy again. */
 export interface FaultPeriod {
   readonly kind: string;
-  readonly host: number;
+  readonly hosts: readonly number[];
   readonly startMs: number;
   readonly endMs: number;
 }

@@ -11,10 +11,12 @@ import type { Scope } from "../../support/launcher/scope.ts";
 import { until } from "../../support/wait.ts";
 import { Bank } from "../../support/workload/bank.ts";
 import { runDrill, say } from "../drill.ts";
+import { makePreloads } from "../environments/preload.ts";
 import { loggedErrors } from "../round.ts";
 import { Run } from "../run.ts";
 import { Archive } from "./archive.ts";
 import { portCount, SoakCluster } from "./cluster.ts";
+import { hosts } from "./deployment.ts";
 import { runExpiry } from "./expiry.ts";
 import { faultKinds, injectFaults } from "./faults.ts";
 import { runFinalChecks } from "./final-checks.ts";
@@ -48,6 +50,7 @@ async function soak(scope: Scope): Promise<readonly string[]> {
     logFolder: out,
     firstPort: await freePorts(portCount),
     memoryMib: loadMemoryMib,
+    preloads: await makePreloads({ folder, names: hosts.map(String), defer: (end) => scope.defer(end) }),
   });
   scope.defer(() => cluster.stop());
   await cluster.start();
