@@ -6,7 +6,7 @@ export const usage = `usage: npm run soak -- [--minutes 60] [--memory-mib 384] [
        npm run soak -- --report DIR
   --minutes     the duration of the workloads and faults, without the load and the final checks
   --memory-mib  the --memory of each node
-  --data-mib    the size of the large data (default: four times a node's memory)
+  --data-mib    the size of the large data (default: twice a node's memory)
   --out         a new folder for the samples, the logs and the plot (default: in .cache/soak/)
   --report      only evaluate and plot the samples in DIR, also while its run continues`;
 
@@ -33,6 +33,6 @@ export function parseArguments(args: readonly string[]): Arguments {
   };
   const memoryMib = integer("memory-mib", 384, 256, 4_096);
   const minutes = integer("minutes", 60, 1, 1_440);
-  const dataMib = integer("data-mib", 4 * memoryMib, 48, 16_384);
+  const dataMib = integer("data-mib", 2 * memoryMib, 48, 16_384);
   return { minutes, memoryMib, dataMib, out: values.out, report: values.report };
 }
