@@ -24,6 +24,7 @@ export { configurationLine } from "./format/configuration.ts";
 export {
   byteLength,
   exceedsTtlLimit,
+  InvalidRow,
   isExpired,
   type JsonBytes,
   jsonBytesOf,

@@ -5,7 +5,7 @@
  */
 import { asDocument, documentsOf } from "#proto/responses";
 import type { Store } from "../base/store.ts";
-import { type JsonBytes, parseRow, type Row } from "../format/rows.ts";
+import { InvalidRow, type JsonBytes, parseRow, type Row } from "../format/rows.ts";
 import { type ArchiveIndex, isIndex, isListOf } from "./archive-index.ts";
 import {
   asDamage,
@@ -145,7 +145,7 @@ export function transactionsOf(store: Store, { head, lines }: Lines): readonly A
     const parsed = documentsOf(changes).map((fields): ArchivedChange => {
       const { span, type, revision } = fields;
       const row = parseRow(type === "put" ? fields : { key: fields["key"], value: "" });
-      if (typeof row === "string") throw invalid(row);
+      if (row instanceof InvalidRow) throw invalid(row.message);
       if (!isCount(span) || !isCount(revision)) throw invalid("a change lacks a field");
       if (type === "put") return { span, revision, type, row };
       if (type === "delete") return { span, revision, type, key: row.key };

@@ -4,7 +4,7 @@ import { documentOf, isCount } from "../archive/objects.ts";
 import { type TransactionPart, transactionLine } from "../archive/segments.ts";
 import type { Timers } from "../base/environment.ts";
 import { BackupError, ClusterError } from "../base/errors.ts";
-import { parseRow } from "../format/rows.ts";
+import { InvalidRow, parseRow } from "../format/rows.ts";
 import type { Retries } from "./retries.ts";
 import type { Source } from "./source.ts";
 
@@ -234,7 +234,7 @@ export class FeedBuffer {
     const isKept = hasRow && (lease === undefined || outlives_lease === true);
     const row = isKept ? { key, value, content_type, expires } : { key, value: "" };
     const parsed = parseRow(row);
-    if (typeof parsed === "string") throw invalid(parsed);
+    if (parsed instanceof InvalidRow) throw invalid(parsed.message);
     if (!isCount(revision)) throw invalid("a change has no revision");
     return isKept ? { span, type: "put", ...row, revision } : { span, type: "delete", key, revision };
   }

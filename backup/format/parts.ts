@@ -4,7 +4,7 @@ import { asDocument, type Document, documentsOf, plainText, shardBoundText } fro
 import { plural, type TextLine } from "#runtime";
 import { BackupError } from "../base/errors.ts";
 import { type Configuration, isConfiguration } from "./configuration.ts";
-import { parseRow, type Row } from "./rows.ts";
+import { InvalidRow, parseRow, type Row } from "./rows.ts";
 
 /**
  * The backup format. A backup is a sequence of parts, each a snapshot of one shard as `/v1/backup` returns
@@ -118,7 +118,7 @@ export class PartReader {
     }
     if (fields["key"] !== undefined) {
       const row = parseRow(fields);
-      if (typeof row === "string") throw this.#damaged(row);
+      if (row instanceof InvalidRow) throw this.#damaged(row.message);
       this.#unhashed += `${text}\n`;
       if (this.#unhashed.length >= hashedLength) this.#updateHash();
       this.#keys += 1;

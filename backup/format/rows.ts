@@ -29,28 +29,38 @@ export interface Row {
   readonly ifRevision?: number;
 }
 
-class InvalidRow extends Error {}
+/** The reason why an item is not a row. */
+export class InvalidRow extends Error {
+  /** The required field that the item lacks, if that is the reason. */
+  readonly missing: RequiredField | undefined;
 
-/**
- * An optional field that is null counts as absent.
- * @returns the row, or why it is invalid
- */
-export function parseRow(item: unknown): Row | string {
-  if (!isDocument(item)) return 'expected one object per line, such as {"key":"a","value":"1"}';
+  constructor(reason: string, missing?: RequiredField) {
+    super(reason);
+    this.missing = missing;
+  }
+}
+
+type RequiredField = "key" | "value";
+
+/** Validates an item as a row. An optional field that is null counts as absent. */
+export function parseRow(item: unknown): Row | InvalidRow {
+  if (!isDocument(item))
+    return new InvalidRow('expected one object per line, such as {"key":"a","value":"1"}');
   if (item["key"] === undefined && item["error"] !== undefined)
-    return "the export failed here, so the file is incomplete";
+    return new InvalidRow("the export failed here, so the file is incomplete");
   try {
     const key = bytesField(item, "key");
     const keyBytes = byteLength(key);
     if (keyBytes === 0 || keyBytes > keyBytesMax)
-      return `"key" must have 1 to ${keyBytesMax} bytes, not ${keyBytes}`;
+      throw new InvalidRow(`"key" must have 1 to ${keyBytesMax} bytes, not ${keyBytes}`);
     const value = bytesField(item, "value");
     const ttlMs = optional(item["ttl"], ttlMsOf);
     const expiresMs = optional(item["expires"], expiresMsOf);
-    if (ttlMs !== undefined && expiresMs !== undefined) return 'give "ttl" or "expires", not both';
+    if (ttlMs !== undefined && expiresMs !== undefined)
+      throw new InvalidRow('give "ttl" or "expires", not both');
     return { key, value, contentType: optional(item["content_type"], contentTypeOf), ttlMs, expiresMs };
   } catch (error) {
-    if (error instanceof InvalidRow) return error.message;
+    if (error instanceof InvalidRow) return error;
     throw error;
   }
 }
@@ -77,9 +87,9 @@ function optional<T>(value: unknown, parse: (value: unknown) => T): T | undefine
   return value === undefined || value === null ? undefined : parse(value);
 }
 
-function bytesField(item: Document, name: string): JsonBytes {
+function bytesField(item: Document, name: RequiredField): JsonBytes {
   const value = item[name];
-  if (value === undefined) throw new InvalidRow(`"${name}" is missing`);
+  if (value === undefined) throw new InvalidRow(`"${name}" is missing`, name);
   if (typeof value === "string") {
     if (!/\p{Surrogate}/u.test(value)) return value;
     throw new InvalidRow(`"${name}" has half of a surrogate pair: write it as {"base64":"…"}`);

@@ -1,4 +1,4 @@
-import { exceedsTtlLimit, type Input, parseRow, rowFields, type Timers } from "#backup";
+import { exceedsTtlLimit, type Input, InvalidRow, parseRow, rowFields, type Timers } from "#backup";
 import { decodeLines, parseSavedJson, TextError, type TextLine } from "#runtime";
 import { asDocument, type Document } from "../../api/documents.ts";
 import { withJsonValue } from "./json-value.ts";
@@ -54,7 +54,7 @@ export function ndjsonSource(
     const item = parseSavedJson(name, text, number);
     if (!isPlain) rejectAmbiguous(asDocument(item), number);
     const row = parseRow(withJsonValue(asDocument(item), text) ?? item);
-    if (typeof row === "string") throw new TextError(name, number, adviceFor(item) ?? row);
+    if (row instanceof InvalidRow) throw new TextError(name, number, causeOf(row, asDocument(item)));
     if (exceedsTtlLimit(row, clock))
       throw new TextError(name, number, '"expires" is more than 3650 days ahead');
     warnOfFields(asDocument(item), number);
@@ -67,14 +67,9 @@ export function ndjsonSource(
   return { name, unit: "line", rows: rows() };
 }
 
-/** The cause and the remedy for an invalid line, if it is an object without a key or a value. */
-function adviceFor(line: unknown): string | undefined {
-  if (typeof line !== "object" || line === null || Array.isArray(line)) return undefined;
-  const item = asDocument(line);
-  const { key, value, error } = item;
-  // A failed export ends with a line that has only `error`.
-  if (key === undefined) return error === undefined ? missingField("key", item) : undefined;
-  if (value === undefined) return missingField("value", item);
-  if (value !== null) return undefined;
-  return `"value" of the key "${excerpt(key)}" is null: remove the line, or write "value":"null","content_type":"application/json"`;
+/** The cause of an invalid line, with a remedy if it has no key or no value. */
+function causeOf({ missing, message }: InvalidRow, item: Document): string {
+  if (missing !== undefined) return missingField(missing, item);
+  if (item["value"] !== null) return message;
+  return `"value" of the key "${excerpt(item["key"])}" is null: remove the line, or write "value":"null","content_type":"application/json"`;
 }

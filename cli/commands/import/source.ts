@@ -1,5 +1,5 @@
 /** What the readers of all formats share. @module */
-import { parseRow, type Row } from "#backup";
+import { InvalidRow, parseRow, type Row } from "#backup";
 import { TextError } from "#runtime";
 import { type Setting, UsageError, type Values } from "../../args/setting.ts";
 import { plainText } from "../../output/values.ts";
@@ -85,7 +85,7 @@ export class Position {
    */
   row(fields: object, number: number = this.#number): NumberedRow {
     const row = parseRow(fields);
-    if (typeof row === "string") throw this.error(row, number);
+    if (row instanceof InvalidRow) throw this.error(row.message, number);
     return { number, row };
   }
 
