@@ -40,7 +40,10 @@ const supportedFormat = 4;
  */
 export async function claimDataDirectory(dir: string, logger: Logger): Promise<() => void> {
   // A full disk may have no room for a new lock file, and no process holds a lock that has no file.
-  if (!existsSync(lockPathOf(dir))) await releaseBallast(dir, { logger });
+  if (!existsSync(lockPathOf(dir))) {
+    await releaseBallast(dir, { logger });
+    return lockDirectory(dir);
+  }
   const unlock = lockDirectory(dir);
   try {
     await releaseBallast(dir, { logger });
