@@ -231,6 +231,22 @@ describe("a permanently lost node", () => {
     h.until("repaired", () => !h.on(1).includes(gone) || h.on(1).length !== 3, 60_000);
   });
 
+  it("cannot be deleted by force until the log records its failure, and the error says so", () => {
+    const h = stableCluster();
+    h.adminOk("config.set", { changes: { down_after_ms: 2_000 } });
+    const gone = four.find((name) => name !== h.leader()?.name) ?? "";
+    const node = () => h.leader()?.placement.model?.nodes.get(h.ids.get(gone) ?? 0);
+    const remove = () => h.admin("nodes.delete", { name: gone, force: true });
+    const conflict = (text: RegExp) => ({ code: "conflict", detail: expect.stringMatching(text) });
+    expect(remove()).toMatchObject(conflict(/ and up, .*: force only deletes a node that is down$/));
+
+    h.crash(gone);
+    h.until("seen as down", () => node()?.liveness === "down");
+    expect(remove()).toMatchObject(conflict(/ and down, .*: its failure is not recorded yet, so try again/));
+    h.until("recorded as down", () => node()?.row.downSinceMicros !== undefined);
+    expect(remove()).toMatchObject({ kind: "ok", body: { deleted: true } });
+  });
+
   it("can be deleted by force, which frees its name and rebuilds its replicas at once", () => {
     const h = stableCluster();
     h.adminOk("config.set", { changes: { down_after_ms: 2_000, rebalance_enabled: true } });
