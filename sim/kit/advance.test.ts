@@ -130,6 +130,21 @@ it("skips the time in which no job is due", async () => {
   await ended;
 });
 
+it("R111: a watch does not take the pause of its own node for an outage of a shard", async () => {
+  await using alone = await startTestCluster({ nodes: 1, shards: 2 });
+  const client = alone.client();
+  const reports: unknown[] = [];
+  const watch = client.watch({ prefix: "" }, { initial: true, onBehind: (ranges) => reports.push(ranges) });
+  const changes = watch[Symbol.asyncIterator]();
+  expect(await changes.next()).toMatchObject({ value: { type: "ready" } });
+  const next = changes.next();
+  for (const duration of ["30s", "1m", "1h"] as const) await alone.advance(duration);
+  await client.put("a", 1);
+  expect(await next).toMatchObject({ value: { type: "put" } });
+  await changes.return?.(undefined);
+  expect(reports).toEqual([]);
+});
+
 async function serverMs(): Promise<number> {
   await kv.put("clock", "", { ttl: "1h" });
   return Number((await kv.get("clock"))?.expires) - 3_600_000;

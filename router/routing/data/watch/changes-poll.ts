@@ -38,7 +38,7 @@ export type PreferredReplica = "leader" | "nearest";
 /** A poll in flight. Its `done` is called once, unless it is cancelled. */
 export type Poll = Pick<ChangesPoll, "cancel" | "failure">;
 
-/** Every replica of a shard has failed a poll that began at `sinceMs`, and none has served it since. */
+/** Every replica of a shard has failed a poll, and none has served it since `sinceMs`. */
 export interface PollFailure {
   readonly sinceMs: number;
   readonly detail: string;
@@ -68,7 +68,8 @@ export class ChangesPoll extends WheelTimer {
   readonly #preferred: PreferredReplica;
   readonly #params: PollParams;
   readonly #done: (result: PollResult) => void;
-  readonly #sinceMs: number;
+  /** The start of the poll, or the end of a stall of this process before the first failure. */
+  #sinceMs: number;
   /** A call into the route cache notifies its listeners synchronously, and can therefore end the poll. */
   #state: PollState = { kind: "pausing" };
   /** Replicas that failed the poll. Reset when none is left to try. */
@@ -111,9 +112,12 @@ export class ChangesPoll extends WheelTimer {
   }
 
   override run(): void {
-    const { cache, peers, rpc } = this.#context;
+    const { cache, clock, peers, rpc } = this.#context;
     const state = this.#state;
     if (state.kind === "waiting") {
+      // A timer that is this late shows a stall of this process, which is no outage of the shard (R111).
+      const lateMs = clock.nowMs() - (state.sentAtMs + this.#params.waitMs + graceMs);
+      if (lateMs > graceMs && this.#pauses === 0) this.#sinceMs = clock.nowMs();
       this.#overdue.push(state.request);
       for (const oldest of this.#overdue.splice(0, this.#overdue.length - overdueMax)) rpc.forget(oldest);
       peers.recordTimeout(state.node, state.sentAtMs);
