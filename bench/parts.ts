@@ -1,10 +1,11 @@
-/** The parts of `npm run bench`. Each starts its servers, measures them and returns its report. @module */
+/** The parts of `npm run bench`. Each starts its servers, measures them and returns its result. @module */
 import { join } from "node:path";
 import { freePorts, root } from "#test/support";
+import type { PartResult } from "./report/page.ts";
 import { type Run, start, startContenders } from "./run.ts";
 import { measureArchiver } from "./scenarios/archiver.ts";
 import { measureClients } from "./scenarios/client/measure.ts";
-import { clientReport } from "./scenarios/client/report.ts";
+import { clientHeadlines, clientReport } from "./scenarios/client/report.ts";
 import { costReport, measureCost } from "./scenarios/crossing/cost.ts";
 import { measureRoundTrips } from "./scenarios/crossing/round-trips.ts";
 import { dataGrowth, type Growth, growthReport, measureGrowth, shardGrowth } from "./scenarios/growth.ts";
@@ -14,35 +15,29 @@ import { measureMemory, memoryReport, memoryValueBytes } from "./scenarios/memor
 import { measureOperations } from "./scenarios/operations/measure.ts";
 import { operationsReport } from "./scenarios/operations/report.ts";
 import { measurePlacement } from "./scenarios/placement/measure.ts";
-import { measureQueues, queueReport } from "./scenarios/queue/measure.ts";
-import { measureRedis, type RedisTarget, redisReport } from "./scenarios/redis.ts";
+import { measureRedis, type RedisTarget, redisHeadlines, redisReport } from "./scenarios/redis.ts";
 import { measureReplace } from "./scenarios/replace/measure.ts";
-import { measureReshape } from "./scenarios/reshape/measure.ts";
-import { reshapeReport } from "./scenarios/reshape/report.ts";
 import { measureFullNode } from "./scenarios/rows/full-node.ts";
-import { measureOpenings } from "./scenarios/rows/opening.ts";
-import { measureScale, scaleReport, shardsPerNode } from "./scenarios/scale.ts";
+import { measureScale, scaleHeadlines, scaleReport, shardsPerNode } from "./scenarios/scale.ts";
 import { measureService, type ServiceSample } from "./scenarios/service/measure.ts";
-import { serviceReport } from "./scenarios/service/report.ts";
+import { serviceHeadlines, serviceReport } from "./scenarios/service/report.ts";
 import { measureShards, type ShardsResult } from "./scenarios/shards.ts";
-import { shardsReport } from "./scenarios/shards-report.ts";
-import { measureIdleOpenings, measureSnapshotsUnderLoad, snapshotsReport } from "./scenarios/snapshots.ts";
+import { shardsHeadlines, shardsReport } from "./scenarios/shards-report.ts";
+import { measureOpenings, type Openings, snapshotsReport } from "./scenarios/snapshots.ts";
 import { measureSpace, spaceReport } from "./scenarios/space.ts";
-import { measureStart } from "./scenarios/start/measure.ts";
 import { measureTenants } from "./scenarios/tenants.ts";
 import type { ThroughputOptions } from "./scenarios/throughput.ts";
-import { measureWatchers, watchersReport } from "./scenarios/watchers.ts";
+import { measureWatchers } from "./scenarios/watchers.ts";
 import { describeSplits } from "./servers/admin.ts";
 import { canSetQuotas } from "./servers/cpu-quota.ts";
 import type { Kvorum } from "./servers/kvorum.ts";
 import { redisVersion, startRedis, waitEnvironment } from "./servers/redis.ts";
-import { urlOf } from "./servers/served.ts";
 import type { PartName } from "./settings.ts";
 
-/** The shard count of the idle cluster on which snapshots are opened. */
+/** The shard count of the second cluster on which snapshots are opened. */
 const snapshotShards = 1_000;
 
-export const parts: Readonly<Record<PartName, (run: Run) => Promise<string>>> = {
+export const parts: Readonly<Record<PartName, (run: Run) => Promise<PartResult>>> = {
   async service(run) {
     const samples: ServiceSample[] = [];
     // Each rate has new clusters, which no other rate has warmed.
@@ -51,28 +46,27 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<string>>> = 
       samples.push(...(await measureService(contenders, rate, { ...run, keys: run.clientKeys }, run.scope)));
       await run.scope.end();
     }
-    return serviceReport(samples);
+    return { report: serviceReport(samples), headlines: serviceHeadlines(samples) };
   },
 
   async client(run) {
-    const options = throughClient({ ...run, seconds: run.clientSeconds });
     const contenders = await startContenders(run);
-    const report = clientReport(await measureClients(contenders, options, run.scope));
+    const samples = await measureClients(contenders, throughClient(run), run.scope);
     const range = contenders.find(({ name, layout }) => name === "kvorum" && layout === "range");
-    return range === undefined ? report : `${report}\n\n${await describeSplits(range)}`;
+    const splits = range === undefined ? "" : `\n\n${await describeSplits(range)}`;
+    return { report: clientReport(samples) + splits, headlines: clientHeadlines(samples) };
   },
 
-  operations: async (run) =>
-    operationsReport(await measureOperations(await startContenders(run), run, run.scope)),
+  operations: async (run) => ({
+    report: operationsReport(await measureOperations(await startContenders(run), run, run.scope)),
+  }),
 
-  "round-trips": measureRoundTrips,
+  "round-trips": async (run) => ({ report: await measureRoundTrips(run) }),
 
-  crossing: async (run) => costReport(await measureCost(run)),
-
-  start: (run) => measureStart(throughClient({ ...run, seconds: run.clientSeconds })),
+  crossing: async (run) => ({ report: costReport(await measureCost(run)) }),
 
   async redis(run) {
-    if (redisVersion() === undefined) return "redis-server and redis-benchmark are not installed.";
+    if (redisVersion() === undefined) throw new Error("redis-server and redis-benchmark are not installed");
     const redisPort = await freePorts(1);
     const kvorum = await start(run, "kvorum", { redisPort });
     const redis = await startRedis(join(run.directory, "redis"), run.scope);
@@ -80,16 +74,8 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<string>>> = 
       { ...kvorum, system: "kvorum", port: redisPort, environment: {} },
       { ...redis, system: "redis", environment: waitEnvironment(root, run.directory) },
     ];
-    return redisReport(await measureRedis(targets, { ...run, requests: run.redisRequests }));
-  },
-
-  async queue(run) {
-    // No other part needs BullMQ.
-    const { bullQueues, kvorumQueues } = await import("./scenarios/queue/systems.ts");
-    const systems = [kvorumQueues((await start(run, "kvorum")).hosts.map(urlOf))];
-    if (redisVersion() !== undefined)
-      systems.push(bullQueues((await startRedis(join(run.directory, "redis"), run.scope, 2)).port));
-    return queueReport(run.queueJobs, await measureQueues(systems, run));
+    const samples = await measureRedis(targets, { ...run, requests: run.redisRequests });
+    return { report: redisReport(samples), headlines: redisHeadlines(samples) };
   },
 
   async shards(run) {
@@ -100,7 +86,7 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<string>>> = 
       results.push(await measureShards(kvorum, { ...run, shards, idleMs: run.idleSeconds * 1000 }));
       await run.scope.end();
     }
-    return shardsReport(results);
+    return { report: shardsReport(results), headlines: shardsHeadlines(results) };
   },
 
   "shard-growth": (run) => compareSizes(run, shardGrowth(run)),
@@ -108,66 +94,52 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<string>>> = 
   "data-growth": (run) => compareSizes(run, dataGrowth(run)),
 
   async scale(run) {
-    if (!canSetQuotas()) return "CPU quotas need write access to the cpu controller of cgroup v1.";
+    if (!canSetQuotas()) throw new Error("CPU quotas need write access to the cpu controller of cgroup v1");
     const options = throughClient(run);
     const ofSize = (nodes: number): Promise<Kvorum> =>
       start(run, `${nodes}`, { nodes, shards: shardsPerNode * nodes });
-    return scaleReport(options, await measureScale(ofSize, options, run.scope));
+    const samples = await measureScale(ofSize, options, run.scope);
+    return { report: scaleReport(options, samples), headlines: scaleHeadlines(options, samples) };
   },
 
-  space: async (run) =>
-    spaceReport(await measureSpace(await start(run, "kvorum"), { ...run, bytes: run.spaceMib * 2 ** 20 })),
+  async space(run) {
+    const kvorum = await start(run, "kvorum");
+    return { report: spaceReport(await measureSpace(kvorum, { ...run, bytes: run.spaceMib * 2 ** 20 })) };
+  },
 
   async memory(run) {
     const kvorum = await start(run, "kvorum", { nodes: 1, memoryMib: run.memoryMib });
     const keys = Math.ceil((run.memoryDataMib * 2 ** 20) / memoryValueBytes);
-    return memoryReport(
-      run,
-      await measureMemory(kvorum, { ...timed(run), keys, valueBytes: memoryValueBytes }),
-    );
+    const peakBytes = await measureMemory(kvorum, { ...timed(run), keys, valueBytes: memoryValueBytes });
+    return { report: memoryReport(run, peakBytes) };
   },
 
-  watchers: async (run) => watchersReport(await measureWatchers(await start(run, "kvorum"), timed(run))),
+  watchers: async (run) => ({ report: await measureWatchers(await start(run, "kvorum"), run) }),
 
   async snapshots(run) {
-    const { puts, openings } = await measureSnapshotsUnderLoad(
-      await start(run, "load"),
-      run.shards,
-      timed(run),
-    );
-    await run.scope.end();
-    const idle = await measureIdleOpenings(
-      await start(run, "idle", { shards: snapshotShards }),
-      snapshotShards,
-    );
-    return snapshotsReport({ puts, openings: [...openings, idle] });
+    const openings: Openings[] = [];
+    for (const shards of [run.shards, snapshotShards]) {
+      openings.push(await measureOpenings(await start(run, `${shards}`, { shards }), shards, run));
+      await run.scope.end();
+    }
+    return { report: snapshotsReport(openings) };
   },
 
-  history: (run) => measureHistory(timed(run)),
+  history: async (run) => ({ report: await measureHistory(timed(run)) }),
 
-  archiver: measureArchiver,
+  archiver: async (run) => ({ report: await measureArchiver(run) }),
 
-  tenants: (run) => measureTenants(run, run.scope),
-
-  reshape: async (run) =>
-    reshapeReport(
-      await measureReshape({
-        ...run,
-        bytes: run.reshapeMib * 2 ** 20,
-        quietMs: run.reshapeQuietSeconds * 1000,
-      }),
-    ),
+  tenants: async (run) => ({ report: await measureTenants(run, run.scope) }),
 
   large: measureLarge,
 
-  opening: measureOpenings,
+  replace: async (run) => ({ report: await measureReplace(run) }),
 
-  "full-node": measureFullNode,
+  "full-node": async (run) => ({ report: await measureFullNode(run) }),
 
-  replace: measureReplace,
-
-  placement: async (run) =>
-    measurePlacement({ nodes: run.placementNodes, shards: run.placementShards }, run.log),
+  placement: async (run) => ({
+    report: measurePlacement({ nodes: run.placementNodes, shards: run.placementShards }, run.log),
+  }),
 };
 
 function timed(run: Run): Run & ThroughputOptions {
@@ -179,11 +151,11 @@ function throughClient(run: Run): Run & ThroughputOptions {
   return timed({ ...run, keys: run.clientKeys, warmUpSeconds: run.warmUpSeconds / 2 });
 }
 
-async function compareSizes(run: Run, growth: Growth): Promise<string> {
+async function compareSizes(run: Run, growth: Growth): Promise<PartResult> {
   const samples = await measureGrowth(
     growth,
     ({ amount, shards }) => start(run, `${amount}`, { shards, nodes: growth.nodes }),
     timed({ ...run, seconds: run.growthSeconds }),
   );
-  return growthReport(growth, samples);
+  return { report: growthReport(growth, samples) };
 }

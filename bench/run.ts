@@ -1,7 +1,6 @@
 /** The run of one part, and the clusters that it starts. @module */
-import { rmSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { root, Scope } from "#test/support";
+import { root, type Scope } from "#test/support";
 import type { Contender, Entrant } from "./scenarios/client/application.ts";
 import { etcdVersion, startEtcd } from "./servers/etcd.ts";
 import { type Kvorum, type KvorumOptions, startKvorum } from "./servers/kvorum.ts";
@@ -14,8 +13,6 @@ export interface Run extends Settings {
   readonly scope: Scope;
   readonly log: (line: string) => void;
 }
-
-type Launch = Partial<Pick<KvorumOptions, "restart" | "onLaunch">>;
 
 /** Starts a cluster with a hash keyspace, unless `shape` says otherwise. */
 export function start(
@@ -30,7 +27,7 @@ export function start(
 }
 
 /** The selected systems on each layout, and the build of `--baseline`, which has its own client. */
-export function entrantsOf({ systems, layouts, baseline }: Run): readonly Entrant[] {
+function entrantsOf({ systems, layouts, baseline }: Run): readonly Entrant[] {
   const entrants: Entrant[] = [];
   if (systems.includes("kvorum")) for (const layout of layouts) entrants.push({ name: "kvorum", layout });
   if (systems.includes("etcd") && etcdVersion() !== undefined) entrants.push({ name: "etcd" });
@@ -51,34 +48,19 @@ export async function startContenders(run: Run): Promise<readonly Contender[]> {
   return contenders;
 }
 
-/** Starts a cluster on empty directories, and removes it after `use`. */
-export async function withContender<T>(
-  run: Run,
-  entrant: Entrant,
-  launch: Launch,
-  use: (contender: Contender) => Promise<T>,
-): Promise<T> {
-  const scope = new Scope();
-  run.scope.defer(() => scope.end());
-  const result = await use(await startContender({ ...run, scope }, entrant, launch));
-  await scope.end();
-  rmSync(join(run.directory, folderOf(entrant)), { recursive: true });
-  return result;
-}
-
 function folderOf({ name, layout }: Entrant): string {
   return layout === undefined ? name : `${name}-${layout}`;
 }
 
-async function startContender(run: Run, entrant: Entrant, launch: Launch = {}): Promise<Contender> {
+async function startContender(run: Run, entrant: Entrant): Promise<Contender> {
   const { directory, syncDelayMs, baseline = "", scope } = run;
   const { name, layout } = entrant;
   const folder = folderOf(entrant);
   if (layout === undefined) {
-    const etcd = await startEtcd({ ...launch, directory: join(directory, folder), syncDelayMs }, scope);
+    const etcd = await startEtcd({ directory: join(directory, folder), syncDelayMs }, scope);
     return { ...etcd, ...entrant };
   }
   const build = name === "baseline" ? { main: resolve(baseline, "dist/node/main.js") } : {};
   const shards = layout === "range" ? 1 : run.shards;
-  return { ...(await start(run, folder, { ...launch, ...build, layout, shards, syncDelayMs })), ...entrant };
+  return { ...(await start(run, folder, { ...build, layout, shards, syncDelayMs })), ...entrant };
 }

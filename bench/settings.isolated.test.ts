@@ -1,4 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
+import { recordBytes } from "./scenarios/large/records.ts";
 import { parseSettings, partNames } from "./settings.ts";
 
 describe("the command line", () => {
@@ -17,8 +18,10 @@ describe("the command line", () => {
       expect(parseSettings(args).docs, args.join(" ")).toBe(false);
   });
 
-  it("publishes nothing from a run with a part that has no section", () => {
-    expect(parseSettings(["--only", "large,space"])).toMatchObject({ only: ["space", "large"], docs: false });
+  it("measures large data with at least 1 GiB", () => {
+    const { largeDataMib, replaceKeys, replaceValueBytes } = parseSettings([]);
+    expect(largeDataMib).toBeGreaterThanOrEqual(1_024);
+    expect(replaceKeys * recordBytes(replaceValueBytes)).toBeGreaterThanOrEqual(2 ** 30);
   });
 
   it.each([

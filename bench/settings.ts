@@ -11,25 +11,23 @@ import {
   diskNames,
   type LargeWorkload,
   largeWorkloads,
+  publishedWorkloads,
   type StoreName,
   storeNames,
 } from "./scenarios/large/cases.ts";
 import { recordsMax } from "./scenarios/large/records.ts";
-import { type RowName, rowNames } from "./scenarios/operations/rows.ts";
+import { publishedRows, type RowName, rowNames } from "./scenarios/operations/rows.ts";
 import { type ReplaceCase, replaceCases } from "./scenarios/replace/cases.ts";
-import { type StartRow, startRows } from "./scenarios/start/rows.ts";
 import { type Layout, layouts } from "./servers/kvorum.ts";
 
-/** In the order in which they run. Each has a section of docs/benchmarks.md. */
+/** In the order in which they run. Each has a section in a page. */
 export const partNames = [
   "service",
   "client",
   "operations",
   "round-trips",
   "crossing",
-  "start",
   "redis",
-  "queue",
   "shards",
   "shard-growth",
   "data-growth",
@@ -41,12 +39,14 @@ export const partNames = [
   "history",
   "archiver",
   "tenants",
-  "reshape",
+  "large",
+  "replace",
+  "full-node",
+  "placement",
 ] as const;
-/** These run only if `--only` names them, and only print their results. */
-const largePartNames = ["large", "opening", "full-node", "replace", "placement"] as const;
-export type PartName = (typeof partNames)[number] | (typeof largePartNames)[number];
-const allPartNames: readonly PartName[] = [...partNames, ...largePartNames];
+export type PartName = (typeof partNames)[number];
+/** The parts of docs/benchmarks-large-data.md. */
+export const largePartNames: readonly PartName[] = ["large", "replace", "full-node", "placement"];
 
 export interface Settings {
   readonly only: readonly PartName[];
@@ -70,8 +70,6 @@ export interface Settings {
   readonly serviceTurns: number;
   readonly clientCalls: readonly ClientCall[];
   readonly inFlight: readonly number[];
-  readonly transfersInFlight?: readonly number[];
-  readonly clientSeconds: number;
   readonly clientWarmUpSeconds: number;
   readonly clientKeys: number;
   readonly operations: readonly RowName[];
@@ -83,14 +81,7 @@ export interface Settings {
   readonly crossingWarmUpSeconds: number;
   readonly crossingSeconds: number;
   readonly crossingTurns: number;
-  readonly startRows: readonly StartRow[];
-  readonly starts: number;
-  readonly startWarmUpSeconds: number;
-  readonly restartSeconds: number;
   readonly redisRequests: number;
-  readonly queueJobs: number;
-  readonly queueTurnJobs: number;
-  readonly queueRounds: number;
   readonly shardCounts: readonly number[];
   readonly idleSeconds: number;
   readonly growthShards: readonly number[];
@@ -110,21 +101,18 @@ export interface Settings {
   readonly archiverSeconds: number;
   readonly tenantsRounds: number;
   readonly tenantsSeconds: number;
-  readonly reshapeMib: number;
-  readonly reshapeQuietSeconds: number;
   readonly placementNodes: number;
   readonly placementShards: number;
   readonly largeStores: readonly StoreName[];
   readonly largeDisks: readonly DiskName[];
   readonly largeWorkloads: readonly LargeWorkload[];
-  readonly largeValueBytes: readonly number[];
+  readonly largeValueBytes: number;
   readonly largeDataMib: number;
   readonly largeMemoryMib: number;
   readonly largeMongodbCacheMib: number;
   readonly largeWarmUpSeconds: number;
   readonly largeSeconds: number;
   readonly largeTurns: number;
-  readonly openingRows: readonly number[];
   readonly fullNodeRows: number;
   readonly fullNodeSeconds: number;
   readonly replaceCases: readonly ReplaceCase[];
@@ -141,21 +129,26 @@ export interface Settings {
   readonly data: string;
   /** The run starts at or below this load average. By default it is a quarter of the cores. */
   readonly loadMax?: number;
-  /** Whether docs/benchmarks.md may be written: its text describes only the default settings. */
+  /** A part that takes longer is stopped, and has failed. */
+  readonly partMinutesMax: number;
+  /** Whether the pages may be written: their text describes only the default settings. */
   readonly docs: boolean;
 }
 
 const systems: readonly System[] = ["kvorum", "etcd"];
 
 /** The options that do not change what a part measures. */
-const neutral: ReadonlySet<string> = new Set(["only", "data", "docs"]);
+const neutral: ReadonlySet<string> = new Set(["only", "data", "partMinutesMax", "docs"]);
 
 /** @throws CommanderError after it has printed a usage error or the help */
 export function parseSettings(argv: readonly string[]): Settings {
   const command = new Command("npm run bench --")
-    .description("measure Kvorum beside etcd, Redis and MongoDB, and update docs/benchmarks.md")
-    .option("--only <PARTS>", `any of ${allPartNames.join(", ")}`, someOf(allPartNames), partNames)
+    .description(
+      "measure Kvorum beside etcd, Redis and MongoDB, and update the benchmark pages and the README",
+    )
+    .option("--only <PARTS>", `any of ${partNames.join(", ")}`, someOf(partNames), partNames)
     .option("--data <DIR>", "directory for the servers' data, which is removed afterwards", "data/bench")
+    .option("--part-minutes-max <N>", "stop a part that takes longer", positive, 45)
     .option("--no-docs", "only print the results, as every flag below implies")
     .option("--load-max <N>", "start at or below this load average (default: cores / 4)", positive)
     .option("--repetitions <N>", "repetitions of each measurement", count, 5)
@@ -172,42 +165,37 @@ export function parseSettings(argv: readonly string[]): Settings {
   const settings = command.parse(argv, { from: "user" }).opts<Settings>();
   if (settings.fillOnly && settings.keepStores === undefined)
     command.error("error: --fill-only needs --keep-stores DIR");
-  const hasSections = !largePartNames.some((name) => settings.only.includes(name));
   const given = Object.keys(settings).filter((name) => command.getOptionValueSource(name) === "cli");
-  return { ...settings, docs: settings.docs && hasSections && given.every((name) => neutral.has(name)) };
+  return { ...settings, docs: settings.docs && given.every((name) => neutral.has(name)) };
 }
 
 /** For the parts that compare Kvorum with another system. */
 function withPeerOptions(command: Command): Command {
   const calls = `client, scale: any of ${clientCalls.join(", ")}`;
-  const compared = "service, client, operations, start";
+  const compared = "service, client, operations";
   return command
     .option("--systems <NAMES>", `${compared}: any of ${systems.join(", ")}`, someOf(systems), systems)
     .option("--layouts <NAMES>", `${compared}: any of ${layouts.join(", ")}`, someOf(layouts), layouts)
-    .option("--baseline <DIR>", `${compared}, crossing, archiver, large, opening, replace: a built checkout`)
+    .option("--baseline <DIR>", `${compared}, crossing, archiver, large, replace: a built checkout`)
     .option("--sync-delay-ms <N>", `${compared}: delay added to every disk sync`, positive, 0)
-    .option("--service-rates <N,…>", "service: mean calls per second", counts, [100, 1_000])
+    .option("--service-rates <N,…>", "service: mean calls per second", counts, [100])
     .option("--service-warm-up-seconds <N>", "service: warm-up of each system at each rate", positive, 20)
-    .option("--service-seconds <N>", "service: length of each turn", positive, 6)
+    .option("--service-seconds <N>", "service: length of each turn", positive, 10)
     .option("--service-turns <N>", "service: turns of each system", count, 5)
     .option("--client-calls <NAMES>", calls, someOf(clientCalls), clientCalls)
-    .option("--in-flight <N,…>", "client: concurrent calls", counts, [1, 64, 256])
-    .option("--transfers-in-flight <N,…>", "client: by default 16 and the highest of --in-flight", counts)
-    .option("--client-seconds <N>", "client: length of each measurement", positive, 2)
+    .option("--in-flight <N,…>", "client: concurrent calls", counts, [256])
     .option("--client-warm-up-seconds <N>", "client, scale: warm-up of each system", positive, 20)
-    .option("--client-keys <N>", "service, client, start, scale: number of keys", atMost(keysMax), 10_000)
-    .option("--operations <NAMES>", `operations: any of ${rowNames.join(", ")}`, someOf(rowNames), rowNames)
+    .option("--client-keys <N>", "service, client, scale: number of keys", atMost(keysMax), 10_000)
+    .option(
+      "--operations <NAMES>",
+      `operations: any of ${rowNames.join(", ")}`,
+      someOf(rowNames),
+      publishedRows,
+    )
     .option("--operations-warm-up-seconds <N>", "operations: warm-up of each row", positive, 6)
-    .option("--operations-seconds <N>", "operations: length of each turn", positive, 3)
+    .option("--operations-seconds <N>", "operations: length of each turn", positive, 5)
     .option("--operations-turns <N>", "operations: turns of each system", count, 3)
-    .option("--start-rows <NAMES>", `start: any of ${startRows.join(", ")}`, someOf(startRows), startRows)
-    .option("--starts <N>", "start: new clusters of each system", count, 3)
-    .option("--start-warm-up-seconds <N>", "start: load before a restart, and for the splits", positive, 25)
-    .option("--restart-seconds <N>", "start: least time for each node's restart", positive, 10)
-    .option("--redis-requests <N>", "redis: requests per measurement", count, 40_000)
-    .option("--queue-jobs <N>", "queue: length of the long queue", count, 1_000_000)
-    .option("--queue-turn-jobs <N>", "queue: jobs in each turn", count, 10_000)
-    .option("--queue-rounds <N>", "queue: turns of each case", count, 3);
+    .option("--redis-requests <N>", "redis: requests per measurement", count, 40_000);
 }
 
 function withCrossingOptions(command: Command): Command {
@@ -222,28 +210,27 @@ function withCrossingOptions(command: Command): Command {
 
 function withLargeOptions(command: Command): Command {
   const anyOf = (names: readonly string[]): string => `large: any of ${names.join(", ")}`;
-  const filled = "opening, full-node, replace";
+  const filled = "full-node, replace";
   const cases = `replace: any of ${replaceCases.join(", ")}`;
   return command
     .option("--large-stores <NAMES>", anyOf(storeNames), someOf(storeNames), storeNames)
     .option("--large-disks <NAMES>", anyOf(diskNames), someOf(diskNames), diskNames)
-    .option("--large-workloads <NAMES>", anyOf(largeWorkloads), someOf(largeWorkloads), largeWorkloads)
-    .option("--large-value-bytes <N,…>", "large: one data set for each size", counts, [128, 1_000, 16_000])
-    .option("--large-data-mib <N>", "large: size of each data set", count, 96)
-    .option("--large-memory-mib <N>", "large: each node's budget", count, 384)
-    .option("--large-mongodb-cache-mib <N>", "large: the cache of each MongoDB server", count, 32)
-    .option("--large-warm-up-seconds <N>", "large: warm-up of the first workload", positive, 8)
-    .option("--large-seconds <N>", "large: length of each turn", positive, 1.5)
-    .option("--large-turns <N>", "large: turns of each store", count, 2)
-    .option("--opening-rows <N,…>", "opening: one store for each count", counts, [3_000_000, 30_000_000])
+    .option("--large-workloads <NAMES>", anyOf(largeWorkloads), someOf(largeWorkloads), publishedWorkloads)
+    .option("--large-value-bytes <N>", "large: value size", count, 1_000)
+    .option("--large-data-mib <N>", "large: size of the keys and values", count, 1_024)
+    .option("--large-memory-mib <N>", "large: each node's budget", count, 720)
+    .option("--large-mongodb-cache-mib <N>", "large: the cache of each MongoDB server", count, 256)
+    .option("--large-warm-up-seconds <N>", "large: warm-up of the first workload", positive, 20)
+    .option("--large-seconds <N>", "large: length of each turn", positive, 10)
+    .option("--large-turns <N>", "large: turns of each store", count, 3)
     .option("--full-node-rows <N>", "full-node: number of rows", atMost(recordsMax), 100_000_000)
     .option("--full-node-seconds <N>", "full-node: length of YCSB B", positive, 60)
     .option("--replace-cases <NAMES>", cases, someOf(replaceCases), replaceCases)
-    .option("--replace-keys <N>", "replace: number of keys", atMost(recordsMax), 2_000_000)
-    .option("--replace-value-bytes <N>", "replace: value size", count, 128)
-    .option("--replace-rate <N>", "replace: the service's calls per second", count, 500)
+    .option("--replace-keys <N>", "replace: number of keys", atMost(recordsMax), 1_050_000)
+    .option("--replace-value-bytes <N>", "replace: value size", count, 1_000)
+    .option("--replace-rate <N>", "replace: the service's calls per second", count, 100)
     .option("--replace-warm-up-seconds <N>", "replace: warm-up of the service", positive, 20)
-    .option("--replace-quiet-seconds <N>", "replace: the service alone, after the warm-up", positive, 10)
+    .option("--replace-quiet-seconds <N>", "replace: the service alone, after the warm-up", positive, 20)
     .option("--placement-nodes <N>", "placement: modelled nodes", count, 100)
     .option("--placement-shards <N>", "placement: modelled shards", atMost(65_536), 50_000)
     .option("--rows-memory-mib <N>", `${filled}: the memory budget`, count, 1_024)
@@ -255,24 +242,22 @@ function withOwnOptions(command: Command): Command {
   const rows = `history: any of ${historyRows.join(", ")}`;
   return command
     .option("--shard-counts <N,…>", "shards: one cluster for each count", counts, [16, 1_000, 10_000])
-    .option("--idle-seconds <N>", "shards: length of the idle measurement", positive, 10)
+    .option("--idle-seconds <N>", "shards, watchers: length of the idle measurement", positive, 10)
     .option("--growth-shards <N,…>", "shard-growth: one cluster for each count", counts, [16, 1_000])
-    .option("--growth-mib <N,…>", "data-growth: one node for each data size", counts, [100, 4_096])
+    .option("--growth-mib <N,…>", "data-growth: one node for each data size", counts, [100, 2_048])
     .option("--growth-seconds <N>", "shard-growth, data-growth: length of each measurement", positive, 15)
     .option("--scale-nodes <N,…>", "scale: one cluster for each count", counts, [3, 9])
     .option("--space-mib <N>", "space: size of the JSON values", count, 1_024)
     .option("--memory-mib <N>", "memory: the node's budget", count, 512)
-    .option("--memory-data-mib <N>", "memory: data size", count, 2_560)
+    .option("--memory-data-mib <N>", "memory: data size", count, 2_048)
     .option("--watchers <N>", "watchers: number of clients", count, 1_000)
     .option("--history-rows <NAMES>", rows, someOf(historyRows), historyRows)
     .option("--history-turns <N>", "history: pairs of turns with and without history", count, 16)
     .option("--history-warm-up-seconds <N>", "history: warm-up of each cluster", positive, 12)
-    .option("--history-keys <N>", "history: keys to restore", atMost(keysMax), 200_000)
+    .option("--history-keys <N>", "history: keys to restore", atMost(keysMax), 100_000)
     .option("--history-encrypted", "history: encrypt the backups and archives", false)
     .option("--archiver-shards <N,…>", "archiver: one cluster for each count", counts, [24, 1_000])
     .option("--archiver-seconds <N>", "archiver: length of each turn", positive, 10)
     .option("--tenants-rounds <N>", "tenants: rounds of all cases", count, 3)
-    .option("--tenants-seconds <N>", "tenants: length of each case", positive, 8)
-    .option("--reshape-mib <N>", "reshape: data size", count, 64)
-    .option("--reshape-quiet-seconds <N>", "reshape: baseline before each operation", positive, 5);
+    .option("--tenants-seconds <N>", "tenants: length of each case", positive, 8);
 }

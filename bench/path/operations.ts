@@ -4,7 +4,7 @@ import { type GroupId, placementMethods, ratesMethod, routesMethod, tokenMethods
 import { seededRandom } from "#runtime";
 import { type Fixture, preload } from "../scenarios/operations/fixture.ts";
 import { operations } from "../scenarios/operations/operations.ts";
-import { type RowName, rowNames } from "../scenarios/operations/rows.ts";
+import { rowNames } from "../scenarios/operations/rows.ts";
 import { fullKvorum } from "../scenarios/operations/stores.ts";
 import type { Layout } from "../servers/kvorum.ts";
 import { type Member, PathCluster } from "./cluster.ts";
@@ -15,9 +15,6 @@ type CostName = (typeof costNames)[number];
 
 /** Per call. An entry counts once, and not for each replica. */
 export type Costs = Readonly<Record<CostName, number>>;
-
-/** More watches add CPU time, but to none of these counts. */
-const countedRows: readonly RowName[] = rowNames.filter((name) => name !== "watch-10000");
 
 const shardsOf: Readonly<Record<Layout, number>> = { range: 1, hash: 16 };
 const warmUpCalls = 4;
@@ -52,7 +49,7 @@ async function measureLayout(layout: Layout): Promise<ReadonlyMap<string, Costs>
   const meter = new Meter(cluster);
   const costs = new Map<string, Costs>();
   let nextId = 0;
-  for (const name of countedRows) {
+  for (const name of rowNames) {
     const operation = await served.settle(operations[name](fixture));
     const random = seededRandom(`path/${name}`);
     const call = async (): Promise<void> => {

@@ -64,17 +64,21 @@ export interface Field<Name extends string> {
   readonly decimals: number;
 }
 
-/** A row of medians for each system, and for each layout a row of Kvorum's ratios to each other system. */
-export function systemRows<Name extends string>(
-  samples: readonly (Origin & Readonly<Record<NoInfer<Name>, number>>)[],
+/**
+ * A row of medians for each system, and for each layout a row of Kvorum's ratios to each other system.
+ * @param lastCell - gives one more cell for the turns of a system
+ */
+export function systemRows<Name extends string, Sample extends Origin & Readonly<Record<Name, number>>>(
+  samples: readonly Sample[],
   fields: readonly Field<Name>[],
+  lastCell: (turns: readonly Sample[]) => string,
 ): readonly string[][] {
   const label = ({ system, layout }: Origin): string => labelOf({ name: system, layout });
   const medians = [...new Set(samples.map(label))].map((system) => {
     const turns = samples.filter((sample) => label(sample) === system);
     const cellOf = ({ name, unit, decimals }: Field<Name>): string =>
       formatNumber(median(turns.map((turn) => turn[name])) / unit, decimals);
-    return [system, ...fields.map(cellOf)];
+    return [system, ...fields.map(cellOf), lastCell(turns)];
   });
   const ratios = byLayout(samples).flatMap(([layout, own]) => {
     const systems = [...new Set(own.map(({ system }) => system))];

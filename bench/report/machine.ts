@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { buildCommit, packageVersion } from "#node/config";
 import { root } from "#test/support";
 import { etcdVersion } from "../servers/etcd.ts";
+import { mongoVersion } from "../servers/mongodb.ts";
 import { redisVersion } from "../servers/redis.ts";
 import { Histogram } from "./histogram.ts";
 import { formatNumber } from "./table.ts";
@@ -38,7 +39,7 @@ export function describeEnvironment(dataDirectory: string): Environment {
       etcd: etcdVersion(),
       etcd3: versionOf("etcd3"),
       Redis: redisVersion(),
-      BullMQ: versionOf("bullmq"),
+      MongoDB: mongoVersion(),
     },
     loadAverage: loadavg()[0] ?? Number.NaN,
     syncUs: measureSyncUs(dataDirectory),

@@ -1,10 +1,18 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { partNames } from "../settings.ts";
-import { obstacleOf, pending, replaceSection, startPage } from "./page.ts";
+import {
+  headlinesOf,
+  pages,
+  pending,
+  type Results,
+  renderPage,
+  replaceSection,
+  startResults,
+} from "./page.ts";
 import { untilQuiet } from "./quiet.ts";
 
-const page = readFileSync(new URL("../../docs/benchmarks.md", import.meta.url), "utf8");
+const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
 const environment = {
   date: "2026-11-21T08:45:59.000Z",
   machine: "2 × Some CPU, 8 GiB, Linux 6 x64",
@@ -16,39 +24,78 @@ const environment = {
   loadAverage: 0.1,
 };
 
-describe("the page", () => {
-  it("has the figures of every part", () => {
-    expect(page).not.toContain(pending);
+const rendered = (results: Results): readonly string[] =>
+  Object.entries(pages).map(([path, sections]) => renderPage(read(path), sections, results));
+
+describe("the pages", () => {
+  it("have the figures of every part, or none", () => {
+    const text = Object.keys(pages).map(read).join("");
+    const sections = Object.values(pages).flat().length;
+    expect([0, sections]).toContain(text.split(pending).length - 1);
   });
 
-  it("loses all older figures when a whole run starts, and names that run's conditions", () => {
-    const started = startPage(page, partNames, environment);
-    expect(started.split(pending)).toHaveLength(partNames.length + 1);
-    for (const text of [
+  it("have no marked section that a run does not write", () => {
+    for (const [path, sections] of Object.entries(pages)) {
+      const marked = [...read(path).matchAll(/<!-- bench:(\S+) -->/g)].map(([, name]) => name);
+      expect(marked.toSorted()).toEqual(sections.toSorted());
+    }
+  });
+
+  it("lose all older figures when a whole run starts, and name that run's conditions", () => {
+    const stored = { environment, parts: { space: { report: "old" } } };
+    expect(startResults(stored, partNames, environment)).toEqual({ environment, parts: {} });
+    const [readme = "", ...others] = rendered({ environment, parts: {} });
+    expect(readme).toContain(pending);
+    expect(others.join("").split(pending)).toHaveLength(partNames.length + 1);
+    const conditions = [
       "Some CPU",
       "v20.20.0",
       "1.2.3, commit 0123456789ab",
       "etcd 3.4.0",
       "2026-11-21 08:45",
-    ])
-      expect(started).toContain(text);
+    ];
+    for (const page of others) for (const text of conditions) expect(page).toContain(text);
   });
 
-  it("takes a single part only from the build and machine of the others", () => {
-    const started = startPage(page, partNames, environment);
-    expect(obstacleOf(started, ["space"], { ...environment, date: "2026-11-22" })).toBeUndefined();
-    for (const change of [{ commit: "ba9876543210" }, { node: "v22.0.0" }, { machine: "another" }]) {
-      expect(obstacleOf(started, ["space"], { ...environment, ...change })).toContain("run all parts");
-      expect(obstacleOf(started, partNames, { ...environment, ...change })).toBeUndefined();
-    }
+  it("show the report of every part once", () => {
+    const parts = Object.fromEntries(partNames.map((name) => [name, { report: `Report of ${name}.` }]));
+    const text = rendered({ environment, parts }).join("");
+    for (const name of partNames) expect(text.split(`Report of ${name}.`)).toHaveLength(2);
   });
 
-  it("takes nothing from changed sources, or without a peer", () => {
+  it("take a single part only from the build and machine of the others", () => {
+    const stored: Results = JSON.parse(JSON.stringify({ environment, parts: { redis: { report: "kept" } } }));
+    expect(startResults(stored, ["space"], { ...environment, date: "2026-11-22" })).toEqual(stored);
+    const rejected = { obstacle: expect.stringContaining("run all parts") };
+    expect(startResults(undefined, ["space"], environment)).toEqual(rejected);
+    for (const change of [{ commit: "ba9876543210" }, { node: "v22.0.0" }, { machine: "another" }])
+      expect(startResults(stored, ["space"], { ...environment, ...change })).toEqual(rejected);
+  });
+
+  it("take nothing from changed sources, or without a peer", () => {
     for (const commit of [null, "0123456789ab-dirty"])
-      expect(obstacleOf(page, partNames, { ...environment, commit })).toContain("not that of a commit");
-    expect(obstacleOf(page, partNames, { ...environment, peers: { etcd: undefined } })).toBe(
-      "not installed: etcd",
-    );
+      expect(startResults(undefined, partNames, { ...environment, commit })).toEqual({
+        obstacle: "the build is not that of a commit",
+      });
+    expect(startResults(undefined, partNames, { ...environment, peers: { etcd: undefined } })).toEqual({
+      obstacle: "not installed: etcd",
+    });
+  });
+});
+
+describe("the README's table", () => {
+  const part = (title: string) => ({ report: "", headlines: [{ title, unit: "ms", value: 1 }] }) as const;
+
+  it("has the rows in its own order, and names the parts that it lacks", () => {
+    const text = headlinesOf({ environment, parts: { shards: part("second"), service: part("first") } });
+    expect(text).toMatch(/\| first .*\n\| second /);
+    expect(text).toContain("missing: client, scale, redis, large.");
+    expect(text).toContain("Kvorum 1.2.3 under Node v20.20.0, on 2 × Some CPU");
+  });
+
+  it("is complete after a whole run", () => {
+    const parts = Object.fromEntries(partNames.map((name) => [name, part(name)]));
+    expect(rendered({ environment, parts })[0]).not.toContain(pending);
   });
 });
 

@@ -1,30 +1,75 @@
-/** The generated sections of docs/benchmarks.md. All of them come from one build on one machine. @module */
-import { type PartName, partNames } from "../settings.ts";
+/** The generated sections of the documents. All of them come from one build on one machine. @module */
+import { largePartNames, type PartName, partNames } from "../settings.ts";
+import { type Headline, headlineTable } from "./headlines.ts";
 import { buildOf, conditionsOf, type Environment } from "./machine.ts";
 
-/** Stands in a section from the start of a run until its part has ended. */
-export const pending = "Not measured.";
-
-const isWhole = (only: readonly PartName[]): boolean => partNames.every((name) => only.includes(name));
-
-/** @returns why a run of these parts must not write to the page */
-export function obstacleOf(
-  page: string,
-  only: readonly PartName[],
-  environment: Environment,
-): string | undefined {
-  if (environment.commit === null || environment.commit.endsWith("-dirty"))
-    return "the build is not that of a commit";
-  const missing = Object.keys(environment.peers).filter((name) => environment.peers[name] === undefined);
-  if (missing.length > 0) return `not installed: ${missing.join(", ")}`;
-  if (isWhole(only) || page.includes(buildOf(environment))) return undefined;
-  return "its other figures are from another build or machine, so run all parts";
+export interface PartResult {
+  /** The part's section, in Markdown. */
+  readonly report: string;
+  /** Its rows of the README's table. */
+  readonly headlines?: readonly Headline[];
 }
 
-/** Empties the sections that the run will write, so that one which stops early leaves no older figures. */
-export function startPage(page: string, only: readonly PartName[], environment: Environment): string {
-  const emptied = only.reduce((text, name) => replaceSection(text, name, pending), page);
-  return isWhole(only) ? replaceSection(emptied, "conditions", conditionsOf(environment)) : emptied;
+/** What a whole run has measured, with the parts that were repeated since. */
+export interface Results {
+  /** At the start of the whole run. */
+  readonly environment: Environment;
+  readonly parts: Readonly<Partial<Record<PartName, PartResult>>>;
+}
+
+type Section = PartName | "conditions" | "headlines";
+
+/** The sections of each document, by its path in the repository. */
+export const pages: Readonly<Record<string, readonly Section[]>> = {
+  "README.md": ["headlines"],
+  "docs/benchmarks.md": ["conditions", ...partNames.filter((name) => !largePartNames.includes(name))],
+  "docs/benchmarks-large-data.md": ["conditions", ...largePartNames],
+};
+
+/** The parts that have headlines, in the order of the README's table. */
+const headlineParts: readonly PartName[] = ["service", "client", "scale", "redis", "large", "shards"];
+
+/** Stands in a section until its part has succeeded. */
+export const pending = "Not measured.";
+
+/**
+ * A whole run starts without results, so that one which stops early leaves no older figures.
+ * @param stored - the results of the last run that wrote the pages
+ * @returns the results that a run of these parts adds to, or why it must not write the pages
+ */
+export function startResults(
+  stored: Results | undefined,
+  only: readonly PartName[],
+  environment: Environment,
+): Results | { readonly obstacle: string } {
+  if (environment.commit === null || environment.commit.endsWith("-dirty"))
+    return { obstacle: "the build is not that of a commit" };
+  const missing = Object.keys(environment.peers).filter((name) => environment.peers[name] === undefined);
+  if (missing.length > 0) return { obstacle: `not installed: ${missing.join(", ")}` };
+  if (partNames.every((name) => only.includes(name))) return { environment, parts: {} };
+  if (stored !== undefined && buildOf(stored.environment) === buildOf(environment)) return stored;
+  return { obstacle: "no whole run has started with this build on this machine, so run all parts" };
+}
+
+export function renderPage(document: string, sections: readonly Section[], results: Results): string {
+  const textOf = (section: Section): string => {
+    if (section === "conditions") return conditionsOf(results.environment);
+    return section === "headlines" ? headlinesOf(results) : (results.parts[section]?.report ?? pending);
+  };
+  return sections.reduce((text, section) => replaceSection(text, section, textOf(section)), document);
+}
+
+/** Names the parts whose rows are missing, because they could be the losses. */
+export function headlinesOf({ environment, parts }: Results): string {
+  const headlines = headlineParts.flatMap((name) => parts[name]?.headlines ?? []);
+  if (headlines.length === 0) return pending;
+  const missing = headlineParts.filter((name) => (parts[name]?.headlines ?? []).length === 0);
+  const { version, node, machine } = environment;
+  return [
+    headlineTable(headlines),
+    ...(missing.length > 0 ? [`${pending} The rows of these parts are missing: ${missing.join(", ")}.`] : []),
+    `Kvorum ${version} under Node ${node}, on ${machine}.`,
+  ].join("\n\n");
 }
 
 /**

@@ -1,7 +1,10 @@
 import { describe, expect, it } from "vitest";
-import { clientReport } from "../scenarios/client/report.ts";
+import { clientHeadlines, clientReport } from "../scenarios/client/report.ts";
 import { dataGrowth, growthReport } from "../scenarios/growth.ts";
-import { shardsReport } from "../scenarios/shards-report.ts";
+import { largeHeadlines, largeReport, type Row } from "../scenarios/large/report.ts";
+import { redisHeadlines } from "../scenarios/redis.ts";
+import { scaleHeadlines } from "../scenarios/scale.ts";
+import { shardsHeadlines, shardsReport } from "../scenarios/shards-report.ts";
 import { parseSettings } from "../settings.ts";
 
 const rowsOf = (table: string): string[] =>
@@ -41,8 +44,8 @@ describe("a comparison", () => {
       ...[500, 1_500, 500].map((rate) => ({ ...sample("kvorum", rate), layout: "hash" as const })),
     ];
     expect(rowsOf(clientReport(samples))).toEqual([
-      "|rangePUT,64|4,000/1,000|3.00(2.00–8.00)|1.0/4.0|90/90|30/30|",
-      "|hashPUT,64|500/1,000|0.50(0.50–1.00)|1.0/4.0|90/90|30/30|",
+      "|rangePUT,64|4,000/1,000|3.00(2.00–8.00)|90/90|30/30|",
+      "|hashPUT,64|500/1,000|0.50(0.50–1.00)|90/90|30/30|",
     ]);
   });
 
@@ -61,15 +64,16 @@ it("the cost of a write includes rare compactions", () => {
     operations,
   });
   const samples = [at(100, 1000, 200), at(4096, 1000, 200), at(4096, 2250, 100), at(4096, 1000, 200)];
-  expect(rowsOf(growthReport(dataGrowth(parseSettings([])), samples))).toEqual([
-    "|100|1,000|8.0|1,000|",
-    "|4,096|1,000|8.0|1,250|",
+  expect(rowsOf(growthReport(dataGrowth(parseSettings(["--growth-mib", "100,4096"])), samples))).toEqual([
+    "|100|1,000|1,000|",
+    "|4,096|1,000|1,250|",
   ]);
 });
 
 it("the table of shards has a column for each cluster, also for one that was not killed", () => {
   const kills = [300, 900, 400].map((gapMs) => ({ led: 334, gapMs, probeMs: 40, recoveryMs: 4_000 }));
-  const failover = { acknowledged: 5000, failed: 12, lost: 1, staleReads: 2, kills };
+  const cores = [{ busyShare: 0.7, stealShare: 0 }];
+  const failover = { acknowledged: 5000, failed: 12, lost: 1, staleReads: 2, kills, cores };
   const common = {
     readyMs: 4200,
     nodeResidentBytes: 200 * 2 ** 20,
@@ -89,7 +93,73 @@ it("the table of shards has a column for each cluster, also for one that was not
       "|failedcallsofthese|3|3|",
       "|gap,median,ms|400|-|",
       "|gap,largest,ms|900|-|",
+      "|coresusedbeforeakill|**70%,notfree**|-|",
       "|lostwritesandstalereads|3|-|",
     ]),
   );
+  expect(shardsHeadlines([{ ...common, shards: 16, failover }])).toMatchObject([
+    { unit: "ms", value: 400, caveat: "the cores were not free" },
+  ]);
+});
+
+describe("the README's rows", () => {
+  it("take writes from the range layout, and transactions from the hash layout", () => {
+    const samples = (["put", "transfer"] as const).flatMap((call) => {
+      const common = { ...figures, call, inFlight: 256 };
+      return [
+        { ...common, system: "kvorum", layout: "range", perSecond: 4_000 },
+        { ...common, system: "kvorum", layout: "hash", perSecond: 200 },
+        { ...common, system: "baseline", layout: "hash", perSecond: 1 },
+        { ...common, system: "etcd", clientCpuUs: call === "put" ? 900 : 300 },
+      ] as const;
+    });
+    const peer = { name: "etcd", value: 1_000 };
+    expect(clientHeadlines(samples)).toEqual([
+      { title: "Writes", unit: "a second", value: 4_000, peer, caveat: "etcd's Node client limits its rate" },
+      { title: expect.stringContaining("across shards"), unit: "a second", value: 200, peer },
+    ]);
+  });
+
+  it("compare the writes of the largest cluster with those of the smallest", () => {
+    const options = { ...parseSettings([]), warmUpMs: 0, measureMs: 0, log: () => {} };
+    const samples = [
+      { call: "put", nodes: 3, perSecond: 1_000 },
+      { call: "put", nodes: 9, perSecond: 2_500 },
+      { call: "get", nodes: 9, perSecond: 9_000 },
+    ] as const;
+    expect(scaleHeadlines(options, samples)).toMatchObject([
+      { value: 2_500, peer: { name: "3 such nodes", value: 1_000 } },
+    ]);
+  });
+
+  it("take SET without a pipeline", () => {
+    const common = { command: "SET", pipeline: 1, p50Ms: 1, p99Ms: 1, serverCpuUs: 1 } as const;
+    const samples = [
+      { ...common, system: "kvorum", perSecond: 2_000 },
+      { ...common, system: "kvorum", pipeline: 16, perSecond: 8_000 },
+      { ...common, system: "redis", perSecond: 11_000 },
+      { ...common, system: "redis", command: "GET", perSecond: 30_000 },
+    ] as const;
+    expect(redisHeadlines(samples)).toMatchObject([{ value: 2_000, peer: { name: "Redis", value: 11_000 } }]);
+  });
+
+  it("take the reads of large data from the slow disk", () => {
+    const turn = (calls: number) => ({
+      ...{ calls, seconds: 10, p99Us: 1, failures: 0, lastFailure: "", serverCpuUs: 6e6 },
+      ...{ mainThreadReads: 0, otherThreadReads: 0, suspicions: 0, residentBytes: 2 ** 29 },
+    });
+    const row = (disk: Row["disk"], ours: number): Row => ({
+      name: "get",
+      disk,
+      turns: new Map([
+        ["kvorum", [turn(ours)]],
+        ["mongodb", [turn(20_000)]],
+      ]),
+    });
+    const rows = [row("local", 60_000), row("slow", 10_000)];
+    expect(largeHeadlines(1_024, rows)).toMatchObject([{ value: 1_000, peer: { value: 2_000 } }]);
+    expect(rowsOf(largeReport("values", rows))).toContain(
+      "|uniformreads|slow|1,000/2,000(0.50)|600/300(2.00)|512/512|",
+    );
+  });
 });

@@ -3,6 +3,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { type Audit, Workload } from "#test/support";
 import { Caller } from "../load/caller.ts";
 import type { HostPort } from "../load/requests.ts";
+import { type CoreUse, meterCores } from "../report/cores.ts";
 import { Admin, busiestLeader, findProbeKeys, untilHealthy } from "../servers/admin.ts";
 import type { Kvorum } from "../servers/kvorum.ts";
 import { processTree } from "../servers/proc.ts";
@@ -26,17 +27,19 @@ export interface Kill {
 
 export interface FailoverResult extends Audit {
   readonly kills: readonly Kill[];
+  /** During the wait before each kill. */
+  readonly cores: readonly CoreUse[];
 }
 
-/** With the pauses, at most 800 requests per second, which does not overload the cluster. */
+/** With the pauses, at most 64 requests per second, which leaves the cores free. */
 const clients = 16;
-const pauseMs = 20;
+const pauseMs = 250;
 /** Longer than the server's own request timeout. */
 const timeoutMs = 6000;
 /** The wait before the first kill, during which the load warms the request path. */
 const warmUpMs = 10_000;
 /** The wait before each kill, during which leaders are rebalanced. */
-const calmMs = 3000;
+const calmMs = 5000;
 /** A write to each of hundreds of idle shards would itself take longer than the failover. */
 const probedShardsMax = 16;
 /** The wait after the connections are opened, during which the servers accept them. */
@@ -53,11 +56,14 @@ export async function measureFailover(kvorum: Kvorum, options: FailoverOptions):
   const load = new Workload({ pattern: "readAfterWrite", servers: () => kvorum.clients, clients, pauseMs });
   load.start();
   const results: Kill[] = [];
+  const cores: CoreUse[] = [];
   try {
     await untilHealthy(kvorum, admin, shards);
     await delay(warmUpMs);
     for (let number = 1; number <= kills; number++) {
+      const coresSince = meterCores();
       await delay(calmMs);
+      cores.push(coresSince());
       const kill = await killOnce(kvorum, admin, probes);
       results.push(kill);
       log(`kill ${number}/${kills}: ${describe(kill)}`);
@@ -65,7 +71,7 @@ export async function measureFailover(kvorum: Kvorum, options: FailoverOptions):
   } finally {
     await load.stop();
   }
-  return { kills: results, ...(await load.audit(log)) };
+  return { kills: results, cores, ...(await load.audit(log)) };
 }
 
 /** @param probes - a key for each shard */

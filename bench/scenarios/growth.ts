@@ -109,11 +109,10 @@ export function growthReport({ title, sizes }: Growth, samples: readonly GrowthS
     return [
       formatNumber(amount),
       formatNumber(median(own.map(({ perSecond }) => perSecond))),
-      formatNumber(median(own.map(({ p99Us }) => p99Us / 1000)), 1),
       formatNumber(meanCpuUs(own)),
     ];
   });
-  const columns = [title, "PUT/s", "p99 ms", "server CPU µs/call"].map((each) => ({ title: each }));
+  const columns = [title, "PUT/s", "server CPU µs/call"].map((each) => ({ title: each }));
   return markdownTable(columns, rows);
 }
 

@@ -2,9 +2,11 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { comparisonTables } from "../report/comparison.ts";
+import type { Headline } from "../report/headlines.ts";
+import { median } from "../report/statistics.ts";
 import { cpuUs } from "../servers/proc.ts";
 
-const commands = ["SET", "GET", "INCR"] as const;
+const commands = ["SET", "GET"] as const;
 const pipelines = [1, 16] as const;
 const clients = 64;
 const runLimitMs = 600_000;
@@ -107,4 +109,13 @@ export function redisReport(samples: readonly RedisSample[]): string {
     nameOf: ({ command, pipeline }) => `${command}, ${pipeline}`,
     figures: [{ title: "server CPU µs/call", of: ({ serverCpuUs }) => serverCpuUs }],
   });
+}
+
+/** SET without a pipeline. */
+export function redisHeadlines(samples: readonly RedisSample[]): readonly Headline[] {
+  const sets = samples.filter(({ command, pipeline }) => command === "SET" && pipeline === 1);
+  const rateOf = (of: RedisSample["system"]): number =>
+    median(sets.filter(({ system }) => system === of).map(({ perSecond }) => perSecond));
+  const peer = { name: "Redis", value: rateOf("redis") };
+  return [{ title: "Writes through the Redis protocol", unit: "a second", value: rateOf("kvorum"), peer }];
 }

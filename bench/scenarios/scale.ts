@@ -3,6 +3,7 @@ import { availableParallelism } from "node:os";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Scope } from "#test/support";
 import { ratioText } from "../report/comparison.ts";
+import type { Headline } from "../report/headlines.ts";
 import { median } from "../report/statistics.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
 import { Admin, disableSplits } from "../servers/admin.ts";
@@ -29,8 +30,6 @@ export interface ScaleSample {
   readonly perSecond: number;
 }
 
-const callsOf = ({ clientCalls }: ScaleOptions): readonly ClientCall[] =>
-  clientCalls.filter((call) => call !== "hot-transfer");
 const inFlightPerNode = (call: ClientCall): number => (call === "transfer" ? 16 : 64);
 /** All nodes of the largest cluster get this share of the cores. NATS and the client need the rest. */
 const nodesShare = 0.63;
@@ -48,8 +47,7 @@ export async function measureScale(
   options: ScaleOptions,
   scope: Scope,
 ): Promise<readonly ScaleSample[]> {
-  const { keys, valueBytes, repetitions, warmUpMs, measureMs, log } = options;
-  const clientCalls = callsOf(options);
+  const { clientCalls, keys, valueBytes, repetitions, warmUpMs, measureMs, log } = options;
   const targets = [];
   for (const nodes of options.scaleNodes) {
     log(`${nodes} nodes: writing ${keys} keys`);
@@ -104,13 +102,25 @@ export async function measureScale(
   return samples;
 }
 
+function ratesIn(samples: readonly ScaleSample[], call: ClientCall, nodes?: number): readonly number[] {
+  return samples
+    .filter((sample) => sample.call === call && sample.nodes === nodes)
+    .map(({ perSecond }) => perSecond);
+}
+
+/** The writes of the last cluster, beside those of the first. */
+export function scaleHeadlines(options: ScaleOptions, samples: readonly ScaleSample[]): readonly Headline[] {
+  const [few, many] = [options.scaleNodes[0], options.scaleNodes.at(-1)];
+  if (few === many || !options.clientCalls.includes("put")) return [];
+  const title = `Writes of ${many} nodes, each limited to ${formatNumber(100 * quotaOf(options))} % of a core`;
+  const peer = { name: `${few} such nodes`, value: median(ratesIn(samples, "put", few)) };
+  return [{ title, unit: "a second", value: median(ratesIn(samples, "put", many)), peer }];
+}
+
 export function scaleReport(options: ScaleOptions, samples: readonly ScaleSample[]): string {
-  const { scaleNodes } = options;
-  const rows = callsOf(options).flatMap((call) => {
-    const ratesOf = (nodes: number | undefined): readonly number[] =>
-      samples
-        .filter((sample) => sample.call === call && sample.nodes === nodes)
-        .map(({ perSecond }) => perSecond);
+  const { clientCalls, scaleNodes } = options;
+  const rows = clientCalls.flatMap((call) => {
+    const ratesOf = (nodes: number | undefined): readonly number[] => ratesIn(samples, call, nodes);
     return scaleNodes.map((nodes) => [
       `${call.toUpperCase()}, ${nodes}`,
       formatNumber(median(ratesOf(nodes))),

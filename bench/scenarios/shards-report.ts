@@ -1,3 +1,5 @@
+import { areFree, coresCell } from "../report/cores.ts";
+import { busyCores, type Headline } from "../report/headlines.ts";
 import { median } from "../report/statistics.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
 import type { FailoverResult } from "./failover.ts";
@@ -29,7 +31,17 @@ export function shardsReport(results: readonly ShardsResult[]): string {
       killed("gap without a kill, ms", ({ kills }) => median(kills.map(({ probeMs }) => probeMs))),
       killed("gap, median, ms", (failover) => median(gaps(failover))),
       killed("gap, largest, ms", (failover) => Math.max(...gaps(failover))),
+      ["cores used before a kill", ...results.map(({ failover }) => coresCell(failover?.cores ?? []))],
       killed("lost writes and stale reads", ({ lost, staleReads }) => lost + staleReads),
     ],
   );
+}
+
+/** The median gap of the first cluster. */
+export function shardsHeadlines([first]: readonly ShardsResult[]): readonly Headline[] {
+  if (first?.failover === undefined) return [];
+  const { shards, failover } = first;
+  const title = `Pause of writes after \`kill -9\` of a node, with ${formatNumber(shards)} shards`;
+  const caveat = areFree(failover.cores) ? {} : { caveat: busyCores };
+  return [{ title, unit: "ms", value: median(gaps(failover)), ...caveat }];
 }

@@ -1,111 +1,43 @@
-/** The cost of snapshots: the pause when one opens, and PUT throughput while one is open. @module */
+/** The time to open a snapshot, and the pause of writes meanwhile, under a light load. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import { runLoad } from "../load/run.ts";
+import { type CoreUse, coresCell, meterCores } from "../report/cores.ts";
 import { median } from "../report/statistics.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
+import type { Run } from "../run.ts";
 import { type RunningSystem, urlOf } from "../servers/served.ts";
-import { assertSuccess, fill, type ThroughputOptions } from "./throughput.ts";
+import { assertSuccess } from "./throughput.ts";
 
-const writers = 64;
-/** Short measurements in rotating order, so that the machine's drift affects all cases alike. */
-const rounds = 3;
-const warmUpMs = 500;
-const measureMs = 3_000;
-const idleOpens = 5;
+const writes = { workload: "put", perSecond: 30, connections: 24 } as const;
+const warmUpMs = 10_000;
+const measureMs = 30_000;
+/** The wait before each opening, which outlasts a shard's rest after the previous one. */
+const restMs = 3_000;
 const pauseMetric = "kvorum_snapshot_pause_seconds";
-
-const cases = [
-  "no snapshot",
-  "one snapshot is open",
-  "a client opens and deletes snapshots in a loop",
-] as const;
-type Case = (typeof cases)[number];
-
-interface PutSample {
-  readonly name: Case;
-  readonly perSecond: number;
-  readonly p99Ms: number;
-}
 
 /** The snapshots that one cluster has opened. */
 export interface Openings {
-  readonly name: string;
-  /** How long each request took, including its wait for the shards' rest after the previous one. */
+  readonly shards: number;
+  /** How long each request took. */
   readonly openMs: readonly number[];
   /** From the leaders' histogram of the pauses of all shards. `p99Ms` is the upper bound of a bucket. */
   readonly pause: { readonly meanMs: number; readonly p99Ms: number };
+  readonly cores: CoreUse;
 }
 
-export interface SnapshotsResult {
-  readonly puts: readonly PutSample[];
-  readonly openings: readonly Openings[];
-}
-
-/** Measures PUTs without a snapshot, with one, and beside a client that keeps opening them. */
-export async function measureSnapshotsUnderLoad(
-  kvorum: RunningSystem,
-  shards: number,
-  options: ThroughputOptions,
-): Promise<SnapshotsResult> {
-  await fill(kvorum, options);
-  const puts: PutSample[] = [];
+export async function measureOpenings(kvorum: RunningSystem, shards: number, run: Run): Promise<Openings> {
+  const { system, hosts } = kvorum;
+  const spec = { ...writes, system, hosts, keys: run.keys, valueBytes: run.valueBytes, seed: `${run.seed}` };
+  const load = runLoad({ spec, processes: 1, warmUpMs, measureMs, onMeasure: () => {} });
+  await delay(warmUpMs);
+  const coresSince = meterCores();
   const openMs: number[] = [];
-  const measurePuts = async (name: Case, round: number): Promise<void> => {
-    const { keys, valueBytes } = options;
-    const { system, hosts } = kvorum;
-    const spec = { system, hosts, keys, valueBytes, seed: `${options.seed}/snapshots/${round}` };
-    const load = await runLoad({
-      spec: { ...spec, workload: "put", connections: writers },
-      processes: 1,
-      warmUpMs,
-      measureMs,
-      onMeasure: () => {},
-    });
-    assertSuccess(kvorum, "put", load);
-    const perSecond = load.operations / load.seconds;
-    if (round >= 0) puts.push({ name, perSecond, p99Ms: load.latencies.quantileUs(0.99) / 1000 });
-    options.log(`${round < 0 ? "warm-up" : name}: ${Math.round(perSecond)} PUT/s`);
-  };
-  const [none, one] = cases;
-  await measurePuts(none, -1);
-  for (let i = 0; i < rounds * cases.length; i++) {
-    const round = Math.floor(i / cases.length);
-    const name = cases[(i + round) % cases.length] ?? none;
-    const id = name === one ? await openSnapshot(kvorum) : undefined;
-    const measured = measurePuts(name, round);
-    if (name === none || name === one) await measured;
-    else openMs.push(...(await openUntil(kvorum, measured)));
-    if (id !== undefined) await deleteSnapshot(kvorum, id);
-    // The shards delete the old values in the background.
-    await delay(id === undefined ? 200 : 1_000);
-  }
-  return {
-    puts,
-    openings: [{ name: `${shards} shards, ${writers} writers`, openMs, pause: await pauses(kvorum) }],
-  };
-}
-
-/** Opens a few snapshots of a cluster whose shards have quiesced. */
-export async function measureIdleOpenings(kvorum: RunningSystem, shards: number): Promise<Openings> {
-  const openMs: number[] = [];
-  for (let i = 0; i < idleOpens; i++) {
-    await delay(2_000);
-    openMs.push(await timeOpening(kvorum));
-  }
-  return { name: `${formatNumber(shards)} idle shards`, openMs, pause: await pauses(kvorum) };
-}
-
-async function openUntil(kvorum: RunningSystem, end: Promise<void>): Promise<readonly number[]> {
-  const openMs: number[] = [];
-  let isOver = false;
-  const loop = async (): Promise<void> => {
-    while (!isOver) openMs.push(await timeOpening(kvorum));
-  };
-  const stop = (): void => {
-    isOver = true;
-  };
-  await Promise.all([loop(), end.finally(stop)]);
-  return openMs;
+  const ended = load.then(() => true);
+  while (!(await Promise.race([ended, delay(restMs, false)]))) openMs.push(await timeOpening(kvorum));
+  const cores = coresSince();
+  assertSuccess(kvorum, "put", await load);
+  run.log(`${shards} shards: opened in ${openMs.map(Math.round).join(", ")} ms`);
+  return { shards, openMs, pause: await pauses(kvorum), cores };
 }
 
 /** Opens a snapshot and deletes it. @returns how long it took to open */
@@ -154,18 +86,13 @@ export function pauseOf(metrics: string): Openings["pause"] {
   return { meanMs: ((totals.get("sum") ?? 0) / count) * 1000, p99Ms };
 }
 
-export function snapshotsReport({ puts, openings }: SnapshotsResult): string {
-  const rates = cases.map((name) => {
-    const own = puts.filter((sample) => sample.name === name);
-    return `- ${name}: ${formatNumber(median(own.map(({ perSecond }) => perSecond)))} PUT/s`;
-  });
-  const titles = ["open p50", "pause mean", "pause p99, at most"];
-  const opening = markdownTable(
-    [{ title: "ms", align: "left" }, ...titles.map((title) => ({ title }))],
-    openings.map(({ name, openMs, pause }) => [
-      name,
-      ...[median(openMs), pause.meanMs, pause.p99Ms].map((ms) => formatNumber(ms)),
+export function snapshotsReport(openings: readonly Openings[]): string {
+  const titles = ["shards", "open p50 ms", "pause mean ms", "pause p99 ms, at most", "cores used"];
+  return markdownTable(
+    titles.map((title) => ({ title })),
+    openings.map(({ shards, openMs, pause, cores }) => [
+      ...[shards, median(openMs), pause.meanMs, pause.p99Ms].map((figure) => formatNumber(figure)),
+      coresCell([cores]),
     ]),
   );
-  return `${opening}\n\n${rates.join("\n")}`;
 }

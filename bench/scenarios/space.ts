@@ -1,13 +1,8 @@
-/**
- * Disk space: what JSON takes on a quiet node, and how soon it comes back after everything is deleted.
- * @module
- */
+/** Disk space: what JSON takes on a node under load, and on a quiet one. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import type { ApiType } from "#proto";
 import { seededRandom } from "#runtime";
-import { Caller } from "../load/caller.ts";
 import { jsonDocument } from "../load/json-document.ts";
-import { Histogram } from "../report/histogram.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
 import { Admin } from "../servers/admin.ts";
 import { type RunningSystem, urlOf } from "../servers/served.ts";
@@ -22,8 +17,6 @@ const waitLimitMs = 180_000;
 const shrunkLogBytes = 32 * mebibyte;
 const shrunkBallastBytes = 64 * mebibyte;
 const steadyMs = 2_000;
-const baselineMs = 5_000;
-const probePauseMs = 10;
 
 type Disk = ApiType<"DiskUsage">;
 
@@ -33,26 +26,8 @@ export interface SpaceOptions {
   readonly log: (line: string) => void;
 }
 
-interface Latencies {
-  readonly get: Histogram;
-  readonly put: Histogram;
-  failures: number;
-}
-
-export interface SpaceResult {
-  readonly bytes: number;
-  /** The fullest node at each stage. */
-  readonly disks: readonly (readonly [string, Disk])[];
-  readonly latencies: readonly (readonly [string, Latencies])[];
-  readonly quietBytes: number;
-  readonly quietAfterMs: number;
-  readonly deleteMs: number;
-  /**
-   * From the end of the deletion until every node's tables and blobs are at most a quarter of their size
-   * before.
-   */
-  readonly quarterAfterMs: number;
-}
+/** The fullest node at each stage. */
+export type SpaceResult = readonly (readonly [stage: string, disk: Disk])[];
 
 /** @throws Error if a request of the load fails, or if a node does not shrink within three minutes */
 export async function measureSpace(
@@ -60,40 +35,16 @@ export async function measureSpace(
   { bytes, seed, log }: SpaceOptions,
 ): Promise<SpaceResult> {
   const admin = new Admin(kvorum);
-  const disks: [string, Disk][] = [];
-  const stage = async (
-    name: string,
-    holds: (disk: Disk, node: number) => boolean,
-  ): Promise<readonly Disk[]> => {
-    const found = await untilDisks(admin, name, holds);
-    const fullest = found.reduce((a, b) => (b.total_bytes > a.total_bytes ? b : a));
-    disks.push([name, fullest]);
-    log(`${name}: ${JSON.stringify(fullest)}`);
-    return found;
+  const fullest = async (stage: string, holds: (disk: Disk, node: number) => boolean) => {
+    const found = await untilDisks(admin, stage, holds);
+    const disk = found.reduce((a, b) => (b.total_bytes > a.total_bytes ? b : a));
+    log(`${stage}: ${JSON.stringify(disk)}`);
+    return [stage, disk] as const;
   };
   await load(kvorum, bytes, seed);
-  await stage("just loaded", () => true);
-  const loadedMs = performance.now();
+  const loaded = await fullest("just loaded", () => true);
   await untilDisks(admin, "shrunk", hasShrunk);
-  const quiet = await stage("quiet", steady());
-  const quietAfterMs = performance.now() - loadedMs;
-  const before = await probing(kvorum, () => delay(baselineMs));
-  const startMs = performance.now();
-  const deleting = await probing(kvorum, () => deleteAll(kvorum));
-  const deletedMs = performance.now();
-  const filesOf = (disk?: Disk): number => (disk === undefined ? 0 : disk.tables_bytes + disk.blobs_bytes);
-  const reclaiming = await probing(kvorum, () =>
-    stage("deleted, tables at a quarter", (disk, node) => filesOf(disk) <= filesOf(quiet[node]) / 4),
-  );
-  const quarterAfterMs = performance.now() - deletedMs;
-  await stage("deleted and quiet", (disk) => hasShrunk(disk) && disk.reclaimable_bytes < mebibyte);
-  const latencies = Object.entries({
-    "before the deletion": before,
-    "during it": deleting,
-    "after it, until a quarter": reclaiming,
-  });
-  const quietBytes = Math.max(...quiet.map((disk) => disk.total_bytes));
-  return { bytes, disks, latencies, quietBytes, quietAfterMs, deleteMs: deletedMs - startMs, quarterAfterMs };
+  return [loaded, await fullest("quiet", steady())];
 }
 
 /**
@@ -162,58 +113,13 @@ async function load(kvorum: RunningSystem, bytes: number, seed: number): Promise
   await Promise.all(Array.from({ length: loaders }, (_, at) => loader(at)));
 }
 
-async function deleteAll(kvorum: RunningSystem): Promise<void> {
-  let cursor: unknown;
-  do {
-    const query = new URLSearchParams({
-      timeout: "30s",
-      prefix: "orders/",
-      ...(typeof cursor === "string" && { cursor }),
-    });
-    ({ cursor } = JSON.parse(await request(kvorum, 0, `/v1/scan?${query}`, { method: "DELETE" })));
-  } while (typeof cursor === "string");
-}
-
-/** Runs `work` while one client per node puts and gets other keys. */
-async function probing(kvorum: RunningSystem, work: () => Promise<unknown>): Promise<Latencies> {
-  const latencies = { get: new Histogram(), put: new Histogram(), failures: 0 };
-  let isRunning = true;
-  const probe = async (at: number): Promise<void> => {
-    const caller = new Caller(kvorum.hosts, at, 10_000);
-    for (let i = 0; isRunning; i++, await delay(probePauseMs)) {
-      for (const method of ["PUT", "GET"] as const) {
-        const startMs = performance.now();
-        const reply = await caller.call(
-          method,
-          `/v1/kv/other/${at}/${i % 100}`,
-          method === "PUT" ? "value" : "",
-        );
-        (method === "PUT" ? latencies.put : latencies.get).record((performance.now() - startMs) * 1000);
-        if (reply.kind !== "answer" || reply.status !== 200) latencies.failures += 1;
-      }
-    }
-    caller.close();
-  };
-  const probes = kvorum.hosts.map((_, at) => probe(at));
-  try {
-    await work();
-  } finally {
-    isRunning = false;
-    await Promise.all(probes);
-  }
-  return latencies;
-}
-
-export function spaceReport(result: SpaceResult): string {
-  const disks = result.disks.map(([name, disk]) => [name, formatNumber(disk.total_bytes / mebibyte)]);
-  const [before, during] = result.latencies.map(([, { get }]) =>
-    formatNumber(get.quantileUs(0.99) / 1000, 1),
-  );
-  const failures = result.latencies.reduce((sum, [, each]) => sum + each.failures, 0);
-  return [
-    markdownTable([{ title: "fullest node", align: "left" }, { title: "MiB" }], disks),
-    "",
-    `The deletion takes ${formatNumber(result.deleteMs / 1000)} s, and raises the p99 of other reads from ${before} to ${during} ms.`,
-    `Failed requests: ${failures}.`,
-  ].join("\n");
+export function spaceReport(stages: SpaceResult): string {
+  const rows = stages.map(([stage, { total_bytes, tables_bytes, blobs_bytes, ballast_bytes }]) => [
+    stage,
+    ...[total_bytes, tables_bytes + blobs_bytes, ballast_bytes].map((bytes) =>
+      formatNumber(bytes / mebibyte),
+    ),
+  ]);
+  const titles = ["all files", "tables and blobs", "ballast"].map((title) => ({ title }));
+  return markdownTable([{ title: "fullest node, MiB", align: "left" }, ...titles], rows);
 }

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import type { Scope } from "#test/support";
 import type { LoadSpec } from "../load/generator.ts";
 import { type LoadSummary, runLoad } from "../load/run.ts";
+import { type CoreUse, coresCell, meterCores } from "../report/cores.ts";
 import { Histogram } from "../report/histogram.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
 import { type Kvorum, startKvorum } from "../servers/kvorum.ts";
@@ -21,15 +22,18 @@ export interface TenantsOptions {
 }
 
 const keys = 10_000;
-const victim = { perSecond: 100, connections: 24 };
+const victim = { perSecond: 30, connections: 24 };
 const flood = { writers: 192, scanners: 6 };
 const floodWarmUpMs = 2_000;
-/** In the order of a round. The first also warms up the nodes' code. */
+/** In the order of a round. */
 const cases = ["flood under the same token", "flood under another token", "alone"] as const;
 type Case = (typeof cases)[number];
 
-/** The victim's GETs and PUTs, and then the flood's PUTs and scans if there is one. */
-type Round = readonly LoadSummary[];
+interface Round {
+  /** The victim's GETs and PUTs, and then the flood's PUTs and scans if there is one. */
+  readonly loads: readonly LoadSummary[];
+  readonly cores: CoreUse;
+}
 
 interface Fixture {
   readonly options: TenantsOptions;
@@ -82,14 +86,22 @@ export async function measureTenants(options: TenantsOptions, scope: Scope): Pro
   const fixture = await startFixture(options, scope);
   const { tenantsRounds, log } = options;
   const rounds = new Map<Case, Round[]>(cases.map((name) => [name, []]));
-  for (let round = 1; round <= tenantsRounds; round++) {
+  // Round 0 only warms up the nodes' code.
+  for (let round = 0; round <= tenantsRounds; round++) {
     for (const name of cases) {
       const found = await measureCase(fixture, name);
-      rounds.get(name)?.push(found);
+      if (round > 0) rounds.get(name)?.push(found);
       log(`${round}/${tenantsRounds} ${floodRow(name, [found]).join("  ")}`);
     }
   }
-  const titles = ["GET p99 ms", "PUT p99 ms", "flood PUT/s", "flood scans/s", "flood failures/s"];
+  const titles = [
+    "GET p99 ms",
+    "PUT p99 ms",
+    "flood PUT/s",
+    "flood scans/s",
+    "flood failures/s",
+    "cores used",
+  ];
   return markdownTable(
     [{ title: "victim", align: "left" }, ...titles.map((title) => ({ title }))],
     cases.toReversed().map((name) => floodRow(name, rounds.get(name) ?? [])),
@@ -99,6 +111,7 @@ export async function measureTenants(options: TenantsOptions, scope: Scope): Pro
 async function measureCase(fixture: Fixture, name: Case): Promise<Round> {
   const { tokens, kvorum, options } = fixture;
   const times = [floodWarmUpMs, options.tenantsSeconds * 1000] as const;
+  const coresSince = meterCores();
   const loads = (["get", "put"] as const).map(async (workload) => {
     const summary = await load(fixture, tokens.victim, { workload, ...victim }, times);
     assertSuccess(kvorum, `${name}: the victim's ${workload}`, summary);
@@ -109,19 +122,20 @@ async function measureCase(fixture: Fixture, name: Case): Promise<Round> {
     loads.push(load(fixture, token, { workload: "put", connections: flood.writers }, times));
     loads.push(load(fixture, token, { workload: "long-scan", connections: flood.scanners }, times));
   }
-  return await Promise.all(loads);
+  return { loads: await Promise.all(loads), cores: coresSince() };
 }
 
 function floodRow(name: Case, rounds: readonly Round[]): string[] {
   const p99 = (at: number): string => {
     const all = new Histogram();
-    for (const summary of rounds.flatMap((round) => round[at] ?? [])) all.add(summary.latencies);
+    for (const summary of rounds.flatMap(({ loads }) => loads[at] ?? [])) all.add(summary.latencies);
     return formatNumber(all.quantileUs(0.99) / 1000, 1);
   };
   const rate = (from: number, to: number, count: "operations" | "failures"): string => {
-    const summaries = rounds.flatMap((round) => round.slice(from, to));
+    const summaries = rounds.flatMap(({ loads }) => loads.slice(from, to));
     const sum = summaries.reduce((total, summary) => total + summary[count] / summary.seconds, 0);
     return summaries.length === 0 ? "" : formatNumber(sum / rounds.length, sum < 100 ? 1 : 0);
   };
-  return [name, p99(0), p99(1), rate(2, 3, "operations"), rate(3, 4, "operations"), rate(2, 4, "failures")];
+  const rates = [rate(2, 3, "operations"), rate(3, 4, "operations"), rate(2, 4, "failures")];
+  return [name, p99(0), p99(1), ...rates, coresCell(rounds.map(({ cores }) => cores))];
 }

@@ -2,7 +2,6 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { freePorts, inheritedEnvironment, ManagedProcess, type Scope, until } from "#test/support";
-import type { HostPort } from "../load/requests.ts";
 import { type RunningSystem, urlOf } from "./served.ts";
 import { slowSyncTracer } from "./slow-sync.ts";
 
@@ -23,8 +22,6 @@ export interface EtcdOptions {
   readonly directory: string;
   /** Added to every disk sync. */
   readonly syncDelayMs: number;
-  /** Called when the processes have been started, before any listens. */
-  readonly onLaunch?: ((hosts: readonly HostPort[]) => void) | undefined;
 }
 
 /** Starts three nodes with etcd's defaults, which sync every commit. Only the log level is changed. */
@@ -62,7 +59,6 @@ export async function startEtcd(options: EtcdOptions, scope: Scope): Promise<Run
     return child;
   });
   const hosts = members.map(({ client }) => client);
-  options.onLaunch?.(hosts);
   const lastOutput = (): string => children.map((child) => child.logTail).join("\n");
   const assertAlive = (): void => {
     for (const child of children) child.assertAlive();

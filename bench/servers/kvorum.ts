@@ -8,7 +8,6 @@ import {
   inheritedEnvironment,
   type Scope,
 } from "#test/support";
-import type { HostPort } from "../load/requests.ts";
 import { processTree } from "./proc.ts";
 import type { RunningSystem } from "./served.ts";
 import { slowSyncEnvironment } from "./slow-sync.ts";
@@ -42,8 +41,6 @@ export interface KvorumOptions {
   readonly tokenFile?: string;
   /** The `kvorum` command of another build. */
   readonly main?: string;
-  /** Called when the command has been started, before any node listens. */
-  readonly onLaunch?: ((hosts: readonly HostPort[]) => void) | undefined;
 }
 
 export interface Kvorum extends RunningSystem {
@@ -89,7 +86,6 @@ export async function startKvorum(options: KvorumOptions, scope: Scope): Promise
     return dev.process.stop();
   });
   const hosts = dev.clients.map(({ host, port }) => ({ host, port }));
-  options.onLaunch?.(hosts);
   await dev.untilReady(readyLimitMs);
   const readyMs = performance.now() - startedMs;
   // These clients send no token.

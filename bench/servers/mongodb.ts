@@ -1,39 +1,46 @@
 import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { MongoClient } from "mongodb";
-import { freePorts, ManagedProcess, root, type Scope, until } from "#test/support";
+import { freePorts, ManagedProcess, type Scope, until } from "#test/support";
 
 const members = 3;
 const replicaSet = "bench";
 
 export interface MongoOptions {
   readonly directory: string;
-  /** The size of each member's WiredTiger cache. */
+  /** The size of each member's WiredTiger cache. MongoDB accepts no less than 256. */
   readonly cacheMib: number;
   readonly environment: Readonly<Record<string, string>>;
 }
 
 export interface Mongo {
   readonly url: string;
-  readonly version: string;
   pids(): readonly number[];
   assertAlive(): void;
 }
 
-/** Starts a replica set of three, after installing MongoDB from conda-forge if necessary. */
+/** @returns undefined if mongod is not installed */
+export function mongoVersion(): string | undefined {
+  try {
+    return /db version v(\S+)/.exec(execFileSync("mongod", ["--version"], { encoding: "utf8" }))?.[1];
+  } catch {
+    return undefined;
+  }
+}
+
+/** Starts a replica set of three. @throws Error if mongod is not installed */
 export async function startMongo(options: MongoOptions, scope: Scope): Promise<Mongo> {
-  const program = installMongod();
+  if (mongoVersion() === undefined) throw new Error("mongod is not on the PATH");
   const firstPort = await freePorts(members);
   const ports = Array.from({ length: members }, (_, at) => firstPort + at);
-  const children = ports.map((port) => startMember(program, port, options));
+  const children = ports.map((port) => startMember(port, options));
   // An orderly shutdown waits 15 s for clients, and the data is discarded anyway.
   for (const child of children) scope.defer(() => child.kill());
   for (const child of children) await child.untilLogged(/Waiting for connections/);
   const hosts = ports.map((port) => `127.0.0.1:${port}`);
+  await initiate(hosts);
   return {
     url: `mongodb://${hosts.join(",")}/bench?replicaSet=${replicaSet}`,
-    version: await initiate(hosts),
     pids: () => children.map(({ pid }) => pid),
     assertAlive: () => {
       for (const child of children) child.assertAlive();
@@ -41,28 +48,23 @@ export async function startMongo(options: MongoOptions, scope: Scope): Promise<M
   };
 }
 
-function installMongod(): string {
-  const setup = [join(root, "scripts/setup.mjs"), "conda", "mongodb"];
-  const lines = execFileSync(process.execPath, setup, { encoding: "utf8" }).trimEnd().split("\n");
-  return join(lines.at(-1) ?? "", "mongod");
-}
-
-function startMember(program: string, port: number, options: MongoOptions): ManagedProcess {
+function startMember(port: number, options: MongoOptions): ManagedProcess {
   const data = join(options.directory, `${port}`);
   mkdirSync(data, { recursive: true });
   const command = [
-    ...[program, "--bind_ip", "127.0.0.1", "--port", `${port}`, "--nounixsocket"],
+    ...["mongod", "--bind_ip", "127.0.0.1", "--port", `${port}`, "--nounixsocket"],
     ...["--dbpath", data, "--replSet", replicaSet],
-    // The usual flag for the cache accepts no less than 256 MB.
-    ...["--wiredTigerEngineConfigString", `cache_size=${options.cacheMib}M`],
+    ...["--wiredTigerCacheSizeGB", `${options.cacheMib / 1024}`],
     // By default, every call of more than 100 ms would be logged.
     ...["--slowms", "10000"],
   ];
   return new ManagedProcess({ command, environment: options.environment, logPath: `${data}.log` });
 }
 
-/** Makes the first host the primary. @returns its version */
-async function initiate(hosts: readonly string[]): Promise<string> {
+/** Makes the first host the primary. */
+async function initiate(hosts: readonly string[]): Promise<void> {
+  // No other part needs the driver.
+  const { MongoClient } = await import("mongodb");
   const client = new MongoClient(`mongodb://${hosts[0]}`, { directConnection: true });
   try {
     const admin = client.db("admin");
@@ -70,7 +72,6 @@ async function initiate(hosts: readonly string[]): Promise<string> {
     await admin.command({ replSetInitiate: { _id: replicaSet, members: listed } });
     const isPrimary = async (): Promise<boolean> => (await admin.command({ hello: 1 }))["isWritablePrimary"];
     await until("MongoDB has a primary", isPrimary, { everyMs: 250 });
-    return (await admin.command({ buildInfo: 1 }))["version"];
   } finally {
     await client.close();
   }

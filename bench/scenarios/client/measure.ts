@@ -5,15 +5,11 @@ import { assertSuccess, describeFigures, fill, settleMs, type ThroughputOptions 
 import { Application, type Contender, labelOf, type Origin, originOf, specOf } from "./application.ts";
 import type { ClientCall } from "./process.ts";
 
-export const clientCalls: readonly ClientCall[] = ["put", "get", "transfer", "hot-transfer"];
-
-const hotFactor = 4;
+export const clientCalls: readonly ClientCall[] = ["put", "get", "transfer"];
 
 export interface ClientOptions extends ThroughputOptions {
   readonly clientCalls: readonly ClientCall[];
   readonly inFlight: readonly number[];
-  /** By default 16 and the highest of `inFlight`. */
-  readonly transfersInFlight?: readonly number[];
   /**
    * Unmeasured load on each system before the first repetition, while Node compiles the client and the nodes.
    */
@@ -33,12 +29,6 @@ export interface ClientSample extends Origin {
   readonly failures: number;
 }
 
-function inFlightOf(call: ClientCall, { inFlight, transfersInFlight }: ClientOptions): readonly number[] {
-  if (call === "put" || call === "get") return inFlight;
-  const counts = transfersInFlight ?? [...new Set([16, Math.max(...inFlight)])];
-  return call === "transfer" ? counts : [Math.max(...counts)];
-}
-
 /** Each repetition runs every cell against the systems back to back, in alternating order. */
 export async function measureClients(
   served: readonly Contender[],
@@ -52,16 +42,13 @@ export async function measureClients(
     return { running, application };
   });
   const cells = options.clientCalls.flatMap((call) =>
-    inFlightOf(call, options).map((inFlight) => ({ call, inFlight })),
+    options.inFlight.map((inFlight) => ({ call, inFlight })),
   );
-  // Lone and concurrent calls run different code. Both kinds of transfer run the same.
-  const warmed = cells.filter(({ call }) => call !== "hot-transfer");
   log(`writing ${keys} keys to each system, and warming up`);
   for (const { running } of targets) await fill(running, options);
-  const callMs = (options.clientWarmUpSeconds * 1000) / new Set(warmed.map(({ call }) => call)).size;
+  const eachMs = (options.clientWarmUpSeconds * 1000) / cells.length;
   // The systems take turns, because a Node process that is idle for long loses compiled code.
-  for (const cell of warmed.toReversed()) {
-    const eachMs = callMs / warmed.filter(({ call }) => call === cell.call).length;
+  for (const cell of cells.toReversed()) {
     for (const { application } of targets)
       await application.run({ ...cell, warmUpMs: eachMs, measureMs: 0, seed: "warm-up", serverPids: [] });
   }
@@ -74,8 +61,7 @@ export async function measureClients(
         const result = await application.run({
           ...cell,
           warmUpMs,
-          // With 10 accounts a transfer queues for seconds, and every caller needs time for a few.
-          measureMs: cell.call === "hot-transfer" ? hotFactor * measureMs : measureMs,
+          measureMs,
           seed,
           serverPids: running.pids(),
         });

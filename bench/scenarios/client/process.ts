@@ -9,9 +9,8 @@ import { keyName } from "../../load/requests.ts";
 import { type Loop, type LoopResult, runLoop } from "./closed-loop.ts";
 import { connect, type Store, type StoreSpec } from "./stores.ts";
 
-/** A `transfer` is between two of as many accounts as there are keys, a `hot-transfer` between two of 10. */
-export type ClientCall = "put" | "get" | "transfer" | "hot-transfer";
-const hotAccounts = 10;
+/** A `transfer` is between two of as many accounts as there are keys. */
+export type ClientCall = "put" | "get" | "transfer";
 
 export interface ApplicationSpec extends StoreSpec {
   readonly keys: number;
@@ -51,9 +50,9 @@ async function run(round: Round): Promise<RoundResult> {
     if (call === "get") return get(key);
     if (call === "put" || call === "insert")
       return store.put(key, values[random.below(values.length)] as Buffer);
-    return transfer(call === "transfer" ? Math.max(2, keys.length) : hotAccounts);
+    return transfer(Math.max(2, keys.length));
   });
-  return { ...result, sum: call.endsWith("transfer") ? await settledSum(store) : 0 };
+  return { ...result, sum: call === "transfer" ? await settledSum(store) : 0 };
 }
 
 /** A transfer whose call timed out may still commit during the first scan. */

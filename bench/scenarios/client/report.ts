@@ -1,4 +1,6 @@
 import { byLayout, comparisonTables, failureNote } from "../../report/comparison.ts";
+import type { Headline } from "../../report/headlines.ts";
+import { median } from "../../report/statistics.ts";
 import type { ClientSample } from "./measure.ts";
 
 /** @param samples - in the order of their repetitions */
@@ -8,10 +10,35 @@ export function clientReport(samples: readonly ClientSample[]): string {
     title: "layout, call, in flight",
     nameOf: ({ layout, call, inFlight }) => `${layout} ${call.toUpperCase()}, ${inFlight}`,
     figures: [
-      { title: "p50 ms", of: ({ p50Us }) => p50Us / 1000, decimals: 1 },
       { title: "server CPU µs/call", of: ({ serverCpuUs }) => serverCpuUs },
       { title: "client CPU µs/call", of: ({ clientCpuUs }) => clientCpuUs },
     ],
   });
   return tables + failureNote(samples);
+}
+
+/** The two accounts of a transfer are nearly always in different hash shards. */
+const headlineCalls = [
+  { title: "Reads", call: "get", layout: "range" },
+  { title: "Writes", call: "put", layout: "range" },
+  { title: "Transactions across shards, which read and write two keys", call: "transfer", layout: "hash" },
+] as const;
+
+/** A client's process that uses this share of a core has saturated its one JavaScript thread. */
+const clientShareMax = 0.7;
+
+/** The rates with the most calls in flight. */
+export function clientHeadlines(samples: readonly ClientSample[]): readonly Headline[] {
+  const most = Math.max(...samples.map(({ inFlight }) => inFlight));
+  const rateOf = (turns: readonly ClientSample[]): number => median(turns.map(({ perSecond }) => perSecond));
+  return headlineCalls.flatMap(({ title, call, layout }): Headline[] => {
+    const own = samples.filter((sample) => sample.call === call && sample.inFlight === most);
+    const ours = own.filter((sample) => sample.system === "kvorum" && sample.layout === layout);
+    const theirs = own.filter(({ system }) => system === "etcd");
+    if (ours.length === 0 || theirs.length === 0) return [];
+    const clientShare = median(theirs.map(({ perSecond, clientCpuUs }) => (perSecond * clientCpuUs) / 1e6));
+    const caveat = clientShare >= clientShareMax ? { caveat: "etcd's Node client limits its rate" } : {};
+    const peer = { name: "etcd", value: rateOf(theirs) };
+    return [{ title, unit: "a second", value: rateOf(ours), peer, ...caveat }];
+  });
 }

@@ -5,15 +5,13 @@ import { setTimeout as delay } from "node:timers/promises";
 import { Kvorum } from "#client";
 import { seededRandom } from "#runtime";
 import { Cluster } from "#test/support";
+import { type CoreUse, meterCores } from "../../report/cores.ts";
 import { formatNumber } from "../../report/table.ts";
 import { commandsOf, type HistoryOptions } from "./fixture.ts";
 
-const writesPerSecond = 1_000;
-/**
- * Nodes that have just started fall behind this rate, and need about 10 s to catch up. The kill comes up to a
- * second later, so that it meets the follower's interval at a random point.
- */
-const loadMs = 25_000;
+const writesPerSecond = 50;
+/** The kill comes up to a second later, so that it meets the follower's interval at a random point. */
+const loadMs = 10_000;
 /** The rate is taken over this time before the kill, when the restarted nodes are warm. */
 const rateMs = 2_000;
 
@@ -25,11 +23,16 @@ export interface Loss {
   readonly ageMs: number;
 }
 
+/** With the use of the cores during the load. */
+export interface MeasuredLoss extends Loss {
+  readonly cores: CoreUse;
+}
+
 /** When each key's write was acknowledged, in ms. */
 type Acknowledged = ReadonlyMap<string, number>;
 
 /** Kills the nodes, NATS and the follower at once, and restores what the archive holds at that moment. */
-export async function measureLoss(options: HistoryOptions): Promise<readonly Loss[]> {
+export async function measureLoss(options: HistoryOptions): Promise<readonly MeasuredLoss[]> {
   const { shards, kills, valueBytes, seed, scope, log } = options;
   const folder = join(options.directory, "history-loss");
   const cluster = await Cluster.startHealthy({ folder, shards, defer: (end) => scope.defer(end) });
@@ -37,7 +40,7 @@ export async function measureLoss(options: HistoryOptions): Promise<readonly Los
   const commands = await commandsOf(options, folder, urls);
   const archive = join(folder, "archive");
   const random = seededRandom(`${seed}`);
-  const losses: Loss[] = [];
+  const losses: MeasuredLoss[] = [];
   for (let number = 1; number <= kills; number++) {
     const follower = commands.start("follower", ["backup", archive, "--follow", "--keyspace", "default"]);
     const kv = new Kvorum(urls);
@@ -45,7 +48,9 @@ export async function measureLoss(options: HistoryOptions): Promise<readonly Los
     // A restore rejects a prefix without keys, and every later one may be lost.
     await commands.untilArchived(archive, (await kv.put(`${prefix}first`, "")).revision);
     const writes = new SteadyWrites(kv, prefix, random.hex(valueBytes / 2));
+    const coresSince = meterCores();
     await writes.sendFor(loadMs + random.below(1_000));
+    const cores = coresSince();
     follower.assertAlive();
     const killedMs = performance.now();
     await Promise.all([follower.kill(), cluster.killAll()]);
@@ -62,7 +67,7 @@ export async function measureLoss(options: HistoryOptions): Promise<readonly Los
     const loss = lossOf(acknowledged, restored, killedMs);
     const figures = `${loss.lost} writes lost, the oldest from ${formatNumber(loss.ageMs)} ms before`;
     log(`kill ${number}/${kills} at ${formatNumber(loss.perSecond)} writes/s: ${figures}`);
-    losses.push(loss);
+    losses.push({ ...loss, cores });
   }
   return losses;
 }

@@ -1,8 +1,9 @@
+import { coresCell } from "../../report/cores.ts";
 import { median, ratioInterval } from "../../report/statistics.ts";
 import { formatNumber } from "../../report/table.ts";
 import type { Comparison } from "./comparisons.ts";
 import type { Turn } from "./fixture.ts";
-import type { Loss } from "./loss.ts";
+import type { MeasuredLoss } from "./loss.ts";
 import type { RestoreRound } from "./restore.ts";
 
 export function comparisonLines(comparisons: readonly Comparison[]): string {
@@ -17,11 +18,12 @@ export function comparisonLines(comparisons: readonly Comparison[]): string {
   return lines.join("\n");
 }
 
-export function lossLine(losses: readonly Loss[]): string {
+export function lossLine(losses: readonly MeasuredLoss[]): string {
   const seconds = losses.map(({ ageMs }) => ageMs / 1_000);
   const rate = formatNumber(median(losses.map(({ perSecond }) => perSecond)));
   const [middle, most] = [median(seconds), Math.max(...seconds)].map((each) => formatNumber(each, 1));
-  return `- Lost with the whole cluster at ${rate} writes/s: the last ${middle} s (median), at most ${most} s.`;
+  const used = coresCell(losses.map(({ cores }) => cores));
+  return `- Lost with the whole cluster at ${rate} writes/s: the last ${middle} s (median), at most ${most} s. Cores used: ${used}.`;
 }
 
 export function restoreLine(rounds: readonly RestoreRound[]): string {

@@ -26,9 +26,22 @@ export const largeWorkloads = [
   "ycsb-f",
   "put",
   "put-history",
-  "bystander",
-  "backup",
-  "restore",
-  "delete",
 ] as const;
 export type LargeWorkload = (typeof largeWorkloads)[number];
+
+/** The workloads of a run without `--large-workloads`. */
+export const publishedWorkloads: readonly LargeWorkload[] = ["get", "ycsb-e", "ycsb-a", "put-history"];
+
+/** The names of the table's rows. `load` always runs. */
+export const workloadTitles: Readonly<Record<LargeWorkload | "load", string>> = {
+  load: "load in key order",
+  get: "uniform reads",
+  "ycsb-c": "Zipfian reads (YCSB C)",
+  "ycsb-e": "short scans (YCSB E)",
+  "ycsb-d": "reads of the latest (YCSB D)",
+  "ycsb-b": "mostly reads (YCSB B)",
+  "ycsb-a": "half reads, half writes (YCSB A)",
+  "ycsb-f": "read, then write (YCSB F)",
+  put: "uniform overwrites",
+  "put-history": "uniform overwrites with history",
+};

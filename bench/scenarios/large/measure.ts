@@ -1,62 +1,31 @@
 /** Compares stores whose data is several times their caches, on the local disk and on a slow one. @module */
-import { rmSync } from "node:fs";
-import { join } from "node:path";
+import type { PartResult } from "../../report/page.ts";
 import { formatNumber } from "../../report/table.ts";
 import type { Run } from "../../run.ts";
-import { type DiskName, diskDelays, type LargeWorkload } from "./cases.ts";
+import { diskDelays, type LargeWorkload } from "./cases.ts";
 import { meter, type Turn, untilIdle } from "./meter.ts";
-import { recordBytes, recordPrefix } from "./records.ts";
-import { describeTurns, largeReport, type Row } from "./report.ts";
+import { recordBytes } from "./records.ts";
+import { describeTurns, largeHeadlines, largeReport, type Row } from "./report.ts";
 import { type Subject, startSubject } from "./subject.ts";
 import type { TaskResult } from "./tasks.ts";
 
 const loadTurns = 4;
-/** The bystander makes few calls, so its turns are longer. */
-const bystanderFactor = 2;
+/** The warm-up of each workload but the first, on each disk. */
+const laterWarmUpMs = 4_000;
 /** The wait for the compactions of a load, or for the deletion of key history. */
 const backgroundWorkMsMax = 20_000;
 
-/** The operations on all data, as arguments of `kvorum`. */
-const commandLines = {
-  backup: ["backup", "saved", "--keyspace", "default"],
-  restore: ["restore", "saved", "--into", "copy"],
-  delete: ["del", "--prefix", recordPrefix, "--yes"],
-} as const;
-
-/** Each command reports its number of keys in one of these fields. */
-interface CommandResult {
-  readonly keyspaces?: readonly { readonly keys: number }[];
-  readonly restored?: number;
-  readonly deleted?: number;
-}
-
-type CommandName = keyof typeof commandLines;
-type CallWorkload = Exclude<LargeWorkload, CommandName>;
-
-function isCommand(workload: LargeWorkload): workload is CommandName {
-  return workload in commandLines;
-}
-
-export async function measureLarge(run: Run): Promise<string> {
+export async function measureLarge(run: Run): Promise<PartResult> {
   const stores = run.largeStores.filter((name) => name !== "baseline" || run.baseline !== undefined);
   if (stores.length === 0) throw new Error("--large-stores baseline needs --baseline DIR");
-  if (run.largeWorkloads.includes("restore") && !run.largeWorkloads.includes("backup"))
-    throw new Error("--large-workloads restore needs backup as well");
-  const reports: string[] = [];
-  for (const valueBytes of run.largeValueBytes) {
-    const records = Math.ceil((run.largeDataMib * 2 ** 20) / recordBytes(valueBytes));
-    const heading = `${formatNumber(records)} values of ${formatNumber(valueBytes)} bytes`;
-    run.log(heading);
-    const own = { ...run, directory: join(run.directory, `${valueBytes}`) };
-    const subjects: Subject[] = [];
-    for (const name of stores) subjects.push(await startSubject(own, name, { records, valueBytes }));
-    const report = largeReport(heading, await measureDataSet(run, subjects, records));
-    reports.push(report);
-    if (reports.length < run.largeValueBytes.length) run.log(`${report}\n`);
-    await run.scope.end();
-    rmSync(own.directory, { recursive: true });
-  }
-  return reports.join("\n\n");
+  const { largeValueBytes: valueBytes, largeDataMib } = run;
+  const records = Math.ceil((largeDataMib * 2 ** 20) / recordBytes(valueBytes));
+  const heading = `${formatNumber(records)} values of ${formatNumber(valueBytes)} bytes`;
+  run.log(heading);
+  const subjects: Subject[] = [];
+  for (const name of stores) subjects.push(await startSubject(run, name, { records, valueBytes }));
+  const rows = await measureDataSet(run, subjects, records);
+  return { report: largeReport(heading, rows), headlines: largeHeadlines(largeDataMib, rows) };
 }
 
 async function measureDataSet(
@@ -66,19 +35,13 @@ async function measureDataSet(
 ): Promise<readonly Row[]> {
   const [firstDisk = "local"] = run.largeDisks;
   await prepare(subjects, false);
-  const loading = { name: "load", disk: firstDisk, turns: loadTurns };
+  const loading = { name: "load", disk: firstDisk, turns: loadTurns } as const;
   const rows = [await compare(run, subjects, loading, (subject, turn) => load(subject, records, turn))];
   for (const name of run.largeWorkloads) {
-    await prepare(subjects, name === "put-history" || name === "bystander");
-    if (isCommand(name)) {
-      const builds = subjects.filter(({ commands }) => commands !== undefined);
-      const once = { name, disk: firstDisk, turns: 1 };
-      rows.push(await compare(run, builds, once, (subject) => runCommand(subject, name, records)));
-      continue;
-    }
+    await prepare(subjects, name === "put-history");
     // The first workload also has to warm the code that all calls share.
-    const warmUpMs = 1000 * (rows.length === 1 ? run.largeWarmUpSeconds : run.warmUpSeconds);
-    const forMs = 1000 * run.largeSeconds * (name === "bystander" ? bystanderFactor : 1);
+    const warmUpMs = rows.length === 1 ? 1000 * run.largeWarmUpSeconds : laterWarmUpMs;
+    const forMs = 1000 * run.largeSeconds;
     for (const disk of run.largeDisks) {
       // A node runs other code on a slow disk, and starts its reader threads.
       for (const subject of subjects) subject.disk.setDelays(diskDelays[disk]);
@@ -100,7 +63,7 @@ async function prepare(subjects: readonly Subject[], hasHistory: boolean): Promi
 async function compare(
   { log }: Run,
   subjects: readonly Subject[],
-  cell: { readonly name: string; readonly disk: DiskName; readonly turns: number },
+  cell: Pick<Row, "name" | "disk"> & { readonly turns: number },
   task: (subject: Subject, turn: number) => Promise<TaskResult>,
 ): Promise<Row> {
   for (const { disk } of subjects) disk.setDelays(diskDelays[cell.disk]);
@@ -109,9 +72,8 @@ async function compare(
     for (const subject of turn % 2 === 0 ? subjects : subjects.toReversed())
       turns.get(subject.name)?.push(await meter(subject, () => task(subject, turn)));
   }
-  const title = `${cell.name}, ${cell.disk}`;
-  for (const [name, own] of turns) log(`${title}, ${name}: ${describeTurns(own)}`);
-  return { title, turns };
+  for (const [store, own] of turns) log(`${cell.name}, ${cell.disk}, ${store}: ${describeTurns(own)}`);
+  return { ...cell, turns };
 }
 
 /** @throws Error if a batch fails, because the workloads need every record */
@@ -122,29 +84,6 @@ async function load({ name, application }: Subject, records: number, turn: numbe
   return result;
 }
 
-/** The bystander's result has the latency of its reads, and the rate of the rewritten records. */
-async function call(subject: Subject, workload: CallWorkload, forMs: number): Promise<TaskResult> {
-  const { application, bystander } = subject;
-  if (workload === "put-history") return application.run({ kind: "put", forMs });
-  if (workload !== "bystander") return application.run({ kind: workload, forMs });
-  const [writes, reads] = await Promise.all([
-    application.run({ kind: "rewrite", forMs }),
-    bystander.run({ kind: "bystander", forMs }),
-  ]);
-  return {
-    ...reads,
-    calls: writes.calls,
-    seconds: writes.seconds,
-    failures: writes.failures + reads.failures,
-    lastFailure: writes.lastFailure || reads.lastFailure,
-  };
-}
-
-async function runCommand(subject: Subject, name: CommandName, records: number): Promise<TaskResult> {
-  const startMs = performance.now();
-  const result = await subject.commands?.json<CommandResult>(...commandLines[name], "--timeout", "1h");
-  const calls = result?.restored ?? result?.deleted ?? result?.keyspaces?.[0]?.keys ?? 0;
-  if (calls < records)
-    throw new Error(`${subject.name}: ${name} of ${records} keys returned ${JSON.stringify(result)}`);
-  return { calls, seconds: (performance.now() - startMs) / 1000, failures: 0, lastFailure: "" };
+function call({ application }: Subject, workload: LargeWorkload, forMs: number): Promise<TaskResult> {
+  return application.run({ kind: workload === "put-history" ? "put" : workload, forMs });
 }

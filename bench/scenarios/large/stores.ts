@@ -11,7 +11,6 @@ export interface RecordStore {
   scan(start: string, limit: number): Promise<number>;
   /** Writes keys that do not exist. */
   insertMany(entries: Entries): Promise<unknown>;
-  putMany(entries: Entries): Promise<unknown>;
 }
 
 export interface RecordStoreSpec {
@@ -34,7 +33,6 @@ async function kvorumStore(spec: RecordStoreSpec): Promise<RecordStore> {
     put: (key, value) => records.put(key, value),
     scan: async (start, limit) => (await records.scan({ start }, { limit }).toArray()).length,
     insertMany: (entries) => records.putMany(entries),
-    putMany: (entries) => records.putMany(entries),
   };
 }
 
@@ -53,11 +51,6 @@ async function mongoStore({ urls: [url = ""] }: RecordStoreSpec): Promise<Record
     insertMany: (entries) =>
       records.insertMany(
         entries.map(([_id, value]) => ({ _id, value })),
-        { ordered: false },
-      ),
-    putMany: (entries) =>
-      records.bulkWrite(
-        entries.map(([_id, value]) => ({ replaceOne: { filter: { _id }, replacement: { value } } })),
         { ordered: false },
       ),
   };

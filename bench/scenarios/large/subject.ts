@@ -1,9 +1,10 @@
 /** A running store with its disk and its application. @module */
 import { join, resolve } from "node:path";
 import { Kvorum as Client } from "#client";
-import { Commands, root, SlowDisk } from "#test/support";
+import { root, SlowDisk } from "#test/support";
 import { type Run, start } from "../../run.ts";
 import { disableReshaping } from "../../servers/admin.ts";
+import { startMongo } from "../../servers/mongodb.ts";
 import { urlOf } from "../../servers/served.ts";
 import { Application } from "../client/application.ts";
 import type { StoreName } from "./cases.ts";
@@ -19,10 +20,6 @@ export type LargeApplication = Application<Task, TaskResult, LargeSpec>;
 export interface Subject extends Metered {
   readonly name: StoreName;
   readonly application: LargeApplication;
-  /** A second process, whose calls the first one's work cannot delay. */
-  readonly bystander: LargeApplication;
-  /** The `kvorum` command of the store's own build. MongoDB has none. */
-  readonly commands?: Commands;
   /** Switches key history on or off, and returns the leaders that an earlier workload has displaced. */
   prepare(hasHistory: boolean): Promise<void>;
 }
@@ -60,8 +57,6 @@ async function startKvorumSubject(run: Run, name: StoreName, data: DataSet): Pro
     disk,
     servers,
     application: startApplication(run, spec),
-    bystander: startApplication(run, spec),
-    commands: new Commands(run.scope, folder, urls, { main }),
     async prepare(hasHistory) {
       await kv.admin.changeKeyspace("default", { history_ms: hasHistory ? 86_400_000 : 0 });
       await spreadLeaders(kv);
@@ -70,20 +65,16 @@ async function startKvorumSubject(run: Run, name: StoreName, data: DataSet): Pro
 }
 
 async function startMongoSubject(run: Run, data: DataSet): Promise<Subject> {
-  // No other part needs MongoDB's driver.
-  const { startMongo } = await import("../../servers/mongodb.ts");
   const directory = join(run.directory, "mongodb");
   const disk = new SlowDisk(directory);
   const options = { directory, environment: disk.environment, cacheMib: run.largeMongodbCacheMib };
   const servers = await startMongo(options, run.scope);
-  run.log(`MongoDB ${servers.version}`);
   const spec = { ...data, store: "mongodb", urls: [servers.url] } as const;
   return {
     name: "mongodb",
     disk,
     servers,
     application: startApplication(run, spec),
-    bystander: startApplication(run, spec),
     prepare: () => Promise.resolve(),
   };
 }

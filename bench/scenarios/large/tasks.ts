@@ -11,7 +11,6 @@ const scanRecordsMax = 100;
 const loadsInFlight = 4;
 const loadBatchBytesMax = 2 ** 20;
 const batchRecords = 1_000;
-const bystanderEveryMs = 20;
 
 export interface DataSet {
   readonly records: number;
@@ -20,14 +19,13 @@ export interface DataSet {
 
 export type Task =
   | { readonly kind: "load"; readonly from: number; readonly to: number }
-  | { readonly kind: Workload | "rewrite" | "bystander"; readonly forMs: number };
+  | { readonly kind: Workload; readonly forMs: number };
 
 export interface TaskResult {
   /** The successful calls. Each record of a batch counts as one. */
   readonly calls: number;
   readonly seconds: number;
-  /** Absent for a single operation on all data. */
-  readonly p99Us?: number;
+  readonly p99Us: number;
   readonly failures: number;
   readonly lastFailure: string;
 }
@@ -91,8 +89,6 @@ export class Tasks {
 
   run(task: Task): Promise<TaskResult> {
     if (task.kind === "load") return this.#load(task.from, task.to);
-    if (task.kind === "rewrite") return this.#rewrite(task.forMs);
-    if (task.kind === "bystander") return this.#readOneKey(task.forMs);
     return this.#runMix(mixes[task.kind], task.forMs);
   }
 
@@ -107,31 +103,6 @@ export class Tasks {
       }
     };
     await Promise.all(Array.from({ length: loadsInFlight }, caller));
-    return tally.result();
-  }
-
-  /** Rewrites batches of random records, but never record 0, which is the bystander's. */
-  async #rewrite(forMs: number): Promise<TaskResult> {
-    const others = this.#data.records - 1;
-    const tally = new Tally();
-    while (tally.elapsedMs < forMs) {
-      const batch = new Set<number>();
-      while (batch.size < Math.min(batchRecords, others)) batch.add(1 + this.#random.below(others));
-      const entries = this.#entries([...batch]);
-      await tally.time(() => this.#store.putMany(entries), entries.length);
-    }
-    return tally.result();
-  }
-
-  /** An open loop, so that a stall of the store delays every read that is due during it. */
-  async #readOneKey(forMs: number): Promise<TaskResult> {
-    const tally = new Tally();
-    const reads: Promise<void>[] = [];
-    while (tally.elapsedMs < forMs) {
-      reads.push(tally.time(() => this.#get(0)));
-      await pause(bystanderEveryMs);
-    }
-    await Promise.all(reads);
     return tally.result();
   }
 

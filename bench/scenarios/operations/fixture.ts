@@ -6,7 +6,7 @@ export interface Fixture {
   storeAt(number: number): FullStore;
   /** The stores hold this many prefixes of `keysPerPrefix` keys. */
   readonly prefixes: number;
-  /** The number of watches in the rows that name no other. */
+  /** The number of watches in the rows that have any. */
   readonly watches: number;
   readonly value: Buffer;
 }

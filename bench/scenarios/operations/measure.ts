@@ -1,5 +1,6 @@
 /** Measures each operation of the client, beside etcd's or beside a PUT. @module */
 import type { Scope } from "#test/support";
+import { type CoreUse, describeCores, meterCores } from "../../report/cores.ts";
 import { disableSplits } from "../../servers/admin.ts";
 import { usageOf } from "../../servers/proc.ts";
 import {
@@ -12,10 +13,12 @@ import {
 } from "../client/application.ts";
 import { assertSuccess } from "../throughput.ts";
 import type { OperationRequest, OperationResult } from "./process.ts";
-import { type OperationName, type RowName, rows } from "./rows.ts";
+import { type RowName, rows } from "./rows.ts";
 
 /** Unmeasured load before each turn, in which the clients reopen connections that were idle for too long. */
 const leadInMs = 300;
+/** The warm-up has this multiple of the rate, at which the code would stay cold. */
+const warmUpFactor = 3;
 
 export interface OperationsOptions {
   readonly operations: readonly RowName[];
@@ -32,11 +35,12 @@ export interface OperationsOptions {
 export interface OperationSample extends Origin {
   readonly row: RowName;
   /** The row's own operation, or the one beside it. */
-  readonly operation: OperationName;
+  readonly operation: RowName;
   readonly p50Us: number;
   readonly p99Us: number;
   /** Per call, summed over the system's processes. */
   readonly serverCpuUs: number;
+  readonly cores: CoreUse;
   readonly failures: number;
 }
 
@@ -47,7 +51,7 @@ interface Target {
 
 /** One side of a comparison. */
 interface Side extends Target {
-  readonly operation: OperationName;
+  readonly operation: RowName;
 }
 
 export async function measureOperations(
@@ -69,8 +73,7 @@ export async function measureOperations(
   const samples: OperationSample[] = [];
   for (const row of options.operations) {
     const sides = targets.flatMap((target) => sidesOf(row, target));
-    const groups = rows[row].isExclusive ? sides.map((side) => [side]) : [sides];
-    for (const group of groups) samples.push(...(await measureRow(row, group, options)));
+    samples.push(...(await measureRow(row, sides, options)));
   }
   return samples;
 }
@@ -95,11 +98,12 @@ async function measureRow(
     { application, operation }: Side,
     durationMs: number,
     label: string,
+    factor = 1,
   ): Promise<OperationResult> =>
     application.run({
       kind: "round",
       operation,
-      perSecond,
+      perSecond: perSecond === undefined ? undefined : factor * perSecond,
       durationMs,
       seed: `${options.seed}/${row}/${label}`,
     });
@@ -107,7 +111,9 @@ async function measureRow(
   // A process serves one request at a time, so its sides are warmed one after the other.
   for (const operation of new Set(sides.map((side) => side.operation))) {
     const warmed = sides.filter((side) => side.operation === operation);
-    await Promise.all(warmed.map((side) => run(side, operationsWarmUpSeconds * 1000, "warm-up")));
+    await Promise.all(
+      warmed.map((side) => run(side, operationsWarmUpSeconds * 1000, "warm-up", warmUpFactor)),
+    );
   }
   const samples: OperationSample[] = [];
   for (let turn = 1; turn <= operationsTurns; turn++) {
@@ -117,12 +123,14 @@ async function measureRow(
       const cpuUs = (): number => pids.reduce((total, pid) => total + usageOf(pid).cpuUs, 0);
       if (perSecond !== undefined) await run(side, leadInMs, `${turn}/lead-in`);
       const beforeUs = cpuUs();
+      const coresSince = meterCores();
       const { calls, lastFailure, ...result } = await run(side, operationsSeconds * 1000, `${turn}`);
+      const cores = coresSince();
       const serverCpuUs = (cpuUs() - beforeUs) / calls;
       assertSuccess(contender, operation, { operations: calls, failures: result.failures, lastFailure });
-      samples.push({ ...result, ...originOf(contender), row, operation, serverCpuUs });
+      samples.push({ ...result, ...originOf(contender), row, operation, serverCpuUs, cores });
       const [p50, p99, cpu] = [result.p50Us, result.p99Us, serverCpuUs].map((us) => (us / 1000).toFixed(2));
-      const figures = `p50 ${p50} ms, p99 ${p99} ms, server CPU ${cpu} ms`;
+      const figures = `p50 ${p50} ms, p99 ${p99} ms, server CPU ${cpu} ms, ${describeCores(cores)}`;
       log(`${turn}/${operationsTurns} ${operation} ${labelOf(contender)}: ${figures}`);
     }
   }

@@ -10,6 +10,7 @@ const linesOf = (samples: readonly OperationSample[]): readonly string[] =>
 
 const sample = (ms: number, own: Partial<OperationSample>): OperationSample => ({
   ...{ system: "kvorum", row: "list", operation: "list", failures: 0 },
+  cores: { busyShare: 0.3, stealShare: 0 },
   ...{ p50Us: ms * 1000, p99Us: ms * 2000, serverCpuUs: 1000, ...own },
 });
 
@@ -20,13 +21,13 @@ describe("the report", () => {
       sample(8, { layout: "hash" }),
       sample(2, { system: "etcd" }),
       sample(6, { system: "baseline", layout: "range" }),
-      sample(80, { system: "baseline", layout: "hash" }),
+      sample(80, { system: "baseline", layout: "hash", cores: { busyShare: 0.9, stealShare: 0 } }),
     ];
     expect(linesOf(samples)).toEqual([
-      "|list20keys|100|range÷etcd|3.0(1.50)|6.0(1.50)|1.0(1.00)|",
-      "|list20keys|100|range÷baseline|3.0(0.50)|6.0(0.50)|1.0(1.00)|",
-      "|list20keys|100|hash÷etcd|8.0(4.00)|16.0(4.00)|1.0(1.00)|",
-      "|list20keys|100|hash÷baseline|8.0(0.10)|16.0(0.10)|1.0(1.00)|",
+      "|list20keys|30|range÷etcd|3.0(1.50)|1.0(1.00)|30%|",
+      "|list20keys|30|range÷baseline|3.0(0.50)|1.0(1.00)|30%|",
+      "|list20keys|30|hash÷etcd|8.0(4.00)|1.0(1.00)|30%|",
+      "|list20keys|30|hash÷baseline|8.0(0.10)|1.0(1.00)|**90%,notfree**|",
     ]);
   });
 
@@ -39,8 +40,8 @@ describe("the report", () => {
       sample(30, { row, operation: row, layout: "hash" }),
     ];
     expect(linesOf(samples)).toEqual([
-      "|putwith2indexes|30|range÷PUT|6.0(3.00)|12.0(3.00)|1.0(1.00)|",
-      "|putwith2indexes|30|hash÷PUT|30.0(10.00)|60.0(10.00)|1.0(1.00)|",
+      "|putwith2indexes|8|range÷PUT|6.0(3.00)|1.0(1.00)|30%|",
+      "|putwith2indexes|8|hash÷PUT|30.0(10.00)|1.0(1.00)|30%|",
     ]);
   });
 });

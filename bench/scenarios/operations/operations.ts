@@ -3,13 +3,13 @@ import { deepEqual, equal } from "node:assert/strict";
 import { op } from "#client";
 import { indexGet, indexPut, indexScan } from "./collections.ts";
 import { type Fixture, forEachNumber, keysOf, keysPerPrefix, type Prepare, prefixAt } from "./fixture.ts";
-import type { OperationName } from "./rows.ts";
+import type { RowName } from "./rows.ts";
 import { delivery, opening } from "./watches.ts";
 
 const versionedKeys = 100;
 const versions = ["a", "b", "c", "d", "e"];
 
-export const operations: Readonly<Record<OperationName, Prepare>> = {
+export const operations: Readonly<Record<RowName, Prepare>> = {
   get: (fixture) => ({
     async call({ store, draw, timed }) {
       equal(await timed(() => store.get(keyAt(fixture, draw))), fixture.value.length);
@@ -80,8 +80,6 @@ export const operations: Readonly<Record<OperationName, Prepare>> = {
   "watch-open": (fixture) => opening(fixture, fixture.watches),
   watch: (fixture) => delivery(fixture, fixture.watches, "key"),
   "watch-ordered": (fixture) => delivery(fixture, fixture.watches, "commit"),
-  "watch-100": (fixture) => delivery(fixture, 100, "key"),
-  "watch-10000": (fixture) => delivery(fixture, 10_000, "key"),
 
   live: ({ prefixes }) => ({
     async call({ store, draw, timed }) {

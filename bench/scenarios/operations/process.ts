@@ -5,12 +5,12 @@ import type { ApplicationSpec } from "../client/process.ts";
 import { type Arrival, drawArrivals, sendWhenDue } from "../service/arrivals.ts";
 import { type Fixture, keysPerPrefix, type Operation, preload } from "./fixture.ts";
 import { operations } from "./operations.ts";
-import type { OperationName } from "./rows.ts";
+import type { RowName } from "./rows.ts";
 import { connectFully, type FullStore } from "./stores.ts";
 
 export interface OperationRound {
   readonly kind: "round";
-  readonly operation: OperationName;
+  readonly operation: RowName;
   /** Without a rate, the round is a single call. */
   readonly perSecond: number | undefined;
   readonly durationMs: number;
@@ -20,7 +20,7 @@ export interface OperationRound {
 /** A failure of any request but a round ends the process. */
 export type OperationRequest =
   | { readonly kind: "preload" }
-  | { readonly kind: "prepare" | "end"; readonly operation: OperationName }
+  | { readonly kind: "prepare" | "end"; readonly operation: RowName }
   | OperationRound;
 
 export interface OperationResult {
@@ -41,7 +41,7 @@ const fixture: Fixture = {
   watches: 1_000,
   value: Buffer.from(seededRandom("values").hex(spec.valueBytes), "hex"),
 };
-const prepared = new Map<OperationName, Operation>();
+const prepared = new Map<RowName, Operation>();
 let nextId = 0;
 
 async function connectAndPreload(): Promise<void> {

@@ -1,4 +1,5 @@
 import { byLayout, failureNote } from "../../report/comparison.ts";
+import { areFree, coresCell } from "../../report/cores.ts";
 import { median, medianRatio } from "../../report/statistics.ts";
 import { type Column, formatNumber, markdownTable } from "../../report/table.ts";
 import type { OperationSample } from "./measure.ts";
@@ -6,14 +7,12 @@ import { type Row, rows } from "./rows.ts";
 
 const figures = [
   { title: "p50 ms", name: "p50Us" },
-  { title: "p99 ms", name: "p99Us" },
   { title: "server CPU ms", name: "serverCpuUs" },
 ] as const;
 
 const besideTitles: Readonly<Record<Row["beside"], string>> = {
   etcd: "etcd",
   put: "PUT",
-  "watch-100": "100 watches",
 };
 
 const columns: readonly Column[] = [
@@ -21,6 +20,7 @@ const columns: readonly Column[] = [
   { title: "calls/s" },
   { title: "layout ÷ other", align: "left" },
   ...figures.map(({ title }) => ({ title: `${title} (ratio)` })),
+  { title: "cores used" },
 ];
 
 /** Each cell has Kvorum's median over the turns, and the median of its ratios to the other side. */
@@ -36,6 +36,7 @@ export function operationsReport(samples: readonly OperationSample[]): string {
         formatNumber(perSecond),
         `${layout} ÷ ${other}`,
         ...cellsOf(ours, theirs),
+        coresOf(ours, theirs),
       ];
       return [
         line(besideTitles[beside], others),
@@ -51,4 +52,10 @@ function cellsOf(ours: readonly OperationSample[], theirs: readonly OperationSam
     const [own = [], other = []] = [ours, theirs].map((turns) => turns.map((turn) => turn[name]));
     return `${formatNumber(median(own) / 1000, 1)} (${formatNumber(medianRatio(own, other), 2)})`;
   });
+}
+
+/** The use during Kvorum's turns, unless only the other side's cores were not free. */
+function coresOf(ours: readonly OperationSample[], theirs: readonly OperationSample[]): string {
+  const [own = [], other = []] = [ours, theirs].map((turns) => turns.map(({ cores }) => cores));
+  return coresCell(other.length > 0 && areFree(own) && !areFree(other) ? other : own);
 }

@@ -8,8 +8,8 @@ import type { Run } from "../../run.ts";
 import { Admin } from "../../servers/admin.ts";
 import { urlOf } from "../../servers/served.ts";
 import { grownShardCount, splitEvenly } from "../large/shards.ts";
-import { Operator } from "../reshape/operator.ts";
 import { defaultKeyspaceId, filledOnce, runStoreJob } from "../rows/store.ts";
+import { Operator } from "./operator.ts";
 
 const nodeNames = ["n1", "n2", "n3"];
 

@@ -1,6 +1,7 @@
 /** How fast a node with data is replaced, and what that costs a service meanwhile. @module */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
+import { type CoreUse, coresCell, meterCores } from "../../report/cores.ts";
 import { formatNumber, markdownTable } from "../../report/table.ts";
 import { checkoutsOf, type Run } from "../../run.ts";
 import { urlOf } from "../../servers/served.ts";
@@ -12,11 +13,17 @@ import type { ReplaceCase } from "./cases.ts";
 import { filledStores, startOnCopies } from "./cluster.ts";
 import { countOnNewNode, loseNode, type Replacement, replaceNode } from "./replacement.ts";
 
+/** The service during one phase. */
+interface Phase {
+  readonly p99Us: number;
+  readonly cores: CoreUse;
+}
+
 interface Sample extends Replacement {
   readonly kind: ReplaceCase;
   readonly build: string;
-  readonly p99BeforeUs: number;
-  readonly p99DuringUs: number;
+  readonly before: Phase;
+  readonly during: Phase;
   readonly failures: number;
 }
 
@@ -24,10 +31,10 @@ const mebibyte = 2 ** 20;
 const titles = [
   "s",
   "MiB/s",
-  "rate ÷ baseline",
   "p99 before, ms",
-  "p99 meanwhile",
-  "p99 ratio",
+  "cores used",
+  "p99 meanwhile, ms",
+  "cores used",
   "failed calls",
   "sent ÷ needed",
   "time ÷ estimate",
@@ -48,7 +55,7 @@ export async function measureReplace(run: Run): Promise<string> {
         ...(await measureCase({ ...run, directory, log }, kind, checkout, stores)),
       };
       log(
-        cellsOf(run, sample, [])
+        cellsOf(run, sample)
           .map((cell, at) => `${titles[at]}: ${cell}`)
           .join("; "),
       );
@@ -61,7 +68,7 @@ export async function measureReplace(run: Run): Promise<string> {
   const values = `${formatNumber(run.replaceKeys)} values of ${formatNumber(run.replaceValueBytes)} bytes`;
   return markdownTable(
     [{ title: values, align: "left" }, ...titles.map((title) => ({ title }))],
-    samples.map((sample) => [`${sample.kind}, ${sample.build}`, ...cellsOf(run, sample, samples)]),
+    samples.map((sample) => [`${sample.kind}, ${sample.build}`, ...cellsOf(run, sample)]),
   );
 }
 
@@ -84,7 +91,8 @@ async function measureCase(
   const service = new Application<ServiceRound, ServiceResult>(spec, "../service/process");
   run.scope.defer(() => service.stop());
   let failures = 0;
-  const serve = async (phase: string, durationMs: number): Promise<number> => {
+  const serve = async (phase: string, durationMs: number): Promise<Phase> => {
+    const coresSince = meterCores();
     const result = await service.run({
       perSecond: run.replaceRate,
       durationMs,
@@ -92,20 +100,20 @@ async function measureCase(
     });
     if (result.failures > 0) run.log(`${phase}: ${result.failures} calls failed: ${result.lastFailure}`);
     failures += result.failures;
-    return result.p99Us;
+    return { p99Us: result.p99Us, cores: coresSince() };
   };
-  const serveDuring = <T>(phase: string, work: Promise<T>): Promise<[p99Us: number, result: T]> =>
+  const serveDuring = <T>(phase: string, work: Promise<T>): Promise<[Phase, T]> =>
     Promise.all([serve(phase, Number.MAX_SAFE_INTEGER), work.finally(() => service.endRound())]);
   await serve("warm-up", run.replaceWarmUpSeconds * 1000);
-  const p99BeforeUs = await serve("before", run.replaceQuietSeconds * 1000);
+  const before = await serve("before", run.replaceQuietSeconds * 1000);
   if (kind === "repair") await serveDuring("kill", loseNode(cluster));
-  const [p99DuringUs, replacement] = await serveDuring(
+  const [during, replacement] = await serveDuring(
     "meanwhile",
     replaceNode(cluster, kind, neededBytesOf(run), run.log),
   );
   const [found, written] = [await countOnNewNode(cluster), run.replaceKeys + run.clientKeys];
   if (found !== written) throw new Error(`the new node has ${found} of ${written} keys`);
-  return { ...replacement, p99BeforeUs, p99DuringUs, failures };
+  return { ...replacement, before, during, failures };
 }
 
 /** The keys and values of the records and of the service. */
@@ -113,15 +121,14 @@ function neededBytesOf(run: Run): number {
   return run.replaceKeys * recordBytes(run.replaceValueBytes) + run.clientKeys * recordBytes(run.valueBytes);
 }
 
-function cellsOf(run: Run, sample: Sample, all: readonly Sample[]): string[] {
-  const baseline = all.find(({ kind, build }) => kind === sample.kind && build === "baseline");
+function cellsOf(run: Run, sample: Sample): string[] {
   return [
     formatNumber(sample.seconds, 1),
     formatNumber(neededBytesOf(run) / mebibyte / sample.seconds, 1),
-    formatNumber((baseline?.seconds ?? Number.NaN) / sample.seconds, 1),
-    formatNumber(sample.p99BeforeUs / 1000, 1),
-    formatNumber(sample.p99DuringUs / 1000, 1),
-    formatNumber(sample.p99DuringUs / sample.p99BeforeUs, 1),
+    ...[sample.before, sample.during].flatMap(({ p99Us, cores }) => [
+      formatNumber(p99Us / 1000, 1),
+      coresCell([cores]),
+    ]),
     formatNumber(sample.failures),
     formatNumber(sample.sentBytes / neededBytesOf(run), 2),
     formatNumber(sample.timeOverEstimate, 2),

@@ -5,8 +5,8 @@ import { type Cluster, until } from "#test/support";
 import { formatNumber } from "../../report/table.ts";
 import { Admin } from "../../servers/admin.ts";
 import { urlOf } from "../../servers/served.ts";
-import { Operator } from "../reshape/operator.ts";
 import type { ReplaceCase } from "./cases.ts";
+import { Operator } from "./operator.ts";
 
 type Operation = ApiType<"Operation">;
 

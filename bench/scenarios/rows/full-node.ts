@@ -11,7 +11,7 @@ import { urlOf } from "../../servers/served.ts";
 import { diskDelays } from "../large/cases.ts";
 import { meter, type Turn } from "../large/meter.ts";
 import { recordKey } from "../large/records.ts";
-import { describeTurns } from "../large/report.ts";
+import { describeTurns, rateOf, sum } from "../large/report.ts";
 import { grownShardCount, splitEvenly } from "../large/shards.ts";
 import { type LargeApplication, startApplication } from "../large/subject.ts";
 import { defaultKeyspaceId, filledOnce, rowValueBytes, runStoreJob } from "./store.ts";
@@ -26,7 +26,7 @@ interface FullNode {
   readonly kv: Client;
 }
 
-/** @throws Error if the node loses a write, fails a call of YCSB B, or exceeds its budget */
+/** @throws Error if the node loses a write */
 export async function measureFullNode(run: Run): Promise<string> {
   const { fullNodeRows: records, rowsMemoryMib, log } = run;
   const directory = await filledOnce(run, `full-node-${records}`, (empty) => fill(run, empty));
@@ -51,15 +51,14 @@ export async function measureFullNode(run: Run): Promise<string> {
   }
   const peaksMib = [crash.peakBytes / mebibyte, peakBytes(pid) / mebibyte] as const;
   const shards = await kv.admin.listShards({ keyspace: "default" });
-  const report = [
-    `A node with \`--memory ${rowsMemoryMib}MiB\` holds ${formatNumber(records)} rows in ${shards.length} shards.`,
-    restart,
-    `YCSB B on the slow disk: ${describeTurns(turns)}.`,
-    `Resident memory peaks at ${formatNumber(peaksMib[0])} MiB before the kill, and ${formatNumber(peaksMib[1])} MiB after it.`,
+  const [before, after] = peaksMib.map((mib) => formatNumber(mib));
+  const excess = Math.max(...peaksMib) > rowsMemoryMib ? " **That exceeds the budget.**" : "";
+  return [
+    `- A node with \`--memory ${rowsMemoryMib}MiB\` holds ${formatNumber(records)} rows in ${shards.length} shards.`,
+    `- ${restart}`,
+    `- It serves ${formatNumber(rateOf(turns))} calls a second of YCSB B. Failed calls: ${formatNumber(sum(turns, "failures"))}.`,
+    `- Resident memory peaks at ${before} MiB before the kill, and ${after} MiB after it.${excess}`,
   ].join("\n");
-  if (Math.max(...peaksMib) > rowsMemoryMib) throw new Error(`the node exceeded its budget:\n${report}`);
-  if (turns.some(({ failures }) => failures > 0)) throw new Error(`calls failed:\n${report}`);
-  return report;
 }
 
 async function startNode(

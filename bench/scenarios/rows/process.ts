@@ -1,16 +1,12 @@
-/**
- * Fills or opens a store with the storage module of any build. It is a process of its own, so that its heap
- * and CPU time are the store's. It needs `--expose-gc`.
- * @module
- */
+/** Fills a store with the storage module of any build. @module */
 import { join } from "node:path";
-import { setTimeout as pause } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
+import { dataKey, encodeValueRow } from "#proto";
 import { realClock, seededRandom, silentLogger } from "#runtime";
 import type * as Storage from "#storage";
 import { recordKey, valueSource } from "../large/records.ts";
-import type { Fill, Footprint, StoreJob } from "./store.ts";
+import type { Fill, StoreJob } from "./store.ts";
 
 const batchValueBytes = 100_000;
 /** A sync lets the event loop run, which the engine's background work needs. */
@@ -29,8 +25,6 @@ function open(): Storage.Engine {
 
 /** Writes in key order, so that compactions move tables instead of rewriting them. */
 async function fill({ keyspace, rows, valueBytes }: Fill): Promise<void> {
-  // A static import would add this build's module to the heap of another build.
-  const { dataKey, encodeValueRow } = await import("#proto");
   const random = seededRandom("rows");
   const drawValue = valueSource(valueBytes);
   const batchRows = Math.ceil(batchValueBytes / valueBytes);
@@ -54,26 +48,4 @@ async function fill({ keyspace, rows, valueBytes }: Fill): Promise<void> {
   await engine.close();
 }
 
-async function measureOpening(): Promise<Footprint> {
-  storage.loadBinding();
-  const before = process.cpuUsage();
-  const engine = open();
-  // A store may postpone work until its first use.
-  const { keys } = engine.approximateSize({ family: "data", start: new Uint8Array(0) });
-  const { user, system } = process.cpuUsage(before);
-  // Buffers are freed some time after the collection that finds them.
-  globalThis.gc?.();
-  await pause(200);
-  globalThis.gc?.();
-  const { heapUsed, arrayBuffers, rss } = process.memoryUsage();
-  await engine.close();
-  return {
-    heapBytes: heapUsed + arrayBuffers,
-    residentBytes: rss,
-    cpuUs: user + system,
-    estimatedRows: keys,
-  };
-}
-
-if (job.fill === undefined) process.stdout.write(JSON.stringify(await measureOpening()));
-else await fill(job.fill);
+await fill(job.fill);

@@ -20,17 +20,7 @@ export interface StoreJob {
   readonly checkout: string;
   readonly directory: string;
   readonly memoryMib: number;
-  /** Without this, the job opens the store and prints its `Footprint`. */
-  readonly fill?: Fill;
-}
-
-/** What a process needs to open a store. */
-export interface Footprint {
-  /** V8's heap and the buffers outside it, after a collection. */
-  readonly heapBytes: number;
-  readonly residentBytes: number;
-  readonly cpuUs: number;
-  readonly estimatedRows: number;
+  readonly fill: Fill;
 }
 
 /** The default keyspace is the first, so its serial is also its id. */
@@ -40,13 +30,12 @@ export async function defaultKeyspaceId({ admin }: Kvorum): Promise<number> {
   return id;
 }
 
-/** @returns the job's output */
-export async function runStoreJob({ scope }: Run, job: StoreJob): Promise<string> {
+export async function runStoreJob({ scope }: Run, job: StoreJob): Promise<void> {
   const program = fileURLToPath(new URL("./process.js", import.meta.url));
-  const running = promisify(execFile)(process.execPath, ["--expose-gc", program, JSON.stringify(job)]);
+  const running = promisify(execFile)(process.execPath, [program, JSON.stringify(job)]);
   running.child.stderr?.pipe(process.stderr);
   scope.defer(() => void running.child.kill());
-  return (await running).stdout;
+  await running;
 }
 
 /** Fills a directory, unless an earlier run has left it complete in `--keep-stores`. @returns its path */

@@ -1,5 +1,6 @@
 /** Measures each store under the load of an ordinary service: many clients, few calls in flight. @module */
 import type { Scope } from "#test/support";
+import { type CoreUse, describeCores, meterCores } from "../../report/cores.ts";
 import { type Usage, usageOf } from "../../servers/proc.ts";
 import {
   Application,
@@ -31,6 +32,7 @@ export interface ServiceOptions {
 export interface ServiceSample extends Latencies, Origin {
   readonly perSecond: number;
   readonly serverCpuUs: number;
+  readonly cores: CoreUse;
   readonly failures: number;
 }
 
@@ -60,7 +62,9 @@ export async function measureService(
       const pids = contender.pids();
       await run(leadInMs, `${turn}/lead-in`);
       const before = pids.map(usageOf);
+      const coresSince = meterCores();
       const { calls, lastFailure, ...result } = await run(serviceSeconds * 1000, `${turn}`);
+      const cores = coresSince();
       const after = pids.map(usageOf);
       assertSuccess(contender, "service", { operations: calls, failures: result.failures, lastFailure });
       const byProcess = (name: keyof Usage): number[] =>
@@ -71,6 +75,7 @@ export async function measureService(
         perSecond,
         ...originOf(contender),
         serverCpuUs: sum(cpuUs),
+        cores,
       });
       const ms = (us: number): string => (us / 1000).toFixed(2);
       const figures = [
@@ -80,6 +85,7 @@ export async function measureService(
         `wake-ups ${wakeUps.map((count) => count.toFixed(1)).join(" ")}`,
         `client CPU ${Math.round(result.clientCpuUs / calls)} µs`,
         `late start p99 ${ms(result.lateP99Us)} ms`,
+        describeCores(cores),
       ];
       log(`${turn}/${serviceTurns} ${perSecond}/s ${labelOf(contender)}: ${figures.join(", ")}`);
     }

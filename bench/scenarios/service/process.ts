@@ -11,8 +11,6 @@ export interface ServiceRound {
   readonly perSecond: number;
   readonly durationMs: number;
   readonly seed: string;
-  /** The addresses of an empty cluster, which new clients call in place of the spec's. */
-  readonly newCluster?: readonly string[];
 }
 
 export interface Latencies {
@@ -26,7 +24,6 @@ export interface Latencies {
 
 export interface ServiceResult extends Latencies {
   /** Of all calls. A failed one counts with the client's timeout. */
-  readonly p50Us: number;
   readonly p99Us: number;
   readonly calls: number;
   readonly failures: number;
@@ -57,13 +54,9 @@ const valueAt = (at: number): Buffer => values[at % values.length] as Buffer;
 
 let isEnded = false;
 
-function connectAll(urls: readonly string[]): Promise<readonly Store[]> {
-  return Promise.all(Array.from({ length: spec.clients }, () => connect({ ...spec, urls })));
-}
-
 /** Writes in batches, because a request per key would warm a store more than the warm-up does. */
 async function connectAndPreload(): Promise<readonly Store[]> {
-  const stores = await connectAll(spec.urls);
+  const stores = await Promise.all(Array.from({ length: spec.clients }, () => connect(spec)));
   for (let from = 0; from < keys.length; from += preloadBatch) {
     const batch = keys.slice(from, from + preloadBatch).map((key, at) => [key, valueAt(from + at)] as const);
     await stores[0]?.putAll(batch);
@@ -74,7 +67,6 @@ async function connectAndPreload(): Promise<readonly Store[]> {
 async function run(stores: readonly Store[], round: ServiceRound): Promise<ServiceResult> {
   const arrivals = streamArrivals({ ...spec, ...round }, seededRandom(round.seed));
   const latencies = { get: new Histogram(), put: new Histogram(), late: new Histogram() };
-  const rightLengths = round.newCluster === undefined ? [spec.valueBytes] : [spec.valueBytes, 0];
   const before = process.cpuUsage();
   const beginMs = performance.now();
   const send = async (arrival: Arrival, at: number): Promise<void> => {
@@ -82,7 +74,7 @@ async function run(stores: readonly Store[], round: ServiceRound): Promise<Servi
     const startMs = performance.now();
     latencies.late.record((startMs - beginMs - arrival.dueMs) * 1000);
     if (arrival.call === "put") await store.put(key, valueAt(at));
-    else if (!rightLengths.includes(await store.get(key))) throw new Error(`${key} has a wrong value`);
+    else if ((await store.get(key)) !== spec.valueBytes) throw new Error(`${key} has a wrong value`);
     latencies[arrival.call].record((performance.now() - startMs) * 1000);
   };
   const { failures, lastFailure } = await sendWhenDue(arrivals, send, () => isEnded);
@@ -91,7 +83,6 @@ async function run(stores: readonly Store[], round: ServiceRound): Promise<Servi
   for (let failed = 0; failed < failures; failed++) all.record(timeoutUs);
   const { user, system } = process.cpuUsage(before);
   return {
-    p50Us: all.quantileUs(0.5),
     p99Us: all.quantileUs(0.99),
     calls: all.total - failures,
     failures,
@@ -109,8 +100,7 @@ let connected: Promise<readonly Store[]> | undefined;
 process.on("message", async (round: ServiceRound | "end") => {
   isEnded = round === "end";
   if (round === "end") return;
-  if (round.newCluster === undefined) connected ??= connectAndPreload();
-  else connected = connectAll(round.newCluster);
+  connected ??= connectAndPreload();
   process.send?.(await run(await connected, round));
 });
 // Exit with the parent.

@@ -1,7 +1,8 @@
 /**
  * Writes the items of scans and backups as JSON, from bytes to bytes. The result equals that of
  * `JSON.stringify`, which would need each key and value decoded to a string, and the text encoded again.
- * docs/benchmarks-mechanisms.md has the gains of `#integer` and `isPlain`.
+ * With values of 16 bytes to 1 KiB, `#integer` saves 28 to 41 % of this writer's CPU time over `String`,
+ * and `isPlain` 9 to 61 % over a lookup for each byte.
  * @module
  */
 import { isUtf8 } from "node:buffer";

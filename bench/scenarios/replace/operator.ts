@@ -1,9 +1,9 @@
-/** Runs admin operations and waits for them to finish. @module */
+/** Starts admin operations, and waits until none runs. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import type { ApiType } from "#proto";
-import type { Admin, AdminResponse, NodeRow, ShardRow } from "../../servers/admin.ts";
+import type { Admin, AdminResponse, NodeRow } from "../../servers/admin.ts";
 
-export type Plan = ApiType<"Plan">;
+type Plan = ApiType<"Plan">;
 
 const pollIntervalMs = 50;
 const limitMs = 1_800_000;
@@ -17,22 +17,12 @@ export class Operator {
     this.#admin = admin;
   }
 
-  shards(): Promise<readonly ShardRow[]> {
-    return this.#admin.shards();
-  }
-
   nodes(): Promise<readonly NodeRow[]> {
     return this.#admin.nodes();
   }
 
   async configure(settings: Readonly<Record<string, unknown>>): Promise<void> {
     assertSuccess("config", await this.#admin.send("PATCH", "/v1/admin/config", settings));
-  }
-
-  /** @param path - under /v1/admin/ */
-  async dryRun(path: string): Promise<Plan> {
-    const response = await this.#admin.send("POST", `/v1/admin/${path}?dry_run=true`);
-    return JSON.parse(assertSuccess(path, response)) as Plan;
   }
 
   /**
@@ -50,21 +40,6 @@ export class Operator {
     }
   }
 
-  /** Waits for the operation. @throws Error unless it ends in the state `done` */
-  async end(id: string | undefined): Promise<void> {
-    if (id === undefined) return;
-    await this.until(`operation ${id} has finished`, async () => {
-      const row: ApiType<"Operation"> = await this.#admin.get(`/v1/admin/operations/${id}`);
-      if (row.state === "running") return false;
-      if (row.state !== "done") throw new Error(`operation ${id}: ${JSON.stringify(row)}`);
-      return true;
-    });
-  }
-
-  async work(path: string, body?: unknown): Promise<void> {
-    await this.end(await this.begin(path, body));
-  }
-
   async until(what: string, holds: () => Promise<boolean>): Promise<void> {
     const giveUpMs = performance.now() + limitMs;
     while (!(await holds())) {
@@ -73,31 +48,14 @@ export class Operator {
     }
   }
 
-  /** Waits until no operation has run for a while. @returns the length of that idle time, ms */
-  async untilIdle(): Promise<number> {
+  /** Waits until no operation has run for a while. */
+  async untilIdle(): Promise<void> {
     let sinceMs = performance.now();
     await this.until("no operation is running", async () => {
       const path = "/v1/admin/operations?state=running";
       const running = await this.#admin.get<{ readonly items: readonly unknown[] }>(path);
       if (running.items.length > 0) sinceMs = performance.now();
       return performance.now() - sinceMs >= calmMs;
-    });
-    return performance.now() - sinceMs;
-  }
-
-  /** Waits until every shard is healthy, has a leader and three voters, and has no running operation. */
-  async untilHealthy(shards: number): Promise<void> {
-    await this.until("all shards are healthy", async () => {
-      const rows = await this.shards();
-      const whole = rows.filter(
-        ({ health, leader, replicas, operation }) =>
-          health === "healthy" &&
-          leader != null &&
-          operation === undefined &&
-          replicas.length === 3 &&
-          replicas.every(({ role }) => role === "voter"),
-      );
-      return rows.length >= shards && whole.length === rows.length;
     });
   }
 }
