@@ -110,7 +110,7 @@ describe("the README's rows", () => {
         { ...common, system: "kvorum", layout: "range", perSecond: 4_000 },
         { ...common, system: "kvorum", layout: "hash", perSecond: 200 },
         { ...common, system: "baseline", layout: "hash", perSecond: 1 },
-        { ...common, system: "etcd", clientCpuUs: call === "put" ? 900 : 300 },
+        { ...common, system: "etcd", clientCpuUs: call === "put" ? 900 : 30 },
       ] as const;
     });
     const peer = { name: "etcd", value: 1_000 };

@@ -7,6 +7,9 @@ import type { ClientCall } from "./process.ts";
 
 export const clientCalls: readonly ClientCall[] = ["put", "get", "transfer"];
 
+/** Transfers queue for about a second, and the callers need two of them to spread out. */
+const transferWarmUpFactor = 5;
+
 export interface ClientOptions extends ThroughputOptions {
   readonly clientCalls: readonly ClientCall[];
   readonly inFlight: readonly number[];
@@ -60,7 +63,7 @@ export async function measureClients(
         const seed = `${options.seed}/${cell.call}/${cell.inFlight}/${repetition}`;
         const result = await application.run({
           ...cell,
-          warmUpMs,
+          warmUpMs: cell.call === "transfer" ? transferWarmUpFactor * warmUpMs : warmUpMs,
           measureMs,
           seed,
           serverPids: running.pids(),

@@ -24,9 +24,6 @@ const headlineCalls = [
   { title: "Transactions across shards, which read and write two keys", call: "transfer", layout: "hash" },
 ] as const;
 
-/** A client's process that uses this share of a core has saturated its one JavaScript thread. */
-const clientShareMax = 0.7;
-
 /** The rates with the most calls in flight. */
 export function clientHeadlines(samples: readonly ClientSample[]): readonly Headline[] {
   const most = Math.max(...samples.map(({ inFlight }) => inFlight));
@@ -36,8 +33,9 @@ export function clientHeadlines(samples: readonly ClientSample[]): readonly Head
     const ours = own.filter((sample) => sample.system === "kvorum" && sample.layout === layout);
     const theirs = own.filter(({ system }) => system === "etcd");
     if (ours.length === 0 || theirs.length === 0) return [];
-    const clientShare = median(theirs.map(({ perSecond, clientCpuUs }) => (perSecond * clientCpuUs) / 1e6));
-    const caveat = clientShare >= clientShareMax ? { caveat: "etcd's Node client limits its rate" } : {};
+    // On shared cores, the side that needs more CPU time determines the rate.
+    const isClientBound = median(theirs.map(({ clientCpuUs, serverCpuUs }) => clientCpuUs / serverCpuUs)) > 1;
+    const caveat = isClientBound ? { caveat: "etcd's Node client limits its rate" } : {};
     const peer = { name: "etcd", value: rateOf(theirs) };
     return [{ title, unit: "a second", value: rateOf(ours), peer, ...caveat }];
   });

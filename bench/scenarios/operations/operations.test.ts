@@ -24,10 +24,10 @@ describe("the report", () => {
       sample(80, { system: "baseline", layout: "hash", cores: { busyShare: 0.9, stealShare: 0 } }),
     ];
     expect(linesOf(samples)).toEqual([
-      "|list20keys|30|range÷etcd|3.0(1.50)|1.0(1.00)|30%|",
-      "|list20keys|30|range÷baseline|3.0(0.50)|1.0(1.00)|30%|",
-      "|list20keys|30|hash÷etcd|8.0(4.00)|1.0(1.00)|30%|",
-      "|list20keys|30|hash÷baseline|8.0(0.10)|1.0(1.00)|**90%,notfree**|",
+      "|list20keys|20|range÷etcd|3.0(1.50)|1.0(1.00)|30%|",
+      "|list20keys|20|range÷baseline|3.0(0.50)|1.0(1.00)|30%|",
+      "|list20keys|20|hash÷etcd|8.0(4.00)|1.0(1.00)|30%|",
+      "|list20keys|20|hash÷baseline|8.0(0.10)|1.0(1.00)|**90%,notfree**|",
     ]);
   });
 
@@ -40,8 +40,8 @@ describe("the report", () => {
       sample(30, { row, operation: row, layout: "hash" }),
     ];
     expect(linesOf(samples)).toEqual([
-      "|putwith2indexes|8|range÷PUT|6.0(3.00)|1.0(1.00)|30%|",
-      "|putwith2indexes|8|hash÷PUT|30.0(10.00)|1.0(1.00)|30%|",
+      "|putwith2indexes|6|range÷PUT|6.0(3.00)|1.0(1.00)|30%|",
+      "|putwith2indexes|6|hash÷PUT|30.0(10.00)|1.0(1.00)|30%|",
     ]);
   });
 });
