@@ -18,8 +18,9 @@ const pauseMetric = "kvorum_snapshot_pause_seconds";
 /** The snapshots that one cluster has opened. */
 export interface Openings {
   readonly shards: number;
-  /** How long each request took. */
+  /** How long each successful request took. */
   readonly openMs: readonly number[];
+  readonly failures: number;
   /** From the leaders' histogram of the pauses of all shards. `p99Ms` is the upper bound of a bucket. */
   readonly pause: { readonly meanMs: number; readonly p99Ms: number };
   readonly cores: CoreUse;
@@ -32,12 +33,20 @@ export async function measureOpenings(kvorum: RunningSystem, shards: number, run
   await delay(warmUpMs);
   const coresSince = meterCores();
   const openMs: number[] = [];
+  let failures = 0;
   const ended = load.then(() => true);
-  while (!(await Promise.race([ended, delay(restMs, false)]))) openMs.push(await timeOpening(kvorum));
+  while (!(await Promise.race([ended, delay(restMs, false)]))) {
+    try {
+      openMs.push(await timeOpening(kvorum));
+    } catch (error) {
+      failures++;
+      run.log(`${shards} shards: ${error}`);
+    }
+  }
   const cores = coresSince();
   assertSuccess(kvorum, "put", await load);
   run.log(`${shards} shards: opened in ${openMs.map(Math.round).join(", ")} ms`);
-  return { shards, openMs, pause: await pauses(kvorum), cores };
+  return { shards, openMs, failures, pause: await pauses(kvorum), cores };
 }
 
 /** Opens a snapshot and deletes it. @returns how long it took to open */
@@ -87,11 +96,11 @@ export function pauseOf(metrics: string): Openings["pause"] {
 }
 
 export function snapshotsReport(openings: readonly Openings[]): string {
-  const titles = ["shards", "open p50 ms", "pause mean ms", "pause p99 ms, at most", "cores used"];
+  const titles = ["shards", "open p50 ms", "failed", "pause mean ms", "pause p99 ms, at most", "cores used"];
   return markdownTable(
     titles.map((title) => ({ title })),
-    openings.map(({ shards, openMs, pause, cores }) => [
-      ...[shards, median(openMs), pause.meanMs, pause.p99Ms].map((figure) => formatNumber(figure)),
+    openings.map(({ shards, openMs, failures, pause, cores }) => [
+      ...[shards, median(openMs), failures, pause.meanMs, pause.p99Ms].map((figure) => formatNumber(figure)),
       coresCell([cores]),
     ]),
   );
