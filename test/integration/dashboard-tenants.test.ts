@@ -164,4 +164,19 @@ describe("the pages Tokens, Top and Audit", () => {
     await button("Filter").click();
     await page.getByText("No record matches.").waitFor();
   });
+
+  it("Audit shows the action of an undo apart from the action that it reverts", async () => {
+    await kv.admin.changeKeyspace("default", { history_ms: 3_600_000 });
+    await until("a write has a history", async () => {
+      await kv.put("orders/1", "lamp");
+      await kv.deleteRange({ prefix: "orders/" }, { action: "cleanup" });
+      return (await kv.undo({ prefix: "orders/" }, { action: "cleanup" })).restored > 0;
+    });
+    await page.goto(`${origin}/#/audit?type=data`);
+    const cells = rows("Records").filter({ hasText: "undo-" }).first().getByRole("cell");
+    await cells.first().waitFor();
+    const [target, action] = (await cells.allTextContents()).slice(3);
+    expect(target?.match(/action=\S+/g)).toEqual(["action=cleanup"]);
+    expect(action).toMatch(/^undo-\w+$/);
+  });
 });

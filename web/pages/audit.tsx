@@ -34,18 +34,11 @@ const columns: readonly Column<AuditRecord>[] = [
   { title: "Time", class: "muted", cell: (record) => <span title={record.time}>{time(record.time)}</span> },
   { title: "Token", class: "clipped", cell: ({ by }) => <a href={hrefOf("audit", { by })}>{by}</a> },
   { title: "Operation", class: "strong", cell: ({ operation }) => operation },
+  { title: "Target", class: "wide mono", cell: ({ target }) => target },
   {
-    title: "Target",
-    class: "wide mono",
-    cell: ({ target, action }) => [
-      target,
-      action !== undefined && (
-        <span key="action" class="muted">
-          {" "}
-          action={action}
-        </span>
-      ),
-    ],
+    title: "Action",
+    class: "mono clipped",
+    cell: ({ action }) => <span title={action}>{action ?? "–"}</span>,
   },
   {
     title: "Count",
