@@ -14,6 +14,13 @@ export function mergeActivity(old: Activity | undefined, fresh: Activity): Activ
   return { ...fresh, samples: samples.filter(({ at_ms }) => lastMs - at_ms < keptMs) };
 }
 
+/** The indexes of the values that have a gap on both sides, which a line cannot show. */
+export function isolatedIndexes(column: ArrayLike<number | null | undefined>): number[] {
+  const hasValue = (i: number): boolean => typeof column[i] === "number";
+  const indexes = Array.from({ length: column.length }, (_, i) => i);
+  return indexes.filter((i) => hasValue(i) && !hasValue(i - 1) && !hasValue(i + 1));
+}
+
 export type Field =
   | Exclude<keyof ActivitySample, "at_ms" | "resources">
   | keyof NonNullable<ActivitySample["resources"]>;

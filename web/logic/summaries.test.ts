@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import type { Activity, ActivitySample } from "../api/types.ts";
-import { columnsOf, mergeActivity } from "./activity.ts";
+import { columnsOf, isolatedIndexes, mergeActivity } from "./activity.ts";
 import { groupEvents } from "./events.ts";
 import { flowsOf } from "./plans.ts";
 import { scrubText } from "./scrub.ts";
@@ -12,6 +12,10 @@ const activityOf = (reads: Readonly<Record<number, number>>): Activity => ({
   ),
   sources: [],
   missing: [],
+});
+
+it("a sample between two gaps, such as the latency of a single request, is drawn as a point", () => {
+  expect(isolatedIndexes([7, null, 1, 2, null, 0, null, null, 3])).toEqual([0, 5, 8]);
 });
 
 it("fresh samples replace those of the same time, and an outage is a gap in the chart", () => {

@@ -1,6 +1,7 @@
 import { useContext, useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
+import { isolatedIndexes } from "../logic/activity.ts";
 import { bytes, time, timeOfDay } from "../logic/format.ts";
 import { colourOf, ThemeContext, useWidth } from "../state/browser.ts";
 
@@ -107,7 +108,12 @@ function optionsOf(
         stroke: colourOf(colour),
         fill: `${colourOf(colour)}14`,
         width: 1.5,
-        points: { show: false },
+        points: {
+          show: false,
+          size: 4,
+          fill: colourOf(colour),
+          filter: (plot: uPlot, series: number) => isolatedIndexes(plot.data[series] ?? []),
+        },
       })),
     ],
   };
