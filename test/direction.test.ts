@@ -58,7 +58,7 @@ const modules: Readonly<Record<string, Module>> = {
   web: { imports: ["client"], packages: ["preact", "uplot", "vite"] },
   bench: {
     imports: [...product, "client", "node", "sim", "test"],
-    packages: ["commander", "@msgpack/msgpack", "etcd3", "bullmq", "mongodb", "age-encryption"],
+    packages: ["commander", "@msgpack/msgpack", "etcd3", "mongodb", "age-encryption"],
   },
   test: {
     imports: [...product, "client", "node", "backup", "sim"],
