@@ -107,18 +107,21 @@ for host in $unnamed; do
 done
 [ -z "$failed" ] || fail "not installed:$failed. ${restart:+No host was restarted. }Correct the cause, and repeat this command."
 
+# await_ready HOST SECONDS: the nodes of a host have consecutive ports.
 await_ready() {
   on "$1" "node - $2" <<'END' || fail "$1 is not ready: see journalctl -u kvorum -u kvorum-nats there"
-const { http } = JSON.parse(require("fs").readFileSync("/etc/kvorum/kvorum.json", "utf8").trim());
+const { http, nodes = 1 } = JSON.parse(require("fs").readFileSync("/etc/kvorum/kvorum.json", "utf8").trim());
 const options = { rejectUnauthorized: false, headers: { host: "localhost" } };
-let problem = "no response";
+let [ready, problem] = [0, "no response"];
+const address = () => http.replace(/\d+$/, (port) => Number(port) + ready);
 const retry = (text) => { problem = text; setTimeout(poll, 200); };
+const next = () => { problem = "no response"; ++ready < nodes ? poll() : process.exit(0); };
 const poll = () => require("https")
-  .get("https://" + http + "/readyz", options, (response) =>
-    response.statusCode === 200 ? process.exit(0) : require("stream/consumers").text(response).then(retry, retry))
+  .get("https://" + address() + "/readyz", options, (response) =>
+    response.statusCode === 200 ? next() : require("stream/consumers").text(response).then(retry, retry))
   // A node that demands a client certificate is running, and reveals no more.
-  .on("error", (error) => (/ALERT/.test(error.code) ? process.exit(0) : retry(error.message)));
-setTimeout(() => { console.error(String(problem)); process.exit(1); }, process.argv[2] * 1000);
+  .on("error", (error) => (/ALERT/.test(error.code) ? next() : retry(error.message)));
+setTimeout(() => { console.error(address() + ": " + problem); process.exit(1); }, process.argv[2] * 1000);
 poll();
 END
 }

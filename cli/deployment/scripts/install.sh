@@ -175,7 +175,7 @@ END
 await_certificates() {
   node - <<'END'
 const { readFileSync } = require("fs");
-const { http, tls_cert: served } = JSON.parse(readFileSync("/etc/kvorum/kvorum.json", "utf8").trim());
+const { http, nodes = 1, tls_cert: served } = JSON.parse(readFileSync("/etc/kvorum/kvorum.json", "utf8").trim());
 const identity = { cert: readFileSync("/etc/kvorum/cert.pem"), key: readFileSync("/etc/kvorum/key.pem"), rejectUnauthorized: false };
 const presents = (host, port, greets, file) => new Promise((resolve) => {
   const wanted = new (require("crypto").X509Certificate)(readFileSync(file)).fingerprint256;
@@ -190,8 +190,10 @@ const presents = (host, port, greets, file) => new Promise((resolve) => {
 const [, host, port] = /^\[?(.*?)]?:(\d+)$/.exec(http);
 let server;
 const poll = async () => {
-  server = "the node";
-  if (await presents(host, port, false, served)) {
+  server = "a node";
+  // The nodes of a host have consecutive ports.
+  const loaded = await Promise.all(Array.from({ length: nodes }, (_, at) => presents(host, Number(port) + at, false, served)));
+  if (loaded.every(Boolean)) {
     server = "NATS";
     if (await presents("127.0.0.1", 4222, true, "/etc/kvorum/cert.pem")) process.exit(0);
   }

@@ -1,0 +1,66 @@
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, type Server } from "node:https";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { expect, it, onTestFinished } from "vitest";
+import { freePort } from "#transport";
+import { createAuthority, issueCertificate } from "./certificates.ts";
+import { deployScript, installScript } from "./scripts.ts";
+
+const authority = await createAuthority("prod");
+const [current, previous] = [await issueCertificate(authority, "a"), await issueCertificate(authority, "a")];
+
+/** @returns the first of the servers' consecutive ports */
+async function listen(servers: readonly Server[]): Promise<number> {
+  const close = (): void => {
+    for (const server of servers) server.close();
+  };
+  onTestFinished(close);
+  for (;;) {
+    const port = await freePort();
+    try {
+      for (const [at, server] of servers.entries())
+        await once(server.listen(port + at, "127.0.0.1"), "listening");
+      return port;
+    } catch {
+      close();
+    }
+  }
+}
+
+/** Runs a function of a script as on a host that has these nodes, and whose NATS server is stopped. */
+async function runOnHost(script: string, name: string, nodes: readonly Server[]): Promise<void> {
+  const folder = mkdtempSync(join(tmpdir(), "kvorum-script-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const http = `127.0.0.1:${await listen(nodes)}`;
+  const settings = { http, nodes: nodes.length, tls_cert: join(folder, "cert.pem") };
+  writeFileSync(join(folder, "kvorum.json"), JSON.stringify(settings));
+  writeFileSync(join(folder, "cert.pem"), current.cert);
+  writeFileSync(join(folder, "key.pem"), current.key);
+  const definition = (new RegExp(`^${name}\\(\\) {$.*?^END\n}$`, "ms").exec(script)?.[0] ?? "")
+    .replaceAll("/etc/kvorum", folder)
+    .replace("4222", `${await freePort()}`);
+  await promisify(execFile)("sh", ["-ec", `on() { $2; }\n${definition}\n${name} a 60`]);
+}
+
+it("deploy.sh waits until every node of a host is ready", async () => {
+  const statuses = [503, 200];
+  const first = createServer(current, (_, response) => response.end());
+  const second = createServer(current, (_, response) => response.writeHead(statuses.shift() ?? 200).end());
+  await runOnHost(deployScript, "await_ready", [first, second]);
+  expect(statuses).toEqual([]);
+});
+
+it("install.sh waits until every node of a host presents the new certificate", async () => {
+  const second = createServer(previous);
+  let connections = 0;
+  second.on("connection", () => {
+    connections += 1;
+    second.setSecureContext(current);
+  });
+  await runOnHost(installScript, "await_certificates", [createServer(current), second]);
+  expect(connections).toBe(2);
+});
