@@ -1,36 +1,22 @@
 /** Follows the deployment guide: from the tarball, over ssh, to hosts in network namespaces. @module */
-import { chmodSync, readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { chmodSync, readFileSync } from "node:fs";
 import { beforeAll, describe, expect, it } from "vitest";
 import { keyFileOf, newKey, oldKey } from "#backup/testing";
 import { printFigure } from "../support/figures.ts";
 import { commandsOf } from "../support/guide-commands.ts";
-import { inheritedEnvironment } from "../support/launcher/processes.ts";
-import { root } from "../support/launcher/root.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
 import { Load } from "./load.ts";
-import { Machine, Network, npmAccess } from "./machine.ts";
+import type { Machine } from "./machine.ts";
+import { pack, Site } from "./site.ts";
 import { newerNatsServer, requireTools, tool } from "./tools.ts";
 
 const scope = fileScope();
-const names = ["operator", ...[..."abcdefgh"].map((letter) => `${letter}.example`)];
-const machines = new Map<string, Machine>();
-/** Starts a fresh machine with that name. */
-let network: Network;
-let boot: (name: string) => Promise<void>;
+const names = [..."abcdefgh"].map((letter) => `${letter}.example`);
+let site: Site;
 
-function machine(name: string): Machine {
-  const found = machines.get(name);
-  if (found === undefined) throw new Error(`no machine ${name}`);
-  return found;
-}
-
-const asOperator = (script: string): Promise<string> =>
-  machine("operator").sh(script, {
-    workdir: "/root",
-    environment: { KVORUM_CONFIG: "/root/kvorum-prod/admin.json" },
-  });
+const machine = (name: string): Machine => site.machine(name);
+const asOperator = (script: string): Promise<string> => site.asOperator(script);
 
 function untilHealthy(up: number): Promise<unknown> {
   return until(
@@ -44,45 +30,10 @@ function untilHealthy(up: number): Promise<unknown> {
 }
 
 beforeAll(async () => {
-  requireTools("curl", "ssh", "ssh-keygen", "sshd", "sudo", "nats-server", "systemd-analyze", "shellcheck");
-  const shared = scope.folder();
-  await tool(["npm", "pack", "--pack-destination", shared], inheritedEnvironment());
-  const [tarball = ""] = readdirSync(shared);
-  // The hosts have no registry. This install puts the dependencies in the cache, of which each host gets a
-  // copy.
-  await tool(
-    ["npm", "install", "--ignore-scripts", "--prefix", scope.folder(), join(shared, tarball)],
-    inheritedEnvironment(),
-  );
-  const { registry, copies } = await npmAccess();
-  await tool(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", join(shared, "key")]);
-  const [key, publicKey] = [readFileSync(join(shared, "key")), readFileSync(join(shared, "key.pub"), "utf8")];
-  network = await Network.create(
-    scope,
-    names.map((name) => [name]),
-  );
+  requireTools("systemd-analyze", "shellcheck");
   const mounts = { "/mnt/shared": scope.folder() };
   chmodSync(mounts["/mnt/shared"], 0o755);
-  boot = async (name) => {
-    const each = await Machine.start(scope, { name, copies, mounts });
-    machines.set(name, each);
-    await network.connect(each);
-    each.write("/root/.npmrc", `offline=true\nregistry=${registry}\n`);
-    each.write("/root/.ssh/id_ed25519", key, 0o600);
-    if (name === "operator") {
-      each.write(`/root/${tarball}`, readFileSync(join(shared, tarball)));
-      each.write("/root/.ssh/known_hosts", `*.example ${publicKey}`);
-      return;
-    }
-    each.write("/usr/local/bin/systemctl", readFileSync(join(root, "test/deploy/systemctl.sh")), 0o755);
-    each.write("/etc/ssh/keys", publicKey);
-    each.write("/etc/ssh/sshd_config", "HostKey /root/.ssh/id_ed25519\nAuthorizedKeysFile /etc/ssh/keys\n");
-    // As on Debian, the host's own name resolves to loopback.
-    await each.sh(
-      `sed -i '1i 127.0.1.1 ${name}' /etc/hosts; usermod -p '*' root; mkdir /run/sshd; /usr/sbin/sshd`,
-    );
-  };
-  for (const name of names) await boot(name);
+  site = await Site.start(scope, { hosts: names, tarball: await pack(scope), mounts });
 });
 
 it("the guide's five commands give a cluster of three hosts with TLS", async () => {
@@ -163,7 +114,7 @@ describe("under load, without a failed request", () => {
       "each NATS server has a route to every other",
       async () =>
         (await onAll("ss -Htn state established '( sport = :6222 or dport = :6222 )'")).every((sockets) =>
-          hosts.every((host) => sockets.includes(`${network.addressOf(host)}`)),
+          hosts.every((host) => sockets.includes(`${site.network.addressOf(host)}`)),
         ),
       { everyMs: 1_000 },
     );
@@ -206,7 +157,7 @@ describe("under load, without a failed request", () => {
     // Routes and clients connect again while the hosts have certificates of different authorities.
     await machine("c.example").sh("systemctl restart kvorum-nats");
     await untilMeshed();
-    await machine("b.example").sh("/usr/sbin/sshd");
+    await site.startSshServer("b.example");
     await asOperator(`kvorum-prod/deploy.sh b.example; ${drop}`);
     await load.trust();
     expect(await onAll("grep -c BEGIN /etc/kvorum/ca.pem")).toEqual(["1\n", "1\n", "1\n"]);
@@ -235,7 +186,8 @@ describe("under load, without a failed request", () => {
 });
 
 it("the guide's commands add a host, through sudo, whose node outlives its own NATS server", async () => {
-  for (const name of names.slice(1, 5))
+  requireTools("sudo");
+  for (const name of names.slice(0, 4))
     await machine(name).sh("useradd -m -p '*' ops; echo 'ops ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/ops");
   await asOperator(["export SSH_USER=ops", ...commandsOf("deployment.md", "Add a host")].join("\n"));
   await untilHealthy(4);
@@ -284,7 +236,7 @@ it("the guide's commands replace the lost host under its old name", async () => 
   );
   // The lost host is among the addresses, and takes its share of the timeout.
   await asOperator("kvorum config set down_after_ms=5m --timeout 1m");
-  await boot("b.example");
+  await site.boot("b.example");
   await asOperator(commandsOf("deployment.md", "Replace a host").join("\n"));
   await untilHealthy(4);
   expect(await asOperator("kvorum get greeting --url https://b.example:7401")).toContain("again");
@@ -411,7 +363,7 @@ describe("a cluster with an encrypted archive on shared storage", () => {
     await asOperator("command -v kvorum || npm install --global ./kvorum-*.tgz");
     machine("operator").write("/root/age.key", keyFileOf(oldKey), 0o600);
     // The earlier clusters would only take CPU time.
-    for (const name of names.slice(1, 7)) await machine(name).stop();
+    for (const name of names.slice(0, 6)) await machine(name).stop();
   });
 
   it("rotates its key by deploy.sh, which never drops a key that only the host has", async () => {
@@ -453,7 +405,7 @@ describe("a cluster with an encrypted archive on shared storage", () => {
   });
 
   it("is rebuilt on a new host, which rejects the old clients until then", async () => {
-    await boot("g.example");
+    await site.boot("g.example");
     await create("rebuilt", "--start-closed --credentials-from lost --backup /mnt/shared/b g.example");
     await expect(operate("lost", "kvorum put a early --timeout 2s")).rejects.toThrow("closed");
     await operate("rebuilt", "kvorum rebuild /mnt/shared/a --encryption-key-file age.key");

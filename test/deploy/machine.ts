@@ -7,6 +7,7 @@ import { inheritedEnvironment, ManagedProcess } from "../support/launcher/proces
 import { root } from "../support/launcher/root.ts";
 import type { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
+import { startDelayedLink } from "./delayed-link.ts";
 import { requireTools, tool } from "./tools.ts";
 
 export interface MachineOptions {
@@ -155,12 +156,15 @@ export function childOf(pid: number): number {
 
 /** A switch in a namespace of its own. It has no link to this machine or beyond. */
 export class Network {
+  readonly #scope: Scope;
   readonly #switch: Machine;
   readonly #names: readonly (readonly string[])[];
   readonly #family: 4 | 6;
-  #links = 0;
+  /** The switch's port of each machine that has been connected. */
+  readonly #ports = new Map<Machine, string>();
 
-  private constructor(machine: Machine, names: readonly (readonly string[])[], family: 4 | 6) {
+  private constructor(scope: Scope, machine: Machine, names: readonly (readonly string[])[], family: 4 | 6) {
+    this.#scope = scope;
     this.#family = family;
     this.#switch = machine;
     this.#names = names;
@@ -177,7 +181,7 @@ export class Network {
   ): Promise<Network> {
     const machine = await Machine.start(scope, { name: "switch" });
     await machine.sh("ip link add br0 up type bridge");
-    return new Network(machine, names, family);
+    return new Network(scope, machine, names, family);
   }
 
   addressOf(name: string): string {
@@ -186,27 +190,19 @@ export class Network {
     return `10.77.0.${at + 1}`;
   }
 
-  async connect(machine: Machine): Promise<void> {
-    const link = `port${++this.#links}`;
+  /** @param delayMs - added to each packet that the machine sends */
+  async connect(machine: Machine, delayMs = 0): Promise<void> {
+    const port = `port${this.#ports.size + 1}`;
+    this.#ports.set(machine, port);
     const address = this.addressOf(machine.name);
     // A restarted machine keeps its hardware address, which its peers have cached.
     const mac = `02:00:00:00:00:${address.split(".")[3]?.padStart(2, "0")}`;
-    const ip = ["nsenter", "--target", `${this.#switch.pid}`, "--net", "ip", "link"];
-    await tool([
-      ...ip,
-      "add",
-      link,
-      "type",
-      "veth",
-      "peer",
-      "name",
-      "eth0",
-      "address",
-      mac,
-      "netns",
-      `${machine.pid}`,
-    ]);
-    await tool([...ip, "set", link, "master", "br0", "up"]);
+    const peer = `${port}-peer`;
+    if (delayMs === 0) await this.#switch.sh(`ip link add ${port} type veth peer name ${peer}`);
+    else await startDelayedLink(this.#scope, this.#switch.pid, { from: peer, to: port, delayMs });
+    const ip = ["nsenter", "--target", `${this.#switch.pid}`, "--net", "ip", "link", "set"];
+    await tool([...ip, peer, "name", "eth0", "address", mac, "netns", `${machine.pid}`]);
+    await tool([...ip, port, "master", "br0", "up"]);
     await machine.sh(
       `ip link set lo up; ip address add ${address}/24 dev eth0; ip link set eth0 up; rm -f /etc/resolv.conf`,
     );
@@ -215,9 +211,16 @@ export class Network {
       await machine.sh(`ip address add ${prefix}${address.split(".")[3]}/64 dev eth0 nodad`);
     const lines = this.#names.map((names, at) => `${prefix}${at + 1} ${names.join(" ")}\n`);
     machine.write("/etc/hosts", `127.0.0.1 localhost\n${lines.join("")}`);
+    // A delayed link reports no state, and works at once.
+    if (delayMs > 0) return;
     await until(`${machine.name} has a link`, async () =>
       (await machine.sh("ip link show eth0")).includes("state UP"),
     );
+  }
+
+  /** Drops all packets from and to a machine, so that its peers see no connection close. */
+  async disconnect(machine: Machine): Promise<void> {
+    await this.#switch.sh(`ip link set ${this.#ports.get(machine)} nomaster`);
   }
 }
 

@@ -6,10 +6,15 @@ import { inheritedEnvironment } from "../support/launcher/processes.ts";
 import { root } from "../support/launcher/root.ts";
 import type { DeployProgram } from "../verify/programs.ts";
 
+/** @returns undefined if the program is not on the PATH */
+export function pathOf(program: DeployProgram): string | undefined {
+  const paths = (process.env["PATH"] ?? "").split(":").map((folder) => join(folder, program));
+  return paths.find((path) => existsSync(path));
+}
+
 /** @throws Error that names every missing program */
 export function requireTools(...programs: readonly DeployProgram[]): void {
-  const folders = (process.env["PATH"] ?? "").split(":");
-  const missing = programs.filter((program) => !folders.some((folder) => existsSync(join(folder, program))));
+  const missing = programs.filter((program) => pathOf(program) === undefined);
   if (missing.length > 0) throw new Error(`not on the PATH: ${missing.join(", ")}; see deploy/README.md`);
 }
 

@@ -15,3 +15,6 @@ export const releases: readonly string[] = readdirSync(here, { withFileTypes: tr
   .filter((entry) => entry.isDirectory())
   .map(({ name }) => name)
   .sort((a, b) => recordedAtMs(a) - recordedAtMs(b));
+
+/** Release 0.8.0, from which the checks of `test/deploy/` upgrade. */
+export const deployedRelease = "814d362c";

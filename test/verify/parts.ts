@@ -1,6 +1,6 @@
 /** The tables of `npm run verify` and `npm run search`. Parts run in this order. @module */
 import process from "node:process";
-import { releases } from "../releases/list.ts";
+import { deployedRelease, releases } from "../releases/list.ts";
 import { buildStampOf } from "../upgrade/release-build.ts";
 import type { Need } from "./needs.ts";
 import { byAuditReport, byVitestSummary, type Part, skippedAt } from "./part.ts";
@@ -90,7 +90,17 @@ export function releaseParts(minutes: number): readonly Part[] {
     {
       name: "deploy",
       summary: "Deploy to hosts and containers in namespaces",
-      needs: [root, probes.debianWithNode, probes.machines, probes.npmRegistry, programs.deployPrograms],
+      needs: [
+        root,
+        probes.debianWithNode,
+        probes.machines,
+        probes.tapDevices,
+        probes.npmRegistry,
+        probes.repository,
+        probes.hasCommit(deployedRelease),
+        programs.deployPrograms,
+        programs.compiler,
+      ],
       commands: [[...vitest, "test/deploy/vitest.config.ts"]],
       limitMinutes: 60,
       judge: byVitestSummary,

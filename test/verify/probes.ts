@@ -26,6 +26,8 @@ export const machines: Probe = mounting(
     "mount -t overlay overlay -o lowerdir=/usr,upperdir=upper,workdir=work merged",
 );
 
+export const tapDevices: Probe = shell("cannot create TAP devices", "test -c /dev/net/tun");
+
 /** The hosts and containers of the deployment checks see this machine's `/usr`. */
 export const debianWithNode: Probe = shell(
   "needs Debian, with Node and npm in /usr",

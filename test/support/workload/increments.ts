@@ -5,6 +5,8 @@ const counters = 20;
 /** Keeps increments of one client in flight. Every call must succeed, and count exactly once (R22, R59). */
 export class Increments {
   calls = 0;
+  /** The duration of the slowest call, with its retries. */
+  slowestMs = 0;
   readonly #kv: Kvorum;
   readonly #expected: number[] = Array.from({ length: counters }, () => 0);
   readonly #violations: string[] = [];
@@ -34,7 +36,9 @@ export class Increments {
   async #count(at: number): Promise<void> {
     try {
       while (!this.#isOver) {
+        const startMs = performance.now();
         await this.#kv.increment(`counter/${at}`);
+        this.slowestMs = Math.max(this.slowestMs, performance.now() - startMs);
         this.#expected[at] = (this.#expected[at] ?? 0) + 1;
         this.calls += 1;
       }
