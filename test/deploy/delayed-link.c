@@ -58,7 +58,8 @@ int main(int argc, char **argv) {
   uint64_t received = 0, sent = 0;
   for (;;) {
     int64_t now = now_ns();
-    while (sent < received && queue[sent % queued_max].due_ns <= now) deliver(to, &queue[sent++ % queued_max]);
+    while (sent < received && queue[sent % queued_max].due_ns <= now)
+      deliver(to, &queue[sent++ % queued_max]);
 
     int64_t wait_ns = sent < received ? queue[sent % queued_max].due_ns - now : 1000000000;
     struct timespec wait = {wait_ns / 1000000000, wait_ns % 1000000000};

@@ -29,7 +29,7 @@ export interface ExecOptions {
   readonly workdir?: string;
 }
 
-const systemPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+export const systemPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /**
  * A machine has its own processes, network and files. It starts with a copy-on-write view of this machine's

@@ -4,7 +4,7 @@ import { basename, dirname, join } from "node:path";
 import { inheritedEnvironment } from "../support/launcher/processes.ts";
 import { root } from "../support/launcher/root.ts";
 import type { Scope } from "../support/launcher/scope.ts";
-import { Machine, type MachineOptions, Network, npmAccess } from "./machine.ts";
+import { Machine, type MachineOptions, Network, npmAccess, systemPath } from "./machine.ts";
 import { pathOf, requireTools, tool } from "./tools.ts";
 
 export interface SiteOptions {
@@ -106,7 +106,11 @@ export class Site {
     const host = await this.#start(name);
     host.write("/usr/local/bin/systemctl", readFileSync(join(root, "test/deploy/systemctl.sh")), 0o755);
     host.write("/etc/ssh/keys", readFileSync(`${this.#equipment.key}.pub`));
-    host.write("/etc/ssh/sshd_config", "HostKey /root/.ssh/id_ed25519\nAuthorizedKeysFile /etc/ssh/keys\n");
+    // Not every build of sshd has /usr/local/bin, and so that systemctl, on its default PATH.
+    host.write(
+      "/etc/ssh/sshd_config",
+      `HostKey /root/.ssh/id_ed25519\nAuthorizedKeysFile /etc/ssh/keys\nSetEnv PATH=${systemPath}\n`,
+    );
     await host.sh("usermod -p '*' root; id sshd || useradd --system sshd; mkdir -p /run/sshd /var/empty");
     await this.startSshServer(name);
   }
