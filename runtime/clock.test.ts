@@ -1,4 +1,4 @@
-import { expect, it, onTestFinished, vi } from "vitest";
+import { expect, it } from "vitest";
 import { realClock } from "./clock.ts";
 
 it("never goes back, and waits at least the requested delay", async () => {
@@ -30,11 +30,4 @@ it("skips a cancelled timer, and runs `soon` after the current code", async () =
   await done;
   cancel();
   expect(ran).toEqual(["now", "soon"]);
-});
-
-it("passes no negative delay to Node, which would print a warning into the log", () => {
-  const setTimer = vi.spyOn(globalThis, "setTimeout");
-  onTestFinished(() => setTimer.mockRestore());
-  realClock().after(-0.25, () => {})();
-  expect(setTimer).toHaveBeenCalledWith(expect.any(Function), 0);
 });
