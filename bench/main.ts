@@ -20,7 +20,7 @@ import {
 } from "./report/page.ts";
 import { untilQuiet } from "./report/quiet.ts";
 import { formatNumber } from "./report/table.ts";
-import { type PartName, parseSettings, type Settings } from "./settings.ts";
+import { type PartName, parseSettings, partNames, type Settings } from "./settings.ts";
 
 /** The results that the pages show, which a later `--only` adds to. */
 const resultsPath = join(root, ".cache/bench/results.json");
@@ -41,12 +41,20 @@ function publish(results: Results): void {
   }
 }
 
-/** @returns the results that this run adds to, or undefined if it only prints its own */
+/**
+ * @returns the results that this run adds to, or undefined if it only prints its own
+ * @throws Error if a whole run could not write the pages, since its hours would then be in vain
+ */
 function preparePages({ docs, only }: Settings, environment: Environment): Results | undefined {
-  if (!docs) return undefined;
+  if (!docs) {
+    print("The pages will not be updated, because of a flag.");
+    return undefined;
+  }
   const stored = existsSync(resultsPath) ? JSON.parse(readFileSync(resultsPath, "utf8")) : undefined;
   const started = startResults(stored, only, environment);
   if ("obstacle" in started) {
+    if (partNames.every((name) => only.includes(name)))
+      throw new Error(`the pages cannot be updated: ${started.obstacle}; --no-docs only prints the results`);
     print(`The pages will not be updated: ${started.obstacle}`);
     return undefined;
   }

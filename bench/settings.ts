@@ -245,7 +245,7 @@ function withOwnOptions(command: Command): Command {
     .option("--idle-seconds <N>", "shards, watchers: length of the idle measurement", positive, 10)
     .option("--growth-shards <N,…>", "shard-growth: one cluster for each count", counts, [16, 1_000])
     .option("--growth-mib <N,…>", "data-growth: one node for each data size", counts, [100, 2_048])
-    .option("--growth-seconds <N>", "shard-growth, data-growth: length of each measurement", positive, 10)
+    .option("--growth-seconds <N>", "shard-growth, data-growth: length of each measurement", positive, 15)
     .option("--scale-nodes <N,…>", "scale: one cluster for each count", counts, [3, 9])
     .option("--space-mib <N>", "space: size of the JSON values", count, 1_024)
     .option("--memory-mib <N>", "memory: the node's budget", count, 512)

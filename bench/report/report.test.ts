@@ -143,9 +143,9 @@ describe("the README's rows", () => {
     expect(redisHeadlines(samples)).toMatchObject([{ value: 2_000, peer: { name: "Redis", value: 11_000 } }]);
   });
 
-  it("take the reads of large data from the slow disk", () => {
-    const turn = (calls: number) => ({
-      ...{ calls, seconds: 10, p99Us: 1, failures: 0, lastFailure: "", serverCpuUs: 6e6 },
+  it("take the reads of large data from the slow disk, and its load", () => {
+    const turn = (calls: number, clientCpuUs = 1e6) => ({
+      ...{ calls, seconds: 10, p99Us: 1, failures: 0, lastFailure: "", serverCpuUs: 6e6, clientCpuUs },
       ...{ mainThreadReads: 0, otherThreadReads: 0, suspicions: 0, residentBytes: 2 ** 29 },
     });
     const row = (disk: Row["disk"], ours: number): Row => ({
@@ -156,10 +156,26 @@ describe("the README's rows", () => {
         ["mongodb", [turn(20_000)]],
       ]),
     });
-    const rows = [row("local", 60_000), row("slow", 10_000)];
-    expect(largeHeadlines(1_024, rows)).toMatchObject([{ value: 1_000, peer: { value: 2_000 } }]);
+    const loads = new Map([
+      ["kvorum", [turn(40_000)]],
+      ["mongodb", [turn(90_000, 7e6)]],
+    ] as const);
+    const rows: Row[] = [
+      { name: "load", disk: "local", turns: loads },
+      row("local", 60_000),
+      row("slow", 10_000),
+    ];
+    const headlines = largeHeadlines(1_024, rows);
+    expect(headlines).toMatchObject([
+      { value: 1_000, peer: { value: 2_000 } },
+      { value: 4_000, peer: { value: 9_000 } },
+    ]);
+    expect(headlines.map(({ caveat }) => caveat)).toEqual([
+      undefined,
+      "MongoDB's Node driver limits its rate",
+    ]);
     expect(rowsOf(largeReport("values", rows))).toContain(
-      "|uniformreads|slow|1,000/2,000(0.50)|600/300(2.00)|512/512|",
+      "|uniformreads|slow|1,000/2,000(0.50)|600/300(2.00)|100/50|512/512|",
     );
   });
 });

@@ -35,6 +35,7 @@ export const rateOf: Figure["of"] = quotient("calls", "seconds");
 const figures: readonly Figure[] = [
   { title: "calls/s", of: rateOf, isCompared: true },
   { title: "server µs/call", of: quotient("serverCpuUs", "calls"), isCompared: true },
+  { title: "client µs/call", of: quotient("clientCpuUs", "calls") },
   { title: "resident MiB", of: (turns) => Math.max(...turns.map((turn) => turn.residentBytes)) / 2 ** 20 },
 ];
 
@@ -73,11 +74,23 @@ export function largeReport(heading: string, rows: readonly Row[]): string {
   return `Each store has ${heading}.\n\n${table}${failureNote(turns, "the rates exclude them")}`;
 }
 
-/** Uniform reads from the slow disk, which the page cache cannot speed up. */
+/** Uniform reads from the slow disk, which the page cache cannot speed up, and the load. */
 export function largeHeadlines(dataMib: number, rows: readonly Row[]): readonly Headline[] {
-  const turns = rows.find(({ name, disk }) => name === "get" && disk === "slow")?.turns;
-  const [ours, theirs] = [turns?.get("kvorum"), turns?.get("mongodb")];
-  if (ours === undefined || theirs === undefined) return [];
-  const title = `Random reads of ${formatNumber(dataMib / 1024, 1)} GiB of data, on a simulated network disk`;
-  return [{ title, unit: "a second", value: rateOf(ours), peer: { name: "MongoDB", value: rateOf(theirs) } }];
+  const size = `${formatNumber(dataMib / 1024, 1)} GiB`;
+  const reads = rows.find(({ name, disk }) => name === "get" && disk === "slow");
+  const load = rows.find(({ name }) => name === "load");
+  return [
+    headlineOf(`Random reads of ${size} of data, on a simulated network disk`, reads),
+    headlineOf(`Values stored by a bulk load of ${size}`, load),
+  ].filter((headline) => headline !== undefined);
+}
+
+function headlineOf(title: string, row: Row | undefined): Headline | undefined {
+  const [ours, theirs] = [row?.turns.get("kvorum"), row?.turns.get("mongodb")];
+  if (ours === undefined || theirs === undefined) return undefined;
+  // On shared cores, the side that needs more CPU time determines the rate.
+  const isClientBound = sum(theirs, "clientCpuUs") > sum(theirs, "serverCpuUs");
+  const caveat = isClientBound ? { caveat: "MongoDB's Node driver limits its rate" } : {};
+  const peer = { name: "MongoDB", value: rateOf(theirs) };
+  return { title, unit: "a second", value: rateOf(ours), peer, ...caveat };
 }

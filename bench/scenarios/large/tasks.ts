@@ -26,6 +26,8 @@ export interface TaskResult {
   readonly calls: number;
   readonly seconds: number;
   readonly p99Us: number;
+  /** The CPU time of the application's process. */
+  readonly clientCpuUs: number;
   readonly failures: number;
   readonly lastFailure: string;
 }
@@ -33,6 +35,7 @@ export interface TaskResult {
 /** Counts and times the calls of one task. */
 class Tally {
   readonly #startMs = performance.now();
+  readonly #startCpu = process.cpuUsage();
   readonly #latencies = new Histogram();
   #calls = 0;
   #failures = 0;
@@ -58,10 +61,12 @@ class Tally {
   }
 
   result(): TaskResult {
+    const { user, system } = process.cpuUsage(this.#startCpu);
     return {
       calls: this.#calls,
       seconds: this.elapsedMs / 1000,
       p99Us: this.#latencies.quantileUs(0.99),
+      clientCpuUs: user + system,
       failures: this.#failures,
       lastFailure: this.#lastFailure,
     };
