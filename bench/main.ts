@@ -12,6 +12,7 @@ import { describeCores, meterCores, notFree } from "./report/cores.ts";
 import { conditionsOf, describeEnvironment, type Environment } from "./report/machine.ts";
 import {
   headlinesOf,
+  isWholeRun,
   type PartResult,
   pages,
   type Results,
@@ -20,7 +21,7 @@ import {
 } from "./report/page.ts";
 import { untilQuiet } from "./report/quiet.ts";
 import { formatNumber } from "./report/table.ts";
-import { type PartName, parseSettings, partNames, type Settings } from "./settings.ts";
+import { type PartName, parseSettings, type Settings } from "./settings.ts";
 
 /** The results that the pages show, which a later `--only` adds to. */
 const resultsPath = join(root, ".cache/bench/results.json");
@@ -53,7 +54,7 @@ function preparePages({ docs, only }: Settings, environment: Environment): Resul
   const stored = existsSync(resultsPath) ? JSON.parse(readFileSync(resultsPath, "utf8")) : undefined;
   const started = startResults(stored, only, environment);
   if ("obstacle" in started) {
-    if (partNames.every((name) => only.includes(name)))
+    if (isWholeRun(only))
       throw new Error(`the pages cannot be updated: ${started.obstacle}; --no-docs only prints the results`);
     print(`The pages will not be updated: ${started.obstacle}`);
     return undefined;

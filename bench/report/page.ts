@@ -29,8 +29,12 @@ export const pages: Readonly<Record<string, readonly Section[]>> = {
 /** The parts that have headlines, in the order of the README's table. */
 const headlineParts: readonly PartName[] = ["service", "client", "scale", "redis", "large", "shards"];
 
-/** Stands in a section until its part has succeeded. */
+/** The text of a section whose part has not succeeded yet. */
 export const pending = "Not measured.";
+
+export function isWholeRun(only: readonly PartName[]): boolean {
+  return partNames.every((name) => only.includes(name));
+}
 
 /**
  * A whole run starts without results, so that one which stops early leaves no older figures.
@@ -46,7 +50,7 @@ export function startResults(
     return { obstacle: "the build is not that of a commit" };
   const missing = Object.keys(environment.peers).filter((name) => environment.peers[name] === undefined);
   if (missing.length > 0) return { obstacle: `not installed: ${missing.join(", ")}` };
-  if (partNames.every((name) => only.includes(name))) return { environment, parts: {} };
+  if (isWholeRun(only)) return { environment, parts: {} };
   if (stored !== undefined && buildOf(stored.environment) === buildOf(environment)) return stored;
   return { obstacle: "no whole run has started with this build on this machine, so run all parts" };
 }
