@@ -148,7 +148,8 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
     "nodes.list": readOnly(({ model }, parameters) => {
       parameters.end();
       const holdings = holdingsOf(model);
-      return list([...model.nodes.values()].map((node) => nodeView(model, node, holdings)));
+      const nodes = [...model.nodes.values()].sort((a, b) => a.row.id - b.row.id);
+      return list(nodes.map((node) => nodeView(model, node, holdings)));
     }),
     "nodes.get": getNode,
     "nodes.canStop": canStopNode,
