@@ -30,6 +30,8 @@ export interface LoadReport {
   readonly requests: number;
   /** The failed ones, by host and error. */
   readonly failures: Readonly<Record<string, number>>;
+  /** The slowest ones, with their host, time and error. They show whether a gap is that of one host. */
+  readonly slowest: readonly string[];
   readonly acknowledged: number;
   readonly lost: number;
   /** For each shard, the longest time without an acknowledged write. */
@@ -60,10 +62,14 @@ const survivors = nodes.filter(({ host }) => host !== hostToLose);
 const [first] = nodes;
 if (first === undefined) throw new Error("the plan has no URL");
 
+const slowestCount = 8;
 let requests = 0;
+let slowest: { readonly ms: number; readonly text: string }[] = [];
 const failures: Record<string, number> = {};
-const recorder = new Recorder(({ server, code, why }) => {
+const recorder = new Recorder(({ server, ms, code, why }) => {
   requests += 1;
+  const text = `${Math.round(ms)} ms on ${server} until ${new Date().toISOString()}: ${code ?? "ok"}`;
+  slowest = [...slowest, { ms, text }].sort((a, b) => b.ms - a.ms).slice(0, slowestCount);
   if (isSuccess(code)) return;
   const what = `${server}: ${why ?? code}`;
   failures[what] = (failures[what] ?? 0) + 1;
@@ -111,6 +117,7 @@ const { acknowledged, lost } = await workload.audit(() => {});
 const report: LoadReport = {
   requests: requestsOfLoad,
   failures,
+  slowest: slowest.map(({ text }) => text),
   acknowledged,
   lost,
   gapsMs,

@@ -53,6 +53,7 @@ export class RecordedLoad {
     const { requests, acknowledged, lost, increments, slowestIncrementMs, transfers } = report;
     const failed = Object.entries(report.failures).map(([what, count]) => `${count} × ${what}`);
     printFigure(`${requests} requests without retries; failed: ${failed.join("; ") || "none"}`);
+    for (const request of report.slowest) printFigure(`  slow: ${request}`);
     printFigure(`${acknowledged} writes acknowledged, ${lost} lost`);
     printFigure(`each shard's longest gap between writes: ${spread(report.gapsMs)}`);
     printFigure(`the client: ${increments} increments, the slowest in ${Math.round(slowestIncrementMs)} ms`);

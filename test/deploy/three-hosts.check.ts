@@ -198,8 +198,10 @@ describe(`a cluster of release ${deployedRelease}`, () => {
     );
     printFigure(`cluster version ${before.cluster.version} → ${supportedClusterVersion} after ${elapsed()}`);
     const { nodes } = await untilHealthy();
+    // The release lists nodes in the order in which they joined.
+    const ids = before.nodes.map(({ id }) => id).sort((a, b) => a - b);
     expect(nodes.map(({ id, supports }) => [id, supports])).toEqual(
-      before.nodes.map(({ id }) => [id, supportedClusterVersion]),
+      ids.map((id) => [id, supportedClusterVersion]),
     );
     await load.untilAdvanced();
     await load.finish();
