@@ -44,3 +44,10 @@ it("does not call a listing too large whose slices have waited for their shards"
     runSeed(seed, { assembly: productAssembly, adjust: () => planStoreRun(seed) }).violation,
   ).toBeUndefined();
 });
+
+it("does not call a cluster healed while a drain request is in flight", () => {
+  const seed = 1_047_484_532;
+  expect(
+    runSeed(seed, { assembly: productAssembly, adjust: () => planStoreRun(seed) }).violation,
+  ).toBeUndefined();
+});

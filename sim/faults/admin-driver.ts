@@ -23,6 +23,8 @@ export class AdminDriver {
   readonly #cluster: ClusterView;
   #activatedAtMs = Number.NEGATIVE_INFINITY;
   #requests = 0;
+  /** The deadlines of the drains and decommissions without a response. A crashed node never sends one. */
+  readonly #leaving = new Set<{ readonly untilMs: number }>();
 
   constructor(world: World, cluster: ClusterView) {
     this.#world = world;
@@ -85,7 +87,14 @@ export class AdminDriver {
   }
 
   #membership(name: string | undefined, operation: string, opposite: string): (() => void) | undefined {
-    if (name === undefined || !this.#submit(operation, { name })) return undefined;
+    if (name === undefined) return undefined;
+    const request = { untilMs: this.#world.clock.nowMs() + adminTimeoutMs };
+    this.#leaving.add(request);
+    const forget = (): void => void this.#leaving.delete(request);
+    if (!this.#submit(operation, { name }, forget)) {
+      forget();
+      return undefined;
+    }
     return () => void this.#submit(opposite, { name });
   }
 
@@ -107,9 +116,14 @@ export class AdminDriver {
     submit();
   }
 
-  /** Reactivates all nodes. Returns true once all are active and no operation is running. */
+  /**
+   * Reactivates all nodes. Returns true once all are active, no request in flight can change that, and no
+   * operation is running.
+   */
   settle(): boolean {
     this.activate();
+    const nowMs = this.#world.clock.nowMs();
+    if ([...this.#leaving].some(({ untilMs }) => nowMs < untilMs)) return false;
     const model = this.placement();
     return model?.running === 0 && model.nodes.every(({ membership }) => membership === "active");
   }
