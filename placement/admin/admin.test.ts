@@ -6,7 +6,8 @@ import type { AdminContext } from "./request/context.ts";
 it("lists nodes by id, whatever the order in which they joined", () => {
   const model = modelOf(3, []);
   const nodes = new Map([...model.nodes].reverse());
+  const context: Partial<AdminContext> = { model: { ...model, nodes } };
   const respond = vi.fn();
-  handleAdmin({ model: { ...model, nodes } } as AdminContext, "nodes.list", {}, respond);
+  handleAdmin(context as AdminContext, "nodes.list", {}, respond);
   expect(respond.mock.lastCall?.[0].body).toMatchObject({ items: [{ id: 1 }, { id: 2 }, { id: 3 }] });
 });
