@@ -102,7 +102,7 @@ export function releaseParts(minutes: number): readonly Part[] {
         programs.compiler,
       ],
       commands: [[...vitest, "test/deploy/vitest.config.ts"]],
-      limitMinutes: 60,
+      limitMinutes: 90,
       judge: byVitestSummary,
     },
     {

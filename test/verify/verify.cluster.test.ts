@@ -57,7 +57,7 @@ describe("a whole run", () => {
   it("runs no part for --list and --setup", async () => {
     const host = new FakeHost();
     expect(await host.verify("--list")).toBe(0);
-    expect([host.row("deploy"), host.commands]).toEqual([expect.stringMatching(/^limit 60 min/), []]);
+    expect([host.row("deploy"), host.commands]).toEqual([expect.stringMatching(/^limit 90 min/), []]);
     host.isRoot = false;
     expect(await host.verify("--setup")).toBe(3);
     expect(host.argumentsOf("dist/")).toEqual([]);
