@@ -8,7 +8,7 @@ import type { Random } from "#runtime";
 import type { BadSector } from "../../support/launcher/bad-sector.ts";
 import { pick } from "./history.ts";
 import type { FileCopy } from "./prepare.ts";
-import { kindOf, structuresOf } from "./structure.ts";
+import { haveInterchangeableBlob, kindOf, structuresOf } from "./structure.ts";
 
 export interface Target extends FileCopy {
   readonly dir: string;
@@ -53,7 +53,9 @@ export const harms: Readonly<Record<HarmKind, Harm>> = {
   },
   restore: (target) => {
     // A file that never changes receives the content of an older file of its kind, or else half of its own.
-    const others = target.copies.filter(({ content }) => !content.equals(target.content));
+    const others = target.copies.filter(
+      (copy) => !copy.content.equals(target.content) && !isUndetectable(copy, target),
+    );
     const half = { name: target.name, content: target.content.subarray(0, target.content.length >> 1) };
     const [candidates = [half]] = [
       others.filter(({ name }) => name === target.name),
@@ -70,6 +72,12 @@ export const harms: Readonly<Record<HarmKind, Harm>> = {
     return `unreadable at ${offset}`;
   },
 };
+
+/** One node cannot detect this replacement. `test/integration/scrub.test.ts` shows that a scrub does. */
+function isUndetectable(copy: FileCopy, target: FileCopy): boolean {
+  const areBlobs = kindOf(copy.name) === "blob" && kindOf(target.name) === "blob";
+  return areBlobs && haveInterchangeableBlob(copy.content, target.content);
+}
 
 /** Prefers the last choice, because damage to the newest file or record resembles a crash. */
 export function pickRecent<T>(random: Random, choices: readonly T[]): T {

@@ -93,6 +93,25 @@ function blobHeaders(content: Buffer): Structure[] {
   return headers;
 }
 
+/**
+ * Whether two blob files have a record of the same key and length at the same offset. A table identifies a
+ * value by nothing else, so RocksDB reads one of these records in place of the other (ADR 104).
+ */
+export function haveInterchangeableBlob(first: Buffer, second: Buffer): boolean {
+  const places = new Set(blobPlaces(first));
+  return blobPlaces(second).some((place) => places.has(place));
+}
+
+/** A record's header starts with the lengths of its key and its value, and the key follows the header. */
+function blobPlaces(content: Buffer): string[] {
+  const records = blobHeaders(content).slice(1, -1);
+  return records.map(({ offset, bytes }) => {
+    const keyStart = offset + bytes;
+    const key = content.toString("hex", keyStart, keyStart + Number(content.readBigUInt64LE(offset)));
+    return `${offset}/${key}/${content.readBigUInt64LE(offset + 8)}`;
+  });
+}
+
 function journalHeaders(name: string, content: Buffer): Structure[] {
   const id = readFileName(basename(name));
   const page = pageOf(content);
