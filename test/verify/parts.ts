@@ -119,6 +119,13 @@ export function releaseParts(minutes: number): readonly Part[] {
       commands: [[node, chaos, "dead-shard"]],
       limitMinutes: 10,
     },
+    {
+      name: "files",
+      summary: "Damage one file in each of 2,000 copies of stopped stores",
+      needs: [programs.compiler],
+      commands: [[node, chaos, "files"]],
+      limitMinutes: 30,
+    },
     ...chaosParts(minutes),
   ];
 }
