@@ -21,7 +21,6 @@ export {
 export { connectNats, NatsDialer } from "./nats/nats-wire.ts";
 export {
   findNatsServer,
-  freePort,
   type NatsServer,
   startNatsServer,
 } from "./nats/server.ts";

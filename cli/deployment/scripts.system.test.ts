@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
-import { freePort } from "#transport";
+import { freePorts } from "#transport/testing/ports";
 import { createAuthority, issueCertificate } from "./certificates.ts";
 import { deployScript, installScript } from "./scripts.ts";
 
@@ -15,20 +15,13 @@ const [current, previous] = [await issueCertificate(authority, "a"), await issue
 
 /** @returns the first of the servers' consecutive ports */
 async function listen(servers: readonly Server[]): Promise<number> {
-  const close = (): void => {
+  onTestFinished(() => {
     for (const server of servers) server.close();
-  };
-  onTestFinished(close);
-  for (;;) {
-    const port = await freePort();
-    try {
-      for (const [at, server] of servers.entries())
-        await once(server.listen(port + at, "127.0.0.1"), "listening");
-      return port;
-    } catch {
-      close();
-    }
-  }
+  });
+  const port = await freePorts(servers.length);
+  for (const [at, server] of servers.entries())
+    await once(server.listen(port + at, "127.0.0.1"), "listening");
+  return port;
 }
 
 /** Runs a function of a script as on a host that has these nodes, and whose NATS server is stopped. */
@@ -42,7 +35,7 @@ async function runOnHost(script: string, name: string, nodes: readonly Server[])
   writeFileSync(join(folder, "key.pem"), current.key);
   const definition = (new RegExp(`^${name}\\(\\) {$.*?^END\n}$`, "ms").exec(script)?.[0] ?? "")
     .replaceAll("/etc/kvorum", folder)
-    .replace("4222", `${await freePort()}`);
+    .replace("4222", `${await freePorts(1)}`);
   await promisify(execFile)("sh", ["-ec", `on() { $2; }\n${definition}\n${name} a 60`]);
 }
 

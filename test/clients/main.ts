@@ -6,8 +6,8 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
+import { freePorts } from "#transport/testing/ports";
 import { Dev, devPorts } from "../support/launcher/dev.ts";
-import { freePorts } from "../support/launcher/ports.ts";
 import { reportFolder } from "../support/launcher/root.ts";
 import { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { chmodSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { freePorts } from "#transport/testing/ports";
 import { runCommand } from "../support/launcher/command.ts";
-import { freePorts } from "../support/launcher/ports.ts";
 import type { ManagedProcess } from "../support/launcher/processes.ts";
 import { until } from "../support/wait.ts";
 import { type Check, consulEntry, start, type Target } from "./check.ts";

@@ -3,8 +3,8 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
+import { freePorts } from "#transport/testing/ports";
 import { FollowedCluster } from "../support/launcher/followed.ts";
-import { freePorts } from "../support/launcher/ports.ts";
 import { Scope } from "../support/launcher/scope.ts";
 
 it("a follower resumes without a gap after kill -9, and archives the last write at SIGTERM (R80)", async () => {

@@ -5,9 +5,9 @@ import { Redis } from "ioredis";
 import type { Locator, Page } from "playwright-core";
 import { afterEach, beforeAll, describe, expect, it } from "vitest";
 import { Kvorum } from "#client";
+import { freePorts } from "#transport/testing/ports";
 import { launchChromium } from "../support/launcher/chromium.ts";
 import { Cluster } from "../support/launcher/cluster.ts";
-import { freePorts } from "../support/launcher/ports.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
 

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";
 import { realClock, silentLogger } from "#runtime";
 import { openDataDirectory } from "#storage";
+import { isFree } from "#transport/testing/ports";
 import { leadersPerNode, nodesOf, type ShardView } from "../support/client/admin.ts";
 import type { HttpClient } from "../support/client/http.ts";
 import { textOf } from "../support/client/http.ts";
@@ -11,7 +12,6 @@ import { probeWithoutCredentials } from "../support/client/unauthenticated-nats.
 import { printFigure } from "../support/figures.ts";
 import { kvorum } from "../support/launcher/command.ts";
 import { Dev, type DevPorts, devPorts } from "../support/launcher/dev.ts";
-import { isFree } from "../support/launcher/ports.ts";
 import { isAlive, killAll, processesNaming } from "../support/launcher/processes.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
 import { root } from "../support/mod.ts";

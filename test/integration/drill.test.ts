@@ -3,8 +3,8 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";
+import { freePorts } from "#transport/testing/ports";
 import { runCommand } from "../support/launcher/command.ts";
-import { freePorts } from "../support/launcher/ports.ts";
 import { assertBuilt, kvorumMain, root } from "../support/launcher/root.ts";
 import { Scope } from "../support/launcher/scope.ts";
 

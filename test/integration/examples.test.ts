@@ -4,8 +4,8 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
+import { freePorts } from "#transport/testing/ports";
 import { runCommand } from "../support/launcher/command.ts";
-import { freePorts } from "../support/launcher/ports.ts";
 import { ManagedProcess } from "../support/launcher/processes.ts";
 import { root } from "../support/launcher/root.ts";
 import { testScope } from "../support/launcher/test-scope.ts";

@@ -3,8 +3,8 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { startNatsServer } from "#transport";
+import { freePorts } from "#transport/testing/ports";
 import { kvorum } from "../support/launcher/command.ts";
-import { freePorts } from "../support/launcher/ports.ts";
 import { testScope } from "../support/launcher/test-scope.ts";
 
 const scope = testScope();

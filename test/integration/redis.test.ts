@@ -7,8 +7,8 @@ import { Redis } from "ioredis";
 import { createClient } from "redis";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { Kvorum } from "#client";
+import { freePorts } from "#transport/testing/ports";
 import { Dev, devPorts } from "../support/launcher/dev.ts";
-import { freePorts } from "../support/launcher/ports.ts";
 import { Scope } from "../support/launcher/scope.ts";
 
 const scope = new Scope();

@@ -1,8 +1,8 @@
 import { join } from "node:path";
+import { freePorts } from "#transport/testing/ports";
 import { offline } from "../clients/check.ts";
 import { type CommandResult, runCommand } from "../support/launcher/command.ts";
 import { Dev, devPorts } from "../support/launcher/dev.ts";
-import { freePorts } from "../support/launcher/ports.ts";
 import { ManagedProcess } from "../support/launcher/processes.ts";
 import { Scope } from "../support/launcher/scope.ts";
 import { packTarball, UserProject } from "../support/launcher/user-project.ts";

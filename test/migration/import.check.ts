@@ -1,7 +1,7 @@
 /** `kvorum import` of the packed package, with the real programs that the migration guide names. @module */
 import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { freePorts } from "../support/launcher/ports.ts";
+import { freePorts } from "#transport/testing/ports";
 import { until } from "../support/wait.ts";
 import { MigrationFixture } from "./fixture.ts";
 

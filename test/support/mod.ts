@@ -2,6 +2,8 @@
  * The launcher and the workload, for the benchmarks. Programs that the package ships must not import
  * this. @module
  */
+
+export { freePorts } from "#transport/testing/ports";
 export { buildRelease } from "../upgrade/release-build.ts";
 export { assertHistory } from "./client/admin.ts";
 export type { HttpClient } from "./client/http.ts";
@@ -9,7 +11,6 @@ export { launchChromium } from "./launcher/chromium.ts";
 export { Cluster } from "./launcher/cluster.ts";
 export { Commands } from "./launcher/commands.ts";
 export { Dev, devPorts } from "./launcher/dev.ts";
-export { freePorts } from "./launcher/ports.ts";
 export { inheritedEnvironment, ManagedProcess } from "./launcher/processes.ts";
 export { root } from "./launcher/root.ts";
 export { Scope } from "./launcher/scope.ts";

@@ -4,9 +4,10 @@ import { afterEach, describe, expect, it } from "vitest";
 import { caughtExceptions, realClock, silentLogger } from "#runtime";
 import { Mesh } from "../mesh/mesh.ts";
 import { transportConformance } from "../testing/conformance.ts";
+import { freePorts } from "../testing/ports.ts";
 import type { Wire } from "../wire.ts";
 import { connectNats, NatsDialer } from "./nats-wire.ts";
-import { freePort, type NatsServer, startNatsServer } from "./server.ts";
+import { type NatsServer, startNatsServer } from "./server.ts";
 
 async function until(holds: () => boolean, what: string): Promise<void> {
   const giveUpMs = performance.now() + 15_000;
@@ -50,7 +51,7 @@ describe("NATS", () => {
   };
 
   it("the first connect waits for a server that starts later", async () => {
-    const port = await freePort();
+    const port = await freePorts(1);
     const servers = [`nats://127.0.0.1:${port}`];
     let tried = 0;
     const logger = { ...silentLogger, warn: () => void tried++ };
@@ -63,7 +64,7 @@ describe("NATS", () => {
   });
 
   it("the first connect stops at its timeout or when aborted", async () => {
-    const servers = [`nats://127.0.0.1:${await freePort()}`];
+    const servers = [`nats://127.0.0.1:${await freePorts(1)}`];
     const options = { servers, name: "alone", logger: silentLogger };
     await expect(connectNats({ ...options, timeoutMs: 150 })).rejects.toThrow("no connection");
     const stop = new AbortController();
@@ -106,7 +107,7 @@ describe("NATS", () => {
     { meanwhile: "the send buffers are full", packetBytes: 512 * 1024 },
   ])("fails over from a hung server while $meanwhile", async ({ packetBytes }) => {
     const hung = await start();
-    const port = await freePort();
+    const port = await freePorts(1);
     const servers = [hung.url, `nats://127.0.0.1:${port}`];
     const wire = await connectNats({ servers, name: "1", logger: silentLogger });
     ends.push(() => wire.close());
@@ -130,7 +131,7 @@ describe("NATS", () => {
   });
 
   it("repeated attempts at a frozen server leave only one socket open", async () => {
-    const port = await freePort();
+    const port = await freePorts(1);
     const sockets: Socket[] = [];
     const frozen = createServer((socket) => sockets.push(socket.resume())).listen(port, "127.0.0.1");
     const url = `nats://127.0.0.1:${port}`;

@@ -203,7 +203,7 @@ function listens(port: number): Promise<boolean> {
 }
 
 /** Returns a port that is free now. Another process may still bind it before the caller does. */
-export function freePort(): Promise<number> {
+function freePort(): Promise<number> {
   return new Promise((resolve, reject) => {
     const probe = createServer();
     probe.once("error", reject);

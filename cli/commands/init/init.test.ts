@@ -8,7 +8,8 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished }
 import { parseKeyFile } from "#backup";
 import { keyFileOf, newKey, oldKey } from "#backup/testing";
 import { silentLogger } from "#runtime";
-import { connectNats, freePort, startNatsServer } from "#transport";
+import { connectNats, startNatsServer } from "#transport";
+import { freePorts } from "#transport/testing/ports";
 import { startClosed } from "../../args/flags.ts";
 import { fileKey, resolve } from "../../args/setting.ts";
 import { createFolders } from "../../deployment/folder.ts";
@@ -140,9 +141,9 @@ describe("a new cluster", () => {
     const configuration = read("hosts/127.0.0.1/nats-server.conf")
       .replace(/^port: 4222$/m, "")
       .replaceAll("/etc/kvorum", own)
-      .replaceAll(/\b6222\b/g, `${await freePort()}`)
+      .replaceAll(/\b6222\b/g, `${await freePorts(1)}`)
       .replace("cluster {", "cluster { host: 127.0.0.1");
-    const server = await startNatsServer({ port: await freePort(), configuration });
+    const server = await startNatsServer({ port: await freePorts(1), configuration });
     onTestFinished(() => server.stop());
     const connect = (folder: string) =>
       connectNats({

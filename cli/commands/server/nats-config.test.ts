@@ -4,7 +4,8 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { silentLogger } from "#runtime";
-import { connectNats, freePort, type NatsServer, startNatsServer, type Wire } from "#transport";
+import { connectNats, type NatsServer, startNatsServer, type Wire } from "#transport";
+import { freePorts } from "#transport/testing/ports";
 import { CliFixture } from "../../testing/fixture.ts";
 
 const pem = (name: string): string =>
@@ -38,7 +39,7 @@ afterAll(async () => {
 
 /** Adapts the configuration to one machine: other ports, and the test certificates. */
 async function startAll(printed: string): Promise<void> {
-  routes.push(await freePort(), await freePort(), await freePort());
+  routes.push(await freePorts(1), await freePorts(1), await freePorts(1));
   const local = printed
     .replace(/^port: 4222$/m, "")
     .replaceAll("/etc/kvorum/ca.pem", caFile)
@@ -94,7 +95,7 @@ it("the servers form a mesh that survives the loss of one, and each node can use
 it("a node's certificate is not enough to open a route", async () => {
   const folder = mkdtempSync(join(tmpdir(), "kvorum-false-server-"));
   const tls = `tls { cert_file: "${pem("host-c")}", key_file: "${pem("host-c")}", ca_file: "${caFile}" }`;
-  const cluster = `name: prod, host: 127.0.0.1, port: ${await freePort()}, ${tls}`;
+  const cluster = `name: prod, host: 127.0.0.1, port: ${await freePorts(1)}, ${tls}`;
   const configuration = `cluster { ${cluster}, routes: ["nats-route://127.0.0.1:${routes[0]}"] }`;
   const own = await startNatsServer({ storeDir: folder, configuration });
   servers.push(own);

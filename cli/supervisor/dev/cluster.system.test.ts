@@ -12,12 +12,12 @@ import {
   statSync,
   writeFileSync,
 } from "node:fs";
-import { createServer, type Server } from "node:net";
+import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { freePort } from "#transport";
+import { freePorts } from "#transport/testing/ports";
 import { type DevDependencies, type DevOptions, runDev } from "./cluster.ts";
 import type { ManagedNats } from "./nats.ts";
 
@@ -48,25 +48,13 @@ beforeEach(async () => {
   signals = new EventEmitter();
   stoppedBeforeNats = [];
   // Two consecutive free ports, for two nodes.
-  ports = { http: await twoFreePorts(), nats: await freePort() };
+  ports = { http: await freePorts(2), nats: await freePorts(1) };
 });
 
 afterEach(() => {
   natsProcess?.kill("SIGKILL");
   rmSync(join(directory, ".."), { recursive: true, force: true });
 });
-
-async function twoFreePorts(): Promise<number> {
-  for (;;) {
-    const first = await freePort();
-    const second: Server = createServer();
-    const free = await new Promise<boolean>((resolve) => {
-      second.once("error", () => resolve(false)).listen(first + 1, "127.0.0.1", () => resolve(true));
-    });
-    second.close();
-    if (free) return first;
-  }
-}
 
 /** An idle process that replaces nats-server. */
 function startNats({

@@ -6,7 +6,7 @@
 import process from "node:process";
 import { Kvorum } from "#client";
 import { seededRandom } from "#runtime";
-import { freePorts } from "../../support/launcher/ports.ts";
+import { freePorts } from "#transport/testing/ports";
 import type { Scope } from "../../support/launcher/scope.ts";
 import { until } from "../../support/wait.ts";
 import { Bank } from "../../support/workload/bank.ts";

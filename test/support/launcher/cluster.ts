@@ -2,10 +2,10 @@ import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { type NatsServer, startNatsServer } from "#transport";
+import { freePorts } from "#transport/testing/ports";
 import { isCaughtUp, type ShardView, shardsOf, type Tolerance } from "../client/admin.ts";
 import { HttpClient } from "../client/http.ts";
 import { until } from "../wait.ts";
-import { freePorts } from "./ports.ts";
 import { type Exit, ManagedProcess } from "./processes.ts";
 import { assertBuilt, kvorumMain, root } from "./root.ts";
 

@@ -1,7 +1,7 @@
 import { join } from "node:path";
+import { freePorts } from "#transport/testing/ports";
 import { HttpClient } from "../client/http.ts";
 import { until } from "../wait.ts";
-import { freePorts } from "./ports.ts";
 import { ManagedProcess, processesNaming } from "./processes.ts";
 import { assertBuilt, kvorumMain } from "./root.ts";
 

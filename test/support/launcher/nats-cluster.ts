@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { type NatsServer, startNatsServer } from "#transport";
-import { freePorts } from "./ports.ts";
+import { freePorts } from "#transport/testing/ports";
 
 type Defer = (end: () => Promise<void>) => void;
 
