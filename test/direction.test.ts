@@ -97,7 +97,7 @@ const real: readonly RegExp[] = [
   /^node\/(packets\/main|testing\/(settle|tenants))\.ts$/,
   /^router\/http\//,
   /^router\/compat\/redis\/(server|connection)\.ts$/,
-  /^transport\/nats\//,
+  /^transport\/(nats\/|testing\/ports\.ts$)/,
   /^storage\/rocks\/(rocks[^/]*|reader-[^/]*|sequence-file|shared-database|thread-main)\.ts$/,
   /^storage\/(disk\/|assembly\/data-directory\.ts$)/,
   /^storage\/(assembly\/salvage|offline\/(journal-rows|locks|read-file|shadow)|testing\/stopped-files)\.ts$/,
