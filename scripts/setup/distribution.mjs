@@ -7,8 +7,8 @@ import { commitFile } from "./commit.mjs";
 import { clientPackage, dashboardFolder, rocksLicences, sbomFile } from "./layout.mjs";
 import { reachedFrom, withoutAliases } from "./modules.mjs";
 
-/** Programs that cli/commands/dev/bench-program.ts starts by path, so that no import leads to them. */
-const programs = ["dist/bench/demo/main.js", "dist/bench/load/once.js"];
+/** Programs that the command starts by path, so that no import leads to them. */
+const programs = ["dist/bench/demo/main.js", "dist/bench/load/once.js", "dist/cli/commands/lock/starter.js"];
 
 /** Users' service units and copies of install.sh name these paths, so they must not move. */
 const launchers = {

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";
 import { Kvorum } from "#client";
 import { Cluster } from "../support/launcher/cluster.ts";
-import { kvorum } from "../support/launcher/command.ts";
+import { kvorum, runCommand } from "../support/launcher/command.ts";
 import { isAlive, ManagedProcess } from "../support/launcher/processes.ts";
 import { kvorumMain } from "../support/launcher/root.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
@@ -34,19 +34,46 @@ const create = (file: string): void => writeFileSync(join(folder, file), "");
 const awaiting = (file: string): string => `until [ -e ${file} ]; do sleep 0.05; done`;
 
 /** Starts a script under the lock, in the test's folder. */
-function start(name: string, script: string, flags: readonly string[] = [], log = name): ManagedProcess {
+function start(
+  name: string,
+  script: string,
+  flags: readonly string[] = [],
+  { log = name, environment = {} } = {},
+): ManagedProcess {
   const command = [process.execPath, kvorumMain, "lock", name, "--url", url, ...flags];
   const started = new ManagedProcess({
     command: [...command, "--", "sh", "-c", `cd "$0"; ${script}`, folder],
     logPath: join(folder, `${log}.log`),
+    environment,
   });
   scope.defer(() => started.kill());
   return started;
 }
 
+/** An environment in which `kvorum` and its starter run `code` first. */
+function preloading(name: string, code: string) {
+  writeFileSync(join(folder, `${name}.cjs`), code);
+  return { NODE_OPTIONS: `--require ${JSON.stringify(join(folder, `${name}.cjs`))}` };
+}
+
+/** Code that signals `kvorum` right after it has spawned the process whose arguments hold the script. */
+const signalAfterSpawn = (signal: string): string => `
+  const { prototype } = require("node:child_process").ChildProcess;
+  const { spawn } = prototype;
+  prototype.spawn = function (options) {
+    const result = spawn.call(this, options);
+    if (process.argv[2] === "lock" && options.args.includes(${JSON.stringify(folder)}))
+      process.kill(process.pid, "${signal}");
+    return result;
+  };`;
+
 /** Starts a script that has a child. @returns the holder, and the pid of that child */
-async function startWithChild(name: string, flags: readonly string[] = [], prelude = "") {
-  const holder = start(name, `${prelude} sleep 600 & echo $! > ${name}; wait`, flags);
+async function startWithChild(
+  name: string,
+  flags: readonly string[] = [],
+  { prelude = "", environment = {} } = {},
+) {
+  const holder = start(name, `${prelude} sleep 600 & echo $! > ${name}; wait`, flags, { environment });
   const child = await until("the child has started", () => Number(read(name)) || false);
   return { holder, child };
 }
@@ -63,6 +90,14 @@ it("contenders run one at a time, with increasing revisions", async () => {
 it("passes the standard streams and the arguments unchanged", async () => {
   const args = ["lock", "streams", "--url", url, "--", "sh", "-c", 'cat; echo "$0" >&2', "--ttl $HOME"];
   expect(await kvorum(args, folder, "in")).toEqual({ code: 0, out: "in", err: "--ttl $HOME\n" });
+});
+
+it("passes the environment unchanged, except for the lock's variables", async () => {
+  const environment = { "INPUT_A-B": "1", "a.b": "2" };
+  const variables = async (program: string, args: readonly string[]) =>
+    (await runCommand(program, args, { folder, environment })).out.split("\n").sort();
+  const locked = await variables(process.execPath, [kvorumMain, "lock", "env", "--url", url, "--", "env"]);
+  expect(locked.filter((line) => !line.startsWith("KVORUM_LOCK_"))).toEqual(await variables("env", []));
 });
 
 it.each([
@@ -99,6 +134,41 @@ it("forwards signals, and holds the lock until the command has exited", async ()
   expect([(await holder.exited).code, await kv.get("signals")]).toEqual([9, null]);
 });
 
+it("forwards a signal that arrives while the command starts", async () => {
+  const environment = preloading("early", signalAfterSpawn("SIGTERM"));
+  const holder = start("early", "sleep 600", [], { environment });
+  expect([(await holder.exited).code, await kv.get("early")]).toEqual([143, null]);
+});
+
+it("exits with the command's code if a service manager signals all processes", async () => {
+  const holder = start("unit", `trap 'exit 3' TERM; echo $PPID > unit; ${awaiting("never")}`);
+  process.kill(await until("the command has started", () => Number(read("unit")) || false), "SIGTERM");
+  holder.signal("SIGTERM");
+  expect((await holder.exited).code).toBe(3);
+});
+
+it("releases the lock if the starter is killed before the command runs", async () => {
+  const environment = preloading(
+    "unstarted",
+    'if (process.argv[2] === "sh") process.kill(process.pid, "SIGKILL")',
+  );
+  const holder = start("unstarted", "sleep 600", ["--ttl", "1h"], { environment });
+  expect([(await holder.exited).code, await kv.get("unstarted")]).toEqual([137, null]);
+});
+
+it("holds the lock for a command whose starter is killed", async () => {
+  const script = `trap 'echo $PPID > starter' HUP; touch running; ${awaiting("may-exit")}`;
+  const holder = start("abandoned", script);
+  await untilExists("running");
+  // A forwarded signal shows that `kvorum` knows the group.
+  holder.signal("SIGHUP");
+  process.kill(await until("the signal has arrived", () => Number(read("starter")) || false), "SIGKILL");
+  await holder.untilLogged(/waiting for its process group/);
+  expect(await kv.get("abandoned")).not.toBeNull();
+  create("may-exit");
+  expect([(await holder.exited).code, await kv.get("abandoned")]).toEqual([137, null]);
+});
+
 it("holds the lock for a child that outlives the command", async () => {
   const holder = start("orphan", `${awaiting("orphan-may-exit")} & exit 7`);
   await holder.untilLogged(/sh has exited; waiting for its process group/);
@@ -113,7 +183,9 @@ it.each([
 ])(
   "a lost lock ends a command that $name SIGTERM, and its child",
   async ({ name, prelude, killAfter, log }) => {
-    const { holder, child } = await startWithChild(name, ["--ttl", "6s", "--kill-after", killAfter], prelude);
+    const { holder, child } = await startWithChild(name, ["--ttl", "6s", "--kill-after", killAfter], {
+      prelude,
+    });
     await kv.put(name, "the next holder");
     expect([(await holder.exited).code, isAlive(child)]).toEqual([6, false]);
     expect(read(`${name}.log`)).toMatch(log);
@@ -128,6 +200,14 @@ it("after kill -9 the command's child ends, and the lock is left to its TTL", as
   expect((await kv.get("killed"))?.expires).toBeInstanceOf(Date);
 });
 
+it("the command ends even if kvorum is killed right after it has spawned a process", async () => {
+  const environment = preloading("paused", signalAfterSpawn("SIGSTOP"));
+  const { holder, child } = await startWithChild("paused", ["--ttl", "1h"], { environment });
+  await holder.kill();
+  await until("the child has ended", () => !isAlive(child));
+  expect(await kv.get("paused")).not.toBeNull();
+});
+
 it("an outage ends a holder whose TTL it outlasts, but neither another holder nor a waiter", async () => {
   const node = cluster.member("n1");
   const patient = ["--timeout", "3s", "--max-wait", "1h"];
@@ -135,7 +215,7 @@ it("an outage ends a holder whose TTL it outlasts, but neither another holder no
   await untilExists("holding");
   const watches = () => node.metric("kvorum_router_watches_total");
   const before = await watches();
-  const waiter = start("long", "exit 8", patient, "waiter");
+  const waiter = start("long", "exit 8", patient, { log: "waiter" });
   await until("the waiter watches the lock", async () => (await watches()) > before);
   const { holder: short, child } = await startWithChild("short", ["--ttl", "6s", ...patient]);
   await node.kill();

@@ -1,10 +1,13 @@
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, fork, type StdioOptions, spawn } from "node:child_process";
 import { once } from "node:events";
+import { extname } from "node:path";
+import { fileURLToPath } from "node:url";
 import type { Context, Io } from "../../command.ts";
-import { shellExitCode } from "../../machine/exit-status.ts";
+import { exitCodeOf } from "../../machine/exit-status.ts";
 import { isGroupRunning } from "../../machine/process-groups.ts";
 import { plainText } from "../../output/values.ts";
 import { sameSignalMs } from "../../stop-signals.ts";
+import type { StartReport } from "./starter.ts";
 
 /** The signals that are forwarded to the group, which has no controlling terminal to receive them from. */
 const forwarded = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGWINCH"] as const;
@@ -17,9 +20,16 @@ const notFound = 127;
 
 /**
  * Reads the id of a group, and kills the group if its input ends before a second line. The input ends when
- * this process exits, even by `kill -9`.
+ * this process exits, even by `kill -9`, but not before the starter has written the id.
  */
 const watchdogScript = 'read -r group && ! read -r _ && kill -9 "-$group"';
+const starterPath = fileURLToPath(new URL(`starter${extname(import.meta.url)}`, import.meta.url));
+
+/** An ended group receives no signal, because its id may be reused. */
+type State =
+  | { readonly kind: "starting"; readonly signals: Set<NodeJS.Signals> }
+  | { readonly kind: "running"; readonly id: number }
+  | { readonly kind: "ended" };
 
 /**
  * Runs one command in a process group of its own, so that a signal also reaches its children. The group never
@@ -27,8 +37,7 @@ const watchdogScript = 'read -r group && ! read -r _ && kill -9 "-$group"';
  */
 export class ProcessGroup {
   readonly #io: Io;
-  /** Set only while the group runs, because its id may be reused afterwards. */
-  #id: number | undefined;
+  #state: State = { kind: "starting", signals: new Set() };
   #interruptedMs = Number.NEGATIVE_INFINITY;
 
   constructor(io: Io) {
@@ -46,30 +55,42 @@ export class ProcessGroup {
       detached: true,
       stdio: ["pipe", "ignore", "ignore"],
     });
+    const watchdogExit = exitCodeOf(watchdog);
     watchdog.stdin.on("error", () => {});
-    let child: ChildProcess;
+    let starter: ChildProcess;
     try {
       await once(watchdog, "spawn");
-      child = spawn(program, args, { detached: true, stdio: "inherit", env });
-      await once(child, "spawn");
+      const stdio: StdioOptions = ["inherit", "inherit", "inherit", watchdog.stdin, "ipc"];
+      starter = fork(starterPath, [program, ...args], { detached: true, stdio, env });
+      await once(starter, "spawn");
     } catch (error) {
       watchdog.stdin.end();
-      return this.#reportFailedStart(program, error as NodeJS.ErrnoException);
+      const { code, path = program } = error as NodeJS.ErrnoException;
+      return this.#reportFailedStart(path, code);
     }
-    this.#id = child.pid;
-    watchdog.stdin.write(`${child.pid}\n`);
-    const exitCode = await exitCodeOf(child);
-    await this.#untilChildrenHaveExited(program);
-    this.#id = undefined;
+    const exitCode = exitCodeOf(starter);
+    const report = await reportOf(starter);
+    if (report?.kind !== "started") {
+      this.#state = { kind: "ended" };
+      watchdog.stdin.end();
+      // A starter that was killed may have started the group, which must end before the lock is released.
+      await watchdogExit;
+      return report === undefined ? exitCode : this.#reportFailedStart(program, report.code);
+    }
+    this.#setRunning(report.group);
+    await exitCode;
+    await this.#untilChildrenHaveExited(program, report.group);
+    this.#state = { kind: "ended" };
     await new Promise<void>((resolve) => watchdog.stdin.end("\n", resolve));
     return exitCode;
   }
 
-  /** Signals every process of the group. Does nothing unless it runs. */
+  /** Signals every process of the group. A group that is still starting receives the signal once it runs. */
   signal(signal: NodeJS.Signals): void {
-    if (this.#id === undefined) return;
+    if (this.#state.kind === "starting") this.#state.signals.add(signal);
+    if (this.#state.kind !== "running") return;
     try {
-      process.kill(-this.#id, signal);
+      process.kill(-this.#state.id, signal);
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
       if (code !== "ESRCH") this.#io.err(`kvorum: cannot send ${signal} to the command: ${code}\n`);
@@ -95,11 +116,17 @@ export class ProcessGroup {
     this.#io.err("kvorum: a command that holds a lock cannot be suspended\n");
   };
 
-  async #untilChildrenHaveExited(program: string): Promise<void> {
+  #setRunning(id: number): void {
+    const pending = this.#state.kind === "starting" ? this.#state.signals : [];
+    this.#state = { kind: "running", id };
+    for (const signal of pending) this.signal(signal);
+  }
+
+  async #untilChildrenHaveExited(program: string, id: number): Promise<void> {
     let hasReported = false;
-    for (let pollMs = pollMsMin; this.#id !== undefined && isGroupRunning(this.#id); ) {
+    for (let pollMs = pollMsMin; isGroupRunning(id); ) {
       if (pollMs === pollMsMax && !hasReported) {
-        this.#io.err(`kvorum: ${plainText(program)} has exited; waiting for its process group ${this.#id}\n`);
+        this.#io.err(`kvorum: ${plainText(program)} has exited; waiting for its process group ${id}\n`);
         hasReported = true;
       }
       await this.#io.sleep(pollMs);
@@ -108,15 +135,17 @@ export class ProcessGroup {
   }
 
   /** @returns the exit code */
-  #reportFailedStart(program: string, { code, path = program }: NodeJS.ErrnoException): number {
+  #reportFailedStart(path: string, code: string | undefined): number {
     const why = code === "ENOENT" ? "not found" : code === "EACCES" ? "permission denied" : code;
     this.#io.err(`kvorum: cannot start ${plainText(path)}: ${why}\n`);
     return code === "ENOENT" ? notFound : notExecutable;
   }
 }
 
-function exitCodeOf(child: ChildProcess): Promise<number> {
+/** @returns undefined if the starter exits without a report */
+function reportOf(starter: ChildProcess): Promise<StartReport | undefined> {
   return new Promise((resolve) => {
-    child.once("exit", (code, signal) => resolve(shellExitCode(code, signal)));
+    starter.once("message", (report) => resolve(report as StartReport));
+    starter.once("disconnect", () => resolve(undefined));
   });
 }

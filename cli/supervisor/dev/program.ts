@@ -1,5 +1,5 @@
 import { type ChildProcess, spawn } from "node:child_process";
-import { shellExitCode } from "../../machine/exit-status.ts";
+import { exitCodeOf } from "../../machine/exit-status.ts";
 
 const stopLimitMs = 3000;
 
@@ -17,7 +17,7 @@ export class Program {
         print(`${program}: ${error.message}`);
         resolve(127);
       });
-      this.#child.once("exit", (code, signal) => resolve(shellExitCode(code, signal)));
+      void exitCodeOf(this.#child).then(resolve);
     });
   }
 
