@@ -1,5 +1,5 @@
 // @module-tag slow
-import { execFileSync, spawn } from "node:child_process";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
@@ -89,5 +89,21 @@ it("R35: exits when its parent process dies, even by kill -9", async () => {
   expect(await listens(port)).toBe(true);
   parent.kill("SIGKILL");
   await expect.poll(() => listens(port), { timeout: 10_000 }).toBe(false);
+  rmSync(directory, { recursive: true });
+});
+
+it("R35: leaves no server if its parent is killed right after starting the process", () => {
+  // The child inherits the parent's output, which therefore ends only when both have exited.
+  const script = `
+    const { prototype } = require("node:child_process").ChildProcess;
+    const { spawn } = prototype;
+    prototype.spawn = function (options) {
+      spawn.call(this, { ...options, stdio: ["pipe", "inherit", "ignore"] });
+      process.kill(process.pid, "SIGKILL");
+    };
+    import("./server.js").then(({ startNatsServer }) => startNatsServer({ storeDir: process.cwd() }));`;
+  const directory = compiled();
+  const { signal, error } = spawnSync(process.execPath, ["-e", script], { cwd: directory, timeout: 30_000 });
+  expect({ signal, error }).toEqual({ signal: "SIGKILL", error: undefined });
   rmSync(directory, { recursive: true });
 });

@@ -101,6 +101,12 @@ function configuration(port: number, directory: string, options: NatsServerOptio
   return `${lines.join("\n")}\n`;
 }
 
+/**
+ * Replaces the shell by the server after a line of input, which is sent once the watchdog runs. If this
+ * process is killed earlier, the input ends and the server never starts.
+ */
+const startScript = 'read -r _ && exec "$@"';
+
 class NatsServerProcess implements NatsServer {
   readonly port: number;
   readonly url: string;
@@ -127,10 +133,16 @@ class NatsServerProcess implements NatsServer {
     if (await listens(this.port)) throw new Error(`port ${this.port} is already in use`);
     // The server shares the machine with the nodes. With more threads, Go's scheduler wastes CPU on wake-ups.
     const env = { GOMAXPROCS: "1", ...process.env };
-    const child = spawn(this.#executable, ["-c", this.#configPath], { detached: true, stdio: "ignore", env });
+    const child = spawn("/bin/sh", ["-c", startScript, "sh", this.#executable, "-c", this.#configPath], {
+      detached: true,
+      stdio: ["pipe", "ignore", "ignore"],
+      env,
+    });
     this.#child = child;
     child.unref();
     this.#watchdog = child.pid === undefined ? undefined : startWatchdog(child.pid);
+    child.stdin.on("error", () => {});
+    child.stdin.end("\n");
     let failure: string | undefined;
     child.once("error", (error) => {
       failure = error.message;
