@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, describe, expect, it, vi } from "vitest";
 import { type Logger, realClock, silentLogger } from "#runtime";
+import { freePorts } from "../testing/ports.ts";
 import { accessOptions, type NatsAccess } from "./access.ts";
 import { connectNats, type NatsOptions } from "./nats-wire.ts";
 import { type NatsServer, startNatsServer } from "./server.ts";
@@ -33,7 +34,7 @@ async function connectError(
   access: NatsAccess,
   url = (port: number) => `nats://127.0.0.1:${port}`,
 ): Promise<string | undefined> {
-  server = await startNatsServer({ configuration });
+  server = await startNatsServer({ port: await freePorts(1), configuration });
   logged = "";
   const log = (...line: readonly unknown[]): void => {
     logged += JSON.stringify(line);
@@ -112,7 +113,11 @@ describe("a server that requires authentication", () => {
 it("reads a changed token at the next connect", async () => {
   const storeDir = mkdtempSync(join(folder, "nats-"));
   const file = fileOf("first");
-  server = await startNatsServer({ storeDir, configuration: "authorization { token: first }" });
+  server = await startNatsServer({
+    port: await freePorts(1),
+    storeDir,
+    configuration: "authorization { token: first }",
+  });
   const login = { by: "token", file } as const;
   const wire = await connectNats({ servers: [server.url], name: "test", logger: silentLogger, login });
   await server.kill();
@@ -147,7 +152,7 @@ describe("TLS", () => {
   });
 
   it("reads a renewed file at the next connect", async () => {
-    server = await startNatsServer();
+    server = await startNatsServer({ port: await freePorts(1) });
     const file = fileOf(readFileSync(caFile));
     const { tls } = accessOptions({ tls: { caFile: file }, logger: silentLogger }, [server.url], realClock());
     writeFileSync(file, readFileSync(certFile));

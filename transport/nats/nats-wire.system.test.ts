@@ -18,7 +18,7 @@ async function until(holds: () => boolean, what: string): Promise<void> {
 }
 
 transportConformance("NATS", async () => {
-  const server = await startNatsServer();
+  const server = await startNatsServer({ port: await freePorts(1) });
   const wires: Wire[] = [];
   return {
     clock: realClock(),
@@ -45,7 +45,7 @@ describe("NATS", () => {
   });
 
   const start = async (port?: number): Promise<NatsServer> => {
-    const server = await startNatsServer(port === undefined ? {} : { port });
+    const server = await startNatsServer({ port: port ?? (await freePorts(1)) });
     ends.push(() => server.stop());
     return server;
   };

@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, it } from "vitest";
+import { freePorts } from "../testing/ports.ts";
 import { findNatsServer, startNatsServer } from "./server.ts";
 
 function isAlive(pid: number): boolean {
@@ -26,7 +27,7 @@ function listens(port: number): Promise<boolean> {
 
 it("starts, is killed, restarts on the same port, and stops", async () => {
   const storeDir = mkdtempSync(join(tmpdir(), "kvorum-nats-test-"));
-  const server = await startNatsServer({ storeDir });
+  const server = await startNatsServer({ port: await freePorts(1), storeDir });
   const first = server.pid ?? 0;
   expect(isAlive(first)).toBe(true);
   expect(existsSync(join(storeDir, "nats-server.conf"))).toBe(true);
@@ -42,7 +43,7 @@ it("starts, is killed, restarts on the same port, and stops", async () => {
 });
 
 it("rejects a port that is in use", async () => {
-  const server = await startNatsServer();
+  const server = await startNatsServer({ port: await freePorts(1) });
   await expect(startNatsServer({ port: server.port })).rejects.toThrow("already");
   await server.stop();
 });
@@ -70,7 +71,7 @@ function compiled(): string {
 it("R35: exits when its parent process dies, even by kill -9", async () => {
   const script = `
     import("./server.js").then(async ({ startNatsServer }) => {
-      const server = await startNatsServer({ storeDir: process.cwd() });
+      const server = await startNatsServer({ port: ${await freePorts(1)}, storeDir: process.cwd() });
       console.log(server.port);
       setInterval(() => {}, 1000);
     });`;
@@ -92,7 +93,7 @@ it("R35: exits when its parent process dies, even by kill -9", async () => {
   rmSync(directory, { recursive: true });
 });
 
-it("R35: leaves no server if its parent is killed right after starting the process", () => {
+it("R35: leaves no server if its parent is killed right after starting the process", async () => {
   // The child inherits the parent's output, which therefore ends only when both have exited.
   const script = `
     const { prototype } = require("node:child_process").ChildProcess;
@@ -101,7 +102,8 @@ it("R35: leaves no server if its parent is killed right after starting the proce
       spawn.call(this, { ...options, stdio: ["pipe", "inherit", "ignore"] });
       process.kill(process.pid, "SIGKILL");
     };
-    import("./server.js").then(({ startNatsServer }) => startNatsServer({ storeDir: process.cwd() }));`;
+    import("./server.js").then(({ startNatsServer }) =>
+      startNatsServer({ port: ${await freePorts(1)}, storeDir: process.cwd() }));`;
   const directory = compiled();
   const { signal, error } = spawnSync(process.execPath, ["-e", script], { cwd: directory, timeout: 30_000 });
   expect({ signal, error }).toEqual({ signal: "SIGKILL", error: undefined });

@@ -1,14 +1,14 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { accessSync, constants, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { connect, createServer, Socket } from "node:net";
+import { connect, Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
 export interface NatsServerOptions {
-  /** TCP port on the loopback interface. Defaults to a free port. */
-  readonly port?: number;
+  /** TCP port on the loopback interface. */
+  readonly port: number;
   /** Directory for the configuration and the log. Defaults to a temporary directory that `stop` removes. */
   readonly storeDir?: string;
   /** The server's `max_pending`: it disconnects a slow consumer beyond this backlog. Defaults to 256 MiB. */
@@ -66,17 +66,17 @@ export function findNatsServer(): string | undefined {
  * exits.
  * @throws Error if nats-server is not installed or fails to start
  */
-export async function startNatsServer(options: NatsServerOptions = {}): Promise<NatsServer> {
+export async function startNatsServer(options: NatsServerOptions): Promise<NatsServer> {
   const executable = findNatsServer();
   if (executable === undefined) {
     throw new Error("nats-server was not found: install it (Debian: apt-get install nats-server)");
   }
-  const port = options.port ?? (await freePort());
+  const { port } = options;
   const directory = options.storeDir ?? mkdtempSync(join(tmpdir(), "kvorum-nats-"));
   const configPath = join(directory, "nats-server.conf");
   // An existing file may be readable by other users, and overwriting it would keep its mode.
   rmSync(configPath, { force: true });
-  writeFileSync(configPath, configuration(port, directory, options), { mode: 0o600 });
+  writeFileSync(configPath, configuration(directory, options), { mode: 0o600 });
   const temporary = options.storeDir === undefined ? directory : undefined;
   const server = new NatsServerProcess(executable, configPath, port, temporary);
   try {
@@ -88,10 +88,10 @@ export async function startNatsServer(options: NatsServerOptions = {}): Promise<
   return server;
 }
 
-function configuration(port: number, directory: string, options: NatsServerOptions): string {
+function configuration(directory: string, options: NatsServerOptions): string {
   const lines = [
     "host: 127.0.0.1",
-    `port: ${port}`,
+    `port: ${options.port}`,
     `max_pending: ${options.maxPendingBytes ?? 256 * 1024 * 1024}`,
     'write_deadline: "1s"',
     `log_file: ${JSON.stringify(join(directory, "nats-server.log"))}`,
@@ -211,18 +211,5 @@ function listens(port: number): Promise<boolean> {
       resolve(true);
     });
     socket.once("error", () => resolve(false));
-  });
-}
-
-/** Returns a port that is free now. Another process may still bind it before the caller does. */
-function freePort(): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const probe = createServer();
-    probe.once("error", reject);
-    probe.listen(0, "127.0.0.1", () => {
-      const address = probe.address();
-      const port = address !== null && typeof address === "object" ? address.port : 0;
-      probe.close(() => resolve(port));
-    });
   });
 }

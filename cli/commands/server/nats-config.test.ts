@@ -48,7 +48,7 @@ async function startAll(printed: string): Promise<void> {
     const configuration = local
       .replaceAll(/\/etc\/kvorum\/(cert|key)\.pem/g, pem(`host-${"abc"[at]}`))
       .replace("port: 6222", `host: 127.0.0.1, port: ${port}`);
-    servers.push(await startNatsServer({ configuration }));
+    servers.push(await startNatsServer({ port: await freePorts(1), configuration }));
   }
 }
 
@@ -97,7 +97,7 @@ it("a node's certificate is not enough to open a route", async () => {
   const tls = `tls { cert_file: "${pem("host-c")}", key_file: "${pem("host-c")}", ca_file: "${caFile}" }`;
   const cluster = `name: prod, host: 127.0.0.1, port: ${await freePorts(1)}, ${tls}`;
   const configuration = `cluster { ${cluster}, routes: ["nats-route://127.0.0.1:${routes[0]}"] }`;
-  const own = await startNatsServer({ storeDir: folder, configuration });
+  const own = await startNatsServer({ port: await freePorts(1), storeDir: folder, configuration });
   servers.push(own);
   const received: string[] = [];
   (await connect(0)).subscribe("kvorum.prod.1.*", (on) => void received.push(on));
@@ -148,7 +148,7 @@ it("nats-server admits the certificate of an IPv6 host as its node", async () =>
     .replace(/^cluster \{[\s\S]*/m, "")
     .replace(/\/etc\/kvorum\/ca\.pem/, file)
     .replaceAll(/\/etc\/kvorum\/(cert|key)\.pem/g, pem("host-a"));
-  const server = await startNatsServer({ configuration });
+  const server = await startNatsServer({ port: await freePorts(1), configuration });
   servers.push(server);
   const tls = { caFile, certificate: { certFile: file, keyFile: file } };
   const wire = await connectNats({
