@@ -136,7 +136,7 @@ it("forwards signals, and holds the lock until the command has exited", async ()
 
 it("forwards a signal that arrives while the command starts", async () => {
   const environment = preloading("early", signalAfterSpawn("SIGTERM"));
-  const holder = start("early", "sleep 600", [], { environment });
+  const holder = start("early", "exec sleep 600", [], { environment });
   expect([(await holder.exited).code, await kv.get("early")]).toEqual([143, null]);
 });
 
