@@ -108,6 +108,11 @@ export const gates = {
   pacedFeeds: 9,
   /** A watch token has its layout (R111). */
   layouts: 9,
+
+  /** `history_disk_percent`, and the orders and commands that enforce it (R119). */
+  historyBudget: 10,
+  /** The history limit `isCompact`: renewals omit their values, and merges drop no version (R77). */
+  compactHistory: 10,
 } as const;
 
 export type Feature = keyof typeof gates;

@@ -398,6 +398,8 @@ export {
   decodeReportReply,
   encodeNodeReport,
   encodeReportReply,
+  type HistoryBucket,
+  type HistoryReport,
   type LeadReport,
   type LoadReport,
   type NodeInfo,
@@ -622,6 +624,7 @@ export {
   versionsMethod,
 } from "./rpc/versions.ts";
 export {
+  advisedHistoryDiskPercent,
   changeSettings,
   defaultSettings,
   describeSettings,

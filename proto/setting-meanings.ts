@@ -39,6 +39,8 @@ export const settingMeanings = {
     "Size limit of the old values that a shard keeps for one snapshot. A snapshot that needs more is closed.",
   history_keep_bytes:
     "Size limit of the versions that a shard keeps as key history. The oldest are dropped first, which shortens the window below the keyspace's `history_ms`.",
+  history_disk_percent:
+    "The share of each disk that key history may take, before compression. History also gives way when disks fill up. The keyspace with the most history loses its oldest first. 0 sets no budget; a new cluster starts with 25.",
   cold_after_ms:
     "A shard of a keyspace with the tier `auto` moves to cold nodes after it has been quiet for this long.",
   warm_after_ms:

@@ -41,6 +41,7 @@ export interface Settings {
   readonly max_leases_per_file_token: number;
   readonly scrub_interval_ms: number;
   readonly merge_empty: boolean;
+  readonly history_disk_percent: number;
 }
 
 type SettingName = keyof Settings;
@@ -56,6 +57,9 @@ const mib = 1024 * kib;
 
 /** The upper bound of `max_value_bytes`. Transport and storage limits are sized for it (R29). */
 export const valueBytesMax: number = 8 * mib;
+
+/** The `history_disk_percent` of a new cluster. */
+export const advisedHistoryDiskPercent = 25;
 
 function integer(defaultValue: number, min: number, max: number): Rule {
   return {
@@ -114,6 +118,8 @@ const rules: Readonly<Record<SettingName, Rule>> = {
   snapshot_pause_ms: integer(500, 10, 10_000),
   snapshot_keep_bytes: integer(256 * mib, kib, 2 ** 40),
   history_keep_bytes: integer(1024 * mib, 64 * kib, 2 ** 40),
+  // The default is that of upgraded clusters. A new cluster stores `advisedHistoryDiskPercent`.
+  history_disk_percent: integer(0, 0, 100),
   cold_after_ms: integer(86_400_000, 1_000, 365 * 86_400_000),
   warm_after_ms: integer(300_000, 1_000, 30 * 86_400_000),
   cold_qps: integer(1, 1, 10_000_000),

@@ -76,6 +76,7 @@ const settingsSince: ReadonlyMap<string, number> = new Map<keyof Settings, numbe
   ["max_leases_per_file_token", gates.leaseOwners],
   ["scrub_interval_ms", gates.scrub],
   ["merge_empty", gates.emptyMerges],
+  ["history_disk_percent", gates.historyBudget],
 ]);
 
 /** Names what a command uses, each with the version that it needs. */

@@ -3,6 +3,7 @@
  * @module
  */
 import {
+  advisedHistoryDiskPercent,
   type Charter,
   type Founder,
   hasFeature,
@@ -114,7 +115,12 @@ function writeFirstRows(
   tables.putClock(wallMicros);
   // New keyspaces get the first replica count until the setting is changed.
   tables.putSettings(
-    { ...tables.state.settings, replicas, merge_empty: hasFeature(supports, "emptyMerges") },
+    {
+      ...tables.state.settings,
+      replicas,
+      merge_empty: hasFeature(supports, "emptyMerges"),
+      history_disk_percent: hasFeature(supports, "historyBudget") ? advisedHistoryDiskPercent : 0,
+    },
     1,
   );
   tables.putOwn(ownDescriptor(1, voters));

@@ -43,6 +43,19 @@ const records = {
     oldest: "string",
     count: "positive",
   },
+  /** The versions of a shard with a commit time up to `untilMicros`, and after the previous bucket. */
+  HistoryBucket: { untilMicros: "uint", bytes: "uint" },
+  /** The byte limit `history_keep_bytes`, or the budget `history_disk_percent`. */
+  HistoryLimit: ["shard_limit", "budget"],
+  /** The key history of a shard. */
+  HistoryReport: {
+    /** The window starts at this commit time, or `history_ms` before now if that is later. */
+    sinceMicros: "uint",
+    /** The versions after `sinceMicros`, oldest first, in a few buckets of similar size. */
+    buckets: "HistoryBucket[]",
+    /** What has raised `sinceMicros`, while that makes the window shorter than `history_ms`. */
+    limitedBy: "HistoryLimit?",
+  },
   /** The part of a report that only the leader of a group sends. */
   LeadReport: {
     descriptor: "ShardDescriptor",
@@ -69,6 +82,8 @@ const records = {
     snapshots: "OpenSnapshots?",
     /** While followers receive a snapshot: the mean of what they have stored. Release 0.7.0 omits it. */
     copiedBytes: "uint?",
+    /** Absent without key history, and from releases up to 0.9.0. */
+    history: "HistoryReport?",
   },
   /** The requests that one replica serves, whether it is the leader or not. */
   LoadReport: {
@@ -263,6 +278,8 @@ export type ShardClocks = TypeOf<Schema, "ShardClocks">;
 export type PeerReport = TypeOf<Schema, "PeerReport">;
 export type SplitHint = TypeOf<Schema, "SplitHint">;
 export type LeadReport = TypeOf<Schema, "LeadReport">;
+export type HistoryBucket = TypeOf<Schema, "HistoryBucket">;
+export type HistoryReport = TypeOf<Schema, "HistoryReport">;
 export type LoadReport = TypeOf<Schema, "LoadReport">;
 export type ShardRates = Omit<LoadReport, "splitHint">;
 export type ReplicaReport = TypeOf<Schema, "ReplicaReport">;
