@@ -5,6 +5,7 @@ import type {
   DiskCondition,
   Frozen,
   GroupId,
+  HistoryReport,
   KeyspaceDescriptor,
   MergeStep,
   NodeId,
@@ -52,6 +53,8 @@ export interface ShardReporter {
   cutsOf?(group: GroupId): readonly { readonly name: string }[] | undefined;
   /** The serial of the history setting that the local replica has applied. */
   historySerialOf?(group: GroupId): number | undefined;
+  /** @param storedBytes - the `versionBytes` of the shard's stats */
+  historyOf?(group: GroupId, storedBytes: number): HistoryReport | undefined;
   /** Finds split keys in the local replica. It reads the shard's data, so call it only for an order. */
   suggestSplit(group: GroupId, request: SplitKeyRequest, done: (result: SplitKeyResult) => void): void;
 }
@@ -78,6 +81,8 @@ export interface ShardOrders {
   split(group: GroupId, split: SplitCommand, done: (outcome: unknown) => void): void;
   /** Proposes one step of a merge to a shard led here. A repeat is a no-op. */
   merge(group: GroupId, step: MergeStep, done: (outcome: unknown) => void): void;
+  /** Proposes a later start of the window of key history to a shard led here. A repeat is a no-op (R119). */
+  shortenHistory?(group: GroupId, sinceMicros: number, done: () => void): void;
   /** Proposes the mark of a check to a shard led here (R106). */
   markScrub?(group: GroupId, check: string, done: () => void): void;
 }

@@ -100,6 +100,7 @@ export {
   tiles,
 } from "./keys/shards.ts";
 export {
+  bodyOfRow,
   contentTypeBytesMax,
   decodeValueRow,
   encodeValueRow,
@@ -232,8 +233,10 @@ export {
 } from "./log/expire.ts";
 export {
   decodeHistoryLimits,
+  decodeShortenHistory,
   decodeTrimVersions,
   encodeHistoryLimits,
+  encodeShortenHistory,
   encodeTrimVersions,
   type HistoryLimits,
   historyLimitsFields,
@@ -241,6 +244,7 @@ export {
   historyMsMax,
   historyMsMin,
   readHistoryLimits,
+  shortenHistoryTag,
   type TrimVersions,
   trimSlicesMax,
   trimVersionsTag,

@@ -305,6 +305,8 @@ export class AssembledNode {
         frozenOf: (group) => this.shards.machineOf(group)?.frozen,
         cutsOf: (group) => this.shards.machineOf(group)?.cuts.all,
         historySerialOf: (group) => this.shards.machineOf(group)?.versions.limits?.serial,
+        historyOf: (group, storedBytes) =>
+          this.shards.machineOf(group)?.versions.report(this.clock.wallMicros(), storedBytes),
         suggestSplit: (group, spec, done) => this.shards.suggestSplit(group, spec, done),
       },
       orders: {
@@ -312,6 +314,7 @@ export class AssembledNode {
         initialRows: (shard) => initialRows(shard),
         split: (group, split, done) => this.shards.split(group, split, done),
         merge: (group, step, done) => this.shards.merge(group, step, done),
+        shortenHistory: (group, sinceMicros, done) => this.shards.shortenHistory(group, sinceMicros, done),
         markScrub: (group, check, done) => this.shards.markScrub(group, check, done),
       },
       routes: {
@@ -328,6 +331,7 @@ export class AssembledNode {
           this.#setDraining(standing.clockBad || standing.membership === "draining");
         },
         onClusterVersion: (clusterVersion) => {
+          this.shards.clusterVersionChanged();
           writeIdentity(this.engine, { ...this.#identity, clusterVersion }, (error) => {
             if (error !== undefined) this.#fatal(error);
           });

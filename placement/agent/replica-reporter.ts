@@ -240,6 +240,7 @@ export class ReplicaReporter {
     const splitHint = this.#hintOf(view.group, descriptor, nowMs);
     const frozen = this.#frozenOf(view, descriptor);
     const historySerial = this.#parts.shards.historySerialOf?.(view.group);
+    const history = this.#parts.shards.historyOf?.(view.group, stats?.versionBytes ?? 0);
     const snapshots = this.#snapshotsOf(view.group);
     const peers = this.#peers(view, descriptor, nowMs);
     const streams = peers.filter(({ state }) => state === "Snapshot").length;
@@ -254,6 +255,7 @@ export class ReplicaReporter {
       ...(splitHint === undefined ? {} : { splitHint }),
       ...(frozen === undefined ? {} : { frozen }),
       ...(historySerial === undefined ? {} : { historySerial }),
+      ...(history === undefined ? {} : { history }),
       ...(stats?.isOneKey === true ? { isOneKey: true } : {}),
       ...(stats?.versionBytes ? { versionBytes: Math.round(stats.versionBytes) } : {}),
       ...(snapshots === undefined ? {} : { snapshots }),

@@ -4,6 +4,7 @@
  */
 import {
   compareBytes,
+  type HistoryReport,
   isSameEpoch,
   type LoadReport,
   noBytes,
@@ -47,6 +48,7 @@ export function stateDiffers(previous: ReplicaReport, now: ReplicaReport): boole
   if (a.rooted !== b.rooted || a.historySerial !== b.historySerial) return true;
   return (
     a.isOneKey !== b.isOneKey ||
+    historyDiffers(a.history, b.history) ||
     hintDiffers(a.splitHint, b.splitHint) ||
     differsEnough(a.bytes, b.bytes, 4_096) ||
     differsEnough(liveBytes(a), liveBytes(b), 4_096) ||
@@ -54,6 +56,16 @@ export function stateDiffers(previous: ReplicaReport, now: ReplicaReport): boole
     (a.keys === 0) !== (b.keys === 0) ||
     b.peers.some((peer, i) => peerDiffers(a.peers[i], peer))
   );
+}
+
+/** The size of the versions in a shard's window. */
+export function keptBytes(history: HistoryReport | undefined): number {
+  return history?.buckets.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0;
+}
+
+function historyDiffers(previous: HistoryReport | undefined, now: HistoryReport | undefined): boolean {
+  if (previous?.sinceMicros !== now?.sinceMicros || previous?.limitedBy !== now?.limitedBy) return true;
+  return differsEnough(keptBytes(previous), keptBytes(now), 4_096);
 }
 
 function trafficDiffers(previous: ReplicaReport, now: ReplicaReport): boolean {

@@ -95,6 +95,11 @@ export function rowWithoutValue(row: Uint8Array): Uint8Array {
   return row.subarray(0, typeAt + (row[typeAt - 1] ?? 0));
 }
 
+/** Returns a view of the row's content type and value, without its revision and lifetime. */
+export function bodyOfRow(row: Uint8Array): Uint8Array {
+  return row.subarray(headBytes(row[0]));
+}
+
 /** The length of the row's value. */
 export function valueBytesOfRow(row: Uint8Array): number {
   const typeAt = headBytes(row[0]) + 1;

@@ -3,6 +3,7 @@ import type { Partition } from "../keys/keys.ts";
 
 export const historyLimitsTag = 77;
 export const trimVersionsTag = 78;
+export const shortenHistoryTag = 81;
 
 /** The bounds of a keyspace's `history_ms`, unless it is 0. */
 export const historyMsMin = 1_000;
@@ -20,8 +21,14 @@ export interface HistoryLimits {
   readonly keepBytes: number;
   /** Tells where the user key starts in an encoded key. */
   readonly partition: Partition;
+  /**
+   * The version of a renewal omits its value, and the versions that precede a merge do not count towards
+   * `keepBytes`. Needs `gates.compactHistory`.
+   */
+  readonly isCompact?: true;
 }
 
+/** `isCompact` is not among them, because it trails the other fields of a command or row. */
 export function historyLimitsFields(limits: HistoryLimits): readonly unknown[] {
   return [limits.serial, limits.keepMs, limits.keepBytes, limits.partition];
 }
@@ -35,14 +42,27 @@ export function readHistoryLimits(f: FieldReader): HistoryLimits {
 }
 
 export function encodeHistoryLimits(limits: HistoryLimits): Uint8Array {
-  return encode([historyLimitsTag, ...historyLimitsFields(limits)]);
+  return encode([historyLimitsTag, ...historyLimitsFields(limits), ...(limits.isCompact ? [true] : [])]);
 }
 
 /** @throws ProtocolError */
 export function decodeHistoryLimits(bytes: Uint8Array): HistoryLimits {
   const f = FieldReader.of(bytes, "history limits");
   f.choice([historyLimitsTag]);
-  return readHistoryLimits(f);
+  const limits = readHistoryLimits(f);
+  return f.optional((r) => r.boolean()) === true ? { ...limits, isCompact: true } : limits;
+}
+
+/** Gives up the versions up to a commit time, for the budget of a disk (R119). */
+export function encodeShortenHistory(sinceMicros: number): Uint8Array {
+  return encode([shortenHistoryTag, sinceMicros]);
+}
+
+/** @throws ProtocolError */
+export function decodeShortenHistory(bytes: Uint8Array): number {
+  const f = FieldReader.of(bytes, "shorten history");
+  f.choice([shortenHistoryTag]);
+  return f.integer();
 }
 
 /** Continues the sweep of a shard's old versions, or raises the start of its window and begins one. */

@@ -15,6 +15,7 @@ import {
   decodePurge,
   decodeScrubMark,
   decodeSettle,
+  decodeShortenHistory,
   decodeSplit,
   decodeTrimVersions,
   decodeWatermark,
@@ -38,6 +39,7 @@ import {
   recallWrite,
   scrubTag,
   settleTag,
+  shortenHistoryTag,
   splitTag,
   stepMinClusterVersion,
   type TrimVersions,
@@ -203,9 +205,21 @@ export const logCommands: readonly LogCommand[] = [
     tag: historyLimitsTag,
     name: "history limits",
     since: gates.commitTimes,
+    sinceOf: (bytes) => (decodeHistoryLimits(bytes).isCompact ? gates.compactHistory : gates.commitTimes),
     read: decodeHistoryLimits,
     apply: (shard, limits: HistoryLimits) => {
       if (shard.frozen === undefined) shard.versions.setLimits(limits, shard.clockMicros);
+      return { clockMicros: shard.clockMicros };
+    },
+  },
+  {
+    tag: shortenHistoryTag,
+    name: "shorten history",
+    since: gates.historyBudget,
+    read: decodeShortenHistory,
+    writtenKeys: () => [],
+    apply: (shard, sinceMicros: number) => {
+      if (shard.frozen === undefined) shard.versions.shorten(Math.min(sinceMicros, shard.clockMicros));
       return { clockMicros: shard.clockMicros };
     },
   },

@@ -8,6 +8,7 @@ import {
   encodeHistoryLimits,
   encodeMergeStep,
   encodePurge,
+  encodeShortenHistory,
   encodeSplit,
   encodeTrimVersions,
   encodeTxn,
@@ -26,13 +27,14 @@ import { type Random, seededRandom, VirtualClock } from "#runtime";
 import { OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { splitBySize } from "../stats/split-keys.ts";
-import { versionsRange } from "../store/owned-rows.ts";
+import { dataRange, versionsRange } from "../store/owned-rows.ts";
 import { absentRow, keyOfSaved, timeOfSaved } from "../store/past-rows.ts";
-import { allRows } from "../store/ranges.ts";
+import { allRows, metered } from "../store/ranges.ts";
 import { initialRows, stateParts, stateRow } from "../store/state-rows.ts";
 import { decodeVersion } from "../store/versions.ts";
 import { bytes, prepareStep, putOp, stepOperation } from "../testing/commit-steps.ts";
 import { testCommand, testDescriptor, writeRows } from "../testing/replica-fixture.ts";
+import { VersionListing } from "../versions/listing.ts";
 import type { CommandResult } from "./command.ts";
 import { encodeEntry } from "./entry.ts";
 import { stateAtTime } from "./read-state.ts";
@@ -94,6 +96,8 @@ class Fixture {
   nowMicros = 10_000_000_000;
   #sequence = 0;
   #serial = 0;
+  /** Whether `setLimits` uses the format of cluster version 10. */
+  isCompact = false;
   #lastGroup = first;
 
   get shards(): ShardStateMachine[] {
@@ -130,7 +134,13 @@ class Fixture {
   }
 
   setLimits(keepMs: number, keepBytes = 2 ** 30, shards = this.shards): void {
-    const command = encodeHistoryLimits({ serial: ++this.#serial, keepMs, keepBytes, partition: "range" });
+    const command = encodeHistoryLimits({
+      serial: ++this.#serial,
+      keepMs,
+      keepBytes,
+      partition: "range",
+      ...(this.isCompact && { isCompact: true }),
+    });
     for (const shard of shards) this.apply(shard, command);
   }
 
@@ -204,6 +214,11 @@ class Fixture {
 
 const keys = ["b", "b\0", "c", "cc", "k", "m", "p", "s"];
 const deleteOp = (key: string): TxnOp => ({ kind: "delete", key: bytes(key) });
+const touchOp = (key: string): TxnOp => ({
+  kind: "touch",
+  key: bytes(key),
+  lifetime: { kind: "for", ms: 30 },
+});
 
 /** Remembers every live row with the commit time of its change, and forgets nothing. */
 class Model {
@@ -217,6 +232,7 @@ class Model {
 
   constructor(random: Random) {
     this.#random = random;
+    this.fixture.isCompact = true;
     this.fixture.setLimits(400, 65_536);
   }
 
@@ -230,7 +246,9 @@ class Model {
     const shard = fixture.shardOf(key);
     const roll = this.#random.below(100);
     let commitMicros = fixture.nowMicros + 1_000;
-    if (roll < 30) fixture.put(key, this.#pick([1, 500, 6_000]));
+    if (roll < 22) fixture.put(key, this.#pick([1, 500, 6_000]));
+    else if (roll < 42) fixture.run(key, [touchOp(key)]);
+    else if (roll < 43) fixture.apply(shard, encodeShortenHistory(fixture.nowMicros - 50_000));
     else if (roll < 60) fixture.run(key, this.#ops(key), this.#pick([emptyTxn.mode, "independent"]));
     else if (roll < 68) commitMicros = this.#twoPhase(key);
     else if (roll < 74) this.#expire(key);
@@ -256,8 +274,9 @@ class Model {
       this.#pick<TxnOp>([
         putOp(each, `${this.#random.below(1_000)}`),
         putOp(each, "ttl", 20),
+        putOp(each, this.#pick(["a", "b"]).repeat(200), 50),
         deleteOp(each),
-        { kind: "touch", key: bytes(each), lifetime: { kind: "for", ms: 30 } },
+        touchOp(each),
       ]),
     );
   }
@@ -510,6 +529,164 @@ describe("key history in a shard (R77)", () => {
         "02ffff4202a05f7dc00000036164610178014202a05f3f4000000030",
         "9a0101cd03e8ce40000000a572616e6765cf00000002540bebd0cf00000002540befb800c290",
         "9301cf00000002540befb82c",
+      ]
+    `);
+  });
+});
+
+describe("compact history (R77)", () => {
+  function compact(keepBytes = 2 ** 30) {
+    const f = new Fixture();
+    f.isCompact = true;
+    f.setLimits(hourMs, keepBytes);
+    return f;
+  }
+
+  it.each([0, 100, 12_000])("a renewal of %i bytes adds at most 200 beyond its key", (size) => {
+    const f = compact();
+    const attribution = { by: "b".repeat(64), action: "a".repeat(64) };
+    const put = { ...putOp("k", "v".repeat(size), 60_000), contentType: "t".repeat(128) };
+    for (const op of [put, touchOp("k"), put, touchOp("k")])
+      f.write("k", { kind: "txn", body: encodeTxn({ ...emptyTxn, then: [op] }, (key) => key), attribution });
+    f.run("k", [put, touchOp("k"), put], "independent");
+    expect(f.versions().map((version) => version.bytes <= 201)).toEqual([true, true, true, true, true]);
+  });
+
+  it("gets, scans and listings return the rows that renewals have replaced", () => {
+    const f = compact();
+    const random = seededRandom(5);
+    const names = ["b", "c", "k"];
+    const states = Array.from({ length: 300 }, () => {
+      const key = names[random.below(3)]!;
+      const other = random.chance(0.2) ? deleteOp(key) : putOp(key, `${random.below(3)}`.repeat(200), 9_000);
+      f.nowMicros += random.chance(0.1) ? 1_000_000 : 0;
+      f.run(key, [random.chance(0.8) ? touchOp(key) : other]);
+      return {
+        micros: f.nowMicros,
+        rows: names.map((name) => f.liveRow(name)).map((row) => row && hexOf(row)),
+      };
+    });
+    expect(f.versions().filter(({ bodyDigest }) => bodyDigest).length).toBeGreaterThan(100);
+    for (const { micros, rows } of states) {
+      expect(names.map((name) => f.rowAt(name, micros))).toEqual(rows);
+      for (const reverse of [false, true]) {
+        const page = stateAtTime(f.node.engine, 1, micros).rows.scan(dataRange(testDescriptor), {
+          limit: 9,
+          reverse,
+        });
+        const found = page.rows.filter((row, at) => at % 2 === 1 && row !== absentRow).map(hexOf);
+        expect(reverse ? found.reverse() : found).toEqual(rows.filter(Boolean));
+      }
+    }
+    for (const order of ["key", "time"]) {
+      const request = {
+        keyspace: 1,
+        from: { key: bytes("b") },
+        end: bytes("l"),
+        limit: 500,
+        order,
+        rows: "both",
+      };
+      const window = { earliestMicros: 0, clockMicros: f.nowMicros, isNearLimit: false };
+      const { versions } = new VersionListing(f.node.engine, request as never, testDescriptor, window).read();
+      expect(versions.length).toBeGreaterThan(50);
+      for (const { key, micros, previous, after } of versions) {
+        const name = Buffer.from(key).toString();
+        expect([previous, after].map((row) => row && hexOf(row))).toEqual([
+          f.rowAt(name, micros - 1),
+          f.rowAt(name, micros),
+        ]);
+      }
+    }
+  });
+
+  it("R13: finds the value of 1,000 renewals with a few reads, and bounds a page of large ones", () => {
+    const f = compact();
+    f.put("k", 300);
+    const [micros, row] = [f.nowMicros, hexOf(f.liveRow("k")!)];
+    for (let i = 0; i < 1_000; i++) f.run("k", [touchOp("k")]);
+    for (let i = 0; i < 50; i++) f.put("k", 300);
+    let reads = 0;
+    const counted = metered(f.node.engine, 0, () => reads++);
+    expect(hexOf(stateAtTime(counted, 1, micros).rows.get("data", dataKey(1, bytes("k")))!)).toBe(row);
+    expect(reads).toBeLessThan(25);
+
+    const names = Array.from({ length: 10 }, (_, i) => `b${i}`);
+    for (const name of names) f.put(name, 400_000);
+    const past = stateAtTime(f.node.engine, 1, f.nowMicros).rows;
+    for (const name of names) f.run(name, [touchOp(name)]);
+    const page = past.scan(dataRange(testDescriptor), { limit: 100 });
+    expect([page.rows.length / 2, page.finished]).toEqual([3, false]);
+  });
+
+  it("a merge drops no version for size, and later writes meet the byte limit again", () => {
+    const f = compact(100_000);
+    f.split("k");
+    for (let i = 0; i < 180; i++) f.put(i % 2 ? "p" : "b", 1_000);
+    f.merge(f.shardOf("p"), f.shardOf("b"));
+    f.other.flush();
+    f.other.load(first);
+    for (let i = 0; i < 50; i++) f.put("b", 1_000);
+    f.trimAll();
+    expect(f.versions()).toHaveLength(230);
+    for (let i = 0; i < 50; i++) f.put("b", 1_000);
+    f.trimAll();
+    expect(f.versionBytes).toBeLessThanOrEqual(75_000);
+    expect(f.shardOf("b").versions.report(f.nowMicros, 1e9)?.limitedBy).toBe("shard_limit");
+    f.expectSameReplicas();
+  });
+
+  it("R119: the budget raises the start, also during a sweep, and never beyond the shard's clock", () => {
+    const f = compact();
+    const shard = f.shardOf("b");
+    const times = Array.from({ length: 600 }, (_, i) => {
+      f.put(`b${i % 7}`, 50);
+      return f.nowMicros;
+    });
+    f.apply(shard, encodeShortenHistory(times[99]!));
+    f.apply(shard, encodeTrimVersions(1));
+    f.apply(shard, encodeShortenHistory(times[299]!));
+    f.apply(shard, encodeShortenHistory(times[0]!));
+    f.other.flush();
+    f.other.load(first);
+    f.trimAll();
+    expect(f.versions()).toHaveLength(300);
+    const bytesOf = (storedBytes: number) =>
+      shard.versions.report(f.nowMicros, storedBytes)!.buckets.reduce((sum, bucket) => sum + bucket.bytes, 0);
+    expect(shard.versions.report(f.nowMicros, 0)).toMatchObject({
+      sinceMicros: times[299],
+      limitedBy: "budget",
+    });
+    expect([bytesOf(1e9), bytesOf(0)]).toEqual([f.versionBytes, 0]);
+    f.apply(shard, encodeShortenHistory(2 * f.nowMicros));
+    f.put("b");
+    f.trimAll();
+    expect(f.versions()).toHaveLength(1);
+    f.expectSameReplicas();
+  });
+
+  it("keeps its bytes, and needs cluster version 10 (R11)", () => {
+    const f = compact();
+    const limits = {
+      serial: 1,
+      keepMs: 1_000,
+      keepBytes: 65_536,
+      partition: "hash",
+      isCompact: true,
+    } as const;
+    const commands = [encodeHistoryLimits(limits), encodeShortenHistory(7)];
+    for (const command of commands)
+      expect(f.shardOf("b").checkClusterVersion(command, 9)).toContain("needs cluster version 10");
+    f.put("b", 200);
+    f.run("b", [touchOp("b")]);
+    const renewal = [...allRows(f.node.engine, versionsRange(testDescriptor))][1]![1];
+    const state = f.node.engine.get("meta", stateRow(first, stateParts.versions))!;
+    expect([...commands, renewal, state].map(hexOf)).toMatchInlineSnapshot(`
+      [
+        "964d01cd03e8ce00010000a468617368c3",
+        "925107",
+        "84ffff4202a05f5e8000000000014202a05f5e800000415f57bddab57fd74cc0b971cf68b8ee",
+        "9f0101ce0036ee80ce40000000a572616e6765cf00000002540be7e8cf00000002540bebd000c290c0c3000000",
       ]
     `);
   });

@@ -1,7 +1,8 @@
 import { metaTags } from "#proto";
 import { versionsRange } from "../store/owned-rows.ts";
-import { absentRow, PastRows, type SavedRows } from "../store/past-rows.ts";
+import { absentRow, keyOfSaved, PastRows, type SavedRows, timeOfSaved } from "../store/past-rows.ts";
 import type { RowSource } from "../store/ranges.ts";
+import { ReplacedRows } from "../store/renewals.ts";
 import { undoRows } from "../store/undo.ts";
 import { decodeVersion } from "../store/versions.ts";
 import type { Cut } from "./cut-table.ts";
@@ -30,7 +31,11 @@ export function stateAtCut(engine: RowSource, keyspace: number, cut: Readonly<Cu
 const versionRows: SavedRows = {
   tag: metaTags.shardVersions,
   range: versionsRange,
-  userRow: (value) => decodeVersion(value).previous ?? absentRow,
+  userRow(value, row, source, keyspace) {
+    const version = decodeVersion(value);
+    if (version.bodyDigest === undefined) return version.previous ?? absentRow;
+    return new ReplacedRows(source, keyspace).of(keyOfSaved(row), timeOfSaved(row), version) ?? absentRow;
+  },
 };
 
 /**

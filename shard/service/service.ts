@@ -4,6 +4,7 @@ import {
   defaultSettings,
   dumpMethods,
   encodeScrubMark,
+  encodeShortenHistory,
   type GroupId,
   hasFeature,
   initialIdempotencyLimits,
@@ -284,6 +285,11 @@ export class ShardService implements StateMachineFactory {
     this.#versionKeeper.setKeyspaces(keyspaces);
   }
 
+  /** Call after the cluster version has risen, which may change the limits of key history. */
+  clusterVersionChanged(): void {
+    this.#versionKeeper.checkAll();
+  }
+
   /** Lets leaders settle the transactions of failed coordinators through the node's router. */
   setResolver(resolver: TxnResolver): void {
     this.locking.settler.resolver = resolver;
@@ -368,6 +374,15 @@ export class ShardService implements StateMachineFactory {
   /** Proposes the mark of a check in a shard that this node leads (R106). `done` runs on failure too. */
   markScrub(group: GroupId, check: string, done: () => void): void {
     this.#proposeMaintenance(group, { ...noopProposal, encode: () => encodeScrubMark(check) }, done);
+  }
+
+  /** Raises the start of the window in a shard that this node leads (R119). `done` runs on failure too. */
+  shortenHistory(group: GroupId, sinceMicros: number, done: () => void): void {
+    this.#proposeMaintenance(
+      group,
+      { ...noopProposal, encode: () => encodeShortenHistory(sinceMicros) },
+      done,
+    );
   }
 
   /** Proposes a command that is void while the shard has parts (R53). New prepares cannot starve it. */

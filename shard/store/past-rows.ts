@@ -14,9 +14,9 @@ import {
   ProtocolError,
   unescapeKey,
 } from "#proto";
-import type { Range, Rows, ScanOptions } from "#storage";
+import { type Range, type Rows, readEach, type ScanOptions } from "#storage";
 import type { KeyRange } from "./owned-rows.ts";
-import type { RowSource } from "./ranges.ts";
+import { metered, type RowSource } from "./ranges.ts";
 
 /** Stands for a key that did not exist. Its TTL ended in 1970, so every read omits it as expired. */
 export const absentRow: Uint8Array = encodeValueRow({
@@ -40,9 +40,10 @@ export interface SavedRows {
   range(keys: KeyRange): Range;
   /**
    * The user row in a saved row's value, or `absentRow`.
+   * @param source - has what the saved row omits
    * @throws ProtocolError
    */
-  userRow(value: Uint8Array): Uint8Array;
+  userRow(value: Uint8Array, row: Uint8Array, source: RowSource, keyspace: number): Uint8Array;
 }
 
 /**
@@ -55,10 +56,15 @@ export class PastRows implements RowSource {
   readonly #saved: SavedRows;
   readonly #keyspace: number;
   readonly #firstMicros: number;
+  /** The engine, for the reads that count towards `readBytesMax`. */
+  readonly #metered: RowSource;
   #readBytes = 0;
 
   constructor(engine: RowSource, saved: SavedRows, keyspace: number, firstMicros: number) {
     this.#engine = engine;
+    this.#metered = metered(engine, chunkCostBytes, (bytes) => {
+      this.#readBytes += bytes;
+    });
     this.#saved = saved;
     this.#keyspace = keyspace;
     this.#firstMicros = firstMicros;
@@ -69,8 +75,9 @@ export class PastRows implements RowSource {
     const key = encodedKeyOf(row);
     const start = savedRow(tag, this.#keyspace, key, this.#firstMicros);
     const end = savedRow(tag, this.#keyspace, key, Number.POSITIVE_INFINITY);
-    const [, saved] = this.#engine.scan({ family: "meta", start, end }, { limit: 1 }).rows;
-    return saved === undefined ? this.#engine.get("data", row) : userRow(saved);
+    const [saved, value] = this.#engine.scan({ family: "meta", start, end }, { limit: 1 }).rows;
+    if (saved === undefined || value === undefined) return this.#engine.get("data", row);
+    return userRow(value, saved, this.#metered, this.#keyspace);
   }
 
   scan(range: Range, options: ScanOptions): Rows {
@@ -86,42 +93,63 @@ export class PastRows implements RowSource {
   /** The earlier rows of those keys that have changed since. */
   #changedRows(all: Bounds, options: ScanOptions): Rows {
     const keyspace = this.#keyspace;
-    const { range, userRow } = this.#saved;
+    const isReverse = options.reverse === true;
     // A key that has changed since usually has an earlier version too.
     const chunk = { ...options, limit: Math.min(2 * options.limit, chunkRows) };
     const rows: Uint8Array[] = [];
     for (let keys = all; ; ) {
-      const { rows: stored, finished } = this.#engine.scan(range({ keyspace, ...keys }), chunk);
-      this.#readBytes += chunkCostBytes;
-      let taken: Uint8Array | undefined;
-      for (let i = 0; i < stored.length; i += 2) {
-        const row = stored[i] as Uint8Array;
-        const value = stored[i + 1] as Uint8Array;
-        this.#readBytes += value.length;
-        if (timeOfSaved(row) < this.#firstMicros) continue;
-        if (taken === undefined || !isSameKey(taken, row))
-          rows.push(dataKey(keyspace, keyOfSaved(row)), userRow(value));
-        else if (options.reverse === true) rows[rows.length - 1] = userRow(value);
-        taken = row;
-      }
-      const last = stored.at(-2);
-      if (finished || last === undefined) return { rows, finished: true };
+      const { rows: stored, finished } = this.#metered.scan(this.#saved.range({ keyspace, ...keys }), chunk);
+      const firsts = this.#firstOfEachKey(stored, isReverse);
       // The chunk may have ended among the rows of its last key, before the one that is needed.
+      const last = finished ? undefined : stored.at(-2);
+      const [lastFirst] = firsts.at(-1) ?? [];
+      const isLastTaken = last !== undefined && lastFirst !== undefined && isSameKey(lastFirst, last);
+      if (isLastTaken && isReverse) firsts.pop();
+      if (!this.#addUserRows(rows, firsts)) return { rows, finished: false };
+      if (last === undefined) return { rows, finished: true };
       const key = keyOfSaved(last);
-      const isTaken = taken !== undefined && isSameKey(taken, last);
-      if (!isTaken || options.reverse === true) {
-        if (isTaken) rows.length -= 2;
+      if (!isLastTaken || isReverse) {
         const row = dataKey(keyspace, key);
         const value = this.get("data", row) ?? absentRow;
         rows.push(row, value);
         this.#readBytes += value.length;
       }
       if (rows.length >= 2 * options.limit || this.#readBytes >= readBytesMax) return { rows, finished };
-      keys = options.reverse === true ? { ...keys, end: key } : { ...keys, start: keyAfter(key) };
+      keys = isReverse ? { ...keys, end: key } : { ...keys, start: keyAfter(key) };
     }
+  }
+
+  /** Of each key in a chunk, the earliest saved row from `firstMicros` on. */
+  #firstOfEachKey(stored: Rows["rows"], isReverse: boolean): Saved[] {
+    const firsts: Saved[] = [];
+    for (let i = 0; i < stored.length; i += 2) {
+      const row = stored[i] as Uint8Array;
+      if (timeOfSaved(row) < this.#firstMicros) continue;
+      const saved = [row, stored[i + 1] as Uint8Array] as const;
+      const [taken] = firsts.at(-1) ?? [];
+      if (taken === undefined || !isSameKey(taken, row)) firsts.push(saved);
+      else if (isReverse) firsts[firsts.length - 1] = saved;
+    }
+    return firsts;
+  }
+
+  /**
+   * Appends the user rows of some saved rows, at least one.
+   * @returns false if it has left some out, because the bodies of renewals took too many reads (R13)
+   */
+  #addUserRows(rows: Uint8Array[], saved: readonly Saved[]): boolean {
+    const keyspace = this.#keyspace;
+    const endBytes = this.#readBytes + readBytesMax;
+    const endLength = rows.length + 2 * saved.length;
+    readEach(saved, ([row, value]) => {
+      if (this.#readBytes >= endBytes) return;
+      rows.push(dataKey(keyspace, keyOfSaved(row)), this.#saved.userRow(value, row, this.#metered, keyspace));
+    });
+    return rows.length === endLength;
   }
 }
 
+type Saved = readonly [row: Uint8Array, value: Uint8Array];
 type Bounds = Omit<KeyRange, "keyspace">;
 
 /** The keys that a scan passes up to and including `last`. */

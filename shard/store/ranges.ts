@@ -7,6 +7,22 @@ export type RowSource = Pick<Engine, "get" | "scan">;
 /** Where a command reads and writes: the turn's batch, or the `NeededRows` of a dry run. */
 export type RowBatch = RowSource & Pick<Batch, "put" | "delete">;
 
+/** Returns a source that reports the bytes of the values that it reads, and `seekBytes` for each scan. */
+export function metered(source: RowSource, seekBytes: number, onRead: (bytes: number) => void): RowSource {
+  return {
+    get(family, row) {
+      const value = source.get(family, row);
+      onRead(value?.length ?? 0);
+      return value;
+    },
+    scan(range, options) {
+      const page = source.scan(range, options);
+      onRead(page.rows.reduce((sum, { length }, at) => (at % 2 === 1 ? sum + length : sum), seekBytes));
+      return page;
+    },
+  };
+}
+
 const pageRows = 1024;
 const pageBytes = 1 << 20;
 

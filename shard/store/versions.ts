@@ -6,16 +6,20 @@
  * ```
  * u8 kind | u16 extent | f64 revision | u8 length, author | u8 length, action | [previous value row]
  * ```
+ * The kind of a renewal has its highest bit set, and a digest replaces the body of its row (`renewals.ts`).
  * @module
  */
 import {
   type Attribution,
+  bodyOfRow,
+  concatBytes,
   type Extent,
   metaTags,
   ProtocolError,
   type VersionKind,
   versionKinds,
 } from "#proto";
+import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import { savedRow } from "./past-rows.ts";
 
@@ -28,8 +32,12 @@ export interface Version extends Attribution {
   readonly revision: number;
   /** The value row that the change replaced; undefined if the key was absent. */
   readonly previous: Uint8Array | undefined;
+  /** Set if `previous` lacks its body, which the change has kept. `ReplacedRows` finds it. */
+  readonly bodyDigest?: Uint8Array | undefined;
 }
 
+export const bodyDigestBytes = 16;
+const digestFlag = 0x80;
 const authorAt = 11;
 
 export function versionRow(keyspace: number, key: Uint8Array, commitMicros: number): Uint8Array {
@@ -55,7 +63,7 @@ export function saveVersion(
 
 /** A purged version says only that the key has existed since this change. */
 export function withoutPrevious(value: Uint8Array): Uint8Array {
-  return encodeVersion({ ...decodeVersion(value), kind: "put", previous: undefined });
+  return encodeVersion({ ...decodeVersion(value), kind: "put", previous: undefined, bodyDigest: undefined });
 }
 
 /**
@@ -79,11 +87,28 @@ export function amendVersion(
   return true;
 }
 
-function encodeVersion({ kind, extent, revision, by, action, previous }: Version): Uint8Array {
+/**
+ * Gives the version of a renewal its body back, before another change under the same commit time replaces it.
+ * @param live - the key's value row
+ * @returns the bytes added
+ */
+export function restoreBody(batch: OverlayBatch, row: Uint8Array, live: Uint8Array): number {
+  const value = batch.get("meta", row);
+  if (value === undefined) return 0;
+  const { bodyDigest, ...version } = decodeVersion(value);
+  if (bodyDigest === undefined) return 0;
+  invariant(version.previous !== undefined, "a renewal has replaced a row (R77)");
+  const restored = encodeVersion({ ...version, previous: concatBytes(version.previous, bodyOfRow(live)) });
+  batch.put("meta", row, restored);
+  return Math.max(0, restored.length - value.length);
+}
+
+function encodeVersion({ kind, extent, revision, by, action, previous, bodyDigest }: Version): Uint8Array {
   const actionAt = authorAt + 1 + by.length;
   const previousAt = actionAt + 1 + action.length;
-  const value = Buffer.allocUnsafe(previousAt + (previous?.length ?? 0));
-  value[0] = 1 + versionKinds.indexOf(kind);
+  const digestAt = previousAt + (previous?.length ?? 0);
+  const value = Buffer.allocUnsafe(digestAt + (bodyDigest?.length ?? 0));
+  value[0] = 1 + versionKinds.indexOf(kind) + (bodyDigest === undefined ? 0 : digestFlag);
   value.writeUInt16BE(extent, 1);
   value.writeDoubleBE(revision, 3);
   value[authorAt] = by.length;
@@ -91,15 +116,19 @@ function encodeVersion({ kind, extent, revision, by, action, previous }: Version
   value[actionAt] = action.length;
   if (action !== "") value.write(action, actionAt + 1, "latin1");
   if (previous !== undefined) value.set(previous, previousAt);
+  if (bodyDigest !== undefined) value.set(bodyDigest, digestAt);
   return value;
 }
 
 /** @throws ProtocolError; `previous` is a view */
 export function decodeVersion(value: Uint8Array): Version {
-  const kind = versionKinds[(value[0] ?? 0) - 1];
+  const kindByte = value[0] ?? 0;
+  const kind = versionKinds[(kindByte & ~digestFlag) - 1];
+  const hasDigest = kindByte >= digestFlag;
+  const digestAt = value.length - (hasDigest ? bodyDigestBytes : 0);
   const actionAt = authorAt + 1 + (value[authorAt] ?? 0);
   const previousAt = actionAt + 1 + (value[actionAt] ?? 0);
-  if (kind === undefined || previousAt > value.length)
+  if (kind === undefined || previousAt > digestAt)
     throw new ProtocolError("version row: unknown kind or too short");
   const head = Buffer.from(value.buffer, value.byteOffset, previousAt);
   return {
@@ -108,6 +137,7 @@ export function decodeVersion(value: Uint8Array): Version {
     revision: head.readDoubleBE(3),
     by: head.toString("latin1", authorAt + 1, actionAt),
     action: head.toString("latin1", actionAt + 1),
-    previous: previousAt === value.length ? undefined : value.subarray(previousAt),
+    previous: previousAt === digestAt ? undefined : value.subarray(previousAt, digestAt),
+    bodyDigest: hasDigest ? value.subarray(digestAt) : undefined,
   };
 }

@@ -7,6 +7,7 @@ import {
   equalBytes,
   extents,
   type GroupId,
+  type HistoryLimits,
   type LeaseId,
   latin1Of,
   markKeepMs,
@@ -18,9 +19,10 @@ import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import type { LoggedCommit } from "./change-log.ts";
 import { hasVersionBetween } from "./latest-change.ts";
+import { hasBodyOf, withoutKeptBody } from "./renewals.ts";
 import { expiryRow, expiryValue, hasEntryBetween, indexedExpiryMs, markOf } from "./ttl-index.ts";
 import { storedExpiryMs } from "./user-rows.ts";
-import { amendVersion, type Version, type VersionKind, versionRow } from "./versions.ts";
+import { amendVersion, restoreBody, type Version, type VersionKind, versionRow } from "./versions.ts";
 
 /** The source of a write set's changes. Only a transaction over several shards has more than attribution. */
 export interface Origin extends Attribution {
@@ -59,6 +61,8 @@ export interface WriteTarget {
   readonly versions: {
     readonly isActive: boolean;
     readonly sinceMicros: number;
+    readonly limits: Pick<HistoryLimits, "isCompact"> | undefined;
+    count(micros: number, bytes: number): void;
     extentOf(keys: readonly Uint8Array[]): Extent;
     save(batch: OverlayBatch, keyspace: number, key: Uint8Array, micros: number, version: Version): void;
   };
@@ -269,16 +273,37 @@ export class WriteSet {
     const { key, revision } = change;
     if (this.#isVoid(change) && !this.#hasEarlierVersion(key)) return;
     const kind = this.#kindOf(change);
-    // The first version under a commit time has the row that earlier times need.
-    const isAmended =
-      this.#savedKeys?.has(latin1Of(key)) === true &&
-      amendVersion(this.#batch, versionRow(this.#keyspace, key, micros), { kind, revision }, () =>
-        this.#hasEarlierVersion(key),
-      );
-    if (isAmended) return;
+    if (this.#savedKeys?.has(latin1Of(key)) === true && this.#amendVersion(change, row, micros)) return;
+    const { versions } = this.#shard;
     const scanned = change.kind === "delete" ? change.row : undefined;
-    const version = { kind, extent, revision, by, action, previous: scanned ?? this.#batch.get("data", row) };
-    this.#shard.versions.save(this.#batch, this.#keyspace, key, micros, version);
+    const whole = { kind, extent, revision, by, action, previous: scanned ?? this.#batch.get("data", row) };
+    const renewed = this.#renewedValue(change);
+    const version = renewed === undefined ? whole : withoutKeptBody(whole, renewed);
+    versions.save(this.#batch, this.#keyspace, key, micros, version);
+  }
+
+  /** The value of a change that may only renew its key: a touch, or a put with a TTL or a lease. */
+  #renewedValue(change: StagedChange): StoredValue | undefined {
+    if (change.kind !== "put" || this.#shard.versions.limits?.isCompact !== true) return undefined;
+    const { stored } = change;
+    const hasEnd = stored.expiresMs !== undefined || stored.lease !== undefined;
+    return hasEnd || this.#kindOf(change) === "touch" ? stored : undefined;
+  }
+
+  /**
+   * The first version under a commit time has the row that earlier times need, so a later change amends it.
+   * @returns false if the key has no such version
+   */
+  #amendVersion(change: StagedChange, row: Uint8Array, micros: number): boolean {
+    const { key, revision } = change;
+    const kind = this.#kindOf(change);
+    const saved = versionRow(this.#keyspace, key, micros);
+    const live = this.#batch.get("data", row);
+    if (live !== undefined && !(change.kind === "put" && hasBodyOf(live, change.stored))) {
+      const addedBytes = restoreBody(this.#batch, saved, live);
+      if (addedBytes > 0) this.#shard.versions.count(micros, addedBytes);
+    }
+    return amendVersion(this.#batch, saved, { kind, revision }, () => this.#hasEarlierVersion(key));
   }
 
   /**

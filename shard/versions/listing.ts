@@ -20,7 +20,8 @@ import {
 import { type Range, type Rows, readEach, type ScanOptions, withReadAhead } from "#storage";
 import { versionsRange } from "../store/owned-rows.ts";
 import { isSameKey, keyOfSaved, timeOfSaved } from "../store/past-rows.ts";
-import { itemsAhead, type RowSource } from "../store/ranges.ts";
+import { itemsAhead, metered, type RowSource } from "../store/ranges.ts";
+import { ReplacedRows } from "../store/renewals.ts";
 import { isBefore, nextSlotStart, readSlotsAhead, spanInSlot } from "../store/slot-spans.ts";
 import { readKey } from "../store/user-rows.ts";
 import { decodeVersion, type Version, versionRow } from "../store/versions.ts";
@@ -56,6 +57,9 @@ export class VersionListing {
   work = 0;
   #scannedRows = 0;
   readonly #engine: RowSource;
+  readonly #replaced: ReplacedRows;
+  /** The work of finding the bodies of renewals. */
+  #searchBytes = 0;
   readonly #request: VersionsRequest;
   readonly #window: Window;
   readonly #isNewestFirst: boolean;
@@ -70,6 +74,10 @@ export class VersionListing {
   /** @param shard - holds the request's first key */
   constructor(engine: RowSource, request: VersionsRequest, shard: ShardDescriptor, window: Window) {
     this.#engine = engine;
+    const searched = metered(engine, cost.seek, (bytes) => {
+      this.#searchBytes += bytes;
+    });
+    this.#replaced = new ReplacedRows(searched, request.keyspace);
     this.#request = request;
     this.#window = window;
     this.#isNewestFirst = request.order === "time";
@@ -93,8 +101,9 @@ export class VersionListing {
       bytes += version.key.length + (version.previous?.length ?? 0) + (version.after?.length ?? 0);
       if (bytes > responseBytesMax && versions.length > 0) break;
       versions.push(version);
+      if (this.#searchBytes >= cost.max) break;
     }
-    this.work += bytes;
+    this.work += bytes + this.#searchBytes;
     const { earliestMicros, isNearLimit } = this.#window;
     const slice = { kind: "versions", versions, earliestMicros, isNearLimit } as const;
     const next = this.#selected[versions.length];
@@ -200,8 +209,8 @@ export class VersionListing {
   #withRows(selected: Selected): ListedVersion<Uint8Array> {
     const { rows } = this.#request;
     const { encoded: key, micros } = selected;
-    const { kind, revision, by, action, extent, previous: replaced } = selected.version;
-    const previous = rows === "both" ? replaced : undefined;
+    const { kind, revision, by, action, extent } = selected.version;
+    const previous = rows === "both" ? this.#replaced.of(key, micros, selected.version) : undefined;
     const hasAfter = rows !== "none" && (kind === "put" || kind === "touch");
     const after = hasAfter ? this.#rowAfter(selected) : undefined;
     return { key, micros, kind, revision, by, action, extent, previous, after };
@@ -212,7 +221,7 @@ export class VersionListing {
     const later = (): Rows =>
       this.#scan(this.#chain(key, micros + 1, Number.POSITIVE_INFINITY), { limit: 1 });
     const next = known === "unknown" ? (later().rows[1] ?? "none") : known;
-    if (next !== "none") return decodeVersion(next).previous;
+    if (next !== "none") return this.#replaced.of(key, micros, decodeVersion(next));
     return readKey(this.#engine, this.#request.keyspace, key, 0).row;
   }
 

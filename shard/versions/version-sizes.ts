@@ -1,9 +1,11 @@
-import { FieldReader } from "#proto";
+import { FieldReader, type HistoryBucket } from "#proto";
 import { RecordWindow } from "../dedup/idempotency/window.ts";
 
 /** The open bucket closes at this share of all bytes, which is the resolution of a cutoff. */
 const bucketShare = 1 / 32;
 const bucketBytesMin = 2_048;
+/** A summary joins buckets up to this share of all bytes, so it has at most 16. */
+const summaryShare = 1 / 8;
 
 /** Pairs of a commit time and the bytes of the versions up to it, after those of the previous pair. */
 export type Buckets = readonly number[];
@@ -12,6 +14,34 @@ function bytesOf(buckets: Buckets): number {
   let bytes = 0;
   for (let at = 1; at < buckets.length; at += 2) bytes += buckets[at] as number;
   return bytes;
+}
+
+/** The bytes of the buckets that may have a version up to a commit time. */
+export function bytesUpTo(buckets: Buckets, micros: number): number {
+  const last = buckets.findIndex((value, at) => at % 2 === 0 && value >= micros);
+  return bytesOf(last < 0 ? buckets : buckets.slice(0, last + 2));
+}
+
+/**
+ * Combines the buckets after a commit time into a few of similar size.
+ * @param buckets - in any order
+ * @param bytesMax - a larger total is scaled down to this
+ */
+export function summaryOf(buckets: Buckets, sinceMicros: number, bytesMax: number): HistoryBucket[] {
+  const kept: HistoryBucket[] = [];
+  for (let at = 0; at < buckets.length; at += 2) {
+    const bucket = { untilMicros: buckets[at] as number, bytes: buckets[at + 1] as number };
+    if (bucket.untilMicros > sinceMicros && bucket.bytes > 0) kept.push(bucket);
+  }
+  const totalBytes = kept.reduce((sum, { bytes }) => sum + bytes, 0);
+  const summary: HistoryBucket[] = [];
+  for (const { untilMicros, bytes } of kept.sort((a, b) => a.untilMicros - b.untilMicros)) {
+    const joinedBytes = (summary.at(-1)?.bytes ?? Number.POSITIVE_INFINITY) + bytes;
+    if (joinedBytes > totalBytes * summaryShare) summary.push({ untilMicros, bytes });
+    else summary[summary.length - 1] = { untilMicros, bytes: joinedBytes };
+  }
+  const scale = Math.min(1, bytesMax / totalBytes);
+  return summary.map(({ untilMicros, bytes }) => ({ untilMicros, bytes: Math.round(bytes * scale) }));
 }
 
 /** @throws ProtocolError */

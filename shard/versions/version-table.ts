@@ -4,11 +4,13 @@ import {
   extentOf,
   type GroupId,
   type HistoryLimits,
+  type HistoryReport,
   historyLimitsFields,
   noBytes,
   readHistoryLimits,
   slotBytes,
 } from "#proto";
+import { invariant } from "#runtime";
 import type { Engine, OverlayBatch } from "#storage";
 import type { NeededRows } from "../store/needed-rows.ts";
 import type { KeyRange } from "../store/owned-rows.ts";
@@ -20,9 +22,9 @@ import {
   stateParts,
   stateRow,
 } from "../store/state-rows.ts";
-import { sweepVersions } from "../store/version-sweep.ts";
+import { prefetchSweep, sweepVersions } from "../store/version-sweep.ts";
 import { saveVersion, type Version } from "../store/versions.ts";
-import { type Buckets, readBuckets, VersionSizes } from "./version-sizes.ts";
+import { type Buckets, bytesUpTo, readBuckets, summaryOf, VersionSizes } from "./version-sizes.ts";
 
 /**
  * A sweep reads all versions of the shard, so it waits until it can delete this share of them: by age, of the
@@ -30,6 +32,7 @@ import { type Buckets, readBuckets, VersionSizes } from "./version-sizes.ts";
  */
 const sweepShare = 1 / 4;
 const never = Number.POSITIVE_INFINITY;
+const noneMerged = { untilMicros: 0, bytes: 0 };
 
 /** One pass over the shard's versions, which deletes the old ones and counts the others. */
 interface Sweep {
@@ -65,6 +68,10 @@ export class VersionTable {
   #isOverestimated = false;
   /** The byte limit raised the start to this time. */
   #limitedMicros = 0;
+  /** The budget of a disk raised the start to this time (R119). */
+  #shortenedMicros = 0;
+  /** The versions that precede the latest merge. They do not count towards the byte limit. */
+  #merged = noneMerged;
   #sweep: Sweep | undefined;
   /** The rows that the next checkpoint writes. */
   #dirty: "none" | "open bucket" | "all" = "none";
@@ -91,19 +98,38 @@ export class VersionTable {
     return this.isActive ? Math.max(this.#sinceMicros, nowMicros - this.#keepMicros) : never;
   }
 
-  /** Whether the window is shorter than the keyspace asks for because of the byte limit. */
+  /** Whether the window is shorter than the keyspace asks for, because of the byte limit or the budget. */
   isLimitedByBytes(nowMicros: number): boolean {
-    return this.isActive && this.#limitedMicros > nowMicros - this.#keepMicros;
+    return (
+      this.isActive && Math.max(this.#limitedMicros, this.#shortenedMicros) > nowMicros - this.#keepMicros
+    );
   }
 
-  /** Whether saving as much again as it has would shorten the window, or the byte limit already has. */
+  /**
+   * Describes the window for placement. Its size is the lower of two independent measures (R119).
+   * @param storedBytes - the store's estimate of the version rows
+   */
+  report(nowMicros: number, storedBytes: number): HistoryReport | undefined {
+    if (!this.isActive) return undefined;
+    const sinceMicros = this.#sinceMicros;
+    const buckets = summaryOf(this.#allBuckets, sinceMicros, storedBytes);
+    if (!this.isLimitedByBytes(nowMicros)) return { sinceMicros, buckets };
+    const limitedBy = this.#shortenedMicros > this.#limitedMicros ? "budget" : "shard_limit";
+    return { sinceMicros, buckets, limitedBy };
+  }
+
+  get #allBuckets(): Buckets {
+    return [...(this.#sweep?.estimated ?? []), ...this.#sizes.closed, ...this.#sizes.open];
+  }
+
+  /** Whether saving as much again as it has would shorten the window, or it is shortened already. */
   isNearLimit(nowMicros: number): boolean {
-    return this.isLimitedByBytes(nowMicros) || 2 * this.#sizes.bytes > (this.#limits?.keepBytes ?? never);
+    return this.isLimitedByBytes(nowMicros) || 2 * this.#countedBytes > (this.#limits?.keepBytes ?? never);
   }
 
   /** The wall clock from which `trim` has work; infinite in a shard without versions. */
   get trimDueMicros(): number {
-    if (this.#sweep !== undefined || this.#oldestMicros === 0) return 0;
+    if (this.#sweep !== undefined || this.#oldestMicros <= this.#shortenedMicros) return 0;
     if (this.#oldestMicros === never) return never;
     if (!this.isActive || this.#isOverLimit) return 0;
     return this.#oldestMicros + Math.ceil(this.#keepMicros * (1 + sweepShare));
@@ -117,8 +143,13 @@ export class VersionTable {
     return (this.#limits?.keepMs ?? 0) * 1_000;
   }
 
+  /** The bytes that count towards the byte limit. */
+  get #countedBytes(): number {
+    return this.#sizes.bytes - this.#merged.bytes;
+  }
+
   get #isOverLimit(): boolean {
-    return this.#sizes.bytes > (this.#limits?.keepBytes ?? never) && this.#sizes.canShrink;
+    return this.#countedBytes > (this.#limits?.keepBytes ?? never) && this.#sizes.canShrink;
   }
 
   /** False only if the shard has no version row. */
@@ -141,6 +172,13 @@ export class VersionTable {
     this.#changed();
   }
 
+  /** Gives up the times before `micros` for the budget, which makes a sweep due (R119). */
+  shorten(micros: number): void {
+    if (!this.isActive || micros <= this.#sinceMicros) return;
+    this.#shortenedMicros = micros;
+    this.raiseStart(micros);
+  }
+
   /** The extent of a commit that writes these encoded keys, and no others. */
   extentOf(keys: readonly Uint8Array[]): Extent {
     return extentOf(keys, this.#limits?.partition === "hash" ? slotBytes : 0);
@@ -148,8 +186,12 @@ export class VersionTable {
 
   /** Saves the row that a change is about to replace. */
   save(batch: OverlayBatch, keyspace: number, key: Uint8Array, micros: number, version: Version): void {
-    const bytes = saveVersion(batch, keyspace, key, micros, version);
     this.saved.rows += 1;
+    this.count(micros, saveVersion(batch, keyspace, key, micros, version));
+  }
+
+  /** Counts bytes that were stored under a commit time. */
+  count(micros: number, bytes: number): void {
     this.saved.bytes += bytes;
     if (this.#sizes.add(micros, bytes) || micros < this.#oldestMicros) {
       this.#oldestMicros = Math.min(this.#oldestMicros, micros);
@@ -164,6 +206,7 @@ export class VersionTable {
   trim(batch: OverlayBatch, shard: KeyRange, slices: number, wallMicros: number): void {
     if (wallMicros < this.trimDueMicros) return;
     const sweep = this.#sweep ?? this.#beginSweep(wallMicros);
+    invariant(this.#shortenedMicros <= this.#sinceMicros, "a sweep deletes all that the budget has given up");
     const { counted } = sweep;
     const next = sweepVersions(batch, shard, { from: sweep.from, slices }, (micros, bytes) => {
       if (micros <= this.#sinceMicros) return false;
@@ -178,10 +221,13 @@ export class VersionTable {
     if (next !== undefined) return;
     this.#sizes.include(counted);
     this.#isOverestimated = false;
+    const { untilMicros, bytes } = this.#merged;
+    const left = { untilMicros, bytes: Math.min(bytes, bytesUpTo(counted, untilMicros)) };
+    this.#merged = untilMicros > this.#sinceMicros ? left : noneMerged;
   }
 
   prefetchTrim(rows: NeededRows, shard: KeyRange, slices: number): void {
-    sweepVersions(rows, shard, { from: this.#sweep?.from ?? noBytes, slices }, () => true);
+    prefetchSweep(rows, shard, { from: this.#sweep?.from ?? noBytes, slices });
   }
 
   /** The start rises in the entry that begins the sweep, and so before any version is deleted (R77). */
@@ -238,8 +284,10 @@ export class VersionTable {
     if ((other?.serial ?? -1) > (own?.serial ?? -1)) this.#limits = other;
     this.#oldestMicros = source.#sweep === undefined ? Math.min(this.#oldestMicros, source.#oldestMicros) : 0;
     if (this.#sweep !== undefined || !areBothActive) this.#requestSweep();
-    const { closed, open } = source.#sizes;
-    this.#sizes.include([...(source.#sweep?.estimated ?? []), ...closed, ...open]);
+    this.#sizes.include(source.#allBuckets);
+    if (own?.isCompact || other?.isCompact)
+      this.#merged = { untilMicros: clockMicros, bytes: this.#sizes.bytes };
+    this.#shortenedMicros = Math.max(this.#shortenedMicros, source.#shortenedMicros);
     this.#isOverestimated ||= source.#isOverestimated;
     this.#limitedMicros = Math.max(this.#limitedMicros, source.#limitedMicros);
     this.#changed();
@@ -270,6 +318,9 @@ export class VersionTable {
       estimated: readBuckets(r),
       counted: readBuckets(r),
     }));
+    if (f?.optional((r) => r.boolean()) && this.#limits) this.#limits = { ...this.#limits, isCompact: true };
+    this.#shortenedMicros = f?.optional((r) => r.integer()) ?? 0;
+    this.#merged = f?.optional((r) => ({ untilMicros: r.integer(), bytes: r.integer() })) ?? noneMerged;
     this.#changed();
     this.#dirty = "none";
     this.onChange();
@@ -282,7 +333,10 @@ export class VersionTable {
 
   #encodeState(): Uint8Array | undefined {
     if (this.#limits === undefined) return undefined;
-    const sweep = this.#sweep;
+    const sweep = this.#sweep && [this.#sweep.from, this.#sweep.estimated, this.#sweep.counted];
+    const { untilMicros, bytes } = this.#merged;
+    // Below cluster version 10 these are unset, and all builds must write the same row (R38).
+    const later = [this.#limits.isCompact === true, this.#shortenedMicros, untilMicros, bytes];
     return encode([
       stateFormat,
       ...historyLimitsFields(this.#limits),
@@ -291,7 +345,7 @@ export class VersionTable {
       this.#limitedMicros,
       this.#isOverestimated,
       this.#sizes.closed,
-      ...(sweep === undefined ? [] : [sweep.from, sweep.estimated, sweep.counted]),
+      ...(later.some(Boolean) ? [...(sweep ?? [null]), ...later] : (sweep ?? [])),
     ]);
   }
 

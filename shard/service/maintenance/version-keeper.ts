@@ -59,21 +59,21 @@ export class VersionKeeper {
       commandFor: (machine) => this.#trimCommand(machine),
       onIdle: (group) => this.check(group),
     });
-    this.#checkTimer = new EarliestTimer(context.clock, () => this.#checkAll());
+    this.#checkTimer = new EarliestTimer(context.clock, () => this.checkAll());
   }
 
   setKeyspaces(keyspaces: readonly KeyspaceDescriptor[]): void {
     const before = this.#keyspaces;
     this.#keyspaces = new Map(keyspaces.map((keyspace) => [keyspace.id, keyspace]));
     if (keyspaces.some((keyspace) => serialOf(keyspace) !== serialOf(before.get(keyspace.id))))
-      this.#checkAll();
+      this.checkAll();
   }
 
   /** @param bytes - undefined until the node has received the settings */
   setKeepBytes(bytes: number | undefined): void {
     if (bytes === this.#keepBytes) return;
     this.#keepBytes = bytes;
-    this.#checkAll();
+    this.checkAll();
   }
 
   /** Call after a shard's leader or its `VersionTable` has changed. It proposes nothing in this turn. */
@@ -100,7 +100,7 @@ export class VersionKeeper {
     this.#checkTimer.close();
   }
 
-  #checkAll(): void {
+  checkAll(): void {
     for (const group of this.#shards.led()) this.check(group);
   }
 
@@ -139,10 +139,19 @@ export class VersionKeeper {
     const keepBytes = this.#keepBytes;
     if (keyspace === undefined || keepBytes === undefined) return undefined;
     const { history, partition } = keyspace;
-    const wanted = { serial: serialOf(keyspace), keepMs: history?.keepMs ?? 0, keepBytes, partition };
+    const isCompact = limits?.isCompact === true || hasFeature(this.#time.clusterVersion(), "compactHistory");
+    const keepMs = history?.keepMs ?? 0;
+    const wanted = {
+      serial: serialOf(keyspace),
+      keepMs,
+      keepBytes,
+      partition,
+      ...(isCompact && { isCompact }),
+    };
     if (limits === undefined) return history && wanted;
     if (wanted.serial !== limits.serial) return wanted.serial > limits.serial ? wanted : undefined;
-    return wanted.keepMs > 0 && keepBytes !== limits.keepBytes ? wanted : undefined;
+    const differs = keepBytes !== limits.keepBytes || wanted.isCompact !== limits.isCompact;
+    return keepMs > 0 && differs ? wanted : undefined;
   }
 }
 
