@@ -12,3 +12,4 @@ export { noCalls, type Plan, planRun } from "./plan.ts";
 export { describeFailure } from "./report.ts";
 export { runSeed } from "./run.ts";
 export { planStoreRun } from "./store-plan.ts";
+export { ApplicationLoad } from "./workload/application-load.ts";
