@@ -138,7 +138,6 @@ export {
   commandCondition,
   commandDeadline,
   commandFingerprint,
-  commandGrows,
   commandId,
   commandKey,
   commandKeyspace,

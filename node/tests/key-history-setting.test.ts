@@ -101,11 +101,11 @@ describe("the key history of a keyspace (R77)", () => {
     expect(starts()).toEqual(before);
   });
 
-  it("R36: accepts a delete, a purge and a shorter history on a full disk", () => {
+  it("R36: accepts a small delete, a purge and a shorter history on a low disk", () => {
     const cluster = new TestCluster(["n1"], { ...spec, shards: 1, replicas: 1, historyMs: hourMs });
     for (const key of ["a", "b"]) cluster.put(key);
     const { engine, router } = cluster.any;
-    vi.spyOn(engine, "diskSpace").mockReturnValue({ freeBytes: 2 ** 20, totalBytes: 2 ** 30 });
+    vi.spyOn(engine, "diskSpace").mockReturnValue({ freeBytes: 2 ** 25, totalBytes: 2 ** 30 });
     cluster.clock.advance(5_000);
     expect(cluster.put("c")).toMatchObject({ code: "storage_full" });
     const [key, target] = [Buffer.from("a"), { keyspace: "default", timeoutMs: 5_000 }];

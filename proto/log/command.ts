@@ -11,7 +11,7 @@ import { type Condition, conditionRevisionsMax } from "./condition.ts";
 import { decodeDeleteSlice, deleteSliceKey } from "./delete-slice.ts";
 import { type Fingerprint, fingerprintOf, idempotencyKeyBytesMax, isCommandId } from "./idempotency.ts";
 import { type Attribution, isAttributionText, noAttribution } from "./provenance.ts";
-import { addsData, decodeTxn, type Txn, type TxnOp } from "./txn.ts";
+import { decodeTxn, type Txn, type TxnOp } from "./txn.ts";
 
 /**
  * Identifies a write for deduplication (R23): the router's session, the write's sequence number, and
@@ -267,8 +267,6 @@ export const commandValueBytes = (bytes: Uint8Array): number => {
   if (isPut(bytes)) return bytes.length - textEnd(bytes, bodyAt(bytes));
   return Math.max(0, ...txnOps(bytes).map((op) => ("value" in op ? op.value.length : 0)));
 };
-/** Whether the command may increase the disk usage. */
-export const commandGrows = (bytes: Uint8Array): boolean => isPut(bytes) || txnOps(bytes).some(addsData);
 
 /** A transaction or a commit step, with its decoded body. */
 export type DecodedWrite =

@@ -3,7 +3,6 @@ import { expect, it } from "vitest";
 import { encode, ProtocolError } from "../codec/msgpack.ts";
 import {
   checkCommand,
-  commandGrows,
   commandId,
   commandTxn,
   commandValueBytes,
@@ -13,6 +12,7 @@ import {
 import { batchIdempotencyKey, isIdempotencyKey } from "./idempotency.ts";
 import { decodeCommand } from "./shard-command.ts";
 import {
+  addsData,
   carriedBytes,
   comparedDelete,
   decodeTxn,
@@ -176,17 +176,19 @@ it("R12: a command that passes validation can be decoded; any other throws only 
         expect(error).toBeInstanceOf(ProtocolError);
         return;
       }
-      expect(() => [commandValueBytes(broken), commandGrows(broken)]).not.toThrow();
+      expect(() => commandValueBytes(broken)).not.toThrow();
     }),
   );
 });
 
-it("a compared delete passes a full disk, unlike a put, and its compared value counts as its size", () => {
+it("a compared delete adds no data, unlike a put, and its compared value counts as its size", () => {
   const key = Uint8Array.of(1);
   const op = comparedDelete(key, { value: new Uint8Array(9), equal: true });
-  const grows = (one: TxnOp): boolean =>
-    commandGrows(encodeCommand(commandOf(encodeTxn({ ...emptyTxn, then: [one] }, same), key)));
-  expect([grows(op), grows({ ...op, lifetime: undefined }), carriedBytes(op)]).toEqual([false, true, 9]);
+  expect([addsData(op), addsData({ ...op, lifetime: undefined }), carriedBytes(op)]).toEqual([
+    false,
+    true,
+    9,
+  ]);
 });
 
 it.each([

@@ -159,10 +159,12 @@ export interface ChildInit extends Omit<ReplicaInit, "replica"> {
 }
 
 /**
- * Whether a group has the disk space to accept writes that grow its data (R36). `elsewhere` means that the
- * leader's disk is full and another replica is about to take over.
+ * The disk space that a group has for writes (R36).
+ * - `elsewhere`: the leader's disk is short of space, and another replica is about to take over.
+ * - `low`: the leader's disk is low on space, and no replica can take over.
+ * - `none`: the leader, or a replica that the quorum needs, has only its reserve left.
  */
-export type GroupSpaceStatus = "enough" | "elsewhere" | "none";
+export type GroupSpaceStatus = "enough" | "elsewhere" | "low" | "none";
 
 /** The host's interface to the state machines and services of a node. */
 export interface GroupHost {

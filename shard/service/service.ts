@@ -75,6 +75,7 @@ import {
   type Undecided,
   watermarkProposal,
 } from "./replicas/proposer.ts";
+import { DiskGuard } from "./writes/disk-guard.ts";
 import { PurgeHandler } from "./writes/purge-handler.ts";
 import type { GateRoutes } from "./writes/standby-gate.ts";
 import { type ShardSettings, type WriteGate, WriteHandler } from "./writes/write-handler.ts";
@@ -119,6 +120,7 @@ export class ShardService implements StateMachineFactory {
   readonly #versionKeeper: VersionKeeper;
   #settings: ShardSettings;
   #proposer: Proposer | undefined;
+  #diskGuard: DiskGuard | undefined;
   #changes: ChangesHandler | undefined;
   #lapsedChunks: LapsedChunks | undefined;
   #dumps: DumpHandler | undefined;
@@ -133,7 +135,11 @@ export class ShardService implements StateMachineFactory {
     this.#settings = options.settings;
     const { engine, clock, commands } = options;
     const expiryLog: ExpiryLog = {
-      expire: (group, command, done) => this.#proposeExpiry(group, expireProposal(command), done),
+      expire: (group, command, done) => {
+        const machine = this.machineOf(group);
+        if (machine !== undefined && this.#diskGuard?.admitExpiry(machine) === false) done(undefined);
+        else this.#proposeExpiry(group, expireProposal(command), done);
+      },
       watermark: (group, command, done) => this.#proposeExpiry(group, watermarkProposal(command), done),
     };
     this.#expiry = new ExpirySweeper(engine, clock, expiryLog, upcomingBytes(engine.caches));
@@ -180,6 +186,7 @@ export class ShardService implements StateMachineFactory {
     const { rpc, engine, clock, clusterVersion } = this.#options;
     const proposer = new Proposer(host, this.#shards, clusterVersion);
     this.#proposer = proposer;
+    this.#diskGuard = new DiskGuard(host, engine, clock);
     const gate: WriteGate = {
       settings: () => this.#settings,
       closedReason: (shard) => this.#closedReason(shard),
@@ -190,6 +197,7 @@ export class ShardService implements StateMachineFactory {
       },
       routes: this.#options.routes,
       pauses: this.pauses,
+      disk: this.#diskGuard,
     };
     const writes = new WriteHandler(host, this.#shards, gate, clock, this.locking);
     const readThrottle = new ReadThrottle(clock);

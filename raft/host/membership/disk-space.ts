@@ -38,9 +38,11 @@ export class GroupDiskSpace {
   /** The space status of a group that this node leads. Takes constant time while no disk is full. */
   statusOf(group: Group): GroupSpaceStatus {
     const { ailment } = this.#health;
-    if (ailment === "low_space" || ailment === "no_space")
-      return this.#transfers.hasSuccessor(group) ? "elsewhere" : "none";
-    return this.#liveness.anyWithoutSpace && !this.#hasQuorumWithSpace(group) ? "none" : "enough";
+    const isShort = ailment === "low_space" || ailment === "no_space";
+    if (isShort && this.#transfers.hasSuccessor(group)) return "elsewhere";
+    const lacksQuorum = this.#liveness.anyWithoutSpace && !this.#hasQuorumWithSpace(group);
+    if (ailment === "no_space" || lacksQuorum) return "none";
+    return isShort ? "low" : "enough";
   }
 
   get pacedGroups(): number {

@@ -42,6 +42,8 @@ export function codesOf(
   const changesKeyspaces = path.startsWith("/v1/admin/keyspaces") && method !== "PATCH";
   if (!reads && (changesKeys || changesKeyspaces)) add("standby");
   if (changesKeys && codes.includes("storage_full") && !path.startsWith("/v1/leases")) add("keyspace_full");
+  // Deletes and renewals can need space too (R36).
+  if (changesKeys && (method === "DELETE" || path.endsWith("/renew"))) add("storage_full");
   if (path.endsWith("/batch")) add("keyspace_full");
   if ((kind === "key" || kind === "data") && !/^\/v1\/(admin|multiplex)/.test(path)) add("rate_limited");
   if (query.includes("snapshot")) add("snapshot_gone");

@@ -66,7 +66,7 @@ export const errorTexts: Readonly<Record<Code, string>> = {
   timeout:
     "No response arrived before the deadline (`?timeout=`). A write may have been applied, or may still be applied. A data write or cluster change that had an `Idempotency-Key` is safe to repeat with the same key. Otherwise read the key first, or make the write conditional.",
   storage_full:
-    "Too few replicas of the shard have free disk space to form a quorum. Writes that add data are rejected; reads and deletes still work. Free up space or add a node.",
+    "Too few replicas of the shard have free disk space to form a quorum. Writes that add data are rejected, including deletes and renewals that key history or an open snapshot would copy. Reads still work. Add space or a node, delete keys with `kvorum del --prefix PREFIX --purge`, or shorten the history.",
   keyspace_full:
     "The keyspace has reached its `max_bytes`. Writes that add data are rejected; reads and deletes still work. Locks, and transactions that also delete a key, work until a reserve above the limit is used up. Delete keys, or raise the limit with `kvorum keyspaces set NAME --max-bytes SIZE`.",
 };

@@ -2,7 +2,6 @@ import {
   appendWriteResponse,
   checkCommand,
   commandDeadline,
-  commandGrows,
   commandId,
   commandKey,
   commandKeyspace,
@@ -38,6 +37,7 @@ import type { WritePauses } from "../cuts/write-pauses.ts";
 import type { LocalShard, LocalShards } from "../replicas/local-shards.ts";
 import { notLeader } from "../replicas/not-leader.ts";
 import { type Hold, WriteAdmission } from "./admission.ts";
+import type { DiskGuard } from "./disk-guard.ts";
 import { RejectedWrites } from "./rejected-writes.ts";
 import { closureReason, type GateRoutes, isForeignWrite } from "./standby-gate.ts";
 import { type Waits, WriteTiming } from "./write-timing.ts";
@@ -82,6 +82,7 @@ export interface WriteGate {
   beforeWrite(group: GroupId): void;
   readonly routes: GateRoutes | undefined;
   readonly pauses: Pick<WritePauses, "queueOf">;
+  readonly disk: Pick<DiskGuard, "checkWrite">;
 }
 
 /** A write request and the destination of its response. */
@@ -298,21 +299,8 @@ export class WriteHandler {
     return (
       this.#checkClusterState(command, isRebuild) ??
       this.#checkNodeLimits(command, descriptor) ??
-      this.#checkDiskSpace(command, machine)
+      this.#gate.disk.checkWrite(machine, command)
     );
-  }
-
-  /** Rejects a write that needs space on a full disk (R36). An idempotent replay needs none. */
-  #checkDiskSpace(command: Uint8Array, machine: ShardStateMachine): WriteResult | undefined {
-    const space = this.#host.spaceStatus(machine.group);
-    if (space === "enough" || !commandGrows(command) || machine.hasIdempotencyRecord(command))
-      return undefined;
-    return space === "none"
-      ? { kind: "storage_full" }
-      : {
-          kind: "not_now",
-          detail: "this node's disk is nearly full; leadership is moving to another replica",
-        };
   }
 
   #checkClusterState(command: Uint8Array, isRebuild: boolean): WriteResult | undefined {

@@ -41,6 +41,11 @@ export const lastAttemptMs = 50;
 /** Shards keep the record of an unacknowledged write for at least this long past its deadline (R23). */
 const recordRetentionMicros = 600_000_000;
 
+const storageFullText =
+  "the disks of the shard are nearly full; add space, or delete keys. Key history and open snapshots keep " +
+  "deleted values, so use kvorum del --prefix PREFIX --purge, shorten the history with kvorum keyspaces set " +
+  "NAME --history DURATION, or close snapshots with kvorum snapshots rm ID";
+
 /** The results that do not show that the shard has a leader that serves the key. */
 const leaderlessKinds: ReadonlySet<WriteResult["kind"]> = new Set([
   "not_leader",
@@ -289,7 +294,7 @@ export class WriteCall extends Call {
         this.#onLocked(attempt, result.holder);
         return;
       case "storage_full":
-        this.#fail("storage_full", "the disk of the shard's leader is nearly full", attempt);
+        this.#fail("storage_full", storageFullText, attempt);
         return;
       case "standby":
         cache.refresh();
