@@ -91,6 +91,8 @@ export interface Capacity {
   readonly diskFreeBytes: number;
   readonly diskTotalBytes: number;
   readonly diskMarginBytes?: number;
+  readonly diskId?: string;
+  readonly garbageBytes?: number;
   /** The size of this node's data. */
   readonly bytes: number;
   readonly fsyncP99Ms: number;

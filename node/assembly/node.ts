@@ -349,12 +349,14 @@ export class AssembledNode {
   }
 
   #capacity(): ReturnType<PlacementDependencies["capacity"]> {
-    const { freeBytes, totalBytes, marginBytes } = this.engine.diskSpace();
+    const { freeBytes, totalBytes, marginBytes, diskId } = this.engine.diskSpace();
     const { row, block } = this.engine.caches.usage();
     return {
       diskFreeBytes: freeBytes,
       diskTotalBytes: totalBytes,
       ...(marginBytes === undefined ? {} : { diskMarginBytes: marginBytes }),
+      ...(diskId === undefined ? {} : { diskId }),
+      garbageBytes: Math.round(this.engine.maintenance.reclamation().garbageBytes),
       bytes: this.#storedBytes(),
       fsyncP99Ms: this.engine.syncP99Ms,
       ailment: this.host.ailment,

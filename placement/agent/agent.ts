@@ -363,6 +363,15 @@ export class Agent {
           this.#reportFreeze(group, 0);
         });
         return;
+      case "shorten": {
+        const { group, sinceMicros } = order;
+        this.#parts.orders.shortenHistory?.(group, sinceMicros, () => {
+          this.#parts.logger.info({ group, sinceMicros }, "proposed to shorten key history for its budget");
+          this.#reporter.touch(group);
+          this.reportSoon();
+        });
+        return;
+      }
       default: {
         // The order names one replica. It must not destroy a newer replica of the same group.
         if (host.view(order.group)?.replica !== order.replicaId) return;

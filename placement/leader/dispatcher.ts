@@ -55,6 +55,8 @@ function orderKey(node: NodeId, order: Order): string {
       return `${node} merge ${order.group} ${order.step.kind} ${order.step.operation}`;
     case "split":
       return `${node} split ${order.group} ${order.split.expected.version} ${order.split.expected.confVersion}`;
+    case "shorten":
+      return `${node} shorten ${order.group} ${order.sinceMicros}`;
     default:
       return `${node} destroy ${order.group} ${order.replicaId}`;
   }

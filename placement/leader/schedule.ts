@@ -10,6 +10,7 @@ import { raiseClusterVersion, recordEpochs, recordNodes } from "../checkers/repo
 import { recordFullKeyspaces } from "../checkers/size-limits.ts";
 import { checkSplits, recordSplits } from "../checkers/splits.ts";
 import { checkTemperatures } from "../checkers/temperatures.ts";
+import { recordLiveSizes } from "../history/deletions.ts";
 import type { Checker, Model } from "../model/model.ts";
 import type { Steps } from "../model/steps.ts";
 import { recordMerges } from "../operators/merge.ts";
@@ -33,6 +34,7 @@ const recorders: readonly Checker[] = [
   recordMerges,
   recordCreatedShards,
   recordFullKeyspaces,
+  recordLiveSizes,
 ];
 
 /** The checkers by priority: cleanup, then safety, then user jobs, then shard sizes. */

@@ -141,9 +141,25 @@ export interface Model {
   /** The temperature history of the shards whose keyspace has the tier `auto`. */
   readonly tierUnits: TierUnits;
   readonly timings: Timings;
+  /** Of the nodes that are up and have reported their disks. */
+  readonly historyBudgets: ReadonlyMap<NodeId, HistoryBudget>;
   readonly departures?: Departures;
   /** The latest check of each group that has a voter in a damaged store (R117). */
   readonly copiesRead?: ReadonlyMap<GroupId, CopiesRead>;
+}
+
+/** The key history of a node, and its limits (R119). Nodes on one file system divide its limits evenly. */
+export interface HistoryBudget {
+  /** The versions of its replicas, as their leaders report them. */
+  readonly usedBytes: number;
+  /** The limit by `history_disk_percent`; infinite without one. */
+  readonly shareBytes: number;
+  /** The limit by the disk's free space. */
+  readonly roomBytes: number;
+  /** `roomBytes` has been observed for long enough, and without history the disk would accept writes. */
+  readonly isRoomBinding: boolean;
+  /** The disk has been observed for some seconds, and is not low: one report of a full disk erases nothing. */
+  readonly isShareBinding: boolean;
 }
 
 export interface CopiesRead {

@@ -6,6 +6,7 @@ import { buildNodes, type NodesInput } from "./build-nodes.ts";
 import { sampleShards } from "./cohorts.ts";
 import { DepartureTracker } from "./departures.ts";
 import { GroupModels } from "./group-models.ts";
+import { HistoryBudgetTracker } from "./history-budgets.ts";
 import { type CopiesRead, type GroupModel, type Model, representatives } from "./model.ts";
 import { isClockSkewed, ReportStore } from "./reports.ts";
 import { RouterVersions } from "./routers.ts";
@@ -42,6 +43,7 @@ export class Observer {
   readonly groups: GroupModels;
   readonly #ages = new AgeTracker();
   readonly #departures = new DepartureTracker();
+  readonly #historyBudgets = new HistoryBudgetTracker();
   readonly #timings = new TimingTracker();
   readonly #temperatures = new TemperatureTracker();
   /** When the leader first noticed that the Raft host suspects each node. */
@@ -152,6 +154,12 @@ export class Observer {
       ...groups,
       tierUnits: new Map(),
       timings: noTimings,
+      historyBudgets: this.#historyBudgets.update({
+        nowMs,
+        nodes,
+        shards: groups.shards,
+        settings: state.settings,
+      }),
       copiesRead: this.copiesRead,
     };
     this.#lastModel = {

@@ -27,6 +27,8 @@ export interface ReportedNode {
   readonly diskFreeBytes: number;
   readonly diskTotalBytes: number;
   readonly diskMarginBytes?: number | undefined;
+  readonly diskId?: string | undefined;
+  readonly garbageBytes?: number | undefined;
   readonly bytes: number;
   readonly fsyncP99Ms: number;
   readonly ailment?: DiskCondition | undefined;
@@ -144,6 +146,8 @@ export class ReportStore {
       diskFreeBytes: report.diskFreeBytes,
       diskTotalBytes: report.diskTotalBytes,
       diskMarginBytes: report.diskMarginBytes,
+      diskId: report.diskId,
+      garbageBytes: report.garbageBytes,
       bytes: report.bytes,
       fsyncP99Ms: report.fsyncP99Ms,
       ailment: report.ailment,

@@ -1,4 +1,5 @@
 import type { NodeId, Order } from "#proto";
+import { planShortenings } from "../history/orders.ts";
 import type { Model } from "../model/model.ts";
 import { canHaveLeader, missingInitialReplicas, unsteadyShards } from "../model/model.ts";
 import { firstIndex, firstTerm, orphanReason } from "../state/machine.ts";
@@ -7,7 +8,7 @@ import { orderOf } from "./progress.ts";
 /** The shards that are created at a time. Their elections would time out if thousands ran together. */
 const creationsMax = 500;
 
-/** The orders that each node must execute now, in sequence. A node gets at most one order per group. */
+/** The orders that each node must execute now, in sequence. */
 export function planOrders(model: Model): Map<NodeId, Order[]> {
   const orders = new Map<NodeId, Order[]>();
   const give = (node: NodeId, order: Order): void => {
@@ -42,6 +43,7 @@ export function planOrders(model: Model): Map<NodeId, Order[]> {
     if (ordered !== undefined) give(ordered.node, ordered.order);
   }
   for (const [node, order] of planDestroys(model)) give(node, order);
+  for (const [node, order] of planShortenings(model)) give(node, order);
   return orders;
 }
 

@@ -20,6 +20,7 @@ const since: Readonly<Record<Command["name"], number>> = {
   "keyspace.history": gates.commitTimes,
   "keyspace.limit": gates.sizeLimits,
   "keyspace.full": gates.sizeLimits,
+  "keyspace.size": gates.historyBudget,
   "shards.tier": gates.tiers,
   "shards.quiet": gates.tiers,
   "shards.report": 1,

@@ -62,6 +62,7 @@ const records = {
       "keyspace.limit": { id: "positive", maxBytes: "uint", keepMs: "uint?", tier: "KeyspaceTier?" },
       /** Records the size of a keyspace that has reached its limit, or has fallen below it again. */
       "keyspace.full": { id: "positive", bytes: "uint" },
+      "keyspace.size": { size: "LiveSizeRow" },
       /** Sets how long key history is kept, which is 0 for none, and the tier if the request had both. */
       "keyspace.history": { id: "positive", keepMs: "uint", tier: "KeyspaceTier?" },
       "keyspace.tier": { id: "positive", tier: "KeyspaceTier" },

@@ -118,6 +118,15 @@ const records = {
     /** The nodes whose replica has failed a read, and has not been read whole since. Never empty. */
     unreadable: "positive[]?",
   },
+  /** The size of a keyspace without its history, in coarse steps (R119). */
+  LiveSizeRow: {
+    id: "positive",
+    bytes: "uint",
+    /** The size before the deletions that are still in the window of key history. */
+    peakBytes: "uint",
+    /** When `bytes` last fell. */
+    shrunkMicros: "uint",
+  },
   ScrubSkip: { shard: "uint", reason: "string" },
   /** The latest scrub that an operator has requested. The counts and `skips` are set at its end. */
   ScrubRun: {
@@ -342,6 +351,7 @@ export type ArchiveRow = TypeOf<StateSchema, "ArchiveRow">;
 export type Comparison = TypeOf<StateSchema, "Comparison">;
 export type ScrubRow = TypeOf<StateSchema, "ScrubRow">;
 export type ScrubRun = TypeOf<StateSchema, "ScrubRun">;
+export type LiveSizeRow = TypeOf<StateSchema, "LiveSizeRow">;
 export type Counters = TypeOf<StateSchema, "Counters">;
 export type NodeRow = TypeOf<StateSchema, "NodeRow">;
 export type ShardCreation = TypeOf<StateSchema, "ShardCreation">;

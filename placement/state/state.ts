@@ -16,6 +16,7 @@ import type {
   Decision,
   IdempotencyRow,
   JobRow,
+  LiveSizeRow,
   NodeRow,
   OperationRow,
   ScrubRow,
@@ -44,6 +45,8 @@ export interface PlacementState {
   readonly archives: Map<string, ArchiveRow>;
   readonly scrubs: Map<GroupId, ScrubRow>;
   scrubRun: ScrubRun | undefined;
+  /** By keyspace. */
+  readonly liveSizes: Map<number, LiveSizeRow>;
   /** The descriptor of group 0. */
   own: ShardDescriptor;
   readonly nodes: Map<NodeId, NodeRow>;
@@ -90,6 +93,7 @@ export function emptyState(): PlacementState {
     archives: new Map(),
     scrubs: new Map(),
     scrubRun: undefined,
+    liveSizes: new Map(),
     own: ownDescriptor(0, []),
     nodes: new Map(),
     deletedNodes: new Map(),

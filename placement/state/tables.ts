@@ -23,6 +23,7 @@ import {
   type Decision,
   type IdempotencyRow,
   type JobRow,
+  type LiveSizeRow,
   type NodeRow,
   type OperationRow,
   type ScrubRow,
@@ -70,6 +71,7 @@ const tables = {
   archive: { tag: 19, ...codecOf(stateSchema, "ArchiveRow") },
   scrub: { tag: 24, ...codecOf(stateSchema, "ScrubRow") },
   scrubRun: { tag: 25, ...codecOf(stateSchema, "ScrubRun") },
+  liveSize: { tag: 26, ...codecOf(stateSchema, "LiveSizeRow") },
 };
 
 interface Table<T> extends Codec<T> {
@@ -260,6 +262,12 @@ export class Tables {
   deleteKeyspace(id: number): void {
     this.state.keyspaces.delete(id);
     this.#delete(tables.keyspace, id);
+    if (this.state.liveSizes.delete(id)) this.#delete(tables.liveSize, id);
+  }
+
+  putLiveSize(row: LiveSizeRow): void {
+    this.state.liveSizes.set(row.id, row);
+    this.#put(tables.liveSize, row.id, row);
   }
 
   putShard(row: ShardRow): void {
@@ -409,6 +417,8 @@ function readRow(state: PlacementState, key: Uint8Array, value: Uint8Array): voi
     case tables.scrubRun.tag:
       state.scrubRun = tables.scrubRun.decode(value);
       return;
+    case tables.liveSize.tag:
+      return setById(state.liveSizes, tables.liveSize.decode(value));
     case tables.own.tag:
       state.own = tables.own.decode(value);
       return;

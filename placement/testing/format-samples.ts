@@ -324,6 +324,7 @@ export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
     t.putShard({ descriptor: shard });
     t.recordDecision(4, { atMicros: 11, kind: "split", reason: "r" });
   },
+  "live size": (t) => t.putLiveSize({ id: 3, bytes: 5, peakBytes: 9, shrunkMicros: 12 }),
   audit: (t) => t.putAuditRow({ id: 5, storedMicros: 12, entry: audited }),
   once: (t) => t.putIdempotencyRow({ ...request, sequence: 2, atMicros: 11, value: 6 }),
 };

@@ -58,6 +58,7 @@ export function modelOf(
     shards: new Map(shards.map((spec) => [spec.id, groupOf(spec)])),
     placement: groupOf({ id: 0, on: parts.voters ?? ids.slice(0, 1) }),
     unlisted: [],
+    historyBudgets: new Map(),
     tierUnits: new Map(),
     timings: noTimings,
   };

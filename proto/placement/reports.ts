@@ -163,6 +163,10 @@ const records = {
     shardClocks: "ShardClocks?",
     /** Why the store is damaged. The node runs its replicas until a reply has `mayWithdraw` (R117). */
     damage: "string?",
+    /** An estimate of the deleted data that a compaction would free. */
+    garbageBytes: "uint?",
+    /** Equal for the nodes whose data directories are on one file system. */
+    diskId: "string?",
   },
   /** The clocks of the shards that a node leads, compared with its own (R113). */
   ShardClocks: {
@@ -180,7 +184,7 @@ const records = {
     joint: "boolean",
     context: "ConfContext",
   },
-  /** An action for a node to execute. Its operator step is in placement's log before it is sent (R32). */
+  /** An action for a node to execute. An operator's step is in placement's log before it is sent (R32). */
   Order: {
     tag: "kind",
     variants: {
@@ -206,6 +210,8 @@ const records = {
        * the merge target has applied the merge.
        */
       destroy: { group: "uint", replicaId: "positive", reason: "string", into: "MergedInto?" },
+      /** Proposes a later start of the window of key history. Needs `gates.historyBudget` (R119). */
+      shorten: { group: "positive", sinceMicros: "uint" },
     },
   },
   /** The status of the reporting node, as placement sees it. */

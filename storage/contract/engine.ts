@@ -85,6 +85,8 @@ export interface DiskSpace {
   readonly totalBytes: number;
   /** The free space to keep for flushes and compactions (R36). Only RocksDB needs any. */
   readonly marginBytes?: number;
+  /** Equal for all stores on one file system. */
+  readonly diskId?: string;
 }
 
 /** The counters and the size of one cache. The counters start at zero when the engine opens. */

@@ -1,5 +1,6 @@
-import { mkdirSync, statfsSync } from "node:fs";
+import { mkdirSync, readFileSync, statfsSync, statSync } from "node:fs";
 import { open, readdir, rename, rm, writeFile } from "node:fs/promises";
+import { hostname } from "node:os";
 import { dirname, join } from "node:path";
 import type { DiskSpace } from "../contract/engine.ts";
 import { StorageError } from "../contract/errors.ts";
@@ -7,6 +8,20 @@ import { StorageError } from "../contract/errors.ts";
 export function spaceOf(path: string): DiskSpace {
   const { bavail, bsize, blocks } = statfsSync(path);
   return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
+}
+
+/** Names the file system of a path among those of all machines. */
+export function diskIdOf(path: string): string {
+  return `${machineId()}/${statSync(path).dev}`;
+}
+
+/** The containers of a Linux machine have their own host names, but one boot id. */
+function machineId(): string {
+  try {
+    return readFileSync("/proc/sys/kernel/random/boot_id", "latin1").trim();
+  } catch {
+    return hostname();
+  }
 }
 
 /** @throws StorageError `open_failed` */

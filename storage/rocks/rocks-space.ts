@@ -1,6 +1,6 @@
 import type { Logger } from "#runtime";
 import type { DiskSpace } from "../contract/engine.ts";
-import { spaceOf } from "../disk/file-system.ts";
+import { diskIdOf, spaceOf } from "../disk/file-system.ts";
 import { neededMarginBytes } from "../limits/free-space.ts";
 import type { RocksDatabase } from "./rocks-database.ts";
 
@@ -17,6 +17,7 @@ interface SpaceOptions {
  */
 export function spaceReporter(db: RocksDatabase, options: SpaceOptions): () => DiskSpace {
   const { path, writeBufferBytes, marginBytesMax = Number.POSITIVE_INFINITY, logger } = options;
+  const diskId = diskIdOf(path);
   let hasWarned = false;
   return () => {
     const space = spaceOf(path);
@@ -32,6 +33,6 @@ export function spaceReporter(db: RocksDatabase, options: SpaceOptions): () => D
         "the free-space margin is smaller than compactions may need; enlarge the disk, and restart the node",
       );
     }
-    return { ...space, marginBytes };
+    return { ...space, marginBytes, diskId };
   };
 }

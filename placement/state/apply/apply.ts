@@ -6,7 +6,7 @@ import { applyArchiveCommand } from "./archives.ts";
 import { recordAudit } from "./audit.ts";
 import { checked } from "./invariants.ts";
 import { beginJob, endJob, extendJob, settleTask } from "./jobs.ts";
-import { setKeyspaceHistory } from "./key-history.ts";
+import { setKeyspaceHistory, setLiveSize } from "./key-history.ts";
 import { decideMerge } from "./merges.ts";
 import { changeMembership, deleteNode, join, liveness, raiseVersion, refresh, update } from "./nodes.ts";
 import { advanceOperation, beginOperation, decideSplit, endOperation, finish } from "./operations.ts";
@@ -148,6 +148,8 @@ function applyToKeyspace(tables: Tables, command: KeyspaceCommand, stampMicros: 
       return setKeyspaceHistory(tables, command, stampMicros);
     case "keyspace.limit":
       return setKeyspaceLimit(tables, command, stampMicros);
+    case "keyspace.size":
+      return setLiveSize(tables, command);
     case "keyspace.full":
       return setKeyspaceFull(tables, command, stampMicros);
   }

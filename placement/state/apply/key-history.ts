@@ -38,3 +38,9 @@ export function setKeyspaceHistory(
   const reason = `history_ms of keyspace ${keyspace.name} was changed from ${beforeMs} to ${keepMs}`;
   return done(0, ...events, { atMicros: stampMicros, kind: "keyspace_changed", reason });
 }
+
+export function setLiveSize(tables: Tables, { size }: CommandOf<"keyspace.size">): Applied {
+  if (!tables.state.keyspaces.has(size.id)) return rejected(`keyspace ${size.id} not found`);
+  tables.putLiveSize(size);
+  return done();
+}

@@ -1,0 +1,181 @@
+import { describe, expect, it, vi } from "vitest";
+import type { TxnOp } from "#proto";
+import { executeOps } from "#router/routing";
+import { TestCluster } from "../testing/cluster.ts";
+
+const names = ["n1", "n2", "n3"];
+const dayMs = 86_400_000;
+const totalBytes = 4_000_000;
+const shareBytes = totalBytes / 4;
+const slow = { tags: ["slow"] };
+
+/** Three nodes whose disks hold only rows, versions and `occupied`. The keyspace `quiet` has a few changes. */
+class Fixture extends TestCluster {
+  readonly occupied = new Map<string, number>();
+  readonly overrides = new Map<string, object>();
+
+  constructor(options = {}) {
+    super(names, { shards: 3, replicas: 3, partition: "hash", historyMs: dayMs }, options);
+    this.admin("keyspaces.create", { name: "quiet", shards: 1, history_ms: dayMs });
+    for (const name of names) this.shrinkDisk(name);
+    // A leader remembers the largest size of each disk.
+    this.restart(this.placementLeader);
+    this.putMany("quiet", 5, 1);
+  }
+
+  get placementLeader() {
+    return names.find((name) => this.node(name).placement.leads)!;
+  }
+
+  restart(name: string) {
+    this.stop(name);
+    this.start(name);
+    this.shrinkDisk(name);
+    this.until("healthy", () => this.isHealthy);
+  }
+
+  shrinkDisk(name: string) {
+    const { engine, shards } = this.node(name);
+    vi.spyOn(engine, "diskSpace").mockImplementation(() => {
+      const live = engine.approximateSize({ family: "data", start: new Uint8Array(0) });
+      const usedBytes = live.bytes + shards.historyStats.bytes + (this.occupied.get(name) ?? 0);
+      return { totalBytes, freeBytes: Math.max(0, totalBytes - usedBytes), ...this.overrides.get(name) };
+    });
+  }
+
+  execute(keyspace: string, op: TxnOp) {
+    const result = this.wait("write", (done) =>
+      executeOps(this.any.router, { keyspace, ops: [op], timeoutMs: 5_000 }, done),
+    );
+    expect(result).not.toHaveProperty("code");
+  }
+
+  /** Puts 10 kB at a time, and returns the most history that a node has had meanwhile. */
+  putMany(keyspace: string, count: number, keys = 12, pauseMs = 0) {
+    let mostBytes = 0;
+    for (let i = 0; i < count; i++) {
+      this.execute(keyspace, {
+        kind: "put",
+        key: Buffer.from(`k${i % keys}`),
+        value: Buffer.alloc(10_000),
+        contentType: "",
+      });
+      this.clock.advance(pauseMs);
+      mostBytes = Math.max(mostBytes, this.historyBytes);
+    }
+    return mostBytes;
+  }
+
+  get historyBytes() {
+    return this.any.shards.historyStats.bytes;
+  }
+
+  /** The keyspaces whose window is shortened. */
+  get shortened() {
+    const shards = [...this.model!.shards.values()].filter(
+      ({ lead }) => lead?.history?.limitedBy === "budget",
+    );
+    return [...new Set(shards.map(({ keyspace }) => keyspace?.name))].sort();
+  }
+
+  expectSameReplicas() {
+    this.clock.advance(3_000);
+    this.until("caught up", () => this.isCaughtUp);
+    for (const id of this.model!.shards.keys())
+      expect(new Set(names.map((name) => this.node(name).shards.machineOf(id)?.stateHash())).size).toBe(1);
+  }
+}
+
+describe("the budget of key history (R119)", () => {
+  it("keeps a busy keyspace within the share of the disk, and a quiet one whole", () => {
+    const f = new Fixture();
+    expect(f.putMany("default", 180, 12, 500)).toBeLessThanOrEqual(shareBytes);
+    expect(f.historyBytes).toBeGreaterThan(shareBytes / 2);
+    expect(f.shortened).toEqual(["default"]);
+    f.expectSameReplicas();
+  });
+
+  it("gives way before writes are rejected", slow, () => {
+    const f = new Fixture();
+    for (const name of names) f.occupied.set(name, 3_000_000);
+    f.clock.advance(35_000);
+    expect(f.putMany("default", 200, 12, 300)).toBeLessThan(400_000);
+    expect(f.shortened).toEqual(["default"]);
+  });
+
+  it("erases nothing for one node's report, a brief shortage, or one that it could not end", slow, () => {
+    const f = new Fixture();
+    f.putMany("default", 70);
+    f.clock.advance(35_000);
+    const { historyBytes } = f;
+    for (const report of [{ freeBytes: 0 }, { freeBytes: 0, totalBytes: 1_000 }]) {
+      f.overrides.set("n2", report);
+      f.restart(f.placementLeader);
+      f.clock.advance(60_000);
+    }
+    for (const name of names) f.overrides.set(name, { freeBytes: 0, totalBytes: 1_000 });
+    f.clock.advance(20_000);
+    for (const name of names) f.overrides.set(name, {});
+    f.clock.advance(5_000);
+    for (const name of names) f.overrides.set(name, { freeBytes: 0, marginBytes: 500_000 });
+    f.clock.advance(60_000);
+    expect([f.shortened, f.historyBytes]).toEqual([[], historyBytes]);
+
+    for (const name of names) f.overrides.set(name, name === "n1" ? {} : { freeBytes: 0 });
+    f.until("a majority's shortage shortens the history", () => f.historyBytes < historyBytes / 2);
+  });
+
+  it("divides the share among the nodes of one disk", slow, () => {
+    const f = new Fixture();
+    for (const name of names) f.overrides.set(name, { diskId: "same" });
+    f.putMany("default", 70);
+    f.until("shortened", () => f.historyBytes < shareBytes / 3);
+  });
+
+  it(
+    "keeps a deletion that exceeds the share while the disks have room, also under a new leader",
+    slow,
+    () => {
+      const f = new Fixture();
+      f.putMany("quiet", 120, 120);
+      f.clock.advance(5_000);
+      for (let i = 0; i < 120; i++) f.execute("quiet", { kind: "delete", key: Buffer.from(`k${i}`) });
+      f.clock.advance(5_000);
+      f.restart(f.placementLeader);
+      f.putMany("default", 30, 12, 2_000);
+      expect(f.historyBytes).toBeGreaterThan(1.4 * shareBytes);
+      expect(f.shortened).toEqual([]);
+
+      f.setHistory(1_000, "quiet");
+      f.clock.advance(10_000);
+      f.setHistory(dayMs, "quiet");
+      f.putMany("quiet", 110, 1);
+      f.until("the exemption has ended with the window", () => f.shortened.includes("quiet"));
+    },
+  );
+
+  it(
+    "R11: an upgraded cluster deletes nothing until it has a budget, and compacts its renewals",
+    slow,
+    () => {
+      const f = new Fixture({ supports: 9 });
+      const changes = { history_disk_percent: 25 };
+      const renewalBytes = () => {
+        const before = f.historyBytes;
+        f.execute("quiet", { kind: "touch", key: Buffer.from("k0"), lifetime: { kind: "for", ms: dayMs } });
+        f.clock.advance(500);
+        return f.historyBytes - before;
+      };
+      expect(f.admin("config.set", { changes }).kind).toBe("error");
+      expect(renewalBytes()).toBeGreaterThan(10_000);
+      for (const name of names) f.restart(name);
+      f.putMany("default", 150);
+      f.clock.advance(60_000);
+      expect(renewalBytes()).toBeLessThan(200);
+      expect(f.shortened).toEqual([]);
+      expect(f.admin("config.set", { changes }).kind).toBe("ok");
+      f.until("shortened", () => f.historyBytes < shareBytes);
+      f.expectSameReplicas();
+    },
+  );
+});
