@@ -176,7 +176,7 @@ function withPeerOptions(command: Command): Command {
   return command
     .option("--systems <NAMES>", `${compared}: any of ${systems.join(", ")}`, someOf(systems), systems)
     .option("--layouts <NAMES>", `${compared}: any of ${layouts.join(", ")}`, someOf(layouts), layouts)
-    .option("--baseline <DIR>", `${compared}, crossing, archiver, large, replace: a built checkout`)
+    .option("--baseline <DIR>", `${compared}, crossing, history, archiver, large, replace: a built checkout`)
     .option("--sync-delay-ms <N>", `${compared}: delay added to every disk sync`, positive, 0)
     .option("--service-rates <N,…>", "service: mean calls per second", counts, [100])
     .option("--service-warm-up-seconds <N>", "service: warm-up of each system at each rate", positive, 20)

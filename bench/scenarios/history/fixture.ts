@@ -10,7 +10,7 @@ import { Application } from "../client/application.ts";
 import type { Round } from "../client/process.ts";
 import { assertSuccess, type ThroughputOptions } from "../throughput.ts";
 
-export const historyRows = ["put", "loss", "restore"] as const;
+export const historyRows = ["put", "steady", "loss", "restore"] as const;
 export type HistoryRow = (typeof historyRows)[number];
 
 export interface HistoryOptions extends ThroughputOptions {
@@ -19,6 +19,7 @@ export interface HistoryOptions extends ThroughputOptions {
   readonly historyWarmUpSeconds: number;
   readonly historyKeys: number;
   readonly historyEncrypted: boolean;
+  readonly baseline?: string;
   readonly kills: number;
   readonly shards: number;
   readonly directory: string;
@@ -73,10 +74,10 @@ export class Subject {
   }
 
   /** @throws Error if calls fail */
-  async turn(calls: Calls, measureMs: number): Promise<Turn> {
+  async turn(calls: Calls, measureMs: number, warmUpMs = 150): Promise<Turn> {
     const seed = `turn ${this.#turns++}`;
     const serverPids = this.kvorum.pids();
-    const result = await this.#application.run({ ...calls, warmUpMs: 150, measureMs, seed, serverPids });
+    const result = await this.#application.run({ ...calls, warmUpMs, measureMs, seed, serverPids });
     assertSuccess(this.kvorum, calls.call, { ...result, operations: result.calls });
     const { calls: count, seconds, serverCpuUs } = result;
     return { perSecond: count / seconds, serverCpuUs: serverCpuUs / count };

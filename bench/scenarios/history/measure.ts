@@ -4,9 +4,11 @@ import type { HistoryOptions, HistoryRow } from "./fixture.ts";
 import { measureLoss } from "./loss.ts";
 import { comparisonLines, lossLine, restoreLine } from "./report.ts";
 import { measureRestores } from "./restore.ts";
+import { compareSteady } from "./steady.ts";
 
 const linesOf: Readonly<Record<HistoryRow, (options: HistoryOptions) => Promise<string>>> = {
   put: async (options) => comparisonLines(await compareHistory(options)),
+  steady: async (options) => comparisonLines(await compareSteady(options)),
   loss: async (options) => lossLine(await measureLoss(options)),
   restore: async (options) => restoreLine(await measureRestores(options)),
 };
