@@ -86,6 +86,37 @@ class Fixture extends TestCluster {
   }
 }
 
+it(
+  "R77: pruning scans at most 5.5 rows for each overwrite, and deletes a version within 1.25 windows",
+  slow,
+  () => {
+    const windowMs = 20_000;
+    const cluster = new TestCluster(["n1"], {
+      shards: 1,
+      replicas: 1,
+      partition: "range",
+      historyMs: windowMs,
+    });
+    const { engine } = cluster.any;
+    const range = { family: "meta", start: Uint8Array.of(0x15), end: Uint8Array.of(0x16) } as const;
+    const scan = engine.scan.bind(engine);
+    const counts = { overwrites: 0, scanned: 0 };
+    engine.scan = (scanned, options) => {
+      const page = scan(scanned, options);
+      if (scanned.family === "meta" && scanned.start[0] === 0x15) counts.scanned += page.rows.length / 2;
+      return page;
+    };
+    for (let step = 0; step < 800; step++) {
+      if (step === 300) Object.assign(counts, { overwrites: 0, scanned: 0 });
+      for (let i = 0; i < 20; i++)
+        cluster.write(`k${counts.overwrites++ % 1_000}`, new Uint8Array(128), () => {});
+      cluster.clock.advance(windowMs / 100);
+      if (step % 7 === 0) expect(scan(range, { limit: 10_000 }).rows.length / 2).toBeLessThan(1.3 * 2_000);
+    }
+    expect(counts.scanned / counts.overwrites).toSatisfy((rows: number) => rows >= 1 && rows <= 5.5);
+  },
+);
+
 describe("the budget of key history (R119)", () => {
   it("keeps a busy keyspace within the share of the disk, and a quiet one whole", () => {
     const f = new Fixture();

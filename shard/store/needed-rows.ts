@@ -52,7 +52,7 @@ export class NeededRows implements RowBatch {
   }
 
   scan(range: Range, options: ScanOptions): Rows {
-    return this.#isSpent ? { rows: [], finished: true } : this.#batch.scan(range, options);
+    return this.#isSpent ? { rows: [], finished: true } : this.#batch.preloadPage(range, options);
   }
 
   put(): void {}

@@ -104,13 +104,17 @@ export class Gaps {
       : reverse
         ? { ...part, start: keyAt(0) }
         : { ...part, end: keyAt(count - 1) };
-    if (!this.#concern(seen)) return;
-    let { start } = seen;
-    for (let i = 0; i <= count; i++) {
-      const end = i < count ? keyAt(i) : seen.end;
-      if (this.#concern({ start, end })) this.#add({ start, end });
-      start = `${end}\0`;
-    }
+    // Gap i precedes row i. Most runs of rows have few tombstones among them, and need no further division.
+    const search = (first: number, last: number): void => {
+      const start = first === 0 ? seen.start : `${keyAt(first - 1)}\0`;
+      const span = { start, end: last < count ? keyAt(last) : seen.end };
+      if (!this.#concern(span)) return;
+      if (first === last) return this.#add(span);
+      const middle = (first + last) >> 1;
+      search(first, middle);
+      search(middle + 1, last);
+    };
+    search(0, count);
   }
 
   /** Returns a function that forgets the tombstones which a compaction of `span` from now removes. */

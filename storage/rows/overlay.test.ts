@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { MemoryDisk } from "../testing/memory-disk.ts";
 import { openMemory } from "../testing/memory-engine.ts";
 import { OverlayBatch } from "./overlay.ts";
@@ -66,4 +66,27 @@ it("sees every change in any number of scans between them", () => {
     const { rows } = overlay.scan({ family: "data", start: key("k"), end: key("z") }, { limit: 99 });
     expect(rows.filter((_, at) => at % 2 === 0).map(String)).toEqual([...present].sort());
   }
+});
+
+it("R38: a preloaded page saves a scan of the engine, and shows the changes that follow it", () => {
+  const engine = filled("a", "b", "c", "d");
+  const overlay = new OverlayBatch(engine);
+  const range = { family: "data", start: key("a") } as const;
+  const keys = (limit: number) =>
+    overlay
+      .scan(range, { limit })
+      .rows.filter((_, at) => at % 2 === 0)
+      .join("");
+  for (const limit of [2, 8, 9]) overlay.preloadPage(range, { limit });
+  const scan = vi.spyOn(engine, "scan");
+  overlay.delete("data", key("a"));
+  overlay.put("data", key("e"), key("new"));
+  expect([keys(9), scan.mock.calls.length]).toEqual(["bcde", 0]);
+  expect(keys(2)).toBe("bc");
+
+  const batch = engine.batch();
+  batch.delete("data", key("c"));
+  engine.write(batch, { sync: false }, () => {});
+  overlay.forgetReads();
+  expect(keys(8)).toBe("bde");
 });

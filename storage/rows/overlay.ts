@@ -1,7 +1,16 @@
 import type { Batch, Engine, Family, Range, Rows, ScanOptions } from "../contract/engine.ts";
 import { readEach } from "../contract/fetch.ts";
 import { keyText } from "./key-text.ts";
-import { type Change, inOrder, overlaid, pageOf, scannedRows } from "./merged-rows.ts";
+import {
+  type Change,
+  inOrder,
+  overlaid,
+  pageOf,
+  type Row,
+  restOf,
+  rowsOf,
+  scannedRows,
+} from "./merged-rows.ts";
 import { SortedMap } from "./sorted-map.ts";
 
 /** Sorting a family's changes costs about as much as this many scans that visit them all. */
@@ -24,6 +33,11 @@ interface Index {
   sorted: SortedMap<Change> | undefined;
 }
 
+function pageName({ family, start, end }: Range, { limit, maxBytes, reverse = false }: ScanOptions): string {
+  const bounds = `${start.length} ${end?.length} ${keyText(start)}${end === undefined ? "" : keyText(end)}`;
+  return `${family} ${limit} ${maxBytes} ${reverse} ${bounds}`;
+}
+
 /**
  * A batch with read-your-writes semantics. Code that applies several entries in one turn uses it to see the
  * effects of the earlier ones before anything is written. It is valid until its batch is written.
@@ -39,6 +53,8 @@ export class OverlayBatch implements Batch {
   readonly #keys: Uint8Array[] = [];
   readonly #values: (Uint8Array | undefined)[] = [];
   readonly #indexes: { [F in Family]?: Index } = {};
+  /** The engine's pages that `preloadPage` has read, without the batch's changes. */
+  #pages: Map<string, Rows> | undefined;
 
   /** @param batch - by default a new one; the overlay does not see changes that it already holds */
   constructor(engine: Engine, batch: Batch = engine.batch()) {
@@ -122,7 +138,7 @@ export class OverlayBatch implements Batch {
     });
   }
 
-  /** Frees the preloaded rows. Must follow any other write to the engine. */
+  /** Frees the preloaded rows. */
   dropPreloaded(): void {
     for (const index of Object.values(this.#indexes)) {
       if (index.preloaded.size > 0) index.preloaded.clear();
@@ -130,19 +146,47 @@ export class OverlayBatch implements Batch {
     }
   }
 
+  /** Forgets all that was read from the engine. Must follow any other write to it. */
+  forgetReads(): void {
+    this.dropPreloaded();
+    this.#pages = undefined;
+  }
+
   /** Like `Engine.scan`, with the batch's changes. */
   scan(range: Range, options: ScanOptions): Rows {
-    const page = this.#page(range, options);
+    return this.#overlay(range, options, this.#takePage(range, options) ?? this.#engine.scan(range, options));
+  }
+
+  /** Like `scan`, and keeps the engine's page for the next `scan` with the same arguments. */
+  preloadPage(range: Range, options: ScanOptions): Rows {
+    const stored = this.#engine.scan(range, options);
+    this.#pages ??= new Map();
+    this.#pages.set(pageName(range, options), stored);
+    return this.#overlay(range, options, stored);
+  }
+
+  #takePage(range: Range, options: ScanOptions): Rows | undefined {
+    if (this.#pages === undefined) return undefined;
+    const name = pageName(range, options);
+    const page = this.#pages.get(name);
+    this.#pages.delete(name);
+    return page;
+  }
+
+  #overlay(range: Range, options: ScanOptions, stored: Rows): Rows {
+    const { reverse = false } = options;
+    const changes = this.changesIn(range);
+    const older = this.#rowsFrom(stored, range, options);
+    const page =
+      changes.length === 0 ? stored : pageOf(overlaid(older, inOrder(changes, reverse), reverse), options);
     for (const { length } of page.rows) this.readBytes += length;
     return page;
   }
 
-  #page(range: Range, options: ScanOptions): Rows {
-    const { limit, reverse = false } = options;
-    const changes = this.changesIn(range);
-    if (changes.length === 0) return this.#engine.scan(range, options);
-    const older = scannedRows(this.#engine, range, limit, reverse);
-    return pageOf(overlaid(older, inOrder(changes, reverse), reverse), options);
+  *#rowsFrom(first: Rows, range: Range, { limit, reverse = false }: ScanOptions): Generator<Row> {
+    yield* rowsOf(first);
+    const rest = restOf(range, first, reverse);
+    if (rest !== undefined) yield* scannedRows(this.#engine, rest, limit, reverse);
   }
 
   /** The last change of each key in `range`, in any order. */

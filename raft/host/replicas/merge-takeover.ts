@@ -39,7 +39,7 @@ export class MergeTakeover {
       invariant(group !== undefined, `group ${id} is being merged but has no local replica`);
       if (group.installing) {
         this.#parts.installs.finish(group);
-        tx.dropPreloaded();
+        tx.forgetReads();
       }
       this.#catchUp(group, at, tx);
       this.#parts.opener.close(group);
