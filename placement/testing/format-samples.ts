@@ -57,6 +57,20 @@ export const nodeReports: readonly NodeReport[] = [
     cachedBytes: 77,
     replicas: [{ ...replica, load: { ...rates, missesPerSecond: 2.5, leaderReadsPerSecond: 3 } }],
   },
+  {
+    ...report,
+    garbageBytes: 5,
+    diskId: "d",
+    replicas: [
+      {
+        ...replica,
+        lead: {
+          ...lead,
+          history: { sinceMicros: 3, buckets: [{ untilMicros: 4, bytes: 5 }], limitedBy: "budget" },
+        },
+      },
+    ],
+  },
 ];
 
 const orders: readonly Order[] = [
@@ -85,6 +99,7 @@ export const reportReplies: readonly ReportReply[] = [
   { ...accepted, ask: [], members: [1], orders: [], cold: true },
   { ...accepted, ask: [], members: [1], orders: [], wantTemperatures: true },
   { ...accepted, ask: [], members: [1], orders: [], mayWithdraw: true },
+  { ...accepted, ask: [], members: [1], orders: [{ kind: "shorten", group: 4, sinceMicros: 9 }] },
 ];
 
 export const registerReplies: readonly RegisterReply[] = [
@@ -277,6 +292,7 @@ export const commands: readonly Command[] = [
   { name: "archive.report", report: fullArchiveReport, baseServedMicros: 11 },
   { name: "archive.base", archive: "a" },
   { name: "archive.forget", archive: "a" },
+  { name: "keyspace.size", size: { id: 3, bytes: 5, peakBytes: 9, shrunkMicros: 12 } },
 ];
 
 const identity = { id: 3, name: "n3", nonce: "abc", joinedMicros: 11 };

@@ -162,6 +162,16 @@ export const pastMutants: readonly Mutant[] = [
     machine: savingNo("touch"),
   },
   {
+    name: "renewal-loses-value",
+    about: "R77: the version of a renewal names a value that no later row has",
+    plan: withListedEdits,
+    machine: patching(({ versions }) => {
+      const save = versions.save.bind(versions);
+      versions.save = (batch, keyspace, key, micros, version) =>
+        save(batch, keyspace, key, micros, { ...version, bodyDigest: version.bodyDigest?.map(() => 0) });
+    }),
+  },
+  {
     name: "trim-keeps-window",
     about: "R77: versions are dropped for space, and readers still get the times that needed them",
     plan: withTrimmedEdits,

@@ -27,7 +27,8 @@ export class Edits extends Scenario {
 
   constructor({ keepBytes = 0 }: PastPlan) {
     super();
-    this.#paddingBytes = keepBytes / 16;
+    // The version of a renewal keeps a smaller value, and would need no search (ADR 109).
+    this.#paddingBytes = Math.max(128, keepBytes / 16);
   }
 
   *act(client: StoreClient): Procedure {
