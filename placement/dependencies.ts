@@ -6,6 +6,7 @@ import type {
   Frozen,
   GroupId,
   HistoryReport,
+  HistoryShape,
   KeyspaceDescriptor,
   MergeStep,
   NodeId,
@@ -34,6 +35,7 @@ export interface ShardStats {
   /** The part of `bytes` that is key history. */
   readonly versionBytes?: number;
   readonly isOneKey?: true;
+  readonly shape?: HistoryShape;
   /** A measurement is in flight, so the next report should request the size again. */
   readonly isProvisional?: true;
 }
@@ -65,6 +67,8 @@ export interface SplitKeyRequest {
   readonly ways: number;
   readonly partition: Partition;
   readonly slots: number;
+  /** A split by size divides the live data, whatever the key history. */
+  readonly isLive?: true;
 }
 
 export type SplitKeyResult =

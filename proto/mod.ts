@@ -75,6 +75,7 @@ export {
   unescapeKey,
 } from "./keys/keys.ts";
 export { groupOfRow, groupRow, keyspaceRow, metaTags } from "./keys/meta-rows.ts";
+export { isQueueBound, queueCutBy, queueRangeOf } from "./keys/queue-range.ts";
 export {
   areNeighbours,
   areOnSameNodes,
@@ -91,6 +92,7 @@ export {
 export {
   consulKeyspace,
   descriptorFields,
+  isInside,
   isNewerEpoch,
   type KeyspaceDescriptor,
   keepsHistory,
@@ -397,12 +399,14 @@ export {
   type RegisterRequest,
 } from "./placement/join.ts";
 export {
+  type DeletedEdge,
   decodeNodeReport,
   decodeReportReply,
   encodeNodeReport,
   encodeReportReply,
   type HistoryBucket,
   type HistoryReport,
+  type HistoryShape,
   type LeadReport,
   type LoadReport,
   type NodeInfo,

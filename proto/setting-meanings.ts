@@ -3,7 +3,8 @@ export const settingMeanings = {
   replicas:
     "Number of voting replicas of each shard, unless its keyspace was created with an explicit number.",
   placement_replicas: "Number of voting replicas of the placement group, which holds the cluster's metadata.",
-  split_bytes: "A shard that is larger than this is split.",
+  split_bytes:
+    "A shard that is larger than this is split. Key history counts only while `history_disk_percent` is 0.",
   split_qps:
     "A shard that sustains more requests per second than this, summed over its replicas, is split if that spreads its load over more nodes.",
   merge_bytes:

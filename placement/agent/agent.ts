@@ -341,8 +341,7 @@ export class Agent {
         return;
       }
       case "suggest": {
-        const { group, by, ways, partition, slots } = order;
-        this.#reporter.suggest(group, { by, ways, partition, slots });
+        this.#reporter.suggest(order.group, order);
         this.reportSoon();
         return;
       }

@@ -256,6 +256,7 @@ export class ReplicaReporter {
       ...(frozen === undefined ? {} : { frozen }),
       ...(historySerial === undefined ? {} : { historySerial }),
       ...(history === undefined ? {} : { history }),
+      ...(stats?.shape === undefined ? {} : { shape: stats.shape }),
       ...(stats?.isOneKey === true ? { isOneKey: true } : {}),
       ...(stats?.versionBytes ? { versionBytes: Math.round(stats.versionBytes) } : {}),
       ...(snapshots === undefined ? {} : { snapshots }),

@@ -1,17 +1,19 @@
 /**
- * Chooses the automatic merges (ADR 96).
+ * Chooses the automatic merges (ADRs 96 and 112).
  * @module
  */
-import { type GroupId, keepsHistory, latin1Of } from "#proto";
+import { type GroupId, keepsHistory, latin1Of, type NodeId } from "#proto";
+import { triggerShare } from "../history/cutoffs.ts";
 import { loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
 import { ageOf, bytesOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
-import { automatic, beginMerge } from "../operators/create.ts";
+import { automatic, beginMerge, beginSplit, splitAt } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import { isNearlyFull } from "../planner/disks.ts";
-import type { Command } from "../state/commands.ts";
+import type { Command, CommandOf } from "../state/commands.ts";
 import type { OperationRow } from "../state/records.ts";
 import { isMismatched } from "../state/scrubs.ts";
 import { tierOfShard } from "../state/tiers.ts";
+import { mayBeEmptied, type Preparation, prepareEmptied } from "./emptied-ranges.ts";
 
 /** A shard is not merged for this long after a split or merge, because the load that caused it may return. */
 const cooldownMs = 600_000;
@@ -29,7 +31,9 @@ interface Policy {
   accepts(model: Model, shard: GroupModel): boolean;
   /** How long the shards of this finished split or merge are left alone. */
   cooldownMs(operation: OperationRow): number;
-  fit(model: Model, first: GroupModel, second: GroupModel): boolean;
+  prepare(model: Model, first: GroupModel, second: GroupModel): Preparation;
+  /** The number of shards that a keyspace keeps. */
+  shardsMin(model: Model): number;
 }
 
 const emptyShards: Policy = {
@@ -43,8 +47,19 @@ const emptyShards: Policy = {
     // A split by size cannot recur before `split_bytes` have been written again.
     return trigger === "load" ? cooldownMs : 0;
   },
-  fit: (model, ...shards) =>
-    shards.every((shard) => (loadOf(model, shard)?.writesPerSecond ?? 0) <= emptyWritesPerSecondMax),
+  prepare: (model, ...shards) =>
+    readyIf(shards.every((shard) => (loadOf(model, shard)?.writesPerSecond ?? 0) <= emptyWritesPerSecondMax)),
+  shardsMin: usableNodes,
+};
+
+const emptiedShards: Policy = {
+  adjective: "nearly empty apart from key history",
+  concurrentMax: emptyShards.concurrentMax,
+  accepts: mayBeEmptied,
+  cooldownMs: (operation) => (operation.state === "done" ? emptyShards.cooldownMs(operation) : retryMs),
+  prepare: prepareEmptied,
+  // Each further shard would cost a list of the range one call.
+  shardsMin: () => 1,
 };
 
 const smallShards: Policy = {
@@ -52,23 +67,35 @@ const smallShards: Policy = {
   concurrentMax: 1,
   accepts: ({ settings }, shard) => bytesOf(shard) < settings.merge_bytes,
   cooldownMs: () => cooldownMs,
-  fit({ settings }, first, second) {
+  prepare({ settings }, first, second) {
     const bytes = bytesOf(first) + bytesOf(second);
     // The merged shard would have to drop versions that its two parts can keep.
     if (first.keyspace !== undefined && keepsHistory(first.keyspace) && bytes > settings.history_keep_bytes)
-      return false;
-    return bytes < Math.min(settings.merge_bytes, splitHeadroom * settings.split_bytes);
+      return { kind: "blocked" };
+    return readyIf(bytes < Math.min(settings.merge_bytes, splitHeadroom * settings.split_bytes));
   },
+  shardsMin: usableNodes,
 };
+
+function readyIf(isReady: boolean): Preparation {
+  return { kind: isReady ? "ready" : "blocked" };
+}
 
 /**
  * Merges adjacent shards of one tier: empty ones under `merge_empty`, and small ones under `merge_enabled`. A
- * keyspace keeps its pinned boundaries, and at least as many shards as there are usable nodes.
+ * keyspace keeps its pinned boundaries.
  */
 export const checkMerges: Checker = (model) => {
   const { merge_empty, merge_enabled } = model.settings;
-  const ofEmpty = merge_empty ? planMerges(model, emptyShards) : [];
-  return ofEmpty.length === 0 && merge_enabled ? planMerges(model, smallShards) : ofEmpty;
+  const policies = [
+    ...(merge_empty ? [emptyShards, emptiedShards] : []),
+    ...(merge_enabled ? [smallShards] : []),
+  ];
+  for (const policy of policies) {
+    const commands = planMerges(model, policy);
+    if (commands.length > 0) return commands;
+  }
+  return [];
 };
 
 function planMerges(model: Model, policy: Policy): Command[] {
@@ -78,7 +105,7 @@ function planMerges(model: Model, policy: Policy): Command[] {
   const candidates = [...model.shards.values()].filter((shard) => policy.accepts(model, shard));
   const pairs = adjacentPairs(model, candidates);
   if (pairs.length === 0) return [];
-  const surplus = surplusShards(model);
+  const surplus = surplusShards(model, policy);
   const limiter = new MoveLimiter(model);
   const excluded = shardsInCooldown(model, policy);
   const commands: Command[] = [];
@@ -86,10 +113,8 @@ function planMerges(model: Model, policy: Policy): Command[] {
     const { keyspace } = first.descriptor;
     const spare = surplus.get(keyspace) ?? 0;
     if (spare <= 0 || excluded.has(first.id) || excluded.has(second.id)) continue;
-    if (!mayMerge(model, first, second) || !policy.fit(model, first, second)) continue;
-    const [source, target] = bytesOf(first) < bytesOf(second) ? [first, second] : [second, first];
-    if (fillsDisk(model, source, target)) continue;
-    const command = beginMerge(model, source, target, reasonOf(model, policy, source, target));
+    const command = nextOperation(model, policy, first, second);
+    if (command === undefined) continue;
     // A merge that waited for the limiter would keep other operations from both shards.
     if (command.move !== undefined && !limiter.has(command.move)) continue;
     if (command.move !== undefined) limiter.take(command.move);
@@ -99,6 +124,25 @@ function planMerges(model: Model, policy: Policy): Command[] {
     surplus.set(keyspace, spare - 1);
   }
   return commands;
+}
+
+/** Returns the merge of two shards, or the split that must precede it. */
+function nextOperation(
+  model: Model,
+  policy: Policy,
+  first: GroupModel,
+  second: GroupModel,
+): CommandOf<"operation.begin"> | undefined {
+  const preparation = policy.prepare(model, first, second);
+  if (preparation.kind === "blocked" || !mayMerge(model, first, second)) return undefined;
+  if (preparation.kind === "split") {
+    const { shard, boundary } = preparation;
+    const reason = `shards ${first.id} and ${second.id} share an emptied range, which can merge after this split`;
+    return beginSplit(shard, reason, splitAt(shard, [boundary]));
+  }
+  const [source, target] = bytesOf(first) < bytesOf(second) ? [first, second] : [second, first];
+  if (fillsDisk(model, source, target)) return undefined;
+  return beginMerge(model, source, target, reasonOf(model, policy, source, target));
 }
 
 function isFree({ state, nodes }: Model, shard: GroupModel): boolean {
@@ -112,11 +156,23 @@ function isFree({ state, nodes }: Model, shard: GroupModel): boolean {
 }
 
 /** Whether the merge would copy rows to a disk that should get no more. */
-function fillsDisk({ nodes }: Model, source: GroupModel, target: GroupModel): boolean {
+function fillsDisk(model: Model, source: GroupModel, target: GroupModel): boolean {
   const bytes = bytesOf(source);
   const held = source.descriptor.replicas.map(({ nodeId }) => nodeId);
   const receivers = target.descriptor.replicas.filter(({ nodeId }) => !held.includes(nodeId));
-  return bytes > 0 && receivers.some(({ nodeId }) => isNearlyFull(nodes.get(nodeId), bytes));
+  return (
+    bytes > 0 &&
+    receivers.some(
+      ({ nodeId }) => isNearlyFull(model.nodes.get(nodeId), bytes) || exceedsBudget(model, nodeId, source),
+    )
+  );
+}
+
+/** Whether a node would have to give up history after it has received that of a shard (R121). */
+function exceedsBudget({ settings, historyBudgets }: Model, node: NodeId, { lead }: GroupModel): boolean {
+  const budget = historyBudgets.get(node);
+  if (settings.history_disk_percent === 0 || budget === undefined || !lead?.versionBytes) return false;
+  return budget.usedBytes + lead.versionBytes > triggerShare * Math.min(budget.shareBytes, budget.roomBytes);
 }
 
 function shardsInCooldown(model: Model, policy: Policy): Set<GroupId> {
@@ -152,11 +208,11 @@ function adjacentPairs(
 }
 
 /**
- * Counts the shards that each keyspace may lose now: those beyond one for each usable node. A keyspace with a
+ * Counts the shards that each keyspace may lose now: those beyond the policy's minimum. A keyspace with a
  * running merge has none, because its deletion needs a moment without one.
  */
-function surplusShards(model: Model): Map<number, number> {
-  const kept = Math.max(1, usableNodes(model));
+function surplusShards(model: Model, policy: Policy): Map<number, number> {
+  const kept = Math.max(1, policy.shardsMin(model));
   const surplus = new Map<number, number>();
   const merging = new Set<number>();
   for (const { descriptor, operation } of model.shards.values()) {

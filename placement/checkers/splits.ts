@@ -1,8 +1,17 @@
-import { consulKeyspace, equalBytes, isSameEpoch, type ShardDescriptor, slotsOf } from "#proto";
+import {
+  consulKeyspace,
+  equalBytes,
+  isSameEpoch,
+  type LeadReport,
+  type ShardDescriptor,
+  slotsOf,
+} from "#proto";
+import { isSizedByLiveData } from "../model/live-sizes.ts";
 import { loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
 import { ageOf, type Checker, type GroupModel, isIdle, type Model, unsteadyShards } from "../model/model.ts";
-import { automatic, beginSplit } from "../operators/create.ts";
-import type { Command } from "../state/commands.ts";
+import { liveBytes } from "../model/report-changes.ts";
+import { automatic, beginSplit, splitAt } from "../operators/create.ts";
+import type { Command, CommandOf } from "../state/commands.ts";
 import type { OperationRow, Step } from "../state/records.ts";
 
 /** The maximum number of concurrent splits. Each one opens a new group on every node of the shard. */
@@ -66,28 +75,45 @@ function splitStep({ steps }: OperationRow): Extract<Step, { kind: "split" }> | 
 
 /** Splits shards that have grown beyond `split_bytes`, and busy shards whose load other nodes could take. */
 export const checkSplits: Checker = (model) => {
-  const { split_bytes: bytesMax, split_qps: rateMax } = model.settings;
+  const { split_qps: rateMax } = model.settings;
   const splits = [...model.state.operations.values()].filter((row) => row.kind === "split");
   const running = splits.filter((row) => row.state === "running").length;
   const commands: Command[] = [];
   const busy: GroupModel[] = [];
   for (const shard of model.shards.values()) {
-    const { lead } = shard;
-    if (lead === undefined) continue;
-    const isLarge = lead.bytes > bytesMax && lead.isOneKey !== true;
+    if (shard.lead === undefined) continue;
+    const bySize = splitBySize(model, shard, shard.lead);
+    const isLarge = bySize !== undefined;
     if (!isLarge && sustainedRate(model, shard) <= rateMax) continue;
     if (!isIdle(shard)) continue;
     if (isUnsplittable(shard) || splits.some((row) => postpones(model, row, shard, isLarge))) continue;
-    if (isLarge) {
-      const reason = `shard ${shard.id} has ${lead.bytes} bytes, more than split_bytes (${bytesMax})`;
-      const split = beginSplit(shard, reason, { kind: "suggest", by: "size", ways: 2 });
-      commands.push(automatic(model, split, "size"));
-    } else busy.push(shard);
+    if (isLarge) commands.push(automatic(model, bySize, "size"));
+    else busy.push(shard);
   }
   if (busy.length > 0 && !splits.some((row) => hasResetRates(model, row)))
     commands.push(...splitsByLoad(model, busy));
   return commands.slice(0, Math.max(0, splitsMax - running));
 };
+
+/** Under a history budget, versions split a shard only where and when its leader proposes it (ADR 112). */
+function splitBySize(
+  model: Model,
+  shard: GroupModel,
+  lead: LeadReport,
+): CommandOf<"operation.begin"> | undefined {
+  const { split_bytes: bytesMax, history_keep_bytes: keepBytes } = model.settings;
+  if (lead.bytes <= bytesMax || lead.isOneKey === true) return undefined;
+  const isLive = isSizedByLiveData(model, shard);
+  const bytes = isLive ? liveBytes(lead) : lead.bytes;
+  if (!isLive || (bytes > bytesMax && lead.keys > 1)) {
+    const reason = `shard ${shard.id} has ${bytes} bytes, more than split_bytes (${bytesMax})`;
+    return beginSplit(shard, reason, { kind: "suggest", by: "size", ways: 2 });
+  }
+  const boundary = lead.shape?.boundary;
+  if (boundary === undefined || !isSameEpoch(lead.descriptor.epoch, shard.descriptor.epoch)) return undefined;
+  const reason = `the key history of shard ${shard.id} nears history_keep_bytes (${keepBytes})`;
+  return beginSplit(shard, reason, splitAt(shard, [boundary]));
+}
 
 /**
  * Divides each shard into parts of about one node's share of all load. Smaller parts would use no further

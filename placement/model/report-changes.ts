@@ -4,7 +4,9 @@
  */
 import {
   compareBytes,
+  type DeletedEdge,
   type HistoryReport,
+  type HistoryShape,
   isSameEpoch,
   type LoadReport,
   noBytes,
@@ -49,6 +51,7 @@ export function stateDiffers(previous: ReplicaReport, now: ReplicaReport): boole
   return (
     a.isOneKey !== b.isOneKey ||
     historyDiffers(a.history, b.history) ||
+    shapeDiffers(a.shape, b.shape) ||
     hintDiffers(a.splitHint, b.splitHint) ||
     differsEnough(a.bytes, b.bytes, 4_096) ||
     differsEnough(liveBytes(a), liveBytes(b), 4_096) ||
@@ -107,6 +110,23 @@ function hintDiffers(previous: SplitHint | undefined, now: SplitHint | undefined
   const a = previous.boundaries;
   const b = now.boundaries;
   return !same || a.length !== b.length || a.some((key, i) => compareBytes(key, b[i] ?? noBytes) !== 0);
+}
+
+function shapeDiffers(previous: HistoryShape | undefined, now: HistoryShape | undefined): boolean {
+  if (previous === undefined || now === undefined) return previous !== now;
+  return (
+    previous.isHalfFull !== now.isHalfFull ||
+    compareBytes(previous.boundary ?? noBytes, now.boundary ?? noBytes) !== 0 ||
+    edgeDiffers(previous.head, now.head) ||
+    edgeDiffers(previous.tail, now.tail)
+  );
+}
+
+function edgeDiffers(previous: DeletedEdge | undefined, now: DeletedEdge | undefined): boolean {
+  if (previous === undefined || now === undefined) return previous !== now;
+  return (
+    compareBytes(previous.boundary, now.boundary) !== 0 || differsEnough(previous.bytes, now.bytes, 4_096)
+  );
 }
 
 function peerDiffers(previous: PeerReport | undefined, now: PeerReport): boolean {

@@ -1,5 +1,6 @@
 import { equalBytes, type NodeId, type Order, type ReplicaId } from "#proto";
 import { leaderCounts } from "../model/cohorts.ts";
+import { isSizedByLiveData } from "../model/live-sizes.ts";
 import { samplingReplica } from "../model/load.ts";
 import {
   ageOf,
@@ -304,10 +305,11 @@ export function orderOf(
     case "suggest": {
       const { by, ways } = step;
       const { partition, slots } = group.keyspace ?? { partition: "range", slots: 0 };
+      const isLive = by === "size" && isSizedByLiveData(model, group);
       const sampler = by === "load" ? samplingReplica(model, group)?.node : undefined;
       return {
         node: sampler ?? node,
-        order: { kind: "suggest", group: group.id, by, ways, partition, slots },
+        order: { kind: "suggest", group: group.id, by, ways, partition, slots, ...(isLive && { isLive }) },
       };
     }
     case "split": {

@@ -214,7 +214,7 @@ function byGain(model: Model, { row }: NodeModel, candidates: readonly GroupMode
   const { split_bytes: bytes, split_qps: rate } = model.settings;
   const cause = `${plural(candidates.length, "shard is", "shards are")} too few for ${plural(peers.length, "node")}`;
   const when = `replicas arrive after a shard splits at split_bytes (${bytes}) or split_qps (${rate})`;
-  const sooner = candidates.some((shard) => waysMaxOf(shard) > 1)
+  const sooner = candidates.some((shard) => waysMaxOf(model, shard) > 1)
     ? ", or now with kvorum rebalance --split"
     : "; no shard has enough keys or slots to be split now";
   return { cause: "too_few_shards", reason: `${cause}: ${when}${sooner}` };

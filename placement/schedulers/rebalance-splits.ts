@@ -8,7 +8,9 @@ import { consulKeyspace, type GroupId, slotsOf } from "#proto";
 import { awaitsMoves, endOfPlan, isFinished, newTask } from "../checkers/jobs.ts";
 import { shardsWhere } from "../model/cohorts.ts";
 import { isInternal } from "../model/conditions.ts";
+import { isNearlyEmpty, isSizedByLiveData } from "../model/live-sizes.ts";
 import { ageOf, bytesOf, type GroupModel, type Model } from "../model/model.ts";
+import { liveBytes } from "../model/report-changes.ts";
 import type { Steps } from "../model/steps.ts";
 import { layoutInSteps } from "../planner/build-layout.ts";
 import type { Layout } from "../planner/layout.ts";
@@ -20,11 +22,13 @@ import { rebalanceInSteps, tasksOf } from "./plans.ts";
 
 /** The maximum number of shards that one split produces. */
 export const waysMax = 64;
+/** A nearly empty shard is split only if its live data is this share of its bytes. */
+const liveShareMin = 1 / 16;
 /** The longest wait for the reports of a split's parts. The moves leave out a part without a quorum. */
 const partsWaitMs = 15_000;
 
 /** The most parts into which a rebalance can split the shard now. */
-export function waysMaxOf(shard: GroupModel | undefined): number {
+export function waysMaxOf(model: Model, shard: GroupModel | undefined): number {
   if (shard?.lead === undefined || shard.keyspace === undefined || shard.creation !== undefined) return 1;
   const { keyspace, descriptor, lead } = shard;
   if (isInternal(shard) || keyspace.name === consulKeyspace) return 1;
@@ -32,14 +36,18 @@ export function waysMaxOf(shard: GroupModel | undefined): number {
     const { first, end } = slotsOf(descriptor, keyspace.slots);
     return Math.min(waysMax, end - first);
   }
+  // The parts would be pinned, and so divide a queue or a deleted range permanently.
+  const isMostlyHistory = isNearlyEmpty(model, shard) && liveBytes(lead) < liveShareMin * lead.bytes;
+  if (isMostlyHistory && isSizedByLiveData(model, shard)) return 1;
   return lead.isOneKey === true ? 1 : Math.min(waysMax, Math.max(1, Math.floor(lead.keys)));
 }
 
 /** @param layout - the layout after the moves that are possible without a split */
-export function* neededSplits({ shards }: Model, layout: Layout): Steps<PlannedSplit[]> {
+export function* neededSplits(model: Model, layout: Layout): Steps<PlannedSplit[]> {
+  const { shards } = model;
   const internal = new Set(shardsWhere({ shards }, isInternal).map(({ id }) => id));
   const divisibility = {
-    waysMax: (id: GroupId) => waysMaxOf(shards.get(id)),
+    waysMax: (id: GroupId) => waysMaxOf(model, shards.get(id)),
     isInternal: (id: GroupId) => internal.has(id),
   };
   // A shard with replicas in both tiers is split once.

@@ -65,6 +65,14 @@ export function keepsHistory({ history }: KeyspaceDescriptor): boolean {
   return history !== undefined && history.keepMs > 0;
 }
 
+/** Whether a boundary divides a range into two that are not empty. */
+export function isInside(
+  boundary: Uint8Array,
+  { start, end }: Pick<ShardDescriptor, "start" | "end">,
+): boolean {
+  return compareBytes(boundary, start) > 0 && (end.length === 0 || compareBytes(boundary, end) < 0);
+}
+
 const roles = ["voter", "learner", "incoming", "outgoing"] as const;
 
 export function descriptorFields(d: ShardDescriptor): unknown[] {

@@ -56,6 +56,24 @@ const records = {
     /** What has raised `sinceMicros`, while that makes the window shorter than `history_ms`. */
     limitedBy: "HistoryLimit?",
   },
+  /** The deleted keys between a bound of a shard and its nearest live key. */
+  DeletedEdge: {
+    /** Separates them from the live keys. */
+    boundary: "bytes",
+    /** The size of their versions. */
+    bytes: "uint",
+    /** `boundary` cuts fewer groups of keys, such as directories, than the shard's bound does. */
+    endsGroup: "boolean",
+  },
+  /** Where the key history of a shard lies (ADR 112). */
+  HistoryShape: {
+    /** It has reached half of `history_keep_bytes`. */
+    isHalfFull: "boolean",
+    /** Where a half-full shard can be split. Absent if it is indivisible. */
+    boundary: "bytes?",
+    head: "DeletedEdge?",
+    tail: "DeletedEdge?",
+  },
   /** The part of a report that only the leader of a group sends. */
   LeadReport: {
     descriptor: "ShardDescriptor",
@@ -84,6 +102,8 @@ const records = {
     copiedBytes: "uint?",
     /** Absent without key history, and from releases up to 0.9.0. */
     history: "HistoryReport?",
+    /** Absent if there is nothing to report, and from releases up to 0.9.0. */
+    shape: "HistoryShape?",
   },
   /** The requests that one replica serves, whether it is the leader or not. */
   LoadReport: {
@@ -201,7 +221,15 @@ const records = {
       transfer: { group: "uint", to: "positive" },
       conf: { group: "uint", change: "...ConfOrder" },
       /** Requests a `SplitHint` in the next report. */
-      suggest: { group: "positive", by: "SplitBy", ways: "SplitWays", partition: "Partition", slots: "uint" },
+      suggest: {
+        group: "positive",
+        by: "SplitBy",
+        ways: "SplitWays",
+        partition: "Partition",
+        slots: "uint",
+        /** A split by size divides the live data, whatever the key history. */
+        isLive: "flag",
+      },
       split: { group: "positive", split: "SplitCommand" },
       /** Proposes one step of a merge to a shard that the node leads. */
       merge: { group: "positive", step: "MergeStep" },
@@ -286,6 +314,8 @@ export type SplitHint = TypeOf<Schema, "SplitHint">;
 export type LeadReport = TypeOf<Schema, "LeadReport">;
 export type HistoryBucket = TypeOf<Schema, "HistoryBucket">;
 export type HistoryReport = TypeOf<Schema, "HistoryReport">;
+export type DeletedEdge = TypeOf<Schema, "DeletedEdge">;
+export type HistoryShape = TypeOf<Schema, "HistoryShape">;
 export type LoadReport = TypeOf<Schema, "LoadReport">;
 export type ShardRates = Omit<LoadReport, "splitHint">;
 export type ReplicaReport = TypeOf<Schema, "ReplicaReport">;

@@ -33,6 +33,18 @@ export function boundaryBetween(before: string, after: string): string {
   return groupPrefix(after, sharedGroups(before, after)) ?? after;
 }
 
+/** The shortest boundary above `before` and at most `after`. It cuts only the prefixes of both. */
+export function shortestBetween(before: string, after: string): string {
+  let shared = 0;
+  while (shared < before.length && before[shared] === after[shared]) shared += 1;
+  return after.slice(0, shared + 1);
+}
+
+/** The number of groups that can have keys on both sides of a boundary. */
+export function groupsCutBy(boundary: string): number {
+  return sharedGroups(boundary.slice(0, -1), boundary);
+}
+
 export function bytesOfKey(key: string): Uint8Array {
   return Buffer.from(key, "latin1");
 }

@@ -3,9 +3,8 @@
  * @module
  */
 import { compareBytes } from "#proto";
-import type { Engine } from "#storage";
 import type { KeyRange } from "../store/owned-rows.ts";
-import { edgeKey, estimateBytes, type KeySize, keySizes } from "../store/stored-sizes.ts";
+import type { KeySize, StoredRows } from "../store/stored-sizes.ts";
 
 /** Up to these limits rows are measured exactly. For larger shards the engine's estimates are good enough. */
 const exactRows = 2048;
@@ -20,11 +19,11 @@ const roundsMax = 8;
 /** Returns the key that about this share of a shard's bytes precedes; undefined if there are too few keys. */
 type KeyAtShare = (share: number) => Uint8Array | undefined;
 
-export function sizeQuantiles(engine: Engine, shard: KeyRange): KeyAtShare {
-  const sizes = keySizes(engine, shard, { limit: exactRows, maxBytes: exactBytes });
+export function sizeQuantiles(rows: StoredRows, shard: KeyRange): KeyAtShare {
+  const sizes = rows.keySizes(shard, { limit: exactRows, maxBytes: exactBytes });
   if (sizes !== undefined) return (share) => exactKeyAt(sizes, share);
-  const bytes = estimateBytes(engine, shard);
-  return (share) => keyAt(engine, shard, share * bytes, bytes);
+  const bytes = rows.bytes(shard);
+  return (share) => keyAt(rows, shard, share * bytes, bytes);
 }
 
 function exactKeyAt(sizes: readonly KeySize[], share: number): Uint8Array | undefined {
@@ -39,15 +38,15 @@ function exactKeyAt(sizes: readonly KeySize[], share: number): Uint8Array | unde
 }
 
 /** Finds by binary search the key that about `bytes` of the shard precede. */
-function keyAt(engine: Engine, shard: KeyRange, bytes: number, totalBytes: number): Uint8Array | undefined {
+function keyAt(rows: StoredRows, shard: KeyRange, bytes: number, totalBytes: number): Uint8Array | undefined {
   // The key is in `range`, and these many bytes precede the range's start and its end.
   let range = shard;
   let startBytes = 0;
   let endBytes = totalBytes;
   const isNarrow = (): boolean => endBytes - startBytes <= precision * totalBytes;
   for (let round = 0; round < roundsMax && !isNarrow(); round++) {
-    const first = edgeKey(engine, range, "first");
-    const last = edgeKey(engine, range, "last");
+    const first = rows.edgeKey(range, "first");
+    const last = rows.edgeKey(range, "last");
     if (first === undefined || last === undefined || compareBytes(first, last) === 0) break;
     let shared = 0;
     while (shared < first.length && first[shared] === last[shared]) shared += 1;
@@ -56,7 +55,7 @@ function keyAt(engine: Engine, shard: KeyRange, bytes: number, totalBytes: numbe
     while (high - low > 1 && !isNarrow()) {
       const middle = Math.floor((low + high) / 2);
       const key = keyOf(first, shared, middle);
-      const keyBytes = estimateBytes(engine, { ...shard, end: key });
+      const keyBytes = rows.bytes({ ...shard, end: key });
       if (keyBytes < bytes) {
         low = middle;
         startBytes = keyBytes;
@@ -68,14 +67,14 @@ function keyAt(engine: Engine, shard: KeyRange, bytes: number, totalBytes: numbe
       }
     }
   }
-  const next = range.end === shard.end ? undefined : edgeKey(engine, { ...shard, start: range.end }, "first");
+  const next = range.end === shard.end ? undefined : rows.edgeKey({ ...shard, start: range.end }, "first");
   // Without one, the last key holds most of the bytes, usually in its versions.
-  return next ?? lastOfSeveral(engine, shard);
+  return next ?? lastOfSeveral(rows, shard);
 }
 
-function lastOfSeveral(engine: Engine, shard: KeyRange): Uint8Array | undefined {
-  const first = edgeKey(engine, shard, "first");
-  const last = edgeKey(engine, shard, "last");
+function lastOfSeveral(rows: StoredRows, shard: KeyRange): Uint8Array | undefined {
+  const first = rows.edgeKey(shard, "first");
+  const last = rows.edgeKey(shard, "last");
   return first !== undefined && last !== undefined && compareBytes(first, last) < 0 ? last : undefined;
 }
 

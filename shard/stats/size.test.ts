@@ -36,7 +36,7 @@ it.each([
     provisionalSize: () => ({ bytes: 0, keys: 0 }),
     approximateSize: () => ({ bytes: 0, keys: ++keys }),
   };
-  const size = new ShardSize(machine, noFetches);
+  const size = new ShardSize(machine, noFetches, { shapeOf: () => undefined });
   size.get(0, shards);
   Object.assign(machine, change);
   expect(size.get(atMs, shards).keys).toBe(again ? 2 : 1);

@@ -1,13 +1,17 @@
-import type { ShardDescriptor } from "#proto";
+import type { HistoryShape, ShardDescriptor } from "#proto";
 import { type Fetches, whenFetched } from "#storage";
-import type { StoredSize as Size } from "../store/stored-sizes.ts";
+import type { StoredSize } from "../store/stored-sizes.ts";
+import type { HistorySurvey } from "./history-survey.ts";
+
+type Size = StoredSize & { readonly shape?: HistoryShape };
+type Survey = Pick<HistorySurvey, "shapeOf">;
 
 /** The parts of a state machine that give its size and show whether that may have changed. */
 interface Measurable {
   readonly descriptor: ShardDescriptor | undefined;
   readonly appliedBytes: number;
-  approximateSize(): Size;
-  provisionalSize(): Size;
+  approximateSize(): StoredSize;
+  provisionalSize(): StoredSize;
 }
 
 interface Measured extends Pick<Measurable, "descriptor" | "appliedBytes"> {
@@ -31,10 +35,12 @@ const intervalMs = 50;
 export class ShardSize {
   readonly #machine: Measurable;
   readonly #fetches: Fetches;
+  readonly #survey: Survey;
   #last: Measured | undefined;
   #isMeasuring = false;
 
-  constructor(machine: Measurable, fetches: Fetches) {
+  constructor(machine: Measurable, fetches: Fetches, survey: Survey) {
+    this.#survey = survey;
     this.#machine = machine;
     this.#fetches = fetches;
   }
@@ -73,7 +79,11 @@ export class ShardSize {
     whenFetched(
       this.#fetches,
       "sizes",
-      () => machine.approximateSize(),
+      (): Size => {
+        const size = machine.approximateSize();
+        const shape = this.#survey.shapeOf(size);
+        return shape === undefined ? size : { ...size, shape };
+      },
       (size) => {
         this.#isMeasuring = false;
         this.#last = {

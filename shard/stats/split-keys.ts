@@ -1,6 +1,7 @@
 import {
   boundaryNear,
   compareBytes,
+  isInside,
   latin1Of,
   type Partition,
   prefixEnd,
@@ -10,7 +11,8 @@ import {
   slotsOf,
 } from "#proto";
 import type { Engine } from "#storage";
-import { edgeKey, estimateBytes } from "../store/stored-sizes.ts";
+import type { KeyRange } from "../store/owned-rows.ts";
+import { StoredRows } from "../store/stored-sizes.ts";
 import { boundaryBetween, bytesOfKey, groupPrefix, sharedGroups } from "./key-groups.ts";
 import { loadBoundaries } from "./load-boundaries.ts";
 import type { KeySpan } from "./load-sample.ts";
@@ -27,6 +29,8 @@ export interface SplitSpec {
   readonly partition: Partition;
   /** The slot count of a hash keyspace. */
   readonly slots: number;
+  /** A split by size ignores key history, unless the shard has too few live keys. */
+  readonly isLive?: true;
 }
 
 /** How far a boundary may move, as a fraction of one part's bytes, to keep a group of keys together. */
@@ -36,18 +40,27 @@ const tolerance = 0.4;
 export function splitBySize(engine: Engine, shard: ShardDescriptor, spec: SplitSpec): SplitSuggestion {
   const blocked = checkSplittable(shard, spec);
   if (blocked !== undefined) return blocked;
-  const keyAtShare = sizeQuantiles(engine, shard);
-  if (spec.partition === "hash") {
-    const found = quantiles(spec.ways).flatMap((share) => keyAtShare(share) ?? []);
-    return found.length === 0 ? evenSlots(shard, spec) : rounded(found, shard, spec);
-  }
-  const slack = tolerance / spec.ways;
-  const found = quantiles(spec.ways).flatMap((share) => {
+  const ofLive = spec.isLive && divide(new StoredRows(engine, "live"), shard, spec);
+  return ofLive?.kind === "at" ? ofLive : divide(new StoredRows(engine, "all"), shard, spec);
+}
+
+function divide(rows: StoredRows, shard: ShardDescriptor, spec: SplitSpec): SplitSuggestion {
+  if (spec.partition === "range")
+    return suggestion(rangeBoundaries(rows, shard, spec.ways), shard, "the shard has too few keys to split");
+  const keyAtShare = sizeQuantiles(rows, shard);
+  const found = quantiles(spec.ways).flatMap((share) => keyAtShare(share) ?? []);
+  return found.length === 0 ? evenSlots(shard, spec) : rounded(found, shard, spec);
+}
+
+/** The keys that divide the rows of a range shard about evenly. They may repeat, or equal its start. */
+export function rangeBoundaries(rows: StoredRows, shard: KeyRange, ways: number): Uint8Array[] {
+  const keyAtShare = sizeQuantiles(rows, shard);
+  const slack = tolerance / ways;
+  return quantiles(ways).flatMap((share) => {
     const [low, middle, high] = [share - slack, share, share + slack].map(keyAtShare);
     if (low === undefined || middle === undefined || high === undefined) return middle ?? [];
-    return groupEdgeNear(engine, shard, { low, middle, high });
+    return groupEdgeNear(rows, shard, { low, middle, high });
   });
-  return suggestion(found, shard, "the shard has too few keys to split");
 }
 
 /** Boundaries between parts that get about equal shares of the sampled requests, if that gains anything. */
@@ -68,8 +81,8 @@ export function splitByLoad(
  * nearer edge of the group of `middle`, or `middle` itself if it is in no other group.
  */
 function groupEdgeNear(
-  engine: Engine,
-  shard: ShardDescriptor,
+  rows: StoredRows,
+  shard: KeyRange,
   { low, middle, high }: Readonly<Record<"low" | "middle" | "high", Uint8Array>>,
 ): Uint8Array {
   const prefix = groupPrefix(latin1Of(middle), sharedGroups(latin1Of(low), latin1Of(high)));
@@ -77,10 +90,10 @@ function groupEdgeNear(
   const start = bytesOfKey(prefix);
   const end = prefixEnd(start);
   const isEndNear = end !== undefined && compareBytes(end, high) <= 0;
-  const next = isEndNear ? edgeKey(engine, { ...shard, start: end }, "first") : undefined;
+  const next = isEndNear ? rows.edgeKey({ ...shard, start: end }, "first") : undefined;
   if (next === undefined) return start;
-  const bytesBefore = estimateBytes(engine, { ...shard, start, end: middle });
-  const bytesAfter = estimateBytes(engine, { ...shard, start: middle, end: next });
+  const bytesBefore = rows.bytes({ ...shard, start, end: middle });
+  const bytesAfter = rows.bytes({ ...shard, start: middle, end: next });
   if (compareBytes(start, low) > 0 && bytesBefore <= bytesAfter) return start;
   return bytesOfKey(boundaryBetween(prefix, latin1Of(next)));
 }
@@ -121,10 +134,6 @@ function evenSlots(shard: ShardDescriptor, { ways, slots }: SplitSpec): SplitSug
   const { first, end } = slotsOf(shard, slots);
   const boundaries = quantiles(ways).map((share) => slotBoundary(first + Math.round(share * (end - first))));
   return suggestion(boundaries, shard, "the shard has too few slots");
-}
-
-function isInside(key: Uint8Array, { start, end }: ShardDescriptor): boolean {
-  return compareBytes(key, start) > 0 && (end.length === 0 || compareBytes(key, end) < 0);
 }
 
 /** The inner boundaries of `ways` equal parts of the interval from 0 to 1. */

@@ -8,10 +8,9 @@ import { dataRange, type KeyRange, versionsRange } from "./owned-rows.ts";
 import { keyOfSaved } from "./past-rows.ts";
 
 /** Each kind of row that counts, with the key of such a row. */
-const counted = [
-  { rangeOf: dataRange, keyOf: encodedKeyOf },
-  { rangeOf: versionsRange, keyOf: keyOfSaved },
-] as const;
+const liveRows = { rangeOf: dataRange, keyOf: encodedKeyOf };
+const versionRows = { rangeOf: versionsRange, keyOf: keyOfSaved };
+const selections = { live: [liveRows], versions: [versionRows], all: [liveRows, versionRows] };
 
 export interface StoredSize {
   readonly bytes: number;
@@ -34,15 +33,11 @@ export function estimateTotals(engine: Engine, keys: KeyRange, hasVersions: bool
 /** Like `estimateTotals`, and reads whether one key has all the rows. */
 export function estimateSize(engine: Engine, keys: KeyRange, hasVersions: boolean): StoredSize {
   const size = estimateTotals(engine, keys, hasVersions);
-  const first = hasVersions && size.keys <= 1 ? edgeKey(engine, keys, "first") : undefined;
+  const rows = new StoredRows(engine, "all");
+  const first = hasVersions && size.keys <= 1 ? rows.edgeKey(keys, "first") : undefined;
   if (first === undefined) return size;
-  const start = keyAfter(first);
-  const isOneKey = equalBytes(start, keys.end) || edgeKey(engine, { ...keys, start }, "first") === undefined;
+  const isOneKey = rows.edgeKey({ ...keys, start: keyAfter(first) }, "first") === undefined;
   return isOneKey ? { ...size, isOneKey } : size;
-}
-
-export function estimateBytes(engine: Engine, keys: KeyRange): number {
-  return counted.reduce((sum, { rangeOf }) => sum + engine.approximateSize(rangeOf(keys)).bytes, 0);
 }
 
 /** Estimates the versions of all shards of a node. */
@@ -58,36 +53,55 @@ export interface KeySize {
   readonly bytes: number;
 }
 
-/** The stored size of every key of a range, in order; undefined if a kind of row exceeds the limits. */
-export function keySizes(
-  engine: Engine,
-  keys: KeyRange,
-  limits: { readonly limit: number; readonly maxBytes: number },
-): readonly KeySize[] | undefined {
-  const rowSizes: KeySize[] = [];
-  for (const { rangeOf, keyOf } of counted) {
-    const { rows, finished } = engine.scan(rangeOf(keys), limits);
-    if (!finished) return undefined;
-    for (let i = 0; i < rows.length; i += 2) {
-      const row = rows[i] as Uint8Array;
-      const value = rows[i + 1] as Uint8Array;
-      rowSizes.push({ key: keyOf(row), bytes: row.length + value.length });
-    }
-  }
-  const sizes: KeySize[] = [];
-  for (const { key, bytes } of rowSizes.sort((a, b) => compareBytes(a.key, b.key))) {
-    const last = sizes.at(-1);
-    if (last === undefined || !equalBytes(last.key, key)) sizes.push({ key, bytes });
-    else sizes[sizes.length - 1] = { key, bytes: last.bytes + bytes };
-  }
-  return sizes;
-}
+/** Measures the user rows of ranges, their versions, or both. */
+export class StoredRows {
+  readonly #engine: Engine;
+  readonly #counted: typeof selections.all;
 
-/** The first or last key of a range that has a row. */
-export function edgeKey(engine: Engine, keys: KeyRange, edge: "first" | "last"): Uint8Array | undefined {
-  const found = counted.flatMap(({ rangeOf, keyOf }) => {
-    const [row] = engine.scan(rangeOf(keys), { limit: 1, reverse: edge === "last" }).rows;
-    return row === undefined ? [] : [keyOf(row).slice()];
-  });
-  return found.sort(compareBytes).at(edge === "first" ? 0 : -1);
+  constructor(engine: Engine, selection: "live" | "versions" | "all") {
+    this.#engine = engine;
+    this.#counted = selections[selection];
+  }
+
+  /** An estimate. */
+  bytes(keys: KeyRange): number {
+    return this.#counted.reduce(
+      (sum, { rangeOf }) => sum + this.#engine.approximateSize(rangeOf(keys)).bytes,
+      0,
+    );
+  }
+
+  /** The stored size of every key of a range, in order; undefined if a kind of row exceeds the limits. */
+  keySizes(
+    keys: KeyRange,
+    limits: { readonly limit: number; readonly maxBytes: number },
+  ): readonly KeySize[] | undefined {
+    const rowSizes: KeySize[] = [];
+    for (const { rangeOf, keyOf } of this.#counted) {
+      const { rows, finished } = this.#engine.scan(rangeOf(keys), limits);
+      if (!finished) return undefined;
+      for (let i = 0; i < rows.length; i += 2) {
+        const row = rows[i] as Uint8Array;
+        const value = rows[i + 1] as Uint8Array;
+        rowSizes.push({ key: keyOf(row), bytes: row.length + value.length });
+      }
+    }
+    const sizes: KeySize[] = [];
+    for (const { key, bytes } of rowSizes.sort((a, b) => compareBytes(a.key, b.key))) {
+      const last = sizes.at(-1);
+      if (last === undefined || !equalBytes(last.key, key)) sizes.push({ key, bytes });
+      else sizes[sizes.length - 1] = { key, bytes: last.bytes + bytes };
+    }
+    return sizes;
+  }
+
+  /** The first or last key of a range that has a row. */
+  edgeKey(keys: KeyRange, edge: "first" | "last"): Uint8Array | undefined {
+    if (keys.end.length > 0 && equalBytes(keys.start, keys.end)) return undefined;
+    const found = this.#counted.flatMap(({ rangeOf, keyOf }) => {
+      const [row] = this.#engine.scan(rangeOf(keys), { limit: 1, reverse: edge === "last" }).rows;
+      return row === undefined ? [] : [keyOf(row).slice()];
+    });
+    return found.sort(compareBytes).at(edge === "first" ? 0 : -1);
+  }
 }

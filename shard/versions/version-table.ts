@@ -124,7 +124,12 @@ export class VersionTable {
 
   /** Whether saving as much again as it has would shorten the window, or it is shortened already. */
   isNearLimit(nowMicros: number): boolean {
-    return this.isLimitedByBytes(nowMicros) || 2 * this.#countedBytes > (this.#limits?.keepBytes ?? never);
+    return this.isLimitedByBytes(nowMicros) || this.isHalfFull;
+  }
+
+  /** Whether the versions take more than half of the byte limit. */
+  get isHalfFull(): boolean {
+    return 2 * this.#countedBytes > (this.#limits?.keepBytes ?? never);
   }
 
   /** The wall clock from which `trim` has work; infinite in a shard without versions. */

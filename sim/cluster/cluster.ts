@@ -154,6 +154,14 @@ export class SimCluster {
     return [...this.nodes, ...this.routers, ...this.copies.running];
   }
 
+  /** The calls to shards that the routers of the running processes have made. */
+  get shardCalls(): number {
+    return [...this.nodes, ...this.routers].reduce(
+      (sum, { process }) => sum + (process?.router.stats.attempts ?? 0),
+      0,
+    );
+  }
+
   /** Returns the group at this position, where 0 is placement. Positions past the last group wrap around. */
   groupAt(number: number): GroupId {
     const groups = this.groups;

@@ -93,9 +93,10 @@ it("R55: a snapshot of the target alone postpones its merge", async () => {
   expect(await shardsOf(kv)).toHaveLength(1);
 });
 
-it("R77: shards merge only after their key history has expired", async () => {
+it("R77: without a budget, shards merge only after their key history has expired", async () => {
   await using cluster = await start();
   const kv = cluster.client();
+  await kv.admin.changeSettings({ history_disk_percent: 0 });
   await kv.admin.changeKeyspace("default", { history_ms: 20_000 });
   const at = await fillAndEmpty(cluster, kv);
   await pass(cluster, 10);

@@ -1,5 +1,6 @@
 import {
   type GroupId,
+  type HistoryShape,
   inRange,
   type LeaseId,
   type ReplicaId,
@@ -19,6 +20,7 @@ import {
 } from "../../apply/state-machine.ts";
 import { EndedLeases } from "../../leases/ended-leases.ts";
 import { LeasedKeys } from "../../leases/leased-keys.ts";
+import { HistorySurvey } from "../../stats/history-survey.ts";
 import { ShardLoad } from "../../stats/load.ts";
 import { ShardSize } from "../../stats/size.ts";
 import { allVersionBytes } from "../../store/stored-sizes.ts";
@@ -51,6 +53,7 @@ export interface ShardReport {
   readonly versionBytes?: number;
   /** One key has all the shard's rows, so its versions cannot be divided. */
   readonly isOneKey?: true;
+  readonly shape?: HistoryShape;
   /** A measurement is in flight, so the next report should request the size again. */
   readonly isProvisional?: true;
 }
@@ -161,7 +164,7 @@ export class LocalShards implements StateMachineFactory {
     const shard = {
       machine,
       load: new ShardLoad(this.#clock, machine, (missedMemory) => this.#events.read(missedMemory)),
-      size: new ShardSize(machine, this.#engine.fetches),
+      size: new ShardSize(machine, this.#engine.fetches, new HistorySurvey(machine, this.#engine)),
     };
     this.#shards.set(group, shard);
     return machine;
