@@ -15,9 +15,31 @@ import { type SingleNode, startSingleNode } from "./single-node.ts";
 import { surfaceOf } from "./surface.ts";
 import { recordVersion7, version7Parts } from "./version-7-workload.ts";
 import { recordVersion8 } from "./version-8-workload.ts";
+import { recordVersion9 } from "./version-9-workload.ts";
 import { Workload } from "./workload.ts";
 
 const usage = "usage: node dist/test/releases/record.js NAME CHECKOUT (of the release, built there)";
+
+/** A further recording, of the releases whose surface has `marker`. */
+interface Addition {
+  readonly name: string;
+  readonly marker: string;
+  /** The paths that `record` leaves in its folder. */
+  readonly parts: readonly string[];
+  record(scope: Scope, checkout: string, folder: string): Promise<object>;
+}
+
+const additions: readonly Addition[] = [
+  {
+    name: "features",
+    marker: "route /v1/history:",
+    parts: ["primary/n1", "archive", "standby/n1"],
+    record: recordFeatures,
+  },
+  { name: "version-7", marker: "route /v1/admin/archives:", parts: version7Parts, record: recordVersion7 },
+  { name: "version-8", marker: "route /v1/admin/scrub:", parts: ["n1"], record: recordVersion8 },
+  { name: "version-9", marker: "--prefer-history", parts: ["n1"], record: recordVersion9 },
+];
 
 async function record(scope: Scope, name: string, checkout: string): Promise<void> {
   const target = join(root, "test/releases", name);
@@ -35,28 +57,17 @@ async function record(scope: Scope, name: string, checkout: string): Promise<voi
     parts.push("backup");
   }
   await node.cluster.member("n1").kill();
-  const featuresFolder = scope.folder();
-  const hasFeatures = surface.includes("route /v1/history:");
-  const features = hasFeatures ? await recordFeatures(scope, checkout, featuresFolder) : undefined;
-  const version7Folder = scope.folder();
-  const hasVersion7 = surface.includes("route /v1/admin/archives:");
-  const version7 = hasVersion7 ? await recordVersion7(scope, checkout, version7Folder) : undefined;
-  const version8Folder = scope.folder();
-  const hasVersion8 = surface.includes("route /v1/admin/scrub:");
-  const version8 = hasVersion8 ? await recordVersion8(scope, checkout, version8Folder) : undefined;
+  const recorded = [];
+  for (const addition of additions) {
+    if (!surface.includes(addition.marker)) continue;
+    const into = scope.folder();
+    recorded.push({ ...addition, folder: into, responses: await addition.record(scope, checkout, into) });
+  }
   mkdirSync(target);
   pack(join(target, "stored.tar.gz"), folder, parts);
-  if (features !== undefined) {
-    pack(join(target, "features.tar.gz"), featuresFolder, ["primary/n1", "archive", "standby/n1"]);
-    writeFileSync(join(target, "features.json"), `${JSON.stringify(features)}\n`);
-  }
-  if (version7 !== undefined) {
-    pack(join(target, "version-7.tar.gz"), version7Folder, version7Parts);
-    writeFileSync(join(target, "version-7.json"), `${JSON.stringify(version7)}\n`);
-  }
-  if (version8 !== undefined) {
-    pack(join(target, "version-8.tar.gz"), version8Folder, ["n1"]);
-    writeFileSync(join(target, "version-8.json"), `${JSON.stringify(version8)}\n`);
+  for (const addition of recorded) {
+    pack(join(target, `${addition.name}.tar.gz`), addition.folder, addition.parts);
+    writeFileSync(join(target, `${addition.name}.json`), `${JSON.stringify(addition.responses)}\n`);
   }
   await recordClient(checkout, target);
   recordDeclarations(checkout, target);

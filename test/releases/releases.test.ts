@@ -16,7 +16,7 @@ const read = (...path: string[]): string => readFileSync(join(here, ...path), "u
 
 it("has the recordings", () => {
   expect(releases).toEqual(
-    expect.arrayContaining(["2427d1a", "c9b19ee", "8f93904", "406752c1", "98d3d571", "814d362c"]),
+    expect.arrayContaining(["2427d1a", "c9b19ee", "8f93904", "406752c1", "98d3d571", "814d362c", "e2a3143e"]),
   );
 });
 
