@@ -1,7 +1,7 @@
 // Prepares a fresh machine: installs the npm packages and nats-server, and builds. It imports only Node's own
 // modules, because no package is installed yet, and returns quickly when everything is in place.
 //   node scripts/setup.mjs           all steps
-//   node scripts/setup.mjs test      the same, and a C compiler and Chromium for the tests
+//   node scripts/setup.mjs test      the same, and a C compiler, strace and Chromium for the tests
 //   node scripts/setup.mjs packages  only the npm packages
 //   node scripts/setup.mjs build     the packages and the build (the simulator needs no nats-server)
 //   node scripts/setup.mjs prepare   the same, as npm's hook: makes the checkout installable
@@ -20,9 +20,9 @@ import {
   checkNode,
   checkServerPlatform,
   installBrowser,
-  installCompiler,
   installFromConda,
   installFromDebian,
+  installLinuxTools,
   installPackages,
   mustPrepare,
   SetupError,
@@ -52,7 +52,7 @@ try {
       throw new SetupError("the build failed: see the compiler's errors above");
     // After the build, so that the other tests can run if this fails.
     if (mode === "test") {
-      await installCompiler();
+      await installLinuxTools();
       await installBrowser();
     }
     if (mode === "prepare" || mode === "pack") copyInstalledLibrary(root);

@@ -8,7 +8,15 @@ import { constants, setPriority } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { countsChildren, cpuMs } from "./test/cpu-time.mjs";
-import { costsOf, failuresOf, readOutcome, reporterFlags, summaryOf, totalOf } from "./test/report.mjs";
+import {
+  costsOf,
+  failuresOf,
+  readOutcome,
+  reporterFlags,
+  skipsOf,
+  summaryOf,
+  totalOf,
+} from "./test/report.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const bin = (/** @type {string} */ name) => join(root, "node_modules/.bin", name);
@@ -239,9 +247,9 @@ process.stdout.write((await Promise.all(outputs)).join(""));
 const total = totalOf(results, performance.now());
 const { passed, failed } = total;
 const failures = results.flatMap((result) => failuresOf(result.name, result));
-const costs = costsOf(stages.flatMap(({ report }) => report ?? []));
-process.stdout.write(`\n== CPU time of the most expensive test files\n${costs}`);
-process.stdout.write(`\n== summary\n${summaryOf([...results, total])}`);
+const written = stages.flatMap(({ report }) => report ?? []);
+process.stdout.write(`\n== CPU time of the most expensive test files\n${costsOf(written)}`);
+process.stdout.write(`\n== summary\n${summaryOf([...results, total])}${skipsOf(written)}`);
 if (interrupted !== undefined) {
   process.stdout.write(`\nstopped by ${interrupted}\n`);
   process.exitCode = 128 + constants.signals[interrupted];

@@ -14,6 +14,7 @@ import {
   pathFolders,
   planInstall,
   serverProblem,
+  strace,
 } from "./plan.mjs";
 
 /** A failed step. Its one-line message says what to install and how. */
@@ -109,9 +110,11 @@ export function installBrowser() {
   return install(chromium, () => process.env["KVORUM_TEST_CHROMIUM"] ?? names.map(findProgram).find(Boolean));
 }
 
-/** On Linux, tests slow a disk through a library that they compile. */
-export async function installCompiler() {
-  if (process.platform === "linux") await install(compiler, () => findProgram("cc"));
+/** On Linux, tests slow a disk through a library that they compile, and trace the real syncs (R2). */
+export async function installLinuxTools() {
+  if (process.platform !== "linux") return;
+  await install(compiler, () => findProgram("cc"));
+  await install(strace, () => findProgram("strace"));
 }
 
 /** @param {string[]} packages - by their names in Debian */

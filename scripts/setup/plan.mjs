@@ -111,6 +111,9 @@ export const chromium = {
 /** @type {Program} */
 export const compiler = { name: "gcc", byHand: "install a C compiler as cc", notFrom: ["brew"] };
 
+/** @type {Program} */
+export const strace = { name: "strace", byHand: "put strace on your PATH", notFrom: ["brew"] };
+
 /**
  * The package managers, with the arguments that install a package.
  * @type {ReadonlyArray<{ program: string, needsRoot: boolean, update?: string[], install: string[] }>}

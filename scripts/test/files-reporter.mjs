@@ -3,7 +3,8 @@ import { relative } from "node:path";
 
 /**
  * A vitest reporter for what vitest's JSON report leaves out: the errors that fail a run without failing a
- * test, and the CPU time of each file. It writes them as JSON to the file that `--outputFile.files` names.
+ * test, the reasons of skipped tests, and the CPU time of each file. It writes them as JSON to the file that
+ * `--outputFile.files` names.
  */
 // biome-ignore lint/style/noDefaultExport: vitest loads a reporter by its default export
 export default class FilesReporter {
@@ -28,14 +29,19 @@ export default class FilesReporter {
     });
     /** @type {import("./report.mjs").Cost[]} */
     const costs = [];
+    const skips = [];
     for (const file of files) {
       const errors = [file, ...file.children.allSuites()].flatMap((suite) => suite.errors());
       const path = relative(this.#root, file.moduleId);
       lines.push(...errors.map((error) => `import or hook failed in ${path}: ${describe(error)}`));
       if (["queued", "pending"].includes(file.state())) lines.push(`${path} did not run to its end`);
       costs.push({ path, cpuMs: Number(Reflect.get(file.meta(), "cpuMs") ?? 0) });
+      for (const test of file.children.allTests("skipped")) {
+        const result = test.result();
+        if (result.state === "skipped" && result.note) skips.push(`${path}: ${test.name}: ${result.note}`);
+      }
     }
-    writeFileSync(this.#output, JSON.stringify({ errors: lines, costs }));
+    writeFileSync(this.#output, JSON.stringify({ errors: lines, costs, skips }));
   }
 }
 

@@ -51,21 +51,37 @@ export function reporterFlags(report) {
 
 /**
  * @param {string} report
- * @returns {{ errors: string[], costs: Cost[] }} what files-reporter.mjs has written
+ * @returns {{ errors: string[], costs: Cost[], skips: string[] }} what files-reporter.mjs has written
  */
 function readFiles(report) {
   return JSON.parse(readFileSync(`${report}.files.json`, "utf8"));
 }
 
+/** @param {string[]} reports - as given to `reporterFlags`; one that is missing is left out */
+function readWritten(reports) {
+  return reports.filter((report) => existsSync(`${report}.files.json`)).map(readFiles);
+}
+
+/**
+ * @param {string[]} reports
+ * @returns {string} a line for each test that was skipped with a reason, such as a missing program
+ */
+export function skipsOf(reports) {
+  return readWritten(reports)
+    .flatMap(({ skips }) => skips.map((skip) => `SKIPPED ${skip}\n`))
+    .join("");
+}
+
 const costsShown = 20;
 
 /**
- * @param {string[]} reports - as given to `reporterFlags`; one that is missing is left out
+ * @param {string[]} reports
  * @returns {string} a line for each of the most expensive files, and their total with all others
  */
 export function costsOf(reports) {
-  const written = reports.filter((report) => existsSync(`${report}.files.json`));
-  const costs = written.flatMap((report) => readFiles(report).costs).sort((a, b) => b.cpuMs - a.cpuMs);
+  const costs = readWritten(reports)
+    .flatMap(({ costs }) => costs)
+    .sort((a, b) => b.cpuMs - a.cpuMs);
   const total = {
     path: `all ${costs.length} files`,
     cpuMs: costs.reduce((sum, { cpuMs }) => sum + cpuMs, 0),

@@ -11,6 +11,7 @@ import {
   failuresOf,
   readOutcome,
   reporterFlags,
+  skipsOf,
   summaryOf,
   totalOf,
 } from "./report.mjs";
@@ -56,6 +57,7 @@ it("names the failed tests of a vitest run, and the failures outside of tests", 
   const sources = {
     rejection: 'it("leaks", () => { Promise.reject(new Error("late")); return new Promise(setImmediate); });',
     wrong: 'it("fails", () => { throw new Error("first\\nsecond"); });',
+    skipped: 'it("traces", ({ skip }) => skip("there is no strace")); it.runIf(false)("other", () => {});',
     hook: 'it("passes", () => {}); afterAll(() => { throw new Error("busy"); });',
     crash:
       'it("dies", async () => { await new Promise(setImmediate); process.kill(process.pid, "SIGKILL"); });',
@@ -77,6 +79,7 @@ it("names the failed tests of a vitest run, and the failures outside of tests", 
     "import or hook failed in hook.test.mjs: busy",
     "wrong.test.mjs: fails: Error: first",
   ]);
+  expect(skipsOf([report])).toBe("SKIPPED skipped.test.mjs: traces: there is no strace\n");
 });
 
 it("says how vitest ended if it left no report", () => {

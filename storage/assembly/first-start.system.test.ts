@@ -51,29 +51,26 @@ function relevantState(files: Files): string {
   return described.join("");
 }
 
-it.skipIf(!strace)(
-  "a first start that is killed after any system call opens again (skipped without strace)",
-  async () => {
-    const [dir, trace] = [join(folder, "node"), join(folder, "trace")];
-    const child = startCrashChild("JournaledEngine", dir, 0, traceCommand(trace));
-    child.stdout?.resume();
-    expect(await once(child, "exit")).toEqual([0, null]);
-    const steps = [...stepsOf(readFileSync(trace, "latin1"), dir)];
-    const distinct = new Map(steps.map((step) => [relevantState(step.files), step]));
-    expect(steps.map(({ path }) => path)).toEqual(
-      expect.arrayContaining(["format.new", "rocksdb/MANIFEST-000001", "journaled"]),
-    );
-    const failures: string[] = [];
-    for (const [i, { name, path, files }] of [...distinct.values()].entries()) {
-      const copy = join(folder, String(i));
-      writeFiles(copy, files);
-      await putKey(copy).catch((error: Error) => failures.push(`after ${name} ${path}: ${error.message}`));
-      rmSync(copy, { recursive: true });
-    }
-    expect(failures).toEqual([]);
-  },
-  180_000,
-);
+it("a first start that is killed after any system call opens again", async ({ skip }) => {
+  skip(!strace, "strace is missing, or may not trace");
+  const [dir, trace] = [join(folder, "node"), join(folder, "trace")];
+  const child = startCrashChild("JournaledEngine", dir, 0, traceCommand(trace));
+  child.stdout?.resume();
+  expect(await once(child, "exit")).toEqual([0, null]);
+  const steps = [...stepsOf(readFileSync(trace, "latin1"), dir)];
+  const distinct = new Map(steps.map((step) => [relevantState(step.files), step]));
+  expect(steps.map(({ path }) => path)).toEqual(
+    expect.arrayContaining(["format.new", "rocksdb/MANIFEST-000001", "journaled"]),
+  );
+  const failures: string[] = [];
+  for (const [i, { name, path, files }] of [...distinct.values()].entries()) {
+    const copy = join(folder, String(i));
+    writeFiles(copy, files);
+    await putKey(copy).catch((error: Error) => failures.push(`after ${name} ${path}: ${error.message}`));
+    rmSync(copy, { recursive: true });
+  }
+  expect(failures).toEqual([]);
+}, 180_000);
 
 it("a database that was created without its OPTIONS file keeps what is written to it", async () => {
   const path = join(folder, "rocksdb");

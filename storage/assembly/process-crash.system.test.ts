@@ -47,24 +47,22 @@ describe.each(Object.keys(openers) as Opener[])("%s in a child process", (opener
     await engine.close();
   });
 
-  it.skipIf(!strace)(
-    "makes a sync system call before it reports a write as durable (skipped without strace)",
-    async () => {
-      const trace = join(dir, "trace");
-      const filter = ["strace", "-f", "--seccomp-bpf", "-o", trace, "-e", "trace=fsync,fdatasync,write"];
-      const child = startCrashChild(opener, join(dir, "node"), 20, filter);
-      child.stdout?.resume();
-      await once(child, "exit");
-      let synced = false;
-      let durable = 0;
-      for (const line of readFileSync(trace, "latin1").split("\n")) {
-        if (/f(data)?sync\(/.test(line)) synced = true;
-        if (!line.includes('"synced ')) continue;
-        expect(synced, `a sync before ${line}`).toBe(true);
-        synced = false;
-        durable += 1;
-      }
-      expect(durable).toBe(20);
-    },
-  );
+  it("makes a sync system call before it reports a write as durable", async ({ skip }) => {
+    skip(!strace, "strace is missing, or may not trace");
+    const trace = join(dir, "trace");
+    const filter = ["strace", "-f", "--seccomp-bpf", "-o", trace, "-e", "trace=fsync,fdatasync,write"];
+    const child = startCrashChild(opener, join(dir, "node"), 20, filter);
+    child.stdout?.resume();
+    await once(child, "exit");
+    let synced = false;
+    let durable = 0;
+    for (const line of readFileSync(trace, "latin1").split("\n")) {
+      if (/f(data)?sync\(/.test(line)) synced = true;
+      if (!line.includes('"synced ')) continue;
+      expect(synced, `a sync before ${line}`).toBe(true);
+      synced = false;
+      durable += 1;
+    }
+    expect(durable).toBe(20);
+  });
 });

@@ -87,7 +87,8 @@ it("while nodes are killed in turn no call fails: counters are exact, and a watc
   printFigure(`${3 * load.calls} calls; the longest turn of three took ${Math.round(longestMs)} ms`);
 });
 
-it.skipIf(browserPath === undefined)("a page from another origin gets, puts and watches", async () => {
+it("a page from another origin gets, puts and watches", async ({ skip }) => {
+  skip(browserPath === undefined, "there is no Chromium");
   const reported = await runPage({
     folder: scope.folder(),
     async script(origin) {

@@ -31,10 +31,7 @@ const writes = 60;
 
 it("each acknowledged write was synced on a quorum before its response (R2), and the engine's count of syncs is correct", async (context) => {
   const why = tracingUnavailable();
-  if (why !== undefined) {
-    printFigure(`skipped: ${why}`);
-    context.skip(why);
-  }
+  context.skip(why !== undefined, why);
   const stops = await Promise.all(
     cluster.members.map((member) => traceSyncs(scope, member, join(folder, `${member.name}.strace`))),
   );

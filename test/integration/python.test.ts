@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { join } from "node:path";
-import { beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";
 import { runCommand } from "../support/launcher/command.ts";
 import { root } from "../support/launcher/root.ts";
@@ -13,9 +13,10 @@ import { fileScope } from "../support/launcher/test-scope.ts";
 const hasPython = spawnSync("python3", ["-c", "import sys; assert sys.version_info >= (3, 8)"]).status === 0;
 const scope = fileScope();
 
-describe.runIf(hasPython)("with python3", () => {
+describe("with python3", () => {
   let cluster: Cluster;
 
+  beforeEach(({ skip }) => skip(!hasPython, "there is no Python 3.8 or newer"));
   beforeAll(async () => {
     const defer = (end: () => Promise<void>): void => scope.defer(end);
     cluster = await Cluster.startHealthy({ folder: scope.folder(), shards: 3, defer });
