@@ -71,10 +71,7 @@ const config: ViteUserConfigFnObject = ({ mode }) => ({
       test: {
         name,
         include: files.filter((file) => !excluded.includes(file)),
-        tags: [
-          { name: "slow", description: "npm run test:slow runs these tests, and npm test does not" },
-          { name: "long", description: "npm run test:long runs these slow files, and CI does not" },
-        ],
+        tags: [{ name: "slow", description: "npm run test:slow runs these tests, and npm test does not" }],
         setupFiles: setupFiles.map(pathOf),
         pool: "forks",
         execArgv: v8Flags.compiler,

@@ -1,5 +1,5 @@
 // @module-tag slow
-import { describe, expect, it } from "vitest";
+import { afterAll, describe, expect, it } from "vitest";
 import { encodePlacementCommand } from "#placement";
 import { encodeConfContext, placementGroup, tiles } from "#proto";
 import type { OpOutcome } from "#router/routing";
@@ -413,6 +413,10 @@ const from = Number(process.env["SEED"] ?? 1);
 const seeds = Array.from({ length: Number(process.env["SEEDS"] ?? 2) }, (_, i) => from + i);
 
 describe("too many nodes lost at any moment", () => {
+  let recovered = 0;
+  // A seed that loses every replica of placement has nothing to check.
+  afterAll(() => expect(recovered, "seeds with a plan").toBeGreaterThanOrEqual(Math.floor(seeds.length / 2)));
+
   it.each(seeds)("the writes that the plan keeps are present, and all keys are writable: SEED=%i", (seed) => {
     const random = seededRandom(seed);
     const names = ["n1", "n2", "n3", "n4", "n5"].slice(0, random.below(2) === 0 ? 3 : 5);
@@ -425,6 +429,7 @@ describe("too many nodes lost at any moment", () => {
     const left = [...names, ...names].slice(first, first + 1 + random.below((names.length >> 1) + 1));
     const plan = planOf(c, left);
     if (plan === undefined) return;
+    recovered += 1;
     c.recover(plan, ...left);
     for (const name of left) {
       c.start(name);

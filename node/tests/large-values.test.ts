@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 import { describe, expect, it } from "vitest";
 import { TestCluster } from "../testing/cluster.ts";
 

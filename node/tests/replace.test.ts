@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 import { describe, expect, it } from "vitest";
 import type { ApiType } from "#proto";
 import { TestCluster } from "../testing/cluster.ts";

@@ -152,7 +152,7 @@ it("R106: a node closes the cursors of a cancelled scrub", slow, () => {
   expect(resultOf(cluster).run).toMatchObject({ state: "cancelled", skipped: 1 });
 });
 
-it("R117: a replica that a scrub cannot read counts for no health, until a check has read it", slow, () => {
+it("R117: a replica that a scrub cannot read counts for no health, until a check has read it", () => {
   const cluster = loaded();
   const canStop = (name: string) => cluster.admin("nodes.canStop", { name });
   scrub(cluster);

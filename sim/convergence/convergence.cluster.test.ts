@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 import { describe, expect, it } from "vitest";
 import { neededBytes } from "./checks/moved-bytes.ts";
 import { remainingWork } from "./checks/rest.ts";

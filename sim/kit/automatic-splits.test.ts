@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 import { describe, expect, it } from "vitest";
 import { type Kvorum, op } from "#client";
 import { type Random, seededRandom } from "#runtime";

@@ -1,4 +1,3 @@
-// @module-tag slow
 /** `kv.collection` against a real cluster. */
 import { afterAll, beforeAll, beforeEach, describe, expect, expectTypeOf, it } from "vitest";
 import * as z from "zod";

@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 import { expect, it } from "vitest";
 import { startTestCluster, type TestCluster } from "./mod.ts";
 

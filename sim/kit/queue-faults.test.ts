@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 /**
  * A model test of queues. Producers and workers with wrong clocks die and pause while nodes and the network
  * fail. Jobs are also cancelled, ranked, scheduled, postponed and paused, and odd seeds limit their rate.

@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 /** Undos of collections, through the client and the HTTP server (R99). */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import * as z from "zod";

@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 /** `kvorum backup --follow` beside wrong clocks, and beside a shard without a quorum. */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 import { expect, it } from "vitest";
 import { badSectorDrill, secondBadBlockDrill } from "../chaos/block-drills.ts";
 import { testScope } from "../support/launcher/test-scope.ts";

@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 /** Clocks that are wrong for a moment, beside an archiver, key history and idempotency keys. */
 import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";

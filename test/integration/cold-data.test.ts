@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 import { randomBytes } from "node:crypto";
 import { beforeAll, expect, it } from "vitest";
 import { Kvorum } from "#client";

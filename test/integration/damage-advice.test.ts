@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 /**
  * Follows each piece of advice that a damaged node gives, as docs/guides/damage.md describes it.
  * `node/damage/release.cluster.test.ts` has the shard without a quorum, and `damage.test.ts` the only node.

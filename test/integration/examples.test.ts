@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 /** Runs the commands of examples/README.md, with free ports. A command's comment is part of its output. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

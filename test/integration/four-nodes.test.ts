@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 import { beforeAll, expect, it } from "vitest";
 import type { ApiType } from "#proto";
 import {

@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";

@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 import { expect, it } from "vitest";
 import { forgetTable, loseJournalEnd, lostWritesDrill } from "../chaos/lost-writes-drill.ts";
 import { testScope } from "../support/launcher/test-scope.ts";

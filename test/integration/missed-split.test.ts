@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 /** The election in a split's child whose quorum needs a node without its data. */
 import { randomBytes } from "node:crypto";
 import { expect, it } from "vitest";

@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 import { setTimeout as delay } from "node:timers/promises";
 import { beforeAll, expect, it } from "vitest";
 import {

@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 import { expect, it } from "vitest";
 import { nodesOf, shardsOf } from "../support/client/admin.ts";
 import { type HttpClient, header, type Reply } from "../support/client/http.ts";

@@ -1,6 +1,5 @@
 /** The loss of all nodes under running clients, and `kvorum rebuild` at the same address. */
 // @module-tag slow
-// @module-tag long
 import { afterAll, it } from "vitest";
 import { Scope } from "../support/launcher/scope.ts";
 import { rebuildDrill } from "./rebuild-drill.ts";

@@ -1,5 +1,4 @@
 // @module-tag slow
-// @module-tag long
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import {

@@ -47,26 +47,34 @@ it("a file that changes global state has a process of its own", () => {
   expect(shared.flatMap(([, files]) => files).filter((file) => globalChange.test(read(file)))).toEqual([]);
 });
 
-it("each safety rule names a test file that npm test runs", () => {
+/** If the titles of a file cite the rule, one of those tests must lack the tag. */
+function testsWithoutTag(file: string, rule: string): boolean {
+  const citing = new RegExp(`["\`][^"\`\\n]*\\b${rule}\\b[^"\`\\n]*["\`],\\s*(slow|\\{ tags: )?`, "g");
+  const titles = [...read(file).matchAll(citing)];
+  return titles.length === 0 || titles.some(([, tag]) => tag === undefined);
+}
+
+it("each safety rule names a test that npm test runs", () => {
   const quick = new Set([...filesByProject(fileURLToPath(root), "!slow").values()].flat());
   const rules = read("docs/rules.md").split(/^### /m).slice(1);
-  const untested = rules.filter((rule) => !rule.split("`").some((name) => quick.has(name)));
+  const untested = rules.filter((rule) => {
+    const [number = ""] = rule.split(":", 1);
+    return !rule.split("`").some((name) => quick.has(name) && testsWithoutTag(name, number));
+  });
   expect(rules.length).toBeGreaterThan(40);
   expect(untested.map((rule) => rule.split("\n", 1)[0])).toEqual([]);
 });
 
-const [long, whollySlow, partlySlow, notSlow] = [
-  "test/integration/salvage.test.ts",
+const [whollySlow, partlySlow, notSlow] = [
   "test/integration/hosts.test.ts",
   "test/releases/releases.test.ts",
   "test/integration/bad-input.test.ts",
 ];
 
 it.each([
-  ["long", [long]],
   ["slow", [whollySlow, partlySlow]],
   ["!slow", [partlySlow, notSlow]],
 ])("the filter %s loads only the files that can match it", (filter, expected) => {
   const files = filesByProject(fileURLToPath(root), filter).get("integration");
-  expect([long, whollySlow, partlySlow, notSlow].filter((file) => files?.includes(file))).toEqual(expected);
+  expect([whollySlow, partlySlow, notSlow].filter((file) => files?.includes(file))).toEqual(expected);
 });

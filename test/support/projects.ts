@@ -53,16 +53,12 @@ export function projectOf(file: string): Project {
 /** Whether a test file can have tests that pass a value of vitest's `--tags-filter`. */
 function mayMatch(source: string, tagsFilter: string | undefined): boolean {
   const isWhollySlow = /^\/\/ @module-tag slow$/m.test(source);
-  const isLong = /^\/\/ @module-tag long$/m.test(source);
-  if (tagsFilter === "long") return isLong;
-  if (tagsFilter === "slow" && isLong) return false;
   if (tagsFilter === "slow") return isWhollySlow || /\btags: .*"slow"/.test(source);
   return tagsFilter !== "!slow" || !isWhollySlow;
 }
 
 /**
- * @param tagsFilter - `slow`, `!slow` or `long` omits the files that vitest would load only to skip all
- *   their tests. `slow` also omits the long ones.
+ * @param tagsFilter - `slow` or `!slow` omits the files that vitest would load only to skip all their tests
  * @returns the test files of each project
  */
 export function filesByProject(root: string, tagsFilter?: string): ReadonlyMap<Project, readonly string[]> {

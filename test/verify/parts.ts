@@ -72,14 +72,6 @@ export function releaseParts(minutes: number): readonly Part[] {
       judge: byVitestSummary,
     },
     {
-      name: "long",
-      summary: "Run the long drills and simulations that CI leaves out",
-      needs: [natsServer, programs.compiler],
-      commands: [["npm", "run", "test:long"]],
-      limitMinutes: 30,
-      judge: byVitestSummary,
-    },
-    {
       name: "nodes",
       summary: "Run integration tests under the other versions of Node",
       needs: [probes.otherNodes, natsServer, programs.browser],

@@ -92,7 +92,6 @@ describe("a part that cannot run is skipped", () => {
     ["clients", "clients/main.js", exited(2, "tofu: tofu is missing\n"), "tofu: tofu is missing"],
     ["audit", "npm audit", exited(1, "npm error audit endpoint returned an error\n"), "nothing was audited"],
     ["deploy", "vitest.mjs", exited(0, "   Tests  14 passed | 1 skipped (15)\n"), "14 passed | 1 skipped"],
-    ["long", "test:long", exited(0, "   Tests  90 passed | 4 skipped (94)\n"), "90 passed | 4 skipped"],
     ["nodes", "nodes.mjs", exited(0, "  Tests  2 passed (2)\n  Tests  2 skipped (2)\n"), "2 skipped"],
   ])("%s, if its command has left checks out", async (name, command, outcome, reason) => {
     const host = hostWhere(command, outcome);
