@@ -113,6 +113,8 @@ export const gates = {
   historyBudget: 10,
   /** The history limit `isCompact`: renewals omit their values, and merges drop no version (R77). */
   compactHistory: 10,
+  /** A purge also erases its values from open snapshots and from the change log (R120). */
+  purgedCopies: 10,
 } as const;
 
 export type Feature = keyof typeof gates;

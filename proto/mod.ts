@@ -292,7 +292,15 @@ export {
   readTimeMicros,
   untimedStepDetail,
 } from "./log/provenance.ts";
-export { decodePurge, encodePurge, type Purge, purgeTag } from "./log/purge.ts";
+export {
+  decodePurge,
+  encodePurge,
+  type Purge,
+  type PurgeCommand,
+  purgeFields,
+  purgeTag,
+  readPurge,
+} from "./log/purge.ts";
 export { decodeScrubMark, encodeScrubMark, scrubTag } from "./log/scrub.ts";
 export {
   type CommitRecord,

@@ -92,7 +92,8 @@ export interface Read extends Call {
 /** Options of a write. */
 export interface Purge {
   /**
-   * Also erases the old versions from key history, so that no undo can restore them. Needs an admin token.
+   * Also erases the old values from key history, open snapshots and the changes that watches read. No undo
+   * can restore them. Needs an admin token.
    */
   readonly purge?: boolean | undefined;
 }

@@ -1,5 +1,5 @@
 /**
- * Decides how to remove a boundary that cuts a deleted run or a nearly empty queue (ADR 112). A split for key
+ * Decides how to remove a boundary that cuts a deleted run or a nearly empty queue (ADR 111). A split for key
  * history makes no such boundary, so the two do not alternate.
  * @module
  */

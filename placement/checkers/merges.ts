@@ -1,5 +1,5 @@
 /**
- * Chooses the automatic merges (ADRs 96 and 112).
+ * Chooses the automatic merges (ADRs 96 and 111).
  * @module
  */
 import { type GroupId, keepsHistory, latin1Of, type NodeId } from "#proto";

@@ -95,7 +95,7 @@ export const checkSplits: Checker = (model) => {
   return commands.slice(0, Math.max(0, splitsMax - running));
 };
 
-/** Under a history budget, versions split a shard only where and when its leader proposes it (ADR 112). */
+/** Under a history budget, versions split a shard only where and when its leader proposes it (ADR 111). */
 function splitBySize(
   model: Model,
   shard: GroupModel,

@@ -1,5 +1,5 @@
 /**
- * Under a history budget, live data decides the boundaries of shards (ADR 112). Without one, versions count
+ * Under a history budget, live data decides the boundaries of shards (ADR 111). Without one, versions count
  * like live data: fewer shards would reach `history_keep_bytes`, and lose history, sooner.
  * @module
  */

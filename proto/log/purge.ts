@@ -11,6 +11,11 @@ export interface Purge {
   readonly inSlots: KeyRange | undefined;
 }
 
+export interface PurgeCommand extends Purge {
+  /** The values also leave the open snapshots and the change log (R120). Needs `gates.purgedCopies`. */
+  readonly erasesCopies?: boolean;
+}
+
 export function purgeFields({ span, inSlots }: Purge): readonly unknown[] {
   return [span.start, span.end, ...(inSlots === undefined ? [] : [inSlots.start, inSlots.end])];
 }
@@ -21,13 +26,14 @@ export function readPurge(f: FieldReader): Purge {
   return { span: range(f), inSlots: f.optional(range) };
 }
 
-export function encodePurge(purge: Purge): Uint8Array {
-  return encode([purgeTag, ...purgeFields(purge)]);
+export function encodePurge(purge: PurgeCommand): Uint8Array {
+  const absentSlots = purge.inSlots === undefined ? [null] : [];
+  return encode([purgeTag, ...purgeFields(purge), ...(purge.erasesCopies ? [...absentSlots, true] : [])]);
 }
 
 /** @throws ProtocolError; the keys are views */
-export function decodePurge(bytes: Uint8Array): Purge {
+export function decodePurge(bytes: Uint8Array): PurgeCommand {
   const f = FieldReader.of(bytes, "purge");
   f.choice([purgeTag]);
-  return readPurge(f);
+  return { ...readPurge(f), erasesCopies: f.optional((r) => r.boolean()) === true };
 }

@@ -65,7 +65,7 @@ const records = {
     /** `boundary` cuts fewer groups of keys, such as directories, than the shard's bound does. */
     endsGroup: "boolean",
   },
-  /** Where the key history of a shard lies (ADR 112). */
+  /** Where the key history of a shard lies (ADR 111). */
   HistoryShape: {
     /** It has reached half of `history_keep_bytes`. */
     isHalfFull: "boolean",

@@ -59,12 +59,11 @@ import {
   prefetchCut,
   prefetchDeleteSlice,
   prefetchExpire,
-  prefetchPurge,
   prefetchSettle,
   prefetchStep,
   prefetchTxn,
 } from "./prefetch.ts";
-import { applyPurge } from "./purge.ts";
+import { applyPurge, prefetchPurge } from "./purge.ts";
 import type { ShardState } from "./shard-state.ts";
 import { applySplit } from "./split.ts";
 import { applyWrite } from "./write.ts";
@@ -243,6 +242,7 @@ export const logCommands: readonly LogCommand[] = [
     tag: purgeTag,
     name: "purge",
     since: gates.commitTimes,
+    sinceOf: (bytes) => (decodePurge(bytes).erasesCopies ? gates.purgedCopies : gates.commitTimes),
     read: decodePurge,
     prefetch: prefetchPurge,
     apply: applyPurge,

@@ -16,7 +16,6 @@ import {
   type Finish,
   hasBasicEncoding,
   isPut,
-  type Purge,
   type SettleCommand,
   type Txn,
   type TxnOp,
@@ -32,7 +31,6 @@ import { ttlIndexRange } from "../store/owned-rows.ts";
 import { sliceKeys } from "../store/slice-keys.ts";
 import { hasEntryBetween } from "../store/ttl-index.ts";
 import { isStored } from "../store/user-rows.ts";
-import { hiddenKeys, purgeVersions } from "../store/version-purge.ts";
 import { receiptRequest } from "../transactions/receipts.ts";
 import { isBlindCompact, readsEveryKey } from "./cost.ts";
 import { recordRowOf } from "./once.ts";
@@ -84,14 +82,6 @@ export function prefetchExpire(shard: ShardState, { keys }: ExpireCommand, rows:
     needTtlEntry(shard, key, rows);
     needChange(shard, key, rows);
   }
-}
-
-export function prefetchPurge(shard: ShardState, purge: Purge, rows: NeededRows): void {
-  const { currentDescriptor: range, watermarkMs } = shard;
-  if (!shard.holds(range.keyspace, purge.span.start)) return;
-  if (watermarkMs > 0)
-    for (const key of hiddenKeys(rows, range, purge, watermarkMs).keys) needChange(shard, key, rows);
-  purgeVersions(rows, range, purge, false);
 }
 
 export function prefetchCut(shard: ShardState, command: CutCommand, rows: NeededRows): void {
@@ -146,7 +136,8 @@ function needOp(shard: ShardState, op: TxnOp, rows: NeededRows): void {
     hasVersionBetween(rows, keyspace, key, sinceMicros, Number.POSITIVE_INFINITY);
 }
 
-function needChange(shard: ShardState, key: Uint8Array, rows: NeededRows): void {
+/** Notes the rows that any change of a key reads. */
+export function needChange(shard: ShardState, key: Uint8Array, rows: NeededRows): void {
   needValue(shard, key, rows);
   shard.cuts.prefetchChange(rows, shard.currentDescriptor.keyspace, key);
 }

@@ -1,32 +1,64 @@
-import { inRange, type Purge } from "#proto";
-import { hiddenKeys, purgeVersions } from "../store/version-purge.ts";
+import { inRange, type Purge, type PurgeCommand } from "#proto";
+import type { NeededRows } from "../store/needed-rows.ts";
+import type { RowBatch } from "../store/ranges.ts";
+import { type LiveRows, purgeUndoRows, purgeVersions, readLiveRows } from "../store/version-purge.ts";
 import type { ApplyContext, PurgeApplied } from "./command.ts";
 import { isLocked } from "./expiry.ts";
+import { needChange } from "./prefetch.ts";
 import type { ShardState } from "./shard-state.ts";
 import { TxnEvaluator } from "./txn.ts";
 
+const unread: LiveRows = { hiddenKeys: [], firstRevision: Number.POSITIVE_INFINITY, rest: undefined };
+
 /** Purges one slice. It is void if a split or a freeze has preceded it in the log. */
-export function applyPurge(shard: ShardState, purge: Purge, at: ApplyContext): PurgeApplied {
+export function applyPurge(shard: ShardState, purge: PurgeCommand, at: ApplyContext): PurgeApplied {
   const range = shard.currentDescriptor;
   if (shard.frozen !== undefined || !inRange(purge.span.start, range.start, range.end))
     return { clockMicros: shard.clockMicros, purged: undefined };
-  const end = shard.watermarkMs > 0 ? deleteHidden(shard, purge, at) : undefined;
-  const slice = end === undefined ? purge : { ...purge, span: { ...purge.span, end } };
+  const live = liveRowsOf(shard, purge, at.tx);
+  if (shard.watermarkMs > 0) {
+    // A range delete leaves expired rows to expiry (R26), which would save their values after the purge (R77).
+    const free = live.hiddenKeys.filter((key) => !isLocked(shard, key));
+    new TxnEvaluator(shard, range.keyspace, at.tx, at.stampMicros).deleteHidden(free);
+  }
   shard.versions.noteRemoval();
-  return {
-    clockMicros: shard.clockMicros,
-    purged: { rest: purgeVersions(at.tx, range, slice, shard.budget.isBounded) ?? end },
-  };
+  const rest = purgeSavedRows(shard, purge, live, at.tx);
+  if (purge.erasesCopies === true) {
+    const beforeRevision = Math.min(shard.clockMicros, live.firstRevision);
+    shard.changeLog.recordPurge({ ...endingAt(purge, rest), beforeRevision }, shard.clockMicros, at.tx);
+  }
+  return { clockMicros: shard.clockMicros, purged: { rest } };
+}
+
+export function prefetchPurge(shard: ShardState, purge: PurgeCommand, rows: NeededRows): void {
+  if (!shard.holds(shard.currentDescriptor.keyspace, purge.span.start)) return;
+  const live = liveRowsOf(shard, purge, rows);
+  for (const key of live.hiddenKeys) needChange(shard, key, rows);
+  purgeSavedRows(shard, purge, live, rows);
+}
+
+function liveRowsOf(shard: ShardState, purge: PurgeCommand, batch: RowBatch): LiveRows {
+  const isNeeded = shard.watermarkMs > 0 || purge.erasesCopies === true;
+  return isNeeded ? readLiveRows(batch, shard.currentDescriptor, purge, shard.watermarkMs) : unread;
 }
 
 /**
- * A range delete leaves expired rows to expiry (R26), which would save their values after the purge (R77).
- * @returns the encoded key from which such rows may remain
+ * Each kind of row is purged only as far as the kinds before it, so that one key tells where all continue.
+ * @returns that encoded key; undefined at the end of the span
  */
-function deleteHidden(shard: ShardState, purge: Purge, at: ApplyContext): Uint8Array | undefined {
+function purgeSavedRows(
+  shard: ShardState,
+  purge: PurgeCommand,
+  live: LiveRows,
+  batch: RowBatch,
+): Uint8Array | undefined {
   const range = shard.currentDescriptor;
-  const { keys, rest } = hiddenKeys(at.tx, range, purge, shard.watermarkMs);
-  const free = keys.filter((key) => !isLocked(shard, key));
-  new TxnEvaluator(shard, range.keyspace, at.tx, at.stampMicros).deleteHidden(free);
-  return rest;
+  let { rest } = live;
+  if (purge.erasesCopies === true && shard.cuts.count > 0)
+    rest = purgeUndoRows(batch, range, endingAt(purge, rest)) ?? rest;
+  return purgeVersions(batch, range, endingAt(purge, rest), shard.budget.isBounded) ?? rest;
+}
+
+function endingAt({ span, inSlots }: Purge, end = span.end): Purge {
+  return { span: { start: span.start, end }, inSlots };
 }

@@ -1,7 +1,8 @@
 import { encode, FieldReader, type GroupId, type KeyRange, keyAfter, rangesOverlap } from "#proto";
 import type { Engine, OverlayBatch, Range } from "#storage";
-import { adoptedLogsRow, historyRange } from "../store/change-log.ts";
+import { adoptedLogsRow, changeRows, historyRange } from "../store/change-log.ts";
 import { Chunks } from "./chunks.ts";
+import { PurgeLog } from "./purges.ts";
 import { type Retention, readRetention, retentionFields } from "./retention.ts";
 
 /** The change log of a shard that was merged away. `start` and `end` are that shard's last range. */
@@ -16,6 +17,8 @@ export interface AdoptedLog extends KeyRange {
   /** The change log's retention; undefined if the shard was not watched. */
   readonly retention: Retention | undefined;
   readonly chunks: Chunks;
+  /** Those before the merge, and those of the shard that holds the log since. */
+  readonly purges: PurgeLog;
 }
 
 /** The oldest logs beyond this number are deleted before their time. */
@@ -35,6 +38,10 @@ export class AdoptedLogs {
   constructor(group: GroupId, engine: Engine) {
     this.#group = group;
     this.#engine = engine;
+  }
+
+  get all(): readonly AdoptedLog[] {
+    return this.#logs;
   }
 
   /** The rows of the list and of its logs. */
@@ -74,11 +81,15 @@ export class AdoptedLogs {
 
   /** Deletes a slice of an expired log (R13). */
   trim(clockMicros: number, tx: OverlayBatch): void {
-    const expired = this.#logs.length === 0 ? undefined : this.expired(clockMicros);
+    if (this.#logs.length === 0) return;
+    for (const { purges } of this.#logs) purges.trim(0, tx);
+    const expired = this.expired(clockMicros);
     if (expired === undefined) return;
-    expired.chunks.clear(tx);
+    // The purges go last, or the remaining changes would show their values again (R120).
+    const rest = expired.chunks.isEmpty ? expired.purges.chunks : expired.chunks;
+    rest.clear(tx);
     const others = this.#logs.filter((log) => log !== expired);
-    if (expired.chunks.isEmpty) this.#store(others, tx);
+    if (expired.chunks.isEmpty && expired.purges.chunks.isEmpty) this.#store(others, tx);
   }
 
   #store(logs: readonly AdoptedLog[], tx: OverlayBatch): void {
@@ -108,7 +119,9 @@ function readLog(f: FieldReader, engine: Engine): AdoptedLog {
   const merge = { group: f.integer(1), into: f.integer(1), at: f.integer(), untilMicros: f.integer() };
   const range = { start: f.bytes().slice(), end: f.bytes().slice() };
   const retention = f.optional((r) => readRetention(new FieldReader(r.any(), "retention")));
-  const chunks = new Chunks(merge.group, engine);
+  const chunks = new Chunks(changeRows(merge.group), engine);
+  const purges = new PurgeLog(merge.group, engine);
   chunks.load();
-  return { ...merge, ...range, retention, chunks };
+  purges.chunks.load();
+  return { ...merge, ...range, retention, chunks, purges };
 }

@@ -44,10 +44,10 @@ function write(changeLog: ChangeLog, revisions: readonly number[], bytes: number
   writeRows(engine, (tx) => changeLog.checkpoint(Math.max(...revisions), tx));
 }
 
-function read({ retention, chunks }: ChangeLog, after: number, clockMicros: number): unknown {
+function read({ retention, chunks, purges }: ChangeLog, after: number, clockMicros: number): unknown {
   if (retention === undefined) throw new Error("the history is not retained");
   return readChanges(
-    { retention, chunks, clockMicros, resolvedMicros: clockMicros },
+    { retention, chunks, purges, clockMicros, resolvedMicros: clockMicros },
     request,
     after,
     clockMicros,

@@ -1,10 +1,11 @@
 import type { GroupId, KeepHistory, KeyRange, ShardDescriptor } from "#proto";
 import { invariant } from "#runtime";
 import type { Engine, OverlayBatch } from "#storage";
-import type { LoggedChange, LoggedCommit } from "../store/change-log.ts";
+import { changeRows, type LoggedChange, type LoggedCommit } from "../store/change-log.ts";
 import type { RowWriter } from "../store/state-rows.ts";
 import { AdoptedLogs } from "./adopted-logs.ts";
 import { Chunks } from "./chunks.ts";
+import { type Purged, PurgeLog } from "./purges.ts";
 import {
   childRetention,
   extended,
@@ -23,6 +24,7 @@ export class ChangeLog {
   readonly #group: GroupId;
   readonly #engine: Engine;
   readonly chunks: Chunks;
+  readonly purges: PurgeLog;
   readonly adopted: AdoptedLogs;
   #retention: Retention | undefined;
   #isRecording = false;
@@ -32,7 +34,8 @@ export class ChangeLog {
   constructor(group: GroupId, engine: Engine) {
     this.#group = group;
     this.#engine = engine;
-    this.chunks = new Chunks(group, engine);
+    this.chunks = new Chunks(changeRows(group), engine);
+    this.purges = new PurgeLog(group, engine);
     this.adopted = new AdoptedLogs(group, engine);
   }
 
@@ -44,7 +47,8 @@ export class ChangeLog {
   /** Whether retention has lapsed while chunks remain, in this shard's log or an adopted one. */
   hasLapsedChunks(nowMicros: number): boolean {
     if (this.adopted.expired(nowMicros) !== undefined) return true;
-    return this.#retention !== undefined && nowMicros > this.#retention.untilMicros && !this.chunks.isEmpty;
+    const isEmpty = this.chunks.isEmpty && this.purges.chunks.isEmpty;
+    return this.#retention !== undefined && nowMicros > this.#retention.untilMicros && !isEmpty;
   }
 
   /** Whether changes need their commit. This is replicated state, so it may affect the clock (R38). */
@@ -65,6 +69,15 @@ export class ChangeLog {
   /** Records the removal of an existing key. */
   recordRemoval(kind: "delete" | "expire", row: Uint8Array, revision: number, commit?: LoggedCommit): void {
     if (this.#isRecording) this.#pending.push({ kind, row, revision, commit });
+  }
+
+  /** Hides purged values from the readers of this log, and of the logs that it has adopted (R120). */
+  recordPurge(purged: Purged, clockMicros: number, tx: OverlayBatch): void {
+    const own = { retention: this.#retentionAt(clockMicros), purges: this.purges };
+    for (const { retention, purges } of [own, ...this.adopted.all]) {
+      const [first] = retention?.spans ?? [];
+      if (first !== undefined) purges.add(purged, clockMicros, first.from, tx);
+    }
   }
 
   // Replicated state
@@ -124,6 +137,7 @@ export class ChangeLog {
       untilMicros: clockMicros + retention.keepMicros,
       retention: other.retention,
       chunks: source.chunks,
+      purges: source.purges,
     };
     this.adopted.adopt(source.adopted, log, tx);
   }
@@ -149,6 +163,7 @@ export class ChangeLog {
       this.#isRecording = false;
       this.#pending = [];
       this.chunks.clear(tx);
+      this.purges.chunks.clear(tx);
       return;
     }
     // Any entry can raise the resolved time.
@@ -160,7 +175,9 @@ export class ChangeLog {
       this.#pending = [];
       this.#hasUpdates = true;
     }
-    this.chunks.trim(clockMicros - retention.keepMicros, retention.keepBytes, tx);
+    const oldest = clockMicros - retention.keepMicros;
+    this.chunks.trim(oldest, retention.keepBytes, tx);
+    this.purges.trim(oldest, tx);
   }
 
   /** Wakes watchers although no key has changed. */
@@ -181,7 +198,10 @@ export class ChangeLog {
     this.#pending = [];
     this.#isRecording = this.#retentionAt(clockMicros) !== undefined;
     this.#hasUpdates = true;
-    if (this.#retention !== undefined) this.chunks.load();
+    if (this.#retention !== undefined) {
+      this.chunks.load();
+      this.purges.chunks.load();
+    }
     this.adopted.load();
   }
 }

@@ -1,14 +1,12 @@
-import type { GroupId } from "#proto";
 import { invariant } from "#runtime";
 import { type Engine, type OverlayBatch, type Rows, whenFetched, withReadAhead } from "#storage";
 import {
   bytesBeforeChunk,
+  type ChunkRows,
   changesOfChunk,
-  chunkRow,
   chunkStartOf,
   encodeChunk,
   extendChunk,
-  historyRange,
   type LoggedChange,
   revisionOf,
 } from "../store/change-log.ts";
@@ -36,7 +34,7 @@ interface ChunkStart {
 
 /** The chunks of a replica's change log: appended at the new end and trimmed at the old end. */
 export class Chunks {
-  readonly #group: GroupId;
+  readonly #rows: ChunkRows;
   readonly #engine: Engine;
   /** The revision of the newest change, or 0. */
   #last = 0;
@@ -55,8 +53,8 @@ export class Chunks {
   #scanned = 0;
   #cleared = 0;
 
-  constructor(group: GroupId, engine: Engine) {
-    this.#group = group;
+  constructor(rows: ChunkRows, engine: Engine) {
+    this.#rows = rows;
     this.#engine = engine;
   }
 
@@ -69,7 +67,7 @@ export class Chunks {
    * @throws ProtocolError
    */
   load(): void {
-    const [row, chunk] = this.#engine.scan(historyRange(this.#group), { limit: 1, reverse: true }).rows;
+    const [row, chunk] = this.#engine.scan(this.#rows.range(), { limit: 1, reverse: true }).rows;
     const last = chunk === undefined ? undefined : [...changesOfChunk(chunk)].at(-1);
     this.#last = last?.revision ?? 0;
     this.#bytes = chunk === undefined ? 0 : bytesBeforeChunk(chunk) + chunk.length;
@@ -113,7 +111,7 @@ export class Chunks {
     this.#newest = from;
     this.#recent.push(from);
     if (this.#recent.length > recentMax) this.#recent.splice(0, recentMax / 2);
-    return chunkRow(this.#group, from);
+    return this.#rows.rowOf(from);
   }
 
   /**
@@ -139,7 +137,7 @@ export class Chunks {
     let deleted = 0;
     for (const old of this.#oldest) {
       if (!mayDelete(old, this.#oldest[deleted + 1])) break;
-      tx.delete("history", chunkRow(this.#group, old.from));
+      tx.delete("history", this.#rows.rowOf(old.from));
       this.#cleared = old.from;
       deleted += 1;
     }
@@ -156,10 +154,10 @@ export class Chunks {
     const maxBytes = Math.min(sliceBytes + 2 * (this.#bytes - this.#bytesAtLastScan), sliceBytesMax);
     this.#bytesAtLastScan = this.#bytes;
     const read = (): Rows => {
-      const rest = { ...historyRange(this.#group), start: chunkRow(this.#group, this.#scanned + 1) };
+      const rest = { ...this.#rows.range(), start: this.#rows.rowOf(this.#scanned + 1) };
       return this.#engine.scan(rest, { limit: sliceRows, maxBytes });
     };
-    whenFetched(this.#engine.fetches, `trim ${this.#group}`, read, (page) => this.#addOldest(page));
+    whenFetched(this.#engine.fetches, `trim ${this.#rows.group}`, read, (page) => this.#addOldest(page));
   }
 
   #addOldest({ rows }: Rows): void {
@@ -177,22 +175,18 @@ export class Chunks {
     if (revision >= this.#last) return;
     const first = this.#recent.findLastIndex((from) => from <= revision);
     if (first < 0) {
-      const range = historyRange(this.#group);
-      const before = { ...range, end: chunkRow(this.#group, revision + 1) };
+      const range = this.#rows.range();
+      const before = { ...range, end: this.#rows.rowOf(revision + 1) };
       const [start = range.start] = this.#engine.scan(before, { limit: 1, reverse: true }).rows;
       for (const [row, chunk] of allRows(this.#engine, { ...range, start }))
         yield { from: chunkStartOf(row), chunk };
       return;
     }
     for (const from of this.#recent.slice(first)) {
-      const start = chunkRow(this.#group, from);
+      const start = this.#rows.rowOf(from);
       const chunk = withReadAhead(
         () => this.#engine.get("history", start),
-        () =>
-          this.#engine.scan(
-            { ...historyRange(this.#group), start },
-            { limit: sliceRows, maxBytes: sliceBytes },
-          ),
+        () => this.#engine.scan({ ...this.#rows.range(), start }, { limit: sliceRows, maxBytes: sliceBytes }),
       );
       if (chunk !== undefined) yield { from, chunk };
     }

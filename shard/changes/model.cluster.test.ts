@@ -203,7 +203,13 @@ class World {
     const place = resolvePosition(kept, request, request.after ?? { revision: shard.clockMicros });
     if (typeof place !== "number") return place;
     const { clockMicros, resolvedMicros } = shard;
-    const log = { retention: terms, chunks: shard.changeLog.chunks, clockMicros, resolvedMicros };
+    const log = {
+      retention: terms,
+      chunks: shard.changeLog.chunks,
+      purges: shard.changeLog.purges,
+      clockMicros,
+      resolvedMicros,
+    };
     const reading = readChanges(log, request, place, this.nowMicros);
     if (reading.kind !== "changes") return reading;
     const { changes, upTo, more } = reading;

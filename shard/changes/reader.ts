@@ -13,6 +13,7 @@ import { invariant } from "#runtime";
 import type { ShardState } from "../apply/shard-state.ts";
 import type { AdoptedLog } from "../change-log/adopted-logs.ts";
 import type { Chunks } from "../change-log/chunks.ts";
+import type { PurgeLog, PurgeSet } from "../change-log/purges.ts";
 import { type Retention, revisionAt } from "../change-log/retention.ts";
 import { changesOfChunk, type StoredChange } from "../store/change-log.ts";
 
@@ -51,7 +52,12 @@ export function resolvePosition(
 ): number | ChangesRejection {
   // The router must learn of every merge up to the version that it knows.
   if (request.log !== undefined && request.version > descriptor.epoch.version) return lagging;
-  const place = placeIn(shard, shard.group, retention, request, after);
+  const place = placeIn(
+    shard,
+    { group: shard.group, retention, purges: shard.changeLog.purges },
+    request,
+    after,
+  );
   if (typeof place === "number" || place.kind !== "compacted") return place;
   const isHeld = descriptor.keyspace === request.keyspace && containsRange(descriptor, request);
   // No other shard has the changes from before a split.
@@ -61,22 +67,31 @@ export function resolvePosition(
 /** Reads the log of a shard that was merged into `shard`. It is complete, so nothing waits for it. */
 export function readAdopted(
   shard: ShardState,
-  { group, at, retention, chunks }: AdoptedLog,
+  { group, at, retention, chunks, purges }: AdoptedLog,
   request: ChangesRequest,
   nowMicros: number,
 ): ChangesResult {
   if (retention === undefined || request.after === undefined) return { kind: "compacted", since: at };
-  const place = placeIn(shard, group, retention, request, request.after);
+  const place = placeIn(shard, { group, retention, purges }, request, request.after);
   if (typeof place !== "number") return place;
   // The source of a merge has no parts (R53), so it is resolved up to its end.
-  return readChanges({ retention, chunks, clockMicros: at, resolvedMicros: at }, request, place, nowMicros);
+  return readChanges(
+    { retention, chunks, purges, clockMicros: at, resolvedMicros: at },
+    request,
+    place,
+    nowMicros,
+  );
 }
 
-/** Finds a position in the log of `group`, or names the log that has the changes after it. */
+/** A shard's own log, or one that it has adopted. */
+interface NamedLog extends Pick<ReadableLog, "retention" | "purges"> {
+  readonly group: GroupId;
+}
+
+/** Finds a position in a log, or names the log that has the changes after it. */
 function placeIn(
   { changeLog }: ShardState,
-  group: GroupId,
-  retention: Retention,
+  { group, retention, purges }: NamedLog,
   request: ChangesRequest,
   after: Position,
 ): number | ChangesRejection {
@@ -94,8 +109,10 @@ function placeIn(
   const first = spans[0];
   const last = spans.at(-1);
   invariant(first !== undefined && last !== undefined, "a retained history has a starting revision");
-  if (span === undefined && origin !== undefined && containsRange(first, request))
-    return { kind: "before", ...origin };
+  if (span === undefined && origin !== undefined && containsRange(first, request)) {
+    // The parent has not seen the purges since the split, and would return their values (R120).
+    if (purges.after(origin.at)?.overlaps(request) === false) return { kind: "before", ...origin };
+  }
   return { kind: "compacted", since: (span === undefined ? first : last).from };
 }
 
@@ -116,6 +133,7 @@ function redirectToHolder(
 interface ReadableLog {
   readonly retention: Retention;
   readonly chunks: Chunks;
+  readonly purges: PurgeLog;
   readonly clockMicros: number;
   /** Every change after `clockMicros` will have a later commit time than this. */
   readonly resolvedMicros: number;
@@ -128,7 +146,7 @@ interface ReadableLog {
  * @param nowMicros - enforces the retention time, because older chunks may not be deleted yet
  */
 export function readChanges(
-  { retention, chunks, clockMicros, resolvedMicros }: ReadableLog,
+  { retention, chunks, purges, clockMicros, resolvedMicros }: ReadableLog,
   request: ChangesRequest,
   place: number,
   nowMicros: number,
@@ -155,6 +173,7 @@ export function readChanges(
   let upTo = place;
   let bytesRead = 0;
   let bytesReturned = 0;
+  let laterPurges: PurgeSet | undefined;
   for (const { from, chunk } of place < end ? chunks.after(place) : []) {
     if (from > upTo) return { kind: "compacted", since: from };
     for (const change of changesOfChunk(chunk)) {
@@ -163,7 +182,12 @@ export function readChanges(
       resolved = change.commit?.resolvedMicros ?? resolved;
       if (upTo === place && revision < oldest) return { kind: "compacted", since: oldest };
       if (revision > end) return batch(end, false);
-      const returned = isRequested(key, request) ? asRequested(change, request) : undefined;
+      let returned = isRequested(key, request) ? asRequested(change, request) : undefined;
+      if (returned?.kind === "put") {
+        laterPurges ??= purges.after(revision);
+        if (laterPurges === undefined) return { kind: "compacted", since: revision };
+        if (laterPurges.hides(returned)) returned = asDelete(returned);
+      }
       if (returned !== undefined) {
         bytesReturned += sizeOf(returned);
         if (changes.length > 0 && bytesReturned > maxBytes) return batch(upTo, true);
@@ -193,6 +217,11 @@ function asRequested(change: StoredChange, { values, resolvedMicros }: ChangesRe
   }
   if (values) return change;
   return { kind, key, revision, commit, ...(keptRevision === undefined ? {} : { keptRevision }) };
+}
+
+/** A purged key is absent at earlier times, as in key history. Its changes keep their positions (R120). */
+function asDelete({ key, revision, commit }: Change): Change {
+  return { kind: "delete", key, revision, ...(commit && { commit }) };
 }
 
 /** The last revision to read: where the shard gave away part of the range, or the request's `until`. */

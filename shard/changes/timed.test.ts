@@ -63,6 +63,7 @@ class Shard extends ReplicaFixture {
     const log = {
       retention: changeLog.retention ?? expect.unreachable(),
       chunks: changeLog.chunks,
+      purges: changeLog.purges,
       clockMicros,
       resolvedMicros,
     };

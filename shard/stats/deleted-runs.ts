@@ -1,6 +1,6 @@
 /**
  * A deleted run is a sequence of keys that have only versions. A list visits every shard of its range, so a
- * boundary within a run costs a call that returns nothing (ADR 112).
+ * boundary within a run costs a call that returns nothing (ADR 111).
  * @module
  */
 import { compareBytes, type DeletedEdge, keyAfter, latin1Of } from "#proto";

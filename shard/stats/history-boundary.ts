@@ -1,12 +1,12 @@
 /**
- * Finds where to split a shard whose key history nears its byte limit (ADR 112). The boundary adjoins a queue
+ * Finds where to split a shard whose key history nears its byte limit (ADR 111). The boundary adjoins a queue
  * or a lasting key, so it cuts neither a queue nor a deleted run, and no merge removes it again.
  * @module
  */
-import { encodedKeyOf, isInside, type Partition, queueRangeOf, slotAt, slotBoundary } from "#proto";
+import { isInside, type Partition, queueRangeOf, slotAt, slotBoundary } from "#proto";
 import type { Engine } from "#storage";
-import { dataRange, type KeyRange } from "../store/owned-rows.ts";
-import { StoredRows } from "../store/stored-sizes.ts";
+import type { KeyRange } from "../store/owned-rows.ts";
+import { liveKeysAt, StoredRows } from "../store/stored-sizes.ts";
 import { decodeVersion, versionRow } from "../store/versions.ts";
 import { boundaryAfter, boundaryBefore } from "./deleted-runs.ts";
 import { sizeQuantiles } from "./size-quantiles.ts";
@@ -71,11 +71,7 @@ function slotCandidates(search: HistorySearch, rows: StoredRows): Candidates {
 }
 
 function lastingKey(search: HistorySearch, keys: KeyRange, edge: "first" | "last"): Uint8Array | undefined {
-  const { rows, finished } = search.engine.scan(dataRange(keys), {
-    ...searchLimits,
-    reverse: edge === "last",
-  });
-  const live = rows.filter((_, at) => at % 2 === 0).map((row) => Uint8Array.from(encodedKeyOf(row)));
+  const { live, finished } = liveKeysAt(search.engine, keys, edge, searchLimits);
   return live.find((key) => isLasting(search, key)) ?? (finished ? undefined : live[0]);
 }
 

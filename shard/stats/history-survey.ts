@@ -20,7 +20,7 @@ interface Period {
   found?: { readonly shard: ShardDescriptor; readonly boundary: Uint8Array | undefined };
 }
 
-/** Finds where a shard's key history lies, for placement's splits and merges (ADR 112). */
+/** Finds where a shard's key history lies, for placement's splits and merges (ADR 111). */
 export class HistorySurvey {
   readonly #machine: ShardStateMachine;
   readonly #engine: Engine;

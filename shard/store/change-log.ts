@@ -2,10 +2,14 @@ import {
   ByteReader,
   type Change,
   type CommitId,
+  concatBytes,
+  dataKey,
   decodeValueRow,
   encodedKeyOf,
+  encodeValueRow,
   type GroupId,
   latin1Of,
+  noBytes,
   ProtocolError,
   revisionOfRow,
   writeSorted,
@@ -55,16 +59,43 @@ const headerBytes = 9;
 /** Size of a change's header. */
 const changeBytes = 7;
 
+/** All rows of a shard's change log: its changes and its purges. */
 export function historyRange(group: GroupId): Range {
   return { family: "history", start: chunkRow(group, 0), end: chunkRow(group + 1, 0) };
 }
 
 /** @param from - the chunk holds the changes after this revision */
-export function chunkRow(group: GroupId, from: number): Uint8Array {
+function chunkRow(group: GroupId, from: number): Uint8Array {
   const row = Buffer.allocUnsafe(16);
   writeSorted(row, 0, group);
   writeSorted(row, 8, from);
   return row;
+}
+
+/** The keys of one sequence of chunks. */
+export interface ChunkRows {
+  readonly group: GroupId;
+  range(): Range;
+  /** @param from - the chunk holds the entries after this revision */
+  rowOf(from: number): Uint8Array;
+}
+
+/** Positions start at 1, so the keys from `group | 0` to `group | 1` are free for `purgeRows`. */
+export function changeRows(group: GroupId): ChunkRows {
+  return {
+    group,
+    range: () => ({ ...historyRange(group), start: chunkRow(group, 1) }),
+    rowOf: (from) => chunkRow(group, from),
+  };
+}
+
+/** The chunks of the purges that hide values of the log, keyed by `shard | 0 | revision` (R120). */
+export function purgeRows(group: GroupId): ChunkRows {
+  return {
+    group,
+    range: () => ({ ...historyRange(group), end: chunkRow(group, 1) }),
+    rowOf: (from) => concatBytes(chunkRow(group, 0), chunkRow(group, from).subarray(8)),
+  };
 }
 
 /**
@@ -75,7 +106,16 @@ export function adoptedLogsRow(group: GroupId): Uint8Array {
 }
 
 export function chunkStartOf(row: Uint8Array): number {
-  return Number(Buffer.from(row.buffer, row.byteOffset, row.length).readBigUInt64BE(8));
+  return Number(Buffer.from(row.buffer, row.byteOffset, row.length).readBigUInt64BE(row.length - 8));
+}
+
+/** An entry that changes no key. It is stored like the put of `value`. */
+export function noteAt(revision: number, value: Uint8Array): LoggedChange {
+  return {
+    kind: "put",
+    row: dataKey(0, noBytes),
+    value: encodeValueRow({ revision, contentType: "", value }),
+  };
 }
 
 export function revisionOf(change: LoggedChange): number {

@@ -47,6 +47,18 @@ export function allVersionBytes(engine: Engine): number {
     .bytes;
 }
 
+/** The live keys of a range, from one of its ends. `finished` is false if the limits have left some out. */
+export function liveKeysAt(
+  engine: Engine,
+  keys: KeyRange,
+  edge: "first" | "last",
+  limits: { readonly limit: number; readonly maxBytes: number },
+): { readonly live: readonly Uint8Array[]; readonly finished: boolean } {
+  const { rows, finished } = engine.scan(dataRange(keys), { ...limits, reverse: edge === "last" });
+  const live = rows.filter((_, at) => at % 2 === 0).map((row) => Uint8Array.from(encodedKeyOf(row)));
+  return { live, finished };
+}
+
 export interface KeySize {
   /** A view. */
   readonly key: Uint8Array;

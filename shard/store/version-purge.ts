@@ -5,10 +5,10 @@
  * row.
  * @module
  */
-import { dataKey, expiryOfRow, keyAfter, type Purge } from "#proto";
+import { dataKey, expiryOfRow, keyAfter, type Purge, revisionOfRow } from "#proto";
 import type { Budget } from "./budget.ts";
-import { type KeyRange, versionsRange } from "./owned-rows.ts";
-import { isSameKey, keyOfSaved } from "./past-rows.ts";
+import { type KeyRange, undoRange, versionsRange } from "./owned-rows.ts";
+import { absentRow, isSameKey, keyOfSaved } from "./past-rows.ts";
 import type { RowBatch } from "./ranges.ts";
 import { walkLiveRows } from "./slice-keys.ts";
 import { walkSelection } from "./slot-spans.ts";
@@ -39,21 +39,40 @@ export function purgeVersions(
   });
 }
 
-/**
- * Finds the keys of a purge whose rows the expiry watermark hides, among a bounded number of rows (R13).
- * @returns `rest`: the encoded key from which no row was read; undefined at the end of the span
- */
-export function hiddenKeys(
-  batch: RowBatch,
-  shard: KeyRange,
-  purge: Purge,
-  watermarkMs: number,
-): { readonly keys: readonly Uint8Array[]; readonly rest: Uint8Array | undefined } {
-  const keys: Uint8Array[] = [];
+/** What a bounded number of the live rows of a purge show (R13). */
+export interface LiveRows {
+  /** The keys whose rows the expiry watermark hides. */
+  readonly hiddenKeys: readonly Uint8Array[];
+  /** The lowest revision of the other rows, which were written after their delete; infinite without any. */
+  readonly firstRevision: number;
+  /** The encoded key from which no row was read; undefined at the end of the span. */
+  readonly rest: Uint8Array | undefined;
+}
+
+export function readLiveRows(batch: RowBatch, shard: KeyRange, purge: Purge, watermarkMs: number): LiveRows {
+  const hiddenKeys: Uint8Array[] = [];
+  let firstRevision = Number.POSITIVE_INFINITY;
   const rest = walkLiveRows(batch, shard, purge, budgetOf(1), 0, (key, row) => {
-    if (expiryOfRow(row) <= watermarkMs) keys.push(key);
+    if (expiryOfRow(row) <= watermarkMs) hiddenKeys.push(key);
+    else firstRevision = Math.min(firstRevision, revisionOfRow(row));
   });
-  return { keys, rest };
+  return { hiddenKeys, firstRevision, rest };
+}
+
+/**
+ * Makes the keys absent in the open snapshots, by a bounded number of their undo rows (R120).
+ * @returns the encoded key at which the span continues; undefined at its end
+ */
+export function purgeUndoRows(batch: RowBatch, shard: KeyRange, purge: Purge): Uint8Array | undefined {
+  const budget = budgetOf(slices);
+  return walkSelection(shard, purge, budget, {
+    visit: (keys) => {
+      const last = budget.walk(batch, undoRange(keys), (row) => batch.put("meta", row, absentRow));
+      return last && keyOfSaved(last);
+    },
+    scan: (keys, options) => batch.scan(undoRange(keys), options),
+    keyOf: keyOfSaved,
+  });
 }
 
 /** @returns the key at which to continue, if the budget ends first */

@@ -103,7 +103,10 @@ function observeRouter(router: Router, observers: Observers): ObservedFront["rou
         router.snapshots.closeNamed(name, request, recording(noRecord, done)),
       list: (intent, done) => router.snapshots.list(intent, recording(noRecord, done)),
     },
-    purge: (intent, done) => router.purge(intent, recording(noRecord, done)),
+    purge: (intent, done) => {
+      history.purge();
+      router.purge(intent, recording(noRecord, done));
+    },
     deleteRange: (intent, done) => {
       history.rangeDelete(intent);
       router.deleteRange(intent, recording(noRecord, done));

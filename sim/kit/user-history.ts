@@ -74,6 +74,7 @@ export class UserHistory {
    * request.
    */
   readonly #snapshots = new Map<string, Required<Span>>();
+  #lastPurge: Moment | undefined;
   #order = 0;
 
   /** @param nowMs - the simulation's clock */
@@ -94,7 +95,7 @@ export class UserHistory {
     const call: Call =
       consistency === "stale" ? { kind: "staleGet", ...bounds } : { kind: kinds[consistency] };
     return (outcome) => {
-      if (outcome.kind === "failed") return;
+      if (outcome.kind === "failed" || this.#mayBePurged(opened)) return;
       const { stalenessMs } = outcome;
       const response: KeyResponse =
         outcome.kind === "absent" ? { kind: "absent" } : responseOfStored(outcome.stored);
@@ -133,7 +134,7 @@ export class UserHistory {
     const opened = this.#snapshots.get(intent.snapshot ?? "");
     const called = opened?.called ?? this.#moment();
     return (outcome) => {
-      if (outcome.kind === "failed") return;
+      if (outcome.kind === "failed" || this.#mayBePurged(opened)) return;
       const returned = opened?.returned ?? this.#moment();
       const { items, rest, stalenessMs } = outcome;
       const isStale = consistency === "stale";
@@ -166,6 +167,15 @@ export class UserHistory {
   /** An undo writes values that no request of the user names, so its keyspace is no longer checked. */
   undo({ keyspace, isDryRun }: Pick<UndoIntent, "keyspace" | "isDryRun">): void {
     if (!isDryRun) this.#removed.add(keyspace);
+  }
+
+  /** A purge removes keys from the open snapshots (R120), so their reads are no longer checked. */
+  purge(): void {
+    this.#lastPurge = this.#moment();
+  }
+
+  #mayBePurged(snapshot: Span | undefined): boolean {
+    return snapshot !== undefined && snapshot.called.order < (this.#lastPurge?.order ?? 0);
   }
 
   admin({ operation, parameters }: AdminRequest): void {

@@ -53,6 +53,25 @@ it("del purges only with the flag, offers no undo, and says if the purge is not 
   expect(changes().every(({ url }) => url.includes("purge=true"))).toBe(true);
 });
 
+it("R120: a purge names what still holds the values", async () => {
+  const archives = [{ location: "s3://all" }, { location: "s3://other", keyspace: "other" }];
+  const items = [
+    { name: "n1", liveness: "up" },
+    { name: "n2", liveness: "down" },
+  ];
+  respondWith({ deleted: 1, cursor: null, version: 9, archives, items });
+  const { code, err } = await fixture.kvorum(["del", "k", "--purge"]);
+  expect(code).toBe(0);
+  expect(err).toMatch(/below cluster version 10.*archive s3:\/\/all .*node n2, which is down.*backups/s);
+  expect(err).not.toMatch(/other|n1/);
+
+  fixture.respond = ({ method }) => (method === "GET" ? problem(403, "forbidden") : { body: "{}" });
+  expect(await fixture.kvorum(["del", "k", "--purge"])).toMatchObject({
+    code: 0,
+    err: expect.stringContaining("could not be listed"),
+  });
+});
+
 it("doctor warns of windows that the byte limit has shortened", async () => {
   fixture.respond = ({ url }) => ({ body: url === "/metrics" ? "kvorum_history_limited_shards 3\n" : "{}" });
   expect((await fixture.kvorum(["doctor"])).out).toMatch(/warning +history: .*: 3; raise history_keep_bytes/);

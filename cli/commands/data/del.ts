@@ -12,6 +12,7 @@ import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { plainText } from "../../output/values.ts";
 import { deferInterrupt } from "./interruption.ts";
 import { prefixOf } from "./key-selection.ts";
+import { printPurgeNotice } from "./purge-notice.ts";
 import { deleteKey } from "./single-key.ts";
 import { undoLine } from "./undo-line.ts";
 
@@ -20,7 +21,13 @@ type Page = Received<"DeletedRange">;
 const noHistoryNotice = "The keyspace keeps no key history, so this cannot be undone.\n";
 
 /** `kvorum del KEY`, `kvorum del --prefix PREFIX`, `kvorum del --all` */
-export const del: Run = (context) => {
+export const del: Run = async (context) => {
+  const code = await deleteSelected(context);
+  if (purges(context)) await printPurgeNotice(context);
+  return code;
+};
+
+function deleteSelected(context: Context): Promise<number> {
   const { values, args } = context;
   const keyPrefix = prefixOf(context, "del");
   if (purges(context) && values.source(purge) !== "flag")
@@ -33,7 +40,7 @@ export const del: Run = (context) => {
       throw new UsageError(`del ${selector}: --${setting.flag} does not apply`);
   }
   return deletePrefix(context, keyPrefix);
-};
+}
 
 function purges({ values }: Context): boolean {
   return values.get(purge, false);

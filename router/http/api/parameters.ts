@@ -155,7 +155,7 @@ export const queryKinds = {
   purge: {
     kind: "boolean",
     description:
-      "Also erases the old versions of the keys from key history, so that no undo can restore them. Needs the admin level",
+      "Also erases the old versions of the keys from key history, open snapshots and the changes that watches read, so that no undo can restore them. Needs the admin level",
   },
   reservation: {
     kind: "text",

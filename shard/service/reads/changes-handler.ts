@@ -211,7 +211,7 @@ export class ChangesHandler {
     if (local === undefined) return this.#redirect(poll);
     if (this.#isInstalling(poll.group)) return installing;
     const { machine: shard, descriptor } = local;
-    const { retention, chunks } = shard.changeLog;
+    const { retention, chunks, purges } = shard.changeLog;
     const { clockMicros } = shard;
     if (retention === undefined || retention.untilMicros < clockMicros) return redirectToLeader(local);
     const isOrdered = request.resolvedMicros !== undefined;
@@ -222,7 +222,13 @@ export class ChangesHandler {
     const place = resolvePosition({ shard, descriptor, retention }, request, after);
     if (typeof place !== "number") return place;
     const { clock } = this.#gate;
-    const log = { retention, chunks, clockMicros, resolvedMicros: isOrdered ? shard.resolvedMicros : 0 };
+    const log = {
+      retention,
+      chunks,
+      purges,
+      clockMicros,
+      resolvedMicros: isOrdered ? shard.resolvedMicros : 0,
+    };
     const batch = readChanges(log, request, place, clock.wallMicros());
     if (batch.kind !== "changes") return batch;
     const { changes, upTo, more, isLast } = batch;

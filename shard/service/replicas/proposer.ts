@@ -37,7 +37,7 @@ export type MergeOutcome = MergeResult | Undecided;
 export interface Proposal<Result> {
   /** Returns the result if the command is already known to be void. */
   readonly resultIfVoid: (shard: ReadyShard) => Result | undefined;
-  readonly encode: () => Uint8Array;
+  readonly encode: (clusterVersion: number) => Uint8Array;
   /** Extracts the result from the return value of `apply`. */
   readonly resultOf: (applied: unknown) => Result;
 }
@@ -67,7 +67,7 @@ export function mergeProposal(step: MergeStep): Proposal<MergeResult> {
 /** Advances an idle shard's clock (R24). The result is the clock. */
 export const noopProposal: Proposal<number> = {
   resultIfVoid: () => undefined,
-  encode: encodeNoop,
+  encode: () => encodeNoop(),
   resultOf: (applied) => (applied as ClockResult).clockMicros,
 };
 
@@ -123,8 +123,9 @@ export class Proposer {
     if (!shard.machine.leadership.isLeader) return reject("this node is not the shard's leader");
     const voidResult = proposal.resultIfVoid(shard);
     if (voidResult !== undefined) return done(voidResult);
-    const command = proposal.encode();
-    const tooNew = shard.machine.checkClusterVersion(command, this.#clusterVersion());
+    const clusterVersion = this.#clusterVersion();
+    const command = proposal.encode(clusterVersion);
+    const tooNew = shard.machine.checkClusterVersion(command, clusterVersion);
     if (tooNew !== undefined) return reject(tooNew);
     this.#host.propose(group, command, (outcome) =>
       done(outcome.kind === "applied" ? proposal.resultOf(outcome.result) : undecided(outcome)),

@@ -4,6 +4,7 @@ import {
   decodePurgeRequest,
   encodePurge,
   type GroupId,
+  hasFeature,
   type PurgeRequest,
   type ReadRejection,
   standbyText,
@@ -65,7 +66,7 @@ export class PurgeHandler {
     if (current !== undefined) return reject({ kind: "epoch_mismatch", current });
     const proposal: Proposal<PurgeApplied> = {
       resultIfVoid: () => undefined,
-      encode: () => encodePurge(request),
+      encode: (version) => encodePurge({ ...request, erasesCopies: hasFeature(version, "purgedCopies") }),
       resultOf: (applied) => applied as PurgeApplied,
     };
     const onApplied = (applied: PurgeApplied | undefined): void => {

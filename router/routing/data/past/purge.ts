@@ -3,10 +3,14 @@
  * @module
  */
 import {
-  type ByteWriter,
+  addressOf,
+  appendReadRequest,
+  ByteWriter,
   compareBytes,
   encodePurgeRequest,
+  isVacancy,
   keyAfter,
+  kvMethods,
   noBytes,
   type Purge,
   type PurgeResponse,
@@ -23,6 +27,8 @@ import { encodedRange } from "../snapshots/fan-out.ts";
 
 /** A call never repeats its request to the same node, so a new call replaces a lost one after this long. */
 const callMsMax = 2_000;
+/** A follower that takes longer keeps the values until it has caught up. */
+const followerWaitMs = 500;
 
 export interface PurgeIntent {
   readonly keyspace: string;
@@ -55,6 +61,7 @@ export function* purge(
       new PurgeCall(context, keyspace, slice, Math.min(leftMs(), callMsMax), done).advance();
     });
     if (!isFailure(response)) {
+      yield* awaitReplicas(context, keyspace, start);
       if (response.rest === undefined) return { kind: "purged", rest: undefined };
       start = response.rest;
       hasProgress = true;
@@ -62,6 +69,34 @@ export function* purge(
       return hasProgress ? { kind: "purged", rest: start } : response;
     }
   }
+}
+
+/**
+ * Waits until the replicas of a key's shard have applied what is committed. A follower serves watches and reads
+ * of the past without its leader, and would return the purged values meanwhile (R120).
+ */
+function* awaitReplicas(context: Context, keyspace: KeyspaceRoutes, key: Uint8Array): Procedure<void> {
+  const route = context.cache.lookup(keyspace, key);
+  if (route === undefined) return;
+  const { shard, leader } = route;
+  const followers = shard.replicas.filter(
+    ({ nodeId }) => nodeId !== leader && !isVacancy(nodeId) && !context.peers.isSuspect(nodeId),
+  );
+  const request = new ByteWriter();
+  appendReadRequest(request, {
+    shard: shard.id,
+    version: shard.epoch.version,
+    keyspace: keyspace.descriptor.id,
+    key,
+    consistency: "linearizable",
+    minRevision: 0,
+    timeoutMs: followerWaitMs,
+  });
+  const body = request.take();
+  for (const { nodeId } of followers)
+    yield* wait<unknown>((done) =>
+      context.rpc.call(addressOf(nodeId), kvMethods.read, body, followerWaitMs, done),
+    );
 }
 
 /** The encoded keys that hold a user key, or a range of them. */
