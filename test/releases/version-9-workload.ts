@@ -4,6 +4,7 @@
  * @module
  */
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import type { Kvorum } from "#client";
 import { type HttpClient, header } from "../support/client/http.ts";
@@ -14,8 +15,10 @@ import { startSingleNode } from "./single-node.ts";
 import { historyMs, readSession, renewSession, sessionKey, type Version9 } from "./version-9.ts";
 
 const dayMs = 86_400_000;
+/** A step of the clock ages idempotency records only after it has lasted for 10 minutes (R113). */
+const stepProofMs = 620_000;
 /** Enough records for a sweep to delete some, which raises the watermark. */
-const steppedWrites = 300;
+const steppedWrites = 600;
 
 /** Leaves the data directory `n1` in `folder`, with its node killed. */
 export async function recordVersion9(scope: Scope, checkout: string, folder: string): Promise<Version9> {
@@ -30,19 +33,20 @@ export async function recordVersion9(scope: Scope, checkout: string, folder: str
     ...clocks.environmentOf("n1"),
   });
   // A new client has no session, so each of its first writes gets an idempotency record.
-  const connect = (): Kvorum => new release.Kvorum({ url: client.url, timeout: "30s" });
+  const connect = (aheadMs = 0): Kvorum =>
+    new release.Kvorum({ url: client.url, timeout: "30s", seams: { wallMs: () => Date.now() + aheadMs } });
   const kv = connect();
   await kv.admin.changeSettings({ idempotency_keep_per_shard: 40 });
   await kv.admin.createKeyspace({ name: "stepped" });
-  const increment = async (): Promise<number> =>
-    (await connect().keyspace("stepped").increment("count")).value;
+  const increment = (aheadMs = 0) => connect(aheadMs).keyspace("stepped").increment("count");
 
   clocks.set(["n1"], 30 * dayMs);
   await untilDaysAhead(client, 30);
-  for (let write = 0; write < steppedWrites; write++) await increment();
+  await sleep(stepProofMs);
+  for (let write = 0; write < steppedWrites; write++) await increment(30 * dayMs);
   clocks.set(["n1"], 0);
   await untilDaysAhead(client, 0);
-  const count = await increment();
+  const { value: count } = await increment();
 
   const { revision } = await kv.put(sessionKey, "s".repeat(4_000), { ttl: dayMs });
   const sessions = [await readSession(kv, revision)];
