@@ -246,6 +246,7 @@ export {
   historyMsMin,
   readHistoryLimits,
   shortenHistoryTag,
+  sweepShare,
   type TrimVersions,
   trimSlicesMax,
   trimVersionsTag,

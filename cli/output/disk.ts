@@ -3,6 +3,17 @@ import { bytesText, show } from "./table.ts";
 
 type Node = Received<"Node">;
 
+/** The lines of `kvorum nodes show` that divide its bytes. A release up to 0.9.0 reports only their sum. */
+export function dataFacts(node: Node): [string, unknown][] {
+  const { bytes, history_bytes: historyBytes, history_budget_bytes: budgetBytes } = node;
+  if (bytes == null || historyBytes == null) return [];
+  const budget = budgetBytes == null ? "without a budget" : `of a budget of ${bytesText(budgetBytes)}`;
+  return [
+    ["live data", bytesText(Math.max(0, bytes - historyBytes))],
+    ["key history", `${bytesText(historyBytes)}, ${budget}`],
+  ];
+}
+
 /** The lines of `kvorum nodes show` that say what a node's disk holds. */
 export function diskFacts(disk: Node["disk"], compaction: Node["compaction"]): [string, unknown][] {
   if (disk == null) return [["disk", undefined]];

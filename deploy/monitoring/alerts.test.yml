@@ -320,6 +320,22 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: kvorum_keyspace_history_fit_ratio{job="kvorum", instance="a", keyspace="sessions"}
+        values: 1x5 0.2x40
+      - series: kvorum_keyspace_history_fit_ratio{job="kvorum", instance="a", keyspace="loaded"}
+        values: 1x5 0.2x20 1x20
+    alert_rule_test:
+      - { alertname: KvorumHistoryWillNotFit, eval_time: 30m }
+      - alertname: KvorumHistoryWillNotFit
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, keyspace: sessions }
+            exp_annotations:
+              summary: At this rate of writes, the key history of sessions will not fit.
+              runbook: docs/guides/monitoring.md#kvorumhistorywillnotfit
+
+  - interval: 1m
+    input_series:
       - series: kvorum_router_unavailable_total{job="kvorum", instance="a"}
         values: 0+1x40
       - series: kvorum_router_timeouts_total{job="kvorum", instance="a"}

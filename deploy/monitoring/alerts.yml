@@ -162,6 +162,14 @@ groups:
         annotations:
           summary: "The keyspace {{ $labels.keyspace }} has over 90 % of its size limit."
           runbook: docs/guides/monitoring.md#kvorumkeyspacenearlyfull
+      # The rate is that of 15 minutes, so a bulk load or a mass deletion has left it before the alert fires.
+      - alert: KvorumHistoryWillNotFit
+        expr: min by (job, namespace, keyspace) (kvorum_keyspace_history_fit_ratio{job=~".*kvorum.*"}) < 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "At this rate of writes, the key history of {{ $labels.keyspace }} will not fit."
+          runbook: docs/guides/monitoring.md#kvorumhistorywillnotfit
   - name: kvorum-requests
     rules:
       - alert: KvorumRequestsFailing

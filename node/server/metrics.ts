@@ -53,12 +53,36 @@ export function transportValues(
   };
 }
 
+type Keyspace = ApiType<"Keyspace">;
+
 export function tokenValues({ services: { tokens } }: AssembledNode | AssembledRouter): MetricValues {
   return {
     kvorum_token_table_age_seconds: Math.round(tokens.ageMs) / 1000,
     kvorum_token_table_loaded: Number(tokens.table.version !== undefined),
     kvorum_token_table_version: tokens.table.version ?? 0,
     kvorum_token_table_tokens: tokens.table.tokens.length,
+  };
+}
+
+function keyspaceValues(keyspaces: readonly Keyspace[]): MetricValues {
+  const byName = (read: (keyspace: Keyspace) => number | undefined): Record<string, number> =>
+    Object.fromEntries(
+      keyspaces.flatMap((keyspace) => {
+        const value = read(keyspace);
+        return value === undefined ? [] : [[keyspace.name, value]];
+      }),
+    );
+  return {
+    kvorum_keyspace_bytes: byName(({ bytes = 0 }) => bytes),
+    kvorum_keyspace_max_bytes: byName(({ max_bytes }) => max_bytes),
+    kvorum_keyspace_history_bytes: byName(({ history_bytes }) => history_bytes),
+    kvorum_keyspace_history_window_seconds: byName(({ history_window_ms: ms }) =>
+      ms == null ? undefined : ms / 1000,
+    ),
+    kvorum_keyspace_history_fit_ratio: byName(
+      ({ history_expected_ms: expectedMs, history_ms: keepMs = 0 }) =>
+        expectedMs === undefined ? undefined : expectedMs / keepMs,
+    ),
   };
 }
 
@@ -111,10 +135,7 @@ export function nodeValues(node: AssembledNode, memoryBytes: number): MetricValu
       cold: tiers?.cold.bytes ?? 0,
     },
     kvorum_tier_misplaced_replicas: tiers?.misplaced_replicas ?? 0,
-    kvorum_keyspace_bytes: Object.fromEntries(keyspaces.map(({ name, bytes = 0 }) => [name, bytes])),
-    kvorum_keyspace_max_bytes: Object.fromEntries(
-      keyspaces.flatMap(({ name, max_bytes: max }) => (max === undefined ? [] : [[name, max]])),
-    ),
+    ...keyspaceValues(keyspaces),
     kvorum_closed: Number(services.standby.gauges.isClosed),
     ...scrubValues(placement.scrubs),
     ...archiveValues(placement.archives),

@@ -9,7 +9,7 @@ const totalBytes = 4_000_000;
 const shareBytes = totalBytes / 4;
 const slow = { tags: ["slow"] };
 
-/** Three nodes whose disks hold only rows, versions and `occupied`. The keyspace `quiet` has a few changes. */
+/** Three nodes whose disks hold only rows, versions and `occupied`. The keyspace `quiet` has few changes. */
 class Fixture extends TestCluster {
   readonly occupied = new Map<string, number>();
   readonly overrides = new Map<string, object>();
@@ -76,6 +76,11 @@ class Fixture extends TestCluster {
       ({ lead }) => lead?.history?.limitedBy === "budget",
     );
     return [...new Set(shards.map(({ keyspace }) => keyspace?.name))].sort();
+  }
+
+  view(keyspace: string) {
+    this.clock.advance(2_000);
+    return this.node(this.placementLeader).placement.keyspaces.find(({ name }) => name === keyspace)!;
   }
 
   expectSameReplicas() {
@@ -209,4 +214,59 @@ describe("the budget of key history (R119)", () => {
       f.expectSameReplicas();
     },
   );
+});
+
+describe("the forecast of a window", () => {
+  it(
+    "warns before anything is shortened, shows the window that is left, and ends with the load",
+    slow,
+    () => {
+      const f = new Fixture();
+      f.clock.advance(1_000_000);
+      expect(f.view("quiet")).toMatchObject({
+        history_expected_ms: dayMs,
+        history_bytes: expect.closeTo(40_000, -4),
+      });
+      f.putMany("default", 40, 12, 30_000);
+      expect(f.shortened).toEqual([]);
+      const { history_expected_ms: expectedMs = 0, history_problem: problem } = f.view("default");
+      expect(problem).toMatch(/exceeds the budget of n\d: raise history_disk_percent/);
+      expect(f.view("quiet").history_problem).toBeUndefined();
+
+      const windowsMs = Array.from({ length: 30 }, () => {
+        f.putMany("default", 4, 12, 30_000);
+        return f.view("default").history_window_ms!;
+      });
+      expect(f.shortened).toEqual(["default"]);
+      expect(Math.min(...windowsMs.slice(15)) / expectedMs).toSatisfy(
+        (ratio: number) => ratio > 0.7 && ratio < 1.3,
+      );
+
+      f.clock.advance(1_000_000);
+      expect(f.view("default")).toMatchObject({
+        history_expected_ms: dayMs,
+        history_problem: expect.stringContaining("it grows back"),
+      });
+    },
+  );
+
+  it("says that history without a budget would fill the disk", slow, () => {
+    const f = new Fixture();
+    f.admin("config.set", { changes: { history_disk_percent: 0 } });
+    f.putMany("default", 30, 2, 1_000);
+    expect(f.view("default").history_problem).toMatch(/would fill the disk of n\d: set history_disk_percent/);
+  });
+
+  it("names the key that shortens the window of a shard that is never split", slow, () => {
+    const f = new Fixture();
+    f.admin("config.set", { changes: { history_keep_bytes: 200_000 } });
+    f.admin("keyspaces.create", { name: "consul", partition: "range", history_ms: dayMs });
+    for (const key of ["a", "j", "l", "z"])
+      f.execute("consul", { kind: "put", key: Buffer.from(key), value: Buffer.alloc(9), contentType: "" });
+    f.putMany("consul", 15, 1, 1_000);
+    expect(f.view("consul").history_problem).toMatch(
+      /history_keep_bytes in shard \d+ \(the key "k0" has the most/,
+    );
+    expect(f.node(f.placementLeader).shards.historyStats.limitedShards).toBe(0);
+  });
 });

@@ -151,7 +151,7 @@ function postpones(model: Model, split: OperationRow, shard: GroupModel, isLarge
   return ageOf(model, split) < failureCooldownMs;
 }
 
-function isUnsplittable(shard: GroupModel): boolean {
+export function isUnsplittable(shard: GroupModel): boolean {
   return isOneSlot(shard) || shard.keyspace?.name === consulKeyspace;
 }
 

@@ -51,7 +51,7 @@ export function cutoffsFor(
 }
 
 /** The max-min fair share: the limit of each size with which they add up to `totalBytes`. */
-function fairShare(sizes: readonly number[], totalBytes: number): number {
+export function fairShare(sizes: readonly number[], totalBytes: number): number {
   let leftBytes = totalBytes;
   for (const [at, bytes] of [...sizes].sort((a, b) => a - b).entries()) {
     const evenBytes = leftBytes / (sizes.length - at);

@@ -158,7 +158,7 @@ export interface HistoryBudget {
   readonly roomBytes: number;
   /** `roomBytes` has been observed for long enough, and without history the disk would accept writes. */
   readonly isRoomBinding: boolean;
-  /** The disk has been observed for some seconds, and is not low: one report of a full disk erases nothing. */
+  /** The disk has been observed for some seconds, and is not low: a report of a full disk erases nothing. */
   readonly isShareBinding: boolean;
 }
 

@@ -66,8 +66,16 @@ export function keptBytes(history: HistoryReport | undefined): number {
   return history?.buckets.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0;
 }
 
+/** A written shard reports its history at least this often, because placement derives its rate of growth. */
+const historyAgeMicrosMax = 60_000_000;
+
+function newestMicros(history: HistoryReport | undefined): number {
+  return history?.buckets.at(-1)?.untilMicros ?? 0;
+}
+
 function historyDiffers(previous: HistoryReport | undefined, now: HistoryReport | undefined): boolean {
   if (previous?.sinceMicros !== now?.sinceMicros || previous?.limitedBy !== now?.limitedBy) return true;
+  if (newestMicros(now) - newestMicros(previous) > historyAgeMicrosMax) return true;
   return differsEnough(keptBytes(previous), keptBytes(now), 4_096);
 }
 
@@ -117,6 +125,7 @@ function shapeDiffers(previous: HistoryShape | undefined, now: HistoryShape | un
   return (
     previous.isHalfFull !== now.isHalfFull ||
     compareBytes(previous.boundary ?? noBytes, now.boundary ?? noBytes) !== 0 ||
+    compareBytes(previous.largestKey ?? noBytes, now.largestKey ?? noBytes) !== 0 ||
     edgeDiffers(previous.head, now.head) ||
     edgeDiffers(previous.tail, now.tail)
   );

@@ -268,7 +268,19 @@ export const adminSchemas = {
         description: "True if the node is suspect only because it has just joined",
         type: "boolean",
       },
-      bytes: { type: ["integer", "null"] },
+      bytes: {
+        description: "An estimate of its keys and their history, before compression",
+        type: ["integer", "null"],
+      },
+      history_bytes: {
+        description: "The part of `bytes` that is key history, as the leaders of its shards report it",
+        type: ["integer", "null"],
+      },
+      history_budget_bytes: {
+        description:
+          "The limit of `history_bytes` by `history_disk_percent` and the free space; null without one",
+        type: ["integer", "null"],
+      },
       disk_free_bytes: { type: ["integer", "null"] },
       heartbeat_age_ms: { type: ["integer", "null"] },
       fsync_p99_ms: { type: ["number", "null"] },
@@ -399,6 +411,7 @@ export const adminSchemas = {
       leader: { type: ["string", "null"] },
       term: { type: ["integer", "null"] },
       bytes: { description: "An estimate, like `keys`", type: ["integer", "null"] },
+      history_bytes: { description: "The part of `bytes` that is key history", type: ["integer", "null"] },
       keys: { type: ["integer", "null"] },
       writes_per_s: { type: ["number", "null"] },
       reads_per_s: { type: ["number", "null"] },
@@ -475,6 +488,20 @@ export const adminSchemas = {
         description:
           "The estimated size of one replica, without key history and without shards that have no leader",
         type: "integer",
+      },
+      history_bytes: { description: "The estimated size of one replica's key history", type: "integer" },
+      history_window_ms: {
+        description: "How far back all keys can be read now. Null while a shard has not reported its window",
+        type: ["integer", "null"],
+      },
+      history_expected_ms: {
+        description:
+          "The window that fits at the rate of writes of the last 15 minutes, up to `history_ms`. Absent without a known window",
+        type: "integer",
+      },
+      history_problem: {
+        description: "Present if a limit has shortened the window, or will: the cause and a remedy",
+        type: "string",
       },
       max_bytes: { description: "The size limit; absent without one", type: "integer" },
       full: { description: "With a limit: whether writes that add data are rejected", type: "boolean" },

@@ -8,6 +8,11 @@ export const shortenHistoryTag = 81;
 /** The bounds of a keyspace's `history_ms`, unless it is 0. */
 export const historyMsMin = 1_000;
 export const historyMsMax: number = 365 * 86_400_000;
+/**
+ * A sweep reads all versions of a shard, so it waits until it can delete this share of them: by age, of the
+ * window, and by size, of the byte limit. Part of the log's meaning (R11).
+ */
+export const sweepShare: number = 1 / 4;
 /** Maximum number of slices that one trim command sweeps (R13). */
 export const trimSlicesMax = 32;
 

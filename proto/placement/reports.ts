@@ -73,6 +73,8 @@ const records = {
     boundary: "bytes?",
     head: "DeletedEdge?",
     tail: "DeletedEdge?",
+    /** The encoded key that has the most of a half-full shard's versions, if that is a quarter or more. */
+    largestKey: "bytes?",
   },
   /** The part of a report that only the leader of a group sends. */
   LeadReport: {

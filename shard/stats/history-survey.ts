@@ -4,6 +4,7 @@ import type { ShardStateMachine } from "../apply/state-machine.ts";
 import type { StoredSize } from "../store/stored-sizes.ts";
 import { deletedEdge } from "./deleted-runs.ts";
 import { historyBoundary } from "./history-boundary.ts";
+import { largestHistoryKey } from "./largest-key.ts";
 
 /** A period ends after this share of the byte limit has been saved. */
 const periodShare = 1 / 16;
@@ -12,12 +13,14 @@ const firstLastingMicros = 60_000_000;
 /** Each part of a split counts all its parent's versions at first, so the store must confirm this share. */
 const storedShareMin = 1 / 3;
 
-/** A search for a boundary reads many rows, so its result is kept for a period. */
+type Findings = Pick<HistoryShape, "boundary" | "largestKey">;
+
+/** The searches of a half-full shard read many rows, so their results are kept for a period. */
 interface Period {
   readonly savedBytes: number;
   readonly startMicros: number;
   readonly previousStartMicros: number;
-  found?: { readonly shard: ShardDescriptor; readonly boundary: Uint8Array | undefined };
+  found?: { readonly shard: ShardDescriptor; readonly findings: Findings };
 }
 
 /** Finds where a shard's key history lies, for placement's splits and merges (ADR 111). */
@@ -42,8 +45,8 @@ export class HistorySurvey {
     const tail = hasEdges ? deletedEdge(this.#engine, shard, "last") : undefined;
     const isHalfFull = versions.isHalfFull && versionBytes > storedShareMin * limits.keepBytes;
     if (!isHalfFull && head === undefined && tail === undefined) return undefined;
-    const boundary = isHalfFull ? this.#boundary(period, shard, limits) : undefined;
-    return { isHalfFull, ...(boundary && { boundary }), ...(head && { head }), ...(tail && { tail }) };
+    const findings = isHalfFull ? this.#search(period, shard, limits) : {};
+    return { isHalfFull, ...findings, ...(head && { head }), ...(tail && { tail }) };
   }
 
   #currentPeriod({ keepBytes }: HistoryLimits): Period {
@@ -56,11 +59,21 @@ export class HistorySurvey {
     return this.#period;
   }
 
-  #boundary(period: Period, shard: ShardDescriptor, { partition }: HistoryLimits): Uint8Array | undefined {
+  #search(period: Period, shard: ShardDescriptor, { partition }: HistoryLimits): Findings {
     if (period.found?.shard !== shard) {
-      const search = { engine: this.#engine, shard, partition, lastingMicros: period.previousStartMicros };
-      period.found = { shard, boundary: historyBoundary(search) };
+      const engine = this.#engine;
+      const boundary = historyBoundary({
+        engine,
+        shard,
+        partition,
+        lastingMicros: period.previousStartMicros,
+      });
+      const largestKey = largestHistoryKey(engine, shard);
+      period.found = {
+        shard,
+        findings: { ...(boundary && { boundary }), ...(largestKey && { largestKey }) },
+      };
     }
-    return period.found.boundary;
+    return period.found.findings;
   }
 }

@@ -9,6 +9,7 @@ import {
   noBytes,
   readHistoryLimits,
   slotBytes,
+  sweepShare,
 } from "#proto";
 import { invariant } from "#runtime";
 import type { Engine, OverlayBatch } from "#storage";
@@ -26,11 +27,6 @@ import { prefetchSweep, sweepVersions } from "../store/version-sweep.ts";
 import { saveVersion, type Version } from "../store/versions.ts";
 import { type Buckets, bytesUpTo, readBuckets, summaryOf, VersionSizes } from "./version-sizes.ts";
 
-/**
- * A sweep reads all versions of the shard, so it waits until it can delete this share of them: by age, of the
- * window, and by size, of the byte limit.
- */
-const sweepShare = 1 / 4;
 const never = Number.POSITIVE_INFINITY;
 const noneMerged = { untilMicros: 0, bytes: 0 };
 

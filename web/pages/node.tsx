@@ -90,6 +90,10 @@ export function NodePage({ parameters }: Route) {
   );
 }
 
+function historyText({ history_bytes: used, history_budget_bytes: budget }: ClusterNode): string {
+  return budget == null ? bytes(used) : `${bytes(used)} of ${bytes(budget)}`;
+}
+
 function Facts({ node, atMs }: { readonly node: ClusterNode; readonly atMs: number }) {
   const { name, heartbeat_age_ms: ageMs } = node;
   const isLost = node.liveness !== "up" && node.joining !== true;
@@ -108,6 +112,7 @@ function Facts({ node, atMs }: { readonly node: ClusterNode; readonly atMs: numb
             ["Replicas", count(node.replicas)],
             ["Leaders", count(node.leaders)],
             ["Data", bytes(node.bytes)],
+            ["Of which history", historyText(node)],
             ["Disk free", bytes(node.disk_free_bytes)],
             ["Sync p99", duration(node.fsync_p99_ms)],
             ["Uptime", duration(uptimeMs(node, atMs))],

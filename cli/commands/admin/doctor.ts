@@ -12,7 +12,8 @@ import { environmentOf } from "../backup/environment.ts";
 import { type Archive, archiveText } from "./archives.ts";
 import { certificateFindings } from "./doctor-certificates.ts";
 import { shardClockFindings } from "./doctor-clocks.ts";
-import { type Scrape, scrapeServers } from "./doctor-metrics.ts";
+import { historyFindings } from "./doctor-history.ts";
+import { scrapeServers } from "./doctor-metrics.ts";
 import {
   emptyNodeFindings,
   emptyShardFindings,
@@ -57,7 +58,6 @@ export const doctor: Run = async (context) => {
     ...machineVersionFindings(scrapes, isDevelopment),
     disk(),
     ...others,
-    ...history(scrapes),
     ...(isDevelopment ? [] : serverVersionFindings(scrapes)),
     ...certificateFindings(scrapes),
   ];
@@ -93,6 +93,7 @@ async function cluster(context: Context): Promise<ClusterFindings> {
       ...placementFindings(found),
       ...emptyNodeFindings(survey, isDevelopment),
       ...(await emptyShardFindings(admin, found)),
+      ...(await historyFindings(admin, found)),
       ...scrubHealth(found),
       ...shardClockFindings(found),
       ...closure(found),
@@ -175,13 +176,4 @@ function shardHealth({ shards = {}, shard_conditions: conditions }: Received<"Cl
     verdict: has("unavailable") ? "failed" : has("degraded") ? "warning" : "ok",
     detail,
   };
-}
-
-/** Only the first node that responds is checked, which has a replica of every shard in a small cluster. */
-function history(scrapes: readonly Scrape[]): readonly Finding[] {
-  const metrics = scrapes.find((scrape) => scrape.metrics !== "")?.metrics ?? "";
-  const [, shards = "0"] = /^kvorum_history_limited_shards(?:\{.*\})? (\d+)$/m.exec(metrics) ?? [];
-  if (shards === "0") return [];
-  const detail = `shards whose window is shorter than their history_ms: ${shards}; raise history_keep_bytes with kvorum config`;
-  return [{ check: "history", verdict: "warning", detail }];
 }

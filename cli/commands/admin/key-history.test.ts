@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { CliFixture, problem } from "../../testing/fixture.ts";
 
 let fixture: CliFixture;
@@ -72,7 +72,55 @@ it("R120: a purge names what still holds the values", async () => {
   });
 });
 
-it("doctor warns of windows that the byte limit has shortened", async () => {
-  fixture.respond = ({ url }) => ({ body: url === "/metrics" ? "kvorum_history_limited_shards 3\n" : "{}" });
-  expect((await fixture.kvorum(["doctor"])).out).toMatch(/warning +history: .*: 3; raise history_keep_bytes/);
+describe("key history in the reports", () => {
+  const dayMs = 86_400_000;
+  const quiet = {
+    name: "quiet",
+    bytes: 1_024,
+    history_ms: dayMs,
+    history_bytes: 2_048,
+    history_window_ms: dayMs,
+  };
+  const busy = {
+    ...quiet,
+    name: "busy",
+    history_window_ms: 3_600_000,
+    history_expected_ms: 14_400_000,
+    history_problem: "it is too large",
+  };
+  async function doctor(percent: number, ...items: object[]): Promise<string[]> {
+    const config = { history_disk_percent: percent };
+    fixture.respond = ({ url }) => ({
+      body: JSON.stringify({
+        version: 10,
+        config,
+        items: url.includes("keyspaces") ? items : [],
+        cursor: null,
+      }),
+    });
+    return (await fixture.kvorum(["doctor"])).out.split("\n").filter((line) => line.includes(" history: "));
+  }
+
+  it("doctor passes only windows that it has checked, and advises a budget", async () => {
+    expect(await doctor(25, quiet)).toEqual([expect.stringMatching(/^ok .*2.0 KiB in 1 keyspace/)]);
+    expect(await doctor(25, quiet, busy, { ...quiet, history_window_ms: null })).toEqual([
+      "warning  history: keyspace busy has 60 m of its 24h, and 4 h 0 m will fit: it is too large",
+      expect.stringMatching(/^warning .*quiet was not checked/),
+    ]);
+    expect(await doctor(0, quiet)).toEqual([
+      expect.stringMatching(/^warning .*set history_disk_percent=25$/),
+    ]);
+    expect(await doctor(0, { name: "none", history_ms: 0 })).toEqual([]);
+  });
+
+  it("keyspaces and nodes show have its size beside the live data", async () => {
+    respondWith({ items: [busy], cursor: null });
+    expect((await fixture.kvorum(["keyspaces"])).out).toMatch(
+      /24h +1.0 KiB .* 2.0 KiB +60 m \(4 h 0 m will fit\)/,
+    );
+    respondWith({ name: "n1", bytes: 3_072, history_bytes: 2_048, history_budget_bytes: 4_096 });
+    expect((await fixture.kvorum(["nodes", "show", "n1"])).out).toMatch(
+      /live data +1.0 KiB\nkey history +2.0 KiB, of a budget of 4.0 KiB/,
+    );
+  });
 });

@@ -5,6 +5,7 @@ import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
+import { durationText } from "../../output/plan.ts";
 import { bytesText, type Column } from "../../output/table.ts";
 import { followChange } from "./change.ts";
 
@@ -18,7 +19,19 @@ const columns: readonly Column<Received<"Keyspace">>[] = [
   { title: "HISTORY", cell: (keyspace) => historyText(keyspace.history_ms ?? 0) },
   { title: "SIZE", cell: (keyspace) => bytesText(keyspace.bytes), right: true },
   { title: "LIMIT", cell: limitText },
+  { title: "HISTORY SIZE", cell: (keyspace) => bytesText(keyspace.history_bytes), right: true },
+  { title: "READABLE", cell: readableText },
 ];
+
+function readableText(keyspace: Received<"Keyspace">): string | undefined {
+  const {
+    history_ms: keepMs = 0,
+    history_window_ms: windowMs,
+    history_expected_ms: fitsMs = keepMs,
+  } = keyspace;
+  if (keepMs === 0 || windowMs == null) return undefined;
+  return `${durationText(windowMs)}${fitsMs < keepMs ? ` (${durationText(fitsMs)} will fit)` : ""}`;
+}
 
 function limitText({ max_bytes: maxBytes, full }: Received<"Keyspace">): string {
   return maxBytes === undefined ? "none" : `${bytesText(maxBytes)}${full === true ? " (full)" : ""}`;

@@ -5,7 +5,7 @@ import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
-import { diskFacts } from "../../output/disk.ts";
+import { dataFacts, diskFacts } from "../../output/disk.ts";
 import { bytesText, type Column, facts } from "../../output/table.ts";
 import { canStop } from "./can-stop.ts";
 import { followChange, followPlan, planFields } from "./change.ts";
@@ -45,8 +45,9 @@ const show: Action = {
   flags: [],
   run: async (context, name) => {
     const node = await openAdmin(context).getNode(name);
-    const { disk, compaction, ...rest } = node;
-    return print(context, node, () => facts([...Object.entries(rest), ...diskFacts(disk, compaction)]));
+    const { disk, compaction, history_bytes: _bytes, history_budget_bytes: _budget, ...rest } = node;
+    const lines = [...Object.entries(rest), ...dataFacts(node), ...diskFacts(disk, compaction)];
+    return print(context, node, () => facts(lines));
   },
 };
 

@@ -29,6 +29,7 @@ import { archiveViews } from "./archive-views.ts";
 import { canLose } from "./can-lose.ts";
 import { clocksView } from "./clock-views.ts";
 import { conditionsView } from "./condition-views.ts";
+import { keyspaceHistoryView, nodeHistoryView } from "./history-views.ts";
 import { type Holdings, holdingsOf, isListed } from "./holdings.ts";
 import { hasScrubs, scrubSummary, shardScrub } from "./scrub-views.ts";
 import { placementWarning, survivalView } from "./survival.ts";
@@ -109,6 +110,7 @@ export function nodeView(
     ...(internal.replicas === 0 ? {} : { internal }),
     ...(isJoining(model, node) ? { joining: true } : {}),
     bytes: reported?.bytes ?? null,
+    ...nodeHistoryView(model, node),
     disk_free_bytes: reported?.diskFreeBytes ?? null,
     heartbeat_age_ms: reported === undefined ? null : Math.round(model.nowMs - reported.lastSeenMs),
     fsync_p99_ms: reported?.fsyncP99Ms ?? null,
@@ -141,6 +143,7 @@ export function shardView(model: Model, shard: GroupModel): ApiType<"Shard"> {
     leader: leader === undefined ? null : nameOf(model, leader.nodeId),
     term: leader?.term ?? null,
     bytes: lead?.bytes ?? null,
+    history_bytes: lead === undefined ? null : (lead.versionBytes ?? 0),
     keys: lead?.keys ?? null,
     writes_per_s: load?.writesPerSecond ?? null,
     reads_per_s: load?.readsPerSecond ?? null,
@@ -199,6 +202,7 @@ export function keyspaceView(model: Model, keyspace: KeyspaceDescriptor): ApiTyp
     tier: keyspace.tier ?? "warm",
     history_ms: keyspace.history?.keepMs ?? 0,
     bytes: keyspaceSize(model, keyspace.id).bytes,
+    ...keyspaceHistoryView(model, keyspace),
     ...(keyspace.sizeLimit === undefined
       ? {}
       : { max_bytes: keyspace.sizeLimit.maxBytes, full: keyspace.sizeLimit.fullBytes !== undefined }),

@@ -490,7 +490,7 @@ export const nodeMetrics = {
   },
   kvorum_history_limited_shards: {
     type: "gauge",
-    help: "Shards of this node whose window is shorter than history_ms because of history_keep_bytes.",
+    help: "Shards of this node whose window is shorter than history_ms because of history_keep_bytes or the budget.",
   },
   kvorum_snapshots_open: { type: "gauge", help: "The most open snapshots in any shard on this node." },
   kvorum_snapshot_pause_seconds: {
@@ -540,6 +540,21 @@ export const nodeMetrics = {
   kvorum_keyspace_bytes: {
     type: "gauge",
     help: "Estimated size of one replica of a keyspace, without key history. Only placement's leader exports it.",
+    labels: ["keyspace"],
+  },
+  kvorum_keyspace_history_bytes: {
+    type: "gauge",
+    help: "Estimated size of one replica of a keyspace's key history. Only placement's leader exports it.",
+    labels: ["keyspace"],
+  },
+  kvorum_keyspace_history_window_seconds: {
+    type: "gauge",
+    help: "How far back all keys of a keyspace can be read. Only placement's leader exports it.",
+    labels: ["keyspace"],
+  },
+  kvorum_keyspace_history_fit_ratio: {
+    type: "gauge",
+    help: "The share of a keyspace's history_ms that fits at the present rate of writes. Only placement's leader exports it.",
     labels: ["keyspace"],
   },
   kvorum_keyspace_max_bytes: {

@@ -18,6 +18,7 @@ import { EventList } from "../../ui/event-list.tsx";
 import { RunningJobs } from "../plans/jobs.tsx";
 import { Archives } from "./archives.tsx";
 import { Charts, requestSpecs } from "./charts.tsx";
+import { Keyspaces } from "./keyspaces.tsx";
 import { NodeTable, Tiers, ViewTable } from "./nodes.tsx";
 
 export function OverviewPage() {
@@ -69,6 +70,7 @@ function Overview({
       <Charts specs={requestSpecs} activity={activity} />
       {missing.length > 0 && <p class="note">The charts get no new samples from {names(missing)}.</p>}
       {current !== undefined && <NodeTable status={current} activity={activity.data} />}
+      {current !== undefined && <Keyspaces status={current} />}
       {current !== undefined && <Archives cluster={current.cluster} />}
       {current !== undefined && <Tiers cluster={current.cluster} />}
       {status !== undefined && (

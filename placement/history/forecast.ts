@@ -1,0 +1,103 @@
+/**
+ * Predicts the window of key history that each keyspace can keep at its present rate of writes. It only
+ * informs the operator: nothing is deleted because of a forecast.
+ * @module
+ */
+import { type HistoryReport, type NodeId, sweepShare } from "#proto";
+import { isUnsplittable } from "../checkers/splits.ts";
+import type { GroupModel, HistoryBudget, Model } from "../model/model.ts";
+import { keptBytes } from "../model/report-changes.ts";
+import { fairShare, targetShare, triggerShare } from "./cutoffs.ts";
+
+/** The rate is the mean of this time, or of a quarter of a shorter window. */
+const averagedMsMax = 900_000;
+
+/** What keeps a window shorter than its keyspace asks for. */
+export type HistoryLimit =
+  | { readonly kind: "share" | "room"; readonly node: NodeId }
+  | { readonly kind: "shard"; readonly shard: GroupModel };
+
+export interface Forecast {
+  /** The window that fits, up to the keyspace's own. */
+  readonly windowMs: number;
+  readonly limit?: HistoryLimit;
+}
+
+/** The history of one keyspace on one node. */
+interface Holding {
+  bytesPerMs: number;
+  /** Its size with the whole window, just before a sweep. */
+  neededBytes: number;
+}
+
+/** @returns by keyspace; one without history, or whose shards have not reported it, has no entry */
+export function forecastWindows(model: Model): Map<number, Forecast> {
+  const forecasts = new Map<number, Forecast>();
+  const lower = (keyspace: number, windowMs: number, limit: HistoryLimit): void => {
+    if (windowMs < (forecasts.get(keyspace)?.windowMs ?? 0)) forecasts.set(keyspace, { windowMs, limit });
+  };
+  const holdings = new Map<NodeId, Map<number, Holding>>();
+  for (const shard of model.shards.values()) {
+    const { keyspace, replicas } = shard.descriptor;
+    const keepMs = shard.keyspace?.history?.keepMs ?? 0;
+    const history = shard.lead?.history;
+    if (keepMs === 0 || history === undefined) continue;
+    if (!forecasts.has(keyspace)) forecasts.set(keyspace, { windowMs: keepMs });
+    const bytesPerMs = rateOf(history, Math.min(averagedMsMax, keepMs / 4), model.wallMicros);
+    const neededBytes = Math.max(keptBytes(history), bytesPerMs * keepMs * (1 + sweepShare));
+    const { history_keep_bytes: keepBytes } = model.settings;
+    if (neededBytes > keepBytes && isIndivisible(shard))
+      lower(keyspace, (keepBytes * (1 - sweepShare)) / bytesPerMs, { kind: "shard", shard });
+    for (const { nodeId } of replicas) {
+      const held = holdings.get(nodeId) ?? new Map<number, Holding>();
+      const holding = held.get(keyspace) ?? { bytesPerMs: 0, neededBytes: 0 };
+      holding.bytesPerMs += bytesPerMs;
+      holding.neededBytes += isIndivisible(shard) ? Math.min(neededBytes, keepBytes) : neededBytes;
+      holdings.set(nodeId, held.set(keyspace, holding));
+    }
+  }
+  for (const [node, budget] of model.historyBudgets) {
+    const held = holdings.get(node) ?? new Map<number, Holding>();
+    const bytesMax = keyspaceBytesMax([...held.values()], budget);
+    const kind = budget.shareBytes <= budget.roomBytes ? "share" : "room";
+    for (const [keyspace, { bytesPerMs, neededBytes }] of held)
+      if (neededBytes > bytesMax) lower(keyspace, bytesMax / bytesPerMs, { kind, node });
+  }
+  return forecasts;
+}
+
+/** The size to which a node would shorten its largest keyspaces (R119); infinite if all fit. */
+function keyspaceBytesMax(holdings: readonly Holding[], { shareBytes, roomBytes }: HistoryBudget): number {
+  const sizes = holdings.map(({ neededBytes }) => neededBytes);
+  const budgetBytes = Math.min(shareBytes, roomBytes);
+  const fits = sizes.reduce((sum, bytes) => sum + bytes, 0) <= triggerShare * budgetBytes;
+  return fits ? Number.POSITIVE_INFINITY : fairShare(sizes, targetShare * budgetBytes);
+}
+
+/** A shard that can be split gets a second byte limit before it reaches the first (ADR 111). */
+function isIndivisible(shard: GroupModel): boolean {
+  const { shape, isOneKey } = shard.lead ?? {};
+  const hasNoBoundary = shape?.isHalfFull === true && shape.boundary === undefined;
+  return hasNoBoundary || isOneKey === true || isUnsplittable(shard);
+}
+
+/**
+ * The bytes per ms of the latest versions. Each bucket counts as evenly filled. A shard whose clock is ahead is
+ * measured up to its newest version, and one whose window was cut, over what is left.
+ */
+function rateOf(
+  { sinceMicros, buckets, limitedBy }: HistoryReport,
+  averagedMs: number,
+  nowMicros: number,
+): number {
+  const endMicros = Math.max(nowMicros, buckets.at(-1)?.untilMicros ?? 0);
+  const startMicros = Math.max(endMicros - 1_000 * averagedMs, limitedBy === undefined ? 0 : sinceMicros);
+  let fromMicros = sinceMicros;
+  let recentBytes = 0;
+  for (const { untilMicros, bytes } of buckets) {
+    const recentShare = (untilMicros - startMicros) / Math.max(1, untilMicros - fromMicros);
+    recentBytes += bytes * Math.min(1, Math.max(0, recentShare));
+    fromMicros = untilMicros;
+  }
+  return (1_000 * recentBytes) / Math.max(1, endMicros - startMicros);
+}

@@ -1,0 +1,60 @@
+import type { Keyspace, Status } from "../../api/types.ts";
+import { bytes, count, duration } from "../../logic/format.ts";
+import { visible } from "../../logic/keys.ts";
+import { hrefOf } from "../../logic/route.ts";
+import { useDashboard } from "../../state/dashboard.ts";
+import { pauseMsFor } from "../../state/use-cluster.ts";
+import { usePoll } from "../../state/use-poll.ts";
+import { Card, Loaded, Notice } from "../../ui/basics.tsx";
+import { type Column, Table } from "../../ui/table.tsx";
+
+const columns: readonly Column<Keyspace>[] = [
+  {
+    title: "Keyspace",
+    class: "strong",
+    cell: ({ name }) => <a href={hrefOf("shards", { keyspace: name })}>{name}</a>,
+  },
+  { title: "Shards", class: "number minor", cell: ({ shards }) => count(shards) },
+  { title: "Live data", class: "number", cell: (keyspace) => bytes(keyspace.bytes) },
+  { title: "History", class: "number", cell: (keyspace) => bytes(keyspace.history_bytes) },
+  { title: "Readable past", class: "wide", cell: windowText },
+];
+
+function windowText(keyspace: Keyspace): string {
+  const {
+    history_ms: keepMs = 0,
+    history_window_ms: windowMs,
+    history_expected_ms: fitsMs = keepMs,
+  } = keyspace;
+  if (keepMs === 0) return "no history";
+  const fits = fitsMs < keepMs ? `; ${duration(fitsMs)} will fit` : "";
+  return `${duration(windowMs)} of ${duration(keepMs)}${fits}`;
+}
+
+export function Keyspaces({ status }: { readonly status: Status }) {
+  const { api } = useDashboard();
+  const keyspaces = usePoll(
+    "keyspaces",
+    () => api.poll.listKeyspaces(),
+    () => pauseMsFor(status, 4),
+  );
+  return (
+    <>
+      {keyspaces.data?.map(
+        ({ name, history_problem: problem }) =>
+          problem !== undefined && (
+            <Notice key={name} tone="warning">
+              Key history of {name}: {visible(problem)}.
+            </Notice>
+          ),
+      )}
+      <Card title="Keyspaces">
+        <Loaded from={keyspaces}>
+          {(rows) => (
+            <Table columns={columns} rows={rows} keyOf={({ name }) => name} empty="There is no keyspace." />
+          )}
+        </Loaded>
+      </Card>
+    </>
+  );
+}
