@@ -161,6 +161,7 @@ export {
   type KvOperation,
   operationTags,
   type PlainOperation,
+  precedesPurge,
   recallWrite,
   sequenceMax,
 } from "./log/command.ts";

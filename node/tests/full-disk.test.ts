@@ -1,6 +1,6 @@
 // @module-tag slow
 import { describe, expect, it, vi } from "vitest";
-import { comparedDelete, leaseIdOfHex, noBytes, type TxnOp } from "#proto";
+import { type Attribution, comparedDelete, leaseIdOfHex, noAttribution, noBytes, type TxnOp } from "#proto";
 import type { RangeDeleteOutcome } from "#router/routing";
 import { bytes, get, of, TxnCluster } from "../testing/txn-cluster.ts";
 
@@ -42,8 +42,8 @@ class Fixture extends TxnCluster {
     return outcome.kind === "failed" ? outcome.code : outcome.kind;
   }
 
-  deleteAll(): RangeDeleteOutcome {
-    const intent = { ...everything, keyspace: "default" };
+  deleteAll(attribution?: Attribution): RangeDeleteOutcome {
+    const intent = { ...everything, keyspace: "default", attribution };
     return this.wait("the range delete", (done) => this.front.router.deleteRange(intent, done));
   }
 
@@ -78,6 +78,15 @@ describe.each(["history", "snapshot"] as const)("R36: shards whose %s copies val
     for (const op of [touch("a"), remove("a"), remove("absent"), compared])
       expect(f.resultOf([op])).toBe(full);
     expect(f.resultOf([get("a-large"), get("z-large")])).toBe("applied");
+  });
+
+  it("R120: accept the deletes of a purge without space, and copy nothing", () => {
+    const f = new Fixture(copies);
+    f.setSpace("none");
+    const metaBytes = () => f.any.engine.approximateSize({ family: "meta", start: noBytes }).bytes;
+    const before = metaBytes();
+    expect(f.deleteAll({ ...noAttribution, isPurge: true })).toMatchObject({ deleted: 4 });
+    expect(metaBytes() - before).toBeLessThan(large.length / 2);
   });
 
   it("hide expired keys without space, and delete them on low disks", () => {

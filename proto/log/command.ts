@@ -120,6 +120,8 @@ const flagCondition = 1;
 const flagKeyed = 2;
 const flagClient = 4;
 const flagAttribution = 8;
+/** The `isPurge` of the attribution. */
+const flagPurge = 16;
 const fingerprintBytes = 8;
 const clientWriteBytes = 26;
 const sideAny = 0xffff;
@@ -135,7 +137,8 @@ export function appendCommand(to: ByteWriter, command: KvCommand): void {
   to.u8(operationTags[operation.kind]);
   const { client, keyed, attribution } = operation;
   const identityFlag = (keyed ? flagKeyed : 0) | (client ? flagClient : 0);
-  to.u8((condition ? flagCondition : 0) | identityFlag | (attribution ? flagAttribution : 0));
+  const originFlags = (attribution ? flagAttribution : 0) | (attribution?.isPurge ? flagPurge : 0);
+  to.u8((condition ? flagCondition : 0) | identityFlag | originFlags);
   to.u16(Math.min(key.length, 0xffff));
   to.u32(command.keyspace);
   to.u32(bigEndianOf(attempt.session, 0));
@@ -246,12 +249,14 @@ export const commandClientWrite = (bytes: Uint8Array): ClientWrite | undefined =
   };
 };
 export const hasAttribution = (bytes: Uint8Array): boolean => hasFlag(bytes, flagAttribution);
+export const precedesPurge = (bytes: Uint8Array): boolean => hasFlag(bytes, flagPurge);
 export const commandAttribution = (bytes: Uint8Array): Attribution => {
   if (!hasFlag(bytes, flagAttribution)) return noAttribution;
   const byAt = attributionAt(bytes);
   const actionAt = textEnd(bytes, byAt);
   const action = shortText(bytes, actionAt + 1, textEnd(bytes, actionAt));
-  return { by: shortText(bytes, byAt + 1, actionAt), action };
+  const by = shortText(bytes, byAt + 1, actionAt);
+  return precedesPurge(bytes) ? { by, action, isPurge: true } : { by, action };
 };
 /** Tells the request of a put, delete, transaction or decide from others under the same idempotency key. */
 export const commandFingerprint = (bytes: Uint8Array): Fingerprint => {
@@ -336,7 +341,8 @@ export function checkCommand(bytes: Uint8Array): void {
   const keyBytes = readU16(bytes, keyBytesAt);
   if (tag === undefined || tag < operationTags.put || tag > operationTags.slice)
     fail(`unknown operation ${tag}`);
-  if ((flags & ~flagAttribution) > (flagClient | flagCondition)) fail(`unknown flags ${flags}`);
+  const originFlags = hasAttribution(bytes) ? flagAttribution | flagPurge : 0;
+  if ((flags & ~originFlags) > (flagClient | flagCondition)) fail(`unknown flags ${flags}`);
   if (keyBytes === 0 || keyBytes > encodedKeyBytesMax) fail(`invalid key length ${keyBytes}`);
   if (bytes.length < keyAt + keyBytes) fail("truncated key");
   if (readU32(bytes, keyspaceAt) === 0) fail("missing keyspace");

@@ -35,6 +35,7 @@ import {
   mergeTags,
   noopTag,
   operationTags,
+  precedesPurge,
   purgeTag,
   recallWrite,
   scrubTag,
@@ -72,6 +73,7 @@ import { applyWrite } from "./write.ts";
 const mergeStep = { read: decodeMergeStep, apply: applyMergeStep } satisfies Partial<LogCommand<MergeStep>>;
 
 function identitySince(bytes: Uint8Array): number {
+  if (precedesPurge(bytes)) return gates.purgedCopies;
   if (hasAttribution(bytes)) return gates.commitTimes;
   return hasClientIdentity(bytes) ? gates.clientSessions : 1;
 }

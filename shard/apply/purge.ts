@@ -1,4 +1,4 @@
-import { inRange, type Purge, type PurgeCommand } from "#proto";
+import { inRange, noAttribution, type Purge, type PurgeCommand } from "#proto";
 import type { NeededRows } from "../store/needed-rows.ts";
 import type { RowBatch } from "../store/ranges.ts";
 import { type LiveRows, purgeUndoRows, purgeVersions, readLiveRows } from "../store/version-purge.ts";
@@ -17,9 +17,10 @@ export function applyPurge(shard: ShardState, purge: PurgeCommand, at: ApplyCont
     return { clockMicros: shard.clockMicros, purged: undefined };
   const live = liveRowsOf(shard, purge, at.tx);
   if (shard.watermarkMs > 0) {
-    // A range delete leaves expired rows to expiry (R26), which would save their values after the purge (R77).
+    // A range delete leaves expired rows to expiry (R26), which would save their values later (R77).
     const free = live.hiddenKeys.filter((key) => !isLocked(shard, key));
-    new TxnEvaluator(shard, range.keyspace, at.tx, at.stampMicros).deleteHidden(free);
+    const origin = { ...noAttribution, isPurge: purge.erasesCopies };
+    new TxnEvaluator(shard, range.keyspace, at.tx, at.stampMicros, origin).deleteHidden(free);
   }
   shard.versions.noteRemoval();
   const rest = purgeSavedRows(shard, purge, live, at.tx);

@@ -55,6 +55,7 @@ export interface WriteTarget {
   /** The hold and the open snapshots, which must learn of every change before it is written (R54, R55). */
   readonly cuts: {
     readonly isActive: boolean;
+    endHold(): void;
     beforeChange(batch: OverlayBatch, keyspace: number, key: Uint8Array): void;
   };
   /** Key history, which must save every row before it is replaced. */
@@ -349,10 +350,13 @@ export class WriteSet {
   #write(change: StagedChange, logged: LoggedCommit | undefined, saved: Commit | undefined): void {
     const { key, revision } = change;
     const row = dataKey(this.#keyspace, key);
-    if (saved !== undefined) this.#saveVersion(change, row, saved);
+    // Without a saved row, earlier times find the key absent, as they will after its purge (R120).
+    const isPurged = this.#origin.isPurge === true && change.kind !== "put" && change.kind !== "encodedPut";
+    if (saved !== undefined && !isPurged) this.#saveVersion(change, row, saved);
     if (change.kind === "absentDelete") return;
     const { cuts } = this.#shard;
-    if (cuts.isActive) cuts.beforeChange(this.#batch, this.#keyspace, key);
+    if (isPurged) cuts.endHold();
+    else if (cuts.isActive) cuts.beforeChange(this.#batch, this.#keyspace, key);
     const lease = change.kind === "put" ? change.stored.lease : undefined;
     this.#shard.ttls?.keyWritten?.(this.#shard.group, this.#keyspace, key, lease);
     if (change.kind === "delete" || change.kind === "expire") {

@@ -72,12 +72,13 @@ export function isReplayOfOther(operation: KvOperation, response: Uint8Array): b
   return isOfOtherMode(response, operation.kind === "txn" ? decodeTxn(operation.body).mode : "independent");
 }
 
-/** A keyspace without history has no use for an attribution, so its commands carry none. */
+/** A keyspace without history has no use for an attribution, so only its purges carry one. */
 export function attributionIn(
   { attribution }: Pick<TxnIntent, "attribution">,
   keyspace: KeyspaceRoutes,
 ): Attribution | undefined {
-  return attribution !== undefined && keepsHistory(keyspace.descriptor) ? attribution : undefined;
+  if (attribution === undefined) return undefined;
+  return attribution.isPurge === true || keepsHistory(keyspace.descriptor) ? attribution : undefined;
 }
 
 /** Adds the intent's identity and attribution to `plain`, which is its only operation. */

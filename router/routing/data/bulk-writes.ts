@@ -24,7 +24,7 @@ export interface BulkOutcome {
 
 /** Gives the writes an action such as `delete-3fa9c1d207be`, unless they have one. */
 export function withAction(given: Attribution | undefined, kind: string, random: Random): Attribution {
-  return { by: given?.by ?? "", action: given?.action || `${kind}-${random.hex(6)}` };
+  return { ...given, by: given?.by ?? "", action: given?.action || `${kind}-${random.hex(6)}` };
 }
 
 /**

@@ -13,6 +13,7 @@ import {
   emptyTxn,
   hasClientIdentity,
   operationTags,
+  precedesPurge,
   type Txn,
   type TxnCompare,
   type TxnOp,
@@ -40,6 +41,10 @@ export function savedCopies({ versions, cuts }: ShardState): number {
   return Number(versions.isActive) + Number(cuts.count > 0);
 }
 
+function copiesOf(shard: ShardState, command: Uint8Array): number {
+  return precedesPurge(command) ? 0 : savedCopies(shard);
+}
+
 /** Whether a valid command stays within `limit`. It reads no further than the first value that exceeds it. */
 export function fitsSpace(shard: ShardState, rows: Rows, command: Uint8Array, limit: SpaceNeed): boolean {
   let addedBytes = 0;
@@ -57,7 +62,7 @@ function commandNeeds(shard: ShardState, rows: Rows, command: Uint8Array): Itera
     case operationTags.put:
       return [unbounded];
     case operationTags.slice:
-      return savedCopies(shard) > 0 ? [unbounded] : [];
+      return copiesOf(shard, command) > 0 ? [unbounded] : [];
     case operationTags.delete:
       return txnNeeds(shard, rows, command, {
         ...emptyTxn,
@@ -93,7 +98,7 @@ function itemNeed(shard: ShardState, rows: Rows, command: Uint8Array, item: TxnO
   // Any put that gets here is a compared delete.
   const isChanged = isRewritten || kind === "delete" || kind === "evict" || kind === "put";
   const isStoredAgain = isRewritten || (kind === "get" && storesResult(command));
-  const saved = savedCopies(shard);
+  const saved = copiesOf(shard, command);
   const mayBeSaved = saved > 0 && (isChanged || shard.watermarkMs > 0);
   const { bytes, expiresMs } =
     isStoredAgain || mayBeSaved

@@ -100,7 +100,8 @@ export class KeyHandlers {
     const { keyspace, query, timeoutMs } = request;
     const { router } = this.#options;
     const { id, client } = readWriteIdentity(exchange, query);
-    const attribution = readAttribution(exchange);
+    const sender = readAttribution(exchange);
+    const attribution = purge === undefined ? sender : purge.attributionOf(sender);
     if (exchange.audit?.holds(() => this.#execute(exchange, request, op, purge))) return;
     const { isRebuild } = exchange;
     const intent = {

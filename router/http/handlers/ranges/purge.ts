@@ -2,7 +2,7 @@
  * `purge=true` on a delete: after the delete, the versions of its keys are erased too.
  * @module
  */
-import { gates, hasFeature } from "#proto";
+import { type Attribution, gates, hasFeature, noAttribution } from "#proto";
 import type { PurgeIntent, PurgeOutcome, Router } from "#router/routing";
 import type { Clock } from "#runtime";
 import { Problem } from "../../api/problem.ts";
@@ -38,6 +38,12 @@ export class PurgeRequest {
     this.#options = options;
     this.#intent = intent;
     this.#deadlineMs = options.clock.nowMs() + intent.timeoutMs;
+  }
+
+  /** The attribution of the delete before the purge. With it, the delete also works on a full disk (R36). */
+  attributionOf(given: Attribution | undefined): Attribution | undefined {
+    const isKnown = hasFeature(this.#options.router.clusterVersion(), "purgedCopies");
+    return isKnown ? { ...noAttribution, ...given, isPurge: true } : given;
   }
 
   run(done: (outcome: PurgeOutcome) => void): void {

@@ -103,6 +103,7 @@ export class ScanHandler {
     const intent = {
       keyspace,
       ...page,
+      ...(purge && { attribution: purge.attributionOf(page.attribution) }),
       timeoutMs,
       whenPermitted,
       isRebuild: exchange.isRebuild,
