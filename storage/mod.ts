@@ -52,7 +52,7 @@ export { Ballast, createBallast } from "./disk/ballast.ts";
 export { readDamage } from "./disk/damage-record.ts";
 export { measureDataDirectory } from "./disk/disk-usage.ts";
 export { replaceFile } from "./disk/file-system.ts";
-export { raiseMarginLimit } from "./disk/margin-limit.ts";
+export { raiseMarginLimits } from "./disk/margin-limit.ts";
 export { openFilesLimit, storeFilesMax } from "./disk/open-files.ts";
 export { FetchingEngine } from "./fetch/fetching-engine.ts";
 export type { JournalFile, JournalFiles } from "./journal/files.ts";

@@ -16,7 +16,7 @@ import {
   measureDataDirectory,
   openDataDirectory,
   openFilesLimit,
-  raiseMarginLimit,
+  raiseMarginLimits,
   resetDataDirectory,
   StorageError,
 } from "#storage";
@@ -90,8 +90,8 @@ async function runNode(
   const clock = realClock();
   const damage = new Latch();
   const onDamage = (reason: string): void => damage.raise(new StorageError("damaged", reason));
-  const marginBytesMax = await raiseMarginLimit(dataDir, logger);
-  const storeOptions = { logger, clock, memoryBytes, marginBytesMax, onDamage };
+  const marginLimits = await raiseMarginLimits(dataDir, logger);
+  const storeOptions = { logger, clock, memoryBytes, marginLimits, onDamage };
   const engine = await openDataDirectory(dataDir, storeOptions).catch(throwStorageError);
   const ballast = new Ballast(dataDir, logger, memoryBytes);
   // The process survives an uncaught error of a damaged store, but the interrupted work never ends (R117).

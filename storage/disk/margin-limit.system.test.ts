@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
 import { openRocks } from "../rocks/rocks.ts";
-import { raiseMarginLimit } from "./margin-limit.ts";
+import { raiseMarginLimits } from "./margin-limit.ts";
 
 let dir: string;
 const warn = vi.fn();
@@ -19,19 +19,22 @@ afterEach(() => rmSync(dir, { recursive: true }));
 
 it.each([undefined, "1\n", "1e99\n"])("R36: a start raises and stores the limit %j", async (text) => {
   if (text !== undefined) writeFileSync(join(dir, "margin"), text);
-  const bytes = await raiseMarginLimit(dir, logger);
+  const { bytesMax: bytes } = await raiseMarginLimits(dir, logger);
   expect(bytes).toBeGreaterThan(1);
   expect(readFileSync(join(dir, "margin"), "utf8")).toBe(`${bytes}\n`);
 });
 
 it("R36: a restart with less free space keeps the limit", async () => {
   writeFileSync(join(dir, "margin"), `${2 ** 48}\n`);
-  expect(await raiseMarginLimit(dir, logger)).toBe(2 ** 48);
+  const { bytesMax, blobBytesMax } = await raiseMarginLimits(dir, logger);
+  expect(bytesMax).toBe(2 ** 48);
+  // The limit of an earlier release does not apply to the margin of blobs.
+  expect(blobBytesMax).toBeLessThan(2 ** 48);
 });
 
 it("R36: a node starts although it cannot store the limit", async () => {
   mkdirSync(join(dir, "margin.new"));
-  expect(await raiseMarginLimit(dir, logger)).toBeGreaterThan(0);
+  expect((await raiseMarginLimits(dir, logger)).bytesMax).toBeGreaterThan(0);
   expect(warn).toHaveBeenCalledOnce();
 });
 
@@ -46,7 +49,7 @@ it("R36: a store's margin follows its files, and it warns of a lower limit", asy
   expect(engine.diskSpace().marginBytes).toBeGreaterThan(100_000);
   await engine.close();
   expect(warn).not.toHaveBeenCalled();
-  const limited = openRocks(dir, { ...options, marginBytesMax: 1_000 });
+  const limited = openRocks(dir, { ...options, marginLimits: { bytesMax: 1_000, blobBytesMax: 1_000 } });
   expect(limited.diskSpace().marginBytes).toBe(1_000);
   await limited.close();
   expect(warn).toHaveBeenCalledOnce();

@@ -219,3 +219,9 @@ it.each([
   compact.mock.calls[0]![1]();
   expect(seen).toMatchObject(results);
 });
+
+it("R36: a journal takes at most a sixteenth of a small disk, and its open files", () => {
+  const { disk, write } = open(new MemoryDisk(16 * 2 * limits.fileBytes));
+  write(0, 6_000, false);
+  expect(disk.folder.bytes).toBeLessThanOrEqual(5 * limits.fileBytes);
+});

@@ -8,6 +8,9 @@ import type { Memtable } from "./memtable.ts";
 import { copyValue } from "./row-reader.ts";
 import { fillBatch, RowWalk } from "./row-walk.ts";
 
+/** The journal leaves the rest of a small disk to the data, and to the margin of its compactions (R36). */
+const diskShareMax = 1 / 16;
+
 /** A step moves this many log entries, plus one per `bytesPerEntry` written: faster than files fill. */
 const entriesMin = 64;
 const bytesPerEntry = 64;
@@ -244,8 +247,10 @@ export class WriteBehind {
     const { journalBytes, fileBytes } = this.#limits;
     const file = this.#journal.newestNumber;
     if (file !== this.#cap.file) {
-      const canGrow = this.#base.diskSpace().freeBytes >= journalBytes - bytes + fileBytes;
-      this.#cap = { bytes: canGrow ? journalBytes : fileBytes, file };
+      const { freeBytes, totalBytes } = this.#base.diskSpace();
+      const usualBytes = Math.min(journalBytes, Math.max(fileBytes, diskShareMax * totalBytes));
+      const canGrow = freeBytes >= usualBytes - bytes + fileBytes;
+      this.#cap = { bytes: canGrow ? usualBytes : fileBytes, file };
     }
     return this.#cap.bytes;
   }

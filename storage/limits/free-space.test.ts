@@ -27,9 +27,21 @@ it.each([
   { name: "large write buffers", tables: 900, blobs: 0, buffer: 1, total: 1000, want: 10 },
   { name: "some blobs", tables: 800, blobs: 100, buffer: 1, total: 1000, want: 35 },
   { name: "a small disk", tables: 15, blobs: 0, buffer: 1, total: 20, want: 1 },
+  { name: "a small disk of blobs", tables: 1, blobs: 12, buffer: 1, total: 20, want: 3 },
 ])("R36: the margin for $name is $want GiB", ({ tables, blobs, buffer, total, want }) => {
-  const store = { tableBytes: tables * gib, blobBytes: blobs * gib, writeBufferBytes: buffer * gib };
+  const store = {
+    tableBytes: tables * gib,
+    blobBytes: blobs * gib,
+    valueBlobBytes: blobs * gib,
+    writeBufferBytes: buffer * gib,
+  };
   expect(neededMarginBytes(store, total * gib)).toBe(want * gib);
+});
+
+it("R36: a disk that release 0.9.0 has filled with blobs keeps its margin", () => {
+  const store = { tableBytes: gib, blobBytes: 16 * gib, valueBlobBytes: 16 * gib, writeBufferBytes: gib };
+  const blobBytesMax = affordableMarginBytes({ freeBytes: 3 * gib, totalBytes: 20 * gib });
+  expect(neededMarginBytes(store, 20 * gib, { bytesMax: 2.5 * gib, blobBytesMax })).toBe(gib);
 });
 
 it("R36: a leader stops at twice the margin, and a follower at the margin", () => {

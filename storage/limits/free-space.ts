@@ -24,16 +24,37 @@ const margin = {
 interface StoreSize {
   readonly tableBytes: number;
   readonly blobBytes: number;
+  /** The live blobs of users' values. Key history leaves room for its own compaction (R119). */
+  readonly valueBlobBytes: number;
   /** The limit of one write buffer. */
   readonly writeBufferBytes: number;
 }
 
-/** The free space that a store's flushes and compactions need. They rewrite at most the whole store. */
-export function neededMarginBytes(store: StoreSize, totalBytes: number): number {
-  const { tableBytes, blobBytes, writeBufferBytes } = store;
+/** The most that a data directory's margin may be, and its part for blobs (ADR 86). */
+export interface MarginLimits {
+  readonly bytesMax: number;
+  readonly blobBytesMax: number;
+}
+
+export const unlimitedMargin: MarginLimits = {
+  bytesMax: Number.POSITIVE_INFINITY,
+  blobBytesMax: Number.POSITIVE_INFINITY,
+};
+
+/**
+ * The free space that a store's flushes and compactions need. They rewrite at most the whole store. The
+ * tables of one compaction can refer to all values, so the share of their blobs applies on any disk.
+ */
+export function neededMarginBytes(
+  store: StoreSize,
+  totalBytes: number,
+  { bytesMax, blobBytesMax }: MarginLimits = unlimitedMargin,
+): number {
+  const { tableBytes, blobBytes, valueBlobBytes, writeBufferBytes } = store;
   const writtenBytes =
     margin.writeBuffers * writeBufferBytes + margin.compactionBytes + margin.blobShare * blobBytes;
-  return Math.floor(Math.min(writtenBytes, tableBytes + blobBytes, margin.diskShareMax * totalBytes));
+  const bytes = Math.min(writtenBytes, tableBytes + blobBytes, margin.diskShareMax * totalBytes, bytesMax);
+  return Math.floor(Math.max(bytes, Math.min(margin.blobShare * valueBlobBytes, blobBytesMax)));
 }
 
 /** The largest margin that leaves most of a disk's present free space to writes. */

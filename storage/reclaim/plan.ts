@@ -5,6 +5,7 @@
 import { noBytes } from "#proto";
 import { type Engine, type Family, families, type Range } from "../contract/engine.ts";
 import { freeSpaceLevelOf, lowSpaceThresholdBytes, reservedBytes } from "../limits/free-space.ts";
+import { writeBufferBytesFor } from "../limits/memory-plan.ts";
 import type { ReclaimLimits } from "../limits/reclaim.ts";
 import { rangeOf, type Span, spanOf } from "../rows/spans.ts";
 import { boundBytesMax, type Garbage, sumOf } from "./garbage-map.ts";
@@ -120,8 +121,10 @@ export function firstSlice(engine: Sizes, range: Range, limits: ReclaimLimits): 
   const slice = rangeOf(family, { ...whole, end });
   const bytes = sampledBytes(slice);
   // Old files are deleted only after the new ones are complete. Half a slice covers the write buffers and the
-  // range's ends.
-  const writtenBytes = Math.min(liveBytes(engine), bytes + blobBytes + limits.sliceBytes / 2);
+  // range's ends. A small family needs less, so that trimmed key history leaves a disk that live data fills.
+  const storeBytes = liveBytes(engine);
+  const familyBytes = liveBytes(engine, [family]) + writeBufferBytesFor(storeBytes, Number.POSITIVE_INFINITY);
+  const writtenBytes = Math.min(storeBytes, familyBytes, bytes + blobBytes + limits.sliceBytes / 2);
   // The margin exists for compactions. A larger slice must not make the disk low, but may run if it is low
   // already, because nothing else would make it writable again.
   const lowWithMarginBytes = lowSpaceThresholdBytes(totalBytes, marginBytes);

@@ -2,6 +2,7 @@ import { expect, it } from "vitest";
 import { metaTags, noBytes } from "#proto";
 import { seededRandom, silentLogger, VirtualClock } from "#runtime";
 import { lowSpaceThresholdBytes, reservedBytes } from "../limits/free-space.ts";
+import { reclaimLimits } from "../limits/reclaim.ts";
 import { MemoryDisk } from "../testing/memory-disk.ts";
 import { openMemory } from "../testing/memory-engine.ts";
 import { TombstoneEngine } from "../testing/tombstone-engine.ts";
@@ -286,4 +287,20 @@ it("R36: a slice that exceeds the margin makes no disk low, but runs on one that
   expect(missingBytes(200_000)).toBe(0);
   expect(missingBytes(140_000)).toBe(0);
   expect(missingBytes(100_000)).toBeGreaterThan(0);
+});
+
+it("R119: a small family is compacted on a disk that another has filled", () => {
+  const mebibyte = 2 ** 20;
+  const maintenance = {
+    ...open(1).engine.maintenance,
+    sampledBytes: ({ family }: { family: string }) => (family === "data" ? 500 : 10) * mebibyte,
+  };
+  const diskSpace = () => ({
+    totalBytes: 1_024 * mebibyte,
+    freeBytes: 150 * mebibyte,
+    marginBytes: 125 * mebibyte,
+  });
+  const missingBytes = (family: "data" | "meta") =>
+    firstSlice({ maintenance, diskSpace }, { family, start: noBytes }, reclaimLimits).missingBytes;
+  expect([missingBytes("meta"), missingBytes("data") > 0]).toEqual([0, true]);
 });

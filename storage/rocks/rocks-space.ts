@@ -1,13 +1,15 @@
 import type { Logger } from "#runtime";
 import type { DiskSpace } from "../contract/engine.ts";
 import { diskIdOf, spaceOf } from "../disk/file-system.ts";
-import { neededMarginBytes } from "../limits/free-space.ts";
+import { type MarginLimits, neededMarginBytes } from "../limits/free-space.ts";
 import type { RocksDatabase } from "./rocks-database.ts";
 
 interface SpaceOptions {
   readonly path: string;
   readonly writeBufferBytes: number;
-  readonly marginBytesMax: number | undefined;
+  readonly marginLimits: MarginLimits | undefined;
+  /** The estimated size of the live rows of the family `data`. */
+  readonly liveBytes: () => number;
   readonly logger: Logger;
 }
 
@@ -16,7 +18,7 @@ interface SpaceOptions {
  * function warns once if the margin is limited to less.
  */
 export function spaceReporter(db: RocksDatabase, options: SpaceOptions): () => DiskSpace {
-  const { path, writeBufferBytes, marginBytesMax = Number.POSITIVE_INFINITY, logger } = options;
+  const { path, writeBufferBytes, marginLimits, liveBytes, logger } = options;
   const diskId = diskIdOf(path);
   let hasWarned = false;
   return () => {
@@ -24,8 +26,10 @@ export function spaceReporter(db: RocksDatabase, options: SpaceOptions): () => D
     if (!db.isOpen) return space;
     const tableBytes = db.sumOf("rocksdb.live-sst-files-size");
     const blobBytes = db.sumOf("rocksdb.live-blob-file-size");
-    const neededBytes = neededMarginBytes({ tableBytes, blobBytes, writeBufferBytes }, space.totalBytes);
-    const marginBytes = Math.min(neededBytes, marginBytesMax);
+    const valueBlobBytes = Math.min(db.columns.data.property("rocksdb.live-blob-file-size"), liveBytes());
+    const store = { tableBytes, blobBytes, valueBlobBytes, writeBufferBytes };
+    const neededBytes = neededMarginBytes(store, space.totalBytes);
+    const marginBytes = neededMarginBytes(store, space.totalBytes, marginLimits);
     if (marginBytes < neededBytes && !hasWarned) {
       hasWarned = true;
       logger.warn(

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { Clock, Logger } from "#runtime";
 import { openFailed, StorageError } from "../contract/errors.ts";
 import { makeDirectory, spaceOf } from "../disk/file-system.ts";
-import { memtableBudgetBytes } from "../limits/free-space.ts";
+import { type MarginLimits, memtableBudgetBytes } from "../limits/free-space.ts";
 import { busyMemoryBytesMin, planMemory } from "../limits/memory-plan.ts";
 import { RocksBlockCache } from "./rocks-block-cache.ts";
 import { checkCurrent, completeCreation } from "./rocks-creation.ts";
@@ -21,8 +21,8 @@ export interface RocksOptions {
   readonly clock: Clock;
   /** The memory budget of the process. The default suits tools that open a directory briefly. */
   readonly memoryBytes?: number;
-  /** The limit of `DiskSpace.marginBytes`. */
-  readonly marginBytesMax?: number;
+  /** The limits of `DiskSpace.marginBytes`. */
+  readonly marginLimits?: MarginLimits;
   /** Called before a call that has met damage returns or throws (R104). A data directory calls it once. */
   readonly onDamage?: (reason: string) => void;
 }
@@ -35,7 +35,7 @@ export interface RocksOptions {
  */
 export function openRocks(
   dir: string,
-  { logger, clock, memoryBytes, marginBytesMax, onDamage }: RocksOptions,
+  { logger, clock, memoryBytes, marginLimits, onDamage }: RocksOptions,
 ): RocksEngine {
   const path = join(dir, "rocksdb");
   makeDirectory(path);
@@ -52,7 +52,8 @@ export function openRocks(
     const stored = new StoredSamples(db);
     const blockCache = new RocksBlockCache(db, stored.samples, memoryBytes, logger);
     const reader = new RocksReader(db, clock, readerThreads);
-    const space = spaceReporter(db, { path, writeBufferBytes, marginBytesMax, logger });
+    const liveBytes = (): number => stored.samples.estimate("data", new Uint8Array(0), undefined).bytes;
+    const space = spaceReporter(db, { path, writeBufferBytes, marginLimits, liveBytes, logger });
     return new RocksEngine({ db, reader, blockCache, stored, sequence, clock, logger, space });
   } catch (error) {
     void sequence.close();
