@@ -105,6 +105,8 @@ export class RetryPolicy {
     if (!wasInDoubt || status === 409 || status === 412) this.#error = error;
     // `CommandCaller` waits for a rate outside the timeout, so that the next attempt has all of it.
     if (!wasInDoubt && error.problem.code === "rate_limited") return false;
+    // A delete is the remedy for a full disk, so waiting cannot help it. Its error names the one that works.
+    if (!wasInDoubt && method === "DELETE" && error.problem.code === "storage_full") return false;
     if (error.exitCode === exitCodes.unavailable) {
       const at = this.#worthRetrying.indexOf(url);
       if (at >= 0) this.#worthRetrying.splice(at, 1);

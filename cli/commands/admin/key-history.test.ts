@@ -53,6 +53,13 @@ it("del purges only with the flag, offers no undo, and says if the purge is not 
   expect(changes().every(({ url }) => url.includes("purge=true"))).toBe(true);
 });
 
+it("R36: a delete stops at the first response of a full disk", async () => {
+  const body = { code: "storage_full", detail: "use --purge", retryable: true, outcome: "not_applied" };
+  fixture.respond = () => ({ status: 507, body: JSON.stringify(body) });
+  const { code, err } = await fixture.kvorum(["del", "--prefix", "u/", "--yes"]);
+  expect([code === 0, err, changes().length]).toEqual([false, expect.stringContaining("use --purge"), 1]);
+});
+
 it("R120: a purge names what still holds the values", async () => {
   const archives = [{ location: "s3://all" }, { location: "s3://other", keyspace: "other" }];
   const items = [
