@@ -1,15 +1,9 @@
-import {
-  consulKeyspace,
-  equalBytes,
-  isSameEpoch,
-  type LeadReport,
-  type ShardDescriptor,
-  slotsOf,
-} from "#proto";
+import { equalBytes, isSameEpoch, type LeadReport, type ShardDescriptor } from "#proto";
 import { isSizedByLiveData } from "../model/live-sizes.ts";
 import { loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
 import { ageOf, type Checker, type GroupModel, isIdle, type Model, unsteadyShards } from "../model/model.ts";
 import { liveBytes } from "../model/report-changes.ts";
+import { isUnsplittable } from "../model/unsplittable.ts";
 import { automatic, beginSplit, splitAt } from "../operators/create.ts";
 import type { Command, CommandOf } from "../state/commands.ts";
 import type { OperationRow, Step } from "../state/records.ts";
@@ -149,14 +143,4 @@ function postpones(model: Model, split: OperationRow, shard: GroupModel, isLarge
   const hadNoBoundary = split.steps.some((step) => step.kind === "suggest" && step.by === "load");
   if (hadNoBoundary) return !isLarge && ageOf(model, split) < loadCooldownMs;
   return ageOf(model, split) < failureCooldownMs;
-}
-
-export function isUnsplittable(shard: GroupModel): boolean {
-  return isOneSlot(shard) || shard.keyspace?.name === consulKeyspace;
-}
-
-export function isOneSlot({ descriptor, keyspace }: GroupModel): boolean {
-  if (keyspace?.partition !== "hash") return false;
-  const { first, end } = slotsOf(descriptor, keyspace.slots);
-  return end - first < 2;
 }

@@ -4,9 +4,9 @@
  * @module
  */
 import { type HistoryReport, type NodeId, sweepShare } from "#proto";
-import { isUnsplittable } from "../checkers/splits.ts";
 import type { GroupModel, HistoryBudget, Model } from "../model/model.ts";
 import { keptBytes } from "../model/report-changes.ts";
+import { isUnsplittable } from "../model/unsplittable.ts";
 import { fairShare, targetShare, triggerShare } from "./cutoffs.ts";
 
 /** The rate is the mean of this time, or of a quarter of a shorter window. */
@@ -82,8 +82,8 @@ function isIndivisible(shard: GroupModel): boolean {
 }
 
 /**
- * The bytes per ms of the latest versions. Each bucket counts as evenly filled. A shard whose clock is ahead is
- * measured up to its newest version, and one whose window was cut, over what is left.
+ * The bytes per ms of the latest versions. Each bucket counts as evenly filled. A shard whose clock is ahead
+ * is measured up to its newest version, and one whose window was cut, over what is left.
  */
 function rateOf(
   { sinceMicros, buckets, limitedBy }: HistoryReport,

@@ -67,6 +67,12 @@ export const nodeReports: readonly NodeReport[] = [
         lead: {
           ...lead,
           history: { sinceMicros: 3, buckets: [{ untilMicros: 4, bytes: 5 }], limitedBy: "budget" },
+          shape: {
+            isHalfFull: true,
+            boundary: Uint8Array.of(6),
+            head: { boundary: Uint8Array.of(7), bytes: 8, endsGroup: true },
+            largestKey: Uint8Array.of(9),
+          },
         },
       },
     ],

@@ -17,8 +17,8 @@ export interface Attribution {
   /** Shared by all writes of one range delete, undo or restore; otherwise empty. */
   readonly action: string;
   /**
-   * A purge of the write's keys follows, so its deletes save no value, and need no space (R120). A transaction
-   * over several shards ignores it. Needs `gates.purgedCopies`.
+   * A purge of the write's keys follows, so its deletes save no value, and need no space (R120). A
+   * transaction over several shards ignores it. Needs `gates.purgedCopies`.
    */
   readonly isPurge?: boolean | undefined;
 }

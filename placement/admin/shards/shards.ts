@@ -1,9 +1,9 @@
 import { areNeighbours, boundaryNear, encodeKey, inRange, type NodeId, slotOf } from "#proto";
 import { plural } from "#runtime";
 import { hostConflict } from "../../checkers/jobs.ts";
-import { isOneSlot } from "../../checkers/splits.ts";
 import { selectPlanned } from "../../model/cohorts.ts";
 import { type GroupModel, isCaughtUp, isVoter, type Model, type NodeModel } from "../../model/model.ts";
+import { isOneSlot } from "../../model/unsplittable.ts";
 import { beginMerge, beginMove, beginSplit, beginTransfer, splitAt } from "../../operators/create.ts";
 import { buildLayout } from "../../planner/build-layout.ts";
 import { planScatter, tasksOf } from "../../schedulers/plans.ts";

@@ -72,8 +72,8 @@ export function* purge(
 }
 
 /**
- * Waits until the replicas of a key's shard have applied what is committed. A follower serves watches and reads
- * of the past without its leader, and would return the purged values meanwhile (R120).
+ * Waits until the replicas of a key's shard have applied what is committed. A follower serves watches and
+ * reads of the past without its leader, and would return the purged values meanwhile (R120).
  */
 function* awaitReplicas(context: Context, keyspace: KeyspaceRoutes, key: Uint8Array): Procedure<void> {
   const route = context.cache.lookup(keyspace, key);
