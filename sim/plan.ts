@@ -102,6 +102,8 @@ export interface MachinesPlan {
   readonly timing: TimingPlan;
   readonly limits: LimitsPlan;
   readonly maxPayloadBytes: number;
+  /** The size of each disk. Default: 1 TiB. */
+  readonly diskBytes?: number;
   /** The maximum duration of a sync on a healthy disk. */
   readonly syncMsMax: number;
   /** Rows must be fetched from the disk (R101). Default: all are in memory. */

@@ -394,7 +394,7 @@ export class SimNode implements Endpoint {
   }
 
   #newDisk(): MemoryDisk {
-    const disk = new MemoryDisk();
+    const disk = new MemoryDisk(this.#options.world.plan.diskBytes);
     disk.faults.syncDelayMs = this.#syncDelayMs;
     return disk;
   }

@@ -16,7 +16,7 @@ export interface Simulation {
   readonly monitor: Monitor;
 }
 
-type Shape = Pick<MachinesPlan, "nodes" | "shards" | "partition">;
+type Shape = Pick<MachinesPlan, "nodes" | "shards" | "partition"> & Partial<MachinesPlan>;
 
 /** In virtual ms. A cluster without faults forms within a tenth of this. */
 const formTimeoutMs = 60_000;
@@ -56,12 +56,9 @@ export function formCluster(seed: number, shape: Shape, wallMs: number): Simulat
 }
 
 /** Production settings on a fast network. */
-function machinesPlan({ nodes, shards, partition }: Shape): MachinesPlan {
+function machinesPlan(shape: Shape): MachinesPlan {
   return {
-    nodes,
-    replicas: nodes >= 3 ? 3 : 1,
-    shards,
-    partition,
+    replicas: shape.nodes >= 3 ? 3 : 1,
     statelessRouters: 0,
     timing: defaultTiming,
     limits: { ...defaultLimits, windowBytes: 8 * mebibyte },
@@ -71,5 +68,6 @@ function machinesPlan({ nodes, shards, partition }: Shape): MachinesPlan {
     wallOffsetMsMax: 0,
     pollMicrosMax: 20,
     busyShare: 0,
+    ...shape,
   };
 }
