@@ -12,6 +12,7 @@ const drills = new Map<string | undefined, () => Promise<unknown>>([
   ["dead-shard", () => import("./dead-shard.ts")],
   ["files", () => import("./file-damage/main.ts")],
   ["growth", () => import("./growth.ts")],
+  ["history-budget", () => import("./history-budget.ts")],
 ]);
 
 const drill = drills.get(process.argv[2]);

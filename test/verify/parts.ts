@@ -12,6 +12,7 @@ const vitest = [node, "node_modules/vitest/vitest.mjs", "run", "-c"];
 const chaos = "dist/test/chaos/main.js";
 const root: Need = { kind: "root" };
 const { natsServer } = programs;
+const volumes = [probes.linux, root, programs.xfsTools, probes.loopVolumes];
 
 /** The checks of a release. @param minutes - of each kind of chaos */
 export function releaseParts(minutes: number): readonly Part[] {
@@ -103,6 +104,13 @@ export function releaseParts(minutes: number): readonly Part[] {
       needs: [natsServer],
       commands: [[node, chaos, "growth"]],
       limitMinutes: 15,
+    },
+    {
+      name: "history-budget",
+      summary: "Write three times the size of small disks, then fill and free them",
+      needs: [natsServer, ...volumes],
+      commands: [[node, chaos, "history-budget"]],
+      limitMinutes: 30,
     },
     {
       name: "dead-shard",
@@ -214,7 +222,6 @@ function chaosParts(minutes: number): readonly Part[] {
   // With a fourth node, the bank also moves replicas.
   const bank = (kind: string, faults: string, needs: readonly Need[]): Part =>
     part(kind, `Run the bank under ${faults}`, [chaos, kind, "--bank", "--nodes", "4"], needs);
-  const volumes = [probes.linux, root, programs.xfsTools, probes.loopVolumes];
   return [
     bank("processes", "kills and pauses", []),
     bank("network", "partitions", [probes.linux, root, programs.iproute, probes.networkNamespaces]),

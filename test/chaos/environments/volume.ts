@@ -74,7 +74,7 @@ export async function makeVolumes({
   folder,
   names,
   defer,
-}: EnvironmentOptions): Promise<ReadonlyMap<string, Volume>> {
+}: Pick<EnvironmentOptions, "folder" | "names" | "defer">): Promise<ReadonlyMap<string, Volume>> {
   const volumes = new Map<string, Volume>();
   for (const name of names) {
     const volume = await Volume.make(folder, name);
