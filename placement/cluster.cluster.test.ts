@@ -71,6 +71,8 @@ describe("a new cluster", () => {
         replicas: 3,
         tier: "warm",
         history_ms: 0,
+        history_bytes: 0,
+        history_window_ms: 0,
       },
     ]);
   });

@@ -120,7 +120,7 @@ describe("the key history of a keyspace (R77)", () => {
     cluster.until("the versions are deleted", () => versionRows(cluster) === 0);
   });
 
-  it("isolates a key whose versions exceed split_bytes, and then tries no further split", () => {
+  it("without a budget, isolates a key whose versions exceed split_bytes, and then splits no more", () => {
     const cluster = new TestCluster(["n1"], {
       shards: 1,
       replicas: 1,
@@ -132,7 +132,7 @@ describe("the key history of a keyspace (R77)", () => {
     expect(cluster.any.shards.historyStats).toMatchObject({
       bytes: expect.toSatisfy((n: number) => n > 190_000),
     });
-    cluster.admin("config.set", { changes: { split_bytes: 65_536 } });
+    cluster.admin("config.set", { changes: { split_bytes: 65_536, history_disk_percent: 0 } });
     cluster.clock.advance(20_000);
     expect(cluster.shards().map(({ start }) => Buffer.from(start).toString())).toEqual(["", "hot", "y"]);
     const states = [...(cluster.model?.state.operations.values() ?? [])].map(({ state }) => state);

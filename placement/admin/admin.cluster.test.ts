@@ -39,6 +39,8 @@ describe("bodies", () => {
     expect(node).toEqual({
       name: "n2",
       tier: "warm",
+      history_bytes: 0,
+      history_budget_bytes: null,
       id: 2,
       state: "up",
       liveness: "up",
@@ -122,6 +124,8 @@ describe("bodies", () => {
         replicas: 3,
         tier: "warm",
         history_ms: 0,
+        history_bytes: 0,
+        history_window_ms: 0,
         bytes: 16_000,
       },
     ]);

@@ -76,12 +76,16 @@ beforeAll(async () => {
 it.runIf(process.platform === "linux").each(Object.entries(operations))(
   "R101: the main thread reads almost no table for: %s",
   async (prefix, run) => {
+    const blockingReads = () => node.metric("kvorum_storage_blocking_reads_total");
+    const blockingBefore = await blockingReads();
     const before = disk.tableReads();
     expect(await run(prefix)).toBe(perPrefix);
     const after = disk.tableReads();
-    expect(after.otherThreads - before.otherThreads).toBeGreaterThan(perPrefix / 4);
-    // A few waits tell the node that the files are not in the page cache.
-    expect(after.mainThread - before.mainThread).toBeLessThan(perPrefix / 10);
+    const inThreads = after.otherThreads - before.otherThreads;
+    expect(inThreads).toBeGreaterThan(perPrefix / 4);
+    // A few waits tell the node that the files are not in the page cache. A long operation repeats them.
+    expect(after.mainThread - before.mainThread).toBeLessThan(Math.max(perPrefix, inThreads) / 10);
+    expect((await blockingReads()) - blockingBefore).toBeLessThan(perPrefix / 10);
     expect(await node.metric("kvorum_storage_background_reads_total")).toBeGreaterThan(0);
   },
 );

@@ -359,7 +359,7 @@ describe("lists", () => {
         items: [{ name: "default", partition: "hash", slots: 256, shards: 16, replicas: 3, tier: "auto" }],
       });
     expect((await fixture.kvorum(["keyspaces"])).out).toMatch(
-      /^NAME.*\ndefault +hash +256 +16 +3 +auto +off +- +none\n$/,
+      /^NAME.*\ndefault +hash +256 +16 +3 +auto +off +- +none +- +-\n$/,
     );
   });
 });
