@@ -245,6 +245,7 @@ export {
   historyLimitsTag,
   historyMsMax,
   historyMsMin,
+  rateDecayMicros,
   readHistoryLimits,
   shortenHistoryTag,
   sweepShare,

@@ -162,7 +162,7 @@ groups:
         annotations:
           summary: "The keyspace {{ $labels.keyspace }} has over 90 % of its size limit."
           runbook: docs/guides/monitoring.md#kvorumkeyspacenearlyfull
-      # The rate is that of 15 minutes, so a bulk load or a mass deletion has left it before the alert fires.
+      # The rate is that of a few minutes, so a bulk load or a mass deletion leaves it before the alert fires.
       - alert: KvorumHistoryWillNotFit
         expr: min by (job, namespace, keyspace) (kvorum_keyspace_history_fit_ratio{job=~".*kvorum.*"}) < 1
         for: 30m

@@ -190,6 +190,21 @@ describe("the budget of key history (R119)", () => {
     },
   );
 
+  it("keeps such a deletion while a slow undo uses most of the room", slow, () => {
+    const f = new Fixture();
+    for (const name of names) f.occupied.set(name, 700_000);
+    f.putMany("quiet", 120, 120);
+    f.clock.advance(35_000);
+    for (let i = 0; i < 120; i++) f.execute("quiet", { kind: "delete", key: Buffer.from(`k${i}`) });
+    f.clock.advance(5_000);
+    f.putMany("quiet", 120, 120, 1_000);
+    f.clock.advance(35_000);
+    expect(f.shortened).toEqual([]);
+
+    for (const name of names) f.occupied.set(name, 1_300_000);
+    f.until("it still gives way before writes are rejected", () => f.shortened.includes("quiet"));
+  });
+
   it(
     "R11: an upgraded cluster deletes nothing until it has a budget, and compacts its renewals",
     slow,
@@ -222,7 +237,7 @@ describe("the forecast of a window", () => {
     slow,
     () => {
       const f = new Fixture();
-      f.clock.advance(1_000_000);
+      f.clock.advance(1_800_000);
       expect(f.view("quiet")).toMatchObject({
         history_expected_ms: dayMs,
         history_bytes: expect.closeTo(40_000, -4),
@@ -242,13 +257,32 @@ describe("the forecast of a window", () => {
         (ratio: number) => ratio > 0.7 && ratio < 1.3,
       );
 
-      f.clock.advance(1_000_000);
+      f.clock.advance(1_500_000);
       expect(f.view("default")).toMatchObject({
         history_expected_ms: dayMs,
         history_problem: expect.stringContaining("it grows back"),
       });
     },
   );
+
+  it("forgets a burst before the alert fires, although a few writes follow it", slow, () => {
+    const f = new Fixture();
+    f.putMany("default", 76, 1);
+    for (let minute = 0; minute < 28; minute++) {
+      f.execute("default", { kind: "put", key: Buffer.from("k0"), value: Buffer.of(1), contentType: "" });
+      f.clock.advance(60_000);
+    }
+    expect(f.view("default")).toMatchObject({ history_expected_ms: dayMs });
+  });
+
+  it("names the limit of a shard that is too small to be split", slow, () => {
+    const f = new Fixture();
+    f.admin("config.set", { changes: { history_keep_bytes: 200_000 } });
+    f.putMany("quiet", 15, 12, 1_000);
+    expect(f.view("quiet").history_problem).toMatch(
+      /history_keep_bytes in shard \d+.*, which is below split_bytes/,
+    );
+  });
 
   it("says that history without a budget would fill the disk", slow, () => {
     const f = new Fixture();

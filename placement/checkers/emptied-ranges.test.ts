@@ -10,7 +10,7 @@ type Spec = Partial<LeadReport> & { readonly rate?: number };
 const size = defaultSettings.split_bytes;
 const full = { keys: 1_000, bytes: 1.5 * size };
 const limited = (limitedBy: NonNullable<HistoryReport["limitedBy"]>, sinceMicros = 9): Spec => ({
-  history: { sinceMicros, buckets: [], limitedBy },
+  history: { sinceMicros, buckets: [], recent: { untilMicros: 0, bytes: 0 }, limitedBy },
 });
 const head = (bytes: number, endsGroup = false): Spec => ({
   shape: { isHalfFull: false, head: { boundary: Buffer.from("z"), bytes, endsGroup } },

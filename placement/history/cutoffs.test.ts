@@ -9,7 +9,7 @@ function shard(id: number, keyspace: number, bytes: number, offset = 0) {
     untilMicros: offset + 10 * (i + 1),
     bytes: bytes / 10,
   }));
-  return { id, keyspace, history: { sinceMicros: 0, buckets } };
+  return { id, keyspace, history: { sinceMicros: 0, buckets, recent: { untilMicros: 0, bytes: 0 } } };
 }
 
 const cutoffs = (shards: ReturnType<typeof shard>[], exempt = new Map()) =>

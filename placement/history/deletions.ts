@@ -6,12 +6,15 @@
  */
 import { keepsHistory } from "#proto";
 import { cohortsOf } from "../model/cohorts.ts";
+import { roomShare } from "../model/history-budgets.ts";
 import type { Checker, Cohort, Model } from "../model/model.ts";
 import { keptBytes } from "../model/report-changes.ts";
 import type { LiveSizeRow } from "../state/records.ts";
 
 /** A change of a keyspace's live size is logged from this fraction of all nodes' shares. */
 const stepShare = 1 / 100;
+
+const emptySize = { bytes: 0, peakBytes: 0, shrunkMicros: 0, deletedBytes: 0 };
 
 interface Sizes {
   liveBytes: number;
@@ -25,7 +28,7 @@ export const recordLiveSizes: Checker = (model) => {
   if (model.settings.history_disk_percent === 0 || !model.warm) return [];
   const stepBytes = stepBytesOf(model);
   return [...sizesByKeyspace(model)].flatMap(([id, sizes]) => {
-    const before = model.state.liveSizes.get(id) ?? { id, bytes: 0, peakBytes: 0, shrunkMicros: 0 };
+    const before = model.state.liveSizes.get(id) ?? { id, ...emptySize };
     const size = sizes.isComplete ? nextRow(before, sizes, stepBytes, model.wallMicros) : undefined;
     return size === undefined ? [] : [{ name: "keyspace.size", size }];
   });
@@ -39,9 +42,12 @@ function nextRow(
 ): LiveSizeRow | undefined {
   const bytes = Math.max(0, sizes.liveBytes);
   if (bytes > row.bytes + stepBytes) return { ...row, bytes, peakBytes: Math.max(bytes, row.peakBytes) };
-  if (bytes < row.bytes - stepBytes) return { ...row, bytes, shrunkMicros: nowMicros };
-  const hasEnded = row.peakBytes > row.bytes && hasWindowPassed(sizes.cohorts, row.shrunkMicros);
-  return hasEnded ? { ...row, bytes, peakBytes: bytes } : undefined;
+  if (bytes < row.bytes - stepBytes) {
+    const deletedBytes = Math.max(row.deletedBytes, row.peakBytes - bytes);
+    return { ...row, bytes, shrunkMicros: nowMicros, deletedBytes };
+  }
+  const hasEnded = row.deletedBytes > 0 && hasWindowPassed(sizes.cohorts, row.shrunkMicros);
+  return hasEnded ? { ...row, bytes, peakBytes: bytes, deletedBytes: 0 } : undefined;
 }
 
 /** The shards' starts decide this, because a step of the wall clock does not move them (R113). */
@@ -53,18 +59,29 @@ function hasWindowPassed(cohorts: readonly Cohort[], micros: number): boolean {
   );
 }
 
-/** For each keyspace that has had a mass deletion, the fraction of its history that stems from it. */
-export function deletedShares(model: Model): Map<number, number> {
+/** For each keyspace with a mass deletion, the fraction of its history that a limit does not count. */
+export interface Exemptions {
+  readonly fromShare: ReadonlyMap<number, number>;
+  /** An undo writes into the space that the room has left for it, which must not cost it its versions. */
+  readonly fromRoom: ReadonlyMap<number, number>;
+}
+
+export function exemptionsOf(model: Model): Exemptions {
   const stepBytes = stepBytesOf(model);
-  const shares = new Map<number, number>();
+  const fromShare = new Map<number, number>();
+  const fromRoom = new Map<number, number>();
   for (const [id, { liveBytes, cohorts }] of sizesByKeyspace(model)) {
-    const deletedBytes = (model.state.liveSizes.get(id)?.peakBytes ?? 0) - liveBytes;
-    if (deletedBytes <= stepBytes) continue;
+    const row = model.state.liveSizes.get(id) ?? emptySize;
+    const missingBytes = Math.max(0, row.peakBytes - liveBytes);
+    const deletedBytes = Math.max(row.deletedBytes, missingBytes);
     const shards = cohorts.flatMap((cohort) => cohort.shards);
     const historyBytes = shards.reduce((sum, { lead }) => sum + keptBytes(lead?.history), 0);
-    shares.set(id, Math.min(1, deletedBytes / historyBytes));
+    if (deletedBytes <= stepBytes || historyBytes === 0) continue;
+    const restoredBytes = deletedBytes - missingBytes;
+    fromShare.set(id, Math.min(1, deletedBytes / historyBytes));
+    fromRoom.set(id, roomShare * Math.min(1, restoredBytes / historyBytes));
   }
-  return shares;
+  return { fromShare, fromRoom };
 }
 
 function stepBytesOf({ historyBudgets }: Model): number {

@@ -3,14 +3,11 @@
  * informs the operator: nothing is deleted because of a forecast.
  * @module
  */
-import { type HistoryReport, type NodeId, sweepShare } from "#proto";
+import { type HistoryReport, type NodeId, rateDecayMicros, sweepShare } from "#proto";
 import type { GroupModel, HistoryBudget, Model } from "../model/model.ts";
-import { keptBytes } from "../model/report-changes.ts";
+import { keptBytes, liveBytes } from "../model/report-changes.ts";
 import { isUnsplittable } from "../model/unsplittable.ts";
 import { fairShare, targetShare, triggerShare } from "./cutoffs.ts";
-
-/** The rate is the mean of this time, or of a quarter of a shorter window. */
-const averagedMsMax = 900_000;
 
 /** What keeps a window shorter than its keyspace asks for. */
 export type HistoryLimit =
@@ -43,16 +40,17 @@ export function forecastWindows(model: Model): Map<number, Forecast> {
     const history = shard.lead?.history;
     if (keepMs === 0 || history === undefined) continue;
     if (!forecasts.has(keyspace)) forecasts.set(keyspace, { windowMs: keepMs });
-    const bytesPerMs = rateOf(history, Math.min(averagedMsMax, keepMs / 4), model.wallMicros);
+    const bytesPerMs = rateOf(history, keepMs, model.wallMicros);
     const neededBytes = Math.max(keptBytes(history), bytesPerMs * keepMs * (1 + sweepShare));
     const { history_keep_bytes: keepBytes } = model.settings;
-    if (neededBytes > keepBytes && isIndivisible(shard))
+    const isCapped = isIndivisible(shard) || staysBelowSplitSize(model, shard);
+    if (neededBytes > keepBytes && isCapped)
       lower(keyspace, (keepBytes * (1 - sweepShare)) / bytesPerMs, { kind: "shard", shard });
     for (const { nodeId } of replicas) {
       const held = holdings.get(nodeId) ?? new Map<number, Holding>();
       const holding = held.get(keyspace) ?? { bytesPerMs: 0, neededBytes: 0 };
       holding.bytesPerMs += bytesPerMs;
-      holding.neededBytes += isIndivisible(shard) ? Math.min(neededBytes, keepBytes) : neededBytes;
+      holding.neededBytes += isCapped ? Math.min(neededBytes, keepBytes) : neededBytes;
       holdings.set(nodeId, held.set(keyspace, holding));
     }
   }
@@ -75,29 +73,20 @@ function keyspaceBytesMax(holdings: readonly Holding[], { shareBytes, roomBytes 
 }
 
 /** A shard that can be split gets a second byte limit before it reaches the first (ADR 111). */
-function isIndivisible(shard: GroupModel): boolean {
+export function isIndivisible(shard: GroupModel): boolean {
   const { shape, isOneKey } = shard.lead ?? {};
   const hasNoBoundary = shape?.isHalfFull === true && shape.boundary === undefined;
   return hasNoBoundary || isOneKey === true || isUnsplittable(shard);
 }
 
-/**
- * The bytes per ms of the latest versions. Each bucket counts as evenly filled. A shard whose clock is ahead
- * is measured up to its newest version, and one whose window was cut, over what is left.
- */
-function rateOf(
-  { sinceMicros, buckets, limitedBy }: HistoryReport,
-  averagedMs: number,
-  nowMicros: number,
-): number {
-  const endMicros = Math.max(nowMicros, buckets.at(-1)?.untilMicros ?? 0);
-  const startMicros = Math.max(endMicros - 1_000 * averagedMs, limitedBy === undefined ? 0 : sinceMicros);
-  let fromMicros = sinceMicros;
-  let recentBytes = 0;
-  for (const { untilMicros, bytes } of buckets) {
-    const recentShare = (untilMicros - startMicros) / Math.max(1, untilMicros - fromMicros);
-    recentBytes += bytes * Math.min(1, Math.max(0, recentShare));
-    fromMicros = untilMicros;
-  }
-  return (1_000 * recentBytes) / Math.max(1, endMicros - startMicros);
+/** Whether the shard reaches `history_keep_bytes` before `split_bytes`. With the defaults, none does. */
+function staysBelowSplitSize({ settings }: Model, { lead }: GroupModel): boolean {
+  return lead !== undefined && liveBytes(lead) + settings.history_keep_bytes <= settings.split_bytes;
+}
+
+/** The bytes per ms of the latest versions. A shard whose clock is ahead is measured at its newest one. */
+function rateOf({ recent }: HistoryReport, keepMs: number, nowMicros: number): number {
+  const decayMicros = rateDecayMicros(keepMs);
+  const ageMicros = Math.max(0, nowMicros - recent.untilMicros);
+  return (1_000 * recent.bytes * Math.exp(-ageMicros / decayMicros)) / decayMicros;
 }

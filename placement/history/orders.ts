@@ -7,7 +7,7 @@ import { invariant } from "#runtime";
 import { cohortsOf } from "../model/cohorts.ts";
 import { type GroupModel, type HistoryBudget, isVoter, type Model } from "../model/model.ts";
 import { type Cutoffs, cutoffsFor, type ShardHistory, triggerShare } from "./cutoffs.ts";
-import { deletedShares } from "./deletions.ts";
+import { exemptionsOf } from "./deletions.ts";
 
 /** What one node would have its shards give up. */
 interface Demand {
@@ -51,13 +51,14 @@ function isExceeded(budget: HistoryBudget): boolean {
 
 function demandsOf(model: Model, budgets: ReadonlyMap<NodeId, HistoryBudget>): Map<NodeId, Demand> {
   const held = historiesOn(model, [...budgets.keys()]);
-  const exempt = deletedShares(model);
+  const { fromShare, fromRoom } = exemptionsOf(model);
   const demands = new Map<NodeId, Demand>();
   for (const [node, budget] of budgets) {
     const { shareBytes, roomBytes } = bindingLimits(budget);
     const shards = held.get(node) ?? [];
-    const forShare = cutoffsFor(shards, shareBytes, model.wallMicros, exempt);
-    demands.set(node, { forShare, forRoom: cutoffsFor(shards, roomBytes, model.wallMicros) });
+    const forShare = cutoffsFor(shards, shareBytes, model.wallMicros, fromShare);
+    const forRoom = cutoffsFor(shards, roomBytes, model.wallMicros, fromRoom);
+    demands.set(node, { forShare, forRoom });
   }
   return demands;
 }

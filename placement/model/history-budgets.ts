@@ -13,7 +13,7 @@ const roomWindowMs = 30_000;
 /** History leaves this multiple of the low-space threshold free. Below it, garbage counts as used space. */
 const keptThresholds = 1.25;
 /** History takes half of the space that it could. A compaction or an undo needs the other half. */
-const roomShare = 1 / 2;
+export const roomShare: number = 1 / 2;
 /** History may always take this share of the low-space threshold. Erasing less would free no useful space. */
 const roomShareMin = 1 / 16;
 

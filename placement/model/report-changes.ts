@@ -70,12 +70,13 @@ export function keptBytes(history: HistoryReport | undefined): number {
 const historyAgeMicrosMax = 60_000_000;
 
 function newestMicros(history: HistoryReport | undefined): number {
-  return history?.buckets.at(-1)?.untilMicros ?? 0;
+  return history?.recent.untilMicros ?? 0;
 }
 
 function historyDiffers(previous: HistoryReport | undefined, now: HistoryReport | undefined): boolean {
   if (previous?.sinceMicros !== now?.sinceMicros || previous?.limitedBy !== now?.limitedBy) return true;
   if (newestMicros(now) - newestMicros(previous) > historyAgeMicrosMax) return true;
+  if (differsEnough(previous?.recent.bytes ?? 0, now?.recent.bytes ?? 0, 4_096)) return true;
   return differsEnough(keptBytes(previous), keptBytes(now), 4_096);
 }
 

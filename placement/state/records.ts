@@ -126,6 +126,8 @@ const records = {
     peakBytes: "uint",
     /** When `bytes` last fell. */
     shrunkMicros: "uint",
+    /** The most that `bytes` has been below `peakBytes`. An undo does not lower it. */
+    deletedBytes: "uint",
   },
   ScrubSkip: { shard: "uint", reason: "string" },
   /** The latest scrub that an operator has requested. The counts and `skips` are set at its end. */

@@ -66,7 +66,12 @@ export const nodeReports: readonly NodeReport[] = [
         ...replica,
         lead: {
           ...lead,
-          history: { sinceMicros: 3, buckets: [{ untilMicros: 4, bytes: 5 }], limitedBy: "budget" },
+          history: {
+            sinceMicros: 3,
+            buckets: [{ untilMicros: 4, bytes: 5 }],
+            recent: { untilMicros: 4, bytes: 2 },
+            limitedBy: "budget",
+          },
           shape: {
             isHalfFull: true,
             boundary: Uint8Array.of(6),
@@ -298,7 +303,7 @@ export const commands: readonly Command[] = [
   { name: "archive.report", report: fullArchiveReport, baseServedMicros: 11 },
   { name: "archive.base", archive: "a" },
   { name: "archive.forget", archive: "a" },
-  { name: "keyspace.size", size: { id: 3, bytes: 5, peakBytes: 9, shrunkMicros: 12 } },
+  { name: "keyspace.size", size: { id: 3, bytes: 5, peakBytes: 9, shrunkMicros: 12, deletedBytes: 4 } },
 ];
 
 const identity = { id: 3, name: "n3", nonce: "abc", joinedMicros: 11 };
@@ -346,7 +351,7 @@ export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
     t.putShard({ descriptor: shard });
     t.recordDecision(4, { atMicros: 11, kind: "split", reason: "r" });
   },
-  "live size": (t) => t.putLiveSize({ id: 3, bytes: 5, peakBytes: 9, shrunkMicros: 12 }),
+  "live size": (t) => t.putLiveSize({ id: 3, bytes: 5, peakBytes: 9, shrunkMicros: 12, deletedBytes: 4 }),
   audit: (t) => t.putAuditRow({ id: 5, storedMicros: 12, entry: audited }),
   once: (t) => t.putIdempotencyRow({ ...request, sequence: 2, atMicros: 11, value: 6 }),
 };

@@ -496,7 +496,7 @@ export const adminSchemas = {
       },
       history_expected_ms: {
         description:
-          "The window that fits at the rate of writes of the last 15 minutes, up to `history_ms`. Absent without a known window",
+          "The window that fits at the rate of writes of the last few minutes, up to `history_ms`. Absent without a known window",
         type: "integer",
       },
       history_problem: {

@@ -16,6 +16,14 @@ export const sweepShare: number = 1 / 4;
 /** Maximum number of slices that one trim command sweeps (R13). */
 export const trimSlicesMax = 32;
 
+/**
+ * The time constant of a shard's rate of history: a version's weight falls to 1/e within it. The alert waits
+ * for 30 minutes, by when a single burst has lost its weight.
+ */
+export function rateDecayMicros(keepMs: number): number {
+  return 1_000 * Math.min(240_000, keepMs * sweepShare);
+}
+
 /** Switches a shard's key history on or off, and sets how many old versions it keeps. */
 export interface HistoryLimits {
   /** That of the keyspace's setting. A shard ignores a lower one, which comes from an outdated route. */

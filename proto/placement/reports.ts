@@ -53,6 +53,8 @@ const records = {
     sinceMicros: "uint",
     /** The versions after `sinceMicros`, oldest first, in a few buckets of similar size. */
     buckets: "HistoryBucket[]",
+    /** The saved versions, each weighted by its age at `untilMicros`. See `rateDecayMicros`. */
+    recent: "HistoryBucket",
     /** What has raised `sinceMicros`, while that makes the window shorter than `history_ms`. */
     limitedBy: "HistoryLimit?",
   },

@@ -7,6 +7,7 @@ import {
   type HistoryReport,
   historyLimitsFields,
   noBytes,
+  rateDecayMicros,
   readHistoryLimits,
   slotBytes,
   sweepShare,
@@ -51,6 +52,8 @@ export class VersionTable {
   onChange: () => void = () => {};
   /** What this replica has saved since it was opened. It paces the sweep, and is not replicated. */
   readonly saved = { rows: 0, bytes: 0 };
+  /** The same bytes with exponential decay, for placement's forecast. */
+  readonly #recent = { untilMicros: 0, bytes: 0 };
   readonly #group: GroupId;
   /** Written with every batch that saves a version. Most shards never need it. */
   #openBucketRow: Uint8Array | undefined;
@@ -109,9 +112,10 @@ export class VersionTable {
     if (!this.isActive) return undefined;
     const sinceMicros = this.#sinceMicros;
     const buckets = summaryOf(this.#allBuckets, sinceMicros, storedBytes);
-    if (!this.isLimitedByBytes(nowMicros)) return { sinceMicros, buckets };
+    const recent = { ...this.#recent, bytes: Math.round(this.#recent.bytes) };
+    if (!this.isLimitedByBytes(nowMicros)) return { sinceMicros, buckets, recent };
     const limitedBy = this.#shortenedMicros > this.#limitedMicros ? "budget" : "shard_limit";
-    return { sinceMicros, buckets, limitedBy };
+    return { sinceMicros, buckets, recent, limitedBy };
   }
 
   get #allBuckets(): Buckets {
@@ -194,10 +198,20 @@ export class VersionTable {
   /** Counts bytes that were stored under a commit time. */
   count(micros: number, bytes: number): void {
     this.saved.bytes += bytes;
+    this.#countRecent(micros, bytes);
     if (this.#sizes.add(micros, bytes) || micros < this.#oldestMicros) {
       this.#oldestMicros = Math.min(this.#oldestMicros, micros);
       this.#dirty = "all";
     } else if (this.#dirty === "none") this.#dirty = "open bucket";
+  }
+
+  #countRecent(micros: number, bytes: number): void {
+    const recent = this.#recent;
+    if (micros > recent.untilMicros) {
+      recent.bytes *= Math.exp((recent.untilMicros - micros) / rateDecayMicros(this.#limits?.keepMs ?? 0));
+      recent.untilMicros = micros;
+    }
+    recent.bytes += bytes;
   }
 
   /**

@@ -10,6 +10,7 @@ import { plainText } from "../../output/values.ts";
 const everywhere = [
   "earlier backups, until they are deleted",
   "the stored result of a transaction that read a value under an idempotency key, until idempotency_keep_ms has passed",
+  "a watch that has run during the purge, or reads values that were written meanwhile",
   "the nodes' files, which no request reads, until watch_keep_ms has passed and they are compacted",
 ];
 

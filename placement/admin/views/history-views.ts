@@ -1,6 +1,6 @@
 /** The size of key history, the window that can be read, and what limits it. @module */
 import { type ApiType, type KeyspaceDescriptor, slotBytes } from "#proto";
-import { type Forecast, forecastWindows, type HistoryLimit } from "../../history/forecast.ts";
+import { type Forecast, forecastWindows, type HistoryLimit, isIndivisible } from "../../history/forecast.ts";
 import { cohortsOf } from "../../model/cohorts.ts";
 import { type GroupModel, type Model, type NodeModel, nameOf } from "../../model/model.ts";
 
@@ -51,7 +51,8 @@ function limitText(model: Model, limit: HistoryLimit): string {
   if (limit.kind === "shard") {
     const key = largestKeyText(limit.shard);
     const remedy = key === "" ? "shorten the window" : "move that key to another keyspace";
-    return `${cause} exceeds history_keep_bytes in shard ${limit.shard.id}${key}, which cannot be split: raise that setting, or ${remedy}`;
+    const reason = isIndivisible(limit.shard) ? "cannot be split" : "is below split_bytes";
+    return `${cause} exceeds history_keep_bytes in shard ${limit.shard.id}${key}, which ${reason}: raise history_keep_bytes, or ${remedy}`;
   }
   const node = nameOf(model, limit.node);
   const remedies =
