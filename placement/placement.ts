@@ -44,6 +44,7 @@ import { callStorage } from "./leader/node-storage.ts";
 import { ReportQueue } from "./leader/report-queue.ts";
 import { TokenPublisher } from "./leader/token-publisher.ts";
 import type { Model } from "./model/model.ts";
+import { countHosts } from "./planner/failure-domains.ts";
 import { LocalCheck } from "./scrub/local-check.ts";
 import { Scrubber } from "./scrub/scrubber.ts";
 import { EventRing, type PlacementEvent } from "./state/events.ts";
@@ -236,6 +237,11 @@ export class Placement {
    */
   get knownNodes(): readonly RouteNode[] {
     return [...(this.#machine?.state.nodes.values() ?? [])].map(({ id, name, http }) => ({ id, name, http }));
+  }
+
+  /** The number of hosts of those nodes. */
+  get knownHosts(): number {
+    return countHosts([...(this.#machine?.state.nodes.values() ?? [])]);
   }
 
   /** The members of group 0 according to its local replica. */

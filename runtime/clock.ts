@@ -12,6 +12,8 @@ export interface Clock {
   nowMs(): number;
   /** Wall-clock time in whole microseconds since 1970, as a safe integer. It may jump in either direction. */
   wallMicros(): number;
+  /** Whether the system clock has stepped, and it is not yet known which time is right (R112). */
+  isInDoubt?(): boolean;
   /** Runs `run` once, no earlier than `delayMs` from now. */
   after(delayMs: number, run: () => void): Cancel;
   /**

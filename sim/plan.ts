@@ -93,6 +93,8 @@ export interface TiersPlan {
 /** The machines and their network. */
 export interface MachinesPlan {
   readonly nodes: number;
+  /** The host of each node, in their order. Default: each has its own. */
+  readonly hosts?: readonly string[];
   readonly replicas: number;
   readonly shards: number;
   /** The cluster is founded closed to clients (R95). */

@@ -400,6 +400,7 @@ export class AssembledNode {
     this.#lineage.onFatal({ halt: () => this.#halt(), report: this.#options.onFatal });
     this.clock.follow(() => ({
       nodes: Math.max(this.routes.nodes.length, this.placement.knownNodes.length),
+      hosts: this.placement.knownHosts,
       clusterVersion: this.clusterVersion(),
       skewMsMax: this.settings.max_clock_skew_ms,
     }));

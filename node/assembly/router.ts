@@ -122,6 +122,7 @@ export class AssembledRouter {
     this.mesh.handle("event", (from, body) => this.routes.onEvent(from, body));
     clock.follow(() => ({
       nodes: this.routes.nodes.length,
+      hosts: 0,
       clusterVersion: this.#clusterVersion,
       skewMsMax: this.#settings.max_clock_skew_ms,
     }));

@@ -14,8 +14,12 @@ class Clocks {
   readonly #hours: number[] = [];
   readonly #membership;
 
-  constructor(nodes: number, clusterVersion = 9) {
-    this.#membership = { nodes, clusterVersion, skewMsMax: 500 };
+  readonly #hosts: string;
+
+  /** @param hosts - one letter for each node */
+  constructor(nodes: number, clusterVersion = 9, hosts = "") {
+    this.#hosts = hosts;
+    this.#membership = { nodes, hosts: new Set(hosts).size, clusterVersion, skewMsMax: 500 };
   }
 
   start(hours: number, storedMicros?: number): void {
@@ -29,15 +33,20 @@ class Clocks {
       random: world.random,
       logger: silentLogger,
       storedMicros,
+      labels: at < this.#hosts.length ? { host: this.#hosts.charAt(at) } : {},
     });
     clock.follow(() => this.#membership);
     this.clocks.push(clock);
     world.clock.advance(1_000);
   }
 
+  setHours(hours: readonly number[]): void {
+    this.#hours.splice(0, hours.length, ...hours);
+  }
+
   /** @returns the hours by which the clocks are off, at once and after the polls */
   step(...hours: number[]): readonly (readonly number[])[] {
-    this.#hours.splice(0, hours.length, ...hours);
+    this.setHours(hours);
     const atOnce = this.hours;
     this.world.clock.advance(2_000);
     return [atOnce, this.hours];
@@ -59,8 +68,24 @@ describe("R112: the time of the nodes", () => {
     { what: "two of five nodes that reach one more", nodes: 5, step: [8, 8, 0], after: [0, 0, 0] },
     { what: "one node among nodes of 0.8.0", nodes: 3, version: 8, step: [8], after: [8] },
     { what: "one of two upgraded nodes", nodes: 3, version: 8, step: [8, 0], after: [0, 0] },
-  ])("after a step of $what is $after", ({ nodes, version, step, after }) => {
-    const clocks = new Clocks(nodes, version);
+    {
+      what: "a host with most nodes",
+      nodes: 5,
+      hosts: "aaabc",
+      step: [8, 8, 8, 0, 0],
+      after: [0, 0, 0, 0, 0],
+    },
+    { what: "most hosts", nodes: 5, hosts: "aaabc", step: [0, 0, 0, 8, 8], after: [8, 8, 8, 8, 8] },
+    {
+      what: "two hosts, most of whose nodes are dead",
+      nodes: 7,
+      hosts: "abaabbc",
+      step: [8, 8],
+      after: [8, 8],
+    },
+    { what: "the only host", nodes: 3, hosts: "aaa", step: [8, 8, 8], after: [8, 8, 8] },
+  ])("after a step of $what is $after", ({ nodes, version, hosts, step, after }) => {
+    const clocks = new Clocks(nodes, version, hosts);
     for (const _ of step) clocks.start(0);
     expect(clocks.step(...step)).toEqual([step.map(() => 0), after]);
   });
@@ -78,6 +103,31 @@ describe("R112: the time of the nodes", () => {
     expect(clocks.hours).toEqual([time, time]);
     clocks.start(0, storedMicros);
     expect(clocks.hours).toEqual([0, 0, 0]);
+  });
+
+  it("is that of most hosts, if the largest one starts wrong", () => {
+    const clocks = new Clocks(5, 9, "aaabc");
+    for (const hours of [8, 8, 8]) clocks.start(hours);
+    expect(clocks.clocks.map(({ isCompared }) => isCompared)).toEqual([false, false, false]);
+    for (const hours of [0, 0]) clocks.start(hours);
+    expect(clocks.hours).toEqual([0, 0, 0, 0, 0]);
+  });
+
+  it.each([
+    { what: "most hosts confirm it", nodes: 3, step: [8, 8, 8], ms: 100 },
+    { what: "most hosts reject it", nodes: 3, step: [8, 0, 0], ms: 100 },
+    { what: "it cannot get a majority", nodes: 2, step: [8, 0], ms: 100 },
+    { what: "too few hosts have responded for 10 s", nodes: 5, step: [8, 8, 0], ms: 10_000 },
+  ])("is in doubt after a step, until $what", ({ nodes, step, ms }) => {
+    const clocks = new Clocks(nodes);
+    for (const _ of step) clocks.start(0);
+    clocks.setHours(step);
+    const [first] = clocks.clocks;
+    expect(first!.isInDoubt()).toBe(true);
+    if (ms > 100) clocks.world.clock.advance(ms - 100);
+    expect(first!.isInDoubt()).toBe(true);
+    clocks.world.clock.advance(ms > 100 ? 700 : 100);
+    expect(first!.isInDoubt()).toBe(false);
   });
 
   it("founds a cluster, although the coordinator's clock is ahead", () => {

@@ -2,7 +2,7 @@ import { type Address, defaultSettings, gates, hasFeature } from "#proto";
 import type { Cancel, Clock, Logger, Random } from "#runtime";
 import { Notices, type Wire } from "#transport";
 import { type ClockMessage, decodeClockMessage, encodeClockMessage } from "./messages.ts";
-import { agrees, type Choice, chooseTime, type Reading } from "./vote.ts";
+import { agrees, type Choice, chooseTime, countVotes, isOutvoted, type Reading, type Vote } from "./vote.ts";
 
 /** The duration of a poll. Polls follow each other while the system clock is not the confirmed time. */
 const pollMs = 500;
@@ -12,12 +12,16 @@ const pauseMs = 10_000;
 const roundTripMsMax = 4_000;
 /** The most peers in one poll, so that notices from invented addresses cannot fill the memory (R40). */
 const peersMax = 1_000;
+/** After this time without a decision on a step, the confirmed time continues. */
+const doubtMsMax = 10_000;
 
 export interface ClusterClockParts {
   readonly cluster: string;
   readonly self: Address;
   /** A stateless router follows the nodes, and its own clock has no vote. */
   readonly isRouter?: boolean;
+  /** Nodes with the same label `host` share one vote. */
+  readonly labels?: Readonly<Record<string, string>>;
   readonly wire: Wire;
   /** The system clock. */
   readonly clock: Clock;
@@ -31,6 +35,8 @@ export interface ClusterClockParts {
 export interface ClockMembership {
   /** 0 while the number is unknown. */
   readonly nodes: number;
+  /** 0 unless the process is a member of the placement group. The others learn it from their polls. */
+  readonly hosts: number;
   readonly clusterVersion: number;
   readonly skewMsMax: number;
 }
@@ -42,15 +48,19 @@ interface Poll {
   readonly repeated: Set<Address>;
   /** The largest cluster that a response has reported. */
   nodes: number;
+  hosts: number;
+  /** A node of a build up to 0.9.0 has responded. Its host is unknown, so each node has a vote. */
+  countsNodes: boolean;
 }
 
 /**
- * The clock of a node or router. Its wall time is the system clock while that agrees with most nodes, and
+ * The clock of a node or router. Its wall time is the system clock while that agrees with most hosts, and
  * otherwise their time, continued by the monotonic clock (R112). All components read it, so a wrong system
  * clock reaches no timestamp, deadline, expiry or `Date` header.
  *
  * Each reading compares the system clock with the monotonic one, so a step has no effect before a poll of
- * the nodes has confirmed it.
+ * the nodes has confirmed it. Until the poll has decided, the time is in doubt: after a suspend, the time
+ * before the step is the wrong one.
  */
 export class ClusterClock implements Clock {
   readonly system: Clock;
@@ -60,6 +70,11 @@ export class ClusterClock implements Clock {
   #membership: () => ClockMembership = () => unknownMembership;
   #skewMsMax = unknownMembership.skewMsMax;
   #choice: Choice;
+  /** The offset of the system clock at the last decision. */
+  #judgedMs: number;
+  /** The monotonic time of the latest step. The responses to earlier requests may precede it. */
+  #steppedAtMs = Number.NEGATIVE_INFINITY;
+  #isInDoubt = false;
   #hasReading = false;
   #isCorrecting = false;
   #state: Poll | "paused" | "due" | "closed" = "due";
@@ -70,7 +85,8 @@ export class ClusterClock implements Clock {
     this.system = clock;
     this.#parts = parts;
     this.#process = random.hex(6);
-    this.#choice = { offsetMs: this.#systemOffsetMs(), isConfirmed: false };
+    this.#judgedMs = this.#systemOffsetMs();
+    this.#choice = { offsetMs: this.#judgedMs, isConfirmed: false };
     const onNotice = (from: Address, body: Uint8Array): void => this.#receive(from, body);
     this.#notices = new Notices({ clusterName, self, wire, onNotice, ignoresBroadcasts: isRouter });
     this.#poll();
@@ -82,10 +98,16 @@ export class ClusterClock implements Clock {
 
   wallMicros(): number {
     const systemMicros = this.system.wallMicros();
-    const chosenMs = this.system.nowMs() + this.#choice.offsetMs;
-    if (Math.abs(systemMicros / 1_000 - chosenMs) <= this.#skewMsMax) return systemMicros;
-    this.#endPause();
-    return Math.floor(chosenMs * 1_000);
+    const nowMs = this.system.nowMs();
+    const systemMs = systemMicros / 1_000 - nowMs;
+    if (Math.abs(systemMs - this.#choice.offsetMs) <= this.#skewMsMax) return systemMicros;
+    if (Math.abs(systemMs - this.#judgedMs) > this.#skewMsMax) this.#noteStep(systemMs, nowMs);
+    return Math.floor((nowMs + this.#choice.offsetMs) * 1_000);
+  }
+
+  isInDoubt(): boolean {
+    this.wallMicros();
+    return this.#isInDoubt;
   }
 
   after(delayMs: number, run: () => void): Cancel {
@@ -106,9 +128,10 @@ export class ClusterClock implements Clock {
     return Math.abs(aheadMs) > this.#skewMsMax ? aheadMs : 0;
   }
 
-  /** Whether the time was compared with another node's, or no other node is certain to respond. */
+  /** Whether the time was compared with another host's, or no other host is certain to respond. */
   get isCompared(): boolean {
-    return this.#hasReading || this.#choice.isConfirmed || !this.#doAllRespond;
+    if (this.#hasReading || this.#choice.isConfirmed) return true;
+    return !this.#doAllRespond || this.#membership().hosts === 1;
   }
 
   /** Sets the source of the membership, which is read for each decision. */
@@ -120,6 +143,7 @@ export class ClusterClock implements Clock {
   close(): void {
     if (this.#state === "closed") return;
     this.#state = "closed";
+    this.#isInDoubt = false;
     this.#cancelTimer();
     this.#notices.close();
   }
@@ -128,12 +152,25 @@ export class ClusterClock implements Clock {
     return hasFeature(this.#membership().clusterVersion, "clusterClock");
   }
 
+  get #host(): string | undefined {
+    return this.#parts.labels?.["host"];
+  }
+
   #systemOffsetMs(): number {
     return this.system.wallMicros() / 1_000 - this.system.nowMs();
   }
 
-  #endPause(): void {
-    if (this.#state !== "paused") return;
+  /** Begins a doubt, and a new poll. A further step does not prolong the doubt. */
+  #noteStep(systemMs: number, nowMs: number): void {
+    if (this.#state === "closed") return;
+    this.#judgedMs = systemMs;
+    if (this.#isInDoubt) return;
+    this.#isInDoubt = true;
+    this.#steppedAtMs = nowMs;
+    this.#pollSoon();
+  }
+
+  #pollSoon(): void {
     this.#state = "due";
     this.#schedule(0, () => this.#poll());
   }
@@ -144,17 +181,18 @@ export class ClusterClock implements Clock {
   }
 
   #poll(): void {
-    const poll: Poll = { readings: new Map(), repeated: new Set(), nodes: 0 };
+    const poll: Poll = { readings: new Map(), repeated: new Set(), nodes: 0, hosts: 0, countsNodes: false };
     this.#state = poll;
     this.#schedule(pollMs, () => this.#endPoll(poll));
     this.#notices.broadcast(this.#request());
-    // A single node is its own majority.
+    // A single host is its own majority.
     if (this.#choice.isConfirmed) this.#decide(poll);
   }
 
   #endPoll(poll: Poll): void {
     // Nodes of a build up to 0.8.0 never respond, so they must not count towards a majority.
     this.#decide(poll, { countsSilentNodes: this.#doAllRespond });
+    if (this.#state !== poll) return;
     const isComplete = 2 * (poll.readings.size + 1) > this.#membership().nodes || !this.#doAllRespond;
     if (!this.#choice.isConfirmed || this.#isCorrecting || !isComplete) return this.#poll();
     this.#state = "paused";
@@ -175,12 +213,14 @@ export class ClusterClock implements Clock {
   }
 
   #onRequest(from: Address, { id, systemMicros }: Extract<ClockMessage, { kind: "request" }>): void {
+    const { nodes, hosts } = this.#membership();
     const response: ClockMessage = {
       kind: "response",
       id,
       systemMicros: this.system.wallMicros(),
-      nodes: this.#membership().nodes,
-      confirmedMicros: this.#choice.isConfirmed ? this.wallMicros() : undefined,
+      nodes,
+      confirmedMicros: this.#choice.isConfirmed && !this.isInDoubt() ? this.wallMicros() : undefined,
+      site: { host: this.#host ?? "", hosts },
     };
     this.#notices.send(from, encodeClockMessage(response));
     if (systemMicros !== undefined) this.#noteClockOf(from, systemMicros / 1_000 - this.system.nowMs());
@@ -193,7 +233,7 @@ export class ClusterClock implements Clock {
   #noteClockOf(node: Address, offsetMs: number): void {
     const poll = this.#state;
     if (typeof poll === "string") {
-      if (Math.abs(offsetMs - this.#choice.offsetMs) > this.#skewMsMax) this.#endPause();
+      if (poll === "paused" && Math.abs(offsetMs - this.#choice.offsetMs) > this.#skewMsMax) this.#pollSoon();
       return;
     }
     const reading = poll.readings.get(node);
@@ -204,35 +244,51 @@ export class ClusterClock implements Clock {
   }
 
   #onResponse(from: Address, response: Extract<ClockMessage, { kind: "response" }>): void {
-    const { id, systemMicros, confirmedMicros, nodes } = response;
+    const { id, systemMicros, confirmedMicros, nodes, site } = response;
     const poll = this.#state;
     if (typeof poll === "string" || id.process !== this.#process || poll.readings.size >= peersMax) return;
     const roundTripMs = this.system.nowMs() - id.sentMs;
-    if (!(roundTripMs >= 0 && roundTripMs <= roundTripMsMax)) return;
+    if (!(roundTripMs >= 0 && roundTripMs <= roundTripMsMax && id.sentMs >= this.#steppedAtMs)) return;
     const errorMs = roundTripMs / 2;
     const atMs = id.sentMs + errorMs;
     const confirmedMs = confirmedMicros === undefined ? undefined : confirmedMicros / 1_000 - atMs;
-    poll.readings.set(from, { offsetMs: systemMicros / 1_000 - atMs, errorMs, confirmedMs });
+    const host = site?.host || undefined;
+    poll.readings.set(from, { offsetMs: systemMicros / 1_000 - atMs, errorMs, host, confirmedMs });
     poll.nodes = Math.max(poll.nodes, nodes);
-    this.#hasReading = true;
+    poll.hosts = Math.max(poll.hosts, site?.hosts ?? 0);
+    poll.countsNodes ||= site === undefined;
+    this.#hasReading ||= host === undefined || host !== this.#host;
     this.#decide(poll);
   }
 
   #decide(poll: Poll, { countsSilentNodes = true } = {}): void {
+    // The readings of a poll that a step has ended may precede that step.
+    this.wallMicros();
+    if (this.#state !== poll) return;
+    const vote = this.#voteOf(poll, countsSilentNodes);
+    this.#skewMsMax = vote.skewMsMax;
+    this.#judgedMs = vote.systemMs;
+    this.#choice = chooseTime(this.#choice, vote);
+    const isOverdue = this.system.nowMs() - this.#steppedAtMs >= doubtMsMax;
+    if (this.systemAheadMs === 0 || isOutvoted(vote) || isOverdue) this.#isInDoubt = false;
+    this.#logCorrection();
+  }
+
+  #voteOf(poll: Poll, countsSilentNodes: boolean): Vote {
     const { isRouter, storedMicros = 0 } = this.#parts;
     const membership = this.#membership();
     const systemMs = this.#systemOffsetMs();
-    const own = { offsetMs: systemMs, errorMs: 0 };
-    const readings = [...poll.readings.values()];
+    const all = [...poll.readings.values()];
     // A router's clock decides only if no node can respond.
-    if (isRouter !== true || (readings.length === 0 && !countsSilentNodes)) readings.push(own);
-    const known = Math.max(membership.nodes, poll.nodes) || Number.POSITIVE_INFINITY;
-    const nodes = Math.max(readings.length, countsSilentNodes ? known : 0);
+    if (isRouter !== true || (all.length === 0 && !countsSilentNodes))
+      all.push({ offsetMs: systemMs, errorMs: 0, host: this.#host });
+    const readings = poll.countsNodes ? all.map((reading) => ({ ...reading, host: undefined })) : all;
+    const hosts = poll.countsNodes ? 0 : Math.max(membership.hosts, poll.hosts);
+    const known = hosts || Math.max(membership.nodes, poll.nodes) || Number.POSITIVE_INFINITY;
+    const responding = countVotes(readings, () => true);
+    const voters = Math.max(responding, countsSilentNodes ? known : 0);
     const storedMs = storedMicros / 1_000 - this.system.nowMs();
-    const { skewMsMax } = membership;
-    this.#skewMsMax = skewMsMax;
-    this.#choice = chooseTime(this.#choice, { systemMs, readings, nodes, skewMsMax, storedMs });
-    this.#logCorrection();
+    return { systemMs, readings, voters, skewMsMax: membership.skewMsMax, storedMs };
   }
 
   #logCorrection(): void {
@@ -241,7 +297,7 @@ export class ClusterClock implements Clock {
     this.#isCorrecting = aheadMs !== 0;
     const { logger } = this.#parts;
     if (this.#isCorrecting)
-      logger.warn({ aheadMs }, "ignoring the system clock, which most nodes do not confirm");
+      logger.warn({ aheadMs }, "ignoring the system clock, which most hosts do not confirm");
     else logger.info({}, "using the system clock again");
   }
 }
@@ -252,6 +308,7 @@ export class ClusterClock implements Clock {
  */
 const unknownMembership: ClockMembership = {
   nodes: 0,
+  hosts: 0,
   clusterVersion: gates.clusterClock,
   skewMsMax: defaultSettings.max_clock_skew_ms,
 };

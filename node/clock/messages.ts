@@ -24,7 +24,17 @@ export type ClockMessage =
       readonly nodes: number;
       /** The time that the sender uses, if a majority has confirmed it. */
       readonly confirmedMicros: number | undefined;
+      /** Builds up to 0.9.0 omit it. */
+      readonly site: Site | undefined;
     };
+
+/** Where the sender of a response runs. */
+export interface Site {
+  /** Its label `host`, or "" without one. */
+  readonly host: string;
+  /** The number of hosts in the cluster; 0 if the sender does not know it. */
+  readonly hosts: number;
+}
 
 /**
  * The first field of a clock notice. A notice of the lineage check has the cluster id there, so that check
@@ -34,8 +44,10 @@ const topic = "clock";
 
 export function encodeClockMessage(message: ClockMessage): Uint8Array {
   const { kind, id, systemMicros = null } = message;
-  const rest = message.kind === "response" ? [message.nodes, message.confirmedMicros ?? null] : [];
-  return encode([topic, kind, id.process, id.sentMs, systemMicros, ...rest]);
+  const head = [topic, kind, id.process, id.sentMs, systemMicros];
+  if (message.kind === "request") return encode(head);
+  const { nodes, confirmedMicros = null, site } = message;
+  return encode([...head, nodes, confirmedMicros, ...(site === undefined ? [] : [site.host, site.hosts])]);
 }
 
 /** @returns undefined if the notice is malformed or has another topic */
@@ -47,7 +59,10 @@ export function decodeClockMessage(body: Uint8Array): ClockMessage | undefined {
     const id = { process: f.text(), sentMs: f.number() };
     if (kind === "request") return { kind, id, systemMicros: f.optional((r) => r.integer()) };
     const systemMicros = f.integer();
-    return { kind, id, systemMicros, nodes: f.integer(), confirmedMicros: f.optional((r) => r.integer()) };
+    const nodes = f.integer();
+    const confirmedMicros = f.optional((r) => r.integer());
+    const site = f.optional((r) => ({ host: r.text(), hosts: r.integer() }));
+    return { kind, id, systemMicros, nodes, confirmedMicros, site };
   } catch (error) {
     if (error instanceof ProtocolError) return undefined;
     throw error;

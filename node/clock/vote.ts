@@ -9,6 +9,8 @@ export interface Reading {
   readonly offsetMs: number;
   /** Half of the round trip that has measured it. */
   readonly errorMs: number;
+  /** The nodes of one host share its clock, and so its vote. Absent if the node has a vote of its own. */
+  readonly host?: string | undefined;
   /** The time that the node uses, if a majority has confirmed it. */
   readonly confirmedMs?: number | undefined;
 }
@@ -16,7 +18,7 @@ export interface Reading {
 /** The time that a process uses. */
 export interface Choice {
   readonly offsetMs: number;
-  /** Whether a majority of the nodes has had this time, now or earlier. */
+  /** Whether a majority of the hosts has had this time, now or earlier. */
   readonly isConfirmed: boolean;
 }
 
@@ -24,8 +26,8 @@ export interface Vote {
   /** The system clock of this process. It is also among `readings`, unless the process is a router. */
   readonly systemMs: number;
   readonly readings: readonly Reading[];
-  /** The number of nodes of which a majority is needed; infinite while it is unknown. */
-  readonly nodes: number;
+  /** The number of votes of which a majority is needed; infinite while it is unknown. */
+  readonly voters: number;
   readonly skewMsMax: number;
   /** The last time that this node has stored. A correct clock is not earlier. */
   readonly storedMs: number;
@@ -35,17 +37,32 @@ export function agrees(reading: Reading, offsetMs: number, skewMsMax: number): b
   return Math.abs(reading.offsetMs - offsetMs) <= skewMsMax + reading.errorMs;
 }
 
+/** Counts the hosts of the readings that `counts` selects. A host whose nodes disagree has no vote. */
+export function countVotes(readings: readonly Reading[], counts: (reading: Reading) => boolean): number {
+  const hosts = new Map<string | Reading, boolean>();
+  for (const reading of readings) {
+    const host = reading.host ?? reading;
+    hosts.set(host, (hosts.get(host) ?? true) && counts(reading));
+  }
+  return [...hosts.values()].filter(Boolean).length;
+}
+
+/** Whether so many hosts disagree with the system clock that it cannot get a majority. */
+export function isOutvoted({ systemMs, readings, voters, skewMsMax }: Vote): boolean {
+  return 2 * countVotes(readings, (reading) => !agrees(reading, systemMs, skewMsMax)) >= voters;
+}
+
 /**
  * Returns the time of a majority, preferably by the own system clock. Without a majority, a confirmed time
  * continues: the own one, or else that of a peer. If there is none, as at the start of a whole cluster, the
- * time of the most readings is used provisionally.
+ * time of the most hosts is used provisionally.
  */
 export function chooseTime(current: Choice, vote: Vote): Choice {
-  const { systemMs, readings, nodes, skewMsMax } = vote;
+  const { systemMs, readings, voters, skewMsMax } = vote;
   const votesFor = (offsetMs: number): number =>
-    readings.filter((reading) => agrees(reading, offsetMs, skewMsMax)).length;
+    countVotes(readings, (reading) => agrees(reading, offsetMs, skewMsMax));
   const offsets = readings.map(({ offsetMs }) => offsetMs);
-  const majorityMs = [systemMs, current.offsetMs, ...offsets].find((each) => 2 * votesFor(each) > nodes);
+  const majorityMs = [systemMs, current.offsetMs, ...offsets].find((each) => 2 * votesFor(each) > voters);
   if (majorityMs !== undefined) return { offsetMs: majorityMs, isConfirmed: true };
   if (current.isConfirmed) return current;
   const peerMs = readings.find(({ confirmedMs }) => confirmedMs !== undefined)?.confirmedMs;

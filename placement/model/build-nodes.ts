@@ -49,7 +49,7 @@ export function buildNodes(input: NodesInput, groups: readonly ShardDescriptor[]
       suspectAfterMs: settings.suspect_after_ms,
       downAfterMs,
     });
-    const clockBad = isClockSkewed(row.id, live, settings.max_clock_skew_ms);
+    const clockBad = isClockSkewed(row.id, live, state.nodes, settings.max_clock_skew_ms);
     const isFit = row.membership === "active" && !clockBad && damage === undefined;
     const usable = liveness === "up" && reported !== undefined && isFit;
     const acceptsLeaders = reported?.ailment === undefined && reported?.isStopping !== true;

@@ -114,7 +114,7 @@ export class Observer {
       nodes.keys(),
       this.#options.clock.nowMs() - settings.suspect_after_ms,
     );
-    return isClockSkewed(node, live, settings.max_clock_skew_ms);
+    return isClockSkewed(node, live, nodes, settings.max_clock_skew_ms);
   }
 
   /** The nodes that have not reported for `suspect_after_ms`. */

@@ -152,9 +152,11 @@ describe("clocks (R25)", () => {
     { name: "all three disagree", offsets: [0, 900_000, 1_800_000], off: [1, 2, 3] },
     { name: "two against two", offsets: [0, 0, 900_000, 900_000], off: [] },
     { name: "two against three", offsets: [0, 0, 0, 900_000, 900_000], off: [4, 5] },
-  ])("$name", ({ offsets, off }) => {
+    { name: "a host has one vote", offsets: [0, 0, 0, 900_000, 900_000], hosts: "aaabc", off: [1, 2, 3] },
+  ])("$name", ({ offsets, hosts = "", off }) => {
+    const nodes = new Map([...hosts].map((host, i) => [i + 1, { labels: { host } }]));
     const map = new Map(offsets.map((offset, i) => [i + 1, offset]));
-    expect([...map.keys()].filter((node) => isClockSkewed(node, map, 500))).toEqual(off);
+    expect([...map.keys()].filter((node) => isClockSkewed(node, map, nodes, 500))).toEqual(off);
   });
 
   it("one delayed report does not make a clock look slow", () => {

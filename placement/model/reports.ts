@@ -197,18 +197,22 @@ export function clockOffset(reported: ReportedNode): number {
 }
 
 /**
- * Whether a live node's clock is within `maxSkewMs` of fewer than half of the live nodes, including itself
+ * Whether a live node's clock is within `maxSkewMs` of fewer than half of the live hosts, including its own
  * (R25).
  * @param offsets - the clock offsets of the live nodes, in µs
+ * @param nodes - a node without a label `host` is a host of its own
  */
 export function isClockSkewed(
   node: NodeId,
   offsets: ReadonlyMap<NodeId, number>,
+  nodes: ReadonlyMap<NodeId, Pick<NodeInfo, "labels">>,
   maxSkewMs: number,
 ): boolean {
   const own = offsets.get(node);
   if (own === undefined) return false;
-  let near = 0;
-  for (const other of offsets.values()) if (Math.abs(other - own) <= maxSkewMs * 1000) near += 1;
-  return near * 2 < offsets.size;
+  const isNear = (offset: number): boolean => Math.abs(offset - own) <= maxSkewMs * 1000;
+  if ([...offsets.values()].every(isNear)) return false;
+  const hostOf = (id: NodeId): string | NodeId => nodes.get(id)?.labels["host"] ?? id;
+  const near = [...offsets].filter(([, offset]) => isNear(offset)).map(([id]) => hostOf(id));
+  return 2 * new Set(near).size < new Set([...offsets.keys()].map(hostOf)).size;
 }

@@ -116,8 +116,9 @@ export class Host implements GroupHost {
       group.proposals.reject([done], "uncommitted_limit");
       return this.#parts.scheduler.schedule();
     }
-    // The entry would carry an unchecked clock. A sole voter does not wait, because it needs no other node.
-    if (this.#options.isClockCompared?.() === false && group.core.conf.voters.length > 1) {
+    // The entry would carry an unchecked time (R112). A sole voter starts without any other node.
+    const isUncompared = this.#options.isClockCompared?.() === false && group.core.conf.voters.length > 1;
+    if (isUncompared || this.#options.clock.isInDoubt?.() === true) {
       group.proposals.reject([done], "no_leader");
       return this.#parts.scheduler.schedule();
     }

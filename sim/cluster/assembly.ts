@@ -33,6 +33,7 @@ export interface NodeParts extends ProcessParts {
   };
   /** The cluster version of the build. Undefined for the current build. */
   readonly supports: number | undefined;
+  readonly host: string;
   readonly isCold: boolean;
   readonly engine: Engine;
   /** The current size of the journal's files. */

@@ -33,7 +33,7 @@ export const productAssembly: Assembly = {
         name,
         cluster,
         http: `${name}:80`,
-        labels: { host: name, ...(parts.isCold ? { tier: "cold" } : {}) },
+        labels: { host: parts.host, ...(parts.isCold ? { tier: "cold" } : {}) },
         ...(bootstrap === undefined ? {} : { bootstrap }),
         ...(supports === undefined ? {} : { supports }),
         engine,

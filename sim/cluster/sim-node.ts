@@ -97,6 +97,12 @@ export class SimNode implements Endpoint {
     this.#wallOffsetMicros = this.#random.below(2 * offsetMicros + 1) - offsetMicros;
   }
 
+  get host(): string {
+    const { copy, world } = this.#options;
+    const name = copy?.of ?? this.name;
+    return world.plan.hosts?.[Number(name.slice(1)) - 1] ?? name;
+  }
+
   get disk(): MemoryDisk {
     return this.#disk;
   }
@@ -208,6 +214,7 @@ export class SimNode implements Endpoint {
           }
         : {}),
       supports: this.supports,
+      host: this.host,
       isCold: plan.tiers?.coldNodes.includes(copy?.of ?? this.name) === true,
       engine: this.#corruptible(engine, boot, random.fork("corruption")),
       journalBytes: () => this.#disk.folder.bytes,

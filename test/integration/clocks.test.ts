@@ -1,6 +1,7 @@
 // @module-tag slow
 /** Clocks that are wrong for a moment, beside an archiver, key history and idempotency keys. */
 import { join } from "node:path";
+import { setTimeout } from "node:timers/promises";
 import { beforeAll, expect, it } from "vitest";
 import { Kvorum } from "#client";
 import { busiestLeader } from "../support/client/admin.ts";
@@ -110,6 +111,22 @@ it("R112: writes pass the limit of idempotency records after a leader was 8 hour
     .client.json<{ leader: string }>("/v1/admin/locate?key=counter");
   await writeWithClockAhead(cluster.member(leader), 8 * hourMs);
   await increment(100);
+});
+
+it("R112: requests that wait through a suspend of 8 hours get the time after it", async () => {
+  const wakeMs = Date.now() + 8 * hourMs;
+  for (const member of cluster.members) member.process.signal("SIGSTOP");
+  const time = wakeMs.toString(16).padStart(12, "0");
+  const puts = cluster.members.map(({ client }, i) => {
+    const headers = { "idempotency-key": `${time.slice(0, 8)}-${time.slice(8)}-7000-8000-00000000000${i}` };
+    return client.call("PUT", `/v1/kv/woken${i}?ttl=1h`, { body: "v", headers });
+  });
+  clocks.set(["n1", "n2", "n3"], 8 * hourMs);
+  // A real clock has stepped when its process continues. This one steps in a timer, which must be due.
+  await setTimeout(100);
+  for (const member of cluster.members) member.process.signal("SIGCONT");
+  for (const response of await Promise.all(puts)) expect(revisionOf(response) / 1_000).toBeGreaterThan(wakeMs);
+  await setAll(0);
 });
 
 it("R113: writes and key history work after all clocks were 8 hours ahead, and doctor says so", async () => {

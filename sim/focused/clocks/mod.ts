@@ -16,12 +16,15 @@ import { pickOne } from "../../workload/choices.ts";
 import type { Focus } from "../run.ts";
 import { ClockPhases, drawScript, type Episode, historyMs, type Script } from "./phases.ts";
 
+const unequalHosts = { nodes: 5, hosts: ["a", "b", "c", "a", "a"] };
+
 function plan(seed: number): Plan {
   const random = seededRandom(`clocks/${seed}`);
   const nodes = pickOne(random, [3, 3, 3, 5]);
   const partition = pickOne(random, ["hash", "range"] as const);
   const skew = { wallOffsetMsMax: 50, driftPpmMax: 100 };
-  return { ...calmPlan(seed), ...skew, nodes, partition, shards: 2, statelessRouters: 1 };
+  const machines = random.chance(0.3) ? unequalHosts : { nodes };
+  return { ...calmPlan(seed), ...skew, ...machines, partition, shards: 2, statelessRouters: 1 };
 }
 
 /** Runs with one episode. */
@@ -31,7 +34,10 @@ export function scripted(
 ): Pick<Focus, "plan" | "phases"> {
   const episodes = [{ kind, direction, size: "months" } as const];
   return {
-    plan: (seed) => ({ ...plan(seed), nodes: 3 }),
+    plan: (seed) => ({
+      ...plan(seed),
+      ...(kind === "the largest host steps" ? unequalHosts : { nodes: 3, hosts: [] }),
+    }),
     phases: (run) => new ClockPhases(run, { beginsAhead: false, evicts: false, episodes, ...changes }).play(),
   };
 }
@@ -69,6 +75,14 @@ export const clocks: Focus = {
       runs: scripted("all start, one of them wrong"),
       node: ({ clock }) => {
         if (clock instanceof ClusterClock) shadow(clock, "isCompared", () => true);
+      },
+    },
+    {
+      name: "doubted-time-used",
+      about: "R112: a node stamps entries with its previous time until a poll has confirmed a step",
+      runs: scripted("all wake"),
+      node: ({ clock }) => {
+        if (clock instanceof ClusterClock) clock.isInDoubt = () => false;
       },
     },
     {

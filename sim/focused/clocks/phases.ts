@@ -2,6 +2,7 @@ import { emptyTxn, latin1Of } from "#proto";
 import type { ReadOutcome, TxnOutcome } from "#router/routing";
 import type { Random } from "#runtime";
 import { Violation } from "../../checker/violation.ts";
+import type { SimNode } from "../../cluster/sim-node.ts";
 import { pickOne, pickSome } from "../../workload/choices.ts";
 import { keyOf } from "../../workload/router-calls.ts";
 import type { FocusedRun } from "../run.ts";
@@ -19,6 +20,8 @@ export const faultKinds = [
   "all start, one of them wrong",
   "all step",
   "all start wrong",
+  "all wake",
+  "the largest host steps",
 ] as const;
 
 /** Clocks that are wrong for a moment. */
@@ -89,7 +92,7 @@ export class ClockPhases {
     await run.heal();
   }
 
-  get #processes(): readonly { jumpWall(micros: number): void }[] {
+  get #processes(): readonly Pick<SimNode, "jumpWall" | "pause" | "resume">[] {
     return [...this.#run.cluster.nodes, ...this.#run.cluster.routers];
   }
 
@@ -110,13 +113,16 @@ export class ClockPhases {
     const { cluster } = run;
     const { kind } = episode;
     const micros = this.#drawStep(episode);
+    if (kind === "all wake") return this.#wakeAll(Math.abs(micros));
     const isAll = kind === "all step" || kind === "all start wrong";
     const leader =
       cluster.leaderOf(pickOne(this.#random, cluster.groups)) ?? pickOne(this.#random, cluster.nodes);
-    const others = cluster.nodes.filter((node) => node !== leader);
+    const host = kind === "the largest host steps" ? cluster.nodes[0]?.host : leader.host;
+    const others = cluster.nodes.filter((node) => node.host !== host);
+    const hosts = new Set(cluster.nodes.map((node) => node.host)).size;
     const minority = [
-      leader,
-      ...pickSome(this.#random, others, kind === "a minority steps" ? others.length / 2 - 1 : 0),
+      ...cluster.nodes.filter((node) => node.host === host),
+      ...pickSome(this.#random, others, kind === "a minority steps" ? (hosts - 3) / 2 : 0),
     ];
     const wrong = isAll ? this.#processes : [...minority, ...cluster.routers];
     const restarted =
@@ -125,7 +131,8 @@ export class ClockPhases {
     for (const node of restarted) node.kill({ keep: "all" });
     if (restarted.length > 0) for (const router of cluster.routers) router.kill();
     this.#jump(wrong, micros);
-    if (kind === "all start, one of them wrong") this.#stamps.unheard.add(leader.name);
+    if (kind === "all start, one of them wrong")
+      for (const { name } of minority) this.#stamps.unheard.add(name);
     // Placement marks neither of two clocks that disagree, so the last of three nodes starts late.
     const late = this.#stamps.unheard.size > 0 ? others.at(-1) : undefined;
     for (const process of [...restarted, ...cluster.routers]) if (process !== late) process.start();
@@ -142,6 +149,33 @@ export class ClockPhases {
     await this.#evict();
     await this.#correctAll(micros);
     await this.#evict();
+  }
+
+  /**
+   * Suspends all processes, as on a laptop: the monotonic clocks miss most of the pause. The writes that wait
+   * in their sockets must get the time after it (R112).
+   */
+  async #wakeAll(micros: number): Promise<void> {
+    const run = this.#run;
+    const { endpoints } = run.cluster;
+    const wakeMs = Math.floor((run.world.clock.wallMicros() + micros) / 1_000);
+    this.#stamps.allowed = [0, micros];
+    for (const process of this.#processes) process.pause();
+    const writes = endpoints.flatMap((endpoint) =>
+      counters.map((key) => this.#writers.writeAt(wakeMs, endpoint, key, this.#random)),
+    );
+    await run.advance(20 + this.#random.below(100));
+    this.#jump(this.#processes, micros);
+    for (const process of pickSome(this.#random, this.#processes, this.#processes.length)) {
+      process.resume();
+      await run.advance(this.#random.below(20));
+    }
+    for (const outcome of await run.complete("the waiting writes end", 10_000, () => Promise.all(writes))) {
+      const isJudgedEarly = outcome?.kind === "failed" && outcome.code === "bad_parameter";
+      if (isJudgedEarly) throw new Violation("no time in doubt is used", `${outcome.detail} (R112)`);
+      if (outcome?.kind === "applied") run.count("writes that waited through a suspend");
+    }
+    await this.#correctAll(micros);
   }
 
   /** Corrects the clocks one after another. */

@@ -3,6 +3,7 @@ import { emptyTxn } from "#proto";
 import type { TxnIntent, TxnOutcome } from "#router/routing";
 import type { Random } from "#runtime";
 import { Violation } from "../../checker/violation.ts";
+import type { Endpoint } from "../../cluster/endpoint.ts";
 import { pickOne } from "../../workload/choices.ts";
 import { keyOf } from "../../workload/router-calls.ts";
 import type { FocusedRun } from "../run.ts";
@@ -45,9 +46,15 @@ export class Writers {
     return this.#send(random, write);
   }
 
-  /** A key with the time of a process, as a client takes it from the `Date` header. */
-  uuid(random: Random): string {
-    const time = this.#serverMs(random).toString(16).padStart(12, "0");
+  /** Writes under a UUIDv7 with the given time. A shard that stamps it a minute earlier rejects it. */
+  writeAt(timeMs: number, endpoint: Endpoint, key: string, random: Random): Promise<TxnOutcome | undefined> {
+    const intent = { id: this.uuid(random, timeMs) };
+    return this.#send(random, { identity: "UUIDv7", intent, key, isApplied: false }, endpoint);
+  }
+
+  /** By default, a key with the time of a process, as a client takes it from the `Date` header. */
+  uuid(random: Random, timeMs: number = this.#serverMs(random)): string {
+    const time = timeMs.toString(16).padStart(12, "0");
     return `${time.slice(0, 8)}-${time.slice(8)}-7000-8000-${random.hex(6)}`;
   }
 
@@ -67,13 +74,13 @@ export class Writers {
     return { client: { session: random.hex(8), sequence: 1, lowestUnanswered: 1, startedMs } };
   }
 
-  async #send(random: Random, write: Write): Promise<TxnOutcome | undefined> {
+  async #send(random: Random, write: Write, to?: Endpoint): Promise<TxnOutcome | undefined> {
     const run = this.#run;
     const txn = { ...emptyTxn, then: [{ kind: "increment", key: keyOf(write.key), by: 1 } as const] };
     const intent = { keyspace: "default", txn, timeoutMs, ...write.intent };
     const what = `increment ${write.key} under ${JSON.stringify(write.intent)}`;
     const wasApplied = write.isApplied;
-    const endpoint = run.pick(random, run.cluster.endpoints);
+    const endpoint = to ?? run.pick(random, run.cluster.endpoints);
     const outcome = await run.send<TxnOutcome>(endpoint, what, timeoutMs, ({ router }, done) =>
       router.execute(intent, done),
     );

@@ -3,6 +3,7 @@ import { type ClosureRoutes, closureFailure } from "../../core/admission/standby
 import { inFlightFullText } from "../../core/calls/in-flight.ts";
 import type { Failure } from "../../core/outcome.ts";
 import { Reservoir } from "../../core/traffic/reservoir.ts";
+import type { ClockWait } from "./clock-wait.ts";
 import type { Limiter } from "./limiter.ts";
 import { isSmallRenewal, overShare, type ScanChunk, Share, type SharedRequest } from "./share.ts";
 import type { Sharing } from "./sharing.ts";
@@ -70,12 +71,20 @@ export class Account {
   readonly #sharing: Sharing | undefined;
   readonly #share: Share | undefined;
   readonly #routes: ClosureRoutes | undefined;
+  readonly #clockWait: ClockWait | undefined;
 
   /**
    * @param sharing - without it, no request is held for the sake of another principal
    * @param routes - without them, the cluster counts as open
    */
-  constructor(name: string, sharing?: Sharing, random: Random = seededRandom(name), routes?: ClosureRoutes) {
+  constructor(
+    name: string,
+    sharing?: Sharing,
+    random: Random = seededRandom(name),
+    routes?: ClosureRoutes,
+    clockWait?: ClockWait,
+  ) {
+    this.#clockWait = clockWait;
     this.#routes = routes;
     this.clients = new Reservoir(addressSamplesMax, random);
     this.name = name;
@@ -90,6 +99,7 @@ export class Account {
    * @param nowMs - the monotonic clock, which the caller has just read
    */
   admit(request: AccountedRequest, bytes: number, nowMs: number): void {
+    if (this.#clockWait?.isHolding === true) return this.#holdForClock(this.#clockWait, request, bytes);
     if (request.address !== undefined && this.clients.wants()) this.clients.keep(request.address);
     const closure = this.#routes && closureFailure(this.#routes, request.isRebuild === true);
     if (closure !== undefined) return request.reject(closure);
@@ -109,6 +119,11 @@ export class Account {
       this.#shed(request, overShare("router_in_flight", detail));
     } else if (sharing.isEnabled) share.submit(request, bytes);
     else this.#start(request, bytes);
+  }
+
+  /** A separate method, so that `admit` allocates no closure. */
+  #holdForClock(wait: ClockWait, request: AccountedRequest, bytes: number): void {
+    wait.hold(request, bytes, (nowMs) => this.admit(request, bytes, nowMs));
   }
 
   #mayUseReserve({ isLimited }: Share, request: SharedRequest, bytes: number): boolean {

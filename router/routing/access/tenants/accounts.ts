@@ -1,6 +1,7 @@
 import type { Random } from "#runtime";
 import type { ClosureRoutes } from "../../core/admission/standby-gate.ts";
 import { Account, type Principal } from "./account.ts";
+import { ClockWait } from "./clock-wait.ts";
 import type { Sharing } from "./sharing.ts";
 
 /** Token names come and go, so idle accounts are dropped when there are this many. */
@@ -14,12 +15,14 @@ export class Accounts {
   readonly sharing: Sharing | undefined;
   readonly #random: Random | undefined;
   readonly #routes: ClosureRoutes | undefined;
+  readonly #clockWait: ClockWait | undefined;
 
   /** @param random - samples the addresses of clients; by default, seeded by each principal's name */
   constructor(sharing?: Sharing, random?: Random, routes?: ClosureRoutes) {
     this.#routes = routes;
     this.#random = random;
     this.sharing = sharing;
+    this.#clockWait = sharing && new ClockWait(sharing.clock);
   }
 
   of({ name }: Principal): Account {
@@ -27,7 +30,7 @@ export class Accounts {
     let account = this.#byName.get(name);
     if (account === undefined) {
       if (this.#byName.size >= accountsMax) this.#dropIdle();
-      account = new Account(name, this.sharing, this.#random, this.#routes);
+      account = new Account(name, this.sharing, this.#random, this.#routes, this.#clockWait);
       this.#byName.set(name, account);
     }
     this.#last = account;
