@@ -7,6 +7,7 @@ import type {
   GroupId,
   HistoryReport,
   HistoryShape,
+  IdempotencyReport,
   KeyspaceDescriptor,
   MergeStep,
   NodeId,
@@ -104,6 +105,7 @@ export interface Capacity {
   /** The size of the data in memory. */
   readonly cachedBytes?: number;
   readonly shardClocks?: ShardClocks;
+  readonly idempotency?: IdempotencyReport;
 }
 
 /** This node's route cache. */

@@ -115,6 +115,8 @@ export const gates = {
   compactHistory: 10,
   /** A purge also erases its values from open snapshots and from the change log (R120). */
   purgedCopies: 10,
+  /** The idempotency limit `separatesKeys` (R69). */
+  separateKeys: 10,
 } as const;
 
 export type Feature = keyof typeof gates;

@@ -259,10 +259,12 @@ export {
   encodeIdempotencyLimits,
   type Fingerprint,
   fingerprintOf,
+  type IdempotencyKeyKind,
   type IdempotencyLimits,
   idempotencyLimitsTag,
   initialIdempotencyLimits,
   isIdempotencyKey,
+  kindOfId,
   timeOfId,
 } from "./log/idempotency.ts";
 export {
@@ -418,6 +420,7 @@ export {
   type HistoryBucket,
   type HistoryReport,
   type HistoryShape,
+  type IdempotencyReport,
   type LeadReport,
   type LoadReport,
   type NodeInfo,

@@ -361,6 +361,7 @@ export class AssembledNode {
       fsyncP99Ms: this.engine.syncP99Ms,
       ailment: this.host.ailment,
       shardClocks: this.shards.clocks,
+      idempotency: this.shards.idempotencyReport,
       cachedBytes: Math.round(row.usedBytes + (block?.usedBytes ?? 0)),
     };
   }

@@ -118,6 +118,7 @@ export function nodeValues(node: AssembledNode, memoryBytes: number): MetricValu
     kvorum_transactions_settled_total: lockStats.settled,
     kvorum_transaction_parts: lockStats.parts,
     kvorum_transaction_commit_records: lockStats.commitRecords,
+    kvorum_idempotency_shortened_shards: shards.idempotencyReport.shortened,
     kvorum_idempotency_window_seconds: shards.idempotencyWindowMs / 1000,
     kvorum_shard_clock_ahead_seconds: shards.clocks.aheadMs / 1000,
     kvorum_history_bytes: historyStats.bytes,

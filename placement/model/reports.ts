@@ -2,6 +2,7 @@ import type {
   BootId,
   DiskCondition,
   GroupId,
+  IdempotencyReport,
   NodeId,
   NodeInfo,
   NodeReport,
@@ -34,6 +35,7 @@ export interface ReportedNode {
   readonly ailment?: DiskCondition | undefined;
   readonly cachedBytes?: number | undefined;
   readonly shardClocks?: ShardClocks | undefined;
+  readonly idempotency?: IdempotencyReport | undefined;
   readonly isStopping?: true | undefined;
   /** Why its store is damaged, although it still runs its replicas (R117). */
   readonly damage?: { readonly reason: string; readonly sinceMs: number } | undefined;
@@ -153,6 +155,7 @@ export class ReportStore {
       ailment: report.ailment,
       cachedBytes: report.cachedBytes,
       shardClocks: report.shardClocks,
+      idempotency: report.idempotency,
       isStopping: report.isStopping,
       damage: isSameDamage ? previous?.damage : newDamage,
       routes: report.routes,

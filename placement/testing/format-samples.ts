@@ -61,6 +61,7 @@ export const nodeReports: readonly NodeReport[] = [
     ...report,
     garbageBytes: 5,
     diskId: "d",
+    idempotency: { checked: 3, shortened: 2, windowMs: 1 },
     replicas: [
       {
         ...replica,

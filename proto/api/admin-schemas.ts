@@ -94,6 +94,7 @@ export const adminSchemas = {
       tokens_version: { description: "Rises with each change of the stored tokens", type: "integer" },
       scrub: { $ref: "#/components/schemas/ScrubSummary" },
       shard_clocks: { $ref: "#/components/schemas/ShardClocks" },
+      idempotency: { $ref: "#/components/schemas/IdempotencyRetention" },
       archives: {
         description: "Absent below cluster version 7",
         type: "array",
@@ -113,6 +114,19 @@ export const adminSchemas = {
       checked: { description: "The shards whose leader has reported its comparison", type: "integer" },
       ahead: { description: "Those whose clock is more than a minute ahead", type: "integer" },
       ahead_ms: { description: "The largest lead of those", type: "integer" },
+    },
+  },
+  IdempotencyRetention: {
+    description: "How long the shards retain the results under the idempotency keys that callers choose",
+    type: "object",
+    required: ["checked", "shortened", "window_ms"],
+    properties: {
+      checked: { description: "The shards whose leader has reported it", type: "integer" },
+      shortened: {
+        description: "Those that have dropped results before `idempotency_keep_ms` had passed",
+        type: "integer",
+      },
+      window_ms: { description: "The shortest retention", type: "integer" },
     },
   },
   Survival: {

@@ -40,6 +40,18 @@ export function timeOfId(id: Uint8Array): number | undefined {
   return parts === null ? undefined : Number.parseInt(`${parts[1]}${parts[2]}`, 16);
 }
 
+/**
+ * `generated`: the client has made the key, and needs its record only during one call. `timed`: any other
+ * UUIDv7. `plain`: a key without a time.
+ */
+export type IdempotencyKeyKind = "generated" | "timed" | "plain";
+
+/** Part of the log's meaning (R11). A client marks its keys with `7c0d-8`; those of a session have `700`. */
+export function kindOfId(id: Uint8Array): IdempotencyKeyKind {
+  if (timeOfId(id) === undefined) return "plain";
+  return /^.{14}(?:7c0d-8|700.-8.{16} )/.test(latin1Of(id)) ? "generated" : "timed";
+}
+
 /** Identifies a request, to detect a different one under the same idempotency key. */
 export interface Fingerprint {
   readonly length: number;
@@ -65,6 +77,8 @@ export interface IdempotencyLimits {
    * undone.
    */
   readonly separatesResults?: boolean;
+  /** Each kind of key has `keepPerShard` records (R69). It needs `separatesResults`, and is never undone. */
+  readonly separatesKeys?: boolean;
 }
 
 /**
@@ -74,8 +88,9 @@ export interface IdempotencyLimits {
 export const initialIdempotencyLimits: IdempotencyLimits = { keepMs: 86_400_000, keepPerShard: 100_000 };
 
 export function encodeIdempotencyLimits(limits: IdempotencyLimits): Uint8Array {
-  const { keepMs, keepPerShard, separatesResults } = limits;
-  return encode([idempotencyLimitsTag, keepMs, keepPerShard, ...(separatesResults === true ? [true] : [])]);
+  const { keepMs, keepPerShard, separatesResults, separatesKeys } = limits;
+  const flags = separatesKeys === true ? [true, true] : separatesResults === true ? [true] : [];
+  return encode([idempotencyLimitsTag, keepMs, keepPerShard, ...flags]);
 }
 
 /** @throws ProtocolError */
@@ -83,5 +98,7 @@ export function decodeIdempotencyLimits(bytes: Uint8Array): IdempotencyLimits {
   const f = FieldReader.of(bytes, "idempotency limits");
   f.choice([idempotencyLimitsTag]);
   const limits = { keepMs: f.integer(1), keepPerShard: f.integer(1) };
-  return f.optional((r) => r.boolean()) === true ? { ...limits, separatesResults: true } : limits;
+  if (f.optional((r) => r.boolean()) !== true) return limits;
+  const separatesKeys = f.optional((r) => r.boolean()) === true;
+  return { ...limits, separatesResults: true, ...(separatesKeys && { separatesKeys }) };
 }

@@ -191,6 +191,15 @@ const records = {
     garbageBytes: "uint?",
     /** Equal for the nodes whose data directories are on one file system. */
     diskId: "string?",
+    idempotency: "IdempotencyReport?",
+  },
+  /** The retention of callers' idempotency keys in the shards that a node leads (R69). */
+  IdempotencyReport: {
+    checked: "uint",
+    /** The shards that retain them for less than `idempotency_keep_ms`. */
+    shortened: "uint",
+    /** The shortest retention of those. */
+    windowMs: "uint",
   },
   /** The clocks of the shards that a node leads, compared with its own (R113). */
   ShardClocks: {
@@ -313,6 +322,7 @@ const schema: Schema = {
 };
 
 export type ShardClocks = TypeOf<Schema, "ShardClocks">;
+export type IdempotencyReport = TypeOf<Schema, "IdempotencyReport">;
 export type PeerReport = TypeOf<Schema, "PeerReport">;
 export type SplitHint = TypeOf<Schema, "SplitHint">;
 export type LeadReport = TypeOf<Schema, "LeadReport">;

@@ -186,8 +186,11 @@ export const logCommands: readonly LogCommand[] = [
     tag: idempotencyLimitsTag,
     name: "idempotency limits",
     since: gates.txns,
-    sinceOf: (bytes) =>
-      decodeIdempotencyLimits(bytes).separatesResults === true ? gates.separateResults : gates.txns,
+    sinceOf: (bytes) => {
+      const { separatesResults, separatesKeys } = decodeIdempotencyLimits(bytes);
+      if (separatesKeys === true) return gates.separateKeys;
+      return separatesResults === true ? gates.separateResults : gates.txns;
+    },
     read: decodeIdempotencyLimits,
     apply: applyIdempotencyLimits,
   },

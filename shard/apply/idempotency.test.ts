@@ -10,6 +10,7 @@ import {
   encodeIdempotencyLimits,
   encodeSplit,
   encodeTxn,
+  idempotencyKeyOf,
   type KvCommand,
   type SplitCommand,
   type TxnOp,
@@ -108,6 +109,48 @@ describe("large results", () => {
     const command = encodeIdempotencyLimits({ keepMs: 1_000, keepPerShard: 1, separatesResults: true });
     expect(Buffer.from(command).toString("hex")).toBe("9447cd03e801c3");
     expect(replica.machine.checkClusterVersion(command, 5)).toContain("needs cluster version 6");
+  });
+});
+
+describe("R69: the kinds of keys", () => {
+  const now = 1_700_000_000 * second;
+  const limits = { keepMs: 86_400_000, keepPerShard: 50, separatesResults: true };
+  const separated = encodeIdempotencyLimits({ ...limits, separatesKeys: true });
+  const kinds = {
+    client: (ms: number) => uuid7(ms).replace("-7000-", "-7c0d-"),
+    session: (ms: number) =>
+      idempotencyKeyOf({ session: "ab".repeat(8), sequence: 1, lowestUnanswered: 1, startedMs: ms }),
+    "0.9.0": (ms: number) => uuid7(ms),
+  };
+
+  it.each([
+    ["client", true],
+    ["session", true],
+    ["0.9.0", false],
+  ] as const)("the generated keys of %s evict only UUIDv7s of their own kind", (kind, keepsTimed) => {
+    const replica = new ReplicaFixture();
+    const own = ["payment-1041", uuid7(now / 1_000, 1)];
+    replica.apply(now, encodeIdempotencyLimits(limits));
+    ask(replica, now + 1, request(own[0]!, increment(k)));
+    replica.apply(now + 2, separated, encodeIdempotencyLimits(limits));
+    ask(replica, now + 5, request(own[1]!, increment(k)));
+    for (let ms = 1; ms <= 1_000; ms++) {
+      ask(replica, now + 1_000 * ms, request(kinds[kind](now / 1_000 + ms), increment(l)));
+      if (ms % 100 === 0) replica.reload();
+    }
+    const later = now + 2 * second;
+    const repeat = (id: string, key = k) => ask(replica, later, request(id, increment(key)));
+    expect(own.map((id) => repeat(id).replayed)).toEqual([true, keepsTimed]);
+    expect(repeat(kinds[kind](now / 1_000 + 1), l)).toEqual(rejected("expired"));
+    expect([countAt(replica, k), countAt(replica, l)]).toEqual([2, 1_000]);
+    expect(recordsIn(replica)).toBeLessThan(200);
+    expect(replica.machine.idempotency.retainedMicros(later) === 1_000 * limits.keepMs).toBe(keepsTimed);
+  });
+
+  it("R11: are separated from cluster version 10", () => {
+    expect(new ReplicaFixture().machine.checkClusterVersion(separated, 9)).toContain(
+      "needs cluster version 10",
+    );
   });
 });
 
@@ -435,7 +478,8 @@ it("each id is applied once across retries, duplicates, reloads and expiry, on e
         else if (now.kind === "reload") other.reload();
         else if (now.kind === "limit") {
           users.limit(now);
-          for (const each of [replica, other]) each.apply(wall, encodeIdempotencyLimits(now));
+          for (const each of [replica, other])
+            each.apply(wall, encodeIdempotencyLimits({ ...now, separatesKeys: now.keepPerShard % 2 === 0 }));
         } else if (now.kind === "ask") {
           const madeMs = now.isTimed
             ? Math.ceil(Math.max(wall, replica.machine.clockMicros) / 1_000) + now.offsetMs

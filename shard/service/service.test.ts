@@ -326,7 +326,7 @@ describe("writes", () => {
     expect(shardLimits()).toEqual(initialIdempotencyLimits);
     write(once("a"));
     write(once("b"));
-    expect(shardLimits()).toEqual({ ...requestLimits, separatesResults: true });
+    expect(shardLimits()).toEqual({ ...requestLimits, separatesResults: true, separatesKeys: true });
     const { txn } = operationTags;
     expect(proposed).toEqual([operationTags.put, idempotencyLimitsTag, txn, txn]);
     clock.advance(9_000);

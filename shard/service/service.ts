@@ -7,6 +7,7 @@ import {
   encodeShortenHistory,
   type GroupId,
   hasFeature,
+  type IdempotencyReport,
   initialIdempotencyLimits,
   type KeyspaceDescriptor,
   kvMethods,
@@ -321,6 +322,10 @@ export class ShardService implements StateMachineFactory {
   /** Expired keys that this node has deleted as leader since it started. */
   get expiredKeys(): number {
     return this.#expiry.expired;
+  }
+
+  get idempotencyReport(): IdempotencyReport {
+    return this.#shards.idempotencyReport();
   }
 
   /** How far back idempotency records are complete, in ms; the minimum over all local shards. */

@@ -13,6 +13,7 @@ import { type Archive, archiveText } from "./archives.ts";
 import { certificateFindings } from "./doctor-certificates.ts";
 import { shardClockFindings } from "./doctor-clocks.ts";
 import { historyFindings } from "./doctor-history.ts";
+import { idempotencyFindings } from "./doctor-idempotency.ts";
 import { scrapeServers } from "./doctor-metrics.ts";
 import {
   emptyNodeFindings,
@@ -96,6 +97,7 @@ async function cluster(context: Context): Promise<ClusterFindings> {
       ...(await historyFindings(admin, found)),
       ...scrubHealth(found),
       ...shardClockFindings(found),
+      ...idempotencyFindings(found),
       ...closure(found),
       ...(found.standby === true ? [await standbyHealth(context)] : []),
       ...(isDevelopment ? [] : missingArchive(found)),

@@ -31,6 +31,7 @@ import { clocksView } from "./clock-views.ts";
 import { conditionsView } from "./condition-views.ts";
 import { keyspaceHistoryView, nodeHistoryView } from "./history-views.ts";
 import { type Holdings, holdingsOf, isListed } from "./holdings.ts";
+import { idempotencyView } from "./idempotency-view.ts";
 import { hasScrubs, scrubSummary, shardScrub } from "./scrub-views.ts";
 import { placementWarning, survivalView } from "./survival.ts";
 import { shardTemperature, shardTierView, tiersView } from "./tier-views.ts";
@@ -78,6 +79,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
     ...(hasFeature(state.cluster?.version, "archives") ? { archives: archiveViews(model) } : {}),
     ...(hasScrubs(model) ? { scrub: scrubSummary(model) } : {}),
     shard_clocks: clocksView(model),
+    idempotency: idempotencyView(model),
     ...(state.standby.on ? { standby: true } : {}),
     ...(state.standby.isClosed === true ? { closed: true } : {}),
     ...(state.standby.rebuildSource === undefined ? {} : { rebuild_source: state.standby.rebuildSource }),

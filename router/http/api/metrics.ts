@@ -474,7 +474,11 @@ export const nodeMetrics = {
   },
   kvorum_idempotency_window_seconds: {
     type: "gauge",
-    help: "How far back idempotency records are complete: the minimum over the shards of this node.",
+    help: "How far back the records of callers' idempotency keys are complete: the minimum over the shards of this node.",
+  },
+  kvorum_idempotency_shortened_shards: {
+    type: "gauge",
+    help: "The shards led by this node in which that is less than idempotency_keep_ms.",
   },
   kvorum_shard_clock_ahead_seconds: {
     type: "gauge",

@@ -15,10 +15,11 @@ import type { Engine, OverlayBatch, Rows } from "#storage";
 import { idempotencyRange } from "../../store/owned-rows.ts";
 import type { RowSource } from "../../store/ranges.ts";
 import { type RowsCopy, type RowWriter, stateParts, stateRow } from "../../store/state-rows.ts";
-import { aheadMsMax, type EntryTime, TimeWatermark } from "../time-watermark.ts";
+import { aheadMsMax, type EntryTime } from "../time-watermark.ts";
+import { KeyWindows } from "./key-windows.ts";
 import { countedBytes, LargeResults } from "./large-results.ts";
 import { decodeRecord, encodeRecord, idOfRow } from "./record-row.ts";
-import { RecordWindow } from "./window.ts";
+import type { RecordWindow } from "./window.ts";
 
 /** A request with an idempotency key, `id`. */
 export interface IdempotentRequest {
@@ -55,18 +56,16 @@ const sliceBytes = 2 ** 20;
  */
 export class IdempotencyRecords {
   readonly #row: Uint8Array;
-  readonly #window: RecordWindow = new RecordWindow();
+  readonly #windows: KeyWindows = new KeyWindows();
   readonly #large: LargeResults = new LargeResults();
   #limits: IdempotencyLimits = initialIdempotencyLimits;
-  /** The latest time in the id of a deleted record. */
-  readonly #lowWatermark = new TimeWatermark();
   /** The time of the entry that is being applied. */
   #time: EntryTime | undefined;
-  /** Rows up to this time are deleted, except those whose ids carry a later time. */
+  /** The sum of the cutoffs whose rows are deleted, except those whose ids carry a later time. */
   #sweptMicros = 0;
   /** The next row to sweep; empty between two passes. */
   #sweepRow: Uint8Array = noBytes;
-  /** The window's cutoff when the current pass started. */
+  /** The sum of the cutoffs when the current pass started. */
   #passCutoffMicros = 0;
   /** The number of rows that the sweep still owes. */
   #dueRows = 0;
@@ -82,16 +81,17 @@ export class IdempotencyRecords {
     return this.#limits;
   }
 
-  /** How far back the records are complete, in µs; undefined if the shard has never had one. */
-  retainedMicros(clockMicros: number): number | undefined {
-    const { cutoffMicros, buckets } = this.#window;
-    if (cutoffMicros === 0 && buckets.length === 0) return undefined;
-    return Math.min(this.#limits.keepMs * 1_000, clockMicros - cutoffMicros);
+  /** How far back the records of callers' own keys are complete at this time, in µs. */
+  retainedMicros(nowMicros: number): number {
+    const cutoffMicros = Math.max(...this.#windows.chosen.map(({ window }) => window.cutoffMicros));
+    return Math.min(this.#limits.keepMs * 1_000, nowMicros - cutoffMicros);
   }
 
   beginEntry(time: EntryTime | undefined, isFrozen: boolean): void {
     this.#time = time;
-    if (time !== undefined && !isFrozen && this.#lowWatermark.follow(time.wallMicros)) this.#isDirty = true;
+    if (time === undefined || isFrozen) return;
+    for (const { lowWatermark } of this.#windows.all)
+      if (lowWatermark.follow(time.wallMicros)) this.#isDirty = true;
   }
 
   /** Returns undefined if the request is new and may be applied. */
@@ -102,7 +102,9 @@ export class IdempotencyRecords {
   ): KnownKey | undefined {
     const value = tx.get("meta", row);
     const record = value && decodeRecord(value);
-    if (record !== undefined && record.atMicros > this.#expiredMicros(now.clockMicros)) {
+    const { window, lowWatermark } = this.#windows.of(id);
+    const expiredMicros = Math.max(window.cutoffMicros, this.#agedMicros(now.clockMicros));
+    if (record !== undefined && record.atMicros > expiredMicros) {
       const isSame =
         record.fingerprint.length === fingerprint.length &&
         record.fingerprint.checksum === fingerprint.checksum;
@@ -115,13 +117,12 @@ export class IdempotencyRecords {
     const time = this.#time;
     if (createdMs * 1_000 > (time?.wallMicros ?? now.clockMicros) + aheadMsMax * 1_000) {
       // `ahead` tells the caller that no attempt was applied.
-      const mayBeRetry =
-        time !== undefined && (record !== undefined || this.#lowWatermark.mayCover(createdMs));
+      const mayBeRetry = time !== undefined && (record !== undefined || lowWatermark.mayCover(createdMs));
       return { kind: "rejected", reason: mayBeRetry ? "expired" : "ahead" };
     }
     // Use the wall clock: the shard's clock may have jumped ahead of all clients, and never goes back (R25).
     const nowMs = (time?.steadyMicros ?? now.wallMicros) / 1_000;
-    const lowWatermarkMs = Math.max(this.#lowWatermark.ms, nowMs - this.#limits.keepMs);
+    const lowWatermarkMs = Math.max(lowWatermark.ms, nowMs - this.#limits.keepMs);
     return record !== undefined || createdMs <= lowWatermarkMs
       ? { kind: "rejected", reason: "expired" }
       : undefined;
@@ -129,14 +130,14 @@ export class IdempotencyRecords {
 
   record(
     tx: RowWriter,
-    { row, fingerprint }: IdempotentRequest,
+    { row, id, fingerprint }: IdempotentRequest,
     response: Uint8Array,
     clockMicros: number,
   ): void {
     tx.put("meta", row, encodeRecord({ atMicros: clockMicros, fingerprint, response }));
     const units = Math.floor(response.length / countedBytes);
     const apart = this.#limits.separatesResults === true ? units : 0;
-    this.#window.add(clockMicros, 1 + units - apart);
+    this.#windows.of(id).window.add(clockMicros, 1 + units - apart);
     if (apart > 0) this.#large.window.add(clockMicros, apart);
     const dueRows = rowsPerRecord * (1 + apart);
     this.#dueRows += dueRows;
@@ -145,13 +146,23 @@ export class IdempotencyRecords {
   }
 
   setLimits(limits: IdempotencyLimits, clockMicros: number): void {
-    this.#limits = this.#limits.separatesResults === true ? { ...limits, separatesResults: true } : limits;
+    if (limits.separatesKeys === true) this.#windows.separate();
+    this.#keepSeparations(limits, this.#limits);
     this.#shrink(clockMicros);
+  }
+
+  /** Sets the limits. A separation is never undone. */
+  #keepSeparations(limits: IdempotencyLimits, other: IdempotencyLimits): void {
+    this.#limits = {
+      ...limits,
+      ...(other.separatesResults === true && { separatesResults: true }),
+      ...(this.#windows.isSeparated && { separatesKeys: true }),
+    };
   }
 
   /** Called about once a minute of the shard's clock, so that records expire even if no new ones arrive. */
   age(clockMicros: number): void {
-    if (this.#window.buckets.length === 0 && !this.#hasExpiredRows) return;
+    if (!this.#hasRecords && !this.#hasExpiredRows) return;
     this.#dueRows += rowsPerMinute;
     this.#shrink(clockMicros);
   }
@@ -167,7 +178,7 @@ export class IdempotencyRecords {
     const limit = Math.min(this.#dueRows, sliceRowsMax);
     this.#dueRows -= limit;
     if (this.#sweepRow.length === 0) {
-      this.#passCutoffMicros = this.#window.cutoffMicros;
+      this.#passCutoffMicros = this.#windows.cutoffSumMicros;
       this.#large.startPass();
     }
     this.#sweepSlice(tx, shard, limit);
@@ -186,11 +197,10 @@ export class IdempotencyRecords {
       this.#dueRows + entry.records * this.#recentRowsPerRecord + (entry.ages ? rowsPerMinute : 0);
     if (dueRows < sliceRowsMin) return;
     const { keepMs, keepPerShard } = this.#limits;
-    if (
-      this.#hasExpiredRows ||
-      this.#window.mayShrink(entry.micros - keepMs * 1_000, keepPerShard - entry.records)
-    )
-      this.#readSlice(rows, shard, Math.min(dueRows, sliceRowsMax));
+    const mayShrink = this.#windows.all.some(({ window }) =>
+      window.mayShrink(entry.micros - keepMs * 1_000, keepPerShard - entry.records),
+    );
+    if (this.#hasExpiredRows || mayShrink) this.#readSlice(rows, shard, Math.min(dueRows, sliceRowsMax));
   }
 
   #readSlice(rows: RowSource, shard: ShardDescriptor, limit: number): Rows {
@@ -199,8 +209,12 @@ export class IdempotencyRecords {
     return rows.scan({ ...range, start }, { limit, maxBytes: sliceBytes });
   }
 
+  get #hasRecords(): boolean {
+    return this.#windows.all.some(({ window }) => window.buckets.length > 0);
+  }
+
   get #hasExpiredRows(): boolean {
-    return this.#window.cutoffMicros > this.#sweptMicros || this.#large.needsPass;
+    return this.#windows.cutoffSumMicros > this.#sweptMicros || this.#large.needsPass;
   }
 
   #sweepSlice(tx: OverlayBatch, shard: ShardDescriptor, limit: number): void {
@@ -216,12 +230,13 @@ export class IdempotencyRecords {
 
   /** Keeps an id from the future longer, so that the low watermark never overtakes the clients' clocks. */
   #deleteIfExpired(tx: RowWriter, row: Uint8Array, value: Uint8Array): void {
-    const { cutoffMicros } = this.#window;
-    const createdMs = timeOfId(idOfRow(row)) ?? 0;
+    const id = idOfRow(row);
+    const { window, lowWatermark } = this.#windows.of(id);
+    const createdMs = timeOfId(id) ?? 0;
     const record = decodeRecord(value);
-    if (record.atMicros <= cutoffMicros && createdMs * 1_000 <= this.#deletableMicros) {
+    if (record.atMicros <= window.cutoffMicros && createdMs * 1_000 <= this.#deletableMicros(window)) {
       tx.delete("meta", row);
-      this.#lowWatermark.raise(createdMs);
+      lowWatermark.raise(createdMs);
     } else if (record.response.length > 0 && this.#large.hasExpired(record))
       tx.put("meta", row, encodeRecord({ ...record, response: noBytes }));
   }
@@ -230,15 +245,10 @@ export class IdempotencyRecords {
    * The latest time in an id whose record may be deleted. A cutoff that is ahead of the steady time says
    * nothing about the clients' clocks, so the limit then stays well behind that time (R113).
    */
-  get #deletableMicros(): number {
-    const { cutoffMicros } = this.#window;
+  #deletableMicros({ cutoffMicros }: RecordWindow): number {
     const time = this.#time;
     if (time === undefined || cutoffMicros <= time.steadyMicros) return cutoffMicros;
     return time.steadyMicros - aheadMsMax * 1_000;
-  }
-
-  #expiredMicros(clockMicros: number): number {
-    return Math.max(this.#window.cutoffMicros, this.#agedMicros(clockMicros));
   }
 
   /** Records up to this time are too old, by the shard's clock and by the steady time (R113). */
@@ -248,17 +258,19 @@ export class IdempotencyRecords {
 
   #shrink(clockMicros: number): void {
     const { keepPerShard } = this.#limits;
-    this.#window.shrink(this.#agedMicros(clockMicros), keepPerShard);
-    this.#large.window.shrink(this.#window.cutoffMicros, keepPerShard);
+    const agedMicros = this.#agedMicros(clockMicros);
+    const windows = this.#windows;
+    for (const { window } of windows.all) window.shrink(agedMicros, keepPerShard);
+    const endMicros = windows.isSeparated ? agedMicros : windows.first.window.cutoffMicros;
+    this.#large.window.shrink(endMicros, keepPerShard);
     this.#isDirty = true;
   }
 
   /** Merges another shard's state; its rows are in place. What has expired in either has in both. */
   absorb(other: IdempotencyRecords): void {
-    this.#window.absorb(other.#window);
+    this.#windows.absorb(other.#windows, this.#time);
     this.#large.absorb(other.#large);
-    if (other.#limits.separatesResults === true) this.#limits = { ...this.#limits, separatesResults: true };
-    this.#lowWatermark.absorb(other.#lowWatermark, this.#time);
+    this.#keepSeparations(this.#limits, other.#limits);
     this.#sweptMicros = Math.min(this.#sweptMicros, other.#sweptMicros);
     this.#sweepRow = noBytes;
     this.#isDirty = true;
@@ -273,30 +285,30 @@ export class IdempotencyRecords {
 
   /** Copies the state for a split's child. The child counts all the parent's records until they expire. */
   copy(): RowsCopy {
-    const { buckets, cutoffMicros } = this.#window;
-    if (buckets.length === 0 && cutoffMicros === 0) return () => {};
+    if (!this.#hasRecords && this.#windows.cutoffSumMicros === 0) return () => {};
     const value = this.#encode(noBytes);
     return (group, tx) => tx.put("meta", stateRow(group, stateParts.idempotency), value);
   }
 
   #encode(sweepRow: Uint8Array): Uint8Array {
     const { keepMs, keepPerShard, separatesResults } = this.#limits;
-    const { cutoffMicros, buckets } = this.#window;
+    const { window, lowWatermark } = this.#windows.first;
     const large = separatesResults === true ? this.#large.fields() : undefined;
-    const suspension = this.#lowWatermark.suspension();
-    const optional = suspension === undefined ? [...(large ? [large] : [])] : [large ?? null, suspension];
+    const optional = [large, lowWatermark.suspension(), this.#windows.fields()];
+    // All builds must write the same row (R38), so it ends with the last field that is set.
+    while (optional.length > 0 && optional.at(-1) === undefined) optional.pop();
     return encode([
       format,
       keepMs,
       keepPerShard,
-      this.#lowWatermark.ms,
+      lowWatermark.ms,
       this.#sweptMicros,
       sweepRow,
       this.#passCutoffMicros,
       this.#dueRows,
-      cutoffMicros,
-      buckets,
-      ...optional,
+      window.cutoffMicros,
+      window.buckets,
+      ...optional.map((field) => field ?? null),
     ]);
   }
 
@@ -313,14 +325,14 @@ export class IdempotencyRecords {
     this.#passCutoffMicros = f?.integer() ?? 0;
     this.#dueRows = f?.integer() ?? 0;
     const cutoffMicros = f?.integer() ?? 0;
-    this.#window.load(
-      f?.list((n) => new FieldReader([n], "idempotency state").integer()) ?? [],
-      cutoffMicros,
-    );
+    const { window, lowWatermark } = this.#windows.first;
+    window.load(f?.list((n) => new FieldReader([n], "idempotency state").integer()) ?? [], cutoffMicros);
     const large = f?.optional((r) => new FieldReader(r.any(), "large results"));
     if (large !== undefined) this.#limits = { ...this.#limits, separatesResults: true };
     this.#large.load(large);
-    this.#lowWatermark.load(lowWatermarkMs, f);
+    lowWatermark.load(lowWatermarkMs, f);
+    this.#windows.load(f?.optional((r) => r.any()));
+    this.#keepSeparations(this.#limits, this.#limits);
     this.#isDirty = false;
   }
 }

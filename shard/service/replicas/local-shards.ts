@@ -1,6 +1,7 @@
 import {
   type GroupId,
   type HistoryShape,
+  type IdempotencyReport,
   inRange,
   type LeaseId,
   type ReplicaId,
@@ -230,11 +231,27 @@ export class LocalShards implements StateMachineFactory {
   /** The shortest idempotency window of any local shard, at most `keepMs`. */
   idempotencyWindowMs(keepMs: number): number {
     let leastMs = keepMs;
-    for (const { machine } of this.#shards.values()) {
-      const retainedMicros = machine.idempotency.retainedMicros(machine.clockMicros);
-      if (retainedMicros !== undefined) leastMs = Math.min(leastMs, retainedMicros / 1_000);
-    }
+    for (const { machine } of this.#shards.values()) leastMs = Math.min(leastMs, this.#retainedMs(machine));
     return leastMs;
+  }
+
+  /** Finds the shards led here in which the count limit has dropped records of callers' keys early. */
+  idempotencyReport(): IdempotencyReport {
+    const report = { checked: this.#led.size, shortened: 0, windowMs: 0 };
+    for (const group of this.#led) {
+      const machine = this.find(group)?.machine;
+      if (machine === undefined) continue;
+      const windowMs = Math.floor(this.#retainedMs(machine));
+      if (windowMs >= machine.idempotency.limits.keepMs) continue;
+      report.windowMs = report.shortened === 0 ? windowMs : Math.min(report.windowMs, windowMs);
+      report.shortened += 1;
+    }
+    return report;
+  }
+
+  /** The clock of an idle shard stands still. */
+  #retainedMs({ idempotency, clockMicros }: ShardStateMachine): number {
+    return idempotency.retainedMicros(Math.max(clockMicros, this.#clock.wallMicros())) / 1_000;
   }
 
   /** Compares the clocks of the shards led here with this node's. */

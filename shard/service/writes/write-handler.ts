@@ -223,10 +223,15 @@ export class WriteHandler {
   /** Replicas must retain the same records, so changed limits go through the log, ahead of the write. */
   #proposeLimits({ group, idempotency: { limits } }: ShardStateMachine): void {
     const { keepMs, keepPerShard } = this.#gate.settings().requestLimits ?? limits;
-    const separatesResults = hasFeature(this.#gate.clusterVersion(), "separateResults");
+    const version = this.#gate.clusterVersion();
+    const separatesResults = hasFeature(version, "separateResults");
+    const separatesKeys = hasFeature(version, "separateKeys");
     const isSame = keepMs === limits.keepMs && keepPerShard === limits.keepPerShard;
-    if (isSame && (limits.separatesResults === true || !separatesResults)) return;
-    this.#host.propose(group, encodeIdempotencyLimits({ keepMs, keepPerShard, separatesResults }), () => {});
+    const isBehind =
+      (separatesResults && !limits.separatesResults) || (separatesKeys && !limits.separatesKeys);
+    if (isSame && !isBehind) return;
+    const command = encodeIdempotencyLimits({ keepMs, keepPerShard, separatesResults, separatesKeys });
+    this.#host.propose(group, command, () => {});
   }
 
   #reject(
