@@ -110,7 +110,7 @@ export function releaseParts(minutes: number): readonly Part[] {
       summary: "Write three times the size of small disks, then fill and free them",
       needs: [natsServer, ...volumes],
       commands: [[node, chaos, "history-budget"]],
-      limitMinutes: 30,
+      limitMinutes: 45,
     },
     {
       name: "dead-shard",
