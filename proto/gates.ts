@@ -117,6 +117,8 @@ export const gates = {
   purgedCopies: 10,
   /** The idempotency limit `separatesKeys` (R69). */
   separateKeys: 10,
+  /** Leaders propose entries whose increments keep a JSON content type. */
+  jsonCounters: 10,
 } as const;
 
 export type Feature = keyof typeof gates;

@@ -9,20 +9,26 @@ export interface ShardEntry {
   readonly commands: readonly Uint8Array[];
   /** Apply limits the stored values that the commands load (R115). Needs `gates.boundedEntries`. */
   readonly isBounded?: boolean;
+  /** An increment keeps a JSON content type. Only a bounded entry has it. Needs `gates.jsonCounters`. */
+  readonly keepsJson?: boolean;
 }
 
 /** `u8 format | u64 timestamp`, then for each command `u32 length | bytes`; little-endian. */
 const format = 2;
 /** A bounded entry has `u32 steppedS` after the timestamp. */
 const boundedFormat = 3;
+/** The same layout, with `keepsJson`. */
+const jsonCountersFormat = 4;
 const headerBytes = 9;
 const boundedHeaderBytes = 13;
 const lengthBytes = 4;
 
 const writer = new ByteWriter();
 
-export function encodeEntry({ stampMicros, commands, isBounded, steppedS = 0 }: ShardEntry): Uint8Array {
-  writer.u8(isBounded === true ? boundedFormat : format);
+export function encodeEntry(entry: ShardEntry): Uint8Array {
+  const { stampMicros, commands, isBounded, keepsJson, steppedS = 0 } = entry;
+  if (isBounded !== true) writer.u8(format);
+  else writer.u8(keepsJson === true ? jsonCountersFormat : boundedFormat);
   // Even a broken clock's timestamp must decode on every replica; apply then rejects the commands.
   writer.u64(Math.min(Math.max(0, Math.floor(stampMicros)), Number.MAX_SAFE_INTEGER));
   if (isBounded === true) writer.u32(Math.min(steppedS, 2 ** 32 - 1));
@@ -40,7 +46,8 @@ export function encodeEntry({ stampMicros, commands, isBounded, steppedS = 0 }: 
 export function decodeEntry(data: Uint8Array): ShardEntry {
   if (data[0] === legacyFormat) return decodeLegacyEntry(data);
   const stampMicros = readU64(data, 1);
-  const isBounded = data[0] === boundedFormat;
+  const keepsJson = data[0] === jsonCountersFormat;
+  const isBounded = keepsJson || data[0] === boundedFormat;
   const commandsAt = isBounded ? boundedHeaderBytes : headerBytes;
   if ((data[0] !== format && !isBounded) || data.length < commandsAt || !Number.isSafeInteger(stampMicros))
     throw new ProtocolError("shard entry: unknown format");
@@ -52,5 +59,11 @@ export function decodeEntry(data: Uint8Array): ShardEntry {
     commands.push(data.subarray(start, at));
   }
   if (!isBounded) return { stampMicros, commands, isBounded };
-  return { stampMicros, commands, isBounded, steppedS: readU32(data, headerBytes) };
+  return {
+    stampMicros,
+    commands,
+    isBounded,
+    steppedS: readU32(data, headerBytes),
+    ...(keepsJson && { keepsJson }),
+  };
 }

@@ -76,6 +76,8 @@ export class ShardState {
   readonly versions: VersionTable;
   /** Of the entry that is being applied, or else of the last one. It is never stored. */
   readonly budget: EntryBudget = new EntryBudget();
+  /** Of the entry that is being applied: an increment keeps a JSON content type. */
+  keepsJson = false;
   readonly #engine: Engine;
   readonly #locate: Locate;
   readonly #clockRow: Uint8Array;

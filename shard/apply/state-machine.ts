@@ -40,6 +40,7 @@ interface DecodedEntry {
   readonly data: Uint8Array;
   readonly stampMicros: number;
   readonly isBounded: boolean;
+  readonly keepsJson: boolean;
   readonly time: EntryTime | undefined;
   readonly commands: readonly DecodedCommand[];
 }
@@ -125,16 +126,18 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   }
 
   encodeEntry(commands: readonly Uint8Array[]): Uint8Array {
-    const isBounded = hasFeature(this.#clusterVersion(), "boundedEntries");
+    const version = this.#clusterVersion();
+    const isBounded = hasFeature(version, "boundedEntries");
+    const keepsJson = hasFeature(version, "jsonCounters");
     const stampMicros = this.#clock.wallMicros();
-    return encodeEntry({ stampMicros, commands, isBounded, steppedS: this.#steppedS?.() });
+    return encodeEntry({ stampMicros, commands, isBounded, keepsJson, steppedS: this.#steppedS?.() });
   }
 
   /** @throws InvariantError if the entry does not decode; skipping it would make replicas diverge (R11) */
   apply(entry: Entry, tx: OverlayBatch, takeOver?: TakeOver): readonly CommandResult[] {
     this.#appliedBytes += entry.data.length;
     try {
-      const { stampMicros, time, commands, isBounded } =
+      const { stampMicros, time, commands, isBounded, keepsJson } =
         this.#takeUnapplied(entry.data) ?? this.#decodeEntry(entry.data);
       if (stampMicros > timeMicrosMax) return commands.map(() => this.#rejectForClock());
       this.beginEntry(time);
@@ -149,6 +152,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
         childInits: this.#childInits,
       };
       this.budget.begin(isBounded);
+      this.keepsJson = keepsJson;
       const results = commands.map(({ command, content }) => {
         this.nextTimestamp(stampMicros);
         return command.apply(this, content, at);
@@ -234,11 +238,11 @@ export class ShardStateMachine extends ShardState implements StateMachine {
 
   /** @throws ProtocolError */
   #decodeEntry(data: Uint8Array): DecodedEntry {
-    const { stampMicros, steppedS, commands, isBounded = false } = decodeEntry(data);
+    const { stampMicros, steppedS, commands, isBounded = false, keepsJson = false } = decodeEntry(data);
     const steadyMicros = stampMicros - (steppedS ?? 0) * 1_000_000;
     const time = steppedS === undefined ? undefined : { wallMicros: stampMicros, steadyMicros };
     const decoded = commands.map((bytes) => this.#decodeCommand(bytes));
-    return { data, stampMicros, time, isBounded, commands: decoded };
+    return { data, stampMicros, time, isBounded, keepsJson, commands: decoded };
   }
 
   #decodeCommand(bytes: Uint8Array): DecodedCommand {

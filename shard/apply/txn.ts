@@ -289,9 +289,11 @@ export class TxnEvaluator {
     if (!Number.isSafeInteger(value)) return "out_of_range";
     const revision = this.#writes.nextRevision();
     const expiry = expiryField(current === undefined ? this.#expiryOf(lifetimeOf(ttlMs)) : current.expiresMs);
+    // A client reads a JSON number as a number, and text as a string.
+    const isJson = this.#shard.keepsJson && current !== undefined && /[/+]json\b/.test(current.contentType);
     this.#writes.put(key, {
       revision,
-      contentType: "text/plain",
+      contentType: isJson ? current.contentType : "text/plain",
       value: Buffer.from(String(value)),
       ...expiry,
       ...leaseFields(current),
