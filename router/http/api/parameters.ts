@@ -70,7 +70,7 @@ export const queryKinds = {
   groups: {
     kind: "text",
     description:
-      "Divides a batch of valid puts and deletes of different keys, without leases, into consecutive groups of these sizes, such as `250.250.17`. A group has up to 250 operations of one kind, and 1 MiB. If its keys are in one shard, it is one command with one idempotency record, and one locked key delays it all. A retry must have the same groups",
+      "Divides a batch of valid puts and deletes of different keys, without leases, into consecutive groups of these sizes, such as `250.250.17`. A group has up to 250 operations of one kind, and 1 MiB. If its keys are in one shard, it is one command with one idempotency record, and one locked key delays it all. A batch whose operations all write one key can also be one group. A retry must have the same groups",
   },
   increment: {
     kind: "integer",

@@ -31,3 +31,8 @@ it.each<[string, string, Operation]>([
 ])("R12: rejects groups=%s: %s", (sizes, reason, second) => {
   expect(() => readGroups(sizes, [put("a"), second])).toThrow(reason);
 });
+
+it("R122: the writes of one key can be one group, whatever their kinds", () => {
+  const increment = { name: "increment", op: { kind: "increment", key: Buffer.from("a"), by: 1 } } as const;
+  expect(readGroups("3", [put("a"), increment, put("a")])).toMatchObject([{ start: 0, ops: { length: 3 } }]);
+});

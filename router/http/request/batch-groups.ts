@@ -1,4 +1,4 @@
-import { latin1Of, type TxnOp } from "#proto";
+import { equalBytes, latin1Of, type TxnOp } from "#proto";
 import { commandOpsMax } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import type { Operation } from "./operations.ts";
@@ -31,6 +31,17 @@ export function bulkOpsOf(operations: readonly Operation[]): readonly TxnOp[] | 
   return keys.size === ops.length && ops.length > 0 ? ops : undefined;
 }
 
+/** @returns undefined unless all operations are writes of one key, which a command applies in order (R122) */
+function seriesOf(operations: readonly Operation[]): readonly TxnOp[] | undefined {
+  const ops: TxnOp[] = [];
+  for (const { op } of operations) {
+    if (op instanceof Problem || op.kind === "get" || hasLease(op)) return undefined;
+    if (!equalBytes(op.key, ops[0]?.key ?? op.key)) return undefined;
+    ops.push(op);
+  }
+  return ops;
+}
+
 /**
  * Divides a batch as its parameter `groups` says. One invalid operation rejects the request: validity depends
  * on tokens and settings, and a group must be the same in every attempt (R22).
@@ -44,15 +55,19 @@ export function readGroups(text: string, operations: readonly Operation[]): read
     throw badParameter("groups", `the sizes must add up to the ${operations.length} operations`);
   for (const [i, { op }] of operations.entries())
     if (op instanceof Problem) throw badParameter("groups", `ops[${i}] is invalid: ${op.message}`);
-  const all = bulkOpsOf(operations);
+  const series = sizes.length === 1 ? seriesOf(operations) : undefined;
+  const all = series ?? bulkOpsOf(operations);
   if (all === undefined)
-    throw badParameter("groups", "needs puts without a lease, or deletes, each of a different key");
+    throw badParameter(
+      "groups",
+      "needs puts without a lease, or deletes, each of a different key; or one group of writes of one key",
+    );
   const groups: BatchGroup[] = [];
   let start = 0;
   for (const size of sizes) {
     const ops = all.slice(start, start + size);
     // A full keyspace rejects a whole command that has a put, and must still accept deletes.
-    if (ops.some(({ kind }) => kind !== ops[0]?.kind))
+    if (series === undefined && ops.some(({ kind }) => kind !== ops[0]?.kind))
       throw badParameter("groups", "a group has only puts or only deletes");
     const bytes = ops.reduce((sum, op) => sum + op.key.length + (op.kind === "put" ? op.value.length : 0), 0);
     if (size > 1 && bytes > groupBytesMax)
