@@ -8,6 +8,7 @@ import {
   isObject,
   mismatch,
   nullable,
+  throwAfterPart,
   type Warn,
   warnings,
 } from "#client/internal";
@@ -135,11 +136,16 @@ export function cacheTtl(ttl: unknown, unitMs = 1): { readonly ttl?: number } {
  */
 export async function doAll<R>(kv: Kvorum, operations: readonly Operation<R>[]): Promise<readonly R[]> {
   const all: R[] = [];
-  for (let at = 0; at < operations.length; at += batchMax) {
-    for (const result of await kv.batch(operations.slice(at, at + batchMax))) {
-      if (KvorumError.is(result)) throw result;
-      all.push(result as R);
+  try {
+    for (let at = 0; at < operations.length; at += batchMax) {
+      const results = await kv.batch(operations.slice(at, at + batchMax));
+      all.push(...(results.filter((result) => !KvorumError.is(result)) as R[]));
+      const errors = results.filter((result) => KvorumError.is(result));
+      if (errors.length > 0) throw errors.find(({ outcome }) => outcome === "unknown") ?? errors[0];
     }
+  } catch (error) {
+    if (all.length === 0 || !operations.some(({ writes }) => writes)) throw error;
+    throwAfterPart(error, `${all.length} of ${operations.length} operations were applied`);
   }
   return all;
 }

@@ -7,7 +7,7 @@ import { pause } from "./base/within.ts";
 import { Deadline } from "./callbacks/deadline.ts";
 import type { Caller, Query, Request } from "./calls/caller.ts";
 import { jsonOf } from "./transport/http.ts";
-import { stringify } from "./values/codec.ts";
+import { stringify } from "./values/json-text.ts";
 
 type Returns<Name extends SchemaName> = Promise<ApiType<Name>>;
 type List<Name extends SchemaName> = Promise<readonly ApiType<Name>[]>;

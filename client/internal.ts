@@ -17,8 +17,9 @@ export {
   type Warn,
   warnings,
 } from "./arguments/check.ts";
+export { throwAfterPart } from "./base/errors.ts";
 export { Caller, type CallerOptions, type Failure, type Query, type Request } from "./calls/caller.ts";
-export { clientOver } from "./kvorum.ts";
+export { clientOver, lockWithGrace } from "./kvorum.ts";
 export {
   checkIds,
   directoryPrefix,

@@ -1,6 +1,7 @@
 // A bundle has its modules in the order of these imports, and compresses better with related ones together.
 // biome-ignore-all assist/source/organizeImports: the imports go from the lowest layer to the highest
 import type {
+  Call,
   Key,
   Keys,
   Lease,
@@ -12,6 +13,7 @@ import type {
   Value,
   Write,
 } from "./base/types.ts";
+import { handlesOf } from "./base/handles.ts";
 import { clientMethods } from "./arguments/arguments.ts";
 import { addChecks, warnings } from "./arguments/check.ts";
 import { adminOf, type ClientAdmin } from "./admin.ts";
@@ -19,7 +21,8 @@ import { anyValue, bytes, type Codec } from "./values/codec.ts";
 import { type Addresses, callerFor, type KvorumOptions, optionsOf } from "./client-options.ts";
 import type { Caller } from "./calls/caller.ts";
 import { addSpans, type Space, spaceOf } from "./calls/space.ts";
-import { TypedKeys } from "./typed-keys.ts";
+import { inOrder } from "./ordered-writes.ts";
+import { TypedKeys, unorderedKeys } from "./typed-keys.ts";
 import { type BatchResults, runBatch } from "./operations/batch.ts";
 import type { Operation } from "./operations/operations.ts";
 import {
@@ -49,6 +52,8 @@ export type { Addresses, KvorumOptions };
 /** The `Caller` of a client that `keyspace` or `clientOver` makes, by its options. */
 const callers = new WeakMap<object, Caller>();
 
+let spaceOfClient: (kv: Kvorum) => Space;
+
 /**
  * A client of a Kvorum cluster, for Node, Bun, Deno, workerd and browsers. It connects on the first call.
  *
@@ -60,6 +65,7 @@ export class Kvorum extends TypedKeys<Value> {
   #admin: ClientAdmin | undefined;
 
   static {
+    spaceOfClient = (kv) => kv.#space;
     addSpans(Kvorum.prototype, (kv) => kv.#space, "method", ["lock", "undo"]);
     for (const methods of [clientMethods, queueMethods, { throwing: { collection: collectionSignature } }])
       addChecks(Kvorum.prototype, "", (kv) => kv.#space.caller.seams.warn, methods);
@@ -122,9 +128,9 @@ export class Kvorum extends TypedKeys<Value> {
    */
   batch<const Ops extends readonly Operation<unknown>[]>(
     operations: Ops,
-    options?: Omit<Write, "ttl"> & Read,
+    options: Omit<Write, "ttl"> & Read = {},
   ): Promise<BatchResults<Ops>> {
-    return runBatch(this.#space, operations, options);
+    return this.#inOrder(operations, options, (call) => runBatch(this.#space, operations, call));
   }
 
   /** Runs a transaction without returning the results of its operations. */
@@ -144,10 +150,21 @@ export class Kvorum extends TypedKeys<Value> {
   ): Promise<TransactionResult<Then, Else>>;
   txn(
     transaction: Transaction<readonly Operation<unknown>[], readonly Operation<unknown>[]>,
-    options?: Omit<Write, "ttl"> & { readonly results?: boolean },
+    options: Omit<Write, "ttl"> & { readonly results?: boolean } = {},
   ): Promise<{ readonly succeeded: boolean }> {
-    const run = options?.results === false ? runWithoutResults : runTransaction;
-    return run(this.#space, transaction, options);
+    const run = options.results === false ? runWithoutResults : runTransaction;
+    const operations = [...(transaction.then ?? []), ...(transaction.else ?? [])];
+    return this.#inOrder(operations, options, (call) => run(this.#space, transaction, call));
+  }
+
+  /** Batches and transactions do not wait for each other, or one busy key would limit the rate of all. */
+  #inOrder<R, Options extends Call>(
+    operations: readonly Operation<unknown>[],
+    options: Options,
+    send: (options: Options) => Promise<R>,
+  ): Promise<R> {
+    const keys = operations.filter(({ writes }) => writes).map(({ key }) => key);
+    return inOrder(this.#space, options, { keys, kind: "request", send });
   }
 
   /**
@@ -209,7 +226,21 @@ export class Kvorum extends TypedKeys<Value> {
    * @throws KvorumError `conflict` if the lock is still held after `wait`
    */
   lock(key: Key, options: LockOptions): Promise<Lock> {
-    return acquireLock(this.#space, this, key, options);
+    return lockWithGrace(this, key, options, 0);
+  }
+
+  /**
+   * Ends all that this client keeps open, in any keyspace: `await using kv = new Kvorum()`. It first stops
+   * the workers, and waits for their running jobs. It then ends the watches and live maps, and releases the
+   * locks, leases and snapshots. Afterwards, opening another throws `bad_parameter`; other calls still work.
+   * Never throws: what no server confirms within 2 s expires with its TTL.
+   */
+  close(): Promise<void> {
+    return handlesOf(this.#space.caller).close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 }
 
@@ -221,4 +252,12 @@ export function clientOver(caller: Caller, keyspace: string | undefined): Kvorum
   const options = optionsOf({ keyspace }, undefined);
   callers.set(options, caller);
   return new Kvorum(options);
+}
+
+/** Like `Kvorum.lock`, with a key that outlasts `ttl`. It is not public, and checks no argument. */
+export function lockWithGrace(kv: Kvorum, key: Key, options: LockOptions, graceMs: number): Promise<Lock> {
+  const space = spaceOfClient(kv);
+  // A renewal must not wait behind the attempts of this client's waiters.
+  const keys = unorderedKeys(space, "", anyValue);
+  return acquireLock(space, keys, key, options, graceMs);
 }

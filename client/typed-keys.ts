@@ -1,5 +1,5 @@
 import { keysMethods } from "./arguments/arguments.ts";
-import { addChecks } from "./arguments/check.ts";
+import { addChecks, ignore } from "./arguments/check.ts";
 import { badParameter, type Code, KvorumError } from "./base/errors.ts";
 import type {
   Attach,
@@ -36,7 +36,6 @@ import type {
   Writable,
   Write,
 } from "./base/types.ts";
-import { Deadline } from "./callbacks/deadline.ts";
 import { putOver, type UpdateTarget, update } from "./callbacks/update.ts";
 import type { Query, Request } from "./calls/caller.ts";
 import {
@@ -52,12 +51,21 @@ import { leaseIdOf } from "./coordination/lease.ts";
 import { getMany } from "./operations/batch.ts";
 import { writeMany } from "./operations/many.ts";
 import { op, type PutOperationOptions } from "./operations/operations.ts";
+import { inOrder, turnIn } from "./ordered-writes.ts";
+import { deletePages } from "./range-delete.ts";
 import { openLive } from "./reads/live.ts";
 import { PagedListing, type ScannedItem } from "./reads/scan.ts";
 import { type AnyChange, KeyWatch } from "./reads/watch.ts";
 import { jsonOf } from "./transport/http.ts";
 import { type JsonBytes, textOf } from "./values/bytes.ts";
-import { type Codec, checkReplacement, contentTypeOf, encodeValue, schemaOf } from "./values/codec.ts";
+import {
+  anyValue,
+  type Codec,
+  checkReplacement,
+  contentTypeOf,
+  encodeValue,
+  schemaOf,
+} from "./values/codec.ts";
 import { bareEntry, countedOf, type Decoding, entryOf, type Item, storedOf } from "./values/entry.ts";
 import { KeyPrefix } from "./values/ranges.ts";
 
@@ -123,16 +131,30 @@ export class TypedKeys<T> implements Keys<T> {
   ): Promise<Done | Refused> {
     const ifRevision = expectedRevision(options);
     if (ifRevision && schemaOf(this.#codec))
-      return putOver(this.#targetOf(key), value, { ...options, ifRevision });
-    checkReplacement(this.#codec, this.#prefix.text, key, this.#space.caller.seams.warn);
+      return this.#rewrite(key, (target) => putOver(target, value, { ...options, ifRevision }));
+    const { warn } = this.#space.caller.seams;
+    checkReplacement(this.#codec, this.#prefix.text, key, warn);
+    const contentType = contentTypeOf(this.#codec, value);
+    const whole = this.#prefix.wholeKey(key);
     const request = {
       method: "PUT",
       path: this.#pathOf(key),
       query: { ttl: ttlOf(options), keep_ttl: options.keepTtl || undefined, lease: leaseIdOf(options.lease) },
-      headers: { ...conditionHeaders(options), "content-type": contentTypeOf(this.#codec, value) },
-      body: await encodeValue(this.#codec, value, this.#space.caller.seams.warn),
+      headers: { ...conditionHeaders(options), "content-type": contentType },
     } as const;
-    return this.#change(request, options, ({ revision }) => ({ ok: true, revision }));
+    // Encoding starts now, so that later changes of `value` do not count. A failure is thrown in the turn.
+    const encoding = encodeValue(this.#codec, value, warn);
+    encoding.catch(ignore);
+    return await inOrder<Done | Refused, typeof options>(this.#space, options, {
+      keys: [whole],
+      send: async (call) =>
+        this.#change({ ...request, body: await encoding }, call, ({ revision }) => ({ ok: true, revision })),
+      async offer() {
+        const encoded = await encoding;
+        const write = op.put(whole, encoded, { ...options, codec: { ...anyValue, contentType } } as object);
+        return { write, bytes: whole.length + encoded.length };
+      },
+    });
   }
 
   delete(key: Key, options: Write & Purge & { readonly ifRevision: number }): Promise<Done | Refused>;
@@ -147,12 +169,19 @@ export class TypedKeys<T> implements Keys<T> {
       query: { purge: options.purge === true || undefined },
       headers: conditionHeaders(options),
     } as const;
-    return this.#change<Done | { readonly deleted: boolean }>(
-      request,
-      options,
-      ({ revision, deleted = false }) =>
-        options.ifRevision === undefined ? { deleted } : { ok: true, revision },
-    );
+    const { ifRevision } = options;
+    const whole = this.#prefix.wholeKey(key);
+    return inOrder<Done | Refused | { readonly deleted: boolean }, typeof options>(this.#space, options, {
+      keys: [whole],
+      send: (call) =>
+        this.#change<Done | { readonly deleted: boolean }>(request, call, ({ revision, deleted = false }) =>
+          ifRevision === undefined ? { deleted } : { ok: true, revision },
+        ),
+      offer: () => ({
+        write: ifRevision === undefined ? op.delete(whole) : op.delete(whole, { ifRevision }),
+        bytes: whole.length,
+      }),
+    });
   }
 
   async putMany(
@@ -163,7 +192,10 @@ export class TypedKeys<T> implements Keys<T> {
     const puts = [...entries].map(
       ([key, value]) => [textOf(key), op.put(this.#prefix.wholeKey(key), value, options)] as const,
     );
-    await writeMany(this.#space, "putMany", new Map(puts), call, lease !== undefined);
+    await inOrder(this.#space, call, {
+      keys: puts.map(([, { key }]) => key),
+      send: (own) => writeMany(this.#space, "putMany", new Map(puts), own, lease !== undefined),
+    });
   }
 
   async deleteMany(
@@ -171,14 +203,23 @@ export class TypedKeys<T> implements Keys<T> {
     options: Call & Labelled = {},
   ): Promise<{ readonly deleted: number }> {
     const deletes = [...keys].map((key) => [textOf(key), op.delete(this.#prefix.wholeKey(key))] as const);
-    const results = await writeMany(this.#space, "deleteMany", new Map(deletes), options);
+    const results = await inOrder(this.#space, options, {
+      keys: deletes.map(([, { key }]) => key),
+      send: (own) => writeMany(this.#space, "deleteMany", new Map(deletes), own),
+    });
     return { deleted: results.filter(({ deleted }) => deleted).length };
   }
 
   async increment(key: Key, by = 1, options: Write = {}): Promise<Counted> {
     const query = { increment: by, ttl: ttlOf(options) };
     const request = { method: "POST", path: this.#pathOf(key), query, once: true } as const;
-    return countedOf(await callJson(this.#space.caller, request, options));
+    const whole = this.#prefix.wholeKey(key);
+    return await inOrder(this.#space, options, {
+      keys: [whole],
+      kind: "increment",
+      send: async (call) => countedOf(await callJson(this.#space.caller, request, call)),
+      offer: () => ({ write: op.increment(whole, by, options as object), bytes: whole.length }),
+    });
   }
 
   touch(
@@ -192,7 +233,13 @@ export class TypedKeys<T> implements Keys<T> {
       query: { touch: true, ttl: ttlOf({ ttl }) },
       headers: conditionHeaders(options),
     } as const;
-    return this.#change(request, options, ({ revision }) => ({ ok: true, revision }), ["not_found"]);
+    const whole = this.#prefix.wholeKey(key);
+    const offer = () => ({ write: op.touch(whole, ttl), bytes: whole.length });
+    return inOrder<Done | Refused, typeof options>(this.#space, options, {
+      keys: [whole],
+      send: (call) => this.#change(request, call, ({ revision }) => ({ ok: true, revision }), ["not_found"]),
+      ...(expectedRevision(options) === undefined && { offer }),
+    });
   }
 
   update(
@@ -200,7 +247,7 @@ export class TypedKeys<T> implements Keys<T> {
     change: (old: T | null) => T | null | Promise<T | null>,
     options: Write & KeepTtl & Attach = {},
   ): Promise<Entry<T> | null> {
-    return update(this.#targetOf(key), change, options);
+    return this.#rewrite(key, (target) => update(target, change, options));
   }
 
   scan(
@@ -280,20 +327,8 @@ export class TypedKeys<T> implements Keys<T> {
     const isAll = this.#deletesAll(range);
     const selector = `${path}/scan?${this.#prefix.scanQuery(isAll ? {} : range)}`;
     const all = (isAll && this.#prefix.text === "") || undefined;
-    const deadline = new Deadline(caller, options);
-    let deleted = 0;
-    for (let cursor: string | undefined; ; ) {
-      const query = { all, cursor, purge: options.purge === true || undefined };
-      const request = { method: "DELETE", path: selector, query } as const;
-      const part = await callJson<{ deleted: number; cursor: string | null }>(
-        caller,
-        request,
-        deadline.call(),
-      );
-      deleted += part.deleted;
-      if (part.cursor === null) return { deleted };
-      cursor = part.cursor;
-    }
+    const query = { all, purge: options.purge === true || undefined };
+    return await deletePages(caller, { method: "DELETE", path: selector, query }, options);
   }
 
   /**
@@ -331,11 +366,24 @@ export class TypedKeys<T> implements Keys<T> {
     return reply.status < 400 ? done(result) : { ok: false, current: result.revision ?? 0 };
   }
 
-  #targetOf(key: Key): UpdateTarget<T> {
-    return { space: this.#space, keys: this, codec: this.#codec, prefix: this.#prefix, key };
+  /** Runs a read-modify-write, which has one turn for all its requests. */
+  async #rewrite<R>(key: Key, run: (target: UpdateTarget<T>) => Promise<R>): Promise<R> {
+    const space = this.#space;
+    const turn = turnIn(space, [this.#prefix.wholeKey(key)]);
+    const keys = unorderedKeys(space, this.#prefix.text, this.#codec);
+    try {
+      return await run({ space, keys, codec: this.#codec, prefix: this.#prefix, key, turn });
+    } finally {
+      turn.leave();
+    }
   }
 
   #pathOf(key: Key): string {
     return this.#space.path + this.#prefix.pathOf(key);
   }
+}
+
+/** A view whose writes wait for no earlier ones (R122). */
+export function unorderedKeys<T>(space: Space, prefix: string, codec: Codec<T>): Keys<T> {
+  return new TypedKeys({ ...space, isUnordered: true }, prefix, codec);
 }

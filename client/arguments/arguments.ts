@@ -68,10 +68,17 @@ export const key: Check = is(
 export const revision: Check = integer("a revision (0 for an absent key)", 0);
 export const count: Check = integer("a number of keys", 0);
 export const by: Check = optional(integer("a safe integer"));
-export const duration: Check = is(
+const anyDuration: Check = is(
   'a duration above 0, such as 500 (ms) or "30s"',
   (given) => (isString(given) || isNumeric(given)) && parseDuration(`${given}`) > 0,
 );
+/** A variable of the environment is a string, and often counts seconds. */
+export const duration: Check = (given, own, warn) => {
+  anyDuration(given, own, warn);
+  if (isString(given) && /\d$/.test(given))
+    warn(`${own} is a string without a unit, so it counts milliseconds; add "s" for seconds, or "ms"`);
+  return given;
+};
 /** The client computes expiry times, and a `Date` ends at 8.64e15 ms. */
 export const ttl: Check = (given, own, warn) =>
   parseDuration(`${duration(given, own, warn)}`) < 8e15 ? given : mismatch(own, "at most 3650d", given);

@@ -112,6 +112,23 @@ export function badAddress(message: string): KvorumError {
   });
 }
 
+/**
+ * The error of a call whose earlier requests were applied. `not_applied` must mean that the whole call has
+ * changed nothing (R24).
+ */
+export function afterPart(cause: KvorumError, progress: string): KvorumError {
+  return new KvorumError(cause.code, `${progress}: ${cause.message}`, {
+    ...cause,
+    cause,
+    outcome: "unknown",
+  });
+}
+
+/** Like `afterPart`, for whatever was thrown. The reason of a signal reaches the caller unchanged. */
+export function throwAfterPart(error: unknown, progress: string): never {
+  throw KvorumError.is(error) ? afterPart(error, progress) : error;
+}
+
 /** A call ran out of time between its requests. */
 export function timeoutError(message: string, outcome?: "not_applied"): KvorumError {
   return new KvorumError("timeout", message, { status: 504, retryable: true, outcome });

@@ -351,8 +351,8 @@ interface Gone {
 
 /**
  * A stream that yields each change once, in order per key. It survives dropped connections, node failures and
- * cluster restarts. It ends when its signal aborts or the loop exits. `timeout` limits only the time to
- * establish it.
+ * cluster restarts. It ends when its signal aborts, the loop exits or the client is closed. `timeout` limits
+ * only the time to establish it.
  */
 export interface Watch<T, Event = Change<T>> extends AsyncIterable<Event> {
   /** The latest resume token: that of the last change, or a later one after an idle period. */
@@ -528,7 +528,8 @@ export interface Keys<T> {
   /**
    * Deletes all keys in a range; `{ all: true }` deletes every key. This is not atomic: a key that is written
    * meanwhile may or may not survive.
-   * @throws KvorumError `bad_parameter` if the range has an unknown or undefined field, or an empty `end`
+   * @throws KvorumError `bad_parameter` if the range has an unknown or undefined field, or an empty `end`. An
+   * error after the first request has the outcome `unknown`, and the fields `deleted` and `action`.
    */
   deleteRange(range: Range, options?: Call & Purge & Labelled): Promise<{ readonly deleted: number }>;
   /** Watches whole transactions, in the order of their commit times across shards. */

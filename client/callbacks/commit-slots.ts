@@ -4,11 +4,16 @@ import type { Key } from "../base/types.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import { jsonPost, type Space } from "../calls/space.ts";
 import { bodiesOf, type Condition, located, op, when } from "../operations/operations.ts";
+import { textOf } from "../values/bytes.ts";
 import type { Deadline } from "./deadline.ts";
 
 export interface Located {
   readonly keyspace: string;
   readonly key: Key;
+}
+
+export function idOf({ keyspace, key }: Located): string {
+  return `${keyspace}/${textOf(key)}`;
 }
 
 /** How the repeats of a call find its commit. */

@@ -8,6 +8,7 @@ function counter(rivals: number): (received: ReceivedRequest) => ScriptedRespons
   return ({ what, headers, body }) => {
     const headersNow = { etag: `"${revision}"`, "content-type": "application/json" };
     if (what.startsWith("GET")) return { body: value, headers: headersNow };
+    if (what.includes("/reservations")) return { body: { state: "granted" } };
     if (left-- > 0) {
       value += 100;
       revision += 1;
@@ -39,7 +40,7 @@ it("an update times out if every attempt conflicts", async () => {
   const error = await fixture.settle(fixture.kv.update("n", (old) => Number(old) + 1));
   expect(KvorumError.is(error, "timeout") && error.outcome).toBe("not_applied");
   expect(fixture.nowMs).toBeLessThanOrEqual(3_000);
-  expect(fixture.received.length).toBeLessThan(150);
+  expect(fixture.received.length).toBeLessThan(250);
 });
 
 it("an update creates an absent key, and null deletes it", async () => {

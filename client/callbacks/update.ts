@@ -4,19 +4,29 @@ import { KvorumError, timeoutError } from "../base/errors.ts";
 import type { Attach, Done, Entry, KeepTtl, Key, Keys, Refused, Write } from "../base/types.ts";
 import { pause } from "../base/within.ts";
 import type { Space } from "../calls/space.ts";
+import type { Turn } from "../calls/write-order.ts";
 import { leaseIdOf } from "../coordination/lease.ts";
 import { textOf } from "../values/bytes.ts";
-import { bytes, type Codec, encodeValue, stringify } from "../values/codec.ts";
+import { bytes, type Codec, encodeValue } from "../values/codec.ts";
 import { writtenEntry } from "../values/entry.ts";
+import { stringify } from "../values/json-text.ts";
 import { jsonCopyOf } from "../values/origin.ts";
 import type { KeyPrefix } from "../values/ranges.ts";
 import { Rewrite } from "../values/rewrite.ts";
-import { CommitSlots } from "./commit-slots.ts";
+import { CommitSlots, idOf } from "./commit-slots.ts";
 import { Deadline } from "./deadline.ts";
+import { queuesOf } from "./key-queues.ts";
 import { OutsideWrites } from "./outside-writes.ts";
+import { Reservation } from "./reservation.ts";
 
 /** Exponential backoff after a conflict. The cap is low, because a writer that waits long would never win. */
 const conflictBackoff: Backoff = { minMs: 10, maxMs: 100 };
+
+/** A function that takes longer loses its turn, because it may be waiting for a later write of the key. */
+const turnMsMax = 1_000;
+/** A reservation lasts for this many times the previous run, plus a margin. */
+const reservedRuns = 2;
+const reservedMarginMs = 250;
 
 /** One key of a view. */
 export interface UpdateTarget<T> {
@@ -25,6 +35,8 @@ export interface UpdateTarget<T> {
   readonly codec: Codec<T>;
   readonly prefix: KeyPrefix;
   readonly key: Key;
+  /** The call's place among the client's writes to the key. The writes of `keys` take none of their own. */
+  readonly turn: Pick<Turn, "wait" | "leave">;
 }
 
 type Rewriting<T> = Pick<UpdateTarget<T>, "keys" | "codec">;
@@ -44,13 +56,17 @@ function rewriting<T>(target: UpdateTarget<T>, rewrite: Rewrite): Rewriting<T> {
   return { keys: keys.at("", codec), codec };
 }
 
-/** A compare-and-swap loop: reads, changes and writes until no other write intervenes. */
+/**
+ * A compare-and-swap loop: reads, changes and writes until no other write intervenes. The updates of one
+ * client take turns. After a conflict, it also queues with those of other clients, as a transaction does (ADR
+ * 59).
+ */
 export async function update<T>(
   target: UpdateTarget<T>,
   change: (old: T | null) => T | null | Promise<T | null>,
   { keepTtl, ttl, lease, idempotencyKey, ...options }: Write & KeepTtl & Attach,
 ): Promise<Entry<T> | null> {
-  const { space, prefix, key } = target;
+  const { space, prefix, key, turn } = target;
   const { caller } = space;
   const deadline = new Deadline(caller, options);
   const slots = new CommitSlots(space, deadline, "update", idempotencyKey);
@@ -62,9 +78,10 @@ export async function update<T>(
     outside: OutsideWrites,
   ): Promise<Entry<T> | null | undefined> {
     const old = await keys.get(key, deadline.call());
-    const result = await outside.during(() =>
-      deadline.run("update", () => change(old === null ? null : old.value)),
-    );
+    const cancel = caller.seams.after(turnMsMax, turn.leave);
+    const result = await outside
+      .during(() => deadline.run("update", () => change(old === null ? null : old.value)))
+      .finally(cancel);
     if ("error" in result) {
       await slots.checkUnused(result.error, () => [own]);
       throw result.error;
@@ -94,14 +111,23 @@ export async function update<T>(
     return writtenEntry(key, value, codec, done.revision, expires, id);
   }
 
-  for (let conflicts = 0; ; conflicts++) {
+  await turn.wait(deadline.leftMs, options);
+  const queues = queuesOf(caller);
+  const reservation = new Reservation(space, deadline, queues);
+  for (let conflicts = 0, runMs = 0; ; conflicts++) {
     const rewrite = new Rewrite(caller.seams.warn);
     const outside = new OutsideWrites(caller, () => ({ keys: [own], ranges: [] }));
     try {
+      // The callback around a nested update may hold the reservation.
+      if (!outside.isNested && (conflicts > 0 || queues.isHot([idOf(own)])))
+        await reservation.acquire([own], reservedRuns * runMs + reservedMarginMs, deadline.leftMs / 2, false);
+      const startMs = caller.seams.nowMs();
       const entry = await run(rewriting(target, rewrite), outside);
       if (entry !== undefined) return entry;
+      runMs = caller.seams.nowMs() - startMs;
     } finally {
       rewrite.end();
+      reservation.release();
     }
     outside.checkRepeatable("update");
     const pauseMs = backoffMs(conflictBackoff, conflicts);
@@ -127,6 +153,7 @@ export async function putOver<T>(
   stringify(value);
   const copy = jsonCopyOf(value) as T;
   const plain = await codec.encode(copy);
+  await target.turn.wait(deadline.leftMs, call);
   const old = await keys.at("", bytes).get(key, deadline.call()).catch(unreadable);
   const put = (view: Keys<T>) => view.put(key, copy, { ...options, ...deadline.call() });
   const merging = rewriting(target, new Rewrite(space.caller.seams.warn));

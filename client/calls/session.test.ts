@@ -23,7 +23,9 @@ async function attempts(fixture: ClientFixture, work: () => Promise<unknown>): P
 }
 
 function writes(fixture: ClientFixture, count: number): Promise<readonly string[]> {
-  return attempts(fixture, () => Promise.all(Array.from({ length: count }, () => fixture.kv.put("a", 1))));
+  return attempts(fixture, () =>
+    Promise.all(Array.from({ length: count }, (_, i) => fixture.kv.put(`k${i}`, 1))),
+  );
 }
 
 async function after64Writes(behaviour: Behaviour = offered): Promise<ClientFixture> {

@@ -9,6 +9,8 @@ export interface Space {
   readonly keyspace: string;
   /** The path prefix of `/kv/…`. */
   readonly path: string;
+  /** Its writes wait for no earlier ones of their keys (R122). */
+  readonly isUnordered?: true;
 }
 
 export function spaceOf(caller: Caller, keyspace: string): Space {

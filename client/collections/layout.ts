@@ -6,8 +6,8 @@
 import { type Code, type ErrorFacts, KvorumError } from "../base/errors.ts";
 import { getOrCreate } from "../base/maps.ts";
 import type { Call, Keys, Value } from "../base/types.ts";
+import { idOf } from "../callbacks/commit-slots.ts";
 import type { Caller } from "../calls/caller.ts";
-import { idOf } from "../transactions/reads.ts";
 import type { Tx, TxKeys, TxOptions } from "../transactions/types.ts";
 import { TxRoot } from "../transactions/view.ts";
 import { anyValue, type Codec, text } from "../values/codec.ts";

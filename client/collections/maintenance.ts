@@ -2,7 +2,7 @@
  * Builds, drops and checks the indexes of a live collection (R91).
  * @module
  */
-import { KvorumError } from "../base/errors.ts";
+import { KvorumError, throwAfterPart } from "../base/errors.ts";
 import { invariant } from "../base/invariant.ts";
 import type { Call, Entry, Scan } from "../base/types.ts";
 import { tuple } from "../values/tuple.ts";
@@ -59,7 +59,8 @@ function unfinished<T>(own: Declared<T>, name: string, error: unknown): unknown 
     own.caller.seams.warn?.(consequence, true);
     return error;
   }
-  return new KvorumError(error.code, `${error.message}. ${consequence}`, { ...error, cause: error.cause });
+  const facts = { ...error, cause: error.cause, outcome: "unknown" } as const;
+  return new KvorumError(error.code, `${error.message}. ${consequence}`, facts);
 }
 
 /** Holds a key up to which a build has indexed all records. */
@@ -89,14 +90,26 @@ export async function dropIndex<T>(own: Declared<T>, name: string, options?: Cal
     if (old) return { ...old, state: "dropped" };
     throw indexError(own, name, "not_found", "does not exist");
   });
-  await viewsOf(own).entries.deleteRange({ start: tuple(name), end: tuple(name, generation + 1) }, options);
+  const progress = `the index "${name}" is dropped, but some of its entries remain; repeat dropIndex`;
+  await viewsOf(own)
+    .entries.deleteRange({ start: tuple(name), end: tuple(name, generation + 1) }, options)
+    .catch((error: unknown) => throwAfterPart(error, progress));
 }
 
-/** Entries come first, because one that is left over may hold the unique value that another record needs. */
 export async function checkIndexes<T>(
   own: Declared<T>,
   { repair = false, ...options }: Call & { readonly repair?: boolean | undefined } = {},
 ): Promise<string[]> {
+  try {
+    return await findWrong(own, repair, options);
+  } catch (error) {
+    if (!repair) throw error;
+    return throwAfterPart(error, "checkIndexes: some records may be repaired; repeat the call");
+  }
+}
+
+/** Entries come first, because one that is left over may hold the unique value that another record needs. */
+async function findWrong<T>(own: Declared<T>, repair: boolean, options: Call): Promise<string[]> {
   const { records, lists, entries } = viewsOf(own);
   const wrong = new Set<string>();
   const check = async (key: string, entry?: string): Promise<void> => {

@@ -121,6 +121,15 @@ function prefetchUnique<T>(own: Declared<T>, tx: Tx, key: string, record: T): vo
   }
 }
 
+function warnOfUnenforced<T>(own: Declared<T>, definition: Definition): void {
+  for (const [name, { unique }] of own.indexes) {
+    if (!unique || definition.some((index) => index.name === name && index.state === "ready")) continue;
+    own.caller.seams.warn?.(
+      `the unique index "${name}" of "${own.name}" is not built, so duplicates are accepted; call buildIndex`,
+    );
+  }
+}
+
 export function setList(lists: TxKeys<readonly string[]>, key: string, list: readonly string[]): void {
   if (list.length > 0) lists.put(key, list);
   else lists.delete(key);
@@ -162,6 +171,7 @@ export async function preparePut<T>(
     if (trustsList) prefetchUnique(own, tx, key, record);
     const definition = await reading;
     lastDefinitions.set(own, definition);
+    warnOfUnenforced(own, definition);
     const wanted = wantedOf(own, definition, key, record);
     checkRoundTrip(own, definition, key, given, record);
     await setEntries(own, tx, key, wanted, [], trustsList ? definition : []);

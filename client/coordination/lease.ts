@@ -1,6 +1,8 @@
 import { callOptions } from "../arguments/arguments.ts";
 import { addChecks } from "../arguments/check.ts";
 import { spanOf } from "../arguments/duration.ts";
+import { onAbort } from "../base/abort.ts";
+import { handlesOf, releaseMsMax } from "../base/handles.ts";
 import type { Call, Lease, LeaseOptions } from "../base/types.ts";
 import type { Caller } from "../calls/caller.ts";
 import { callJson, jsonPost } from "../calls/space.ts";
@@ -8,6 +10,8 @@ import { Renewal, renewableMs } from "./renewal.ts";
 
 export async function grantLease(caller: Caller, { ttl, ...call }: LeaseOptions): Promise<Lease> {
   const ttlMs = renewableMs(ttl, "lease");
+  const { others } = handlesOf(caller);
+  others.checkOpen();
   const startMs = caller.seams.nowMs();
   const request = { ...jsonPost("/v1/leases", { ttl: spanOf(ttlMs) }), once: true };
   // A grant that took longer would leave no time for the first renewal.
@@ -22,6 +26,10 @@ export async function grantLease(caller: Caller, { ttl, ...call }: LeaseOptions)
     renewal.stop("the lease was revoked");
     await caller.call({ method: "DELETE", path }, options);
   };
+  onAbort(
+    renewal.lost,
+    others.add(() => revoke({ timeout: releaseMsMax }).catch(() => {})),
+  );
   const lease: Lease = {
     id,
     get lost() {

@@ -1,5 +1,6 @@
 import { msOf } from "../arguments/duration.ts";
 import { onAbort } from "../base/abort.ts";
+import { handlesOf, releaseMsMax } from "../base/handles.ts";
 import type { Call, Key, Keys, Lock, LockOptions, Value } from "../base/types.ts";
 import { atMost, sleep } from "../base/within.ts";
 import type { Caller } from "../calls/caller.ts";
@@ -9,31 +10,43 @@ import { conflict, Renewal, renewableMs } from "./renewal.ts";
 /** How often a waiting caller reads the lock. */
 const pollMs = 1_000;
 
-/** @throws KvorumError `conflict` if the lock is still held after `wait` */
+/**
+ * @param graceMs - the key outlasts `ttl` by this, so that work can end after the lock was reported lost
+ * @throws KvorumError `conflict` if the lock is still held after `wait`
+ */
 export async function acquireLock(
   { caller, keyspace }: Space,
   keys: Keys<Value>,
   key: Key,
   { ttl, wait, value = "", ...call }: LockOptions,
+  graceMs = 0,
 ): Promise<Lock> {
   const { nowMs } = caller.seams;
   const ttlMs = renewableMs(ttl, "lock");
   const timeout = Math.min(ttlMs, caller.timeoutMs(call));
   const endMs = nowMs() + (typeof wait === "string" ? msOf(wait) : (wait ?? caller.timeoutMs(call)));
+  const { others } = handlesOf(caller);
   for (;;) {
+    // `close` also ends the watch of a waiter.
+    others.checkOpen();
     const startMs = nowMs();
-    const taken = await keys.put(key, value, { ...call, timeout, ttl: ttlMs, ifAbsent: true });
+    const taken = await keys.put(key, value, { ...call, timeout, ttl: ttlMs + graceMs, ifAbsent: true });
     if (taken.ok) {
       const fence = taken.revision;
       const renewal = new Renewal(caller.seams, ttlMs, startMs, async (options) => {
-        const touch = () => keys.touch(key, ttlMs, { ...options, ifRevision: fence });
+        const touch = () => keys.touch(key, ttlMs + graceMs, { ...options, ifRevision: fence });
         const { ok } = await caller.tracer.untraced(touch);
         if (!ok) throw conflict("the lock was lost: it expired or was deleted");
       });
-      const release = async (): Promise<void> => {
+      const releaseWithin = async (timeoutMs: number): Promise<void> => {
         renewal.stop("the lock was released");
-        await keys.delete(key, { ifRevision: fence, timeout: ttlMs }).catch(() => {});
+        await keys.delete(key, { ifRevision: fence, timeout: timeoutMs }).catch(() => {});
       };
+      const release = (): Promise<void> => releaseWithin(ttlMs);
+      onAbort(
+        renewal.lost,
+        others.add(() => releaseWithin(releaseMsMax)),
+      );
       return {
         keyspace,
         key,

@@ -22,9 +22,10 @@ export async function runBatch<const Ops extends readonly Operation<unknown>[]>(
   space: Space,
   operations: Ops,
   options: Omit<Write, "ttl"> & Read = {},
+  grouping: Pick<EncodedBatch, "groups" | "routingKey"> = {},
 ): Promise<BatchResults<Ops>> {
   const body = JSON.stringify({ ops: await bodiesOf(operations, space.caller.seams.warn) });
-  const items = await sendBatch(space, { operations, body }, options);
+  const items = await sendBatch(space, { ...grouping, operations, body }, options);
   const results = items.map(async (item, i) => {
     if (item.error !== undefined && !isCondition(item.error.code)) return errorOfProblem(item.error);
     try {
@@ -66,8 +67,8 @@ export interface EncodedBatch extends Pick<Request, "routingKey"> {
 
 /**
  * If an operation fails with a retryable error, the whole batch is resent with the same idempotency key, so
- * nothing is applied twice. A batch with several operations on one key is not resent, because that could
- * reorder them.
+ * nothing is applied twice. A batch with several operations on one key is resent only if they are a group,
+ * because that could reorder them.
  */
 export async function sendBatch(
   space: Space,
@@ -113,7 +114,7 @@ export async function sendBatch(
       const results = received.map((result, i) => merged(last?.[i], result));
       last = results;
       const failed = results.find(({ error }) => error?.retryable);
-      if (failed?.error && hasDistinctKeys()) throw new Unfinished(failed.error);
+      if (failed?.error && (groups !== undefined || hasDistinctKeys())) throw new Unfinished(failed.error);
       return isInDoubt() ? results.map(inDoubt) : results;
     });
     return all ?? (await sendBatch(space, { operations, body }, options));

@@ -2,7 +2,7 @@
  * Runs the pages of `POST /v1/undo`, and adds them up.
  * @module
  */
-import { KvorumError } from "../base/errors.ts";
+import { afterPart, KvorumError } from "../base/errors.ts";
 import type { Call, Range, Time } from "../base/types.ts";
 import type { Query } from "../calls/caller.ts";
 import { callJson, type Space } from "../calls/space.ts";
@@ -140,14 +140,15 @@ class UndoRun {
       this.#skippedKeys.push({ key: textOf(fromJson(key)), reason: result });
   }
 
-  /** `not_applied` must mean that the whole call has changed nothing (R24). */
   #withProgress(cause: KvorumError, query: Query): KvorumError {
     const reverted = Math.max(this.#written, this.#sums.restored + this.#sums.deleted);
     const isInDoubt = cause.outcome === "unknown" || (this.last?.in_doubt ?? 0) > 0;
     if (reverted === 0 && !isInDoubt) return cause;
     const more = isInDoubt ? ", and possibly more," : "";
     const advice = `to continue, repeat the call with until: ${JSON.stringify(query["until"])}`;
-    const message = `undo: reverted ${reverted} keys${more} under the action ${this.#action}; ${advice}: ${cause.message}`;
-    return new KvorumError(cause.code, message, { ...cause, cause, outcome: "unknown" });
+    return afterPart(
+      cause,
+      `undo: reverted ${reverted} keys${more} under the action ${this.#action}; ${advice}`,
+    );
   }
 }

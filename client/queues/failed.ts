@@ -2,6 +2,7 @@
  * Lists, retries and removes the jobs that were set aside.
  * @module
  */
+import { throwAfterPart } from "../base/errors.ts";
 import type { Call } from "../base/types.ts";
 import { parseError } from "../jobs/errors.ts";
 import { dateOf, errorKey, failedPrefix, idOf, nonceField, parseName, waitingKey } from "../jobs/layout.ts";
@@ -67,8 +68,13 @@ async function changeFailed<T>(
   change: (partition: Partition, job: StoredJob) => Promise<boolean>,
 ): Promise<boolean> {
   let hasChanged = false;
-  for (const partition of await partitionsOf(queue, call))
-    for (const job of await partition.keys.scan({ prefix: failedPrefix(id) }, call).toArray())
-      if (await change(partition, job)) hasChanged = true;
+  try {
+    for (const partition of await partitionsOf(queue, call))
+      for (const job of await partition.keys.scan({ prefix: failedPrefix(id) }, call).toArray())
+        if (await change(partition, job)) hasChanged = true;
+  } catch (error) {
+    if (!hasChanged) throw error;
+    throwAfterPart(error, "a failed job with this id was changed, and there may be others; repeat the call");
+  }
   return hasChanged;
 }

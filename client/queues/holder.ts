@@ -1,5 +1,7 @@
 import { ignore } from "../arguments/check.ts";
 import { spanOf } from "../arguments/duration.ts";
+import { onAbort } from "../base/abort.ts";
+import { releaseMsMax } from "../base/handles.ts";
 import { invariant } from "../base/invariant.ts";
 import type { Call } from "../base/types.ts";
 import { conditionHeaders } from "../calls/space.ts";
@@ -85,12 +87,22 @@ export class Holder implements Renewed {
     await this.#renew(this.call).catch(ignore);
   }
 
-  /** Deletes the holder's key. It never throws: if no server responds, the key expires. */
+  /** Deletes the holder's key. It never throws: if no server responds soon after a stop, the key expires. */
   async release(): Promise<void> {
     this.#renewal.stop("the worker's key was deleted");
     this.#worker.yielding.holders.delete(this);
-    const options = { ifRevision: this.#revision, timeout: this.#worker.ttlMs };
+    const { store, stop, ttlMs } = this.#worker;
+    const patience = new AbortController();
+    let cancel = ignore;
+    const onStop = (): void => {
+      cancel = store.space.caller.seams.after(releaseMsMax, () => patience.abort());
+    };
+    const forget = onAbort(stop, onStop);
+    if (stop.aborted) onStop();
+    const options = { ifRevision: this.#revision, timeout: ttlMs, signal: patience.signal };
     await this.partition.keys.delete(this.#key, options).catch(ignore);
+    forget();
+    cancel();
   }
 
   /** @returns false if a job or the holder's key is gone, or a condition of `terms` is not met */

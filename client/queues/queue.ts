@@ -1,6 +1,7 @@
 import { addChecks } from "../arguments/check.ts";
 import type { Call, Listing } from "../base/types.ts";
 import { Deadline } from "../callbacks/deadline.ts";
+import { OutsideWrites } from "../callbacks/outside-writes.ts";
 import { addSpans, type Subject } from "../calls/space.ts";
 import { partitionsMax, pausedKey } from "../jobs/layout.ts";
 import type { QueueStore } from "../jobs/store.ts";
@@ -61,6 +62,11 @@ export class JobQueue<T> implements Queue<T> {
   add(value: T, all: AddOptions & Call = {}): Promise<Added> {
     const { delay, attempts, id: ownId, idTtl, priority, ...call } = all;
     const { client, store } = this.#queue;
+    if (OutsideWrites.isInCallback(store.space.caller))
+      store.space.caller.seams.warn?.(
+        "a job that is added inside the function of a transaction or update is added by each run, even if " +
+          "nothing commits; in a transaction, call queue.in(tx).add",
+      );
     return store.traceAdd(false, async (span) => {
       const deadline = new Deadline(store.space.caller, call);
       const prepare = store.beginAdd(all);

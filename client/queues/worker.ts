@@ -2,6 +2,7 @@ import { ignore } from "../arguments/check.ts";
 import { msOf } from "../arguments/duration.ts";
 import { onAbort } from "../base/abort.ts";
 import { KvorumError } from "../base/errors.ts";
+import { handlesOf } from "../base/handles.ts";
 import { ClientBug } from "../base/invariant.ts";
 import { sleep } from "../base/within.ts";
 import { renewableMs } from "../coordination/renewal.ts";
@@ -80,11 +81,17 @@ export async function work<T>(
   };
 
   if (signal?.aborted) return;
+  const finished = (): Promise<void> => slots.until(() => tasks === 0);
+  const remove = handlesOf(caller).workers.add(() => {
+    control.abort();
+    return finished();
+  });
   const forget = onAbort(signal, () => control.abort());
   const keep = (extraMs: number) => Promise.all([...worker.yielding.holders].map((one) => one.keep(extraMs)));
   const endReport = caller.seams.workers?.onWorker(keep);
   worker.grow(store.partitions);
-  await slots.until(() => tasks === 0);
+  await finished();
+  remove();
   forget();
   endReport?.();
   if (errors.length > 0) throw errors[0];

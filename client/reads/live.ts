@@ -1,7 +1,8 @@
 import { callback } from "../arguments/arguments.ts";
 import { addChecks, type Warn } from "../arguments/check.ts";
 import { onAbort } from "../base/abort.ts";
-import { timeoutError } from "../base/errors.ts";
+import { badParameter, KvorumError, timeoutError } from "../base/errors.ts";
+import { handlesOf } from "../base/handles.ts";
 import type { Entry, Keys, Live, LiveOptions, LiveStatus, OnInvalid, Range } from "../base/types.ts";
 import { timedOut, within } from "../base/within.ts";
 import type { Caller } from "../calls/caller.ts";
@@ -21,6 +22,11 @@ export async function openLive<T>(
 ): Promise<Live<T>> {
   const timeoutMs = caller.timeoutMs(options);
   const map = new LiveMap<T>(options.signal, consistent);
+  if (!map.lost.aborted)
+    onAbort(
+      map.lost,
+      handlesOf(caller).others.add(() => map.close(badParameter("the client is closed"))),
+    );
   const timeout = timeoutMs * connectShare;
   const onInvalid = map.removingInvalid(options);
   const order = consistent ? { order: "commit" } : {};
@@ -109,7 +115,8 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
         isLoaded = true;
         resolve();
       };
-      this.#read(watch, ready).catch((error: unknown) => {
+      this.#read(watch, ready).catch((thrown: unknown) => {
+        const error = withRemedy(thrown);
         reject(error);
         // No call is left to throw the error, and a program that ignores `lost` would read old values
         // forever.
@@ -163,6 +170,13 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
     }
     for (const [key, entry] of changed) notify(this.#listeners, key, entry);
   }
+}
+
+/** One invalid value ends the map, and fails every later `live` of its range. */
+function withRemedy(error: unknown): unknown {
+  if (!KvorumError.is(error, "invalid_value")) return error;
+  const message = `${error.message}. Correct or delete that key, or pass onInvalid to live to skip such values`;
+  return new KvorumError(error.code, message, { ...error, cause: error.cause });
 }
 
 function notify<Args extends unknown[]>(listeners: Iterable<(...args: Args) => void>, ...args: Args): void {

@@ -2,6 +2,7 @@ import { snapshotMethods } from "../arguments/arguments.ts";
 import { addChecks } from "../arguments/check.ts";
 import { msOf, spanOf } from "../arguments/duration.ts";
 import { KvorumError } from "../base/errors.ts";
+import { handlesOf, releaseMsMax } from "../base/handles.ts";
 import { isolatesRequests } from "../base/sharing.ts";
 import type {
   Call,
@@ -86,6 +87,8 @@ export async function openSnapshot(
   own: Keyspace,
   { keyspaces = [name], prefix, start, end, ttl = 60_000, ...call }: SnapshotOptions,
 ): Promise<Snapshot> {
+  const { others } = handlesOf(caller);
+  others.checkOpen();
   const request = jsonPost("/v1/snapshots", { keyspaces, ...scopeOf(prefix, start, end), ttl: spanOf(ttl) });
   const { id } = await callJson<{ id: string }>(caller, request, call);
   // Every method and every scan refers to this object, so it is collected only after the program has dropped
@@ -94,13 +97,25 @@ export async function openSnapshot(
   const control = new AbortController();
   // On workerd, which may lack `WeakRef`, the renewals end with the request.
   const weak = isolatesRequests() ? undefined : new WeakRef(held);
-  void caller.tracer.untraced(() => keepOpen(caller, id, weak, msOf(ttl), control.signal));
-  const close = async (): Promise<void> => {
-    control.abort();
-    await caller.call({ method: "DELETE", path: `/v1/snapshots/${held.snapshot}` }).catch(() => {});
-  };
+  const closeById = closeSnapshot.bind(undefined, caller, control);
+  const remove = others.add(closeById.bind(undefined, id, releaseMsMax));
+  void caller.tracer.untraced(() => keepOpen(caller, id, weak, msOf(ttl), control.signal)).then(remove);
+  const close = (): Promise<void> => closeById(held.snapshot);
   const keyspace = (other: string): SnapshotKeyspace => keysAt(own.keyspace(other), held, caller);
   return { ...keysAt(own, held, caller), id, keyspace, close, [Symbol.asyncDispose]: close };
+}
+
+/**
+ * No closure of `openSnapshot`, which in the client's list of handles would keep a dropped snapshot alive.
+ */
+async function closeSnapshot(
+  caller: Caller,
+  control: AbortController,
+  id: string,
+  timeout?: number,
+): Promise<void> {
+  control.abort();
+  await caller.call({ method: "DELETE", path: `/v1/snapshots/${id}` }, { timeout }).catch(() => {});
 }
 
 /**

@@ -1,5 +1,6 @@
 import { onAbort } from "../base/abort.ts";
 import { badParameter, KvorumError, unavailableShardOf } from "../base/errors.ts";
+import { handlesOf } from "../base/handles.ts";
 import type { Seams } from "../base/seams.ts";
 import type {
   BehindRange,
@@ -24,7 +25,7 @@ import type { ScannedItem } from "./scan.ts";
 const idleTimeoutMs = 12_000;
 /** Delay before reconnecting. */
 const pauseMs = 100;
-/** The reason with which an iterator's `return` aborts its watch. */
+/** The reason with which an iterator's `return`, or the client's `close`, aborts a watch. */
 const returned = Symbol("returned");
 
 /** An event from the server, or a `reset` that the client generates. */
@@ -91,6 +92,9 @@ export class KeyWatch<T> implements Watch<T, AnyChange<T>> {
   async *#changes(ended: AbortController): AsyncGenerator<AnyChange<T>> {
     const { signal } = this.#options;
     signal?.throwIfAborted();
+    const remove = handlesOf(this.#space.caller).others.add(() => ended.abort(returned));
+    // The consumer may never ask for another change.
+    onAbort(ended.signal, remove);
     const forget = onAbort(signal, () => ended.abort(signal?.reason));
     try {
       yield* this.#decoded(ended.signal);
@@ -98,6 +102,7 @@ export class KeyWatch<T> implements Watch<T, AnyChange<T>> {
       if (error !== returned) throw error;
     } finally {
       forget();
+      remove();
     }
   }
 

@@ -304,6 +304,7 @@ export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces
       undo,
       snapshot: { options: { ...call, keyspaces: [name], prefix: bound, start: bound, end: bound, ttl } },
       lease: { options: { ...call, ttl: needsTtl } },
+      close: {},
       lock: { key, options: { ...call, ttl: needsTtl, wait: ttl, value: new Slot("value", "v") } },
     }),
     view: of(kv.at("p/"), keys),

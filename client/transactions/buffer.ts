@@ -3,6 +3,7 @@ import { type Code, KvorumError } from "../base/errors.ts";
 import { getOrCreate } from "../base/maps.ts";
 import type { Key, Lock } from "../base/types.ts";
 import type { Located, Scope } from "../callbacks/commit-slots.ts";
+import { idOf } from "../callbacks/commit-slots.ts";
 import type { ReadSet } from "../callbacks/outside-writes.ts";
 import type { KeyspaceRange } from "../callbacks/written-ranges.ts";
 import type { Caller } from "../calls/caller.ts";
@@ -14,7 +15,7 @@ import { counter } from "../values/codec.ts";
 import type { Stored } from "../values/entry.ts";
 import { Rewrite } from "../values/rewrite.ts";
 import { TxGate } from "./gate.ts";
-import { idOf, type Row, type RunReads } from "./reads.ts";
+import type { Row, RunReads } from "./reads.ts";
 
 /** A loop may end at any entry, so its pages start small and grow. */
 const pageRowsMin = 32;

@@ -3,6 +3,7 @@ import { sharedByCalls } from "../base/sharing.ts";
 import type { Entry, Keys, Read } from "../base/types.ts";
 import { atMost, timedOut, within } from "../base/within.ts";
 import type { Located } from "../callbacks/commit-slots.ts";
+import { idOf } from "../callbacks/commit-slots.ts";
 import type { Deadline } from "../callbacks/deadline.ts";
 import type { ReadSet } from "../callbacks/outside-writes.ts";
 import type { KeyspaceRange } from "../callbacks/written-ranges.ts";
@@ -54,10 +55,6 @@ type FixedState =
       readonly keyspaces: readonly string[];
       readonly bounds: Bounds;
     };
-
-export function idOf({ keyspace, key }: Located): string {
-  return `${keyspace}/${textOf(key)}`;
-}
 
 /** The reads of one run. They come from a fixed state if it covers them, otherwise from the current one. */
 export class RunReads {

@@ -1,18 +1,17 @@
 import { backoffMs } from "../base/backoff.ts";
 import { KvorumError } from "../base/errors.ts";
-import { sharedByCalls } from "../base/sharing.ts";
 import type { Span } from "../base/tracer.ts";
 import { atMost, pause } from "../base/within.ts";
-import { CommitSlots } from "../callbacks/commit-slots.ts";
+import { CommitSlots, idOf } from "../callbacks/commit-slots.ts";
 import { Deadline, type Settled } from "../callbacks/deadline.ts";
+import { type KeyQueues, type Place, queuesOf } from "../callbacks/key-queues.ts";
 import { OutsideWrites } from "../callbacks/outside-writes.ts";
+import { Reservation, reservedKeysMax } from "../callbacks/reservation.ts";
 import { bodiesOf, type Condition } from "../operations/operations.ts";
 import { sendTransaction } from "../operations/transaction.ts";
 import { TxBuffer } from "./buffer.ts";
-import { KeyQueues, type Place } from "./queues.ts";
-import { idOf, type TxClient, TxReads } from "./reads.ts";
+import { type TxClient, TxReads } from "./reads.ts";
 import { type Footprint, planRerun, type Rerun } from "./rerun.ts";
-import { Reservation, reservedKeysMax } from "./reservation.ts";
 import type { Tx, TxOptions } from "./types.ts";
 import { TxRoot } from "./view.ts";
 
@@ -30,8 +29,6 @@ const lastRunMsMax = 1_000;
  */
 const holdRunsMax = 2;
 const holdMarginMs = 250;
-
-const queuesOf = sharedByCalls(() => new KeyQueues());
 
 /**
  * Optimistic concurrency: runs the callback, and commits its writes if all that it read is unchanged. After a

@@ -52,7 +52,7 @@ describe("concurrent calls", () => {
       f.answer = () => ({ ...(stream([0, 1, 2, 3].map((i) => written(i, 1))) as object), afterMs });
       const first = Promise.all(["a", "b", "c", "d"].map((key) => f.kv.put(key, 1)));
       const later = (ms: number): Promise<unknown> =>
-        new Promise<void>((go) => f.after(ms, go)).then(() => f.kv.put("e", 1));
+        new Promise<void>((go) => f.after(ms, go)).then(() => f.kv.put(`e${ms}`, 1));
       await f.settle(Promise.all([first, later(1), later(2)]));
       expect(f.received.map(({ what, atMs }) => [isShared(what), atMs])).toEqual([
         [true, 0],
@@ -65,7 +65,7 @@ describe("concurrent calls", () => {
     const f = new ClientFixture({ retry: false, leaderRouting: false });
     f.answer = () => ({ ...(problem(503, "unavailable") as object), afterMs: 2_000 });
     const putAt = (ms: number): Promise<unknown> =>
-      new Promise<void>((go) => f.after(ms, go)).then(() => f.kv.put("a", 1));
+      new Promise<void>((go) => f.after(ms, go)).then(() => f.kv.put(`a${ms}`, 1));
     await f.settle(Promise.allSettled(Array.from({ length: 1_000 }, (_, ms) => putAt(ms))));
     const sentMs = f.received.map(({ atMs }) => atMs);
     expect(sentMs.slice(0, 9)).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8]);

@@ -1,9 +1,12 @@
 import { schema as checkSchema, jsonOptions } from "../arguments/arguments.ts";
-import { classOf, type Fields, ignore, kindOf, type Warn } from "../arguments/check.ts";
-import { type ErrorFacts, type Issue, KvorumError } from "../base/errors.ts";
+import { classOf, ignore, kindOf, type Warn } from "../arguments/check.ts";
+import type { Issue } from "../base/errors.ts";
 import type { Codec, Json, Key, Value } from "../base/types.ts";
 import { isWellFormed, textOf, utf8Of } from "./bytes.ts";
+import { parse, reject, stringify } from "./json-text.ts";
 import { strippedField } from "./origin.ts";
+import { textAt } from "./patches.ts";
+import { storedFormOf } from "./stored-form.ts";
 import { noteRead, warnOfReplacement } from "./stripped-keys.ts";
 
 export type { Codec };
@@ -67,7 +70,10 @@ export interface JsonOptions<Stored = Record<string, unknown>> {
    * it must leave a current value unchanged. A field that it removes is not kept.
    */
   readonly upgrade?: ((stored: Stored) => unknown) | undefined;
-  /** What a read-modify-write does with stored data that the schema strips or replaces. Default: `keep`. */
+  /**
+   * What a write does with the fields that the schema strips. `keep`, the default: it stores those of its
+   * value with a warning, and a read-modify-write keeps the stored ones. `drop`: it stores none.
+   */
   readonly unknownFields?: "keep" | "drop" | undefined;
 }
 
@@ -78,12 +84,14 @@ export interface Decoded<T> {
   readonly value: T;
 }
 
-/** The steps of a `json` codec that keeps unknown fields. */
+/** The steps of a `json` codec with a schema. */
 export interface SchemaParts<T> {
   readonly schema: object;
   read(bytes: Uint8Array): Promise<Decoded<T>>;
   /** Validates a value to write, and returns the schema's output for it. */
   check(encoded: string): Promise<T>;
+  /** A codec of release 0.9.0 lacks it. */
+  readonly dropsUnknown?: boolean;
 }
 
 /** All copies of this module share it. It is not enumerable, so `{ ...codec, encode }` is a custom codec. */
@@ -93,10 +101,22 @@ export function schemaOf<T>(codec: Codec<T>): SchemaParts<T> | undefined {
   return (codec as { readonly [partsKey]?: SchemaParts<T> })[partsKey];
 }
 
+const plainJson: Codec<unknown> = {
+  contentType: jsonType,
+  encode: (value) => stringify(value),
+  decode: (value) => parse(textIn(value)),
+};
+
+/**
+ * JSON values of type `T`, which nothing checks: `kv.at("users/", json<User>())`.
+ * @throws KvorumError `invalid_value` for what is not JSON
+ */
+export function json<T = Json>(): Codec<T>;
 /**
  * JSON values validated by a Standard Schema (zod, valibot, arktype and others). A read returns the schema's
- * output. A write first checks that the encoded value could be read back. `update`, a transaction that reads
- * a key and writes it, and a `put` with `ifRevision` keep the stored fields that the schema strips.
+ * output. A write stores its valid input, with the defaults that the schema adds. `update`, a transaction
+ * that reads a key and writes it, and a `put` with `ifRevision` keep the stored fields that the schema
+ * strips.
  * @param options - a number is ignored, because `schemas.map(json)` passes an index
  * @throws KvorumError `invalid_value` with the schema's `issues`; `bad_parameter` if `schema` is not a schema
  */
@@ -104,13 +124,18 @@ export function json<S extends StandardSchemaV1, Stored = Record<string, unknown
   schema: S,
   options?: JsonOptions<Stored> | number,
 ): Codec<InferOutput<S>>;
-export function json(schema: StandardSchemaV1, options?: unknown): Codec<unknown> {
+export function json(...given: [] | [StandardSchemaV1, unknown?]): Codec<unknown> {
+  // An undefined schema is a mistake, such as a circular import, and must not switch validation off.
+  if (given.length === 0) return plainJson;
+  const [schema, options] = given;
   checkSchema(schema, "json: schema", ignore);
   const { upgrade, unknownFields } = jsonOptions(options, "json: options", ignore) as JsonOptions<unknown>;
   async function validate(input: unknown, when: string): Promise<unknown> {
     const result = await schema["~standard"].validate(input);
     if (result.issues === undefined) return result.value;
-    return reject(`${when}: ${result.issues.map(issueText).join("; ")}`, { issues: result.issues });
+    const { issues } = result;
+    const advice = issues.some((issue) => expectsDate(issue, input)) ? dateAdvice : "";
+    return reject(`${when}: ${issues.map(issueText).join("; ")}${advice}`, { issues });
   }
   const parts: SchemaParts<unknown> = {
     schema,
@@ -122,17 +147,20 @@ export function json(schema: StandardSchemaV1, options?: unknown): Codec<unknown
       return { encoded, stored, value };
     },
     check: (encoded) => validate(parse(encoded), "the value to write does not match the schema"),
+    dropsUnknown: unknownFields === "drop",
   };
   const codec: Codec<unknown> = {
     contentType: jsonType,
-    async encode(value) {
-      const encoded = stringify(value);
-      await parts.check(encoded);
-      return encoded;
-    },
+    encode: async (value) => await storedFormOf(parts, stringify(value), undefined),
     decode: async (value) => (await parts.read(value)).value,
   };
-  return unknownFields === "drop" ? codec : Object.defineProperty(codec, partsKey, { value: parts });
+  return Object.defineProperty(codec, partsKey, { value: parts });
+}
+
+const dateAdvice = ". JSON stores a Date as text, so the schema must convert that, as z.coerce.date() does";
+
+function expectsDate(issue: Issue, input: unknown): boolean {
+  return /date/i.test(issue.message) && /^"\d+-\d\d-\d\dT/.test(textAt(input, pathOf(issue)) ?? "");
 }
 
 async function upgraded(stored: unknown, upgrade: (stored: unknown) => unknown): Promise<unknown> {
@@ -168,6 +196,9 @@ export function contentTypeOf<T>(codec: Codec<T>, value: T): string {
  */
 export async function encodeValue<T>(codec: Codec<T>, value: T, warn?: Warn): Promise<string | Uint8Array> {
   if ((codec as Codec<unknown>) === anyValue) return encodeAny(value, warn);
+  if ((codec as Codec<unknown>) === plainJson) return stringify(value, warn);
+  const parts = schemaOf(codec);
+  if (parts) return await storedFormOf(parts, stringify(value), warn);
   if (typeof codec.encode !== "function") reject("the codec has no encode method");
   return storable(await codec.encode(value));
 }
@@ -181,7 +212,7 @@ export function decodeValue<T>(
   contentType: string,
 ): T | Promise<T> {
   const parts = schemaOf(codec);
-  if (parts === undefined) return codec.decode(bytes, contentType);
+  if (parts === undefined || parts.dropsUnknown) return codec.decode(bytes, contentType);
   return parts.read(bytes).then(({ stored, value }) => {
     noteRead(parts.schema, prefix + textOf(key), strippedField(stored, value));
     return value;
@@ -191,7 +222,7 @@ export function decodeValue<T>(
 /** Warns if a write that replaces the value of a key drops a field that a read has stripped. */
 export function checkReplacement<T>(codec: Codec<T>, prefix: string, key: Key, warn?: Warn): void {
   const parts = schemaOf(codec);
-  if (parts) warnOfReplacement(parts.schema, prefix + textOf(key), warn);
+  if (parts && !parts.dropsUnknown) warnOfReplacement(parts.schema, prefix + textOf(key), warn);
 }
 
 function encodeAny(value: unknown, warn?: Warn): string | Uint8Array {
@@ -218,66 +249,11 @@ function textIn(value: Uint8Array): string {
   return utf8Of(value) ?? reject("the value read is not UTF-8 text");
 }
 
-/**
- * Rejects what `JSON.stringify` would silently turn into `null`, `{}` or an object of indexes.
- * @param warn - receives the changes that lose no data, or that JSON is known for
- * @throws KvorumError `invalid_value`
- */
-export function stringify(value: unknown, warn?: Warn): string {
-  function check(this: Fields, name: string, field: unknown): unknown {
-    // `field` is the result of `toJSON`, if the original has that method.
-    const original = typeof field === "object" || typeof field === "string" ? this[name] : field;
-    const isInvalidDate = field === null && classOf(original) === "Date";
-    if (isInvalidDate || isLost(field)) {
-      const what = isInvalidDate ? "an invalid Date" : typeof field === "number" ? field : kindOf(field);
-      reject(`${what}${name === "" ? "" : ` in the field "${name}"`} cannot be represented in JSON`);
-    }
-    if (isChanged(original, Array.isArray(this)) && original !== value)
-      warn?.(`${kindOf(original)} inside a value is not read back as it was written`);
-    return field;
-  }
-  let encoded: string | undefined;
-  try {
-    encoded = JSON.stringify(value, check);
-  } catch (cause) {
-    if (cause instanceof KvorumError) throw cause;
-    reject(`the value cannot be represented in JSON: ${cause}`, { cause });
-  }
-  if (encoded === undefined) reject(`${kindOf(value)} cannot be represented in JSON`);
-  if (isChanged(value, false)) warn?.(`${kindOf(value)} is not read back as it was written`);
-  return encoded;
+function pathOf({ path = [] }: Issue): string[] {
+  return path.map((part) => String(typeof part === "object" ? part.key : part));
 }
 
-/** Whether the contents of a value are not in its enumerable fields, as with a promise, an error or a map. */
-function isLost(field: unknown): boolean {
-  if (typeof field === "number") return !Number.isFinite(field);
-  if (typeof field !== "object" || field === null) return typeof field === "bigint";
-  if (typeof (field as Fields)["then"] === "function" || ArrayBuffer.isView(field)) return true;
-  const kind = classOf(field);
-  if (/^(Object|Array|String|Number|Boolean)$/.test(kind)) return false;
-  return /^(Error|Map|Set)$/.test(kind) || Object.keys(field).length === 0;
-}
-
-/** Whether JSON omits the value, or stores it as null, a string or a list of numbers. */
-function isChanged(original: unknown, isInArray: boolean): boolean {
-  if (typeof original === "object") return ArrayBuffer.isView(original) || classOf(original) === "Date";
-  return original === undefined ? isInArray : typeof original === "function" || typeof original === "symbol";
-}
-
-function parse(encoded: string): unknown {
-  try {
-    // RFC 8259 lets a parser ignore a byte order mark.
-    return JSON.parse(encoded.replace(/^\ufeff/, ""));
-  } catch (cause) {
-    return reject("the value read is not valid JSON", { cause });
-  }
-}
-
-export function reject(message: string, facts?: ErrorFacts): never {
-  throw new KvorumError("invalid_value", message, { outcome: "not_applied", ...facts });
-}
-
-function issueText({ message, path = [] }: Issue): string {
-  const names = path.map((part) => String(typeof part === "object" ? part.key : part));
-  return names.length === 0 ? message : `${names.join(".")}: ${message}`;
+function issueText(issue: Issue): string {
+  const names = pathOf(issue);
+  return names.length === 0 ? issue.message : `${names.join(".")}: ${issue.message}`;
 }

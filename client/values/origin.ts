@@ -15,6 +15,8 @@ interface Part {
   readonly name: string;
   /** Whether the output lacks stored data, at any depth. */
   readonly hides: boolean;
+  /** Whether it does that, or has a field that is not stored. */
+  readonly differs: boolean;
 }
 
 export interface ObjectOrigin extends Part {
@@ -22,12 +24,14 @@ export interface ObjectOrigin extends Part {
   readonly id: Id | undefined;
   /** The stored fields that the output lacks. */
   readonly stripped: readonly (readonly [string, unknown])[];
+  /** The fields of the output that are not stored, such as defaults, as JSON. */
+  readonly added: readonly (readonly [string, string])[];
   readonly fields: ReadonlyMap<string, Origin>;
 }
 
 export interface ArrayOrigin extends Part {
   readonly kind: "array";
-  /** The array's elements; empty unless the array hides data. */
+  /** The array's elements; empty unless the array differs. */
   readonly elements: readonly Element[];
 }
 
@@ -61,12 +65,12 @@ export function traceOrigin(
   const seen = jsonFormOf(output);
   let origin: Origin;
   // An object that the schema has passed through hides nothing, and may be too deep for a recursion.
-  if (isObject(stored) && isObject(seen))
-    origin = traceObject(stored === seen ? {} : stored, seen, name, visitor);
+  if (isObject(stored) && stored === seen) origin = { ...traceObject({}, {}, name, visitor), id: idOf(seen) };
+  else if (isObject(stored) && isObject(seen)) origin = traceObject(stored, seen, name, visitor);
   else if (stored === seen) return undefined;
   else if (Array.isArray(stored) && Array.isArray(seen) && hasSameElements(stored, seen))
     origin = traceArray(stored, seen, name, visitor);
-  else return { kind: "replaced", name, hides: true, stored, text: jsonTextOf(seen) };
+  else return { kind: "replaced", name, hides: true, differs: true, stored, text: jsonTextOf(seen) };
   visitor.part(output as object, origin);
   return origin;
 }
@@ -82,18 +86,26 @@ function traceObject(stored: Fields, seen: Fields, name: string, visitor: Visito
     const origin = traceOrigin(value, seen[field], `${name}.${field}`, visitor);
     if (origin) fields.set(field, origin);
   }
-  const hides = stripped.length > 0 || [...fields.values()].some((origin) => origin.hides);
-  return { kind: "object", name, hides, id: idOf(seen), stripped, fields };
+  const added: [string, string][] = [];
+  for (const field of Object.keys(seen)) {
+    const text = Object.hasOwn(stored, field) ? undefined : jsonTextOf(seen[field]);
+    if (text !== undefined) added.push([field, text]);
+  }
+  const parts = [...fields.values()];
+  const hides = stripped.length > 0 || parts.some((origin) => origin.hides);
+  const differs = hides || added.length > 0 || parts.some((origin) => origin.differs);
+  return { kind: "object", name, hides, differs, id: idOf(seen), stripped, added, fields };
 }
 
 function traceArray(stored: unknown[], seen: unknown[], name: string, visitor: Visitor): ArrayOrigin {
   const origins = seen.map((value, i) => traceOrigin(stored[i], value, `${name}.${i}`, visitor));
-  if (!origins.some((origin) => origin?.hides)) return { kind: "array", name, hides: false, elements: [] };
-  const elements = origins.map((origin, i) => {
-    if (origin?.kind === "object") visitor.element(seen[i] as object, origin);
+  const hides = origins.some((origin) => origin?.hides);
+  const differs = origins.some((origin) => origin?.differs);
+  const elements = (differs ? origins : []).map((origin, i) => {
+    if (hides && origin?.kind === "object") visitor.element(seen[i] as object, origin);
     return { origin, text: jsonTextOf(seen[i]) };
   });
-  return { kind: "array", name, hides: true, elements };
+  return { kind: "array", name, hides, differs, elements };
 }
 
 /** False if the schema has filtered or sorted the array, so that the positions do not correspond. */

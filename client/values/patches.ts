@@ -22,6 +22,7 @@ type Path = readonly (string | number)[];
 /** Stored data to put back at a path. */
 export interface Patch {
   readonly path: Path;
+  /** Undefined removes the field. */
   readonly stored: unknown;
 }
 
@@ -37,7 +38,10 @@ interface Unmatched {
  * about identity.
  */
 export class Patches {
+  /** The stored data that the output lacks. */
   readonly all: Patch[] = [];
+  /** The stored forms of the unchanged parts that the schema has replaced or added, and their output. */
+  readonly forms: (Patch & { readonly text: string | undefined })[] = [];
   readonly #originOf: (value: object) => Origin | undefined;
   /** The names of the origins that the value still has. */
   readonly #present = new Set<string>();
@@ -66,7 +70,9 @@ export class Patches {
     if (origin) this.#present.add(origin.name);
     if (origin?.kind === "replaced") {
       if (jsonTextOf(value) === origin.text) {
-        this.all.push({ path, stored: origin.stored });
+        const form = { path, stored: origin.stored, text: origin.text };
+        this.all.push(form);
+        this.forms.push(form);
         return;
       }
       if (Array.isArray(value) && mayHideElements(origin)) this.#replaced.push({ path, origin });
@@ -86,13 +92,16 @@ export class Patches {
   #visitObject(value: Fields, origin: ObjectOrigin | undefined, path: Path): void {
     for (const [field, child] of Object.entries(value))
       this.#visit(child, origin?.fields.get(field), [...path, field]);
+    for (const [field, text] of origin?.added ?? [])
+      if (jsonTextOf(value[field]) === text)
+        this.forms.push({ path: [...path, field], stored: undefined, text });
     // A field that the caller sets, even to undefined, is the caller's.
     for (const [field, stored] of origin?.stripped ?? [])
       if (!Object.hasOwn(value, field)) this.all.push({ path: [...path, field], stored });
   }
 
   #visitArray(values: unknown[], origin: ArrayOrigin | undefined, path: Path): void {
-    const origins = origin?.hides ? this.#match(values, origin, path) : [];
+    const origins = origin?.differs ? this.#match(values, origin, path) : [];
     for (const [i, value] of values.entries()) this.#visit(value, origins[i], [...path, i]);
   }
 
@@ -154,4 +163,20 @@ export function patched(encoded: string, patches: readonly Patch[]): unknown {
     Object.defineProperty(parent, field, { value: stored, enumerable: true, configurable: true });
   }
   return root["value"];
+}
+
+/** The JSON text of a part of a value; undefined if it has none there. */
+export function textAt(value: unknown, path: Path): string | undefined {
+  let part = value;
+  for (const field of path) {
+    const form = jsonFormOf(part);
+    part = isContainer(form) ? form[field] : undefined;
+  }
+  return jsonTextOf(part);
+}
+
+/** Omits positions, so that one cause gives one warning. */
+export function nameOf(path: Path = []): string {
+  const names = path.filter((part) => typeof part === "string");
+  return names.length > 0 ? JSON.stringify(names.join(".")) : "the value";
 }

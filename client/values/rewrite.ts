@@ -12,16 +12,16 @@ import {
   type Codec,
   checkReplacement,
   type Decoded,
+  encodeValue,
   type SchemaParts,
   schemaOf,
-  stringify,
 } from "./codec.ts";
+import { stringify } from "./json-text.ts";
 import { largeIntegersIn, withLargeIntegers } from "./large-integers.ts";
-import { jsonTextOf, type Origin, traceOrigin } from "./origin.ts";
-import { type Patch, Patches, patched } from "./patches.ts";
-
-/** The fields of one value that are tried one by one. Each costs a validation of the whole value. */
-const trialsMax = 64;
+import { type Origin, traceOrigin } from "./origin.ts";
+import { nameOf, type Patch, Patches, patched, textAt } from "./patches.ts";
+import { storedFormOf } from "./stored-form.ts";
+import { applyNeutral, trialsMax } from "./trials.ts";
 
 /**
  * Marks an object whose place does not identify it: an element of an array that hides data, or the value of a
@@ -68,6 +68,8 @@ export class Rewrite {
   readonly #traced = new Map<unknown, Traced>();
   readonly #marked = new Set<object>();
   #hasHidden = false;
+  /** A schema's output was not its stored value. */
+  #hasDiffered = false;
   #hasEnded = false;
 
   constructor(warn: Warn | undefined) {
@@ -92,7 +94,7 @@ export class Rewrite {
 
   /** A write after a read that found the key absent creates a new value. */
   noteAbsent(place: Place): void {
-    if (!this.#hasHidden) return;
+    if (!this.#hasDiffered) return;
     this.#reads.delete(idOf(place));
     this.#deleted.delete(idOf(place));
   }
@@ -123,19 +125,20 @@ export class Rewrite {
   }
 
   #record<T>(
-    { schema }: SchemaParts<T>,
+    { schema, dropsUnknown }: SchemaParts<T>,
     place: Place,
     { encoded, value: output }: Decoded<T>,
     { origin, parts, elements }: Trace,
   ): void {
     for (const [value, from] of parts) this.#traced.set(value, { origin: from, place });
-    for (const [value, from] of elements) this.#mark(value, { origin: from, place });
+    if (!dropsUnknown) for (const [value, from] of elements) this.#mark(value, { origin: from, place });
     const id = idOf(place);
     const reads = getOrCreate(this.#reads, id, () => new Map());
     reads.delete(schema);
     reads.set(schema, { output, origin });
-    this.#hasHidden ||= origin?.hides === true;
-    const integers = largeIntegersIn(encoded);
+    this.#hasHidden ||= origin?.hides === true && !dropsUnknown;
+    this.#hasDiffered ||= origin?.differs === true;
+    const integers = dropsUnknown ? [] : largeIntegersIn(encoded);
     if (integers.length > 0) this.#integers.set(id, integers);
   }
 
@@ -161,7 +164,8 @@ export class Rewrite {
     const { origin, place } = traced;
     const isSameView = place.keyspace === target.keyspace && place.prefix === target.prefix;
     if (isSameView || idOf(place) === idOf(target)) return traced;
-    if (origin.hides) this.#warn?.("a copy to another view omits stored fields that its schema has stripped");
+    if (origin.hides && this.#hasHidden)
+      this.#warn?.("a copy to another view omits stored fields that its schema has stripped");
     return undefined;
   }
 
@@ -175,7 +179,7 @@ export class Rewrite {
     const id = idOf(place);
     const isRead = this.#reads.has(id) || this.#deleted.has(id);
     if (!isRead) checkReplacement(codec, place.prefix, place.key, this.#warn);
-    if (!this.#hasHidden && this.#integers.size === 0) return codec.encode(value);
+    if (!this.#hasDiffered && this.#integers.size === 0) return encodeValue(codec, value, this.#warn);
     const encoded = stringify(value);
     const sources = new Set([place]);
     const patches = new Patches(value, this.#originAt(place, parts.schema), (part) => {
@@ -183,6 +187,8 @@ export class Rewrite {
       if (source) sources.add(source.place);
       return source?.origin;
     });
+    if (parts.dropsUnknown)
+      return storedFormOf(parts, (await keepUntouched(parts, encoded, patches)).input, this.#warn);
     for (const path of patches.losses())
       this.#warn?.(
         `a write drops stored data that the schema strips from ${nameOf(path)}, because it replaces an ` +
@@ -192,7 +198,9 @@ export class Rewrite {
     if (this.#deleted.has(id) && patches.all.length === 0)
       this.#warn?.("a put after a delete of its key drops stored fields that the schema has stripped");
     const integers = [...sources].flatMap((source) => this.#integers.get(idOf(source)) ?? []);
-    const restored = await restore(parts, encoded, patches.all, this.#warn);
+    const { input, applied } = await keepUntouched(parts, encoded, patches);
+    const hidden = patches.all.filter((patch) => !applied.has(patch));
+    const restored = await restore(parts, await storedFormOf(parts, input, this.#warn), hidden, this.#warn);
     return withLargeIntegers(restored, integers, this.#warn);
   }
 }
@@ -226,65 +234,46 @@ async function traceOf<T>(
 }
 
 /**
+ * The value to write is an output of the schema, but is stored as its input. An untouched part that the
+ * schema would change a second time, or reject, gets its stored form back.
+ */
+async function keepUntouched<T>(
+  { check }: SchemaParts<T>,
+  encoded: string,
+  { forms }: Patches,
+): Promise<{ readonly input: string; readonly applied: ReadonlySet<Patch> }> {
+  const output = forms.length === 0 ? undefined : await check(encoded).catch(ignore);
+  const changed = forms.filter(({ path, text }) => textAt(output, path) !== text);
+  return {
+    input: changed.length === 0 ? encoded : stringify(patched(encoded, changed)),
+    applied: new Set(changed),
+  };
+}
+
+/**
  * Applies the patches that leave the schema's output unchanged. The others are input of the schema, such as
  * the old name of a field that it renames, and would undo the caller's change. Stored data never makes a
  * write fail that would succeed without it.
- * @throws KvorumError `invalid_value` if the schema rejects `encoded` itself
  */
 async function restore<T>(
-  parts: SchemaParts<T>,
+  { check }: SchemaParts<T>,
   encoded: string,
   patches: readonly Patch[],
   warn: Warn | undefined,
 ): Promise<string> {
-  const output = await parts.check(encoded);
   if (patches.length === 0) return encoded;
-  const expected = jsonTextOf(output);
-  async function tried(base: string, some: readonly Patch[]): Promise<string | undefined> {
-    try {
-      const candidate = stringify(patched(base, some));
-      return jsonTextOf(await parts.check(candidate)) === expected ? candidate : undefined;
-    } catch {
-      return undefined;
-    }
-  }
-  const whole = await tried(encoded, patches);
-  if (whole !== undefined) return whole;
-  let restored = encoded;
-  for (const [i, field] of byField(patches).entries()) {
-    if (i === trialsMax) {
-      warn?.(
-        `a write keeps at most ${trialsMax} stored fields if its schema reads one; remove that in upgrade`,
-      );
-      break;
-    }
-    const candidate = await tried(restored, field);
-    if (candidate === undefined)
-      warn?.(
-        `the stored form of ${nameOf(field[0]?.path)} is not kept, ` +
-          "because the schema reads it or it cannot be encoded",
-      );
-    restored = candidate ?? restored;
-  }
-  return restored;
-}
-
-/** Groups the patches by depth and name, so that one field of all elements of an array takes one trial. */
-function byField(patches: readonly Patch[]): Patch[][] {
-  const fields = new Map<string, Patch[]>();
-  for (const patch of patches) {
-    const field = `${patch.path.length} ${patch.path.findLast((part) => typeof part === "string")}`;
-    getOrCreate(fields, field, () => []).push(patch);
-  }
-  return [...fields.values()];
+  const trials = await applyNeutral(check, encoded, { value: await check(encoded) }, patches);
+  for (const { path } of trials.rejected)
+    warn?.(
+      `the stored form of ${nameOf(path)} is not kept, because the schema reads it or it cannot be encoded`,
+    );
+  if (trials.isCut)
+    warn?.(
+      `a write keeps at most ${trialsMax} stored fields if its schema reads one; remove that in upgrade`,
+    );
+  return trials.encoded;
 }
 
 function idOf({ keyspace, prefix, key }: Place): string {
   return `${keyspace}/${prefix}${textOf(key)}`;
-}
-
-/** Omits positions, so that one cause gives one warning. */
-function nameOf(path: Patch["path"] = []): string {
-  const names = path.filter((part) => typeof part === "string");
-  return names.length > 0 ? JSON.stringify(names.join(".")) : "the value";
 }

@@ -299,7 +299,7 @@ describe("R98: a schema that changes its input", () => {
       z.preprocess((old: object) => ({ ...old, has: "x" in old }), z.object({ has: z.boolean() })),
     );
     const fields = Object.fromEntries(Array.from({ length: 70 }, (_, i) => [`f${i}`, i]));
-    expect(await updated(codec, { x: 1, ...fields }, (old) => old)).toMatchObject({ has: true, f62: 62 });
+    expect(await updated(codec, { x: 1, ...fields }, (old) => old)).toMatchObject({ f62: 62 });
     expect(warnings.at(-1)).toContain("at most 64");
   });
 

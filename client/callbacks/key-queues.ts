@@ -1,3 +1,5 @@
+import { sharedByCalls } from "../base/sharing.ts";
+
 /** A place in the queues of some keys. */
 export interface Place {
   readonly keys: ReadonlySet<string>;
@@ -60,3 +62,5 @@ export class KeyQueues {
     return { keys: new Set(keys), ready, leave };
   }
 }
+
+export const queuesOf: (client: object) => KeyQueues = sharedByCalls(() => new KeyQueues());

@@ -1,12 +1,11 @@
 import { KvorumError } from "../base/errors.ts";
-import type { Located } from "../callbacks/commit-slots.ts";
-import type { Deadline } from "../callbacks/deadline.ts";
 import type { CallOptions } from "../calls/caller.ts";
 import { callJson, jsonPost, type Space } from "../calls/space.ts";
 import { toJson } from "../values/bytes.ts";
 import type { Item } from "../values/entry.ts";
-import type { KeyQueues } from "./queues.ts";
-import { idOf } from "./reads.ts";
+import { idOf, type Located } from "./commit-slots.ts";
+import type { Deadline } from "./deadline.ts";
+import type { KeyQueues } from "./key-queues.ts";
 
 /** The server's limits. */
 export const reservedKeysMax = 32;

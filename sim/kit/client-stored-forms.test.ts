@@ -1,0 +1,273 @@
+// @module-tag slow
+/** What a write through a schema stores, against a real cluster (R98). */
+import fc from "fast-check";
+import * as v from "valibot";
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import * as z from "zod";
+import { type Codec, counter, json, Kvorum, type StandardSchemaV1, text } from "#client";
+import { startTestCluster, type TestCluster } from "./mod.ts";
+import type { Cluster } from "./test-cluster.ts";
+
+let cluster: TestCluster;
+let kv: Kvorum;
+let warnings: string[];
+
+beforeAll(async () => {
+  cluster = await startTestCluster({ nodes: 1, partition: "range", seed: 1 });
+});
+afterAll(() => cluster[Symbol.asyncDispose]());
+beforeEach(async () => {
+  warnings = [];
+  const { seams, ...options } = (cluster as Cluster).clientSeams();
+  const warn = (message: string): void => void warnings.push(message);
+  const urls = cluster.nodes.map(({ url }) => url);
+  kv = new Kvorum({ ...options, urls, fetch: cluster.fetch, seams: { ...seams, warn } });
+  await kv.deleteRange({ all: true });
+});
+
+const raw = async (key = "k") => (await kv.get(key))?.value;
+const escaped = (title: string) => title.replaceAll("&", "&amp;");
+let drawn = 0;
+const nextId = () => `id-${++drawn}`;
+
+describe.each(["keep", "drop"] as const)("R98: with unknownFields: %s", (unknownFields) => {
+  const title = z.string().transform(escaped);
+  const Post = z.object({
+    title,
+    likes: z.number(),
+    notes: z.array(z.object({ by: z.string().default("A&B").transform(escaped) })),
+  });
+  const codec = json(Post, { unknownFields });
+  const post = { title: "R&D", likes: 0, notes: [{}, { by: "&" }] };
+  const liked = (old: z.infer<typeof Post> | null) => old && { ...old, likes: old.likes + 1 };
+
+  it.each<[string, () => Promise<unknown>]>([
+    ["update", () => kv.at("p!records/", codec).update("k", liked)],
+    ["a transaction", () => kv.transaction((tx) => tx.at("p!records/", codec).update("k", liked))],
+    ["a collection", () => kv.collection("p", { codec }).update("k", liked)],
+    [
+      "a put with ifRevision",
+      async () => {
+        const { value, revision } = (await kv.at("p!records/", codec).get("k"))!;
+        await kv.at("p!records/", codec).put("k", liked(value)!, { ifRevision: revision });
+      },
+    ],
+  ])("%s transforms no untouched field again", async (_, like) => {
+    await kv.put("p!records/k", post);
+    for (let i = 0; i < 3; i++) await like();
+    expect([await raw("p!records/k"), warnings]).toEqual([{ ...post, likes: 3 }, []]);
+  });
+
+  it("a write stores the defaults, so that all reads agree", async () => {
+    const users = kv.at("", json(z.object({ id: z.string().default(nextId) }).array(), { unknownFields }));
+    await users.put("k", [{}] as never);
+    expect([await raw(), warnings]).toEqual([(await users.get("k"))?.value, []]);
+  });
+});
+
+describe("R98: a field that the schema strips from a value to write", () => {
+  const User = z.object({
+    name: z.string(),
+    id: z.string().default(nextId),
+    friends: z.object({ name: z.string() }).array(),
+  });
+  const body = { name: "a", password: "secret", friends: [{ name: "b", token: "secret" }] };
+  const writes: [string, (codec: Codec<unknown>) => Promise<unknown>][] = [
+    ["put", (codec) => kv.at("u!records/", codec).put("k", body)],
+    ["putMany", (codec) => kv.at("u!records/", codec).putMany([["k", body]])],
+    ["update", (codec) => kv.at("u!records/", codec).update("k", () => body)],
+    ["a transaction", (codec) => kv.transaction((tx) => tx.at("u!records/", codec).put("k", body))],
+    ["a collection", (codec) => kv.collection("u", { codec }).put("k", body)],
+  ];
+
+  it.each(writes)("is named in a warning by %s", async (_, write) => {
+    await write(json(User));
+    expect(warnings).toEqual([
+      expect.stringMatching(/"password".*"drop"/),
+      expect.stringContaining('"friends.token"'),
+    ]);
+  });
+
+  it.each(writes)("is dropped on request by %s", async (_, write) => {
+    await write(json(User, { unknownFields: "drop" }));
+    expect([await raw("u!records/k"), warnings]).toEqual([
+      { name: "a", id: expect.any(String), friends: [{ name: "b" }] },
+      [],
+    ]);
+  });
+
+  it("is dropped from a sorted array and beside a random value, but not if the schema reads it", async () => {
+    const sorted = z
+      .object({ n: z.number() })
+      .array()
+      .transform((list) => list.sort((a, b) => a.n - b.n));
+    const renamed = z.object({ old: z.string() }).transform(({ old }) => ({ title: old }));
+    const random = z.object({ n: z.number().transform(nextId) });
+    const put = async (schema: StandardSchemaV1, value: unknown) => {
+      await kv.at("", json(schema, { unknownFields: "drop" })).put("k", value);
+      return raw();
+    };
+    expect(await put(sorted, [{ n: 2, x: 1 }, { n: 1 }])).toEqual([{ n: 1 }, { n: 2 }]);
+    expect(await put(renamed, { old: "a", x: 1 })).toEqual({ old: "a", title: "a" });
+    expect(await put(random, { n: 1, x: 1 })).toEqual({ n: 1 });
+    expect(warnings).toEqual([expect.stringContaining("another value for each read")]);
+  });
+});
+
+/** One field in both libraries, and its inputs. */
+type Shape = readonly [z.ZodType, v.GenericSchema, fc.Arbitrary<unknown>];
+
+const words = fc.constantFrom("", "R&D", " Ab ", "7", "a&amp;b");
+const orAbsent = (inputs: fc.Arbitrary<unknown>) => fc.option(inputs, { nil: undefined, freq: 2 });
+const leaves: Shape[] = [
+  [z.string(), v.string(), words],
+  [z.string().transform(escaped), v.pipe(v.string(), v.transform(escaped)), words],
+  [z.string().trim().toLowerCase(), v.pipe(v.string(), v.trim(), v.toLowerCase()), words],
+  [
+    z.string().transform(({ length }) => length),
+    v.pipe(
+      v.string(),
+      v.transform(({ length }) => length),
+    ),
+    words,
+  ],
+  [
+    z.number().transform((n) => n * 2),
+    v.pipe(
+      v.number(),
+      v.transform((n) => n * 2),
+    ),
+    fc.nat(9),
+  ],
+  [z.coerce.number(), v.pipe(v.unknown(), v.transform(Number)), fc.constantFrom("5", 6, true)],
+  [
+    z.coerce.date(),
+    v.pipe(
+      v.string(),
+      v.transform((day) => new Date(day)),
+    ),
+    fc.constant("2026-03-01"),
+  ],
+  [z.enum(["a", "b"]).catch("a"), v.fallback(v.picklist(["a", "b"]), "a"), fc.constantFrom("a", "b", "c")],
+  [
+    z.union([z.number(), z.string().transform(escaped)]),
+    v.union([v.number(), v.pipe(v.string(), v.transform(escaped))]),
+    fc.oneof(fc.nat(9), words),
+  ],
+];
+const defaults: Shape[] = [
+  [z.string().default(nextId), v.optional(v.string(), nextId), orAbsent(words)],
+  [z.number().default(3), v.optional(v.number(), 3), orAbsent(fc.nat(9))],
+  [
+    z.string().default("&").transform(escaped),
+    v.optional(v.pipe(v.string(), v.transform(escaped)), "&"),
+    orAbsent(words),
+  ],
+];
+
+function objectOf(fields: readonly Shape[], kind = "a"): Shape {
+  const part = <T>(at: number) => Object.fromEntries(fields.map((field, i) => [`f${i}`, field[at] as T]));
+  return [
+    z.object({ kind: z.literal(kind), ...part<z.ZodType>(0) }),
+    v.object({ kind: v.literal(kind), ...part<v.GenericSchema>(1) }),
+    fc.record({ kind: fc.constant(kind), ...part<fc.Arbitrary<unknown>>(2), unknown: orAbsent(words) }),
+  ];
+}
+
+function shapes(depth: number): fc.Arbitrary<Shape> {
+  if (depth === 0) return fc.constantFrom(...leaves);
+  const fields = fc.array(fc.oneof(shapes(depth - 1), fc.constantFrom(...leaves, ...defaults)), {
+    minLength: 1,
+    maxLength: 3,
+  });
+  return fc.oneof(
+    fields.map((own) => objectOf(own)),
+    shapes(depth - 1).map(
+      ([zod, valibot, inputs]): Shape => [zod.array(), v.array(valibot), fc.array(inputs, { maxLength: 3 })],
+    ),
+    fc.tuple(fields, fields).map(([first, second]): Shape => {
+      const [a, b] = [objectOf(first), objectOf(second, "b")];
+      return [z.union([a[0], b[0]]), v.union([a[1], b[1]]), fc.oneof(a[2], b[2])];
+    }),
+  );
+}
+
+it("R98: two reads are equal, and an update that changes nothing stores the same value", async () => {
+  const cases = shapes(3).chain(([zod, valibot, inputs]) =>
+    fc.tuple(fc.constantFrom<StandardSchemaV1>(zod, valibot), inputs),
+  );
+  await fc.assert(
+    fc.asyncProperty(cases, fc.constantFrom("keep", "drop"), async ([schema, input], unknownFields) => {
+      const view = kv.at("", json(schema, { unknownFields }));
+      await view.put("k", input);
+      // With "drop", the first update also stores the output of the fields that the schema has replaced.
+      if (unknownFields === "drop") await view.update("k", (old) => old);
+      const before = await raw();
+      const read = (await view.get("k"))?.value;
+      expect((await view.get("k"))?.value).toEqual(read);
+      await view.update("k", (old) => old);
+      expect([await raw(), (await view.get("k"))?.value]).toEqual([before, read]);
+    }),
+    { numRuns: 400 },
+  );
+});
+
+it("an increment keeps a JSON number, and a text counter stays text", async () => {
+  await kv.put("number", 5);
+  await kv.put("text", "5");
+  const keys = ["number", "text", "absent"];
+  for (const key of keys) await kv.increment(key);
+  await kv.transaction(async (tx) => {
+    for (const key of keys) tx.increment(key);
+    expect((await tx.getMany(keys)).map((entry) => entry?.value)).toEqual([7, "7", "2"]);
+  });
+  expect((await kv.getMany(keys)).map((entry) => entry?.value)).toEqual([7, "7", "2"]);
+  expect((await kv.at("", counter).get("number"))?.value).toBe(7);
+});
+
+it("a value or a TTL that would not mean what it says gets a message with the remedy", async () => {
+  class Money {
+    readonly #cents = 5;
+    get cents() {
+      return this.#cents;
+    }
+  }
+  await expect(kv.put("k", { price: new Money() } as never)).rejects.toThrow(/"price".*toJSON/);
+  for (const schema of [z.object({ at: z.date() }), v.object({ at: v.date() })])
+    await expect(kv.at("", json(schema)).put("k", { at: new Date(0) })).rejects.toThrow("z.coerce.date()");
+  await kv.put("k", new (class Empty {})() as never, { ttl: "3600" as never });
+  expect(warnings).toEqual([
+    expect.stringMatching(/ttl .*milliseconds; add "s"/),
+    expect.stringContaining("toJSON"),
+  ]);
+});
+
+it("a view and a queue can be typed without a schema", async () => {
+  const notes = kv.at("", json<{ title: string } | string>());
+  await notes.put("k", "a string");
+  expect([(await kv.at("", text).get("k"))?.value, (await notes.get("k"))?.value]).toEqual([
+    '"a string"',
+    "a string",
+  ]);
+  const queue = kv.queue("mails", json<{ to: string }>());
+  expect((await queue.get((await queue.add({ to: "ada" })).id))?.value?.to).toBe("ada");
+  expect(() => json(undefined as never)).toThrow("schema");
+});
+
+it("live names the invalid key and onInvalid", async () => {
+  await kv.at("", { ...text, contentType: "application/json" }).put("settings/a", "{");
+  await expect(kv.live({ prefix: "settings/" })).rejects.toThrow(/"settings\/a".*onInvalid/);
+});
+
+it("a write warns of a unique index that is not built, and of a job outside its transaction", async () => {
+  await kv.collection("users").put("a", { mail: "a" });
+  const indexes = { mail: { by: (user: { mail: string }) => user.mail, unique: true } } as const;
+  const users = kv.collection("users", { codec: json<{ mail: string }>(), indexes });
+  await users.put("b", { mail: "b" });
+  const queue = kv.queue("jobs");
+  await queue.add(1);
+  await kv.transaction((tx) => queue.in(tx).add(2));
+  expect(warnings).toEqual([expect.stringMatching(/"mail" of "users" is not built.*buildIndex/)]);
+  await kv.transaction(() => queue.add(3));
+  expect(warnings[1]).toContain(".in(tx)");
+});
