@@ -160,10 +160,10 @@ it("holds the lock for a command whose starter is killed", async () => {
   const script = `trap 'echo $PPID > starter' HUP; touch running; ${awaiting("may-exit")}`;
   const holder = start("abandoned", script);
   await untilExists("running");
-  // A forwarded signal shows that `kvorum` knows the group.
+  // A forwarded signal shows that `kvorum` knows the session.
   holder.signal("SIGHUP");
   process.kill(await until("the signal has arrived", () => Number(read("starter")) || false), "SIGKILL");
-  await holder.untilLogged(/waiting for its process group/);
+  await holder.untilLogged(/waiting for the other processes/);
   expect(await kv.get("abandoned")).not.toBeNull();
   create("may-exit");
   expect([(await holder.exited).code, await kv.get("abandoned")]).toEqual([137, null]);
@@ -171,7 +171,7 @@ it("holds the lock for a command whose starter is killed", async () => {
 
 it("holds the lock for a child that outlives the command", async () => {
   const holder = start("orphan", `${awaiting("orphan-may-exit")} & exit 7`);
-  await holder.untilLogged(/sh has exited; waiting for its process group/);
+  await holder.untilLogged(/sh has exited; waiting for the other processes/);
   expect(await kv.get("orphan")).not.toBeNull();
   create("orphan-may-exit");
   expect([(await holder.exited).code, await kv.get("orphan")]).toEqual([7, null]);
@@ -198,6 +198,59 @@ it("after kill -9 the command's child ends, and the lock is left to its TTL", as
   await holder.kill();
   await until("the child has ended", () => !isAlive(child));
   expect((await kv.get("killed"))?.expires).toBeInstanceOf(Date);
+});
+
+/** Starts work that ignores SIGTERM in a process group of its own. @returns the holder, and its pid */
+async function startWork(name: string, wrapper: string, flags: readonly string[]) {
+  const holder = start(
+    name,
+    `${wrapper} sh -c 'trap "" TERM; echo $$ > ${name}; exec sleep 600'; echo done`,
+    flags,
+  );
+  return { holder, work: await until("the work has started", () => Number(read(name)) || false) };
+}
+
+it.runIf(process.platform === "linux").each(["timeout 600", "nohup timeout 600"])(
+  "work under %s ends with a lost lock, and after kill -9",
+  async (wrapper) => {
+    const name = wrapper.replaceAll(" ", "-");
+    const lost = await startWork(name, wrapper, ["--ttl", "6s", "--kill-after", "100ms"]);
+    await kv.delete(name);
+    expect([(await lost.holder.exited).code, isAlive(lost.work)]).toEqual([6, false]);
+    const killed = await startWork(`${name}-killed`, wrapper, ["--ttl", "1h"]);
+    await killed.holder.kill();
+    await until("the work has ended", () => !isAlive(killed.work));
+  },
+);
+
+it("the key outlasts --ttl by --kill-after, so that the work ends before the lock is free", async () => {
+  const startedMs = Date.now();
+  const { holder } = await startWithChild("grace", ["--ttl", "1h", "--kill-after", "30m"]);
+  expect(Number((await kv.get("grace"))?.expires)).toBeGreaterThan(startedMs + 89 * 60_000);
+  await holder.kill();
+});
+
+it("a command that has filled the pipe of standard error is killed all the same", async () => {
+  const script = `trap '' TERM; echo $$ > filled; exec yes >&2`;
+  const locked = [
+    kvorumMain,
+    "lock",
+    "filled",
+    "--url",
+    url,
+    "--ttl=6s",
+    "--kill-after=100ms",
+    "--",
+    "sh",
+    "-c",
+    script,
+  ];
+  const unread = `cd "$0"; "$@" 2>&1 | { ${awaiting("may-read")}; cat > /dev/null; }`;
+  const pipeline = runCommand("sh", ["-c", unread, folder, process.execPath, ...locked], { folder });
+  const work = await until("the work has started", () => Number(read("filled")) || false);
+  await kv.delete("filled");
+  await until("the work has ended", () => !isAlive(work)).finally(() => create("may-read"));
+  await pipeline;
 });
 
 it("the command ends even if kvorum is killed right after it has spawned a process", async () => {

@@ -1,12 +1,13 @@
 import { hostname } from "node:os";
 import { bytes, KvorumError, type Lock } from "#client";
+import { lockWithGrace } from "#client/internal";
 import { commandErrorOf, openClient, openLastingClient } from "../../api/client.ts";
 import { timeout } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { plainText } from "../../output/values.ts";
-import { maxWait, ttl } from "./flags.ts";
+import { defaultKillAfterMs, killAfter, maxWait, ttl } from "./flags.ts";
 
 /** The default of `--ttl`. It leaves time for a renewal after a failover. */
 const defaultTtlMs = 15_000;
@@ -30,9 +31,12 @@ export async function acquire(context: Context, name: string): Promise<Lock> {
   if (isTaken && waitMs > 0 && io.errIsTerminal) io.err(`waiting for the lock ${plainText(name)}\n`);
   const client = openLastingClient(context);
   const value = `${hostname()}:${process.pid}`;
+  // The key must outlast the command that ignores SIGTERM. The limit keeps a crashed holder's lock short.
+  const graceMs = Math.min(values.get(killAfter, defaultKillAfterMs), Math.max(ttlMs, defaultKillAfterMs));
   for (let hasReported = false; ; hasReported = true) {
     try {
-      return await client.lock(name, { ttl: ttlMs, wait: Math.max(0, Math.ceil(endMs - io.nowMs())), value });
+      const wait = Math.max(0, Math.ceil(endMs - io.nowMs()));
+      return await lockWithGrace(client, name, { ttl: ttlMs, wait, value }, graceMs);
     } catch (error) {
       if (!KvorumError.is(error) || !error.retryable) throw commandErrorOf(error);
       if (error.code === "conflict")

@@ -3,7 +3,7 @@ import { durationSetting, type Setting } from "../../args/setting.ts";
 export const ttl: Setting<number> = durationSetting({
   flag: "ttl",
   value: "TIME",
-  help: "the lock ends after TIME without a renewal; at least 3s (default 15s)",
+  help: "the lock is lost after TIME without a renewal; at least 3s (default 15s)",
 });
 
 const positiveWait = durationSetting({
@@ -15,6 +15,8 @@ export const maxWait: Setting<number> = {
   ...positiveWait,
   parse: (texts) => (/^0(ms|[smhd])?$/.test(texts.at(-1) ?? "") ? 0 : positiveWait.parse(texts)),
 };
+
+export const defaultKillAfterMs = 5_000;
 
 export const killAfter: Setting<number> = durationSetting({
   flag: "kill-after",

@@ -6,10 +6,8 @@ import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { plainText } from "../../output/values.ts";
 import { acquire } from "./acquire.ts";
-import { killAfter } from "./flags.ts";
-import { ProcessGroup } from "./process-group.ts";
-
-const defaultKillAfterMs = 5_000;
+import { defaultKillAfterMs, killAfter } from "./flags.ts";
+import { CommandSession } from "./session.ts";
 
 /** `kvorum lock NAME -- CMD…`. Until the lock is acquired, a signal ends the process as usual. */
 export const lock: Run = async (context) => {
@@ -17,23 +15,23 @@ export const lock: Run = async (context) => {
   const [name = ""] = args;
   if (!passed[0]) throw new UsageError("lock: give the command after --, as in: kvorum lock NAME -- CMD");
   if (process.platform === "win32")
-    throw new CommandError(exitCodes.failed, "lock: Windows has no process groups; use WSL");
+    throw new CommandError(exitCodes.failed, "lock: Windows has no sessions; use WSL");
   const held = await acquire(context, name);
   const variables = { KVORUM_LOCK_KEY: name, KVORUM_LOCK_REVISION: String(held.fence) };
-  const group = new ProcessGroup(io);
+  const session = new CommandSession(io);
   try {
-    return await runWhileHeld(context, held, group, { ...environment, ...variables });
+    return await runWhileHeld(context, held, session, { ...environment, ...variables });
   } finally {
     await release(context, held);
-    group.close();
+    await session.close();
   }
 };
 
-/** @returns the exit code, once no process of the group runs */
+/** @returns the exit code, once no process of the session runs */
 async function runWhileHeld(
-  { values, passed, io }: Context,
+  { values, passed }: Context,
   held: Lock,
-  group: ProcessGroup,
+  session: CommandSession,
   environment: Context["environment"],
 ): Promise<number> {
   const { lost } = held;
@@ -41,16 +39,18 @@ async function runWhileHeld(
     throw new CommandError(exitCodes.unavailable, `the command did not run: ${lost.reason.message}`);
   let cancelKill = (): void => {};
   const end = (): void => {
-    group.signal("SIGTERM");
-    io.err(`kvorum: ${plainText(held.key)} is no longer held: ${lost.reason.message}; ending the command\n`);
+    session.signal("SIGTERM");
+    // A stopped process handles SIGTERM only after it continues.
+    session.signal("SIGCONT");
+    session.report(`${plainText(held.key)} is no longer held: ${lost.reason.message}; ending the command`);
     cancelKill = defaultSeams.after(values.get(killAfter, defaultKillAfterMs), () => {
-      group.signal("SIGKILL");
-      io.err("kvorum: the command is still running after --kill-after; killing it\n");
+      session.signal("SIGKILL");
+      session.report("the command is still running after --kill-after; killing it");
     });
   };
   lost.addEventListener("abort", end);
   try {
-    const exitCode = await group.run(passed, environment);
+    const exitCode = await session.run(passed, environment);
     // The getter reads the clock, and so detects a TTL that ended while this process was paused.
     return held.lost.aborted ? exitCodes.unknown : exitCode;
   } finally {

@@ -1,6 +1,6 @@
 /**
  * The entry file of the process that starts the command of `kvorum lock`, and exits with its exit code. It
- * passes the command's group to the watchdog even if `kvorum` is killed in between. A shell could do that
+ * passes the command's session to the watchdog even if `kvorum` is killed in between. A shell could do that
  * before an `exec`, but dash drops the variables whose names are not identifiers.
  * @module
  */
@@ -11,7 +11,7 @@ import { exitCodeOf } from "../../machine/exit-status.ts";
 
 /** The only message to the parent. */
 export type StartReport =
-  | { readonly kind: "started"; readonly group: number }
+  | { readonly kind: "started"; readonly session: number }
   | { readonly kind: "failed"; readonly code: string | undefined };
 
 /** The watchdog's input, which cannot end while this process holds it open. */
@@ -22,11 +22,11 @@ function report(message: StartReport): Promise<unknown> {
   return new Promise((resolve) => process.send?.(message, resolve));
 }
 
-function notifyWatchdog(group: number): void {
+function notifyWatchdog(session: number): void {
   try {
-    writeSync(watchdogFd, `${group}\n`);
+    writeSync(watchdogFd, `${session}\n`);
   } catch {
-    // The watchdog has been killed. The parent must still learn of the group, and keep the lock for it.
+    // The watchdog has been killed. The parent must still learn of the session, and keep the lock for it.
   }
   closeSync(watchdogFd);
 }
@@ -40,10 +40,10 @@ async function runCommand([program = "", ...args]: readonly string[]): Promise<n
     await report({ kind: "failed", code: (error as NodeJS.ErrnoException).code });
     return 1;
   }
-  const group = Number(child.pid);
+  const session = Number(child.pid);
   const exitCode = exitCodeOf(child);
-  notifyWatchdog(group);
-  await report({ kind: "started", group });
+  notifyWatchdog(session);
+  await report({ kind: "started", session });
   return exitCode;
 }
 

@@ -1,15 +1,16 @@
 import { type ChildProcess, fork, type StdioOptions, spawn } from "node:child_process";
 import { once } from "node:events";
+import { write } from "node:fs";
 import { extname } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Context, Io } from "../../command.ts";
 import { exitCodeOf } from "../../machine/exit-status.ts";
-import { isGroupRunning } from "../../machine/process-groups.ts";
+import { isSessionRunning, signalSession } from "../../machine/process-sessions.ts";
 import { plainText } from "../../output/values.ts";
 import { sameSignalMs } from "../../stop-signals.ts";
 import type { StartReport } from "./starter.ts";
 
-/** The signals that are forwarded to the group, which has no controlling terminal to receive them from. */
+/** The signals that are forwarded to the session, which has no controlling terminal to receive them from. */
 const forwarded = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGWINCH"] as const;
 /** The polls for children that outlive the command back off between these intervals. */
 const pollMsMin = 10;
@@ -19,25 +20,41 @@ const notExecutable = 126;
 const notFound = 127;
 
 /**
- * Reads the id of a group, and kills the group if its input ends before a second line. The input ends when
- * this process exits, even by `kill -9`, but not before the starter has written the id.
+ * Reads the id of a session, and kills its groups if its input ends before a second line. The input ends when
+ * this process exits, even by `kill -9`, but not before the starter has written the id. The last line of a
+ * file `stat` has the state, the parent, the group and the session after the program's name.
  */
-const watchdogScript = 'read -r group && ! read -r _ && kill -9 "-$group"';
+const watchdogScript = `read -r session && ! read -r _ || exit
+kill -9 "-$session"
+while :; do
+  found=
+  for file in /proc/[0-9]*/stat; do
+    stat=
+    while read -r line; do stat=$line; done < "$file"
+    set -- \${stat##*)}
+    [ "$4" = "$session" ] && [ "$3" -gt 1 ] && kill -9 "-$3" && [ "$1" != Z ] && found=1
+  done
+  [ "$found" ] || exit
+  sleep 0.1
+done`;
 const starterPath = fileURLToPath(new URL(`starter${extname(import.meta.url)}`, import.meta.url));
 
-/** An ended group receives no signal, because its id may be reused. */
+/** An ended session receives no signal, because its id may be reused. */
 type State =
   | { readonly kind: "starting"; readonly signals: Set<NodeJS.Signals> }
   | { readonly kind: "running"; readonly id: number }
   | { readonly kind: "ended" };
 
 /**
- * Runs one command in a process group of its own, so that a signal also reaches its children. The group never
- * outlives this process. Until `close`, this process forwards signals to the group instead of ending.
+ * Runs one command in a session of its own, so that a signal also reaches its children, even those in another
+ * process group, as under `timeout`. The session never outlives this process. Until `close`, this process
+ * forwards signals to the session instead of ending.
  */
-export class ProcessGroup {
+export class CommandSession {
   readonly #io: Io;
   #state: State = { kind: "starting", signals: new Set() };
+  /** Settles when the messages so far are written. */
+  #reported: Promise<unknown> = Promise.resolve();
   #interruptedMs = Number.NEGATIVE_INFINITY;
 
   constructor(io: Io) {
@@ -47,7 +64,7 @@ export class ProcessGroup {
   }
 
   /**
-   * Resolves when the command and all other processes of its group have exited.
+   * Resolves when the command and all other processes of its session have exited.
    * @returns the command's exit code, as a shell reports it
    */
   async run([program = "", ...args]: readonly string[], env: Context["environment"]): Promise<number> {
@@ -73,33 +90,40 @@ export class ProcessGroup {
     if (report?.kind !== "started") {
       this.#state = { kind: "ended" };
       watchdog.stdin.end();
-      // A starter that was killed may have started the group, which must end before the lock is released.
+      // A starter that was killed may have started the session, which must end before the lock is released.
       await watchdogExit;
       return report === undefined ? exitCode : this.#reportFailedStart(program, report.code);
     }
-    this.#setRunning(report.group);
+    this.#setRunning(report.session);
     await exitCode;
-    await this.#untilChildrenHaveExited(program, report.group);
+    await this.#untilChildrenHaveExited(program, report.session);
     this.#state = { kind: "ended" };
     await new Promise<void>((resolve) => watchdog.stdin.end("\n", resolve));
     return exitCode;
   }
 
-  /** Signals every process of the group. A group that is still starting receives the signal once it runs. */
+  /** Signals every process of the session. One that is still starting receives the signal once it runs. */
   signal(signal: NodeJS.Signals): void {
     if (this.#state.kind === "starting") this.#state.signals.add(signal);
     if (this.#state.kind !== "running") return;
-    try {
-      process.kill(-this.#state.id, signal);
-    } catch (error) {
-      const { code } = error as NodeJS.ErrnoException;
-      if (code !== "ESRCH") this.#io.err(`kvorum: cannot send ${signal} to the command: ${code}\n`);
-    }
+    const code = signalSession(this.#state.id, signal);
+    if (code !== undefined) this.report(`cannot send ${signal} to the command: ${code}`);
   }
 
-  close(): void {
+  /**
+   * Writes a message to standard error in another thread. The command shares that stream, and may have filled
+   * its pipe. A blocked write would stop the renewals and the signals.
+   */
+  report(message: string): void {
+    const written = (): Promise<unknown> =>
+      new Promise((resolve) => write(2, `kvorum: ${message}\n`, resolve));
+    this.#reported = this.#reported.then(written);
+  }
+
+  async close(): Promise<void> {
     for (const signal of forwarded) process.off(signal, this.#forward);
     process.off("SIGTSTP", this.#rejectSuspension);
+    await this.#reported;
   }
 
   /** One Ctrl-C may arrive twice, and many programs skip their clean-up after a second one. */
@@ -113,7 +137,7 @@ export class ProcessGroup {
 
   /** Ctrl-Z would stop the renewals, but not the command. */
   readonly #rejectSuspension = (): void => {
-    this.#io.err("kvorum: a command that holds a lock cannot be suspended\n");
+    this.report("a command that holds a lock cannot be suspended");
   };
 
   #setRunning(id: number): void {
@@ -124,9 +148,9 @@ export class ProcessGroup {
 
   async #untilChildrenHaveExited(program: string, id: number): Promise<void> {
     let hasReported = false;
-    for (let pollMs = pollMsMin; isGroupRunning(id); ) {
+    for (let pollMs = pollMsMin; isSessionRunning(id); ) {
       if (pollMs === pollMsMax && !hasReported) {
-        this.#io.err(`kvorum: ${plainText(program)} has exited; waiting for its process group ${id}\n`);
+        this.report(`${plainText(program)} has exited; waiting for the other processes of its session ${id}`);
         hasReported = true;
       }
       await this.#io.sleep(pollMs);
