@@ -13,6 +13,9 @@ import {
 } from "#proto/responses";
 import { BackupError } from "./errors.ts";
 
+/** The server's limit of the keyspaces of one snapshot. */
+export const snapshotKeyspacesMax = 256;
+
 export type { Api, Query, Request };
 
 /**

@@ -1,7 +1,14 @@
 import { join } from "node:path";
 import { basePath } from "#proto/responses";
 import { plural } from "#runtime";
-import { type Api, getCluster, listKeyspaces, openSpread, type Query } from "../base/cluster.ts";
+import {
+  type Api,
+  getCluster,
+  listKeyspaces,
+  openSpread,
+  type Query,
+  snapshotKeyspacesMax,
+} from "../base/cluster.ts";
 import { type Environment, wallMs } from "../base/environment.ts";
 import { BackupError, KeyError } from "../base/errors.ts";
 import type { Files } from "../base/files.ts";
@@ -158,6 +165,11 @@ async function backUp(
     return backUpInstant({ at: String(micros) }, micros / 1_000);
   }
   if (!options.isConsistent) return backUpAll({});
+  if (selected.names.length > snapshotKeyspacesMax)
+    throw new BackupError(
+      "failed",
+      `--consistent covers at most ${snapshotKeyspacesMax} keyspaces, not ${selected.names.length}: use --at now, which needs key history in each, or --keyspace`,
+    );
   for (;;) {
     // Only a snapshot that has not opened is tried again, because a stream cannot take its parts back.
     let isOpen = false;

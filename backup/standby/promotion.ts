@@ -3,7 +3,7 @@
  * @module
  */
 
-import { type Cluster, keyspaceNamesOf, sendJson } from "../base/cluster.ts";
+import { type Cluster, keyspaceNamesOf, sendJson, snapshotKeyspacesMax } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError, isTransient } from "../base/errors.ts";
 import { fetchStatus, type Status, standbyPath } from "./state.ts";
@@ -14,7 +14,6 @@ const pollMs = 250;
  * stopped, which outlasts one request.
  */
 const triesMax = 4;
-const snapshotKeyspacesMax = 256;
 
 /** Makes a cluster reject writes, and waits for those in flight. */
 export async function enterStandby(cluster: Cluster): Promise<void> {

@@ -1,7 +1,15 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { boundText, prefixSteps, rangeText, visible } from "./keys.ts";
-import { becomesPermanent, draftOf, encodeDraft, formatsOf, shownBytesMax, viewOf } from "./values.ts";
+import {
+  becomesPermanent,
+  draftOf,
+  encodeDraft,
+  formatsOf,
+  jsonWarningOf,
+  shownBytesMax,
+  viewOf,
+} from "./values.ts";
 
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 
@@ -66,4 +74,13 @@ it("names the bounds of a shard", () => {
   expect(rangeText({ start: "", end: "0001" }, { partition: "hash", slots: 256 })).toBe("slot 0");
   expect(boundText("6dff", "start", { partition: "range" })).toBe("“m\\xff”");
   expect(prefixSteps("a/b:c").map(({ prefix }) => prefix)).toEqual(["a/", "a/b:", "a/b:c"]);
+});
+
+it.each([
+  ["{a:1}", "text/plain", true],
+  ["on", "application/json", true],
+  ["on", "text/plain", false],
+  ['{"a":1}', "", false],
+])("the editor warns of invalid JSON: %s as %s", (text, contentType, isWarned) => {
+  expect(jsonWarningOf(new TextEncoder().encode(text), contentType) !== undefined).toBe(isWarned);
 });

@@ -17,9 +17,20 @@ const indentDepthMax = 32;
 export function formatsOf(value: Uint8Array, contentType: string): readonly [Format, ...Format[]] {
   const text = utf8Of(value);
   if (text === undefined || /[^\P{Cc}\t\n]/u.test(text)) return ["hex"];
-  const isMeantAsJson = /[/+]json\b/.test(contentType) || /^\s*[[{]/.test(text);
-  const canIndent = isMeantAsJson && value.length <= shownBytesMax && jsonError(text) === undefined;
+  const canIndent =
+    isMeantAsJson(text, contentType) && value.length <= shownBytesMax && jsonError(text) === undefined;
   return canIndent ? ["json", "text", "hex"] : ["text", "hex"];
+}
+
+function isMeantAsJson(text: string, contentType: string): boolean {
+  return /[/+]json\b/.test(contentType) || /^\s*[[{]/.test(text);
+}
+
+/** A warning about a value that has the type or the start of JSON, and is none. */
+export function jsonWarningOf(value: Uint8Array, contentType: string): string | undefined {
+  const text = new TextDecoder().decode(value);
+  const error = isMeantAsJson(text, contentType) ? jsonError(text) : undefined;
+  return error && `This is not valid JSON, so a client that reads it as JSON fails: ${error}`;
 }
 
 /** At most `shownBytesMax` of a value. */

@@ -154,6 +154,14 @@ describe("kvorum backup", () => {
     expect(failed).toMatchObject({ code: 1, err: expect.stringMatching(/retrying\n.*conflict[^;]*\n$/) });
   });
 
+  it("--consistent names --at for more keyspaces than a snapshot covers", async () => {
+    const items = Array.from({ length: 257 }, (_, i) => ({ name: `k${i}` }));
+    fixture.respond = (request) =>
+      request.url.startsWith("/v1/admin/keyspaces") ? { body: JSON.stringify({ items }) } : serving(request);
+    const failed = await fixture.kvorum(["backup", folder, "--consistent"]);
+    expect(failed).toMatchObject({ code: 1, err: expect.stringContaining("not 257: use --at now") });
+  });
+
   it("--consistent does not try again after a rejection", async () => {
     opening(() => problem(403, "forbidden"));
     expect((await fixture.kvorum(["backup", folder, "--consistent"])).code).toBe(1);

@@ -32,6 +32,10 @@ export const get: Run = async (context) => {
 export const put: Run = async (context) => {
   const type = context.values.get(contentType);
   const body = await readValue(context, context.args[1]);
+  if (isBrokenJson(body, type))
+    context.io.err(
+      "Warning: the value is not valid JSON. It is stored, but a client that reads it as JSON fails.\n",
+    );
   return write(context, {
     method: "PUT",
     query: { lease: context.values.get(lease) },
@@ -39,6 +43,18 @@ export const put: Run = async (context) => {
     ...(type === undefined ? {} : { headers: { "content-type": type } }),
   });
 };
+
+/** Whether a value is declared as JSON, or has no type and starts like an object or an array, and is none. */
+function isBrokenJson(value: Uint8Array, type: string | undefined): boolean {
+  const text = new TextDecoder().decode(value);
+  if (!(type === undefined ? /^\s*(\{|\[\s*[^a-z\s])/i.test(text) : /[/+]json\b/i.test(type))) return false;
+  try {
+    JSON.parse(text);
+    return false;
+  } catch {
+    return true;
+  }
+}
 
 /** `kvorum del KEY`. Deleting an absent key succeeds. */
 export function deleteKey(context: Context, purges: boolean): Promise<number> {

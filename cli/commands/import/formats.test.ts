@@ -145,6 +145,8 @@ it.each([
   ["zstd -dc", latin1("(\xb5/\xfd"), ""],
   ["line 1: JSON has no comments", `// exported today\n${consul}`, ""],
   ["pass --key-column", "id,name\n1,a", ""],
+  ["the file is JSON", '{"id":1,"name":"a"}\n{"id":2,"name":"b"}\n', "--key-column id"],
+  ["the file is JSON", '[\n  {\n    "id": 1\n  }\n]', "--key-column id"],
   ['no column "id" among "no", "name"', "no;name\n1;a", pairs],
   ['two columns are named "a"', "id,a,a\n1,2,3", "--key-column id"],
   ["column 2 has a value, but no name", "id,\n1,2", "--key-column id"],

@@ -57,8 +57,15 @@ function syntaxOf(values: Values, { name, head }: TextInput): "lines" | "documen
   const given = values.get(format);
   if (given === "kvorum") return "lines";
   if (given === "consul" || given === "etcd") return "documents";
-  if (given !== undefined || tableSettings.some((setting) => values.get(setting) !== undefined))
-    return "table";
+  if (given !== undefined) return "table";
+  if (tableSettings.some((setting) => values.get(setting) !== undefined)) {
+    if (!/^\s*(\[\s*)?\{\s*"/.test(head)) return "table";
+    throw new TextError(
+      name,
+      undefined,
+      "the file is JSON, but --key-column and the other options of tables read CSV or TSV: convert each object with jq -c '{key: (.id | tostring), value: .}'",
+    );
+  }
   const [line = ""] = head.trimStart().split(/[\r\n]/, 1);
   const [beforeKey = ""] = line.split('"key"', 1);
   const isEtcdResponse = /"kvs"\s*:\s*\[|"header"\s*:\s*\{\s*"cluster_id"/.test(beforeKey);

@@ -258,6 +258,7 @@ class DevCluster {
   #onReady(): void {
     if (this.#phase === "stopping") return;
     this.#phase = "ready";
+    const isNew = !this.#marker.bootstrapped;
     this.#record({ bootstrapped: true, httpPort: this.#plan.httpPort });
     this.#requestTimer = setInterval(() => this.#addRequestedNode(), requestPollMs);
     const urls = [...this.#urls.values()];
@@ -265,6 +266,8 @@ class DevCluster {
     this.#deps.print(`ready  ${urls.join(" ")}`);
     if (this.#plan.isClosed === true)
       this.#deps.print("  closed to clients until kvorum rebuild or kvorum open");
+    if (isNew && this.#plan.historyMs === undefined)
+      this.#deps.print("  no key history, so no undo; create the cluster with --prefer-history to keep 24 h");
     if (this.#options.command.length > 0) {
       this.#runProgram(urls);
       return;

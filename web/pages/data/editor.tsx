@@ -6,6 +6,7 @@ import {
   encodeDraft,
   type Format,
   formatsOf,
+  jsonWarningOf,
   viewOf,
 } from "../../logic/values.ts";
 import { useAction } from "../../state/use-action.ts";
@@ -44,10 +45,12 @@ export function Editor({ kv, name, base, onEnd }: EditorProps) {
   );
   const saving = useAction();
   const encoded = encodeDraft(draft, format);
+  const contentType = base?.contentType || contentTypes[format];
+  const warning = typeof encoded === "string" ? undefined : jsonWarningOf(encoded, contentType);
   const save = (expected: Version): void =>
     saving.run(async () => {
       if (typeof encoded === "string") return;
-      const keys = kv.at("", { ...bytes, contentType: base?.contentType || contentTypes[format] });
+      const keys = kv.at("", { ...bytes, contentType });
       const condition =
         expected === null ? ({ ifAbsent: true } as const) : { ifRevision: expected.revision, keepTtl: true };
       if ((await keys.put(name, encoded, condition)).ok) onEnd(true);
@@ -65,6 +68,7 @@ export function Editor({ kv, name, base, onEnd }: EditorProps) {
         onInput={(event) => setDraft(event.currentTarget.value)}
       />
       {typeof encoded === "string" && draft !== "" && <Notice tone="neutral">{encoded}</Notice>}
+      {warning !== undefined && draft !== "" && <Notice tone="neutral">{warning}</Notice>}
       {current !== undefined && <Conflict isNew={base === null} current={current} />}
       <Failure error={saving.error} />
       <footer>
