@@ -401,7 +401,8 @@ export class AssembledNode {
     this.#lineage.onFatal({ halt: () => this.#halt(), report: this.#options.onFatal });
     this.clock.follow(() => ({
       nodes: Math.max(this.routes.nodes.length, this.placement.knownNodes.length),
-      hosts: this.placement.knownHosts,
+      // A replica of placement that lacks nodes may also lack their hosts.
+      hosts: this.placement.knownNodes.length < this.routes.nodes.length ? 0 : this.placement.knownHosts,
       clusterVersion: this.clusterVersion(),
       skewMsMax: this.settings.max_clock_skew_ms,
     }));

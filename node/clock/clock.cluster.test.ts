@@ -12,14 +12,14 @@ class Clocks {
   readonly world = new TestCluster();
   readonly clocks: ClusterClock[] = [];
   readonly #hours: number[] = [];
-  readonly #membership;
+  readonly membership;
 
   readonly #hosts: string;
 
   /** @param hosts - one letter for each node */
   constructor(nodes: number, clusterVersion = 9, hosts = "") {
     this.#hosts = hosts;
-    this.#membership = { nodes, hosts: new Set(hosts).size, clusterVersion, skewMsMax: 500 };
+    this.membership = { nodes, hosts: new Set(hosts).size, clusterVersion, skewMsMax: 500 };
   }
 
   start(hours: number, storedMicros?: number): void {
@@ -35,7 +35,7 @@ class Clocks {
       storedMicros,
       labels: at < this.#hosts.length ? { host: this.#hosts.charAt(at) } : {},
     });
-    clock.follow(() => this.#membership);
+    clock.follow(() => this.membership);
     this.clocks.push(clock);
     world.clock.advance(1_000);
   }
@@ -83,6 +83,7 @@ describe("R112: the time of the nodes", () => {
       step: [8, 8],
       after: [8, 8],
     },
+    { what: "three nodes to times 0.7 s apart", nodes: 3, step: [8, 8.0002, 8.0004], after: [8, 8, 8] },
     { what: "the only host", nodes: 3, hosts: "aaa", step: [8, 8, 8], after: [8, 8, 8] },
   ])("after a step of $what is $after", ({ nodes, version, hosts, step, after }) => {
     const clocks = new Clocks(nodes, version, hosts);
@@ -128,6 +129,33 @@ describe("R112: the time of the nodes", () => {
     expect(first!.isInDoubt()).toBe(true);
     clocks.world.clock.advance(ms > 100 ? 700 : 100);
     expect(first!.isInDoubt()).toBe(false);
+  });
+
+  it("stays in doubt while no other host responds, for a minute", () => {
+    const clocks = new Clocks(3);
+    for (const hours of [0, 0, 0]) clocks.start(hours);
+    const [first, ...others] = clocks.clocks;
+    for (const other of others) other.close();
+    clocks.step(8);
+    clocks.world.clock.advance(55_000);
+    expect(first!.isInDoubt()).toBe(true);
+    clocks.world.clock.advance(5_000);
+    expect([first!.isInDoubt(), clocks.hours[0]]).toEqual([false, 0]);
+  });
+
+  it("is compared within one host if the other is dead, after a wait", () => {
+    const clocks = new Clocks(3, 9, "aab");
+    for (const hours of [0, 0]) clocks.start(hours);
+    clocks.world.clock.advance(3_000);
+    expect(clocks.clocks.map(({ isCompared }) => isCompared)).toEqual([true, true]);
+  });
+
+  it("follows most hosts although no node that responds knows their number", () => {
+    const clocks = new Clocks(9, 9, "aabbccabc");
+    clocks.membership.hosts = 0;
+    for (let node = 0; node < 9; node++) clocks.start(0);
+    for (const member of clocks.clocks.splice(7)) member.close();
+    expect(clocks.step(8, 8, 8, 8, 8, 8, 8)[1]).toEqual([8, 8, 8, 8, 8, 8, 8]);
   });
 
   it("founds a cluster, although the coordinator's clock is ahead", () => {

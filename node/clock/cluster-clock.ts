@@ -2,7 +2,7 @@ import { type Address, defaultSettings, gates, hasFeature } from "#proto";
 import type { Cancel, Clock, Logger, Random } from "#runtime";
 import { Notices, type Wire } from "#transport";
 import { type ClockMessage, decodeClockMessage, encodeClockMessage } from "./messages.ts";
-import { agrees, type Choice, chooseTime, countVotes, isOutvoted, type Reading, type Vote } from "./vote.ts";
+import { agrees, type Choice, chooseTime, countVotes, isUnbeaten, type Reading, type Vote } from "./vote.ts";
 
 /** The duration of a poll. Polls follow each other while the system clock is not the confirmed time. */
 const pollMs = 500;
@@ -12,8 +12,16 @@ const pauseMs = 10_000;
 const roundTripMsMax = 4_000;
 /** The most peers in one poll, so that notices from invented addresses cannot fill the memory (R40). */
 const peersMax = 1_000;
-/** After this time without a decision on a step, the confirmed time continues. */
-const doubtMsMax = 10_000;
+/** Without a decision on a step, the confirmed time continues this long after the first response. */
+const undecidedMsMax = 10_000;
+/** The same without any response. Only groups with one voter can work then. */
+const doubtMsMax = 60_000;
+/** At a start, the wait for another host's response. The nodes of one host may have a quorum of their own. */
+const otherHostsMsMax = 3_000;
+/**
+ * A node of a build up to 0.9.0 is assumed to run for this long after its response, which is several polls.
+ */
+const oldBuildMs = 3 * pauseMs;
 
 export interface ClusterClockParts {
   readonly cluster: string;
@@ -49,8 +57,6 @@ interface Poll {
   /** The largest cluster that a response has reported. */
   nodes: number;
   hosts: number;
-  /** A node of a build up to 0.9.0 has responded. Its host is unknown, so each node has a vote. */
-  countsNodes: boolean;
 }
 
 /**
@@ -74,8 +80,13 @@ export class ClusterClock implements Clock {
   #judgedMs: number;
   /** The monotonic time of the latest step. The responses to earlier requests may precede it. */
   #steppedAtMs = Number.NEGATIVE_INFINITY;
-  #isInDoubt = false;
-  #hasReading = false;
+  /** While the time is in doubt: when that ends at the latest. */
+  #doubtEndsAtMs: number | undefined;
+  #comparedAtMs = Number.POSITIVE_INFINITY;
+  /** Until then each node has a vote, because the host of an older build is unknown. */
+  #countsNodesUntilMs = Number.NEGATIVE_INFINITY;
+  /** The number of hosts in the latest poll that has reported one. */
+  #reportedHosts = 0;
   #isCorrecting = false;
   #state: Poll | "paused" | "due" | "closed" = "due";
   #cancelTimer: Cancel = () => {};
@@ -107,7 +118,7 @@ export class ClusterClock implements Clock {
 
   isInDoubt(): boolean {
     this.wallMicros();
-    return this.#isInDoubt;
+    return this.#doubtEndsAtMs !== undefined;
   }
 
   after(delayMs: number, run: () => void): Cancel {
@@ -130,7 +141,7 @@ export class ClusterClock implements Clock {
 
   /** Whether the time was compared with another host's, or no other host is certain to respond. */
   get isCompared(): boolean {
-    if (this.#hasReading || this.#choice.isConfirmed) return true;
+    if (this.#choice.isConfirmed || this.system.nowMs() >= this.#comparedAtMs) return true;
     return !this.#doAllRespond || this.#membership().hosts === 1;
   }
 
@@ -143,7 +154,7 @@ export class ClusterClock implements Clock {
   close(): void {
     if (this.#state === "closed") return;
     this.#state = "closed";
-    this.#isInDoubt = false;
+    this.#doubtEndsAtMs = undefined;
     this.#cancelTimer();
     this.#notices.close();
   }
@@ -164,8 +175,8 @@ export class ClusterClock implements Clock {
   #noteStep(systemMs: number, nowMs: number): void {
     if (this.#state === "closed") return;
     this.#judgedMs = systemMs;
-    if (this.#isInDoubt) return;
-    this.#isInDoubt = true;
+    if (this.#doubtEndsAtMs !== undefined) return;
+    this.#doubtEndsAtMs = nowMs + doubtMsMax;
     this.#steppedAtMs = nowMs;
     this.#pollSoon();
   }
@@ -181,7 +192,7 @@ export class ClusterClock implements Clock {
   }
 
   #poll(): void {
-    const poll: Poll = { readings: new Map(), repeated: new Set(), nodes: 0, hosts: 0, countsNodes: false };
+    const poll: Poll = { readings: new Map(), repeated: new Set(), nodes: 0, hosts: 0 };
     this.#state = poll;
     this.#schedule(pollMs, () => this.#endPoll(poll));
     this.#notices.broadcast(this.#request());
@@ -256,8 +267,13 @@ export class ClusterClock implements Clock {
     poll.readings.set(from, { offsetMs: systemMicros / 1_000 - atMs, errorMs, host, confirmedMs });
     poll.nodes = Math.max(poll.nodes, nodes);
     poll.hosts = Math.max(poll.hosts, site?.hosts ?? 0);
-    poll.countsNodes ||= site === undefined;
-    this.#hasReading ||= host === undefined || host !== this.#host;
+    this.#reportedHosts = poll.hosts || this.#reportedHosts;
+    const nowMs = this.system.nowMs();
+    if (site === undefined) this.#countsNodesUntilMs = nowMs + oldBuildMs;
+    const isOtherHost = host === undefined || host !== this.#host;
+    this.#comparedAtMs = Math.min(this.#comparedAtMs, nowMs + (isOtherHost ? 0 : otherHostsMsMax));
+    if (this.#doubtEndsAtMs !== undefined && isOtherHost)
+      this.#doubtEndsAtMs = Math.min(this.#doubtEndsAtMs, nowMs + undecidedMsMax);
     this.#decide(poll);
   }
 
@@ -268,9 +284,11 @@ export class ClusterClock implements Clock {
     const vote = this.#voteOf(poll, countsSilentNodes);
     this.#skewMsMax = vote.skewMsMax;
     this.#judgedMs = vote.systemMs;
-    this.#choice = chooseTime(this.#choice, vote);
-    const isOverdue = this.system.nowMs() - this.#steppedAtMs >= doubtMsMax;
-    if (this.systemAheadMs === 0 || isOutvoted(vote) || isOverdue) this.#isInDoubt = false;
+    const before = this.#choice;
+    this.#choice = chooseTime(before, vote);
+    const isDecided =
+      this.#choice !== before || this.systemAheadMs === 0 || isUnbeaten(before.offsetMs, vote);
+    if (isDecided || this.system.nowMs() >= (this.#doubtEndsAtMs ?? 0)) this.#doubtEndsAtMs = undefined;
     this.#logCorrection();
   }
 
@@ -282,10 +300,13 @@ export class ClusterClock implements Clock {
     // A router's clock decides only if no node can respond.
     if (isRouter !== true || (all.length === 0 && !countsSilentNodes))
       all.push({ offsetMs: systemMs, errorMs: 0, host: this.#host });
-    const readings = poll.countsNodes ? all.map((reading) => ({ ...reading, host: undefined })) : all;
-    const hosts = poll.countsNodes ? 0 : Math.max(membership.hosts, poll.hosts);
-    const known = hosts || Math.max(membership.nodes, poll.nodes) || Number.POSITIVE_INFINITY;
+    const countsNodes = this.system.nowMs() < this.#countsNodesUntilMs;
+    const readings = countsNodes ? all.map((reading) => ({ ...reading, host: undefined })) : all;
     const responding = countVotes(readings, () => true);
+    const nodes = Math.max(membership.nodes, poll.nodes) || Number.POSITIVE_INFINITY;
+    const hosts = countsNodes ? 0 : Math.max(membership.hosts, this.#reportedHosts);
+    // While the hosts are unknown, each silent node may have its own.
+    const known = hosts || responding + nodes - readings.length;
     const voters = Math.max(responding, countsSilentNodes ? known : 0);
     const storedMs = storedMicros / 1_000 - this.system.nowMs();
     return { systemMs, readings, voters, skewMsMax: membership.skewMsMax, storedMs };

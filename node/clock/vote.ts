@@ -47,15 +47,27 @@ export function countVotes(readings: readonly Reading[], counts: (reading: Readi
   return [...hosts.values()].filter(Boolean).length;
 }
 
-/** Whether so many hosts disagree with the system clock that it cannot get a majority. */
-export function isOutvoted({ systemMs, readings, voters, skewMsMax }: Vote): boolean {
-  return 2 * countVotes(readings, (reading) => !agrees(reading, systemMs, skewMsMax)) >= voters;
+/** Whether at least half of the hosts have this time, so that no other can get a majority. */
+export function isUnbeaten(offsetMs: number, { readings, voters, skewMsMax }: Vote): boolean {
+  return 2 * countVotes(readings, (reading) => agrees(reading, offsetMs, skewMsMax)) >= voters;
+}
+
+/** After a suspend, hosts take their time from hardware clocks, which agree only this well. */
+const roughMs = 5_000;
+
+/** The earliest time that most hosts have roughly, if the current one is not such a time. */
+function roughMajorityMs(current: Choice, { readings, voters }: Vote): number | undefined {
+  const hasMajority = (offsetMs: number): boolean =>
+    2 * countVotes(readings, (reading) => agrees(reading, offsetMs, roughMs)) > voters;
+  if (hasMajority(current.offsetMs)) return undefined;
+  const offsets = readings.map(({ offsetMs }) => offsetMs).filter(hasMajority);
+  return offsets.length === 0 ? undefined : Math.min(...offsets);
 }
 
 /**
- * Returns the time of a majority, preferably by the own system clock. Without a majority, a confirmed time
- * continues: the own one, or else that of a peer. If there is none, as at the start of a whole cluster, the
- * time of the most hosts is used provisionally.
+ * Returns the time of a majority, preferably by the own system clock. Without even a rough majority, a
+ * confirmed time continues: `current` itself, or else that of a peer. If there is none, as at the start of a
+ * whole cluster, the time of the most hosts is used provisionally.
  */
 export function chooseTime(current: Choice, vote: Vote): Choice {
   const { systemMs, readings, voters, skewMsMax } = vote;
@@ -64,7 +76,10 @@ export function chooseTime(current: Choice, vote: Vote): Choice {
   const offsets = readings.map(({ offsetMs }) => offsetMs);
   const majorityMs = [systemMs, current.offsetMs, ...offsets].find((each) => 2 * votesFor(each) > voters);
   if (majorityMs !== undefined) return { offsetMs: majorityMs, isConfirmed: true };
-  if (current.isConfirmed) return current;
+  if (current.isConfirmed) {
+    const nearMs = roughMajorityMs(current, vote);
+    return nearMs === undefined ? current : { offsetMs: nearMs, isConfirmed: true };
+  }
   const peerMs = readings.find(({ confirmedMs }) => confirmedMs !== undefined)?.confirmedMs;
   if (peerMs !== undefined) return { offsetMs: peerMs, isConfirmed: true };
   if (offsets.length === 0) return current;

@@ -125,7 +125,8 @@ it("R112: requests that wait through a suspend of 8 hours get the time after it"
   // A real clock has stepped when its process continues. This one steps in a timer, which must be due.
   await setTimeout(100);
   for (const member of cluster.members) member.process.signal("SIGCONT");
-  for (const response of await Promise.all(puts)) expect(revisionOf(response) / 1_000).toBeGreaterThan(wakeMs);
+  for (const response of await Promise.all(puts))
+    expect(revisionOf(response) / 1_000).toBeGreaterThan(wakeMs);
   await setAll(0);
 });
 
