@@ -6,7 +6,7 @@ const skewMsMax = 5_000;
 
 /**
  * Generates idempotency keys. They are UUIDv7s, whose timestamp tells a server whether the key's record may
- * have expired. The timestamp therefore follows the servers' clock, not the local one. The digits `c0d`
+ * have expired. The timestamp therefore follows the servers' clock, not the local one. Some fixed digits
  * mark them as generated, so that they evict no record of a caller's own key (R69).
  */
 export class WriteIds {
@@ -20,8 +20,8 @@ export class WriteIds {
 
   next(): string {
     const time = toHex(Math.floor(this.nowMs), 12);
-    const random = this.#seams.hex(8);
-    return `${time.slice(0, 8)}-${time.slice(8)}-7c0d-8${random.slice(1, 4)}-${random.slice(4)}`;
+    const random = this.#seams.hex(7);
+    return `${time.slice(0, 8)}-${time.slice(8)}-7c0d-8a${random.slice(0, 2)}-${random.slice(2)}`;
   }
 
   /**

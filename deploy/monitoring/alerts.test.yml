@@ -320,20 +320,6 @@ tests:
 
   - interval: 1m
     input_series:
-      - series: kvorum_idempotency_shortened_shards{job="kvorum", instance="a"}
-        values: 0x5 2x20
-    alert_rule_test:
-      - { alertname: KvorumIdempotencyShortened, eval_time: 15m }
-      - alertname: KvorumIdempotencyShortened
-        eval_time: 25m
-        exp_alerts:
-          - exp_labels: { severity: warning, job: kvorum }
-            exp_annotations:
-              summary: Shards drop the records of idempotency keys before idempotency_keep_ms has passed.
-              runbook: docs/guides/monitoring.md#kvorumidempotencyshortened
-
-  - interval: 1m
-    input_series:
       - series: kvorum_keyspace_history_fit_ratio{job="kvorum", instance="a", keyspace="sessions"}
         values: 1x5 0.2x40
       - series: kvorum_keyspace_history_fit_ratio{job="kvorum", instance="a", keyspace="loaded"}
@@ -347,6 +333,20 @@ tests:
             exp_annotations:
               summary: At this rate of writes, the key history of sessions will not fit.
               runbook: docs/guides/monitoring.md#kvorumhistorywillnotfit
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_idempotency_shortened_shards{job="kvorum", instance="a"}
+        values: 0x5 2x20
+    alert_rule_test:
+      - { alertname: KvorumIdempotencyShortened, eval_time: 15m }
+      - alertname: KvorumIdempotencyShortened
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum }
+            exp_annotations:
+              summary: Shards drop the records of idempotency keys before idempotency_keep_ms has passed.
+              runbook: docs/guides/monitoring.md#kvorumidempotencyshortened
 
   - interval: 1m
     input_series:

@@ -46,10 +46,10 @@ export function timeOfId(id: Uint8Array): number | undefined {
  */
 export type IdempotencyKeyKind = "generated" | "timed" | "plain";
 
-/** Part of the log's meaning (R11). A client marks its keys with `7c0d-8`; those of a session have `700`. */
+/** Part of the log's meaning (R11). A client marks its keys with `7c0d-8a`; those of a session have `700`. */
 export function kindOfId(id: Uint8Array): IdempotencyKeyKind {
   if (timeOfId(id) === undefined) return "plain";
-  return /^.{14}(?:7c0d-8|700.-8.{16} )/.test(latin1Of(id)) ? "generated" : "timed";
+  return /^.{14}(?:7c0d-8a|700.-8.{16} )/.test(latin1Of(id)) ? "generated" : "timed";
 }
 
 /** Identifies a request, to detect a different one under the same idempotency key. */

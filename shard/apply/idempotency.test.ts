@@ -117,7 +117,7 @@ describe("R69: the kinds of keys", () => {
   const limits = { keepMs: 86_400_000, keepPerShard: 50, separatesResults: true };
   const separated = encodeIdempotencyLimits({ ...limits, separatesKeys: true });
   const kinds = {
-    client: (ms: number) => uuid7(ms).replace("-7000-", "-7c0d-"),
+    client: (ms: number) => uuid7(ms).replace("-7000-80", "-7c0d-8a"),
     session: (ms: number) =>
       idempotencyKeyOf({ session: "ab".repeat(8), sequence: 1, lowestUnanswered: 1, startedMs: ms }),
     "0.9.0": (ms: number) => uuid7(ms),
@@ -145,6 +145,18 @@ describe("R69: the kinds of keys", () => {
     expect([countAt(replica, k), countAt(replica, l)]).toEqual([2, 1_000]);
     expect(recordsIn(replica)).toBeLessThan(200);
     expect(replica.machine.idempotency.retainedMicros(later) === 1_000 * limits.keepMs).toBe(keepsTimed);
+  });
+
+  it("R25: are swept and loaded at the latest time of a shard", () => {
+    const replica = new ReplicaFixture();
+    const late = 2 ** 52 - 1_000 * second;
+    replica.apply(late, encodeIdempotencyLimits({ ...limits, keepMs: 1_000, separatesKeys: true }));
+    const ms = Math.floor(late / 1_000);
+    for (const id of ["plain", uuid7(ms), kinds.client(ms)])
+      ask(replica, late + 1, request(id, increment(k)));
+    ask(replica, late + 100 * second, request("next", increment(k)));
+    replica.reload();
+    expect(recordsIn(replica)).toBe(1);
   });
 
   it("R11: are separated from cluster version 10", () => {

@@ -53,11 +53,14 @@ export class KeyWindows {
     return this.#all.filter((each) => each !== this.#byKind?.generated);
   }
 
-  /** Rises with every cutoff, so the sweep can tell that a pass is due. Before the separation, the cutoff. */
-  get cutoffSumMicros(): number {
-    let sum = 0;
-    for (const { window } of this.#all) sum += window.cutoffMicros;
-    return sum;
+  /**
+   * Rises with every cutoff, so the sweep can tell that a pass is due. Before the separation it is the
+   * cutoff. The later windows count a quarter, which keeps it a safe integer at any clock (R25).
+   */
+  get cutoffMark(): number {
+    let mark = 0;
+    for (const each of this.#all) mark += Math.ceil(each.window.cutoffMicros / (each === this.first ? 1 : 4));
+    return mark;
   }
 
   of(id: Uint8Array): KeyWindow {

@@ -61,12 +61,12 @@ export class IdempotencyRecords {
   #limits: IdempotencyLimits = initialIdempotencyLimits;
   /** The time of the entry that is being applied. */
   #time: EntryTime | undefined;
-  /** The sum of the cutoffs whose rows are deleted, except those whose ids carry a later time. */
-  #sweptMicros = 0;
+  /** The mark of the cutoffs whose rows are deleted, except those whose ids carry a later time. */
+  #sweptMark = 0;
   /** The next row to sweep; empty between two passes. */
   #sweepRow: Uint8Array = noBytes;
-  /** The sum of the cutoffs when the current pass started. */
-  #passCutoffMicros = 0;
+  /** The mark of the cutoffs when the current pass started. */
+  #passMark = 0;
   /** The number of rows that the sweep still owes. */
   #dueRows = 0;
   /** The most that a recent record has added to `#dueRows`. A hint for the prefetch, not replicated. */
@@ -178,7 +178,7 @@ export class IdempotencyRecords {
     const limit = Math.min(this.#dueRows, sliceRowsMax);
     this.#dueRows -= limit;
     if (this.#sweepRow.length === 0) {
-      this.#passCutoffMicros = this.#windows.cutoffSumMicros;
+      this.#passMark = this.#windows.cutoffMark;
       this.#large.startPass();
     }
     this.#sweepSlice(tx, shard, limit);
@@ -214,7 +214,7 @@ export class IdempotencyRecords {
   }
 
   get #hasExpiredRows(): boolean {
-    return this.#windows.cutoffSumMicros > this.#sweptMicros || this.#large.needsPass;
+    return this.#windows.cutoffMark > this.#sweptMark || this.#large.needsPass;
   }
 
   #sweepSlice(tx: OverlayBatch, shard: ShardDescriptor, limit: number): void {
@@ -224,7 +224,7 @@ export class IdempotencyRecords {
     const last = rows.at(-2);
     this.#sweepRow = finished || last === undefined ? noBytes : keyAfter(last);
     if (this.#sweepRow.length > 0) return;
-    this.#sweptMicros = this.#passCutoffMicros;
+    this.#sweptMark = this.#passMark;
     this.#large.endPass();
   }
 
@@ -271,7 +271,7 @@ export class IdempotencyRecords {
     this.#windows.absorb(other.#windows, this.#time);
     this.#large.absorb(other.#large);
     this.#keepSeparations(this.#limits, other.#limits);
-    this.#sweptMicros = Math.min(this.#sweptMicros, other.#sweptMicros);
+    this.#sweptMark = Math.min(this.#sweptMark, other.#sweptMark);
     this.#sweepRow = noBytes;
     this.#isDirty = true;
   }
@@ -285,7 +285,7 @@ export class IdempotencyRecords {
 
   /** Copies the state for a split's child. The child counts all the parent's records until they expire. */
   copy(): RowsCopy {
-    if (!this.#hasRecords && this.#windows.cutoffSumMicros === 0) return () => {};
+    if (!this.#hasRecords && this.#windows.cutoffMark === 0) return () => {};
     const value = this.#encode(noBytes);
     return (group, tx) => tx.put("meta", stateRow(group, stateParts.idempotency), value);
   }
@@ -302,9 +302,9 @@ export class IdempotencyRecords {
       keepMs,
       keepPerShard,
       lowWatermark.ms,
-      this.#sweptMicros,
+      this.#sweptMark,
       sweepRow,
-      this.#passCutoffMicros,
+      this.#passMark,
       this.#dueRows,
       window.cutoffMicros,
       window.buckets,
@@ -320,9 +320,9 @@ export class IdempotencyRecords {
     this.#limits =
       f === undefined ? initialIdempotencyLimits : { keepMs: f.integer(1), keepPerShard: f.integer(1) };
     const lowWatermarkMs = f?.integer() ?? 0;
-    this.#sweptMicros = f?.integer() ?? 0;
+    this.#sweptMark = f?.integer() ?? 0;
     this.#sweepRow = f?.bytes() ?? noBytes;
-    this.#passCutoffMicros = f?.integer() ?? 0;
+    this.#passMark = f?.integer() ?? 0;
     this.#dueRows = f?.integer() ?? 0;
     const cutoffMicros = f?.integer() ?? 0;
     const { window, lowWatermark } = this.#windows.first;
