@@ -246,6 +246,7 @@ export {
   historyMsMax,
   historyMsMin,
   rateDecayMicros,
+  rateWeightOf,
   readHistoryLimits,
   shortenHistoryTag,
   sweepShare,

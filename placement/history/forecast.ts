@@ -3,7 +3,7 @@
  * informs the operator: nothing is deleted because of a forecast.
  * @module
  */
-import { type HistoryReport, type NodeId, rateDecayMicros, sweepShare } from "#proto";
+import { type HistoryReport, type NodeId, rateDecayMicros, rateWeightOf, sweepShare } from "#proto";
 import type { GroupModel, HistoryBudget, Model } from "../model/model.ts";
 import { keptBytes, liveBytes } from "../model/report-changes.ts";
 import { isUnsplittable } from "../model/unsplittable.ts";
@@ -86,7 +86,6 @@ function staysBelowSplitSize({ settings }: Model, { lead }: GroupModel): boolean
 
 /** The bytes per ms of the latest versions. A shard whose clock is ahead is measured at its newest one. */
 function rateOf({ recent }: HistoryReport, keepMs: number, nowMicros: number): number {
-  const decayMicros = rateDecayMicros(keepMs);
   const ageMicros = Math.max(0, nowMicros - recent.untilMicros);
-  return (1_000 * recent.bytes * Math.exp(-ageMicros / decayMicros)) / decayMicros;
+  return (1_000 * recent.bytes * rateWeightOf(ageMicros, keepMs)) / rateDecayMicros(keepMs);
 }

@@ -24,6 +24,13 @@ export function rateDecayMicros(keepMs: number): number {
   return 1_000 * Math.min(240_000, keepMs * sweepShare);
 }
 
+/** The weight of a version of this age in that rate. `Math.exp` may differ between engines (R37). */
+export function rateWeightOf(ageMicros: number, keepMs: number): number {
+  let weight = 1 / (1 + ageMicros / rateDecayMicros(keepMs) / 256);
+  for (let power = 1; power < 256; power *= 2) weight *= weight;
+  return weight;
+}
+
 /** Switches a shard's key history on or off, and sets how many old versions it keeps. */
 export interface HistoryLimits {
   /** That of the keyspace's setting. A shard ignores a lower one, which comes from an outdated route. */

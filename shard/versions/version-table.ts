@@ -7,7 +7,7 @@ import {
   type HistoryReport,
   historyLimitsFields,
   noBytes,
-  rateDecayMicros,
+  rateWeightOf,
   readHistoryLimits,
   slotBytes,
   sweepShare,
@@ -208,7 +208,7 @@ export class VersionTable {
   #countRecent(micros: number, bytes: number): void {
     const recent = this.#recent;
     if (micros > recent.untilMicros) {
-      recent.bytes *= Math.exp((recent.untilMicros - micros) / rateDecayMicros(this.#limits?.keepMs ?? 0));
+      recent.bytes *= rateWeightOf(micros - recent.untilMicros, this.#limits?.keepMs ?? 0);
       recent.untilMicros = micros;
     }
     recent.bytes += bytes;
