@@ -8,8 +8,11 @@ import { readdirSync, readFileSync } from "node:fs";
 /** Bounds the search for the groups that are created while a session is being killed. */
 const killRoundsMax = 100;
 
+/** The position of the number of threads in a file `stat`, after the program's name. */
+const threadsField = 17;
+
 interface Member {
-  readonly state: string;
+  readonly isZombie: boolean;
   readonly group: number;
 }
 
@@ -20,7 +23,7 @@ interface Member {
 export function isSessionRunning(session: number): boolean {
   // One pass misses a process that forks and exits meanwhile.
   const members = [...membersOf(session), ...membersOf(session)];
-  if (members.some(({ state }) => state !== "Z")) return true;
+  if (members.some(({ isZombie }) => !isZombie)) return true;
   return !members.some(({ group }) => group === session) && send(session, 0) !== "ESRCH";
 }
 
@@ -52,8 +55,11 @@ function membersOf(session: number): readonly Member[] {
   return pids.flatMap((pid) => {
     const stat = orElse(() => readFileSync(`/proc/${pid}/stat`, "latin1"), "");
     // The fields follow the program's name, which may itself contain parentheses.
-    const [state = "", , group, memberOf] = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-    return Number(memberOf) === session && Number(group) > 1 ? [{ state, group: Number(group) }] : [];
+    const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+    const [state, , group, memberOf] = fields;
+    // A process whose main thread has exited has that state too, while its other threads run.
+    const isZombie = state === "Z" && Number(fields[threadsField]) <= 1;
+    return Number(memberOf) === session && Number(group) > 1 ? [{ isZombie, group: Number(group) }] : [];
   });
 }
 
