@@ -24,7 +24,7 @@ import { addSpans, type Space, spaceOf } from "./calls/space.ts";
 import { inOrder } from "./ordered-writes.ts";
 import { TypedKeys, unorderedKeys } from "./typed-keys.ts";
 import { type BatchResults, runBatch } from "./operations/batch.ts";
-import type { Operation } from "./operations/operations.ts";
+import { encodedNow, type Operation } from "./operations/operations.ts";
 import {
   runTransaction,
   runWithoutResults,
@@ -130,7 +130,8 @@ export class Kvorum extends TypedKeys<Value> {
     operations: Ops,
     options: Omit<Write, "ttl"> & Read = {},
   ): Promise<BatchResults<Ops>> {
-    return this.#inOrder(operations, options, (call) => runBatch(this.#space, operations, call));
+    const encoded = encodedNow(operations, this.#space.caller.seams.warn, options) as object as Ops;
+    return this.#inOrder(encoded, options, (call) => runBatch(this.#space, encoded, call));
   }
 
   /** Runs a transaction without returning the results of its operations. */
@@ -153,8 +154,15 @@ export class Kvorum extends TypedKeys<Value> {
     options: Omit<Write, "ttl"> & { readonly results?: boolean } = {},
   ): Promise<{ readonly succeeded: boolean }> {
     const run = options.results === false ? runWithoutResults : runTransaction;
-    const operations = [...(transaction.then ?? []), ...(transaction.else ?? [])];
-    return this.#inOrder(operations, options, (call) => run(this.#space, transaction, call));
+    const { warn } = this.#space.caller.seams;
+    const encoded = {
+      if: encodedNow(transaction.if ?? [], warn),
+      then: encodedNow(transaction.then ?? [], warn, options),
+      else: encodedNow(transaction.else ?? [], warn, options),
+    };
+    return this.#inOrder([...encoded.then, ...encoded.else], options, (call) =>
+      run(this.#space, encoded, call),
+    );
   }
 
   /** Batches and transactions do not wait for each other, or one busy key would limit the rate of all. */
@@ -163,7 +171,7 @@ export class Kvorum extends TypedKeys<Value> {
     options: Options,
     send: (options: Options) => Promise<R>,
   ): Promise<R> {
-    const keys = operations.filter(({ writes }) => writes).map(({ key }) => key);
+    const keys = operations.filter(({ writes }) => writes);
     return inOrder(this.#space, options, { keys, kind: "request", send });
   }
 
@@ -178,7 +186,7 @@ export class Kvorum extends TypedKeys<Value> {
   transaction<R>(callback: (tx: Tx) => R | Promise<R>, options: TxOptions = {}): Promise<R> {
     const keysOf = (name: string): Keys<Uint8Array> =>
       (name === this.#space.keyspace ? this : this.keyspace(name)).at("", bytes);
-    const snapshot = (scope: SnapshotOptions): Promise<Snapshot> => this.snapshot(scope);
+    const snapshot = (scope: SnapshotOptions): Promise<Snapshot> => openSnapshot(this.#space, this, scope);
     return runCallback({ space: this.#space, keysOf, snapshot }, callback, options);
   }
 
@@ -209,7 +217,7 @@ export class Kvorum extends TypedKeys<Value> {
    * @throws KvorumError `conflict` if `max_open_snapshots` are open
    */
   snapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
-    return openSnapshot(this.#space, this, options);
+    return openSnapshot(this.#space, this, options, handlesOf(this.#space.caller).others);
   }
 
   /**
@@ -233,7 +241,7 @@ export class Kvorum extends TypedKeys<Value> {
    * Ends all that this client keeps open, in any keyspace: `await using kv = new Kvorum()`. It first stops
    * the workers, and waits for their running jobs. It then ends the watches and live maps, and releases the
    * locks, leases and snapshots. Afterwards, opening another throws `bad_parameter`; other calls still work.
-   * Never throws: what no server confirms within 2 s expires with its TTL.
+   * A job's handler must not await it. Never throws: what no server confirms within 2 s expires with its TTL.
    */
   close(): Promise<void> {
     return handlesOf(this.#space.caller).close();

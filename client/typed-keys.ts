@@ -50,7 +50,7 @@ import {
 import { leaseIdOf } from "./coordination/lease.ts";
 import { getMany } from "./operations/batch.ts";
 import { writeMany } from "./operations/many.ts";
-import { op, type PutOperationOptions } from "./operations/operations.ts";
+import { encodedNow, op, type PutOperationOptions } from "./operations/operations.ts";
 import { inOrder, turnIn } from "./ordered-writes.ts";
 import { deletePages } from "./range-delete.ts";
 import { openLive } from "./reads/live.ts";
@@ -143,10 +143,10 @@ export class TypedKeys<T> implements Keys<T> {
       headers: { ...conditionHeaders(options), "content-type": contentType },
     } as const;
     // Encoding starts now, so that later changes of `value` do not count. A failure is thrown in the turn.
-    const encoding = encodeValue(this.#codec, value, warn);
+    const encoding = encodeValue(this.#codec, value, warn, options.idempotencyKey !== undefined);
     encoding.catch(ignore);
     return await inOrder<Done | Refused, typeof options>(this.#space, options, {
-      keys: [whole],
+      keys: [{ key: whole }],
       send: async (call) =>
         this.#change({ ...request, body: await encoding }, call, ({ revision }) => ({ ok: true, revision })),
       async offer() {
@@ -172,7 +172,7 @@ export class TypedKeys<T> implements Keys<T> {
     const { ifRevision } = options;
     const whole = this.#prefix.wholeKey(key);
     return inOrder<Done | Refused | { readonly deleted: boolean }, typeof options>(this.#space, options, {
-      keys: [whole],
+      keys: [{ key: whole }],
       send: (call) =>
         this.#change<Done | { readonly deleted: boolean }>(request, call, ({ revision, deleted = false }) =>
           ifRevision === undefined ? { deleted } : { ok: true, revision },
@@ -189,12 +189,17 @@ export class TypedKeys<T> implements Keys<T> {
     { ttl, keepTtl, lease, ...call }: PutManyOptions = {},
   ): Promise<void> {
     const options = { ttl, keepTtl, lease, codec: this.#codec } as PutOperationOptions<T>;
-    const puts = [...entries].map(
-      ([key, value]) => [textOf(key), op.put(this.#prefix.wholeKey(key), value, options)] as const,
-    );
+    const all = [...entries];
+    let puts = all.map(([key, value]) => op.put(this.#prefix.wholeKey(key), value, options));
     await inOrder(this.#space, call, {
-      keys: puts.map(([, { key }]) => key),
-      send: (own) => writeMany(this.#space, "putMany", new Map(puts), own, lease !== undefined),
+      keys: puts,
+      onWait: () => {
+        puts = encodedNow(puts, this.#space.caller.seams.warn);
+      },
+      send: (own) => {
+        const writes = new Map(puts.map((put, i) => [textOf(all[i]?.[0] ?? ""), put]));
+        return writeMany(this.#space, "putMany", writes, own, lease !== undefined);
+      },
     });
   }
 
@@ -204,7 +209,7 @@ export class TypedKeys<T> implements Keys<T> {
   ): Promise<{ readonly deleted: number }> {
     const deletes = [...keys].map((key) => [textOf(key), op.delete(this.#prefix.wholeKey(key))] as const);
     const results = await inOrder(this.#space, options, {
-      keys: deletes.map(([, { key }]) => key),
+      keys: deletes.map(([, operation]) => operation),
       send: (own) => writeMany(this.#space, "deleteMany", new Map(deletes), own),
     });
     return { deleted: results.filter(({ deleted }) => deleted).length };
@@ -215,7 +220,7 @@ export class TypedKeys<T> implements Keys<T> {
     const request = { method: "POST", path: this.#pathOf(key), query, once: true } as const;
     const whole = this.#prefix.wholeKey(key);
     return await inOrder(this.#space, options, {
-      keys: [whole],
+      keys: [{ key: whole }],
       kind: "increment",
       send: async (call) => countedOf(await callJson(this.#space.caller, request, call)),
       offer: () => ({ write: op.increment(whole, by, options as object), bytes: whole.length }),
@@ -236,7 +241,7 @@ export class TypedKeys<T> implements Keys<T> {
     const whole = this.#prefix.wholeKey(key);
     const offer = () => ({ write: op.touch(whole, ttl), bytes: whole.length });
     return inOrder<Done | Refused, typeof options>(this.#space, options, {
-      keys: [whole],
+      keys: [{ key: whole }],
       send: (call) => this.#change(request, call, ({ revision }) => ({ ok: true, revision }), ["not_found"]),
       ...(expectedRevision(options) === undefined && { offer }),
     });
@@ -369,7 +374,7 @@ export class TypedKeys<T> implements Keys<T> {
   /** Runs a read-modify-write, which has one turn for all its requests. */
   async #rewrite<R>(key: Key, run: (target: UpdateTarget<T>) => Promise<R>): Promise<R> {
     const space = this.#space;
-    const turn = turnIn(space, [this.#prefix.wholeKey(key)]);
+    const turn = turnIn(space, [{ key: this.#prefix.wholeKey(key) }]);
     const keys = unorderedKeys(space, this.#prefix.text, this.#codec);
     try {
       return await run({ space, keys, codec: this.#codec, prefix: this.#prefix, key, turn });

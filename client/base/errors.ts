@@ -130,7 +130,7 @@ export function throwAfterPart(error: unknown, progress: string): never {
 }
 
 /** A call ran out of time between its requests. */
-export function timeoutError(message: string, outcome?: "not_applied"): KvorumError {
+export function timeoutError(message: string, outcome?: Outcome): KvorumError {
   return new KvorumError("timeout", message, { status: 504, retryable: true, outcome });
 }
 

@@ -16,6 +16,10 @@ export class OutsideWrites implements Omit<detection.OutsideWrites, never> {
     return false;
   }
 
+  static keysReadBy(): readonly never[] {
+    return [];
+  }
+
   during<R>(work: () => Promise<R>): Promise<R> {
     return work();
   }

@@ -56,6 +56,11 @@ export class OutsideWrites {
     return OutsideWrites.#runsOf(caller).length > 0;
   }
 
+  /** The keys that those callbacks have read. */
+  static keysReadBy(caller: Caller): readonly Located[] {
+    return running === 0 ? [] : OutsideWrites.#runsOf(caller).flatMap((run) => run.#reads().keys);
+  }
+
   static #runsOf(caller: Caller): readonly OutsideWrites[] {
     return OutsideWrites.#currentRuns().filter((run) => run.#caller === caller);
   }

@@ -13,6 +13,7 @@ import type {
   Range,
   Refused,
   Value,
+  Write,
 } from "../base/types.ts";
 import type { Problem } from "../calls/failure.ts";
 import { expectedRevision, type Space, ttlOf } from "../calls/space.ts";
@@ -25,12 +26,15 @@ import { countedOf, type Decoding, entryOf, type Item, storedOf } from "../value
 /** An operation of a batch or transaction, created with `op`. `R` is its result. */
 export interface Operation<R> {
   readonly key: Key;
+  /** Absent for the keyspace of the request. */
+  readonly keyspace?: string;
   readonly writes: boolean;
   /**
    * Builds the JSON form for the request.
    * @param warn - receives warnings about the operation's arguments
+   * @param isRepeatable - the request has the caller's own idempotency key
    */
-  readonly body: (warn?: Warn) => Promise<object>;
+  readonly body: (warn?: Warn, isRepeatable?: boolean) => Promise<object>;
   readonly read: (result: OperationResult) => R | Promise<R>;
 }
 
@@ -61,12 +65,12 @@ const uncheckedOp: Operations = {
   put: <T>(key: Key, value: T, options: PutOperationOptions<T> & Partial<If> = {}): Operation<Done> => ({
     key,
     writes: true,
-    async body(warn) {
+    async body(warn, isRepeatable) {
       const codec = options.codec ?? (anyValue as unknown as Codec<T>);
       checkReplacement(codec, "", key, warn);
       const fields = {
         content_type: contentTypeOf(codec, value),
-        value: toJson(await encodeValue(codec, value, warn)),
+        value: toJson(await encodeValue(codec, value, warn, isRepeatable)),
       };
       return {
         put: {
@@ -127,7 +131,7 @@ export interface Condition {
    * Builds the JSON form for the request.
    * @param warn - receives warnings about the condition's arguments
    */
-  readonly body: (warn?: Warn) => Promise<object>;
+  readonly body: (warn?: Warn, isRepeatable?: boolean) => Promise<object>;
 }
 
 export interface Conditions {
@@ -172,12 +176,12 @@ export const when: Conditions = checked("when.", uncheckedWhen, {
 export function inKeyspace<Part extends Condition | Operation<unknown>>(keyspace: string, part: Part): Part {
   a.string(keyspace, "inKeyspace: keyspace", ignore);
   a.part(part, "inKeyspace: part", ignore);
-  const body = async (warn?: Warn): Promise<object> => {
-    const fields = await part.body(warn);
+  const body = async (warn?: Warn, isRepeatable?: boolean): Promise<object> => {
+    const fields = await part.body(warn, isRepeatable);
     if (!("read" in part)) return { ...fields, keyspace };
     return Object.fromEntries(Object.entries(fields).map(([kind, own]) => [kind, { ...own, keyspace }]));
   };
-  return { ...part, body };
+  return { ...part, keyspace, body };
 }
 
 /** Like `inKeyspace`, but names only another keyspace than the request's. */
@@ -187,6 +191,20 @@ export function located<Part extends Condition>(space: Space, keyspace: string, 
 
 export function bodiesOf(parts: readonly Condition[], warn?: Warn): Promise<object[]> {
   return Promise.all(parts.map(({ body }) => body(warn)));
+}
+
+/** Starts to encode the parts, so that later changes of their values do not count. */
+export function encodedNow<Part extends Condition>(
+  parts: readonly Part[],
+  warn: Warn | undefined,
+  { idempotencyKey }: Pick<Write, "idempotencyKey"> = {},
+): Part[] {
+  return parts.map((part) => {
+    const body = part.body(warn, idempotencyKey !== undefined);
+    // The request reports a failure.
+    body.catch(ignore);
+    return { ...part, body: () => body };
+  });
 }
 
 /**
@@ -202,9 +220,9 @@ function checked<T extends object>(scope: string, create: T, signatures: Record<
       check(args, (message) => warnings.push(message));
       const part = run(...args);
       if (warnings.length === 0) return part;
-      const body = (warn?: Warn): Promise<object> => {
+      const body = (warn?: Warn, isRepeatable?: boolean): Promise<object> => {
         for (const message of warnings) warn?.(message);
-        return part.body(warn);
+        return part.body(warn, isRepeatable);
       };
       return { ...part, body };
     };

@@ -2,7 +2,7 @@ import { snapshotMethods } from "../arguments/arguments.ts";
 import { addChecks } from "../arguments/check.ts";
 import { msOf, spanOf } from "../arguments/duration.ts";
 import { KvorumError } from "../base/errors.ts";
-import { handlesOf, releaseMsMax } from "../base/handles.ts";
+import { releaseMsMax, type Stage } from "../base/handles.ts";
 import { isolatesRequests } from "../base/sharing.ts";
 import type {
   Call,
@@ -82,13 +82,14 @@ interface Keyspace extends Keys<Value> {
   keyspace(name: string): Keyspace;
 }
 
+/** @param handles - absent for the snapshot of a transaction, which closes it itself */
 export async function openSnapshot(
   { caller, keyspace: name }: Space,
   own: Keyspace,
   { keyspaces = [name], prefix, start, end, ttl = 60_000, ...call }: SnapshotOptions,
+  handles?: Stage,
 ): Promise<Snapshot> {
-  const { others } = handlesOf(caller);
-  others.checkOpen();
+  handles?.checkOpen();
   const request = jsonPost("/v1/snapshots", { keyspaces, ...scopeOf(prefix, start, end), ttl: spanOf(ttl) });
   const { id } = await callJson<{ id: string }>(caller, request, call);
   // Every method and every scan refers to this object, so it is collected only after the program has dropped
@@ -98,7 +99,7 @@ export async function openSnapshot(
   // On workerd, which may lack `WeakRef`, the renewals end with the request.
   const weak = isolatesRequests() ? undefined : new WeakRef(held);
   const closeById = closeSnapshot.bind(undefined, caller, control);
-  const remove = others.add(closeById.bind(undefined, id, releaseMsMax));
+  const remove = handles?.add(closeById.bind(undefined, id, releaseMsMax));
   void caller.tracer.untraced(() => keepOpen(caller, id, weak, msOf(ttl), control.signal)).then(remove);
   const close = (): Promise<void> => closeById(held.snapshot);
   const keyspace = (other: string): SnapshotKeyspace => keysAt(own.keyspace(other), held, caller);

@@ -151,7 +151,7 @@ export function json(...given: [] | [StandardSchemaV1, unknown?]): Codec<unknown
   };
   const codec: Codec<unknown> = {
     contentType: jsonType,
-    encode: async (value) => await storedFormOf(parts, stringify(value), undefined),
+    encode: async (value) => await storedFormOf(parts, stringify(value), {}),
     decode: async (value) => (await parts.read(value)).value,
   };
   return Object.defineProperty(codec, partsKey, { value: parts });
@@ -192,13 +192,19 @@ export function contentTypeOf<T>(codec: Codec<T>, value: T): string {
 
 /**
  * Encodes a value for a request.
+ * @param isRepeatable - the request has the caller's own idempotency key
  * @throws KvorumError `invalid_value`, or what a custom codec throws
  */
-export async function encodeValue<T>(codec: Codec<T>, value: T, warn?: Warn): Promise<string | Uint8Array> {
+export async function encodeValue<T>(
+  codec: Codec<T>,
+  value: T,
+  warn?: Warn,
+  isRepeatable?: boolean,
+): Promise<string | Uint8Array> {
   if ((codec as Codec<unknown>) === anyValue) return encodeAny(value, warn);
   if ((codec as Codec<unknown>) === plainJson) return stringify(value, warn);
   const parts = schemaOf(codec);
-  if (parts) return await storedFormOf(parts, stringify(value), warn);
+  if (parts) return await storedFormOf(parts, stringify(value), { warn, isRepeatable });
   if (typeof codec.encode !== "function") reject("the codec has no encode method");
   return storable(await codec.encode(value));
 }

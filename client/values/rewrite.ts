@@ -19,9 +19,10 @@ import {
 import { stringify } from "./json-text.ts";
 import { largeIntegersIn, withLargeIntegers } from "./large-integers.ts";
 import { type Origin, traceOrigin } from "./origin.ts";
-import { nameOf, type Patch, Patches, patched, textAt } from "./patches.ts";
+import { nameOf, type Patch, Patches } from "./patches.ts";
 import { storedFormOf } from "./stored-form.ts";
-import { applyNeutral, trialsMax } from "./trials.ts";
+import { applyNeutral, sameAs, trialsMax } from "./trials.ts";
+import { keepUntouched } from "./untouched.ts";
 
 /**
  * Marks an object whose place does not identify it: an element of an array that hides data, or the value of a
@@ -131,7 +132,7 @@ export class Rewrite {
     { origin, parts, elements }: Trace,
   ): void {
     for (const [value, from] of parts) this.#traced.set(value, { origin: from, place });
-    if (!dropsUnknown) for (const [value, from] of elements) this.#mark(value, { origin: from, place });
+    for (const [value, from] of elements) this.#mark(value, { origin: from, place });
     const id = idOf(place);
     const reads = getOrCreate(this.#reads, id, () => new Map());
     reads.delete(schema);
@@ -187,8 +188,9 @@ export class Rewrite {
       if (source) sources.add(source.place);
       return source?.origin;
     });
+    const writing = { warn: this.#warn };
     if (parts.dropsUnknown)
-      return storedFormOf(parts, (await keepUntouched(parts, encoded, patches)).input, this.#warn);
+      return storedFormOf(parts, (await keepUntouched(parts.check, encoded, patches)).input, writing);
     for (const path of patches.losses())
       this.#warn?.(
         `a write drops stored data that the schema strips from ${nameOf(path)}, because it replaces an ` +
@@ -198,9 +200,9 @@ export class Rewrite {
     if (this.#deleted.has(id) && patches.all.length === 0)
       this.#warn?.("a put after a delete of its key drops stored fields that the schema has stripped");
     const integers = [...sources].flatMap((source) => this.#integers.get(idOf(source)) ?? []);
-    const { input, applied } = await keepUntouched(parts, encoded, patches);
+    const { input, applied } = await keepUntouched(parts.check, encoded, patches);
     const hidden = patches.all.filter((patch) => !applied.has(patch));
-    const restored = await restore(parts, await storedFormOf(parts, input, this.#warn), hidden, this.#warn);
+    const restored = await restore(parts, await storedFormOf(parts, input, writing), hidden, this.#warn);
     return withLargeIntegers(restored, integers, this.#warn);
   }
 }
@@ -234,23 +236,6 @@ async function traceOf<T>(
 }
 
 /**
- * The value to write is an output of the schema, but is stored as its input. An untouched part that the
- * schema would change a second time, or reject, gets its stored form back.
- */
-async function keepUntouched<T>(
-  { check }: SchemaParts<T>,
-  encoded: string,
-  { forms }: Patches,
-): Promise<{ readonly input: string; readonly applied: ReadonlySet<Patch> }> {
-  const output = forms.length === 0 ? undefined : await check(encoded).catch(ignore);
-  const changed = forms.filter(({ path, text }) => textAt(output, path) !== text);
-  return {
-    input: changed.length === 0 ? encoded : stringify(patched(encoded, changed)),
-    applied: new Set(changed),
-  };
-}
-
-/**
  * Applies the patches that leave the schema's output unchanged. The others are input of the schema, such as
  * the old name of a field that it renames, and would undo the caller's change. Stored data never makes a
  * write fail that would succeed without it.
@@ -262,7 +247,7 @@ async function restore<T>(
   warn: Warn | undefined,
 ): Promise<string> {
   if (patches.length === 0) return encoded;
-  const trials = await applyNeutral(check, encoded, { value: await check(encoded) }, patches);
+  const trials = await applyNeutral(check, encoded, sameAs(await check(encoded)), patches);
   for (const { path } of trials.rejected)
     warn?.(
       `the stored form of ${nameOf(path)} is not kept, because the schema reads it or it cannot be encoded`,

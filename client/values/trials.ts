@@ -6,7 +6,7 @@
 import { getOrCreate } from "../base/maps.ts";
 import { stringify } from "./json-text.ts";
 import { jsonTextOf } from "./origin.ts";
-import { type Patch, patched } from "./patches.ts";
+import { type Patch, patched, textAt } from "./patches.ts";
 
 /** The fields of one value that are tried one by one. Each costs a validation of the whole value. */
 export const trialsMax = 64;
@@ -24,22 +24,50 @@ export interface Trials {
   readonly isCut: boolean;
 }
 
+/** Tests whether an output of the schema equals this one. */
+export function sameAs(output: unknown): (other: unknown) => boolean {
+  const text = jsonTextOf(output);
+  return (other) => jsonTextOf(other) === text;
+}
+
+/** The schema's output for a text with patches; undefined if that is invalid. Never throws. */
+export async function outputWith(check: Check, encoded: string, patches: readonly Patch[]): Promise<unknown> {
+  try {
+    return await check(stringify(patched(encoded, patches)));
+  } catch {
+    return undefined;
+  }
+}
+
 /**
- * Applies the patches with which the schema still gives `output`. Never throws.
- * @param output - undefined accepts every valid result
+ * Selects the fields that the schema computes whatever its input has there, unlike a default.
+ * @param added - fields of the schema's output for `encoded`, with their JSON
  */
+export async function computedOf<Field extends Patch & { readonly text: string | undefined }>(
+  check: Check,
+  encoded: string,
+  added: readonly Field[],
+): Promise<Set<Field>> {
+  const computed = new Set<Field>();
+  for (const group of byField(added).slice(0, trialsMax)) {
+    const probes = group.map(({ path }) => ({ path, stored: { probe: true } }));
+    const output = await outputWith(check, encoded, probes);
+    for (const field of group) if (textAt(output, field.path) === field.text) computed.add(field);
+  }
+  return computed;
+}
+
+/** Applies the patches with which the schema's output stays the same. Never throws. */
 export async function applyNeutral(
   check: Check,
   encoded: string,
-  output: { readonly value: unknown } | undefined,
+  isSame: (output: unknown) => boolean,
   patches: readonly Patch[],
 ): Promise<Trials> {
-  const expected = output && jsonTextOf(output.value);
   async function tried(base: string, some: readonly Patch[]): Promise<string | undefined> {
     try {
       const candidate = stringify(patched(base, some));
-      const result = await check(candidate);
-      return output === undefined || jsonTextOf(result) === expected ? candidate : undefined;
+      return isSame(await check(candidate)) ? candidate : undefined;
     } catch {
       return undefined;
     }
@@ -68,8 +96,8 @@ export async function applyNeutral(
 }
 
 /** Groups the patches by depth and name, so that one field of all elements of an array takes one trial. */
-function byField(patches: readonly Patch[]): Patch[][] {
-  const fields = new Map<string, Patch[]>();
+export function byField<P extends Patch>(patches: readonly P[]): P[][] {
+  const fields = new Map<string, P[]>();
   for (const patch of patches) {
     const field = `${patch.path.length} ${patch.path.findLast((part) => typeof part === "string")}`;
     getOrCreate(fields, field, () => []).push(patch);

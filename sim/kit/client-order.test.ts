@@ -2,7 +2,7 @@
 /** The writes of one client to one key apply in the order of their calls (R122). */
 import fc from "fast-check";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Kvorum, op } from "#client";
+import { inKeyspace, Kvorum, op } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
 import type { Cluster } from "./test-cluster.ts";
 
@@ -100,6 +100,25 @@ it("R122: a write that fails among the waiting ones fails alone", async () => {
     { value: { ok: false, current: 0 } },
     { value: { value: 1 } },
   ]);
+});
+
+it("R122: a write keeps its order in another keyspace and in a callback, and its value while it waits", async () => {
+  const { kv } = clientOf();
+  await kv.admin.createKeyspace({ name: "other" });
+  const other = kv.keyspace("other");
+  const value = { n: 1 };
+  const all = [other.put("k", 1), other.put("k", 2), kv.txn({ then: [inKeyspace("other", op.delete("k"))] })];
+  all.push(
+    other.put("a", 0),
+    other.batch([op.put("a", value)]) as never,
+    other.put("b", 0),
+    other.putMany([["b", value]]) as never,
+  );
+  value.n = 2;
+  await Promise.all(all);
+  await kv.update("outer", async () => (await Promise.all([other.put("c", 1), other.delete("c")])).length);
+  const values = (await other.getMany(["k", "a", "b", "c"])).map((entry) => entry?.value);
+  expect(values).toEqual([undefined, { n: 1 }, { n: 1 }, undefined]);
 });
 
 it("R122: increments of a busy counter do not wait for each other", async () => {

@@ -268,7 +268,7 @@ describe("R98: a schema that changes its input", () => {
       const keys = tx.at("k/", codec);
       for (const { key, value } of await keys.scan({})) keys.put(key, { ...value, n: 0 });
     });
-    const after = [...before, { tags: [], look: { c: "" } }].map((value) => ({ ...value, n: 0 }));
+    const after = [...before, {}].map((value) => ({ ...value, n: 0 }));
     expect([await Promise.all(["k/1", "k/2", "k/3"].map((key) => raw(key))), warnings]).toEqual([after, []]);
   });
 
@@ -299,7 +299,7 @@ describe("R98: a schema that changes its input", () => {
       z.preprocess((old: object) => ({ ...old, has: "x" in old }), z.object({ has: z.boolean() })),
     );
     const fields = Object.fromEntries(Array.from({ length: 70 }, (_, i) => [`f${i}`, i]));
-    expect(await updated(codec, { x: 1, ...fields }, (old) => old)).toMatchObject({ f62: 62 });
+    expect(await updated(codec, { x: 1, ...fields }, () => ({ has: false }))).toMatchObject({ f62: 62 });
     expect(warnings.at(-1)).toContain("at most 64");
   });
 

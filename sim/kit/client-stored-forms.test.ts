@@ -58,6 +58,49 @@ describe.each(["keep", "drop"] as const)("R98: with unknownFields: %s", (unknown
     expect([await raw("p!records/k"), warnings]).toEqual([{ ...post, likes: 3 }, []]);
   });
 
+  async function updated<T>(schema: z.ZodType<T>, before: unknown, change: (old: T) => T) {
+    const view = kv.at("", json(schema, { unknownFields }));
+    await view.put("k", before as T);
+    await view.update("k", (old) => change(old as T));
+    return raw();
+  }
+
+  it("a copy of an element keeps the stored form of its untouched fields", async () => {
+    const items = z.object({ title, likes: z.number() }).array();
+    const after = await updated(items, [{ title: "R&D", likes: 0 }], (old) =>
+      old.map((item) => ({ ...item, likes: 1 })),
+    );
+    expect(after).toEqual([{ title: "R&D", likes: 1 }]);
+  });
+
+  it("an array that the schema converts and sorts loses no element", async () => {
+    const sorted = (element: z.ZodType<string>) => element.array().transform((list) => list.toSorted());
+    await updated(sorted(z.string().toLowerCase()), ["Zod", "Api"], (old) => [...old, "js"]);
+    expect(((await raw()) as string[]).map((tag) => tag.toLowerCase()).sort()).toEqual(["api", "js", "zod"]);
+    expect(await updated(sorted(z.string().toLowerCase()), ["Zod", "Api"], (old) => old.slice(1))).toEqual([
+      "zod",
+    ]);
+    await expect(updated(sorted(title), ["z&", "a&"], (old) => old.slice(1))).rejects.toThrow("rearranges");
+  });
+
+  it("a field that the schema computes is not stored, and one that it renames is kept", async () => {
+    const stored = { coded: btoa("secret"), nick_name: "ada", likes: 0 };
+    const schema = z
+      .object({ coded: z.string(), nick_name: z.string().optional(), likes: z.number() })
+      .transform(({ nick_name, ...rest }) => ({ ...rest, plain: atob(rest.coded), nickName: nick_name }));
+    expect(await updated(schema, stored, (old) => ({ ...old, likes: 1 }))).toEqual({ ...stored, likes: 1 });
+    expect(warnings).toEqual([]);
+  });
+
+  it("a random default for null is stored, but none under the caller's idempotency key", async () => {
+    const view = kv.at("", json(v.object({ id: v.nullish(v.string(), nextId) }), { unknownFields }));
+    await view.put("k", { id: null } as never);
+    expect([await raw(), warnings]).toEqual([{ id: expect.any(String) }, []]);
+    const put = () => view.put("k", {} as never, { idempotencyKey: unknownFields });
+    expect(await put()).toEqual(await put());
+    expect(warnings).toEqual([expect.stringContaining("another value for each read")]);
+  });
+
   it("a write stores the defaults, so that all reads agree", async () => {
     const users = kv.at("", json(z.object({ id: z.string().default(nextId) }).array(), { unknownFields }));
     await users.put("k", [{}] as never);
@@ -107,8 +150,15 @@ describe("R98: a field that the schema strips from a value to write", () => {
       await kv.at("", json(schema, { unknownFields: "drop" })).put("k", value);
       return raw();
     };
-    expect(await put(sorted, [{ n: 2, x: 1 }, { n: 1 }])).toEqual([{ n: 1 }, { n: 2 }]);
-    expect(await put(renamed, { old: "a", x: 1 })).toEqual({ old: "a", title: "a" });
+    expect(await put(sorted, [{ n: 2, x: 1 }, { n: 1 }])).toEqual([{ n: 2 }, { n: 1 }]);
+    expect(await put(renamed, { old: "a", x: 1 })).toEqual({ old: "a" });
+    const nested = z
+      .object({ info: z.object({ name: z.string() }), nick: z.string().optional() })
+      .transform(({ info, nick }) => ({ name: info.name, alias: nick, id: nextId() }));
+    expect(await put(nested, { info: { name: "a", x: 1 }, nick: "b" })).toEqual({
+      info: { name: "a" },
+      nick: "b",
+    });
     expect(await put(random, { n: 1, x: 1 })).toEqual({ n: 1 });
     expect(warnings).toEqual([expect.stringContaining("another value for each read")]);
   });
