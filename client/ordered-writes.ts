@@ -28,8 +28,11 @@ export interface Offer<R> {
   readonly bytes: number;
 }
 
-/** A whole key, by default in the keyspace of the call. */
-type WrittenKey = Pick<Operation<unknown>, "key" | "keyspace">;
+/** A whole key. An operation fits this type. */
+interface WrittenKey extends Pick<Operation<unknown>, "key"> {
+  /** `inKeyspace` adds it to an operation. Default: the keyspace of the call. */
+  readonly keyspace?: string;
+}
 
 /** A write that waits, as a series needs it. */
 export interface Waiting {

@@ -23,18 +23,18 @@ import { toJson } from "../values/bytes.ts";
 import { anyValue, type Codec, checkReplacement, contentTypeOf, encodeValue } from "../values/codec.ts";
 import { countedOf, type Decoding, entryOf, type Item, storedOf } from "../values/entry.ts";
 
-/** An operation of a batch or transaction, created with `op`. `R` is its result. */
+/**
+ * An operation of a batch or transaction, created with `op`. `R` is its result. Any change of its members,
+ * even an optional one, would make a release's `Kvorum` type incompatible, through `BatchResults`.
+ */
 export interface Operation<R> {
   readonly key: Key;
-  /** Absent for the keyspace of the request. */
-  readonly keyspace?: string;
   readonly writes: boolean;
   /**
    * Builds the JSON form for the request.
    * @param warn - receives warnings about the operation's arguments
-   * @param isRepeatable - the request has the caller's own idempotency key
    */
-  readonly body: (warn?: Warn, isRepeatable?: boolean) => Promise<object>;
+  readonly body: (warn?: Warn) => Promise<object>;
   readonly read: (result: OperationResult) => R | Promise<R>;
 }
 
@@ -65,7 +65,7 @@ const uncheckedOp: Operations = {
   put: <T>(key: Key, value: T, options: PutOperationOptions<T> & Partial<If> = {}): Operation<Done> => ({
     key,
     writes: true,
-    async body(warn, isRepeatable) {
+    async body(warn, isRepeatable?: boolean) {
       const codec = options.codec ?? (anyValue as unknown as Codec<T>);
       checkReplacement(codec, "", key, warn);
       const fields = {
@@ -130,6 +130,7 @@ export interface Condition {
   /**
    * Builds the JSON form for the request.
    * @param warn - receives warnings about the condition's arguments
+   * @param isRepeatable - the request has the caller's own idempotency key. The body of a put takes it too.
    */
   readonly body: (warn?: Warn, isRepeatable?: boolean) => Promise<object>;
 }
@@ -176,8 +177,9 @@ export const when: Conditions = checked("when.", uncheckedWhen, {
 export function inKeyspace<Part extends Condition | Operation<unknown>>(keyspace: string, part: Part): Part {
   a.string(keyspace, "inKeyspace: keyspace", ignore);
   a.part(part, "inKeyspace: part", ignore);
+  const inner: Condition = part;
   const body = async (warn?: Warn, isRepeatable?: boolean): Promise<object> => {
-    const fields = await part.body(warn, isRepeatable);
+    const fields = await inner.body(warn, isRepeatable);
     if (!("read" in part)) return { ...fields, keyspace };
     return Object.fromEntries(Object.entries(fields).map(([kind, own]) => [kind, { ...own, keyspace }]));
   };

@@ -109,9 +109,10 @@ const plainJson: Codec<unknown> = {
 
 /**
  * JSON values of type `T`, which nothing checks: `kv.at("users/", json<User>())`.
+ * @param none - always empty. A test double that requires a schema would not fit a signature without it.
  * @throws KvorumError `invalid_value` for what is not JSON
  */
-export function json<T = Json>(): Codec<T>;
+export function json<T = Json>(...none: never[]): Codec<T>;
 /**
  * JSON values validated by a Standard Schema (zod, valibot, arktype and others). A read returns the schema's
  * output. A write stores its valid input, with the defaults that the schema adds. `update`, a transaction
@@ -124,7 +125,7 @@ export function json<S extends StandardSchemaV1, Stored = Record<string, unknown
   schema: S,
   options?: JsonOptions<Stored> | number,
 ): Codec<InferOutput<S>>;
-export function json(...given: [] | [StandardSchemaV1, unknown?]): Codec<unknown> {
+export function json(...given: never[] | [StandardSchemaV1, unknown?]): Codec<unknown> {
   // An undefined schema is a mistake, such as a circular import, and must not switch validation off.
   if (given.length === 0) return plainJson;
   const [schema, options] = given;

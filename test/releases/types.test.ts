@@ -32,11 +32,23 @@ function withPlainAdmin(build: Declarations): Declarations {
   return { ...build, [path]: build[path]?.replace("get admin(): ClientAdmin;", plain) ?? "" };
 }
 
+/**
+ * A program has one `Kvorum`, that of the installed build, and its private fields exclude test doubles. The
+ * comparison has two, so a new method would count against every type that mentions the class.
+ */
+function withoutClose(build: Declarations): Declarations {
+  const path = "dist/client/kvorum.d.ts";
+  const methods = /^ *(close|\[Symbol\.asyncDispose\])\(\): Promise<void>;$/gm;
+  return { ...build, [path]: build[path]?.replace(methods, "") ?? "" };
+}
+
+const comparable = (build: Declarations): Declarations => withoutClose(withPlainAdmin(build));
+
 it.each(releases)("programs and test doubles that compiled against %s still compile", (release) => {
   const accepted = beforeTheCheck.includes(release) ? recordedDeclarations("98d3d571") : undefined;
-  const recorded = withPlainAdmin(recordedDeclarations(release));
+  const recorded = comparable(recordedDeclarations(release));
   const declared = release === "406752c1" ? withRejectedBy(recorded) : recorded;
-  expect(incompatibilities(declared, withPlainAdmin(declarationsOf(root)), accepted)).toEqual({});
+  expect(incompatibilities(declared, comparable(declarationsOf(root)), accepted)).toEqual({});
 });
 
 it("the comparison reports each kind of incompatible change, and passes compatible additions", () => {
