@@ -299,9 +299,41 @@ describe("draining", () => {
     });
     expect(h.admin("nodes.drain", { name: "n3", for: "soon" })).toMatchObject({ code: "bad_parameter" });
   });
+
+  it("R72: agrees with can-stop while another node is only suspect, and after its return", () => {
+    const h = stableCluster(["n1", "n2", "n3"]);
+    const [dead, other] = ["n1", "n2", "n3"].filter((name) => name !== h.leader()?.name) as [string, string];
+    h.crash(dead);
+    h.run(5_000);
+    expect(h.adminOk("nodes.get", { name: dead })).toMatchObject({ liveness: "suspect" });
+    expect(h.admin("nodes.canStop", { name: other })).toMatchObject({ code: "blocked" });
+    expect(h.admin("nodes.drain", { name: other })).toMatchObject({
+      code: "blocked",
+      extra: { blockers: [{ reason: expect.stringContaining(`${dead} is suspect`) }] },
+    });
+    expect(h.adminOk("nodes.get", { name: other })).toMatchObject({ membership: "active" });
+    h.start(dead);
+    h.poll("the node can stop", () => h.admin("nodes.canStop", { name: other }).kind === "ok", 60_000);
+    expect(h.operation("nodes.drain", { name: other })).toMatchObject({ state: "done" });
+  });
 });
 
 describe("decommissioning", () => {
+  it("succeeds again after it has finished, and names its operation while it is running", () => {
+    const h = stableCluster();
+    const { operation, plan } = h.adminOk<PlanBody>("nodes.decommission", { name: "n4" });
+    expect(h.admin("nodes.decommission", { name: "n4" })).toMatchObject({
+      code: "conflict",
+      detail: `n4 is decommissioning: follow operation ${operation}`,
+    });
+    const membership = () => h.adminOk<{ membership: string }>("nodes.get", { name: "n4" }).membership;
+    h.poll("the end of the decommission", () => membership() === "decommissioned", 180_000);
+    for (const request of [{ name: "n4" }, { name: "n4", plan }])
+      expect(h.operation("nodes.decommission", request)).toMatchObject({ state: "done", steps_done: 0 });
+    expect(membership()).toBe("decommissioned");
+    expect(h.adminOk("nodes.delete", { name: "n4" })).toMatchObject({ deleted: true });
+  });
+
   it("executes exactly the dry run's plan, after which the node is empty and can be deleted", () => {
     const h = stableCluster();
     const name = h.leader()?.name ?? "n1";

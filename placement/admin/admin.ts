@@ -17,15 +17,9 @@ import {
 import { awaitStandbyKnown, changeStandby, unlessStandby } from "./keyspaces/standby.ts";
 import { ensureSystemKeyspace } from "./keyspaces/system-keyspace.ts";
 import { canStopNode } from "./nodes/can-stop.ts";
+import { drainNode } from "./nodes/drain.ts";
 import { compactNode, getNode } from "./nodes/node-storage.ts";
-import {
-  decommissionNode,
-  deleteNode,
-  drainNode,
-  patchNode,
-  recommissionNode,
-  undrainNode,
-} from "./nodes/nodes.ts";
+import { decommissionNode, deleteNode, patchNode, recommissionNode, undrainNode } from "./nodes/nodes.ts";
 import {
   type AdminContext,
   type Handler,

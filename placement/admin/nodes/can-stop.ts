@@ -17,9 +17,11 @@ const blockersMax = 16;
 export function canStopNode({ model }: AdminContext, parameters: Parameters, respond: Respond): void {
   const { id, name } = takeNode(model, parameters).row;
   parameters.end();
-  const blockers = [model.placement, ...shardsWhere(model, isOn([id]))].flatMap((group) =>
-    blockerOf(model, group, id),
-  );
+  const blockers = lostQuorums(model, id).map(({ group, reason, hasTooFew }): ApiType<"Blocker"> => {
+    const subject =
+      group === model.placement ? { reason: `placement ${reason}` } : { shard: group.id, reason };
+    return { ...subject, too_few_replicas: hasTooFew };
+  });
   if (blockers.length > 0) {
     const groups = plural(blockers.length, "group needs", "groups need");
     throw new AdminError("blocked", `${name} cannot be stopped safely: ${groups} it for a quorum`, {
@@ -30,8 +32,25 @@ export function canStopNode({ model }: AdminContext, parameters: Parameters, res
   respond({ kind: "ok", status: 200, body: { name, reason } satisfies ApiType<"StoppableNode"> });
 }
 
-function blockerOf(model: Model, group: GroupModel, node: NodeId): ApiType<"Blocker">[] {
-  if (!group.descriptor.replicas.some(({ nodeId }) => nodeId === node)) return [];
+/** A group that would have no quorum without a node. */
+export interface LostQuorum {
+  readonly group: GroupModel;
+  readonly voters: number;
+  /** Whether the group needs the node although all its other voters are current. */
+  readonly hasTooFew: boolean;
+  /** A predicate, whose subject is the group. */
+  readonly reason: string;
+}
+
+/** The groups that need the node for a quorum of current voters. Placement comes first. */
+export function lostQuorums(model: Model, node: NodeId): LostQuorum[] {
+  return [model.placement, ...shardsWhere(model, isOn([node]))].flatMap(
+    (group) => lostQuorumOf(model, group, node) ?? [],
+  );
+}
+
+function lostQuorumOf(model: Model, group: GroupModel, node: NodeId): LostQuorum | undefined {
+  if (!group.descriptor.replicas.some(({ nodeId }) => nodeId === node)) return undefined;
   for (const half of halves(group.descriptor)) {
     const others = half.filter(({ nodeId }) => nodeId !== node);
     const problems = others.flatMap((replica) => problemOf(model, group, replica) ?? []);
@@ -40,11 +59,9 @@ function blockerOf(model: Model, group: GroupModel, node: NodeId): ApiType<"Bloc
     const hasTooFew = problems.length === 0;
     const why = hasTooFew ? "it has too few replicas" : [...new Set(problems)].join(", ");
     const reason = `would have ${left} of ${plural(half.length, "voter")}: ${why}`;
-    const blocker =
-      group === model.placement ? { reason: `placement ${reason}` } : { shard: group.id, reason };
-    return [{ ...blocker, too_few_replicas: hasTooFew }];
+    return { group, voters: half.length, hasTooFew, reason };
   }
-  return [];
+  return undefined;
 }
 
 /** Why a voter cannot be relied on, or undefined if it can. */

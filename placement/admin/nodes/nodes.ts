@@ -1,14 +1,10 @@
 import { plural } from "#runtime";
-import { transferableLeaders } from "../../checkers/jobs.ts";
-import { isOn, shardsWhere } from "../../model/cohorts.ts";
-import { halves, isVoter, type Model, type NodeModel } from "../../model/model.ts";
-import { planDrain } from "../../schedulers/drain-plan.ts";
 import { tasksOf } from "../../schedulers/plans.ts";
-import { groupsOn } from "../../state/state.ts";
+import type { Command } from "../../state/commands.ts";
+import { groupsOn, jobOf } from "../../state/state.ts";
 import { type AdminContext, type Respond, submit, takeNode } from "../request/context.ts";
 import { AdminError, type Parameters } from "../request/parameters.ts";
-import { blockersView, planPending, planView, respondWithPlan, takePlan } from "../shards/rebalance.ts";
-import { drainWarnings, warningsField } from "../views/warnings.ts";
+import { planPending, planView, respondWithPlan, takePlan } from "../shards/rebalance.ts";
 
 const labelsMax = 32;
 const labelTextMax = 128;
@@ -57,72 +53,6 @@ function readWeight(value: unknown): number | undefined {
   throw new AdminError("bad_parameter", `weight: must be a number greater than 0 and at most ${weightMax}`);
 }
 
-/**
- * `{name, for?, dry_run?, plan?}`: moves the node's leaders away and keeps its replicas. Repair is suspended
- * for the duration `for`.
- */
-export function drainNode(context: AdminContext, parameters: Parameters, respond: Respond): void {
-  const { model } = context;
-  const node = takeNode(model, parameters);
-  const forMs = parameters.durationMs("for");
-  const dryRun = parameters.boolean("dry_run") ?? false;
-  const requested = parameters.text("plan");
-  parameters.end();
-  const { id, name, membership } = node.row;
-  if (membership !== "active" && membership !== "draining") {
-    throw new AdminError("conflict", `${name} is ${membership}`);
-  }
-  const blockers = drainBlockers(model, node);
-  const chosen = requested === undefined ? undefined : takePlan(context, requested, "drain", id);
-  if (dryRun) {
-    const plan = chosen ?? planDrain(model, id, blockers);
-    return respondWithPlan(model, requested ?? context.plans.remember(plan, model), plan, respond);
-  }
-  if (blockers.length > 0) {
-    throw new AdminError("blocked", `${name} cannot be drained now`, {
-      blockers: blockersView(model, blockers),
-    });
-  }
-  const until = forMs === undefined ? "" : ` and suspend repair for ${forMs / 1000} s`;
-  const reason = `drain ${name}: transfer its leaders${until}`;
-  const total = transferableLeaders(model, id);
-  const planned = {
-    tasks: tasksOf(chosen?.steps ?? []),
-    ...(requested === undefined ? {} : { plan: requested }),
-  };
-  const command = {
-    name: "node.membership",
-    id,
-    membership: "draining",
-    ...(forMs === undefined ? {} : { untilMicros: model.wallMicros + forMs * 1_000 }),
-    job: { kind: "drain", reason, node: id, shards: [], total, ...planned },
-  } as const;
-  const body = warningsField(drainWarnings(model, id));
-  submit(context, { command, status: 202, body, isOperation: true }, respond);
-}
-
-/** Reports the groups that would have no quorum without this node and the nodes that are draining or down. */
-function drainBlockers(model: Model, { row }: NodeModel): { shard?: number; node: number; reason: string }[] {
-  const isAvailable = (id: number): boolean => {
-    const node = model.nodes.get(id);
-    return (
-      id !== row.id && node !== undefined && node.liveness !== "down" && node.row.membership !== "draining"
-    );
-  };
-  const short = [model.placement, ...shardsWhere(model, isOn([row.id]))].filter(({ descriptor }) => {
-    if (!descriptor.replicas.some((r) => isVoter(r) && r.nodeId === row.id)) return false;
-    return halves(descriptor).some(
-      (half) => half.length > 1 && half.filter((r) => isAvailable(r.nodeId)).length * 2 <= half.length,
-    );
-  });
-  const [first] = short;
-  if (first === undefined) return [];
-  const what = first.id === 0 ? "placement" : `shard ${first.id}`;
-  const more = short.length === 1 ? "" : ` and ${short.length - 1} more`;
-  const reason = `${what}${more} would have no quorum without this node and those that are draining or down: undrain another node or start the nodes that are down`;
-  return [{ ...(first.id === 0 ? {} : { shard: first.id }), node: row.id, reason }];
-}
-
 /** `{name}` */
 export function undrainNode(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { row } = takeNode(context.model, parameters);
@@ -155,18 +85,25 @@ function activate(
   submit(context, { command, status: 202, body: {}, isOperation: true }, respond);
 }
 
-/** `{name, dry_run?, plan?}`: moves every replica off the node. Nothing starts if the plan has blockers. */
+/**
+ * `{name, dry_run?, plan?}`: moves every replica off the node. Nothing starts if the plan has blockers. For a
+ * node that is decommissioned already, the operation has no steps.
+ */
 export function decommissionNode(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
   const { row } = takeNode(model, parameters);
   const dryRun = parameters.boolean("dry_run") ?? false;
   const requested = parameters.text("plan");
   parameters.end();
-  if (row.membership !== "active" && row.membership !== "draining") {
-    throw new AdminError("conflict", `${row.name} is ${row.membership}`);
+  if (row.membership === "decommissioning") {
+    const running = jobOf(model.state, row.id);
+    const where = running === undefined ? "" : `: follow operation ${running.id}`;
+    throw new AdminError("conflict", `${row.name} is decommissioning${where}`);
   }
+  const isRepeated = row.membership === "decommissioned";
+  // The plan of the first request has been executed, so a repetition does not look it up.
   const planned =
-    requested === undefined
+    requested === undefined || isRepeated
       ? context.planDecommission(row.id)
       : { id: requested, plan: takePlan(context, requested, "decommission", row.id) };
   if (planned === undefined) return respond(planPending);
@@ -177,12 +114,10 @@ export function decommissionNode(context: AdminContext, parameters: Parameters, 
   const tasks = tasksOf(plan.steps);
   const total = groupsOn(model.state, row.id).length;
   const reason = `decommission ${row.name}: move its ${plural(total, "replica")}`;
-  const command = {
-    name: "node.membership",
-    id: row.id,
-    membership: "decommissioning",
-    job: { kind: "decommission", reason, node: row.id, shards: [], total, tasks, plan: planId },
-  } as const;
+  const job = { kind: "decommission", reason, node: row.id, shards: [], total, tasks, plan: planId } as const;
+  const command: Command = isRepeated
+    ? { name: "job.begin", job }
+    : { name: "node.membership", id: row.id, membership: "decommissioning", job };
   submit(context, { command, status: 202, body, isOperation: true }, respond);
 }
 
