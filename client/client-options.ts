@@ -47,6 +47,11 @@ export interface KvorumOptions {
   /** If false, a key is not sent to its shard's leader, and `putMany` is slower. Default: true. */
   readonly leaderRouting?: boolean | undefined;
   /**
+   * If true, calls go to the addresses that the nodes advertise, so that the client follows nodes that join or
+   * leave. `urls` stay as the fallback. Default: false.
+   */
+  readonly discovery?: boolean | undefined;
+  /**
    * Replaces the built-in transport. In Node and Bun that is sockets and `node:http`; it is the global
    * `fetch` elsewhere, or if the program has replaced or configured that.
    */
@@ -90,6 +95,7 @@ const table: Table<KvorumOptions> = {
   retry: toggle,
   batching: toggle,
   leaderRouting: toggle,
+  discovery: toggle,
   fetch: hook,
   tracer: nullable(is("the result of openTelemetry() of kvorum/opentelemetry", isTracer)),
   // An undefined `soon` has a meaning: it replaces the default.
@@ -136,6 +142,7 @@ export function callerFor({
     fetch: custom === undefined ? cheapest(defaultFetch, batching, seams.nowMs) : overFetch(custom),
     batching,
     leaderRouting: options.leaderRouting ?? true,
+    discovery: options.discovery ?? false,
     tracer: options.tracer,
   });
 }

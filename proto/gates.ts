@@ -119,6 +119,8 @@ export const gates = {
   separateKeys: 10,
   /** Leaders propose entries whose increments keep a JSON content type. */
   jsonCounters: 10,
+  /** Every node names its cluster in `/readyz`, so that a client can verify its address (R123). */
+  discovery: 10,
 } as const;
 
 export type Feature = keyof typeof gates;

@@ -15,7 +15,9 @@ import {
   withToken,
 } from "../transport/http.ts";
 import { Multiplexer, type Outgoing } from "../transport/multiplexer.ts";
-import { type Failure, failureOfError, failureOfResponse } from "./failure.ts";
+import { Discovery, type LearntNode } from "./discovery.ts";
+import { type Endpoint, Endpoints } from "./endpoints.ts";
+import { type Failure, failureOfError, failureOfResponse, Unfinished } from "./failure.ts";
 import { hedge, type Tried } from "./hedge.ts";
 import { WriteIds } from "./ids.ts";
 import { Leaders, type Routed } from "./leaders.ts";
@@ -43,7 +45,7 @@ const renewalSharesMax = 6;
 const stepMsMax = 20_000;
 /** The shortest such wait for a continuation, whose timeout is only the remainder of its call's. */
 const continuationStepMsMin = 3_000;
-/** The time limit of a request for routes. */
+/** The time limit of a request for routes or addresses, and of a probe. */
 const routesMs = 2_000;
 /** The requests that the server accepts inside a multiplexed one, and in a client session. */
 const sharedPath = /^\/v1(\/ks\/[^/]+)?\/(kv[/?]|txn$)/;
@@ -92,6 +94,8 @@ export interface CallerOptions<R> {
   readonly batching?: boolean;
   /** Whether a call for a key starts with the address of the key's leader. */
   readonly leaderRouting?: boolean;
+  /** Whether calls also use the addresses that the nodes advertise. */
+  readonly discovery?: boolean;
   /** Decides whether to go on after a failed attempt. Default: if the failure is retryable. */
   readonly goesOn?: (failure: Failure, url: string) => boolean;
   readonly tracer?: Tracer | undefined;
@@ -136,31 +140,53 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   readonly #options: CallerOptions<R>;
   readonly #ids: WriteIds;
   readonly #session: WriteSession = new WriteSession(() => this.seams.hex(8));
-  /** The multiplexer of each address, if calls share requests. */
-  readonly #multiplexers: readonly Multiplexer[];
-  #first: number | undefined;
+  readonly #discovery: Discovery | undefined;
+  #endpoints: Endpoints;
 
   constructor(options: CallerOptions<R>) {
     this.#options = options;
     this.seams = options.seams;
     this.tracer = options.tracer ?? noTracer;
     this.#ids = new WriteIds(options.seams);
-    const { urls, seams, batching, leaderRouting } = options;
-    const shared: CallerOptions<R> = { ...options, fetch: (url, init) => this.#fetch(url, init) };
-    this.#multiplexers = batching ? urls.map((url) => new Multiplexer(url, shared)) : [];
-    const get = (target: string, at = this.#firstAddress()): Promise<Reply> =>
-      this.#sendAlone(
-        at,
-        { method: "GET", target, headers: {}, body: null },
-        { ms: routesMs },
-        undefined,
-        replyOf,
-      ).catch((error: unknown) => {
-        // The calls may all go to leaders, and then none would notice that this address is gone.
-        if (at === this.#first) this.#first = (at + 1) % urls.length;
-        throw error;
-      });
+    const { urls, seams, leaderRouting, discovery } = options;
+    const given = urls.map((url) => this.#newEndpoint(url));
+    this.#endpoints = new Endpoints([], given, (bytes) => seams.hex(bytes));
+    const get = (target: string, at?: number): Promise<Reply> => this.#getOnce(target, at);
     if (leaderRouting) this.leaders = new Leaders({ addresses: urls.length, nowMs: seams.nowMs, get });
+    if (!discovery) return;
+    const probe = (url: string): Promise<Reply> =>
+      within(seams, { ms: routesMs }, undefined, async ({ signal }) =>
+        replyOf(await this.#fetch(url, { method: "GET", headers: {}, body: null, signal })),
+      );
+    const onChange = (nodes: readonly LearntNode[]): void => this.#useNodes(nodes, given);
+    this.#discovery = new Discovery({ urls, get, probe, onChange, warn: seams.warn });
+  }
+
+  #newEndpoint(url: string): Endpoint {
+    const shared: CallerOptions<R> = { ...this.#options, fetch: (to, init) => this.#fetch(to, init) };
+    return { url, multiplexer: shared.batching ? new Multiplexer(url, shared) : undefined };
+  }
+
+  /** Lets new calls start at the discovered nodes, and fall back to the given addresses. */
+  #useNodes(nodes: readonly LearntNode[], given: readonly Endpoint[]): void {
+    const { all } = this.#endpoints;
+    const learnt = nodes.map(({ url }) => all.find((known) => known.url === url) ?? this.#newEndpoint(url));
+    const fallbacks = given.filter((endpoint) => !learnt.includes(endpoint));
+    this.#endpoints = new Endpoints(learnt, fallbacks, (bytes) => this.seams.hex(bytes));
+    this.leaders?.onDiscovered(nodes.map(({ name }) => name));
+  }
+
+  /** Makes one short attempt at a request that no call waits for. */
+  #getOnce(target: string, at: number = this.#endpoints.first): Promise<Reply> {
+    const endpoints = this.#endpoints;
+    const url = endpoints.urlAt(at);
+    const outgoing = { method: "GET", target, headers: {}, body: null };
+    return this.#sendAlone(url, outgoing, { ms: routesMs }, undefined, replyOf).catch((error: unknown) => {
+      // The calls may all go to leaders, and then none would notice that this address is gone.
+      endpoints.passOver(at);
+      this.#discovery?.onNoResponse(url);
+      throw error;
+    });
   }
 
   /**
@@ -179,12 +205,12 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     const { signal } = options;
     const state = this.#begin(request, options, isShared && !request.hasLongResult);
     return this.#run(state, options, route?.at, async (at, outgoing, limit) => {
-      const multiplexer = this.#multiplexers[at];
+      const multiplexer = state.endpoints.all[at]?.multiplexer;
       outgoing.isScan = isShortScan;
       const mayShare = isShared || isSharedLease || (isShortScan && multiplexer?.acceptsScans);
       const reply = await (multiplexer && mayShare
         ? multiplexer.send(outgoing, limit, signal)
-        : this.#sendAlone(at, outgoing, limit, signal, replyOf));
+        : this.#sendAlone(state.endpoints.urlAt(at), outgoing, limit, signal, replyOf));
       if (!isResult(request, options, reply)) {
         const failure = failureOfResponse(reply.status, reply.body);
         // The failure of a hedged attempt is returned only after the others have ended.
@@ -211,17 +237,8 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     };
     const route = request.routingKey ? this.leaders?.routeOf(request, this.seams.nowMs()) : undefined;
     return this.#run(state, options, policy?.first ?? route?.at, (at, outgoing, limit) =>
-      this.#sendAlone(at, outgoing, limit, options.signal, triedOf, policy),
+      this.#sendAlone(state.endpoints.urlAt(at), outgoing, limit, options.signal, triedOf, policy),
     );
-  }
-
-  /**
-   * The address that last succeeded. The first is random, so that clients spread over the nodes. The
-   * constructor cannot draw it, because workerd has no randomness at module scope.
-   */
-  #firstAddress(): number {
-    this.#first ??= Number.parseInt(this.seams.hex(3), 16) % this.#options.urls.length;
-    return this.#first;
   }
 
   /** Notes the use of a snapshot, and chooses how servers recognise the call's retries. */
@@ -229,10 +246,13 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     const { idempotencyKey } = options;
     const snapshot = request.query?.["snapshot"];
     if (snapshot && this.snapshotReadMs.has(snapshot)) this.snapshotReadMs.set(snapshot, this.seams.nowMs());
-    if (idempotencyKey !== undefined || !request.once) return new CallState(request, idempotencyKey);
+    this.#discovery?.onCall(this.seams.nowMs());
+    const endpoints = this.#endpoints;
+    if (idempotencyKey !== undefined || !request.once)
+      return new CallState(request, endpoints, idempotencyKey);
     const sequence = allowsSession ? this.#session.begin(this.timeoutMs(options)) : 0;
-    if (sequence === 0) return new CallState(request, this.#ids.next());
-    return new CallState(request, "", sequence, this.#session.ending(this.#ids.nowMs));
+    if (sequence === 0) return new CallState(request, endpoints, this.#ids.next());
+    return new CallState(request, endpoints, "", sequence, this.#session.ending(this.#ids.nowMs));
   }
 
   /** Makes a call's attempts, in one span if the client has a tracer. */
@@ -252,16 +272,18 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     leader: number | undefined,
     send: Send<T>,
   ): Promise<T> {
-    const { urls, retry } = this.#options;
+    const { retry } = this.#options;
+    const { endpoints } = state;
     const { seams, goesOn } = state.policy ?? this.#options;
     const { nowMs } = seams;
     const timeoutMs = this.timeoutMs(options);
-    const isHedged = (state.policy?.hedging ?? retry) && (urls.length === 1 || state.request.hedging);
+    const isHedged =
+      (state.policy?.hedging ?? retry) && (endpoints.all.length === 1 || state.request.hedging);
     let plan: RetryPlan | undefined = {
-      addresses: urls.length,
+      addresses: endpoints.all.length,
       stepMs: isHedged ? stepMsOf(state.request, timeoutMs) : Infinity,
       endMs: nowMs() + timeoutMs,
-      first: leader ?? this.#firstAddress(),
+      first: leader ?? endpoints.first,
       rotation: 0,
       rounds: 0,
     };
@@ -271,14 +293,14 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         const tried: Tried<T> = await this.#attempt(state, options, plan, startMs, send);
         const at = addressOf(plan, tried.attempt);
         if ("result" in tried) {
-          if (at !== leader) this.#first = at;
+          if (at !== leader) endpoints.first = at;
           return tried.result;
         }
-        const url = urls[at] ?? "";
+        const url = endpoints.urlAt(at);
         const tookMs = nowMs() - startMs;
         if (tried.cause === timedOut) this.#options.fetch.onSilence?.(url, tookMs);
         // A node that is cut off from the cluster still responds, but only with errors.
-        if (tried.status >= 500) this.leaders?.onUnreachable(at);
+        if (tried.status >= 500 && endpoints === this.#endpoints) this.leaders?.onUnreachable(at);
         const isReplaced = this.#replacesId(state, options, tried.code);
         state.note(tried, url, tookMs);
         if (!mayWait(tried, options)) throw state.failure(tried, options);
@@ -304,10 +326,10 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     startMs: number,
     send: Send<T>,
   ): Promise<Tried<T>> {
-    const { urls, retry } = this.#options;
+    const { retry } = this.#options;
     const { seams, goesOn } = state.policy ?? this.#options;
     const { addresses, stepMs, endMs, rotation } = plan;
-    const urlOf = (index: number): string => urls[addressOf(plan, index)] ?? "";
+    const urlOf = (index: number): string => state.endpoints.urlAt(addressOf(plan, index));
     const attempt = (limit: Limit, index: number): Promise<Tried<T>> => {
       if (index > 0) this.#options.fetch.onSilence?.(urlOf(0), stepMs);
       const serverMs = isExclusive(state.request) ? Math.min(limit.ms, stepMs) : limit.ms;
@@ -316,6 +338,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
       state.span?.note({ url: urlOf(index), attempt: state.started });
       return send(addressOf(plan, index), outgoing, limit).catch((error: unknown) => {
         options.signal?.throwIfAborted();
+        if (!(error instanceof Unfinished)) this.#discovery?.onNoResponse(urlOf(index));
         return doubting(outgoing, failureOfError(error, urlOf(index)));
       });
     };
@@ -388,7 +411,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
    * @throws as `Multiplexer.send` does
    */
   #sendAlone<T>(
-    at: number,
+    url: string,
     { target, method, headers, body }: Outgoing,
     limit: Limit,
     signal: AbortSignal | undefined,
@@ -398,7 +421,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     return within(policy?.seams ?? this.seams, limit, signal, async ({ signal: ended }) => {
       const token = await this.#options.token();
       const init = { method, headers: withToken(headers, token), body, signal: ended };
-      return read(await this.#fetch(this.#options.urls[at] + target, init, policy));
+      return read(await this.#fetch(url + target, init, policy));
     });
   }
 
@@ -456,6 +479,7 @@ function isResult({ accepts }: Request, { trace }: Call, { status, headers }: Om
 /** One request and the history of its attempts. */
 class CallState {
   declare readonly request: Request;
+  declare readonly endpoints: Endpoints;
   /** The idempotency key, or empty. It takes the place of a sequence number that was rejected. */
   declare id: string;
   /** The write's number in the client session, or 0. */
@@ -472,8 +496,9 @@ class CallState {
   /** No attempt so far has had any effect, so the ID may still be replaced. */
   #isIdUnused: boolean;
 
-  constructor(request: Request, id = "", sequence = 0, ending = "") {
+  constructor(request: Request, endpoints: Endpoints, id = "", sequence = 0, ending = "") {
     this.request = request;
+    this.endpoints = endpoints;
     this.id = id;
     this.sequence = sequence;
     this.ending = ending;

@@ -59,18 +59,29 @@ export interface LeadersOptions {
 
 /**
  * Finds the address of the node that leads a key's shard (ADR 24). This is only a hint, because every node
- * forwards requests: no result depends on routes. Only the configured addresses are ever used.
+ * forwards requests: no result depends on routes.
  */
 export class Leaders {
   readonly #options: LeadersOptions;
   readonly #keyspaces = new Map<string, Keyspace>();
   /** The index of each reachable node's address, by the node's name. */
   readonly #addresses = new Map<string | null, number>();
+  /** The number of addresses that may lead to a leader. They come first among the client's. */
+  #count: number;
   #calls = 0;
   #firstCallMs: number | undefined;
 
   constructor(options: LeadersOptions) {
     this.#options = options;
+    this.#count = options.addresses;
+  }
+
+  /** @param names - the nodes at the client's first addresses. If there are none, it has only the given ones. */
+  onDiscovered(names: readonly string[]): void {
+    this.#count = names.length || this.#options.addresses;
+    this.#addresses.clear();
+    for (const [at, name] of names.entries()) this.#addresses.set(name, at);
+    for (const keyspace of this.#keyspaces.values()) keyspace.isOutdated = true;
   }
 
   /**
@@ -79,7 +90,7 @@ export class Leaders {
    * @returns undefined if the request names no key, or its keyspace's routes are not known
    */
   routeOf({ path, routingKey = "" }: Routed, nowMs: number): Route | undefined {
-    if (this.#options.addresses === 1) return undefined;
+    if (this.#count === 1) return undefined;
     const forKey = keyPath.exec(path);
     const [, space, escaped = routingKey] = forKey ?? rangePath.exec(path) ?? [];
     if (space === undefined || !this.#countCalls(1, nowMs)) return undefined;
@@ -128,7 +139,7 @@ export class Leaders {
   }
 
   #refresh(space: string, keyspace: Keyspace): void {
-    const { addresses, get, nowMs } = this.#options;
+    const { get, nowMs } = this.#options;
     // A moved leader is no reason to doubt a known address, and many clients notice it at the same time.
     const known = keyspace.isOutdated ? [...this.#addresses.values()] : [];
     keyspace.fetchedMs = nowMs();
@@ -140,8 +151,8 @@ export class Leaders {
         keyspace.isOutdated ||= reply.status >= 500;
         if (reply.status !== 200) return;
         keyspace.table = new RouteTable(jsonOf(reply));
-        if (addresses === 1) return;
-        for (let at = 0; at < addresses; at++) if (!known.includes(at)) this.#identify(at);
+        if (this.#count === 1) return;
+        for (let at = 0; at < this.#count; at++) if (!known.includes(at)) this.#identify(at);
       })
       .catch(() => {
         keyspace.isOutdated = true;

@@ -65,6 +65,26 @@ export const dataSchemas = {
     type: "string",
     contentMediaType: "application/vnd.kvorum.multiplex",
   },
+  Addresses: {
+    description: "The nodes of the cluster, as far as this node knows them",
+    type: "object",
+    required: ["cluster_id", "nodes"],
+    properties: {
+      cluster_id: { description: "Equals `Kvorum-Cluster` of each node's `/readyz`", type: "string" },
+      nodes: {
+        type: "array",
+        items: {
+          type: "object",
+          required: ["name", "address"],
+          properties: {
+            name: { type: "string" },
+            address: { description: "The advertised host:port of the node's HTTP listener", type: "string" },
+          },
+        },
+      },
+    },
+    examples: [{ cluster_id: "5f0c2a9e7b1d4c36", nodes: [{ name: "n1", address: "a.example:7401" }] }],
+  },
   Routes: {
     description: "The shards of a keyspace, as far as this node knows them",
     type: "object",

@@ -8,6 +8,7 @@
 import type { FastifyInstance } from "fastify";
 import { noBytes, type SchemaName } from "#proto";
 import { type HandledName, operationOf, resourceNames, resources, variantsOf } from "./api/resources.ts";
+import { serveAddresses } from "./handlers/admin/addresses.ts";
 import { AdminHandlers, type AdminOptions, type JsonObject, readAdminHead } from "./handlers/admin/admin.ts";
 import { serveAudit } from "./handlers/admin/audit.ts";
 import { serveRouteTable } from "./handlers/admin/route-table.ts";
@@ -97,6 +98,7 @@ export class ApiService implements Service {
     this.#handlers = {
       ...this.#directHandlers,
       reservations: (exchange, body) => serveReservation(exchange, body, options),
+      addresses: (exchange) => serveAddresses(exchange, cache, router.clusterVersion()),
       watch: (exchange) => this.#watch.serve(exchange, new ResponseOutput(exchange, clock)),
       history: (exchange) => serveHistory(exchange, { router, nodeName }),
       undo: (exchange) => serveUndo(exchange, services),

@@ -1,6 +1,8 @@
 // @module-tag slow
+import { execFile } from "node:child_process";
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { promisify } from "node:util";
 import Consul from "consul";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { silentLogger } from "#runtime";
@@ -139,6 +141,26 @@ async function invalidReceived(): Promise<number> {
   const metrics = textOf(await ask(0, "GET", "/metrics", "root"));
   return Number(/^kvorum_transport_dropped_total\{kind="version"\} (\d+)$/m.exec(metrics)?.[1]);
 }
+
+it("R123: a client with a restricted token discovers the nodes over TLS, and probes them without the token", async () => {
+  const program = `
+    import { Kvorum } from "kvorum";
+    const requests = new Set();
+    const observed = (url, init) => {
+      const { origin, pathname } = new URL(url);
+      const isProbe = pathname === "/readyz";
+      if (!new Headers(init.headers).has("authorization")) requests.add(\`\${origin} \${isProbe ? "probe" : pathname}\`);
+      return fetch(url, init);
+    };
+    const kv = new Kvorum({ urls: process.argv[1], token: "bob", discovery: true, fetch: observed });
+    while (requests.size < 3) await kv.put("b/discovery", 1);
+    console.log(JSON.stringify([...requests].sort()));`;
+  const env = { ...process.env, NODE_EXTRA_CA_CERTS: caFile };
+  const args = ["--input-type=module", "--eval", program, member(1).client.url];
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { cwd: root, env });
+  expect(stderr).toBe("");
+  expect(JSON.parse(stdout)).toEqual(members.map(({ client }) => `${client.url} probe`).sort());
+});
 
 it("the holder of one node's certificate can neither read other nodes' messages nor impersonate them", async () => {
   const certificate = { certFile: pem("host-c"), keyFile: pem("host-c") };

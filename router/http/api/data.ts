@@ -59,6 +59,16 @@ export const dataResources = {
       responses: { 200: "Routes" },
     },
   },
+  addresses: {
+    path: "/v1/addresses",
+    isClusterWide: true,
+    GET: {
+      id: "getAddresses",
+      summary: "Get the advertised address of each node, so that a client can follow the cluster",
+      responses: { 200: "Addresses" },
+      codes: ["blocked"],
+    },
+  },
   multiplex: {
     path: "/v1/multiplex",
     isClusterWide: true,

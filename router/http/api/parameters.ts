@@ -313,6 +313,7 @@ export const responseHeaders = {
   ETag: "The key's revision, in quotes",
   "Idempotent-Replay":
     "`true` if this is the stored response of an earlier request with the same Idempotency-Key",
+  "Kvorum-Cluster": "On a successful response of `/readyz`: the id of the cluster",
   "Kvorum-Code": "The error code. Useful for HEAD, whose response has no body",
   "Kvorum-Expires": "The key's expiry time, if it has a TTL",
   "Kvorum-Lease": "The id of the lease that the key is attached to, if any",

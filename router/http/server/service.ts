@@ -62,6 +62,7 @@ export interface Backend {
     | "lookup"
     | "stats"
     | "loaded"
+    | "clusterId"
     | "isClusterClosed"
     | "mayBeStale"
   >;

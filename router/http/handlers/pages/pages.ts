@@ -24,7 +24,7 @@ export interface PagesOptions {
   readonly version: string;
   readonly router: Pick<Backend["router"], "stats" | "inFlight" | "inFlightBytes">;
   readonly services: Backend["services"];
-  readonly cache: Pick<RouteCache, "stats">;
+  readonly cache: Pick<RouteCache, "stats" | "clusterId">;
   readonly readiness: () => Readiness;
   /** Returns undefined on a stateless router. */
   readonly localView: () => ApiType<"LocalView"> | undefined;
@@ -60,8 +60,10 @@ export class Pages {
     const { ready, reasons } = this.#options.readiness();
     if (!ready)
       throw new Problem("unavailable", reasons.join("; "), { fields: { reasons }, retryAfterMs: 1_000 });
-    // Clients learn from this header which node an address leads to.
-    exchange.json(200, `Kvorum-Served-By: ${this.#options.name}\r\n${noStore}`, { status: "ready" });
+    // Clients learn from these headers which node of which cluster an address leads to (R123).
+    const { name, cache } = this.#options;
+    const head = `Kvorum-Served-By: ${name}\r\nKvorum-Cluster: ${cache.clusterId}\r\n${noStore}`;
+    exchange.json(200, head, { status: "ready" });
   }
 
   local(exchange: Exchange): void {
