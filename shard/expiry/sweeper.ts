@@ -36,7 +36,7 @@ export class ExpirySweeper implements ShardObserver {
   #restUntilMs = 0;
   readonly #timer: EarliestTimer;
   /** The wall clock minus the monotonic clock at the last reading. */
-  #aheadMs: number | undefined;
+  #aheadMs: number;
   #ignoreJumpUntilMs = 0;
   /** The size of the forward jump that is being ignored. */
   #ignoredMs = 0;
@@ -53,6 +53,8 @@ export class ExpirySweeper implements ShardObserver {
   ) {
     this.#engine = engine;
     this.#clock = clock;
+    // A node that leads its first shard just after a jump must ignore that jump too.
+    this.#aheadMs = Math.floor(clock.wallMicros() / 1000) - clock.nowMs();
     this.#timer = new EarliestTimer(clock, () => this.#poll());
     this.#log = log;
     this.#shareBytes = () => shardShareBytes(memoryBytes, this.#sharingShards);
@@ -186,7 +188,7 @@ export class ExpirySweeper implements ShardObserver {
   #trustedWallMs(): number {
     const nowMs = this.#clock.nowMs();
     const wallMs = Math.floor(this.#clock.wallMicros() / 1000);
-    const jumpedMs = wallMs - nowMs - (this.#aheadMs ?? wallMs - nowMs);
+    const jumpedMs = wallMs - nowMs - this.#aheadMs;
     this.#aheadMs = wallMs - nowMs;
     if (nowMs >= this.#ignoreJumpUntilMs) this.#ignoredMs = 0;
     if (jumpedMs > jumpMs) this.#ignoreJumpUntilMs = nowMs + jumpIgnoredMs;
