@@ -204,7 +204,11 @@ async function useQueue(fixture: Fixture, partitions: number): Promise<void> {
 describe("a shard does not split by load", () => {
   it("with one hot key", async () => {
     await using fixture = await Fixture.start();
-    await fixture.load(9, (kv, random) => kv.put(random.chance(0.95) ? "5" : `${random.below(1e4)}`, "v"));
+    // One client would send its concurrent writes of the key as one request.
+    const clients = Array.from({ length: 10 }, () => fixture.client());
+    await fixture.load(9, (_kv, random, number) =>
+      clients[number % 10]!.put(random.chance(0.95) ? "5" : `${random.below(1e4)}`, "v"),
+    );
     await fixture.expectOneShard("on one key");
   });
 

@@ -106,7 +106,7 @@ it("a busy client covers any keys once that is offered, and its leases then shar
       return cluster.fetch(url, init);
     },
   });
-  await Promise.all(Array.from({ length: 64 }, () => kv.put("warm", 1)));
+  await Promise.all(Array.from({ length: 64 }, (_, at) => kv.put(`warm/${at}`, 1)));
   sent.length = 0;
   await kv.put("warm", 2);
   await kv.put("warm", 3);
@@ -129,7 +129,7 @@ it("a transaction with many results stays out of the session, whose other writes
       return cluster.fetch(url, init);
     },
   });
-  await Promise.all(Array.from({ length: 64 }, () => kv.put("warm", 1)));
+  await Promise.all(Array.from({ length: 64 }, (_, at) => kv.put(`warm/${at}`, 1)));
   sessions.length = 0;
   for (const length of [10, 11])
     await kv.txn({ then: Array.from({ length }, (_, at) => op.put(`{many}${at}`, at)) });
