@@ -47,8 +47,8 @@ export interface KvorumOptions {
   /** If false, a key is not sent to its shard's leader, and `putMany` is slower. Default: true. */
   readonly leaderRouting?: boolean | undefined;
   /**
-   * If true, calls go to the addresses that the nodes advertise, so that the client follows nodes that join or
-   * leave. `urls` stay as the fallback. Default: false.
+   * If true, calls go to the addresses that the nodes advertise, so that the client follows nodes that join
+   * or leave. `urls` stay as the fallback. Default: false.
    */
   readonly discovery?: boolean | undefined;
   /**

@@ -1,8 +1,9 @@
 import { afterPart, KvorumError } from "./base/errors.ts";
-import type { Call } from "./base/types.ts";
+import type { Call, Labelled } from "./base/types.ts";
 import { Deadline } from "./callbacks/deadline.ts";
-import type { Caller, Request } from "./calls/caller.ts";
-import { callJson } from "./calls/space.ts";
+import { type Caller, type Request, replyOf } from "./calls/caller.ts";
+import { type Problem, Unfinished } from "./calls/failure.ts";
+import { type HttpResponse, jsonOf } from "./transport/http.ts";
 
 interface Page {
   readonly deleted: number;
@@ -11,31 +12,44 @@ interface Page {
   readonly action?: string;
 }
 
+/** The errors with which a request can fail after a part of its work. */
+const accepts = ["timeout", "unavailable"] as const;
+
 /**
  * Runs the pages of `DELETE /v1/scan` within one timeout.
- * @throws KvorumError whose outcome is `unknown` after the first page (R24)
+ * @throws KvorumError whose outcome is `unknown` if any key may have been deleted (R24)
  */
 export async function deletePages(
   caller: Caller,
   request: Request,
-  options: Call,
+  options: Call & Labelled,
 ): Promise<{ readonly deleted: number }> {
+  // A server would draw another action for each attempt at the first page, and an undo needs one for all.
+  const { action = `delete-${caller.seams.hex(6)}` } = options;
   const deadline = new Deadline(caller, options);
   let deleted = 0;
   let last: Page | undefined;
+  async function readPage(response: HttpResponse): Promise<Page> {
+    const reply = await replyOf(response);
+    if (reply.status < 300) return jsonOf<Page>(reply);
+    const problem = jsonOf<Problem>(reply);
+    deleted += problem.deleted_at_least ?? 0;
+    throw new Unfinished(problem);
+  }
   try {
     do {
       const query = { ...request.query, cursor: last?.cursor ?? undefined };
-      last = await callJson<Page>(caller, { ...request, query }, deadline.call());
+      last = await caller.open({ ...request, query, accepts }, { ...deadline.call(), action }, readPage);
       deleted += last.deleted;
     } while (last.cursor !== null);
     return { deleted };
   } catch (error) {
-    if (last === undefined || !KvorumError.is(error)) throw error;
-    const { action } = last;
-    const undo =
-      action === undefined ? "" : `, or revert it with undo and the action ${JSON.stringify(action)}`;
+    if (!KvorumError.is(error) || (last === undefined && error.outcome !== "unknown")) throw error;
+    const mayHaveHistory = last === undefined || last.action !== undefined;
+    const undo = mayHaveHistory
+      ? `, or, with key history, revert it with undo and the action ${JSON.stringify(action)}`
+      : "";
     const progress = `deleteRange: deleted at least ${deleted} keys; repeat the call to finish it${undo}`;
-    throw Object.assign(afterPart(error, progress), { deleted, action });
+    throw Object.assign(afterPart(error, progress), { deleted, action: mayHaveHistory ? action : undefined });
   }
 }

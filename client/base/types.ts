@@ -529,7 +529,7 @@ export interface Keys<T> {
    * Deletes all keys in a range; `{ all: true }` deletes every key. This is not atomic: a key that is written
    * meanwhile may or may not survive.
    * @throws KvorumError `bad_parameter` if the range has an unknown or undefined field, or an empty `end`. An
-   * error after the first request has the outcome `unknown`, and the fields `deleted` and `action`.
+   * error after a part of the work has the outcome `unknown`, and the fields `deleted` and `action`.
    */
   deleteRange(range: Range, options?: Call & Purge & Labelled): Promise<{ readonly deleted: number }>;
   /** Watches whole transactions, in the order of their commit times across shards. */

@@ -76,7 +76,9 @@ export class Leaders {
     this.#count = options.addresses;
   }
 
-  /** @param names - the nodes at the client's first addresses. If there are none, it has only the given ones. */
+  /**
+   * @param names - the nodes at the client's first addresses. If there are none, it has only the given ones.
+   */
   onDiscovered(names: readonly string[]): void {
     this.#count = names.length || this.#options.addresses;
     this.#addresses.clear();

@@ -42,7 +42,7 @@ export interface Operation<R> {
 export interface OperationResult extends Item {
   readonly deleted?: boolean;
   /** A field that a release lacks would make its `Kvorum` type incompatible, through `BatchResults`. */
-  readonly error?: Omit<Problem, "unavailable_shard">;
+  readonly error?: Omit<Problem, "unavailable_shard" | "deleted_at_least">;
 }
 
 export interface PutOperationOptions<T> extends Attach, KeepTtl {

@@ -190,6 +190,11 @@ export const dataSchemas = {
         description: "The shard that the request has waited for in vain, because it has no leader",
         type: "integer",
       },
+      deleted_at_least: {
+        description:
+          "For a range delete: the keys whose deletion this request has confirmed before it failed",
+        type: "integer",
+      },
       earliest: {
         description: "For compacted, of a read at a time: the earliest commit time that can be read",
         type: "integer",

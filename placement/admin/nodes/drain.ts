@@ -42,7 +42,8 @@ export function drainNode(context: AdminContext, parameters: Parameters, respond
   }
   const drain = { node: id, forMs, planned };
   if (blockers.length === 0) return beginDrain(context, drain, respond);
-  // An election or a lagging follower blocks a drain only for a moment, so a rejection waits for that to pass.
+  // An election or a lagging follower blocks a drain only for a moment, so a rejection waits for that to
+  // pass.
   let latest = model;
   const obstacle = (now: Model): string | undefined => {
     latest = now;

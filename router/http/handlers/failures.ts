@@ -85,12 +85,16 @@ export function problemOfRejection({ reason, revision }: TxnOpRejection, head: s
 
 export function problemOf(failure: Failure, head: string): Problem {
   const { code, detail, outcome, retryAfterMs, rejectedBy, earliestMicros, unavailableShard } = failure;
+  const fields = {
+    ...(earliestMicros === undefined ? {} : { earliest: earliestMicros }),
+    ...(unavailableShard === undefined ? {} : { unavailable_shard: unavailableShard }),
+    ...(failure.deletedAtLeast === undefined ? {} : { deleted_at_least: failure.deletedAtLeast }),
+  };
   return new Problem(code, detail, {
     head,
+    fields,
     ...(outcome === undefined ? {} : { outcome }),
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
     ...(rejectedBy === undefined ? {} : { rejectedBy }),
-    ...(earliestMicros === undefined ? {} : { fields: { earliest: earliestMicros } }),
-    ...(unavailableShard === undefined ? {} : { fields: { unavailable_shard: unavailableShard } }),
   });
 }

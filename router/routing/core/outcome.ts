@@ -37,6 +37,8 @@ export interface Failure extends Served {
   readonly isOverWaitBudget?: true;
   /** For `compacted`: the start of the window of key history, in µs since 1970. */
   readonly earliestMicros?: number;
+  /** For a range delete: the number of keys whose deletion was confirmed before the failure. */
+  readonly deletedAtLeast?: number;
 }
 
 /** Whether a request was rejected because another one has used its idempotency key. */

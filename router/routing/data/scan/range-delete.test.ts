@@ -99,11 +99,11 @@ describe("a range delete", () => {
     expect(second.deleteAll()).toMatchObject({ deleted: 4, rest: Buffer.from("e") });
   });
 
-  it("reports no count if an outcome is unknown (R24)", () => {
+  it("fails with a lower bound of its count if an outcome is unknown (R24)", () => {
     const keys = new Keys(..."abcdef");
     const unknown = failed("timeout", "unknown");
     keys.intercept = (_, run) => (run === 2 ? unknown : undefined);
-    expect(keys.deleteAll()).toEqual(unknown);
+    expect(keys.deleteAll()).toEqual({ ...unknown, deletedAtLeast: 4 });
   });
 });
 

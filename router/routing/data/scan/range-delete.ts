@@ -249,13 +249,14 @@ export class RangeDelete {
 
   /**
    * If there was progress and the failed part was certainly not applied, reports a partial result; the caller
-   * meets the error when it continues. If the outcome is unknown, no count would be accurate, so the request
-   * fails (R24).
+   * meets the error when it continues. If the outcome is unknown, the count is only a lower bound, so the
+   * request fails (R24).
    */
   #end(remainder: Remainder): RangeDeleteOutcome {
     const failure = this.#failure;
     const hasProgress = this.#deleted > 0 || this.#hasAdvanced;
-    if (failure !== undefined && !(failure.outcome === "not_applied" && hasProgress)) return failure;
+    if (failure !== undefined && !(failure.outcome === "not_applied" && hasProgress))
+      return this.#deleted === 0 ? failure : { ...failure, deletedAtLeast: this.#deleted };
     const recorded = this.#recorded && { action: this.#recorded.action, times: this.#times };
     return {
       kind: "range_deleted",
