@@ -158,6 +158,15 @@ describe("R112: the time of the nodes", () => {
     expect(clocks.step(8, 8, 8, 8, 8, 8, 8)[1]).toEqual([8, 8, 8, 8, 8, 8, 8]);
   });
 
+  it("does not follow the first host by a number of hosts that precedes the joining of others", () => {
+    const clocks = new Clocks(3, 9, "aaabc");
+    clocks.membership.hosts = 1;
+    for (const hours of [0, 0, 0]) clocks.start(hours);
+    Object.assign(clocks.membership, { nodes: 5, hosts: 0 });
+    for (const hours of [0, 0]) clocks.start(hours);
+    expect(clocks.step(8, 8, 8, 0, 0)[1]).toEqual([0, 0, 0, 0, 0]);
+  });
+
   it("founds a cluster, although the coordinator's clock is ahead", () => {
     const cluster = new TestCluster();
     const founding = { expect: 3, shards: 1, replicas: 3, partition: "hash" } as const;

@@ -85,8 +85,8 @@ export class ClusterClock implements Clock {
   #comparedAtMs = Number.POSITIVE_INFINITY;
   /** Until then each node has a vote, because the host of an older build is unknown. */
   #countsNodesUntilMs = Number.NEGATIVE_INFINITY;
-  /** The number of hosts in the latest poll that has reported one. */
-  #reportedHosts = 0;
+  /** The size of the cluster in the latest poll that has reported its hosts. */
+  #reported: Pick<ClockMembership, "hosts" | "nodes"> | undefined;
   #isCorrecting = false;
   #state: Poll | "paused" | "due" | "closed" = "due";
   #cancelTimer: Cancel = () => {};
@@ -266,8 +266,10 @@ export class ClusterClock implements Clock {
     const host = site?.host || undefined;
     poll.readings.set(from, { offsetMs: systemMicros / 1_000 - atMs, errorMs, host, confirmedMs });
     poll.nodes = Math.max(poll.nodes, nodes);
-    poll.hosts = Math.max(poll.hosts, site?.hosts ?? 0);
-    this.#reportedHosts = poll.hosts || this.#reportedHosts;
+    if (site !== undefined && site.hosts > poll.hosts) {
+      poll.hosts = site.hosts;
+      this.#reported = { hosts: site.hosts, nodes };
+    }
     const nowMs = this.system.nowMs();
     if (site === undefined) this.#countsNodesUntilMs = nowMs + oldBuildMs;
     const isOtherHost = host === undefined || host !== this.#host;
@@ -304,12 +306,18 @@ export class ClusterClock implements Clock {
     const readings = countsNodes ? all.map((reading) => ({ ...reading, host: undefined })) : all;
     const responding = countVotes(readings, () => true);
     const nodes = Math.max(membership.nodes, poll.nodes) || Number.POSITIVE_INFINITY;
-    const hosts = countsNodes ? 0 : Math.max(membership.hosts, this.#reportedHosts);
+    const hosts = countsNodes ? 0 : Math.max(membership.hosts, this.#reportedHostsAmong(nodes));
     // While the hosts are unknown, each silent node may have its own.
     const known = hosts || responding + nodes - readings.length;
     const voters = Math.max(responding, countsSilentNodes ? known : 0);
     const storedMs = storedMicros / 1_000 - this.system.nowMs();
     return { systemMs, readings, voters, skewMsMax: membership.skewMsMax, storedMs };
+  }
+
+  /** Each node that has joined since the report may have a host of its own. */
+  #reportedHostsAmong(nodes: number): number {
+    const reported = this.#reported;
+    return reported === undefined ? 0 : reported.hosts + Math.max(0, nodes - reported.nodes);
   }
 
   #logCorrection(): void {
