@@ -235,7 +235,8 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         return { result: await read(response, () => state.isInDoubt, replacesId) };
       return failureOfResponse(response.status, (await replyOf(response)).body);
     };
-    const route = request.routingKey ? this.leaders?.routeOf(request, this.seams.nowMs()) : undefined;
+    const isRouted = request.routingKey || request.method === "DELETE";
+    const route = isRouted ? this.leaders?.routeOf(request, this.seams.nowMs()) : undefined;
     return this.#run(state, options, policy?.first ?? route?.at, (at, outgoing, limit) =>
       this.#sendAlone(state.endpoints.urlAt(at), outgoing, limit, options.signal, triedOf, policy),
     );
