@@ -35,7 +35,8 @@ export class Served {
         wallMs: this.#wallMs,
         after: (delayMs, run) => loop.after(delayMs, run),
         soon: undefined,
-        hex: (bytes) => random.hex(bytes),
+        // Three random bytes select the first address. Whether that node leads changes the counts of packets.
+        hex: (bytes) => (bytes === 3 ? "000000" : random.hex(bytes)),
       },
     });
   }
