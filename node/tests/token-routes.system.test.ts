@@ -87,7 +87,7 @@ const attempts: Readonly<Record<string, Attempt>> = {
 const forAll =
   "getStart getHealth getReadiness getOpenApi getDocs getDocsScript getErrorTexts getDashboardFile getAccess";
 const allowed = {
-  stranger: `${forAll} getRoutes grantLease renewLease`.split(" "),
+  stranger: `${forAll} getRoutes getAddresses grantLease renewLease`.split(" "),
   metrics: `${forAll} getMetrics`.split(" "),
 };
 
