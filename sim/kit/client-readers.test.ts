@@ -1,7 +1,7 @@
 // @module-tag slow
 /** A `kv.transaction` that writes nothing finishes however many writers it meets (R67). */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { counter, Kvorum, op, type Snapshot, type Tx } from "#client";
+import { counter, Kvorum, op, type Tracer, type Tx } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
 
 const accounts = Array.from({ length: 100 }, (_, i) => `${100 + i}`);
@@ -12,18 +12,21 @@ let cluster: TestCluster;
 let kv: Kvorum;
 let rival: Kvorum;
 let transfers = 0;
-/** The snapshots that `kv` has opened. */
-const snapshots: Snapshot[] = [];
+/** The ids of the snapshots that `kv` has opened. */
+const snapshots: string[] = [];
+const notingSnapshots: Tracer = {
+  untraced: (work) => work(),
+  async span(subject, work) {
+    const result = await work({ note: () => {}, traceparent: undefined });
+    if ("path" in subject && subject.path === "/v1/snapshots")
+      snapshots.push(JSON.parse(new TextDecoder().decode((result as { body: Uint8Array }).body)).id);
+    return result;
+  },
+};
 
 beforeAll(async () => {
   cluster = await startTestCluster({ nodes: 3, shards: 4, seed: 3 });
-  kv = cluster.client();
-  const open = kv.snapshot.bind(kv);
-  kv.snapshot = async (options) => {
-    const snapshot = await open(options);
-    snapshots.push(snapshot);
-    return snapshot;
-  };
+  kv = cluster.client({ tracer: notingSnapshots });
   // The latency limits the writers to a few dozen transfers a second.
   cluster.network({ delay: 4 });
   rival = cluster.client();
@@ -76,7 +79,9 @@ it.each<[string, number, (tx: Tx, run: number) => Promise<number>]>([
   expect(runs).toBeGreaterThan(1);
   expect(runs).toBeLessThanOrEqual(runsMax);
   for (const snapshot of snapshots)
-    await expect(snapshot.get("bank/100")).rejects.toMatchObject({ code: "snapshot_gone" });
+    await expect(kv.get("bank/100", { consistency: { snapshot } })).rejects.toMatchObject({
+      code: "snapshot_gone",
+    });
 });
 
 it("concurrent readers share snapshots, but none uses one that is older than its call", async () => {
@@ -96,6 +101,7 @@ it("concurrent readers share snapshots, but none uses one that is older than its
   expect([await read(startLate), await late]).toEqual(["old", "new"]);
   const values = await Promise.all(Array.from({ length: 12 }, () => read(async () => {})));
   expect(new Set(values)).toEqual(new Set(["new"]));
+  expect(snapshots.length).toBeGreaterThan(before);
   expect(snapshots.length - before).toBeLessThan(10);
 });
 
@@ -112,7 +118,8 @@ it("a run on a fixed state is still validated if it writes", async () => {
 it("a run whose snapshot ends is repeated, even if it catches the error", async () => {
   let runs = 0;
   const sum = await kv.transaction(async (tx) => {
-    if (++runs === 3) await snapshots.at(-1)?.close();
+    if (++runs === 3)
+      await cluster.fetch(`${cluster.nodes[0]!.url}/v1/snapshots/${snapshots.at(-1)}`, { method: "DELETE" });
     const seen = await sumByScan(tx).catch(() => -1);
     await transfer();
     return seen;
