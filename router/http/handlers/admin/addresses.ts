@@ -1,9 +1,10 @@
-import { type ApiType, gates, hasFeature } from "#proto";
+import type { ApiType } from "#proto";
 import { type RouteCache, staleRoutesText } from "#router/routing";
 import { Problem } from "../../api/problem.ts";
 import { authoriseLevel } from "../../auth/access.ts";
 import { requireType } from "../../request/accept.ts";
 import type { Exchange } from "../../server/exchange.ts";
+import { requireFeature } from "./cluster-version.ts";
 
 /**
  * `GET /v1/addresses`: the nodes' advertised addresses, from this router's cache.
@@ -20,10 +21,7 @@ export function serveAddresses(
   // An outdated list would make a client forget the nodes that have joined since.
   if (cache.mayBeStale || cache.nodes.length === 0) throw new Problem("unavailable", staleRoutesText);
   // A client could verify only the upgraded nodes, and would send all its requests to those.
-  if (!hasFeature(clusterVersion, "discovery")) {
-    const reason = `discovery needs cluster version ${gates.discovery}, but the cluster is at version ${clusterVersion}: upgrade every node and router first`;
-    throw new Problem("blocked", reason, { fields: { blockers: [{ reason }] } });
-  }
+  requireFeature(clusterVersion, "discovery", "discovery");
   const addresses: ApiType<"Addresses"> = {
     cluster_id: cache.clusterId,
     nodes: cache.nodes.map(({ name, http }) => ({ name, address: http })),

@@ -1,12 +1,11 @@
-import { gates, hasFeature } from "#proto";
 import type { AdminOutcome } from "#router/routing";
-import { Problem } from "../../api/problem.ts";
 import { authorise } from "../../auth/access.ts";
 import { requireType } from "../../request/accept.ts";
 import { badParameter } from "../../request/query.ts";
 import type { Exchange } from "../../server/exchange.ts";
 import type { Backend } from "../../server/service.ts";
 import { type NodeName, problemOf } from "../failures.ts";
+import { requireFeature } from "./cluster-version.ts";
 
 /**
  * `GET /v1/admin/audit`.
@@ -27,11 +26,7 @@ export function serveAudit(exchange: Exchange, { router, services }: Backend, no
   if (cursor !== undefined && !/^[1-9]\d{0,14}$/.test(cursor))
     throw badParameter("cursor", "must be the cursor of a page of audit records");
   const timeoutMs = query.timeoutMs();
-  const version = router.clusterVersion();
-  if (!hasFeature(version, "audit")) {
-    const reason = `the audit log needs cluster version ${gates.audit}, but the cluster is at version ${version}: upgrade every node and router first`;
-    throw new Problem("blocked", reason, { fields: { blockers: [{ reason }] } });
-  }
+  requireFeature(router.clusterVersion(), "audit", "the audit log");
   const request = { operation: "audit.list", parameters: { since, until, by, type, limit, cursor } };
   const respond = (outcome: AdminOutcome): void => {
     const head = `Kvorum-Served-By: ${nodeName(outcome.servedBy)}\r\n`;
