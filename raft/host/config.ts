@@ -15,6 +15,8 @@ export interface HostTiming {
   readonly slowWriteMs: number;
   /** A node gives up leadership if its syncs take this long and four times as long as its peers' (R39). */
   readonly slowSyncMs: number;
+  /** A node gives up leadership if its round trips take this long and four times its peers' (R39). */
+  readonly slowRoundTripMs: number;
 }
 
 export const defaultTiming: HostTiming = {
@@ -27,6 +29,7 @@ export const defaultTiming: HostTiming = {
   readRetryMs: 300,
   slowWriteMs: 1000,
   slowSyncMs: 100,
+  slowRoundTripMs: 150,
 };
 
 /**

@@ -4,6 +4,7 @@ import type { CompactDone } from "./compaction/manual-compactions.ts";
 import type { Group } from "./group/group.ts";
 import type { ReadDone } from "./group/reads.ts";
 import type { ProposeDone } from "./group/waiters.ts";
+import type { Slowness } from "./liveness/slow-node.ts";
 import type { HostOptions, HostStats } from "./options.ts";
 import { type HostParts, makeParts } from "./parts.ts";
 import type {
@@ -254,6 +255,11 @@ export class Host implements GroupHost {
   /** This node's disk condition, if it is unhealthy. An unhealthy node avoids leadership (R39). */
   get ailment(): DiskCondition | undefined {
     return this.#parts.health.ailment;
+  }
+
+  /** Defined while this node is much slower than its peers, and therefore avoids leadership (R39). */
+  get slowness(): Slowness | undefined {
+    return this.#parts.health.slowness;
   }
 
   create(init: ReplicaInit, done: (result: "created" | "exists" | "destroyed") => void): void {

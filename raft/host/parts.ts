@@ -171,7 +171,7 @@ function makeSharedParts(options: HostOptions, failStop: FailStop) {
   const outbox = new Outbox(transport, (group, { to, index = 0 }) => {
     registry.get(group)?.core.step({ kind: "reportUnsent", id: to, index });
   });
-  const liveness = new Liveness(clock, transport, timing);
+  const liveness = new Liveness(options.nodeId, clock, transport, timing);
   const health = new Health({ ...options, writer, liveness });
   return { stats, callbacks: new CallbackQueue(failStop), registry, writer, outbox, liveness, health };
 }

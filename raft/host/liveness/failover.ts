@@ -72,7 +72,8 @@ export class Failover {
 
   /** This node's leader penalty. It campaigns only if no live voter has a lower one (R35, R39). */
   get leaderPenalty(): number {
-    return leaderPenaltyOf({ draining: this.#draining, ailment: this.#health.ailment });
+    const { ailment, slowness } = this.#health;
+    return leaderPenaltyOf({ draining: this.#draining, ailment, isSlow: slowness !== undefined });
   }
 
   drain(on: boolean): void {

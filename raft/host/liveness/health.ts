@@ -4,12 +4,15 @@ import { type Engine, type FreeSpaceLevel, freeSpaceLevelOf, lowSpaceThresholdBy
 import type { HostLimits, HostTiming } from "../config.ts";
 import type { Writer } from "../io/writer.ts";
 import type { Liveness } from "./liveness.ts";
+import { SlowNode, type Slowness } from "./slow-node.ts";
 import { SlowSyncs } from "./slow-syncs.ts";
 
 /** Ticks between checks of free space. A disk can fill at a gigabyte per second. */
 const ticksPerSpace = 4;
 /** Heartbeat intervals between checks of sync latency. */
 const heartbeatsPerSyncs = 10;
+/** Heartbeat intervals in one window of round trips. */
+const heartbeatsPerWindow = 40;
 /**
  * Cold nodes may have disks of very different kinds, so their syncs count as slow only from this multiple of
  * `slowSyncMs`.
@@ -19,8 +22,8 @@ const coldFactor = 5;
 const slowTablesHeartbeats = { after: 20, lasts: 100 };
 
 /**
- * Monitors this node's disk for low space, slow syncs and compaction debt. An unhealthy node gives up
- * leadership (R39).
+ * Monitors this node's disk for low space, slow syncs and compaction debt, and its round trips to its peers.
+ * An unhealthy node gives up leadership (R39).
  */
 export class Health {
   readonly #engine: Engine;
@@ -49,6 +52,11 @@ export class Health {
   #laggingSinceMs: number | undefined;
   /** Defined while the disk is slow for that reason. */
   #slowTablesUntilMs: number | undefined;
+  readonly #isSaturated: (() => boolean) | undefined;
+  readonly #slowNode: SlowNode;
+  #windowAtMs: number;
+  /** Whether the process was saturated at any check of the current window of round trips. */
+  #wasSaturated = false;
 
   constructor(parts: {
     readonly engine: Engine;
@@ -59,6 +67,7 @@ export class Health {
     readonly timing: HostTiming;
     readonly limits: HostLimits;
     readonly isCold?: () => boolean;
+    readonly isSaturated?: () => boolean;
   }) {
     this.#engine = parts.engine;
     this.#clock = parts.clock;
@@ -75,12 +84,25 @@ export class Health {
     this.#spaceEveryMs = ticksPerSpace * tickMs;
     this.#syncsEveryMs = heartbeatsPerSyncs * heartbeatMs;
     this.#syncsAtMs = parts.clock.nowMs();
+    this.#isSaturated = parts.isSaturated;
+    this.#slowNode = new SlowNode(parts.timing.slowRoundTripMs);
+    this.#windowAtMs = parts.clock.nowMs();
   }
 
   get ailment(): DiskCondition | undefined {
     if (this.#space === "none") return "no_space";
     if (this.#space === "low") return "low_space";
     return this.#syncs.slow || this.#slowTablesUntilMs !== undefined ? "slow_disk" : undefined;
+  }
+
+  /** Defined while this node is much slower than its peers. */
+  get slowness(): Slowness | undefined {
+    return this.#slowNode.slowness;
+  }
+
+  /** The recent round trip to the peers in ms, which they compare with their own. */
+  get roundTripMs(): number | undefined {
+    return this.#slowNode.reportedMs;
   }
 
   /** The free space above the low-space threshold; negative below it. */
@@ -105,11 +127,30 @@ export class Health {
 
   /**
    * Runs on every tick.
-   * @returns whether `ailment` changed
+   * @returns whether `ailment` changed, or the node became slow or recovered
    */
   check(): boolean {
-    const before = this.ailment;
     const nowMs = this.#clock.nowMs();
+    const hasDiskChanged = this.#checkDisk(nowMs);
+    return this.#checkRoundTrips(nowMs) || hasDiskChanged;
+  }
+
+  #checkRoundTrips(nowMs: number): boolean {
+    this.#wasSaturated ||= this.#isSaturated?.() ?? false;
+    if (nowMs - this.#windowAtMs < heartbeatsPerWindow * this.#heartbeatMs) return false;
+    this.#windowAtMs = nowMs;
+    const wasSlow = this.slowness !== undefined;
+    this.#slowNode.sample(this.#liveness.takeRoundTrips(this.#cold), this.#wasSaturated);
+    this.#wasSaturated = false;
+    const { slowness } = this;
+    if ((slowness !== undefined) === wasSlow) return false;
+    if (slowness === undefined) this.#logger.info({}, "node is no longer slower than its peers");
+    else this.#logger.warn({ ...slowness }, "node is much slower than its peers; transferring leaderships");
+    return true;
+  }
+
+  #checkDisk(nowMs: number): boolean {
+    const before = this.ailment;
     this.#stallMs = Math.max(this.#stallMs, nowMs - (this.#checkedAtMs ?? nowMs) - 2 * this.#tickMs);
     this.#checkedAtMs = nowMs;
     this.#followTier();

@@ -11,6 +11,8 @@ import {
 import type { Clock } from "#runtime";
 import type { Transport } from "#transport";
 import type { HostTiming } from "../config.ts";
+import { type Echo, type RoundTripFields, RoundTrips } from "./round-trips.ts";
+import type { RoundTripWindow } from "./slow-node.ts";
 
 /** A lagging follower of `group` needs the entries after `index` (R9). */
 export interface RetainedLog {
@@ -19,7 +21,7 @@ export interface RetainedLog {
 }
 
 /** The payload of a node heartbeat. */
-export interface Heartbeat {
+export interface Heartbeat extends RoundTripFields {
   /** No receiver uses it, but the releases cannot decode a heartbeat without it. */
   readonly wallMicros: number;
   /** Time since its last completed sync, ms (R8). */
@@ -35,25 +37,34 @@ export interface Heartbeat {
   readonly writeBytesPerS?: number | undefined;
   /** The logs that it retains as a leader. Absent only from releases up to 0.7.0, which report no rate. */
   readonly retainedLogs?: readonly RetainedLog[] | undefined;
+  /** Its recent round trip to its peers, ms. */
+  readonly roundTripMs?: number | undefined;
+  /** The node is much slower than its peers (R39). */
+  readonly isSlow?: boolean | undefined;
 }
 
 /** The penalty of a draining node (R35), which is higher than that of any disk condition. */
 export const maxLeaderPenalty: number = diskConditions.length + 1;
 
 /**
- * How unsuitable a node is as a leader: 0 if healthy, higher with a slow disk, higher still with a full one
- * (R39), and highest while draining. Leaderships move to nodes with a lower penalty.
+ * How unsuitable a node is as a leader: 0 if healthy, higher if it or its disk is slow, higher still with a
+ * full disk (R39), and highest while draining. Leaderships move to nodes with a lower penalty.
  */
-export function leaderPenaltyOf({ draining, ailment }: Pick<Heartbeat, "draining" | "ailment">): number {
+export function leaderPenaltyOf(node: Pick<Heartbeat, "draining" | "ailment" | "isSlow">): number {
+  const { draining, ailment, isSlow } = node;
   if (draining) return maxLeaderPenalty;
-  return ailment === undefined ? 0 : diskConditions.indexOf(ailment) + 1;
+  if (ailment !== undefined) return diskConditions.indexOf(ailment) + 1;
+  return isSlow === true ? 1 : 0;
 }
 
 export function encodeHeartbeat(heartbeat: Heartbeat): Uint8Array {
   const { wallMicros, sinceSyncMs, draining, ailment = null, syncMs = null } = heartbeat;
   const { cold = null, writeBytesPerS = null } = heartbeat;
   const retained = heartbeat.retainedLogs?.map(({ group, index }) => [group, index]) ?? null;
-  return encode([wallMicros, sinceSyncMs, draining, ailment, syncMs, cold, writeBytesPerS, retained]);
+  const { sentMs = null, roundTripMs = null, isSlow = null } = heartbeat;
+  const echoes = heartbeat.echoes?.map((echo) => [echo.node, echo.sentMs]) ?? null;
+  const state = [wallMicros, sinceSyncMs, draining, ailment, syncMs, cold, writeBytesPerS, retained];
+  return encode([...state, sentMs, echoes, roundTripMs, isSlow]);
 }
 
 /** @throws ProtocolError */
@@ -68,7 +79,16 @@ export function decodeHeartbeat(body: Uint8Array): Heartbeat {
     cold: f.optional((r) => r.boolean()),
     writeBytesPerS: f.optional((r) => r.integer()),
     retainedLogs: f.optional((r) => r.list(readRetainedLog)),
+    sentMs: f.optional((r) => r.number()),
+    echoes: f.optional((r) => r.list(readEcho)),
+    roundTripMs: f.optional((r) => r.integer()),
+    isSlow: f.optional((r) => r.boolean()),
   };
+}
+
+function readEcho(value: unknown): Echo {
+  const f = new FieldReader(value, "echo");
+  return { node: f.integer(), sentMs: f.number() };
 }
 
 function readRetainedLog(value: unknown): RetainedLog {
@@ -103,8 +123,10 @@ export class Liveness {
   readonly #writeRates: Map<NodeId, number> = new Map();
   /** The logs that each peer has announced since the last call of `takeRetainedLogs`. */
   readonly #retainedLogs: Map<NodeId, readonly RetainedLog[]> = new Map();
+  readonly #roundTrips: RoundTrips;
 
-  constructor(clock: Clock, transport: Transport, timing: HostTiming) {
+  constructor(self: NodeId, clock: Clock, transport: Transport, timing: HostTiming) {
+    this.#roundTrips = new RoundTrips(self, timing.heartbeatMs);
     this.#clock = clock;
     this.#transport = transport;
     this.#timing = timing;
@@ -124,6 +146,7 @@ export class Liveness {
       this.#heartbeats.delete(node);
       this.#withoutSpace.delete(node);
       this.#writeRates.delete(node);
+      this.#roundTrips.forget(node);
     }
     this.#transport.heartbeat([...peers].map(addressOf), body);
   }
@@ -131,7 +154,9 @@ export class Liveness {
   /** Ignores nodes that are not peers: their heartbeats would not be refreshed and would go stale. */
   onHeartbeat(node: NodeId, heartbeat: Heartbeat): void {
     if (!this.#peers.has(node)) return;
-    this.#heartbeats.set(node, { ...heartbeat, atMs: this.#clock.nowMs() });
+    const atMs = this.#clock.nowMs();
+    this.#heartbeats.set(node, { ...heartbeat, atMs });
+    this.#roundTrips.onHeartbeat(node, heartbeat, atMs);
     if (heartbeat.ailment === "no_space") this.#withoutSpace.add(node);
     else this.#withoutSpace.delete(node);
     if (heartbeat.writeBytesPerS === undefined) this.#writeRates.delete(node);
@@ -196,6 +221,31 @@ export class Liveness {
       if (syncMs !== undefined && cold === ofCold && !this.#suspected.has(node)) known.push(syncMs);
     }
     return known;
+  }
+
+  /** The fields by which the next heartbeat measures round trips. */
+  nextRoundTripFields(): RoundTripFields {
+    const nowMs = this.#clock.nowMs();
+    return { sentMs: Math.floor(nowMs), echoes: this.#roundTrips.nextEchoes(nowMs) };
+  }
+
+  /**
+   * Ends a window of round trips, and returns those to the peers of one tier. It has nothing to compare them
+   * with while a live peer runs an earlier release, which would return the leaderships of a slow node.
+   */
+  takeRoundTrips(ofCold: boolean): RoundTripWindow {
+    const measured = this.#roundTrips.takeWindow();
+    const roundTripsMs: number[] = [];
+    const reportedMs: number[] = [];
+    let isMixed = false;
+    for (const [node, { sentMs, roundTripMs, cold = false }] of this.#heartbeats) {
+      isMixed ||= sentMs === undefined && this.isLive(node);
+      const measuredMs = measured.get(node);
+      if (measuredMs === undefined || cold !== ofCold) continue;
+      roundTripsMs.push(measuredMs);
+      if (roundTripMs !== undefined) reportedMs.push(roundTripMs);
+    }
+    return { roundTripsMs, reportedMs: isMixed ? [] : reportedMs };
   }
 
   get anySuspected(): boolean {

@@ -158,7 +158,7 @@ it("deposes a partitioned leader that a write has woken without the threefold ti
 
 it("tolerates a longer silence on a node with thousands of groups (R20)", () => {
   const h = new HostHarness({ nodes: 1 });
-  const liveness = new Liveness(h.clock, h.transport(1), defaultTiming);
+  const liveness = new Liveness(1, h.clock, h.transport(1), defaultTiming);
   liveness.setPeers(new Set([2]), () => undefined);
   h.run(defaultTiming.electionMinMs + 1);
   expect(liveness.check(10_000).lost).toEqual([]);

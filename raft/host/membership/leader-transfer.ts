@@ -48,8 +48,7 @@ export class LeaderTransfer {
   }
 
   /**
-   * Transfers leadership to a voter of `next`. This replica is leaving, so a target with an unhealthy disk is
-   * allowed.
+   * Transfers leadership to a voter of `next`. This replica is leaving, so an unhealthy target is allowed.
    */
   toVoterOf(group: Group, next: ConfState): void {
     const to = this.#successor(group, maxLeaderPenalty, next.voters);
