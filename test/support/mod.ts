@@ -10,6 +10,7 @@ export type { HttpClient } from "./client/http.ts";
 export { launchChromium } from "./launcher/chromium.ts";
 export { Cluster } from "./launcher/cluster.ts";
 export { Commands } from "./launcher/commands.ts";
+export { DelayProxy } from "./launcher/delay-proxy.ts";
 export { Dev, devPorts } from "./launcher/dev.ts";
 export { inheritedEnvironment, ManagedProcess } from "./launcher/processes.ts";
 export { root } from "./launcher/root.ts";

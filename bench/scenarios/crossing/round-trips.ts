@@ -1,10 +1,9 @@
 /** The round trips of calls that span shards, on real processes whose way to NATS is delayed. @module */
 import { setTimeout as pause } from "node:timers/promises";
 import { Kvorum } from "#client";
-import { Cluster } from "#test/support";
+import { Cluster, DelayProxy } from "#test/support";
 import { formatNumber, markdownTable } from "../../report/table.ts";
 import type { Run } from "../../run.ts";
-import { DelayProxy } from "../../servers/delay-proxy.ts";
 import { countRoundTrips } from "./light-calls.ts";
 
 const turns = 18;
