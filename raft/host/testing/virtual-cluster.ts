@@ -74,6 +74,10 @@ export interface HostClusterOptions {
   readonly syncDelayMs?: (random: Random) => number;
   /** Wraps a host's transport. */
   readonly tap?: (node: NodeId, transport: Transport) => Transport;
+  /** Makes the clock of a starting host and its transport. By default they use the cluster's. */
+  readonly makeClock?: (node: NodeId, world: Clock) => Clock;
+  readonly isSaturated?: (node: NodeId) => boolean;
+  readonly isCold?: (node: NodeId) => boolean;
 }
 
 /** Numbered nodes that each run a Raft host. The subclass supplies the state machines. */
@@ -127,7 +131,8 @@ export abstract class HostCluster<Options extends HostClusterOptions> extends Vi
   ): Host {
     this.boots += 1;
     const boot = `boot${this.boots}`;
-    const common = { boot, clock: this.clock, logger: silentLogger };
+    const clock = this.options.makeClock?.(node, this.clock) ?? this.clock;
+    const common = { boot, clock, logger: silentLogger };
     const mesh = new Mesh({
       ...common,
       clusterName: "test",
@@ -143,6 +148,8 @@ export abstract class HostCluster<Options extends HostClusterOptions> extends Vi
       timing: defaultTiming,
       limits: { ...defaultLimits, ...this.options.limits },
       onFatal: (error) => this.fatal.set(node, error),
+      isSaturated: () => this.options.isSaturated?.(node) ?? false,
+      isCold: () => this.options.isCold?.(node) ?? false,
       ...own,
     });
     this.#meshes.set(node, mesh);

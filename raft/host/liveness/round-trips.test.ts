@@ -1,0 +1,33 @@
+import { expect, it } from "vitest";
+import { decode } from "#proto";
+import { decodeHeartbeat, encodeHeartbeat } from "./liveness.ts";
+import { echoesMax, RoundTrips } from "./round-trips.ts";
+
+it("R39: a heartbeat has few echoes among 100 nodes, and each peer gets one within a window", () => {
+  const roundTrips = new RoundTrips(100, 100);
+  const echoed = new Set<number>();
+  for (let nowMs = 0; nowMs < 2_500; nowMs += 100) {
+    for (let node = 1; node < 100; node++) roundTrips.onHeartbeat(node, { sentMs: nowMs }, nowMs);
+    const echoes = roundTrips.nextEchoes(nowMs);
+    expect(echoes).toHaveLength(echoesMax);
+    for (const { node } of echoes) echoed.add(node);
+  }
+  expect(echoed.size).toBe(99);
+});
+
+it("R39: a round trip excludes the wait for the peer's next heartbeat, and the offset of its clock", () => {
+  const [one, two] = [new RoundTrips(1, 100), new RoundTrips(2, 100)];
+  const offsetMs = 1e9;
+  two.onHeartbeat(1, { sentMs: 1_000 }, offsetMs + 1_020);
+  one.onHeartbeat(2, { sentMs: offsetMs + 1_090, echoes: two.nextEchoes(offsetMs + 1_090) }, 1_120);
+  expect([...one.takeWindow()]).toEqual([[2, 50]]);
+  expect([...one.takeWindow()]).toEqual([]);
+});
+
+it("R11: the fields of round trips follow the eight that the previous release reads", () => {
+  const old = { wallMicros: 1, sinceSyncMs: 2, draining: false, retainedLogs: [] };
+  const heartbeat = { ...old, sentMs: 3, echoes: [{ node: 4, sentMs: 5 }], roundTripMs: 6, isSlow: true };
+  const body = encodeHeartbeat(heartbeat);
+  expect(decode(body)).toEqual([1, 2, false, null, null, null, null, [], 3, [[4, 5]], 6, true]);
+  expect(decodeHeartbeat(body)).toEqual(heartbeat);
+});
