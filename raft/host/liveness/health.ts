@@ -4,7 +4,7 @@ import { type Engine, type FreeSpaceLevel, freeSpaceLevelOf, lowSpaceThresholdBy
 import type { HostLimits, HostTiming } from "../config.ts";
 import type { Writer } from "../io/writer.ts";
 import type { Liveness } from "./liveness.ts";
-import { SlowNode, type Slowness } from "./slow-node.ts";
+import { type RoundTripReport, SlowNode, type Slowness } from "./slow-node.ts";
 import { SlowSyncs } from "./slow-syncs.ts";
 
 /** Ticks between checks of free space. A disk can fill at a gigabyte per second. */
@@ -100,9 +100,9 @@ export class Health {
     return this.#slowNode.slowness;
   }
 
-  /** The recent round trip to the peers in ms, which they compare with their own. */
-  get roundTripMs(): number | undefined {
-    return this.#slowNode.reportedMs;
+  /** The recent round trips to the peers, which they compare with their own. */
+  get roundTrips(): RoundTripReport | undefined {
+    return this.#slowNode.report;
   }
 
   /** The free space above the low-space threshold; negative below it. */

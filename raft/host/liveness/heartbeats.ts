@@ -53,7 +53,7 @@ export class Heartbeats {
     if (this.#parts.failStop.stopped || this.#parts.writer.isSlow) return undefined;
     const { sinceSyncMs } = this.#parts.writer;
     const { draining } = this.#parts.failover;
-    const { ailment, syncMs, cold, writeBytesPerS, roundTripMs, slowness } = this.#parts.health;
+    const { ailment, syncMs, cold, writeBytesPerS, roundTrips, slowness } = this.#parts.health;
     return encodeHeartbeat({
       wallMicros: this.#parts.clock.wallMicros(),
       sinceSyncMs,
@@ -64,7 +64,7 @@ export class Heartbeats {
       writeBytesPerS: Number.isFinite(writeBytesPerS) ? writeBytesPerS : undefined,
       retainedLogs: this.#parts.retainedLogs(),
       ...this.#parts.liveness.nextRoundTripFields(),
-      roundTripMs,
+      roundTrips,
       isSlow: slowness !== undefined,
     });
   }

@@ -12,7 +12,7 @@ import type { Clock } from "#runtime";
 import type { Transport } from "#transport";
 import type { HostTiming } from "../config.ts";
 import { type Echo, type RoundTripFields, RoundTrips } from "./round-trips.ts";
-import type { RoundTripWindow } from "./slow-node.ts";
+import type { RoundTripReport, RoundTripWindow } from "./slow-node.ts";
 
 /** A lagging follower of `group` needs the entries after `index` (R9). */
 export interface RetainedLog {
@@ -37,8 +37,8 @@ export interface Heartbeat extends RoundTripFields {
   readonly writeBytesPerS?: number | undefined;
   /** The logs that it retains as a leader. Absent only from releases up to 0.7.0, which report no rate. */
   readonly retainedLogs?: readonly RetainedLog[] | undefined;
-  /** Its recent round trip to its peers, ms. */
-  readonly roundTripMs?: number | undefined;
+  /** Its recent round trips to its peers. */
+  readonly roundTrips?: RoundTripReport | undefined;
   /** The node is much slower than its peers (R39). */
   readonly isSlow?: boolean | undefined;
 }
@@ -61,10 +61,11 @@ export function encodeHeartbeat(heartbeat: Heartbeat): Uint8Array {
   const { wallMicros, sinceSyncMs, draining, ailment = null, syncMs = null } = heartbeat;
   const { cold = null, writeBytesPerS = null } = heartbeat;
   const retained = heartbeat.retainedLogs?.map(({ group, index }) => [group, index]) ?? null;
-  const { sentMs = null, roundTripMs = null, isSlow = null } = heartbeat;
+  const { sentMs = null, roundTrips, isSlow = null } = heartbeat;
+  const report = roundTrips === undefined ? null : [roundTrips.recentMs, roundTrips.historyMs];
   const echoes = heartbeat.echoes?.map((echo) => [echo.node, echo.sentMs]) ?? null;
   const state = [wallMicros, sinceSyncMs, draining, ailment, syncMs, cold, writeBytesPerS, retained];
-  return encode([...state, sentMs, echoes, roundTripMs, isSlow]);
+  return encode([...state, sentMs, echoes, report, isSlow]);
 }
 
 /** @throws ProtocolError */
@@ -81,9 +82,14 @@ export function decodeHeartbeat(body: Uint8Array): Heartbeat {
     retainedLogs: f.optional((r) => r.list(readRetainedLog)),
     sentMs: f.optional((r) => r.number()),
     echoes: f.optional((r) => r.list(readEcho)),
-    roundTripMs: f.optional((r) => r.integer()),
+    roundTrips: f.optional((r) => readRoundTripReport(r.any())),
     isSlow: f.optional((r) => r.boolean()),
   };
+}
+
+function readRoundTripReport(value: unknown): RoundTripReport {
+  const f = new FieldReader(value, "round trips");
+  return { recentMs: f.integer(), historyMs: f.integer() };
 }
 
 function readEcho(value: unknown): Echo {
@@ -236,16 +242,16 @@ export class Liveness {
   takeRoundTrips(ofCold: boolean): RoundTripWindow {
     const measured = this.#roundTrips.takeWindow();
     const roundTripsMs: number[] = [];
-    const reportedMs: number[] = [];
+    const reports: RoundTripReport[] = [];
     let isMixed = false;
-    for (const [node, { sentMs, roundTripMs, cold = false }] of this.#heartbeats) {
+    for (const [node, { sentMs, roundTrips, cold = false }] of this.#heartbeats) {
       isMixed ||= sentMs === undefined && this.isLive(node);
       const measuredMs = measured.get(node);
       if (measuredMs === undefined || cold !== ofCold) continue;
       roundTripsMs.push(measuredMs);
-      if (roundTripMs !== undefined) reportedMs.push(roundTripMs);
+      if (roundTrips !== undefined) reports.push(roundTrips);
     }
-    return { roundTripsMs, reportedMs: isMixed ? [] : reportedMs };
+    return { roundTripsMs, reports: isMixed ? [] : reports };
   }
 
   get anySuspected(): boolean {

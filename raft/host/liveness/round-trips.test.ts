@@ -26,8 +26,9 @@ it("R39: a round trip excludes the wait for the peer's next heartbeat, and the o
 
 it("R11: the fields of round trips follow the eight that the previous release reads", () => {
   const old = { wallMicros: 1, sinceSyncMs: 2, draining: false, retainedLogs: [] };
-  const heartbeat = { ...old, sentMs: 3, echoes: [{ node: 4, sentMs: 5 }], roundTripMs: 6, isSlow: true };
+  const roundTrips = { recentMs: 6, historyMs: 7 };
+  const heartbeat = { ...old, sentMs: 3, echoes: [{ node: 4, sentMs: 5 }], roundTrips, isSlow: true };
   const body = encodeHeartbeat(heartbeat);
-  expect(decode(body)).toEqual([1, 2, false, null, null, null, null, [], 3, [[4, 5]], 6, true]);
+  expect(decode(body)).toEqual([1, 2, false, null, null, null, null, [], 3, [[4, 5]], [6, 7], true]);
   expect(decodeHeartbeat(body)).toEqual(heartbeat);
 });

@@ -72,6 +72,16 @@ describe("R39: a node that is much slower than its peers", () => {
     expect([...c.everSlow].sort()).toEqual(slow);
   });
 
+  it("is found soon after delays of the whole cluster", () => {
+    const c = new LoadedCluster();
+    for (const node of c.nodes) c.delay(node, 100);
+    c.h.run(20_000);
+    c.h.network.heal();
+    c.h.run(30_000);
+    c.delay(1, 100);
+    untilEvicted(c, 1);
+  });
+
   it("is found beside a dead node, and among zones", () => {
     const c = new LoadedCluster({ nodes: 5 });
     c.h.network.setDefaultLink({ delayMsMin: 10, delayMsMax: 15 });
@@ -165,6 +175,17 @@ describe("R39: no node is slow", () => {
   ])("if %s", (_, fault) => {
     const c = new LoadedCluster();
     fault(c);
+    expectNoneSlow(c);
+  });
+
+  it.each([2, 3])("if all nodes have the same rate of random pauses, with seed %i", (seed) => {
+    const c = new LoadedCluster({ seed });
+    for (const node of c.nodes) {
+      const random = c.h.random.fork(`pauses${node}`);
+      for (let atMs = 0; atMs < 4 * minuteMs; atMs += 700 + random.below(20_000))
+        c.h.clock.after(atMs, () => c.pause(node, 100 + random.below(500)));
+    }
+    c.h.run(3 * minuteMs);
     expectNoneSlow(c);
   });
 

@@ -2,7 +2,8 @@ import { expect, it } from "vitest";
 import { SlowNode } from "./slow-node.ts";
 
 function sample(node: SlowNode, roundTripMs: number, peersMs = 1): void {
-  node.sample({ roundTripsMs: [roundTripMs, roundTripMs], reportedMs: [peersMs, peersMs] }, false);
+  const report = { recentMs: peersMs, historyMs: peersMs };
+  node.sample({ roundTripsMs: [roundTripMs, roundTripMs], reports: [report, report] }, false);
 }
 
 /** Makes the node slow. @returns the number of healthy windows until it has recovered */

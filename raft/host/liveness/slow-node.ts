@@ -6,19 +6,37 @@ export interface Slowness {
   readonly peersRoundTripMs: number;
 }
 
+/**
+ * The round trips that a node reports for comparison. Each is that of its second slowest window, because
+ * delays of the whole cluster that fall into three windows of a peer may fall into two of its own.
+ */
+export interface RoundTripReport {
+  /** Among the last `recentWindows`. */
+  readonly recentMs: number;
+  /** Among the last `historyWindows`. With fewer it is the slowest, because they show fewer pauses. */
+  readonly historyMs: number;
+}
+
 /** The measurements of one window, for the peers of this node's tier. */
 export interface RoundTripWindow {
   /** This node's round trip to each peer. */
   readonly roundTripsMs: readonly number[];
-  /** The `reportedMs` of those peers that have one. */
-  readonly reportedMs: readonly number[];
+  /** The reports of those peers that have one. */
+  readonly reports: readonly RoundTripReport[];
 }
 
 /** The first windows of a process are ignored, because it is still compiling its code and catching up. */
 const startWindows = 2;
 /** A node is judged by the third slowest of this many windows, so that one or two incidents do not count. */
-const historyWindows = 8;
+const recentWindows = 8;
 const judgedRank = 3;
+/**
+ * Those three are compared with this many windows of the peers. Random pauses that all nodes have would
+ * otherwise mark the node on which they happen to accumulate.
+ */
+const historyWindows = 32;
+/** This many slow windows in a row are no coincidence, and are compared with the peers' recent ones only. */
+const steadyWindows = 4;
 /** A node is slow if its round trip takes this many times that of its peers. */
 const slowFactor = 4;
 /** To recover, the round trip must fall below the threshold by this factor. */
@@ -39,7 +57,7 @@ export class SlowNode {
   readonly #slowMs: number;
   #windows = 0;
   #history: { readonly roundTripMs: number; readonly isSaturated: boolean }[] = [];
-  #reportedMs: number | undefined;
+  #report: RoundTripReport | undefined;
   #slowness: Slowness | undefined;
   /** Consecutive windows that contradict the current state. */
   #against = 0;
@@ -56,12 +74,8 @@ export class SlowNode {
     return this.#slowness;
   }
 
-  /**
-   * The round trip that peers compare theirs with. It is that of the second slowest window, because delays
-   * of the whole cluster that fall into three of their windows may fall into two of this node's.
-   */
-  get reportedMs(): number | undefined {
-    return this.#reportedMs;
+  get report(): RoundTripReport | undefined {
+    return this.#report;
   }
 
   /**
@@ -69,29 +83,40 @@ export class SlowNode {
    * @param isSaturated - this node's own work used all of its CPU during the window. Such a window never
    *   makes it slow, because its leaders would saturate the next node in turn.
    */
-  sample({ roundTripsMs, reportedMs }: RoundTripWindow, isSaturated: boolean): void {
+  sample({ roundTripsMs, reports }: RoundTripWindow, isSaturated: boolean): void {
     this.#windows += 1;
     if (this.#windows <= startWindows) return;
     const windowMs = highest(roundTripsMs, (roundTripsMs.length >> 1) + 1) ?? 0;
     this.#history = [...this.#history, { roundTripMs: windowMs, isSaturated }].slice(-historyWindows);
     const allMs = this.#history.map(({ roundTripMs }) => roundTripMs);
-    this.#reportedMs = highest(allMs, judgedRank - 1);
-    // A single peer shares its only link with this node, so neither can be blamed.
-    const peersMs = reportedMs.length < 2 ? undefined : highest(reportedMs, (reportedMs.length + 1) >> 1);
-    if (this.#slowness === undefined) this.#checkDegraded(peersMs);
-    else this.#checkRecovered(highest(allMs, judgedRank) ?? 0, peersMs);
+    const lastMs = allMs.slice(-recentWindows);
+    const recentMs = highest(lastMs, judgedRank - 1);
+    const historyMs = highest(allMs, allMs.length < historyWindows ? 1 : judgedRank - 1);
+    if (recentMs !== undefined && historyMs !== undefined) this.#report = { recentMs, historyMs };
+    const peers = medianOf(reports);
+    if (this.#slowness === undefined) this.#checkDegraded(peers);
+    else this.#checkRecovered(highest(lastMs, judgedRank) ?? 0, peers?.recentMs);
   }
 
-  #checkDegraded(peersRoundTripMs: number | undefined): void {
-    const countedMs = this.#history.filter(({ isSaturated }) => !isSaturated).map((one) => one.roundTripMs);
-    const roundTripMs = highest(countedMs, judgedRank) ?? 0;
-    const isSlow = peersRoundTripMs !== undefined && roundTripMs >= this.#thresholdMs(peersRoundTripMs);
-    this.#against = isSlow ? this.#against + 1 : 0;
-    if (!isSlow || this.#against < windowsToDegrade) return;
+  /** @returns the comparison by which this node is slow, if any */
+  #compare(peers: RoundTripReport): Slowness | undefined {
+    const countedMs = this.#history.map(({ roundTripMs, isSaturated }) => (isSaturated ? 0 : roundTripMs));
+    const steadyMs = highest(countedMs.slice(-steadyWindows), steadyWindows) ?? 0;
+    const repeatedMs = highest(countedMs.slice(-recentWindows), judgedRank) ?? 0;
+    return [
+      { roundTripMs: steadyMs, peersRoundTripMs: peers.recentMs },
+      { roundTripMs: repeatedMs, peersRoundTripMs: peers.historyMs },
+    ].find(({ roundTripMs, peersRoundTripMs }) => roundTripMs >= this.#thresholdMs(peersRoundTripMs));
+  }
+
+  #checkDegraded(peers: RoundTripReport | undefined): void {
+    const slowness = peers && this.#compare(peers);
+    this.#against = slowness === undefined ? 0 : this.#against + 1;
+    if (this.#against < windowsToDegrade) return;
     const isRelapse = this.#windows - this.#recoveredAtWindow < windowsToForget;
     const { min, max } = windowsToRecover;
     this.#windowsToRecover = isRelapse ? Math.min(2 * this.#windowsToRecover, max) : min;
-    this.#slowness = { roundTripMs, peersRoundTripMs };
+    this.#slowness = slowness;
     this.#against = 0;
   }
 
@@ -110,6 +135,16 @@ export class SlowNode {
   #thresholdMs(peersRoundTripMs: number): number {
     return Math.max(this.#slowMs, slowFactor * peersRoundTripMs);
   }
+}
+
+/** The upper median. A single peer has none: it shares its link with this node, so neither can be blamed. */
+function medianOf(reports: readonly RoundTripReport[]): RoundTripReport | undefined {
+  if (reports.length < 2) return undefined;
+  const median = (field: keyof RoundTripReport): number => {
+    const valuesMs = reports.map((report) => report[field]);
+    return highest(valuesMs, (reports.length + 1) >> 1) ?? 0;
+  };
+  return { recentMs: median("recentMs"), historyMs: median("historyMs") };
 }
 
 /** @param rank - 1 for the highest value */
