@@ -26,10 +26,13 @@ export {
   type CursorPage,
   type DiskSpace,
   type Engine,
+  type EraseDone,
+  type Erased,
   type Family,
   families,
   type Maintenance,
   noCaches,
+  type PackedPage,
   type Range,
   type RangeCursor,
   type Rows,
@@ -78,5 +81,6 @@ export { openRocks } from "./rocks/rocks.ts";
 export { loadBinding } from "./rocks/rocks-binding.ts";
 export { keyBytes, keyText } from "./rows/key-text.ts";
 export { scannedRows } from "./rows/merged-rows.ts";
-export { changesOf, OpBatch } from "./rows/op-batch.ts";
+export { batchOfPage, changesOf, OpBatch } from "./rows/op-batch.ts";
 export { OverlayBatch } from "./rows/overlay.ts";
+export { PackedRows } from "./rows/packed-rows.ts";

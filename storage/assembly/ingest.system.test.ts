@@ -6,6 +6,7 @@ import { realClock, seededRandom, silentLogger, VirtualClock } from "#runtime";
 import type { Engine } from "../contract/engine.ts";
 import { reclaimLimits } from "../limits/reclaim.ts";
 import { RocksDatabase } from "../rocks/rocks-database.ts";
+import { PackedRows } from "../rows/packed-rows.ts";
 import { ColdEngine } from "../testing/cold-engine.ts";
 import { MemoryDisk } from "../testing/memory-disk.ts";
 import { openMemory } from "../testing/memory-engine.ts";
@@ -26,6 +27,11 @@ function batchOf(engine: Engine, rows: number, value?: string) {
     else batch.put("data", keyOf(at), Buffer.from(value));
   }
   return batch;
+}
+
+function pageOf(rows: number, value: string): PackedRows {
+  const fields = Array.from({ length: rows }, (_, at) => [keyOf(at), Buffer.from(value)]);
+  return PackedRows.of({ family: "data", rows: fields.flat() });
 }
 
 describe("an ingest on a simulated disk", () => {
@@ -67,8 +73,8 @@ describe("an ingest on a simulated disk", () => {
       engine.write(batchOf(engine, 200, "old"), { sync: true }, succeeds);
       engine.write(batchOf(engine, 200), { sync: false }, succeeds);
       expect(result((done) => engine.prepareIngest(done))).toBe(true);
-      engine.ingest(batchOf(engine, 200, "new"), { sync: false }, succeeds);
-      result((done) => engine.ingest(engine.batch(), { sync: true }, done));
+      engine.ingest(pageOf(200, "new"), { sync: false }, succeeds);
+      result((done) => engine.ingest(pageOf(0, ""), { sync: true }, done));
       result((done) => engine.write(batchOf(engine, 1, "later"), { sync: true }, done));
       disk.crash(seededRandom(1), { keep: "none" });
       const reopened = open(disk).engine;
@@ -88,11 +94,38 @@ describe("an ingest on a simulated disk", () => {
     rowFetch.attempt(() => engine.get("data", keyOf(7)));
     result((done) => rowFetch.wait("test", done));
     result((done) => {
-      engine.ingest(batchOf(engine, 500, "new"), { sync: false }, done);
+      engine.ingest(pageOf(500, "new"), { sync: false }, done);
       expect(count(engine)).toBe(0);
     });
     expect(count(engine)).toBe(500);
     expect(engine.get("data", keyOf(7))).toBeDefined();
+  });
+
+  it("R101: an erase is not hidden by a fetch that has found its rows", () => {
+    const { engine, result } = open(new MemoryDisk());
+    engine.write(batchOf(engine, 50, "old"), { sync: true }, succeeds);
+    result((done) => engine.prepareIngest(done));
+    const rowFetch = engine.fetches.begin();
+    for (const read of [() => engine.get("data", keyOf(7)), () => count(engine)]) {
+      rowFetch.attempt<unknown>(read);
+      result((done) => rowFetch.wait("test", done));
+    }
+    result((done) => engine.erase(all, 20, done));
+    expect(rowFetch.attempt(() => [engine.get("data", keyOf(7)), count(engine)])).toEqual([undefined, 30]);
+  });
+
+  it("R126: an erase spares the rows that are written after its call", () => {
+    for (let seed = 0; seed < 20; seed++) {
+      const { engine, clock, result } = open(new MemoryDisk(), seed);
+      engine.write(batchOf(engine, 500, "old"), { sync: true }, succeeds);
+      result((done) => engine.prepareIngest(done));
+      result((done) => {
+        engine.erase(all, 1_000, done);
+        engine.write(batchOf(engine, 400, "new"), { sync: true }, succeeds);
+      });
+      clock.advance(5_000);
+      expect(count(engine)).toBe(400);
+    }
   });
 
   it("is prepared while other writes take each journal file as soon as it is ready", () => {
@@ -124,7 +157,7 @@ describe("an ingest on a simulated disk", () => {
     const { engine, result } = open(disk);
     result((done) => engine.prepareIngest(done));
     disk.faults.failWrites = true;
-    const error = result((done) => engine.ingest(batchOf(engine, 1, "a"), { sync: false }, done));
+    const error = result((done) => engine.ingest(pageOf(1, "a"), { sync: false }, done));
     expect(error).toMatchObject({ code: "write_failed" });
     disk.faults.failWrites = false;
     expect(result((done) => engine.write(engine.batch(), { sync: true }, done))).toMatchObject({
@@ -146,8 +179,8 @@ describe("an ingest into RocksDB", () => {
     const engine = await openDataDirectory(path, options);
     engine.write(batchOf(engine, 100), { sync: false }, succeeds);
     expect(await new Promise((resolve) => engine.prepareIngest(resolve))).toBe(true);
-    engine.ingest(batchOf(engine, 5000, ""), { sync: false }, succeeds);
-    succeeds(await new Promise((resolve) => engine.ingest(engine.batch(), { sync: true }, resolve)));
+    engine.ingest(pageOf(5000, ""), { sync: false }, succeeds);
+    succeeds(await new Promise((resolve) => engine.ingest(pageOf(0, ""), { sync: true }, resolve)));
     engine.write(batchOf(engine, 1, "later"), { sync: true }, succeeds);
     await engine.close();
     const reopened = await openDataDirectory(path, options);

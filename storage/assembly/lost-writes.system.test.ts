@@ -20,6 +20,9 @@ import { readDamage } from "../disk/damage-record.ts";
 import { openRocks } from "../rocks/rocks.ts";
 import { loadBinding } from "../rocks/rocks-binding.ts";
 import { RocksDatabase } from "../rocks/rocks-database.ts";
+import { batchOfPage } from "../rows/op-batch.ts";
+import { PackedRows } from "../rows/packed-rows.ts";
+import { copyAsCrashed } from "../testing/crash-copy.ts";
 import { logRecords } from "../testing/stopped-files.ts";
 import { openDataDirectory } from "./data-directory.ts";
 import { closeDespiteDamage } from "./salvage.ts";
@@ -36,9 +39,9 @@ async function fixture(open: (dir: string, _: typeof options) => Engine | Promis
     rmSync(folder, { recursive: true });
   });
   const put = (call: "write" | "ingest", key: string, bytes = 10): Promise<void> => {
-    const batch = engine.batch();
-    batch.put("data", Buffer.from(key), Buffer.alloc(bytes));
-    return promisify(engine[call].bind(engine))(batch, { sync: false });
+    const page = PackedRows.of({ family: "data", rows: [Buffer.from(key), Buffer.alloc(bytes)] });
+    if (call === "ingest") return promisify(engine.ingest.bind(engine))(page, { sync: false });
+    return promisify(engine.write.bind(engine))(batchOfPage(page, "put"), { sync: false });
   };
   return {
     live,
@@ -46,24 +49,7 @@ async function fixture(open: (dir: string, _: typeof options) => Engine | Promis
     put,
     flush: promisify(engine.maintenance.flush),
     sync: () => promisify(engine.write.bind(engine))(engine.batch(), { sync: true }),
-    /** The directory as `kill -9` would leave it. */
-    crash: (): string => {
-      const crashed = join(folder, "crashed");
-      const stamp = () =>
-        `${readdirSync(join(live, "rocksdb"))} ${statSync(rocksFile(live, /^MANIFEST/)).size}`;
-      // A compaction may change the files during a copy.
-      for (let before = ""; before !== stamp(); ) {
-        before = stamp();
-        rmSync(crashed, { recursive: true, force: true });
-        try {
-          cpSync(live, crashed, { recursive: true });
-        } catch (error) {
-          if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
-          before = "";
-        }
-      }
-      return crashed;
-    },
+    crash: (): string => copyAsCrashed(live, join(folder, "crashed")),
   };
 }
 

@@ -5,7 +5,9 @@ import type {
   CacheUsage,
   Done,
   Engine,
+  Erased,
   Family,
+  PackedPage,
   Range,
   Rows,
   ScanOptions,
@@ -105,11 +107,17 @@ export class CachedEngine extends EngineWrapper {
   }
 
   /** The rows were absent, so the cache has no older values. */
-  protected override ingested(batch: Batch): void {
-    this.#countWrite(batch);
+  protected override ingested(page: PackedPage): void {
+    this.#countWrite(page);
   }
 
-  #countWrite({ bytes }: Batch): void {
+  protected override erased({ keys }: Erased): void {
+    if (keys.family === "data")
+      for (let row = 0; row < keys.size; row++) this.#rows.update(keys.key(row), undefined);
+    this.#countWrite(keys);
+  }
+
+  #countWrite({ bytes }: Pick<Batch, "bytes">): void {
     this.#writtenBytesSinceFit += bytes;
     if (this.#writtenBytesSinceFit >= writtenBytesPerFit) this.#fit();
   }

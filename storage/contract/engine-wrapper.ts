@@ -4,8 +4,11 @@ import type {
   DiskSpace,
   Done,
   Engine,
+  EraseDone,
+  Erased,
   Family,
   Maintenance,
+  PackedPage,
   Range,
   RangeCursor,
   RangeSize,
@@ -57,18 +60,29 @@ export class EngineWrapper implements Engine {
     this.inner.prepareIngest(done);
   }
 
-  ingest(batch: Batch, options: WriteOptions, done: Done): void {
-    this.inner.ingest(batch, options, (error) => {
-      if (error === undefined) this.ingested?.(batch);
+  ingest(page: PackedPage, options: WriteOptions, done: Done): void {
+    this.inner.ingest(page, options, (error) => {
+      if (error === undefined && page.size > 0) this.ingested?.(page);
       done(error);
+    });
+  }
+
+  erase(range: Range, limit: number, done: EraseDone): void {
+    this.inner.erase(range, limit, (erased) => {
+      if (!(erased instanceof Error)) this.erased?.(erased, range);
+      done(erased);
     });
   }
 
   /**
    * A layer that remembers rows, or their absence, follows ingests here. That is after the write, because a
    * read can find the rows absent until then.
+   * @param page - not empty
    */
-  protected ingested?(batch: Batch): void;
+  protected ingested?(page: PackedPage): void;
+
+  /** The same for erases. */
+  protected erased?(erased: Erased, range: Range): void;
 
   approximateSize(range: Range): RangeSize {
     return this.inner.approximateSize(range);

@@ -58,6 +58,27 @@ export interface CursorPage {
   readonly rows: readonly Uint8Array[];
 }
 
+/** A page in one block, as `PackedRows` has it. Its keys ascend. */
+export interface PackedPage extends CursorPage, Pick<Batch, "size" | "bytes"> {
+  readonly block: Uint8Array;
+  /** Four offsets in `block` for each row: the start and the end of its key, and those of its value. */
+  readonly bounds: Uint32Array;
+  /** The key of the row with this index. */
+  key(row: number): Uint8Array;
+}
+
+/** The result of one `Engine.erase`. */
+export interface Erased {
+  /** The deleted keys, with empty values. */
+  readonly keys: PackedPage;
+  /** The part of the range that may still have rows. */
+  readonly rest: Range | undefined;
+  /** The size that the deleted rows had, by the size sample. */
+  readonly sampledBytes: number;
+}
+
+export type EraseDone = (erased: Erased | Error) => void;
+
 /** Receives a page, `end` after the last range, or the error `read_failed`. */
 export type CursorDone = (page: CursorPage | "end" | Error) => void;
 
@@ -219,18 +240,25 @@ export interface Engine {
    */
   write(batch: Batch, options: WriteOptions, done: Done): void;
   /**
-   * Makes all earlier writes durable, and ensures that no recovery repeats them over ingested rows.
+   * Makes all earlier writes durable, and ensures that no recovery repeats them over an ingest or an erase.
    * @param done - receives false if that is impossible, as on a full disk. It may not run after an error.
    */
   prepareIngest(done: (isPrepared: boolean) => void): void;
   /**
-   * Writes the puts of one family in the background, outside the journal and the order of `write` (ADR 89).
+   * Writes the rows of a page in the background, outside the journal and the order of `write` (ADR 89).
    * Their keys must be absent, and no `write` may change them from the start of a `prepareIngest` until
    * `done`. Reads see the rows from `done` on, at the latest. A crash may lose any of them, until this ingest
    * or a later one has completed with `sync`. Such a sync completes after all earlier ingests. Errors are as
    * for `write`.
    */
-  ingest(batch: Batch, options: WriteOptions, done: Done): void;
+  ingest(page: PackedPage, options: WriteOptions, done: Done): void;
+  /**
+   * Deletes up to `limit` of the first rows of a range as `ingest` writes rows: in the background, outside
+   * the journal, and durably only after a later ingest with `sync` (ADR 114). The rows must have been written
+   * before a `prepareIngest` that has succeeded, and must not be log entries. Until `done`, reads may see any
+   * of them. A `write` that follows the call is never erased. Errors are as for `write`.
+   */
+  erase(range: Range, limit: number, done: EraseDone): void;
   /**
    * A cheap estimate. It counts the rows of a small range, so in an attempt it can miss. Outside a fetch,
    * such a range has the bytes of its samples and no keys instead.

@@ -3,7 +3,9 @@ import type {
   Batch,
   Done,
   Engine,
+  Erased,
   Family,
+  PackedPage,
   Range,
   RangeSize,
   Rows,
@@ -13,7 +15,7 @@ import type {
 import { EngineWrapper } from "../contract/engine-wrapper.ts";
 import { type Fetch, type Fetches, missed } from "../contract/fetch.ts";
 import { keyText } from "../rows/key-text.ts";
-import { changesOf } from "../rows/op-batch.ts";
+import { batchOfPage, changesOf } from "../rows/op-batch.ts";
 import { rangeOf, spanOf } from "../rows/spans.ts";
 import { HeldRows } from "./held-rows.ts";
 import { type FetchContext, RowFetch } from "./row-fetch.ts";
@@ -113,8 +115,12 @@ export class FetchingEngine extends EngineWrapper {
     this.inner.write(batch, options, done);
   }
 
-  protected override ingested(batch: Batch): void {
-    this.#held.written(changesOf(batch));
+  protected override ingested(page: PackedPage): void {
+    if (this.#held.mayHold(page)) this.#held.written(batchOfPage(page, "put"));
+  }
+
+  protected override erased({ keys }: Erased): void {
+    if (this.#held.mayHold(keys)) this.#held.written(batchOfPage(keys, "delete"));
   }
 
   override close(): Promise<void> {

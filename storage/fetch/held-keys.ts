@@ -1,4 +1,5 @@
 import { missed } from "../contract/fetch.ts";
+import type { Span } from "../rows/spans.ts";
 
 interface HeldKey {
   /** `missed` until the first read or write of the key completes. */
@@ -15,6 +16,11 @@ export class HeldKeys {
 
   get isEmpty(): boolean {
     return this.#keys.size === 0;
+  }
+
+  hasAnyIn({ start, end }: Span): boolean {
+    for (const key of this.#keys.keys()) if (key >= start && key < end) return true;
+    return false;
   }
 
   get(key: string): Uint8Array | undefined | typeof missed {

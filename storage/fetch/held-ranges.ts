@@ -29,6 +29,10 @@ export class HeldRanges {
     if (end > this.#watched.end) this.#watched.end = end;
   }
 
+  watches({ start, end }: Span): boolean {
+    return start < this.#watched.end && this.#watched.start < end;
+  }
+
   /** @returns whether the change was recorded */
   written(change: Change): boolean {
     if (change.text < this.#watched.start || change.text >= this.#watched.end) return false;

@@ -1,8 +1,9 @@
 import type { DiskRead } from "../contract/disk-reader.ts";
-import { byFamily, type Family, type Rows } from "../contract/engine.ts";
+import { byFamily, type Family, type PackedPage, type Rows } from "../contract/engine.ts";
 import { missed } from "../contract/fetch.ts";
 import { keyText } from "../rows/key-text.ts";
 import type { OpBatch } from "../rows/op-batch.ts";
+import { spanOfPage } from "../rows/spans.ts";
 import { HeldKeys } from "./held-keys.ts";
 import { HeldRanges } from "./held-ranges.ts";
 
@@ -71,6 +72,14 @@ export class HeldRows<Holder> {
     if (!("key" in read)) return this.rangesOf(holder, read.family)?.fetched(read, result);
     this.#keys[read.family].fetched(read.key, result.rows[0]);
     return undefined;
+  }
+
+  /** Whether a fetch follows any key from the first of a page to its last. */
+  mayHold(page: PackedPage): boolean {
+    if (this.#holdings.size === 0 || page.size === 0) return false;
+    const span = spanOfPage(page);
+    const ranges = [...this.#ranges[page.family].values()];
+    return this.#keys[page.family].hasAnyIn(span) || ranges.some((held) => held.watches(span));
   }
 
   /** Must be called for every batch. */

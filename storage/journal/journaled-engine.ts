@@ -3,8 +3,10 @@ import type {
   Batch,
   Done,
   Engine,
+  EraseDone,
   Family,
   Maintenance,
+  PackedPage,
   Range,
   RangeCursor,
   RangeSize,
@@ -167,8 +169,8 @@ export class JournaledEngine extends EngineWrapper {
   }
 
   /**
-   * Settles the files that hold the earlier writes, because a replay of their deletes would remove ingested
-   * rows. Every later record carries that, so a write that relies on those rows never survives without it.
+   * Settles the files that hold the earlier writes, because a replay would delete ingested rows and restore
+   * erased ones. Every later record carries that, so a write that relies on it never survives without it.
    */
   override prepareIngest(done: (isPrepared: boolean) => void): void {
     // The open record would otherwise go to the new file.
@@ -186,12 +188,24 @@ export class JournaledEngine extends EngineWrapper {
     });
   }
 
-  override ingest(batch: Batch, options: WriteOptions, done: Done): void {
+  override ingest(page: PackedPage, options: WriteOptions, done: Done): void {
     this.#mustNotBeClosed();
     if (this.#failed) return done(stopped(this.#failure));
-    this.inner.ingest(batch, options, (error) => {
+    this.inner.ingest(page, options, (error) => {
       if (error !== undefined) this.#fail(error);
       done(error);
+    });
+  }
+
+  /** Later rows stay out of the base meanwhile, because the erase could otherwise find and delete them. */
+  override erase(range: Range, limit: number, done: EraseDone): void {
+    this.#mustNotBeClosed();
+    if (this.#failed) return done(stopped(this.#failure));
+    const release = this.#writeBehind.holdLaterRows();
+    this.inner.erase(range, limit, (erased) => {
+      release();
+      if (erased instanceof Error) this.#fail(erased);
+      done(erased);
     });
   }
 

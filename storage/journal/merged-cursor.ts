@@ -1,8 +1,9 @@
 import { invariant } from "#runtime";
-import type { CursorDone, CursorPage, Family, RangeCursor } from "../contract/engine.ts";
+import type { CursorDone, Family, RangeCursor } from "../contract/engine.ts";
 import { StorageError } from "../contract/errors.ts";
 import { keyText } from "../rows/key-text.ts";
 import { type Change, overlaid, rowsOf } from "../rows/merged-rows.ts";
+import { lastKeyOf } from "../rows/packed-rows.ts";
 
 /** One range: a cursor over the base, and the memtable's changes when the cursor was opened. */
 export interface MergedRange {
@@ -12,7 +13,10 @@ export interface MergedRange {
   readonly changes: Change[];
 }
 
-/** Merges a snapshot of the base with the memtable's changes from the same moment (R4). */
+/**
+ * Merges a snapshot of the base with the memtable's changes from the same moment (R4). A page of the base
+ * that no change precedes or overlaps passes unchanged, so a packed one stays packed.
+ */
 export class MergedCursor implements RangeCursor {
   /** The ranges that are not finished. */
   readonly #ranges: MergedRange[];
@@ -46,36 +50,33 @@ export class MergedCursor implements RangeCursor {
     }
     const [range] = this.#ranges;
     if (range === undefined) return done("end");
-    const rows = this.#takePage(limit, maxBytes);
-    if (rows !== undefined) return done({ family: range.family, rows });
+    if (this.#rows.length > 0) return done({ family: range.family, rows: this.#takePage(limit, maxBytes) });
     range.base.next(limit, maxBytes, (page) => {
       if (page instanceof Error) return done(page);
-      this.#merge(page, range.changes);
+      this.#hasBaseEnded = page === "end";
+      const covered = takeUpTo(range.changes, page === "end" ? undefined : lastKeyOf(page));
+      if (page !== "end" && covered.length === 0) return done(page);
+      for (const { key, value } of overlaid(page === "end" ? [] : rowsOf(page), covered, false))
+        if (value !== undefined) this.#rows.push(key, value);
       this.#continue(limit, maxBytes, done);
     });
   }
 
-  /** @returns undefined if the page needs further rows of the base */
-  #takePage(limit: number, maxBytes: number): Uint8Array[] | undefined {
+  #takePage(limit: number, maxBytes: number): Uint8Array[] {
     const rows = this.#rows;
-    let bytes = 0;
-    for (let at = 0; at < rows.length; at += 2) {
-      bytes += (rows[at] as Uint8Array).length + (rows[at + 1] as Uint8Array).length;
-      if (at + 2 >= 2 * limit || bytes >= maxBytes) return rows.splice(0, at + 2);
+    let fields = 0;
+    for (let bytes = 0; fields < Math.min(rows.length, 2 * limit); ) {
+      bytes += (rows[fields] as Uint8Array).length + (rows[fields + 1] as Uint8Array).length;
+      fields += 2;
+      if (bytes >= maxBytes) break;
     }
-    return this.#hasBaseEnded ? rows.splice(0) : undefined;
+    return rows.splice(0, fields);
   }
+}
 
-  #merge(page: CursorPage | "end", changes: Change[]): void {
-    this.#hasBaseEnded = page === "end";
-    const rows = page === "end" ? [] : page.rows;
-    const last = rows.at(-2);
-    const lastText = last && keyText(last);
-    const later = changes.findIndex(({ text }) => lastText !== undefined && text > lastText);
-    const covered = changes.splice(0, later < 0 ? changes.length : later);
-    if (covered.length === 0) this.#rows = this.#rows.concat(rows);
-    else
-      for (const { key, value } of overlaid(rowsOf({ rows }), covered, false))
-        if (value !== undefined) this.#rows.push(key, value);
-  }
+/** Removes and returns the changes up to and including `lastKey`, or all of them without it. */
+function takeUpTo(changes: Change[], lastKey: Uint8Array | undefined): Change[] {
+  const lastText = lastKey && keyText(lastKey);
+  const later = changes.findIndex(({ text }) => lastText !== undefined && text > lastText);
+  return changes.splice(0, later < 0 ? changes.length : later);
 }

@@ -67,7 +67,7 @@ export class WriteBehind {
   readonly #clock: Clock;
   /** The open goals, oldest first. Each covers the rows before its position. */
   readonly #goals: (Goal & { readonly position: number })[] = [];
-  /** The positions at which the cursors that the base is still opening were requested, oldest first. */
+  /** The positions at which the base's unopened cursors and running erases were requested, oldest first. */
   readonly #holds: number[] = [];
   #cancelStep: Cancel | undefined;
   /** The limit of the journal's size, and the newest file when it was chosen. */

@@ -28,6 +28,7 @@ export class ReadingEngine implements Engine {
   readonly write: Engine["write"] = reject;
   readonly prepareIngest: Engine["prepareIngest"] = reject;
   readonly ingest: Engine["ingest"] = reject;
+  readonly erase: Engine["erase"] = reject;
   readonly approximateSize: Engine["approximateSize"] = reject;
   readonly diskSpace: Engine["diskSpace"] = reject;
   readonly close: Engine["close"] = reject;

@@ -71,14 +71,18 @@ export class Gaps {
   written(key: Uint8Array): void {
     if (this.#gaps.length === 0) return;
     const text = keyText(key);
-    const at = firstEndingAfter(this.#gaps, text);
-    const gap = this.#gaps[at];
-    if (gap === undefined || gap.start > text) return;
+    this.filled({ start: text, end: `${text}\0` });
+  }
+
+  /** Replaces `written` for all keys of a span. */
+  filled(span: Span): void {
+    const [from, to] = overlapping(this.#gaps, span);
+    if (from === to) return;
     const pieces = [
-      { start: gap.start, end: text },
-      { start: `${text}\0`, end: gap.end },
+      { start: (this.#gaps[from] as Span).start, end: span.start },
+      { start: span.end, end: (this.#gaps[to - 1] as Span).end },
     ];
-    this.#gaps.splice(at, 1, ...pieces.filter((piece) => this.#concern(piece)));
+    this.#gaps.splice(from, to - from, ...pieces.filter((piece) => this.#concern(piece)));
     if (this.#gaps.length > gapsMax) this.#gaps = [];
   }
 

@@ -28,9 +28,11 @@ export class GarbageMap {
     return this.#spans;
   }
 
-  addRow(key: Uint8Array, bytes: number, cursors: number): void {
-    const start = keyText(key.subarray(0, boundBytesMax));
-    this.add({ start, end: key.length < boundBytesMax ? `${start}\0` : prefixEnd(start), bytes, cursors });
+  /** Adds dead rows whose keys are from `first` to `last`. */
+  addRows(first: Uint8Array, last: Uint8Array, bytes: number, cursors: number): void {
+    const start = keyText(first.subarray(0, boundBytesMax));
+    const bound = keyText(last.subarray(0, boundBytesMax));
+    this.add({ start, end: last.length < boundBytesMax ? `${bound}\0` : prefixEnd(bound), bytes, cursors });
   }
 
   add(garbage: Garbage): void {

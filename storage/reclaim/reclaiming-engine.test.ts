@@ -222,8 +222,9 @@ it("R8: stops compacting after an error, and later writes fail", () => {
 it("keeps the garbage map small for any keys, and its row readable", () => {
   const map = new GarbageMap(() => 0);
   const random = seededRandom(1);
-  for (let i = 0; i < 2000; i++) map.addRow(Buffer.alloc(random.below(4000), random.below(256)), 10, 0);
-  map.addRow(Buffer.alloc(200, 255), 10, 0);
+  const addRow = (key: Uint8Array) => map.addRows(key, key, 10, 0);
+  for (let i = 0; i < 2000; i++) addRow(Buffer.alloc(random.below(4000), random.below(256)));
+  addRow(Buffer.alloc(200, 255));
   expect(map.spans.length).toBeLessThanOrEqual(spansMax);
   expect(sumOf(map.spans)).toBe(20_010);
   expect(decodeGarbage(encodeGarbage(map.spans))).toEqual(map.spans);
@@ -273,7 +274,7 @@ it("keeps rows in one slice if they differ only after a very long prefix", () =>
 
 it("joins a span of garbage with those that it covers", () => {
   const map = new GarbageMap(() => 0);
-  map.addRow(Buffer.from("b"), 1, 0);
+  map.addRows(Buffer.from("b"), Buffer.from("b"), 1, 0);
   map.add({ start: "a", end: "z", bytes: 2, cursors: 0 });
   expect(map.spans).toEqual([{ start: "a", end: "z", bytes: 3, cursors: 0 }]);
 });

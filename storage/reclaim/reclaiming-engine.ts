@@ -5,9 +5,11 @@ import {
   byFamily,
   type Done,
   type Engine,
+  type Erased,
   type Family,
   families,
   type Maintenance,
+  type PackedPage,
   type Range,
   type RangeCursor,
   type Rows,
@@ -19,7 +21,7 @@ import { stopped } from "../contract/write-callbacks.ts";
 import type { ReclaimLimits } from "../limits/reclaim.ts";
 import { pressureOf } from "../limits/write-pressure.ts";
 import { changesOf } from "../rows/op-batch.ts";
-import { rangeOf, spanOf } from "../rows/spans.ts";
+import { rangeOf, spanOf, spanOfPage } from "../rows/spans.ts";
 import { Gaps } from "./gaps.ts";
 import { decodeGarbage, encodeGarbage, type Garbage, GarbageMap, sumOf } from "./garbage-map.ts";
 import { chooseSpan, firstSlice, hasBlobGarbage, isDraining, liveBytes } from "./plan.ts";
@@ -134,8 +136,18 @@ export class ReclaimingEngine extends EngineWrapper {
     return this.inner.close();
   }
 
-  protected override ingested(batch: Batch): void {
-    this.#updateGaps(batch);
+  protected override ingested(page: PackedPage): void {
+    this.#states[page.family].gaps.filled(spanOfPage(page));
+  }
+
+  protected override erased({ keys, rest, sampledBytes }: Erased, range: Range): void {
+    if (keys.size === 0) return;
+    const state = this.#states[keys.family];
+    for (let row = 0; row < keys.size; row++) state.gaps.deleted(keys.key(row));
+    const bytes = sampledBytes + keys.size * tombstoneBytes;
+    // The span includes the first key of the rest, so that the map joins the spans of consecutive erases.
+    this.#addGarbage(state, range.start, rest?.start ?? keys.key(keys.size - 1), bytes);
+    if (state.unsavedBytes >= this.#limits.garbageBytesMin) this.#save(state);
   }
 
   #writeToBase(batch: Batch, options: WriteOptions, done: Done): void {
@@ -177,8 +189,11 @@ export class ReclaimingEngine extends EngineWrapper {
     let bytes = old === undefined ? 0 : old.bytes * old.oneIn;
     if (value === undefined && ++state.deletes % tombstonesOneIn === 0)
       bytes += tombstonesOneIn * tombstoneBytes;
-    if (bytes === 0) return;
-    state.map.addRow(key, bytes, this.#cursorsOpened);
+    if (bytes > 0) this.#addGarbage(state, key, key, bytes);
+  }
+
+  #addGarbage(state: FamilyState, first: Uint8Array, last: Uint8Array, bytes: number): void {
+    state.map.addRows(first, last, bytes, this.#cursorsOpened);
     state.unsavedBytes += bytes;
     state.addedMs = this.#clock.nowMs();
     this.#examineLater(state);

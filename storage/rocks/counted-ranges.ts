@@ -1,7 +1,7 @@
 import type { Engine, Family, Range } from "../contract/engine.ts";
 import { type CountedSize, countedBytesMax, countedRowsMax } from "../rows/counted-size.ts";
 import { keyText } from "../rows/key-text.ts";
-import { firstEndingAfter, rangeOf, type Span, spanOf } from "../rows/spans.ts";
+import { firstEndingAfter, overlapping, rangeOf, type Span, spanOf } from "../rows/spans.ts";
 
 /** A span that outgrows this is dropped: it has enough samples by then to be estimated. */
 const spanRowsMax = 4 * countedRowsMax;
@@ -63,6 +63,12 @@ export class CountedRanges {
     else rows.set(text, bytes);
     if (rows.size > spanRowsMax || this.#rows + rows.size > rowsMax) this.#spans.splice(at, 1);
     else this.#rows += rows.size;
+  }
+
+  /** Replaces `change` for all keys of a span. The next count reads them again. */
+  forget(span: Span): void {
+    const [from, to] = overlapping(this.#spans, span);
+    for (const { rows } of this.#spans.splice(from, to - from)) this.#rows -= rows.size;
   }
 
   /** The span that contains `from`. A missing one is read, up to `end` or the next span. */

@@ -1,6 +1,7 @@
 /** The program of a reader thread, and its messages. @module */
 import type { MessagePort } from "node:worker_threads";
 import type { DiskRead, KeyRead, RangeRead } from "../contract/disk-reader.ts";
+import { BlockWriter } from "../rows/block.ts";
 import type { NativeIterator } from "./rocks-binding.ts";
 import type { SharedDatabase, Sharing } from "./shared-database.ts";
 
@@ -14,6 +15,13 @@ export interface ReaderSetup extends Sharing {
 
 type Bounds = Pick<RangeRead, "family" | "start" | "end">;
 type Limits = Pick<RangeRead, "limit" | "maxBytes" | "aheadBytes">;
+/** Takes the first `length` bytes of `source` as the next key or value. */
+type AddField = (source: Buffer, length: number) => void;
+
+interface Cursor {
+  readonly family: Bounds["family"];
+  readonly iterator: NativeIterator;
+}
 
 export type ReaderRequest =
   | { readonly kind: "read"; readonly reads: readonly DiskRead[] }
@@ -24,7 +32,8 @@ export type ReaderRequest =
 
 /**
  * The message of an error, or `f32 duration in ms | results`. A result is its fields, each `i32
- * length | bytes`, and then `i32 -1` if it is finished or `i32 -2` if not. Numbers are little-endian.
+ * length | bytes`, and then `i32 -1` if it is finished or `i32 -2` if not. Numbers are little-endian. The
+ * result of `next` has one field: the block of its rows.
  */
 export type ReaderResponse = string | ArrayBuffer;
 
@@ -58,7 +67,9 @@ class ReadServer {
   readonly #keys: Buffer;
   readonly #values: Buffer;
   readonly #lengths = new Uint32Array(new ArrayBuffer(8));
-  readonly #cursors = new Map<number, NativeIterator>();
+  readonly #cursors = new Map<number, Cursor>();
+  readonly #block = new BlockWriter();
+  readonly #addToBlock: AddField = (source, length) => this.#block.add(source, length);
   #response: Buffer;
   #responseBytes = 0;
   #startMs = 0;
@@ -91,7 +102,7 @@ class ReadServer {
   }
 
   close(): void {
-    for (const iterator of this.#cursors.values()) iterator.return();
+    for (const { iterator } of this.#cursors.values()) iterator.return();
     for (const column of Object.values(this.#database.columns)) column.close();
   }
 
@@ -99,13 +110,15 @@ class ReadServer {
     switch (request.kind) {
       case "read":
         return this.#readAll(request.reads);
-      case "open":
-        this.#cursors.set(request.cursor, this.#iterate(request.range, false, "cursor"));
+      case "open": {
+        const { cursor, range } = request;
+        this.#cursors.set(cursor, { family: range.family, iterator: this.#iterate(range, false, "cursor") });
         return;
+      }
       case "next":
-        return this.#readRows(this.#cursors.get(request.cursor) as NativeIterator, request.limits);
+        return this.#readPage(this.#cursors.get(request.cursor) as Cursor, request.limits);
       case "close":
-        this.#cursors.get(request.cursor)?.return();
+        this.#cursors.get(request.cursor)?.iterator.return();
         this.#cursors.delete(request.cursor);
     }
   }
@@ -128,10 +141,19 @@ class ReadServer {
   #readRange(read: RangeRead): void {
     const iterator = this.#iterate(read, read.reverse, "scan");
     try {
-      this.#readRows(iterator, read);
+      this.#endResult(this.#readRows(iterator, read, this.#addField));
     } finally {
       iterator.return();
     }
+  }
+
+  #readPage({ family, iterator }: Cursor, limits: Limits): void {
+    this.#block.reset();
+    const maxBytes = Math.min(limits.maxBytes, this.#setup.requestBytesMax);
+    const isFinished = this.#readRows(iterator, { ...limits, maxBytes }, this.#addToBlock);
+    const block = this.#block.finish(family);
+    this.#addField(block, block.length);
+    this.#endResult(isFinished);
   }
 
   #iterate({ family, start, end }: Bounds, reverse: boolean, kind: "scan" | "cursor"): NativeIterator {
@@ -145,26 +167,29 @@ class ReadServer {
     return new binding.Iterator(columns[family], flags, start.length, start.length, bounds.length, options);
   }
 
-  #readRows(iterator: NativeIterator, { limit, maxBytes, aheadBytes }: Limits): void {
+  /** @returns whether the iterator has ended */
+  #readRows(iterator: NativeIterator, { limit, maxBytes, aheadBytes }: Limits, add: AddField): boolean {
     let endBytes = maxBytes + aheadBytes;
     let bytes = 0;
     for (let rows = 1; ; rows++) {
-      const rowBytes = this.#readRow(iterator);
-      if (rowBytes === undefined) return this.#endResult(true);
+      const rowBytes = this.#readRow(iterator, add);
+      if (rowBytes === undefined) return true;
       bytes += rowBytes;
       if (rows >= limit) endBytes = Math.min(endBytes, bytes + aheadBytes);
-      if (bytes >= endBytes || (bytes >= blockBytes && this.#isSpent())) return this.#endResult(false);
+      if (bytes >= endBytes || (bytes >= blockBytes && this.#isSpent())) return false;
     }
   }
 
   /** @returns the size of the row; undefined at the end */
-  #readRow(iterator: NativeIterator): number | undefined {
+  #readRow(iterator: NativeIterator, add: AddField): number | undefined {
     const row = iterator.next();
-    if (typeof row !== "number")
-      return this.#addField(row.key, row.key.length) + this.#addField(row.value, row.value.length);
-    if (row !== this.#database.binding.constants.ITERATOR_RESULT_FAST) return undefined;
-    const keyBytes = this.#addField(this.#keys, this.#lengths[0] as number);
-    return keyBytes + this.#addField(this.#values, this.#lengths[1] as number);
+    const isShared = typeof row === "number";
+    if (isShared && row !== this.#database.binding.constants.ITERATOR_RESULT_FAST) return undefined;
+    const keyBytes = isShared ? (this.#lengths[0] as number) : row.key.length;
+    const valueBytes = isShared ? (this.#lengths[1] as number) : row.value.length;
+    add(isShared ? this.#keys : row.key, keyBytes);
+    add(isShared ? this.#values : row.value, valueBytes);
+    return keyBytes + valueBytes;
   }
 
   #isSpent(): boolean {
@@ -173,13 +198,12 @@ class ReadServer {
   }
 
   /** Leaves space for the end of the result. */
-  #addField(source: Buffer, length: number): number {
+  readonly #addField: AddField = (source, length) => {
     const neededBytes = this.#responseBytes + length + 8;
     if (neededBytes > this.#response.length) this.#response = Buffer.concat([this.#response], neededBytes);
     this.#responseBytes = this.#response.writeInt32LE(length, this.#responseBytes);
     this.#responseBytes += source.copy(this.#response, this.#responseBytes, 0, length);
-    return length;
-  }
+  };
 
   #endResult(isFinished: boolean): void {
     this.#responseBytes = this.#response.writeInt32LE(isFinished ? -1 : -2, this.#responseBytes);

@@ -1,12 +1,12 @@
 import { invariant } from "#runtime";
-import type { CursorDone, Family, Range, RangeCursor, Rows } from "../contract/engine.ts";
+import type { CursorDone, Range, RangeCursor, Rows } from "../contract/engine.ts";
 import { StorageError } from "../contract/errors.ts";
+import { PackedRows } from "../rows/packed-rows.ts";
 import { spanOf } from "../rows/spans.ts";
 import type { ReaderThread } from "./reader-thread.ts";
 import type { RocksReader } from "./rocks-reader.ts";
 
 interface OpenRange {
-  readonly family: Family;
   readonly thread: ReaderThread;
   readonly cursor: number;
 }
@@ -36,7 +36,7 @@ export class RocksCursor implements RangeCursor {
       const { start, end } = spanOf(range);
       if (start >= end) continue;
       const { thread, cursor } = reader.placeCursor();
-      this.#ranges.push({ family, thread, cursor });
+      this.#ranges.push({ thread, cursor });
       opening += 1;
       thread.send({ kind: "open", cursor, range: { family, start, end } }, (results) => {
         if (results instanceof Error) this.#failure ??= results;
@@ -52,14 +52,15 @@ export class RocksCursor implements RangeCursor {
     if (this.#closed) throw new StorageError("closed", "the cursor or its engine is closed");
     const [range] = this.#ranges;
     if (range === undefined) return done("end");
-    const { family, thread, cursor } = range;
+    const { thread, cursor } = range;
     thread.send({ kind: "next", cursor, limits: { limit, maxBytes, aheadBytes: 0 } }, (results) => {
       if (this.#closed) return;
       if (results instanceof Error) this.#failure ??= results;
       if (this.#failure !== undefined) return done(this.#failure);
       const [{ rows, finished }] = results as readonly [Rows];
       if (finished) closeRange(this.#ranges.shift() as OpenRange);
-      if (rows.length > 0) done({ family, rows });
+      const page = PackedRows.ofBlock(rows[0] as Uint8Array);
+      if (page.size > 0) done(page);
       else this.next(limit, maxBytes, done);
     });
   }

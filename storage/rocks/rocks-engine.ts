@@ -6,9 +6,11 @@ import {
   type DiskSpace,
   type Done,
   type Engine,
+  type EraseDone,
   type Family,
   type Maintenance,
   noCaches,
+  type PackedPage,
   type Range,
   type RangeCursor,
   type RangeSize,
@@ -21,6 +23,7 @@ import { type Fetches, noFetches } from "../contract/fetch.ts";
 import { stopped, WriteCallbacks } from "../contract/write-callbacks.ts";
 import { countedBytesMax, countedSize } from "../rows/counted-size.ts";
 import { changesOf, OpBatch } from "../rows/op-batch.ts";
+import { spanOf, spanOfPage } from "../rows/spans.ts";
 import { CountedRanges } from "./counted-ranges.ts";
 import { RocksCursor } from "./rocks-cursor.ts";
 import type { RocksDatabase } from "./rocks-database.ts";
@@ -157,20 +160,41 @@ export class RocksEngine implements Engine {
     this.write(this.batch(), { sync: true }, (error) => done(error === undefined));
   }
 
-  ingest(batch: Batch, options: WriteOptions, done: Done): void {
-    this.#mustNotBeClosed();
-    const changes = changesOf(batch).markWritten();
-    // The first write of the main thread starts the chain that the ingest continues (R116).
-    if (this.#opened.db.chain.sequence === 0) this.write(this.batch(), { sync: false }, () => {});
-    if (this.#failed) return done(stopped());
-    this.#pressure.noteWrite(changes.bytes);
-    this.#ingester.write(changes, (cause) => {
+  ingest(page: PackedPage, options: WriteOptions, done: Done): void {
+    if (!this.#mayUseThread()) return done(stopped());
+    this.#pressure.noteWrite(page.bytes);
+    this.#ingester.write(page, (cause) => {
       if (cause !== undefined) return this.#failJob(cause, done);
-      this.#noteSizes(changes);
-      // A write stores the samples of the rows, and its sync covers the thread's writes.
-      if (options.sync || this.#opened.stored.hasManyUnsaved) this.write(this.batch(), options, done);
-      else done();
+      if (page.family === "data" && page.size > 0) this.#counted.forget(spanOfPage(page));
+      this.#samples.addPage(page);
+      this.#opened.stored.thinAfter(page.size);
+      this.#saveSamples(options, done);
     });
+  }
+
+  erase(range: Range, limit: number, done: EraseDone): void {
+    if (!this.#mayUseThread()) return done(stopped());
+    this.#ingester.erase(range, limit, (erased) => {
+      if (erased instanceof Error) return this.#failJob(erased, done);
+      const emptied = erased.rest === undefined ? range : { ...range, end: erased.rest.start };
+      this.#pressure.noteWrite(erased.keys.bytes);
+      if (range.family === "data") this.#counted.forget(spanOf(emptied));
+      const sampledBytes = this.#samples.clear(emptied);
+      this.#saveSamples({ sync: false }, (error) => done(error ?? { ...erased, sampledBytes }));
+    });
+  }
+
+  #mayUseThread(): boolean {
+    this.#mustNotBeClosed();
+    // The first write of the main thread starts the chain that the thread continues (R116).
+    if (this.#opened.db.chain.sequence === 0) this.write(this.batch(), { sync: false }, () => {});
+    return !this.#failed;
+  }
+
+  /** A write stores the samples of the thread's rows, and its sync covers the thread's writes. */
+  #saveSamples(options: WriteOptions, done: Done): void {
+    if (options.sync || this.#opened.stored.hasManyUnsaved) this.write(this.batch(), options, done);
+    else done();
   }
 
   approximateSize(range: Range, rows: Pick<Engine, "scan"> = this): RangeSize {
@@ -233,7 +257,7 @@ export class RocksEngine implements Engine {
     );
   }
 
-  #failJob(cause: unknown, done: Done): void {
+  #failJob(cause: unknown, done: (error: Error) => void): void {
     const error = this.#fail(cause);
     this.#callbacks.fail(stopped());
     done(error);

@@ -38,10 +38,9 @@ export class RocksThread<Request, Response> {
     return this.#pending.length === 0;
   }
 
-  /** @param moved - buffers of the request that pass to the thread without a copy */
-  send(request: Request, done: (response: Response) => void, moved?: ArrayBuffer[]): void {
+  send(request: Request, done: (response: Response) => void): void {
     if (this.#pending.push(done) === 1) this.#worker.ref();
-    this.#worker.postMessage(request, moved);
+    this.#worker.postMessage(request);
   }
 
   /** Resolves after the thread has ended on `request`. No callback runs any more. */

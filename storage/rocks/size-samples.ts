@@ -1,4 +1,12 @@
-import { byFamily, type Family, families, type RangeSize, type SampledRow } from "../contract/engine.ts";
+import {
+  byFamily,
+  type Family,
+  families,
+  type PackedPage,
+  type Range,
+  type RangeSize,
+  type SampledRow,
+} from "../contract/engine.ts";
 import { hashOfKey } from "../rows/key-hash.ts";
 import { keyBytes, keyText } from "../rows/key-text.ts";
 import { SortedMap } from "../rows/sorted-map.ts";
@@ -80,6 +88,42 @@ export class SizeSamples {
     if (before !== undefined) this.#remove(family, text, before);
     const after = isCandidate ? this.#offer(family, text, hash, this.#rated(family, text, bytes)) : undefined;
     if (before?.bytes !== after?.bytes || before?.oneIn !== after?.oneIn) this.#save(family, key, after);
+  }
+
+  /** Samples the rows of a page, whose keys were absent. */
+  addPage(page: PackedPage): void {
+    const { family, block, bounds } = page;
+    for (let at = 0; at < bounds.length; at += 4) {
+      const keyAt = bounds[at] as number;
+      const keyLength = (bounds[at + 1] as number) - keyAt;
+      const bytes = keyLength + (bounds[at + 3] as number) - (bounds[at + 2] as number);
+      if (isChosen(hashOfKey(block, keyAt, keyLength), fullRateOneIn(bytes)))
+        this.change(family, page.key(at / 4), bytes);
+    }
+  }
+
+  /**
+   * Removes all samples of a range that has no rows any more. That includes the samples of rows whose erase
+   * preceded a crash, which no later erase finds.
+   * @returns the bytes that they represented
+   */
+  clear({ family, start, end }: Range): number {
+    let clearedBytes = 0;
+    for (const { oneIn, sizes } of this.#strata[family]) {
+      const found: { text: string; bytes: number }[] = [];
+      sizes.walk(
+        keyText(start),
+        end && keyText(end),
+        false,
+        (text, bytes) => found.push({ text, bytes }) > 0,
+      );
+      for (const { text, bytes } of found) {
+        this.#remove(family, text, { bytes, oneIn });
+        this.#save(family, keyBytes(text), undefined);
+        clearedBytes += bytes * oneIn;
+      }
+    }
+    return clearedBytes;
   }
 
   /**

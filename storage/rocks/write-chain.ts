@@ -77,9 +77,9 @@ export class WriteChain {
     this.#next += 1;
   }
 
-  /** The ingesting thread has committed a write, with its next link. */
-  noteIngest(): void {
-    this.#ingests += 1;
+  /** The ingesting thread has committed its writes up to the link with this number. */
+  noteIngests(number: number): void {
+    this.#ingests = number;
   }
 }
 

@@ -1,5 +1,5 @@
 import { invariant } from "#runtime";
-import type { Batch, Family } from "../contract/engine.ts";
+import type { Batch, Family, PackedPage } from "../contract/engine.ts";
 
 /** A batch stored as three parallel arrays, in the order in which the changes were added. */
 export class OpBatch implements Batch {
@@ -38,6 +38,16 @@ export class OpBatch implements Batch {
     this.#used = true;
     return this;
   }
+}
+
+/** The batch that has the effect of an ingested page, or that deletes its keys. */
+export function batchOfPage(page: PackedPage, operation: "put" | "delete"): OpBatch {
+  const batch = new OpBatch();
+  for (let row = 0; row < page.size; row++) {
+    if (operation === "put") batch.put(page.family, page.key(row), page.rows[2 * row + 1] as Uint8Array);
+    else batch.delete(page.family, page.key(row));
+  }
+  return batch;
 }
 
 /** The changes of a batch that an engine of this module has created. */

@@ -1,4 +1,4 @@
-import type { Family, Range } from "../contract/engine.ts";
+import type { Family, PackedPage, Range } from "../contract/engine.ts";
 import { keyBytes, keyText } from "./key-text.ts";
 
 /** Sorts after every key text, whose characters are bytes. */
@@ -12,6 +12,11 @@ export interface Span {
 
 export function spanOf({ start, end }: Range): Span {
   return { start: keyText(start), end: end === undefined ? openEnd : keyText(end) };
+}
+
+/** The smallest span that contains the keys of a page. The page must not be empty. */
+export function spanOfPage(page: PackedPage): Span {
+  return { start: keyText(page.key(0)), end: `${keyText(page.key(page.size - 1))}\0` };
 }
 
 export function rangeOf(family: Family, { start, end }: Span): Range {

@@ -1,10 +1,11 @@
 import { type Clock, type Random, silentLogger } from "#runtime";
 import type { DiskRead, DiskReader, JobDone } from "../contract/disk-reader.ts";
 import type {
-  Batch,
   Done,
   Engine,
+  EraseDone,
   Family,
+  PackedPage,
   Range,
   RangeCursor,
   Rows,
@@ -42,7 +43,7 @@ export class ColdEngine extends EngineWrapper implements DiskReader {
   readonly #reads: ColdReads;
   readonly #clock: Clock;
   readonly #random: Random;
-  /** The ingests that have not reached the base, oldest first. */
+  /** The ingests and erases that have not reached the base, oldest first. */
   readonly #ingests: (() => void)[] = [];
   #jobs = 0;
   #isClosed = false;
@@ -105,8 +106,16 @@ export class ColdEngine extends EngineWrapper implements DiskReader {
     };
   }
 
-  override ingest(batch: Batch, options: WriteOptions, done: Done): void {
-    this.#ingests.push(() => this.inner.ingest(batch, options, done));
+  override ingest(page: PackedPage, options: WriteOptions, done: Done): void {
+    this.#inOrder(() => this.inner.ingest(page, options, done));
+  }
+
+  override erase(range: Range, limit: number, done: EraseDone): void {
+    this.#inOrder(() => this.inner.erase(range, limit, done));
+  }
+
+  #inOrder(write: () => void): void {
+    this.#ingests.push(write);
     this.#later(() => this.#ingests.shift()?.());
   }
 

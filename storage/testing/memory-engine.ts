@@ -6,9 +6,11 @@ import {
   type DiskSpace,
   type Done,
   type Engine,
+  type EraseDone,
   type Family,
   type Maintenance,
   noCaches,
+  type PackedPage,
   type Range,
   type RangeCursor,
   type RangeSize,
@@ -24,6 +26,7 @@ import { noPressure, writeRateOf } from "../limits/write-pressure.ts";
 import { keyText } from "../rows/key-text.ts";
 import { changesOf, OpBatch } from "../rows/op-batch.ts";
 import { SortedMap } from "../rows/sorted-map.ts";
+import { eraseByWrite, ingestByWrite } from "./by-write.ts";
 import type { MemoryDisk, Row, SlowTables, Undo } from "./memory-disk.ts";
 
 export interface MemoryOptions {
@@ -156,8 +159,12 @@ class MemoryEngine implements Engine {
     this.write(this.batch(), { sync: true }, (error) => done(error === undefined));
   }
 
-  ingest(batch: Batch, options: WriteOptions, done: Done): void {
-    this.write(batch, options, done);
+  ingest(page: PackedPage, options: WriteOptions, done: Done): void {
+    ingestByWrite(this, page, options, done);
+  }
+
+  erase(range: Range, limit: number, done: EraseDone): void {
+    eraseByWrite(this, range, limit, done);
   }
 
   approximateSize(range: Range): RangeSize {

@@ -4,6 +4,7 @@
  * @module
  */
 
+export { eraseByWrite, ingestByWrite } from "./by-write.ts";
 export { ColdEngine, type ColdReads, openCold } from "./cold-engine.ts";
 export { type CrashOptions, MemoryDisk, type SlowTables } from "./memory-disk.ts";
 export { openMemory } from "./memory-engine.ts";
