@@ -14,6 +14,7 @@ import {
   type Rows,
   type ScanOptions,
 } from "#storage";
+import { eraseByWrite, ingestByWrite } from "#storage/testing";
 import type { EventLoop } from "./event-loop.ts";
 
 interface Row {
@@ -167,8 +168,12 @@ export class MapEngine implements Engine {
     this.write(this.batch(), { sync: true }, (error) => done(error === undefined));
   }
 
-  ingest(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
-    this.write(batch, options, done);
+  ingest(...call: Parameters<Engine["ingest"]>): void {
+    ingestByWrite(this, ...call);
+  }
+
+  erase(...call: Parameters<Engine["erase"]>): void {
+    eraseByWrite(this, ...call);
   }
 
   approximateSize(): { readonly bytes: number; readonly keys: number } {

@@ -1,6 +1,15 @@
 import type { Clock } from "#runtime";
 import { KeyOrder, keyOrderBytes } from "#shard";
-import { type Ballast, type Batch, type Engine, EngineWrapper, type Maintenance } from "#storage";
+import {
+  type Ballast,
+  type Batch,
+  batchOfPage,
+  type Engine,
+  EngineWrapper,
+  type Erased,
+  type Maintenance,
+  type PackedPage,
+} from "#storage";
 import type { DirectoryHistory } from "../lineage/history.ts";
 
 /** The number of recent syncs in the sample. */
@@ -49,7 +58,8 @@ export class NodeEngine extends EngineWrapper {
 
   override write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
     const { history, clock } = this.#parts;
-    this.#noteWrite(batch);
+    this.#countWrite(batch);
+    this.keyOrder.noteWrite(batch);
     if (!options.sync) return this.inner.write(batch, options, done);
     const startMs = clock.nowMs();
     history.writeSynced(batch, (error) => {
@@ -59,14 +69,24 @@ export class NodeEngine extends EngineWrapper {
     });
   }
 
-  protected override ingested(batch: Batch): void {
-    this.#noteWrite(batch);
+  protected override ingested(page: PackedPage): void {
+    this.#notePage(page, "put");
   }
 
-  #noteWrite(batch: Batch): void {
-    this.#writtenBytes += batch.bytes;
+  protected override erased({ keys }: Erased): void {
+    this.#notePage(keys, "delete");
+  }
+
+  #notePage(page: PackedPage, operation: "put" | "delete"): void {
+    this.#countWrite(page);
+    // An empty cache needs no object for each row.
+    if (page.family === "data" && this.keyOrder.bytes > 0)
+      this.keyOrder.noteWrite(batchOfPage(page, operation));
+  }
+
+  #countWrite({ bytes }: Pick<Batch, "bytes">): void {
+    this.#writtenBytes += bytes;
     this.#parts.ballast?.grow(this.#writtenBytes - this.#flushedBytes);
-    this.keyOrder.noteWrite(batch);
   }
 
   #flush(done: (error?: Error) => void): void {

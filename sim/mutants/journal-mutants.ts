@@ -1,5 +1,5 @@
 import { metaTags } from "#proto";
-import type { Batch, Engine, Family, Range, Rows, ScanOptions } from "#storage";
+import type { Batch, Engine, Family, PackedPage, Range, Rows, ScanOptions } from "#storage";
 import { EngineWrapper } from "#storage";
 import { noCalls } from "../plan.ts";
 import { RecordedBatch } from "../probes/engine-probe.ts";
@@ -98,8 +98,8 @@ const withPowerLossAfterMove: Bias = all(
 );
 
 class SkipsIngestSync extends EngineWrapper {
-  override ingest(batch: Batch, _options: unknown, done: (error?: Error) => void): void {
-    super.ingest(batch, { sync: false }, done);
+  override ingest(page: PackedPage, _options: unknown, done: (error?: Error) => void): void {
+    super.ingest(page, { sync: false }, done);
   }
 }
 

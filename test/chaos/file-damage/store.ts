@@ -13,6 +13,7 @@ import {
   type Engine,
   families,
   openDataDirectory,
+  PackedRows,
   readDamage,
   resetDataDirectory,
 } from "#storage";
@@ -52,9 +53,17 @@ export async function runStep(engine: Engine, dir: string, step: Step): Promise<
     await promisify(engine.maintenance.compact)({ family: "data", start: Buffer.of() });
   if (step.kind === "settle" || step.kind === "ingest")
     await new Promise((done) => engine.prepareIngest(done));
-  if ("changes" in step)
-    await promisify(engine[step.kind].bind(engine))(batchOf(engine, step.changes), { sync: true });
+  if (step.kind === "write")
+    await promisify(engine.write.bind(engine))(batchOf(engine, step.changes), { sync: true });
+  if (step.kind === "ingest")
+    await promisify(engine.ingest.bind(engine))(pageOf(step.changes), { sync: true });
   return engine;
+}
+
+function pageOf(puts: readonly Change[]): PackedRows {
+  const ascending = puts.toSorted((a, b) => (a.key < b.key ? -1 : 1));
+  const rows = ascending.flatMap(({ key, value = Buffer.of() }) => [Buffer.from(key, "latin1"), value]);
+  return PackedRows.of({ family: "data", rows });
 }
 
 function batchOf(engine: Engine, changes: readonly Change[]): Batch {
