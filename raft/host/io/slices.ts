@@ -6,9 +6,9 @@ import type { Writer } from "./writer.ts";
 
 /** Pause after a slice, as a multiple of its duration. Background work uses at most 25 % of the thread. */
 const pauseFactor = 3;
-const pauseMsMin = 1;
+export const pauseMsMin = 1;
 /** The pause of work that the store has no room for (R102). */
-const heldMs = 50;
+export const heldMs = 50;
 /** The most that one slice reads of the rows that it deletes or replaces. */
 export const sliceBytes: number = 1024 * 1024;
 

@@ -1,5 +1,13 @@
 import { type Clock, Pace } from "#runtime";
-import { type Batch, type Engine, pressureOf, type WritePressure } from "#storage";
+import {
+  type Batch,
+  type Engine,
+  type PackedPage,
+  PackedRows,
+  pressureOf,
+  type Range,
+  type WritePressure,
+} from "#storage";
 import type { HostTiming } from "../config.ts";
 import type { HostStats } from "../options.ts";
 import type { FailStop } from "./fail-stop.ts";
@@ -62,15 +70,32 @@ export class Writer {
   }
 
   /** Writes rows in the background, as `Engine.ingest` does. */
-  ingest(batch: Batch, sync: boolean, then: () => void): void {
-    this.#spend(batch);
-    this.#engine.ingest(batch, { sync }, (error) => {
-      if (error === undefined) this.#failStop.guarded(then);
-      else this.#failStop.fail(error);
+  ingest(page: PackedPage, then: () => void): void {
+    this.#spend(page);
+    this.#engine.ingest(page, { sync: false }, (error) => this.#continue(error, then));
+  }
+
+  /** Deletes rows in the background, as `Engine.erase` does. `then` receives the rest of the range. */
+  erase(range: Range, limit: number, then: (rest: Range | undefined) => void): void {
+    this.#engine.erase(range, limit, (erased) => {
+      if (erased instanceof Error) return this.#failStop.fail(erased);
+      this.#spend(erased.keys);
+      this.#failStop.guarded(() => then(erased.rest));
     });
   }
 
-  #spend({ bytes }: Batch): void {
+  /** Makes all earlier ingests and erases durable. */
+  syncIngests(then: () => void): void {
+    const noRows = PackedRows.of({ family: "data", rows: [] });
+    this.#engine.ingest(noRows, { sync: true }, (error) => this.#continue(error, then));
+  }
+
+  #continue(error: Error | undefined, then: () => void): void {
+    if (error === undefined) this.#failStop.guarded(then);
+    else this.#failStop.fail(error);
+  }
+
+  #spend({ bytes }: Pick<Batch, "bytes">): void {
     if (Number.isFinite(this.#pressure.bytesPerS)) this.#background.spend(bytes);
   }
 

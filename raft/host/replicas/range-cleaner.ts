@@ -8,6 +8,7 @@ import { deleteSlice, inSlices, type Slice } from "../io/slices.ts";
 import type { Writer } from "../io/writer.ts";
 import type { SnapshotReceiver } from "../snapshots/receive.ts";
 import { installedRanges } from "../snapshots/rows.ts";
+import { RangeEraser } from "./range-eraser.ts";
 
 const rangesPerSliceMax = 32;
 
@@ -18,7 +19,7 @@ interface RangeCleanerParts {
   readonly registry: Registry;
   readonly writer: Writer;
   readonly failStop: FailStop;
-  readonly receiver: Pick<SnapshotReceiver, "claimedRanges">;
+  readonly receiver: Pick<SnapshotReceiver, "claimedRanges" | "completeRanges">;
 }
 
 interface Job {
@@ -34,15 +35,19 @@ interface Found {
 
 /**
  * Deletes unowned rows in slices (R13), skipping any range that a live local replica owns (R34). The jobs
- * take turns in one sequence of slices, so hundreds of them take no more of the thread than one.
+ * take turns in one sequence of slices, so hundreds of them take no more of the thread than one. A job with
+ * many rows passes through the `RangeEraser` first.
  */
 export class RangeCleaner {
   readonly #parts: RangeCleanerParts;
   /** The first one has the next slice. */
   readonly #jobs: Job[] = [];
+  readonly #eraser: RangeEraser;
 
   constructor(parts: RangeCleanerParts) {
     this.#parts = parts;
+    const reservedRanges = (): Range[] => [...this.#liveRanges(), ...parts.receiver.completeRanges()];
+    this.#eraser = new RangeEraser({ ...parts, reservedRanges });
   }
 
   /**
@@ -51,8 +56,12 @@ export class RangeCleaner {
    * @param finish - records the completion in the last batch
    */
   run(ranges: Range[], finish: (batch: Batch) => void): void {
+    this.#eraser.run(ranges, () => this.#enqueue({ ranges, finish }));
+  }
+
+  #enqueue(job: Job): void {
     const { clock, failStop } = this.#parts;
-    if (this.#jobs.push({ ranges, finish }) > 1) return;
+    if (this.#jobs.push(job) > 1) return;
     clock.soon(() => failStop.guarded(() => inSlices(this.#parts, this.#slice)));
   }
 
