@@ -1,32 +1,51 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { VirtualClock } from "#runtime";
+import { noPressure } from "#storage";
+import { MemoryDisk, openMemory } from "#storage/testing";
 import { RateLimiter } from "./rate-limiter.ts";
+
+function fixture(snapshotBytesPerS: number, resume = (): void => {}) {
+  const clock = new VirtualClock();
+  const harm = { lateMs: 0, debtShare: 0 };
+  const limits = { snapshotBytesPerS };
+  const pressure = () => ({ ...noPressure, debtShare: harm.debtShare });
+  const engine = { maintenance: { ...openMemory(new MemoryDisk()).maintenance, pressure } };
+  const after = clock.after.bind(clock);
+  clock.after = (ms, run) => after(ms + harm.lateMs, run);
+  const limiter = new RateLimiter({ clock, engine, limits }, resume);
+  const pass = (chunks: number): void => {
+    for (let chunk = 0; chunk < chunks; chunk++) {
+      limiter.spend(1);
+      clock.advance(100);
+    }
+  };
+  return { clock, harm, limits, limiter, pass };
+}
 
 it("never exceeds its limit by more than a burst and one chunk, for any delays", () => {
   const step = fc.record({
     piece: fc.integer({ min: 1, max: 50_000 }),
-    laterMs: fc.integer({ min: 0, max: 20 }),
+    lateMs: fc.integer({ min: 0, max: 20 }),
   });
   fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 200 }), (steps) => {
       const limit = 100_000;
-      const clock = new VirtualClock();
-      const startMs = clock.nowMs();
       let gone = 0;
       let at = 0;
       const resume = (): void => {
-        while (at < steps.length && limiter.maySend()) {
-          const { piece, laterMs } = steps[at] ?? { piece: 0, laterMs: 0 };
+        while (at < steps.length && limiter.mayPass()) {
+          const { piece, lateMs } = steps[at] ?? { piece: 0, lateMs: 0 };
           at += 1;
+          harm.lateMs = lateMs;
           limiter.spend(piece);
-          limiter.acknowledged(laterMs);
           gone += piece;
           const seconds = (clock.nowMs() - startMs) / 1000;
           expect(gone - piece).toBeLessThanOrEqual(limit * (seconds + 0.02));
         }
       };
-      const limiter = new RateLimiter(clock, () => limit, resume);
+      const { clock, harm, limiter } = fixture(limit, resume);
+      const startMs = clock.nowMs();
       resume();
       while (clock.step(startMs + 1e9));
       // Every denial is followed by a callback, so all chunks are sent.
@@ -35,42 +54,32 @@ it("never exceeds its limit by more than a burst and one chunk, for any delays",
   );
 });
 
-it("slows to half of the limit while chunks queue, and recovers to the limit", () => {
-  const limiter = new RateLimiter(
-    new VirtualClock(),
-    () => 800,
-    () => {},
-  );
-  for (let i = 0; i < 100; i++) limiter.acknowledged(6);
-  expect(limiter.rate).toBe(400);
-  for (let i = 0; i < 100; i++) limiter.acknowledged(5);
+it.each([
+  { cause: "the event loop is late", lateMs: 10, debtShare: 0 },
+  { cause: "the store has debt", lateMs: 0, debtShare: 0.1 },
+])("R13: slows to half of the limit while $cause, and recovers to the limit", ({ lateMs, debtShare }) => {
+  const { harm, limiter, pass } = fixture(800);
+  pass(10);
+  expect([limiter.rate, limiter.isSlowed]).toEqual([800, false]);
+  Object.assign(harm, { lateMs, debtShare });
+  pass(100);
+  expect([limiter.rate, limiter.isSlowed]).toEqual([400, true]);
+  Object.assign(harm, { lateMs: 1, debtShare: 0 });
+  pass(100);
   expect(limiter.rate).toBe(800);
-  limiter.acknowledged(6);
-  expect(limiter.rate).toBeLessThan(800);
 });
 
 it("follows a limit that changes", () => {
-  let limit = 800;
-  const limiter = new RateLimiter(
-    new VirtualClock(),
-    () => limit,
-    () => {},
-  );
-  const before = limiter.rate;
-  limit = 8_000;
-  expect(limiter.rate).toBe(10 * before);
+  const { limits, limiter } = fixture(800);
+  limits.snapshotBytesPerS = 8_000;
+  expect(limiter.rate).toBe(8_000);
 });
 
 it("does not call back after it is stopped", () => {
-  const clock = new VirtualClock();
   let calls = 0;
-  const limiter = new RateLimiter(
-    clock,
-    () => 100,
-    () => calls++,
-  );
+  const { clock, limiter } = fixture(100, () => calls++);
   limiter.spend(1_000);
-  expect(limiter.maySend()).toBe(false);
+  expect(limiter.mayPass()).toBe(false);
   limiter.stop();
   clock.advance(1e6);
   expect(calls).toBe(0);

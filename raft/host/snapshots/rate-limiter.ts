@@ -1,74 +1,91 @@
 import { type Cancel, type Clock, Pace } from "#runtime";
+import { type Engine, pressureOf } from "#storage";
+import type { HostLimits } from "../config.ts";
 
 /**
  * Bucket capacity, in ms at the current rate. It makes up for late timers, but allows no large burst after a
  * pause.
  */
 const burstMs = 20;
-/** A chunk that takes this much longer than the fastest one was queued, and so were users' requests. */
-const queueMs = 5;
+/** A chunk starts a timer of this length, unless one is running. */
+const probeMs = 4;
+/** A request would have waited as long as that timer is late. This much is harm. */
+const lateMsMax = 3;
 /** The minimum rate, as a fraction of the limit. Under any load, a lost copy must return soon. */
 const minShare = 1 / 2;
-const decreaseFactor = 0.9;
+/** With these steps, the rate falls if more than about one timer in twenty is late. */
+const decreaseFactor = 0.75;
 const increaseShare = 1 / 64;
+
+export interface RateLimiterParts {
+  readonly clock: Clock;
+  readonly engine: Pick<Engine, "maintenance">;
+  /** The limit may change at any time. */
+  readonly limits: Pick<HostLimits, "snapshotBytesPerS">;
+}
 
 /**
  * Token bucket that keeps snapshot traffic from delaying foreground requests (R13). One chunk may overdraw
- * it. The rate adapts by delay-based AIMD, as in LEDBAT (RFC 6817). It rises toward the limit while chunks
- * are acknowledged promptly, and falls while they queue anywhere: in either event loop, on the network or at
- * the receiver's disk.
+ * it. The rate adapts by AIMD to the harm on this node: it falls while the event loop is late or the store
+ * has compaction debt, and otherwise rises to the limit. The delay of acknowledgements is no such signal,
+ * because a stream's chunks also queue behind each other.
  */
 export class RateLimiter {
-  readonly #clock: Clock;
-  readonly #limitPerS: () => number;
+  readonly #parts: RateLimiterParts;
   readonly #resume: () => void;
   readonly #pace: Pace;
-  #share = minShare;
-  #cancel: Cancel | undefined;
+  #share = 1;
+  #cancelWait: Cancel | undefined;
+  #cancelProbe: Cancel | undefined;
 
-  /**
-   * @param limitPerS - returns the maximum rate per second, which may change at any time
-   * @param resume - called when sending is allowed again after `maySend` returned false
-   */
-  constructor(clock: Clock, limitPerS: () => number, resume: () => void) {
-    this.#clock = clock;
-    this.#limitPerS = limitPerS;
+  /** @param resume - called when a chunk may pass again after `mayPass` returned false */
+  constructor(parts: RateLimiterParts, resume: () => void) {
+    this.#parts = parts;
     this.#resume = resume;
-    this.#pace = new Pace(clock, burstMs);
+    this.#pace = new Pace(parts.clock, burstMs);
   }
 
   /** The current rate per second. */
   get rate(): number {
-    return this.#limitPerS() * this.#share;
+    return this.#parts.limits.snapshotBytesPerS * this.#share;
   }
 
-  maySend(): boolean {
+  /** Whether harm has lowered the rate below the limit. */
+  get isSlowed(): boolean {
+    return this.#share < 1;
+  }
+
+  mayPass(): boolean {
     const { rate } = this;
     if (this.#pace.isOpen(rate)) return true;
     // Wait a whole number of ms, at least one, so that a rounding error cannot cause repeated zero-length
     // waits.
     const waitMs = Math.max(1, Math.ceil(this.#pace.closedMs(rate)));
-    this.#cancel ??= this.#clock.after(waitMs, () => {
-      this.#cancel = undefined;
+    this.#cancelWait ??= this.#parts.clock.after(waitMs, () => {
+      this.#cancelWait = undefined;
       this.#resume();
     });
     return false;
   }
 
-  spend(amount: number): void {
-    this.#pace.spend(amount);
-  }
-
-  /** Adjusts the rate for an acknowledgement that took `delayMs` longer than the fastest of its stream. */
-  acknowledged(delayMs: number): void {
-    this.#share =
-      delayMs > queueMs
+  /** Counts a chunk, and measures the harm that follows it. */
+  spend(bytes: number): void {
+    const { clock, engine } = this.#parts;
+    this.#pace.spend(bytes);
+    const dueMs = clock.nowMs() + probeMs;
+    this.#cancelProbe ??= clock.after(probeMs, () => {
+      this.#cancelProbe = undefined;
+      const isHarmed = clock.nowMs() - dueMs > lateMsMax || pressureOf(engine).debtShare > 0;
+      this.#share = isHarmed
         ? Math.max(minShare, this.#share * decreaseFactor)
         : Math.min(1, this.#share + increaseShare);
+    });
   }
 
   stop(): void {
-    this.#cancel?.();
-    this.#cancel = undefined;
+    this.#cancelWait?.();
+    this.#cancelProbe?.();
+    this.#cancelWait = undefined;
+    this.#cancelProbe = undefined;
   }
 }

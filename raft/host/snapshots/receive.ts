@@ -7,6 +7,7 @@ import type { Group } from "../group/group.ts";
 import { anyOverlap, hostRows, subtract } from "../io/ranges.ts";
 import type { Writer } from "../io/writer.ts";
 import type { HostStats } from "../options.ts";
+import { RateLimiter, type RateLimiterParts } from "./rate-limiter.ts";
 import { type Claims, ReceivedRows, type ReceivedRowsParts } from "./received-rows.ts";
 import { installMarkerRow } from "./rows.ts";
 import { commitNotice, entryToApplyFirst } from "./split-entries.ts";
@@ -23,9 +24,10 @@ type IsTaken = (group: GroupId, ranges: readonly Range[], takenOver: readonly Gr
 interface ReceiverParts extends ReceivedRowsParts {
   readonly transport: Transport;
   readonly clock: Clock;
+  readonly limits: RateLimiterParts["limits"];
   readonly logger: Logger;
   readonly stats: Pick<HostStats, "snapshotBytesReceived">;
-  readonly writer: Pick<Writer, "writeUnsynced" | "ingest" | "holdsBackground">;
+  readonly writer: Pick<Writer, "writeUnsynced" | "ingest" | "syncIngests" | "holdsBackground">;
   readonly isTaken: IsTaken;
 }
 
@@ -38,6 +40,8 @@ interface Stream {
   readonly group: GroupId;
   readonly ranges: readonly Range[];
   readonly rows: ReceivedRows;
+  /** Slows the stream while it harms this node. Otherwise the sender alone keeps the limit. */
+  readonly limiter: RateLimiter;
   /** The number of chunks with rows, which is also the next expected sequence number. */
   next: number;
   /** The last chunk that was acknowledged, and the monotonic ms of the last acknowledgement. */
@@ -79,6 +83,13 @@ export class SnapshotReceiver {
     return [...this.#claims].flatMap(([rows, ranges]) => (rows === except ? [] : ranges));
   }
 
+  /** The ranges of the complete streams, which a replica may own at any moment. */
+  completeRanges(except?: Stream): Range[] {
+    return [...this.#streams.values()].flatMap((stream) =>
+      stream === except ? [] : (stream.end?.ranges ?? []),
+    );
+  }
+
   /** @param offer - runs once the stream is complete */
   onChunk(group: Group, node: NodeId, chunk: Chunk, offer: Offer): void {
     let stream = this.#streams.get(group.group);
@@ -103,12 +114,14 @@ export class SnapshotReceiver {
     this.discard(group);
     const rows = new ReceivedRows(this.#parts, this.#claims, group, ranges);
     const nowMs = this.#parts.clock.nowMs();
-    const stream = {
+    const resume = (): void => this.#parts.failStop.guarded(() => this.#ackProgress(stream));
+    const stream: Stream = {
       id,
       node,
       group,
       ranges,
       rows,
+      limiter: new RateLimiter(this.#parts, resume),
       next: 0,
       acked: 0,
       checksum: 0,
@@ -121,6 +134,7 @@ export class SnapshotReceiver {
 
   #store(group: Group, stream: Stream, body: Uint8Array): void {
     stream.next += 1;
+    stream.limiter.spend(body.length);
     stream.checksum = addChecksum(stream.checksum, body);
     this.#parts.stats.snapshotBytesReceived += body.length;
     try {
@@ -156,8 +170,7 @@ export class SnapshotReceiver {
 
   /** Whether other rows than those of the stream and its replica lie in `ranges`, or are about to (R5). */
   #overlaps(stream: Stream, ranges: readonly Range[], takenOver: readonly GroupId[] = []): boolean {
-    const others = [...this.#streams.values()].filter((other) => other !== stream);
-    const complete = others.flatMap(({ end }) => end?.ranges ?? []);
+    const complete = this.completeRanges(stream);
     if (anyOverlap(ranges, [...hostRows, ...complete, ...this.claimedRanges(stream.rows)])) return true;
     return this.#parts.isTaken(stream.group, ranges, takenOver);
   }
@@ -174,7 +187,9 @@ export class SnapshotReceiver {
 
   /** Ends a group's stream, and deletes its rows unless an install marker has taken them over. */
   discard(group: GroupId): void {
-    this.#streams.get(group)?.rows.discard();
+    const stream = this.#streams.get(group);
+    stream?.limiter.stop();
+    stream?.rows.discard();
     this.#streams.delete(group);
   }
 
@@ -204,13 +219,22 @@ export class SnapshotReceiver {
         continue;
       }
       stream.aliveMs = nowMs;
-      if (this.#lastStored(stream) > stream.acked || nowMs - stream.ackedMs >= keepAliveMs) this.#ack(stream);
+      if (nowMs - stream.ackedMs >= keepAliveMs) this.#ack(stream);
+      else this.#ackProgress(stream);
     }
   }
 
-  /** This does not advance during a claim, or while the store has no room (R102), so the sender waits. */
-  #lastStored({ acked, next, rows }: Stream): number {
-    const waits = rows.isClaiming || this.#parts.writer.holdsBackground;
+  #ackProgress(stream: Stream): void {
+    if (this.#lastStored(stream) > stream.acked) this.#ack(stream);
+  }
+
+  /**
+   * This does not advance during a claim, while the store has no room (R102), or while the stream exceeds the
+   * rate that this node can bear (R13), so the sender waits.
+   */
+  #lastStored({ acked, next, rows, limiter }: Stream): number {
+    const isTooFast = !limiter.mayPass() && limiter.isSlowed;
+    const waits = isTooFast || rows.isClaiming || this.#parts.writer.holdsBackground;
     return waits ? acked : Math.max(acked, next - 1 - rows.ingestsInFlight);
   }
 

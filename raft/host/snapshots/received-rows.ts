@@ -1,6 +1,6 @@
 import { type GroupId, noBytes, ProtocolError } from "#proto";
 import { invariant } from "#runtime";
-import { type Batch, type Engine, type Range, readEach, whenFetched } from "#storage";
+import { type Batch, type Engine, PackedRows, type Range, readEach, whenFetched } from "#storage";
 import type { FailStop } from "../io/fail-stop.ts";
 import { containsRow } from "../io/ranges.ts";
 import type { Writer } from "../io/writer.ts";
@@ -11,7 +11,7 @@ import { decodeBlock, type InstallMarker, type RowBlock } from "./wire.ts";
 export interface ReceivedRowsParts {
   readonly engine: Engine;
   readonly failStop: Pick<FailStop, "guarded">;
-  readonly writer: Pick<Writer, "writeUnsynced" | "ingest">;
+  readonly writer: Pick<Writer, "writeUnsynced" | "ingest" | "syncIngests">;
   /** Starts to delete ranges that the group's leftover row lists, and then that row. */
   readonly abandon: (group: GroupId, ranges: readonly Range[]) => void;
 }
@@ -87,14 +87,12 @@ export class ReceivedRows {
    * @throws ProtocolError
    */
   add(body: Uint8Array, stored: () => void): void {
-    const block = decodeBlock(body);
+    const page = this.#state === "ingesting" ? PackedRows.parse(body) : undefined;
+    if (page !== undefined && isInOneOf(page, this.#claimed))
+      return this.#parts.writer.ingest(page, this.#beginIngest(stored));
+    if (!isWithin(decodeBlock(body), this.#declared))
+      throw new ProtocolError("snapshot rows: one is outside its ranges");
     const batch = this.#parts.engine.batch();
-    if (this.#state === "ingesting" && isWithin(block, this.#claimed)) {
-      const { family, rows } = block;
-      for (let i = 0; i < rows.length; i += 2) batch.put(family, rows[i] ?? noBytes, rows[i + 1] ?? noBytes);
-      return this.#ingest(batch, false, stored);
-    }
-    if (!isWithin(block, this.#declared)) throw new ProtocolError("snapshot rows: one is outside its ranges");
     batch.put("meta", stagingRow(this.#group, this.#stagedChunks), body);
     this.#stagedChunks += 1;
     this.#parts.writer.writeUnsynced(batch);
@@ -105,7 +103,7 @@ export class ReceivedRows {
   end(then: () => void): void {
     const hasIngested = this.#state === "ingesting";
     this.#state = "ended";
-    if (hasIngested) this.#ingest(this.#parts.engine.batch(), true, then);
+    if (hasIngested) this.#parts.writer.syncIngests(this.#beginIngest(then));
     else then();
   }
 
@@ -127,13 +125,14 @@ export class ReceivedRows {
     this.#abandonIfIdle();
   }
 
-  #ingest(batch: Batch, sync: boolean, then: () => void): void {
+  /** @returns the callback for the end of the ingest */
+  #beginIngest(then: () => void): () => void {
     this.#ingestsInFlight += 1;
-    this.#parts.writer.ingest(batch, sync, () => {
+    return () => {
       this.#ingestsInFlight -= 1;
       if (this.#state === "discarded") this.#abandonIfIdle();
       else then();
-    });
+    };
   }
 
   /** The deletion would miss the rows of an ingest in flight. */
@@ -149,6 +148,13 @@ function haveNoRows(engine: Engine, ranges: readonly Range[]): boolean {
     fields += engine.scan(range, { limit: 1 }).rows.length;
   });
   return fields === 0;
+}
+
+/** The keys of a page ascend, so a range that has its first and its last key has all of them. */
+function isInOneOf(page: PackedRows, ranges: readonly Range[]): boolean {
+  if (page.size === 0) return false;
+  const ends = [page.key(0), page.key(page.size - 1)];
+  return ranges.some((range) => ends.every((key) => containsRow([range], page.family, key)));
 }
 
 function isWithin({ family, rows }: RowBlock, ranges: readonly Range[]): boolean {

@@ -37,13 +37,9 @@ interface Sending {
   checksum: number;
   ended: boolean;
   unsent: Unsent | "reading" | undefined;
-  /** The send time in monotonic ms, and the size, of each message after `acked`. */
-  readonly inFlight: { readonly sentAtMs: number; readonly bytes: number }[];
+  /** The size of each message after `acked`. */
+  readonly inFlightBytes: number[];
   ackedBytes: number;
-  /** The shortest round-trip time so far. */
-  fastestMs: number;
-  /** The latest round-trip time. */
-  latestMs: number;
   /** Monotonic ms of the last sign of progress. */
   aliveMs: number;
 }
@@ -96,8 +92,7 @@ export class SnapshotSender {
     this.#boot = parts.boot;
     this.#finished = parts.finished;
     this.#stats = parts.stats;
-    const { clock, limits, resumed } = parts;
-    this.#limiter = new RateLimiter(clock, () => limits.snapshotBytesPerS, resumed);
+    this.#limiter = new RateLimiter(parts, parts.resumed);
   }
 
   get active(): number {
@@ -140,10 +135,8 @@ export class SnapshotSender {
       checksum: 0,
       ended: false,
       unsent: undefined,
-      inFlight: [],
+      inFlightBytes: [],
       ackedBytes: 0,
-      fastestMs: Number.POSITIVE_INFINITY,
-      latestMs: 0,
       aliveMs: this.#clock.nowMs(),
     };
     group.outgoing.begin(message.to, meta.index);
@@ -182,19 +175,9 @@ export class SnapshotSender {
   }
 
   #acknowledge(sending: Sending, sequence: number): void {
-    const acknowledged = sending.inFlight.splice(0, sequence - sending.acked);
-    const last = acknowledged.at(-1);
-    if (last === undefined) return;
+    const acknowledged = sending.inFlightBytes.splice(0, sequence - sending.acked);
     sending.acked += acknowledged.length;
-    for (const { bytes } of acknowledged) sending.ackedBytes += bytes;
-    const nowMs = this.#clock.nowMs();
-    sending.latestMs = nowMs - last.sentAtMs;
-    sending.fastestMs = Math.min(sending.fastestMs, sending.latestMs);
-    // The streams share the rate, so it falls only while the chunks of all receivers queue.
-    let delayMs = sending.latestMs - sending.fastestMs;
-    for (const other of this.#sending.values())
-      if (other.node !== sending.node && other.acked > 0) delayMs = Math.min(delayMs, delayOf(other, nowMs));
-    this.#limiter.acknowledged(delayMs);
+    for (const bytes of acknowledged) sending.ackedBytes += bytes;
   }
 
   /** Fails stalled streams and resumes the others. */
@@ -252,7 +235,7 @@ export class SnapshotSender {
     // Send the first chunk alone, so that a snapshot rejected for overlap costs only one chunk.
     const window = sending.acked < 0 ? 1 : this.#limits.snapshotWindowChunks;
     for (let chunks = 0; chunks < chunksAtOnce; chunks++) {
-      if (sending.ended || sending.sequence - sending.acked > window || !this.#limiter.maySend()) return;
+      if (sending.ended || sending.sequence - sending.acked > window || !this.#limiter.mayPass()) return;
       if (sending.unsent === undefined) this.#readNext(sending);
       if (typeof sending.unsent !== "object") return;
       const { bytes, isEnd } = sending.unsent;
@@ -265,7 +248,7 @@ export class SnapshotSender {
       }
       if (result !== "queued") return this.#fail(sending, `a chunk was not sent: ${result}`);
       sending.unsent = undefined;
-      sending.inFlight.push({ sentAtMs: this.#clock.nowMs(), bytes: bytes.length });
+      sending.inFlightBytes.push(bytes.length);
       sending.sequence += 1;
       sending.ended = isEnd;
       this.#limiter.spend(bytes.length);
@@ -318,9 +301,4 @@ export class SnapshotSender {
     };
     return { ...head, end };
   }
-}
-
-/** The time that a stream's chunks spend in queues. A chunk that is still in flight counts too. */
-function delayOf({ inFlight, latestMs, fastestMs }: Sending, nowMs: number): number {
-  return Math.max(latestMs, nowMs - (inFlight[0]?.sentAtMs ?? nowMs)) - fastestMs;
 }

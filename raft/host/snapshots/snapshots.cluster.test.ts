@@ -179,6 +179,7 @@ describe("a snapshot", () => {
 describe("the receiver of a stream", () => {
   interface Fixture {
     readonly engine: Engine;
+    readonly clock: VirtualClock;
     readonly receiver: SnapshotReceiver;
     readonly responses: BulkMessage[];
     readonly group: Group;
@@ -192,8 +193,10 @@ describe("the receiver of a stream", () => {
       responses.push(decodeBulk(body));
       return "queued";
     };
+    const clock = new VirtualClock();
     const made: Fixture = {
       engine,
+      clock,
       responses,
       taken: false,
       group: { group: 1, installing: false, machine: { snapshotRanges: () => [] } } as unknown as Group,
@@ -202,11 +205,13 @@ describe("the receiver of a stream", () => {
         transport: { send } as unknown as Transport,
         logger: silentLogger,
         stats: { snapshotBytesReceived: 0 },
-        clock: new VirtualClock(),
+        clock,
+        limits: defaultLimits,
         failStop: { guarded: (run) => run() },
         abandon: () => {},
         writer: {
-          ingest: (batch, sync, then) => engine.ingest(batch, { sync }, then),
+          ingest: (page, then) => engine.ingest(page, { sync: false }, then),
+          syncIngests: (then) => engine.write(engine.batch(), { sync: true }, then),
           holdsBackground: false,
           writeUnsynced: (batch) => engine.write(batch, { sync: false }, () => {}),
         },
@@ -339,6 +344,43 @@ describe("the receiver of a stream", () => {
     r.taken = false;
     receive(r, r.group, 1, { ...chunk("b", 0), ranges });
     expect([last(r), staged(r)]).toEqual(["ack", 1]);
+  });
+
+  /** A stream of chunks with these keys. Its ranges are claimed after the eighth. */
+  function sendKeys(r: Fixture, sequence: number, keys: readonly number[], valueBytes = 1): void {
+    const rows = keys.flatMap((key) => [Uint8Array.of(key), new Uint8Array(valueBytes)]);
+    const ranges = [{ family: "data", start: Uint8Array.of(10), end: Uint8Array.of(200) }] as const;
+    const body = encodeBlock({ family: "data", rows });
+    receive(r, r.group, 1, { ...chunk("a", 0), sequence, ranges, body });
+  }
+
+  it.each([
+    { keys: [30, 31], response: "ack", inPlace: 2 },
+    { keys: [31, 30], response: "ack", inPlace: 0 },
+    { keys: [9, 30], response: "refused", inPlace: 0 },
+    { keys: [30, 200], response: "refused", inPlace: 0 },
+    { keys: [30, 250, 31], response: "refused", inPlace: 0 },
+  ])("R40: validates each of the keys $keys before it ingests any", ({ keys, response, inPlace }) => {
+    const r = fixture();
+    for (let sequence = 0; sequence < 8; sequence++) sendKeys(r, sequence, [10 + sequence]);
+    sendKeys(r, 8, keys);
+    const { rows } = r.engine.scan({ family: "data", start: Uint8Array.of() }, { limit: 10 });
+    expect([last(r), rows.length / 2]).toEqual([response, inPlace]);
+  });
+
+  it.each([
+    { lateMs: 0, acked: 2 },
+    { lateMs: 10, acked: 1 },
+  ])("R13: delays acknowledgements only while its event loop is late: $lateMs ms", ({ lateMs, acked }) => {
+    const r = fixture();
+    const after = r.clock.after.bind(r.clock);
+    r.clock.after = (ms, run) => after(ms + lateMs, run);
+    for (const sequence of [0, 1]) sendKeys(r, sequence, [10 + sequence]);
+    r.clock.advance(100);
+    sendKeys(r, 2, [12], 4 * 2 ** 20);
+    expect(r.responses.at(-1)).toMatchObject({ kind: "ack", sequence: acked });
+    r.clock.advance(1_000);
+    expect(r.responses.at(-1)).toMatchObject({ kind: "ack", sequence: 2 });
   });
 
   it("discards a stream that has timed out", () => {
@@ -488,22 +530,19 @@ describe("the sender of a stream", () => {
     expect(sent.at(-1)).toBeGreaterThan(0.9 * 1_000_000);
   });
 
-  it("slows down if chunks queue, but never stops (R13)", () => {
+  it("keeps its rate although its chunks queue behind each other (R13)", () => {
     const sent = perSecond(1_000_000, 8, (ms) => (ms < 8_000 ? 2 : 40 + (ms % 30)));
-    expect(Math.max(...sent.slice(0, 3))).toBeGreaterThan(0.8 * 1_000_000);
-    expect(sent.at(-1)).toBeLessThan(0.6 * 1_000_000);
-    expect(sent.at(-1)).toBeGreaterThan(0.45 * 1_000_000);
+    expect(sent.at(-1)).toBeGreaterThan(0.9 * 1_000_000);
   });
 
-  it("keeps its rate beside one slow receiver, and slows down if all chunks queue (R13)", () => {
-    const slow = (ms: number): number => (ms < 5_500 ? 2 : 200);
+  it("keeps its rate beside one slow receiver (R13)", () => {
+    const slow = (ms: number): number => (ms < 5_500 ? 2 : 1_000);
     expect(perSecond(1_000_000, 5, slow, () => 2).at(-1)).toBeGreaterThan(0.9 * 1_000_000);
-    expect(perSecond(1_000_000, 5, slow, slow).at(-1)).toBeLessThan(0.6 * 1_000_000);
   });
 
   it("does not fail a stream whose chunk waits long for the rate", () => {
     const prompt = (): number => 2;
-    expect(perSecond(3_000, 15, prompt, prompt).filter((bytes) => bytes > 0)).toHaveLength(2);
+    expect(perSecond(1_500, 15, prompt, prompt).filter((bytes) => bytes > 0)).toHaveLength(2);
   });
 
   it("sends the first chunk alone, then a few per acknowledgement (R13)", () => {
