@@ -9,6 +9,8 @@ export interface Bulk {
   readonly hosts: readonly HostPort[];
   readonly keys: number;
   readonly valueBytes: number;
+  /** Defaults to `keyName`. */
+  readonly keyOf?: (key: number) => string;
 }
 
 interface Result {
@@ -30,7 +32,7 @@ export function writeAll(bulk: Bulk): Promise<void> {
   const valueAt = valuesOf(bulk);
   return eachKey(
     bulk,
-    (key) => `{"put":{"key":"${keyName(key)}","value":"${valueAt(key)}"}}`,
+    (name, key) => `{"put":{"key":"${name}","value":"${valueAt(key)}"}}`,
     () => true,
   );
 }
@@ -40,7 +42,7 @@ export function readAll(bulk: Bulk): Promise<void> {
   const valueAt = valuesOf(bulk);
   return eachKey(
     bulk,
-    (key) => `{"get":{"key":"${keyName(key)}"}}`,
+    (name) => `{"get":{"key":"${name}"}}`,
     (key, { value }) => value === valueAt(key),
   );
 }
@@ -54,8 +56,8 @@ function valuesOf({ valueBytes }: Bulk): (key: number) => string {
 }
 
 async function eachKey(
-  { hosts, keys, valueBytes }: Bulk,
-  operationOf: (key: number) => string,
+  { hosts, keys, valueBytes, keyOf = keyName }: Bulk,
+  operationOf: (name: string, key: number) => string,
   isRight: (key: number, result: Result) => boolean,
 ): Promise<void> {
   const size = Math.min(operationsMax, Math.ceil(batchBytes / valueBytes));
@@ -66,11 +68,11 @@ async function eachKey(
       const from = next;
       next += size;
       const operations = Array.from({ length: Math.min(size, keys - from) }, (_, at) =>
-        operationOf(from + at),
+        operationOf(keyOf(from + at), from + at),
       );
       const results = await send(`http://${host}:${port}/v1/batch`, `{"ops":[${operations.join(",")}]}`);
       const wrong = results.findIndex((result, at) => !isRight(from + at, result));
-      if (wrong >= 0) throw new Error(`${keyName(from + wrong)} has a wrong value`);
+      if (wrong >= 0) throw new Error(`${keyOf(from + wrong)} has a wrong value`);
     }
   };
   await Promise.all(Array.from({ length: inFlight }, work));
