@@ -12,6 +12,8 @@ import { dataGrowth, type Growth, growthReport, measureGrowth, shardGrowth } fro
 import { measureHistory } from "./scenarios/history/measure.ts";
 import { measureLarge } from "./scenarios/large/measure.ts";
 import { measureMemory, memoryReport, memoryValueBytes } from "./scenarios/memory.ts";
+import { measureMoves } from "./scenarios/moves/measure.ts";
+import { movesReport } from "./scenarios/moves/report.ts";
 import { measureOperations } from "./scenarios/operations/measure.ts";
 import { operationsReport } from "./scenarios/operations/report.ts";
 import { measurePlacement } from "./scenarios/placement/measure.ts";
@@ -134,6 +136,8 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<PartResult>>
   large: measureLarge,
 
   replace: async (run) => ({ report: await measureReplace(run) }),
+
+  moves: async (run) => ({ report: movesReport(await measureMoves(run)) }),
 
   "full-node": async (run) => ({ report: await measureFullNode(run) }),
 

@@ -41,12 +41,13 @@ export const partNames = [
   "tenants",
   "large",
   "replace",
+  "moves",
   "full-node",
   "placement",
 ] as const;
 export type PartName = (typeof partNames)[number];
 /** The parts of docs/benchmarks-large-data.md. */
-export const largePartNames: readonly PartName[] = ["large", "replace", "full-node", "placement"];
+export const largePartNames: readonly PartName[] = ["large", "replace", "moves", "full-node", "placement"];
 
 export interface Settings {
   readonly only: readonly PartName[];
@@ -121,6 +122,9 @@ export interface Settings {
   readonly replaceRate: number;
   readonly replaceWarmUpSeconds: number;
   readonly replaceQuietSeconds: number;
+  readonly movesKeys: number;
+  readonly movesRate: number;
+  readonly movesTurns: number;
   readonly rowsMemoryMib: number;
   /** The directory for filled stores that outlast the run. */
   readonly keepStores?: string;
@@ -176,7 +180,10 @@ function withPeerOptions(command: Command): Command {
   return command
     .option("--systems <NAMES>", `${compared}: any of ${systems.join(", ")}`, someOf(systems), systems)
     .option("--layouts <NAMES>", `${compared}: any of ${layouts.join(", ")}`, someOf(layouts), layouts)
-    .option("--baseline <DIR>", `${compared}, crossing, history, archiver, large, replace: a built checkout`)
+    .option(
+      "--baseline <DIR>",
+      `${compared}, crossing, history, archiver, large, replace, moves: a built checkout`,
+    )
     .option("--sync-delay-ms <N>", `${compared}: delay added to every disk sync`, positive, 0)
     .option("--service-rates <N,…>", "service: mean calls per second", counts, [100])
     .option("--service-warm-up-seconds <N>", "service: warm-up of each system at each rate", positive, 20)
@@ -231,6 +238,9 @@ function withLargeOptions(command: Command): Command {
     .option("--replace-rate <N>", "replace: the service's calls per second", count, 100)
     .option("--replace-warm-up-seconds <N>", "replace: warm-up of the service", positive, 20)
     .option("--replace-quiet-seconds <N>", "replace: the service alone, after the warm-up", positive, 20)
+    .option("--moves-keys <N>", "moves: number of keys", atMost(recordsMax), 200_000)
+    .option("--moves-rate <N>", "moves: the service's calls per second", count, 200)
+    .option("--moves-turns <N>", "moves: turns of each build", count, 3)
     .option("--placement-nodes <N>", "placement: modelled nodes", count, 100)
     .option("--placement-shards <N>", "placement: modelled shards", atMost(65_536), 50_000)
     .option("--rows-memory-mib <N>", `${filled}: the memory budget`, count, 1_024)
