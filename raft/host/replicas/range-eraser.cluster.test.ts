@@ -6,6 +6,7 @@ import { defaultLimits, defaultTiming } from "../config.ts";
 import { FailStop } from "../io/fail-stop.ts";
 import { subtract } from "../io/ranges.ts";
 import { Writer } from "../io/writer.ts";
+import { stagingRange } from "../snapshots/rows.ts";
 import { withLeaders } from "../testing/harness.ts";
 import { RangeEraser } from "./range-eraser.ts";
 
@@ -72,7 +73,7 @@ function fixture(seed: number) {
     const endMs = clock.nowMs() + 10_000;
     while (!holds()) expect(clock.step(endMs)).toBe(true);
   };
-  return { disk, clock, engine, put, reserved, ranges, done, until };
+  return { disk, clock, engine, eraser, put, reserved, ranges, done, until };
 }
 
 it("R126: a range that has left its job is empty after a power loss at any step", () => {
@@ -108,6 +109,23 @@ it("R34: a range that has an owner at the start is not erased", () => {
   reserved.push(rangeOf(89, 95));
   until(() => done.mock.calls.length > 0);
   expect([ranges, count(engine, removed)]).toEqual([[removed], 80]);
+});
+
+it.each([
+  { rows: "a log", kept: { ...removed, family: "raft" } as const },
+  { rows: "staged chunks", kept: stagingRange(1) },
+])("R4: the rows of $rows are left to the job", ({ kept }) => {
+  const { engine, eraser, ranges, done, until } = fixture(1);
+  const batch = engine.batch();
+  batch.put(kept.family, kept.start, new Uint8Array(1_000));
+  engine.write(batch, { sync: true }, () => {});
+  const flushed = vi.fn();
+  engine.maintenance.flush(flushed);
+  until(() => flushed.mock.calls.length > 0 && done.mock.calls.length > 0);
+  const more = [kept];
+  eraser.run(more, done);
+  until(() => done.mock.calls.length > 1);
+  expect([ranges, more, count(engine, kept)]).toEqual([[], [kept], 1]);
 });
 
 it("R36: a disk without space for a journal file leaves all rows to the job", () => {

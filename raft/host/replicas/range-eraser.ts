@@ -2,7 +2,7 @@ import type { Clock } from "#runtime";
 import type { Engine, Range } from "#storage";
 import type { HostLimits } from "../config.ts";
 import type { FailStop } from "../io/fail-stop.ts";
-import { anyOverlap, subtract } from "../io/ranges.ts";
+import { anyOverlap, hostRows, subtract } from "../io/ranges.ts";
 import { heldMs, pauseMsMin } from "../io/slices.ts";
 import type { Writer } from "../io/writer.ts";
 
@@ -52,9 +52,12 @@ export class RangeEraser {
     if (this.#jobs.push({ ranges, done }) === 1) clock.soon(() => failStop.guarded(() => this.#startNext()));
   }
 
-  /** Log entries stay in the journal, where an erase does not find them. */
+  /**
+   * The host's own rows are not erased. Log entries stay in the journal, where an erase does not find them,
+   * and staged chunks must outlast their install marker, from which a restart resumes (R4).
+   */
   #erasableBytes(range: Range): number {
-    return range.family === "raft" ? 0 : this.#parts.engine.maintenance.sampledBytes(range);
+    return anyOverlap([range], hostRows) ? 0 : this.#parts.engine.maintenance.sampledBytes(range);
   }
 
   /** The ranges are chosen before the journal is settled, which makes the end of their owners durable. */
