@@ -25,7 +25,7 @@ it("R4: a node that is killed while it writes a snapshot in place keeps none of 
   const n4 = await cluster.add();
   const { shard: id } = await kv.admin.locateKey({ key: "k" });
   await until("the move starts", () => kv.admin.moveReplica(id, { from: "n3", to: "n4" }));
-  // The rows after the first 2 MiB are written in place.
+  // The rows are written in place once 2 MiB have arrived.
   await until(
     "half has arrived",
     async () => (await n4.metric("kvorum_raft_snapshot_bytes_received_total")) > 5 * mib,

@@ -17,6 +17,8 @@ import { cellsOf, type MoveSample, type Phases, type Served, type Unserved } fro
 
 /** Each move follows a phase of this length without one. */
 const beforeMs = 3_000;
+/** That phase excludes this time, in which clients reconnect, or the work of the last move ends. */
+const leadInMs = 1_000;
 const warmUpMs = 15_000;
 const serviceKeys = 1_000;
 
@@ -90,6 +92,7 @@ async function move<T>(
   mover: Mover,
   measure: (phase: string, work: Promise<void>) => Promise<T>,
 ): Promise<Phases<T>> {
+  await measure("lead-in", mover.idle(leadInMs));
   const before = await measure("before", mover.idle(beforeMs));
   const planned = await mover.plan();
   const copy = await measure("copy", mover.copy(planned));

@@ -97,7 +97,7 @@ export class SnapshotReceiver {
     // otherwise discard chunks that are about to be installed.
     const isBusy = group.installing || stream?.end !== undefined;
     if (chunk.sequence === 0 && stream?.id !== chunk.id && !isBusy) {
-      stream = this.#begin(group.group, node, chunk);
+      stream = this.#begin(group, node, chunk);
       // Checked again when the stream completes, because an overlapping replica may appear meanwhile.
       if (this.#overlaps(stream, stream.ranges, chunk.takenOver)) return this.#fail(stream, overlapsOther);
     }
@@ -110,9 +110,15 @@ export class SnapshotReceiver {
     else this.#store(group, stream, chunk.body);
   }
 
-  #begin(group: GroupId, node: NodeId, { id, ranges = [] }: Chunk): Stream {
+  #begin({ group, initialised }: Group, node: NodeId, { id, ranges = [] }: Chunk): Stream {
     this.discard(group);
-    const rows = new ReceivedRows(this.#parts, this.#claims, group, ranges);
+    const onStored = (): void => this.#ack(stream);
+    const rows = new ReceivedRows(this.#parts, this.#claims, {
+      group,
+      ranges,
+      mayClaim: !initialised,
+      onStored,
+    });
     const nowMs = this.#parts.clock.nowMs();
     const resume = (): void => this.#parts.failStop.guarded(() => this.#ackProgress(stream));
     const stream: Stream = {
@@ -138,19 +144,19 @@ export class SnapshotReceiver {
     stream.checksum = addChecksum(stream.checksum, body);
     this.#parts.stats.snapshotBytesReceived += body.length;
     try {
-      stream.rows.add(body, () => this.#ack(stream));
+      stream.rows.add(body);
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       return this.#fail(stream, error.message);
     }
-    if (stream.next === chunksBeforeClaim && !group.initialised) this.#claim(group, stream);
+    if (stream.next === chunksBeforeClaim) this.#claim(group, stream);
   }
 
   /** The state machine's own ranges stay staged, because a restart would load it from their rows. */
   #claim(group: Group, stream: Stream): void {
     const own = group.machine.snapshotRanges();
-    const ranges = stream.ranges.flatMap((range) => subtract(range, own));
-    if (ranges.length > 0) stream.rows.claim(ranges, () => !group.closed && !this.#overlaps(stream, ranges));
+    const ranges = group.initialised ? [] : stream.ranges.flatMap((range) => subtract(range, own));
+    stream.rows.claim(ranges, () => !group.closed && !this.#overlaps(stream, ranges));
   }
 
   #complete(group: Group, stream: Stream, chunk: Chunk, offer: Offer): void {

@@ -19,33 +19,58 @@ export interface ReceivedRowsParts {
 /** The ranges that each stream has claimed. Nothing else may write or delete their rows. */
 export type Claims = Map<ReceivedRows, readonly Range[]>;
 
+/** A sender that keeps to its window has at most half as many chunks waiting for a claim. */
+const heldChunksMax = 32;
+
+/** A validated chunk. `page` is absent if it can only be staged. */
+interface Chunk {
+  readonly body: Uint8Array;
+  readonly page: PackedRows | undefined;
+}
+
+/** What a stream's rows need to know of it. */
+export interface RowsStream {
+  readonly group: GroupId;
+  /** The ranges of the snapshot. Rows outside them are rejected. */
+  readonly ranges: readonly Range[];
+  /** Whether `claim` may follow. */
+  readonly mayClaim: boolean;
+  /** Called when further chunks can be acknowledged, but not after `discard`. */
+  readonly onStored: () => void;
+}
+
 /**
  * Stores the rows of one incoming snapshot, and changes no existing state (R4). Chunks are staged in rows of
- * their own, except that those in claimed ranges are ingested in place (ADR 89).
+ * their own, except that those in claimed ranges are ingested in place (ADR 89). The chunks that precede
+ * a claim wait in memory, because a staged row costs the main thread far more than an ingested one.
  */
 export class ReceivedRows {
   readonly #parts: ReceivedRowsParts;
   readonly #claims: Claims;
   readonly #group: GroupId;
   readonly #declared: readonly Range[];
+  readonly #onStored: () => void;
   /** A stream is `ended` once it is complete. */
-  #state: "staging" | "claiming" | "ingesting" | "ended" | "discarded" = "staging";
+  #state: "holding" | "claiming" | "staging" | "ingesting" | "ended" | "discarded";
+  /** Empty unless the stream is holding or claiming. */
+  readonly #held: Chunk[] = [];
   #stagedChunks = 0;
   #ingestsInFlight = 0;
 
-  /** @param declared - the ranges of the snapshot. Rows outside them are rejected. */
-  constructor(parts: ReceivedRowsParts, claims: Claims, group: GroupId, declared: readonly Range[]) {
+  constructor(parts: ReceivedRowsParts, claims: Claims, stream: RowsStream) {
     this.#parts = parts;
     this.#claims = claims;
-    this.#group = group;
-    this.#declared = declared;
+    this.#group = stream.group;
+    this.#declared = stream.ranges;
+    this.#onStored = stream.onStored;
+    this.#state = stream.mayClaim ? "holding" : "staging";
   }
 
   get ingestsInFlight(): number {
     return this.#ingestsInFlight;
   }
 
-  /** Further chunks would be staged, so the sender should wait. */
+  /** Further chunks would take memory, so the sender should wait. */
   get isClaiming(): boolean {
     return this.#state === "claiming";
   }
@@ -61,9 +86,11 @@ export class ReceivedRows {
    */
   claim(ranges: readonly Range[], isFree: () => boolean): void {
     const { engine, writer, failStop } = this.#parts;
+    if (this.#state !== "holding") return;
+    if (ranges.length === 0) return this.#release("staging");
     this.#state = "claiming";
     const onPrepared = (isPrepared: boolean): void => {
-      if (this.isClaiming) this.#state = isPrepared ? "ingesting" : "staging";
+      if (this.isClaiming) failStop.guarded(() => this.#release(isPrepared ? "ingesting" : "staging"));
     };
     const onChecked = (areEmpty: boolean): void => {
       if (!areEmpty || !this.isClaiming || !isFree()) return onPrepared(false);
@@ -83,26 +110,42 @@ export class ReceivedRows {
 
   /**
    * Validates a chunk and stores it, because an install cannot be undone once its marker is written.
-   * @param stored - does not run after `discard`
    * @throws ProtocolError
    */
-  add(body: Uint8Array, stored: () => void): void {
-    const page = this.#state === "ingesting" ? PackedRows.parse(body) : undefined;
-    if (page !== undefined && isInOneOf(page, this.#claimed))
-      return this.#parts.writer.ingest(page, this.#beginIngest(stored));
-    if (!isWithin(decodeBlock(body), this.#declared))
+  add(body: Uint8Array): void {
+    const parsed = PackedRows.parse(body);
+    const page = parsed !== undefined && isInOneOf(parsed, this.#declared) ? parsed : undefined;
+    if (page === undefined && !isWithin(decodeBlock(body), this.#declared))
       throw new ProtocolError("snapshot rows: one is outside its ranges");
-    const batch = this.#parts.engine.batch();
+    if (this.#held.length === heldChunksMax) this.#release("staging");
+    if (this.#state === "holding" || this.#state === "claiming") this.#held.push({ body, page });
+    else if (this.#store({ body, page }) === "ingesting") return;
+    this.#onStored();
+  }
+
+  /** Stores the held chunks as `state` requires. */
+  #release(state: "staging" | "ingesting" | "ended"): void {
+    this.#state = state;
+    for (const chunk of this.#held.splice(0)) this.#store(chunk);
+  }
+
+  #store({ body, page }: Chunk): "ingesting" | "staged" {
+    const { engine, writer } = this.#parts;
+    if (this.#state === "ingesting" && page !== undefined && isInOneOf(page, this.#claimed)) {
+      writer.ingest(page, this.#beginIngest(this.#onStored));
+      return "ingesting";
+    }
+    const batch = engine.batch();
     batch.put("meta", stagingRow(this.#group, this.#stagedChunks), body);
     this.#stagedChunks += 1;
-    this.#parts.writer.writeUnsynced(batch);
-    stored();
+    writer.writeUnsynced(batch);
+    return "staged";
   }
 
   /** Calls `then` once the next synced write will make all rows durable, unless they are discarded first. */
   end(then: () => void): void {
     const hasIngested = this.#state === "ingesting";
-    this.#state = "ended";
+    this.#release("ended");
     if (hasIngested) this.#parts.writer.syncIngests(this.#beginIngest(then));
     else then();
   }

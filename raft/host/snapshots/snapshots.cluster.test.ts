@@ -1,5 +1,5 @@
 // @module-tag slow
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { type NodeId, nodeOf } from "#proto";
 import { silentLogger, VirtualClock } from "#runtime";
 import { type Engine, noPressure } from "#storage";
@@ -186,7 +186,7 @@ describe("the receiver of a stream", () => {
     taken: boolean;
   }
 
-  function fixture(): Fixture {
+  function fixture(initialised = true): Fixture {
     const engine = openMemory(new MemoryDisk());
     const responses: BulkMessage[] = [];
     const send: Transport["send"] = (_to, _channel, body) => {
@@ -199,7 +199,12 @@ describe("the receiver of a stream", () => {
       clock,
       responses,
       taken: false,
-      group: { group: 1, installing: false, machine: { snapshotRanges: () => [] } } as unknown as Group,
+      group: {
+        group: 1,
+        initialised,
+        installing: false,
+        machine: { snapshotRanges: () => [] },
+      } as unknown as Group,
       receiver: new SnapshotReceiver({
         engine,
         transport: { send } as unknown as Transport,
@@ -247,7 +252,7 @@ describe("the receiver of a stream", () => {
   }
 
   const last = ({ responses }: Fixture): string => responses.at(-1)?.kind ?? "";
-  const staged = ({ engine }: Fixture): number => engine.scan(stagingRange(1), { limit: 10 }).rows.length / 2;
+  const staged = ({ engine }: Fixture): number => engine.scan(stagingRange(1), { limit: 99 }).rows.length / 2;
 
   it("stages each chunk once, even if it is duplicated", () => {
     const r = fixture();
@@ -361,11 +366,24 @@ describe("the receiver of a stream", () => {
     { keys: [30, 200], response: "refused", inPlace: 0 },
     { keys: [30, 250, 31], response: "refused", inPlace: 0 },
   ])("R40: validates each of the keys $keys before it ingests any", ({ keys, response, inPlace }) => {
-    const r = fixture();
+    const r = fixture(false);
     for (let sequence = 0; sequence < 8; sequence++) sendKeys(r, sequence, [10 + sequence]);
     sendKeys(r, 8, keys);
-    const { rows } = r.engine.scan({ family: "data", start: Uint8Array.of() }, { limit: 10 });
+    const { rows } = r.engine.scan({ family: "data", start: Uint8Array.of(18) }, { limit: 10 });
     expect([last(r), rows.length / 2]).toEqual([response, inPlace]);
+  });
+
+  it.each([
+    { claim: "succeeds", isPrepared: true, chunks: 10, inPlace: 10 },
+    { claim: "fails", isPrepared: false, chunks: 10, inPlace: 0 },
+    { claim: "lasts beyond the sender's window", isPrepared: true, chunks: 40, inPlace: 0 },
+  ])("R4: stores each chunk that precedes a claim that $claim", ({ isPrepared, chunks, inPlace }) => {
+    const r = fixture(false);
+    const prepare = vi.spyOn(r.engine, "prepareIngest").mockImplementation(() => {});
+    for (let sequence = 0; sequence < chunks; sequence++) sendKeys(r, sequence, [10 + sequence]);
+    prepare.mock.calls[0]?.[0](isPrepared);
+    const { rows } = r.engine.scan({ family: "data", start: Uint8Array.of() }, { limit: 100 });
+    expect([rows.length / 2, staged(r)]).toEqual([inPlace, chunks - inPlace]);
   });
 
   it.each([
