@@ -26,7 +26,6 @@ export {
   type CursorPage,
   type DiskSpace,
   type Engine,
-  type EraseDone,
   type Erased,
   type Family,
   families,

@@ -99,7 +99,7 @@ describe("an erase in RocksDB", () => {
     expect((await crash()).engine.maintenance.reclamation().garbageBytes).toBeGreaterThan(sampledBytes / 2);
   });
 
-  it("returns keys of any length without their values, and keeps to an empty or unbounded range", async () => {
+  it("returns keys of any length without values, and keeps to an empty or unbounded range", async () => {
     const { engine, write, prepare, erase, eraseAll } = await fixture();
     const long = Buffer.alloc(70_000, "z");
     const batch = engine.batch();

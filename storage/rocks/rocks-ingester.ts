@@ -7,7 +7,7 @@ import { commitAttemptsMax, type RocksDatabase } from "./rocks-database.ts";
 import type { IngestRequest, IngestResponse, IngestResult } from "./rocks-ingest-program.ts";
 import { RocksThread } from "./rocks-thread.ts";
 
-/** Ingests and erases rows in a thread, which starts on demand. It is no reader, because a write can block. */
+/** Ingests and erases rows in a thread, which starts on demand. It is no reader, as a write can block. */
 export class RocksIngester {
   readonly #db: RocksDatabase;
   #thread: RocksThread<IngestRequest, IngestResponse> | undefined;
