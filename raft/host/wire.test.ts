@@ -2,6 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ByteWriter, encode, type GroupId, ProtocolError } from "#proto";
 import { entryBytes, type Message } from "#raft/core";
+import { PackedRows } from "#storage";
 import { defaultLimits } from "./config.ts";
 import { type QuiesceFlag, readMessages, writeMessage } from "./io/wire.ts";
 import { decodeHeartbeat, encodeHeartbeat } from "./liveness/liveness.ts";
@@ -13,7 +14,7 @@ import {
   readTruncated,
   replicaValue,
 } from "./log/rows.ts";
-import { type BulkMessage, decodeBlock, decodeBulk, encodeBlock, encodeBulk } from "./snapshots/wire.ts";
+import { type BulkMessage, decodeBlock, decodeBulk, encodeBulk } from "./snapshots/wire.ts";
 
 const id = fc.integer({ min: 1, max: 2 ** 32 - 1 });
 const count = fc.nat({ max: 2 ** 40 });
@@ -213,7 +214,7 @@ describe("rows and heartbeats", () => {
     const record = { replica: 3, state: "destroyed", ranges } as const;
     expect(readReplica(replicaValue(record))).toEqual(record);
     const block = { family: "data", rows: [new Uint8Array([1]), new Uint8Array([2])] } as const;
-    expect(decodeBlock(encodeBlock(block))).toEqual(block);
+    expect(decodeBlock(PackedRows.of(block).block)).toEqual(block);
   });
 
   it("a destruction record has the bytes that the releases stored (R34)", () => {

@@ -1,12 +1,12 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { encode } from "#proto";
-import { changesOf } from "#storage";
+import { changesOf, PackedRows } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { snapshotFields } from "../log/rows.ts";
 import { installer } from "./installer.ts";
 import { installMarkerRow, stagingRow } from "./rows.ts";
-import { decodeMarker, encodeBlock, encodeMarker } from "./wire.ts";
+import { decodeMarker, encodeMarker } from "./wire.ts";
 
 type Rows = readonly (readonly [key: number, value: number])[];
 
@@ -27,7 +27,7 @@ function install(stored: Rows, chunks: readonly Rows[], sliceRows: number, resta
     batch.put(
       "meta",
       stagingRow(1, at),
-      encodeBlock({ family: "data", rows: rows.flat().map((n) => Uint8Array.of(n)) }),
+      PackedRows.of({ family: "data", rows: rows.flat().map((n) => Uint8Array.of(n)) }).block,
     );
   const ranges = { ranges: [range(5, 25), range(10, 40)], ingested: [range(35, 40)] };
   batch.put(

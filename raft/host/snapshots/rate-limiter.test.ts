@@ -16,7 +16,7 @@ function fixture(snapshotBytesPerS: number, resume = (): void => {}) {
   const limiter = new RateLimiter({ clock, engine, limits }, resume);
   const pass = (chunks: number): void => {
     for (let chunk = 0; chunk < chunks; chunk++) {
-      limiter.spend(1);
+      limiter.spend(1, 1);
       clock.advance(100);
     }
   };
@@ -38,7 +38,7 @@ it("never exceeds its limit by more than a burst and one chunk, for any delays",
           const { piece, lateMs } = steps[at] ?? { piece: 0, lateMs: 0 };
           at += 1;
           harm.lateMs = lateMs;
-          limiter.spend(piece);
+          limiter.spend(piece, 1);
           gone += piece;
           const seconds = (clock.nowMs() - startMs) / 1000;
           expect(gone - piece).toBeLessThanOrEqual(limit * (seconds + 0.02));
@@ -69,6 +69,22 @@ it.each([
   expect(limiter.rate).toBe(800);
 });
 
+it.each([
+  { mibPerS: 32, lateMs: 0, rowBytes: 128, perSecond: 262_144 },
+  { mibPerS: 32, lateMs: 10, rowBytes: 128, perSecond: 32_768 },
+  { mibPerS: 32, lateMs: 10, rowBytes: 1024, perSecond: 16_384 },
+  { mibPerS: 64, lateMs: 10, rowBytes: 128, perSecond: 65_536 },
+  { mibPerS: 2, lateMs: 10, rowBytes: 128, perSecond: 8_192 },
+])("R13: passes $perSecond rows of $rowBytes bytes a second at $mibPerS MiB/s, $lateMs ms late", (given) => {
+  const { clock, harm, limiter, pass } = fixture(given.mibPerS * 2 ** 20);
+  harm.lateMs = given.lateMs;
+  pass(10);
+  let rows = 0;
+  for (let ms = 0; ms < 10_000; ms++, clock.advance(1))
+    for (; limiter.mayPass(); rows += 100) limiter.spend(100 * given.rowBytes, 100);
+  expect(rows / 10 / given.perSecond).toBeCloseTo(1, 1);
+});
+
 it("follows a limit that changes", () => {
   const { limits, limiter } = fixture(800);
   limits.snapshotBytesPerS = 8_000;
@@ -78,7 +94,7 @@ it("follows a limit that changes", () => {
 it("does not call back after it is stopped", () => {
   let calls = 0;
   const { clock, limiter } = fixture(100, () => calls++);
-  limiter.spend(1_000);
+  limiter.spend(1_000, 1);
   expect(limiter.mayPass()).toBe(false);
   limiter.stop();
   clock.advance(1e6);

@@ -13,6 +13,12 @@ const probeMs = 4;
 const lateMsMax = 3;
 /** The minimum rate, as a fraction of the limit. Under any load, a lost copy must return soon. */
 const minShare = 1 / 2;
+/**
+ * Small rows can take all cores far below the minimum rate. At that rate, a row therefore counts as at least
+ * `rowBytesMin`, unless that would leave fewer than `rowsPerSMin`.
+ */
+const rowBytesMin = 512;
+const rowsPerSMin = 32_768;
 /** With these steps, the rate falls if more than about one timer in twenty is late. */
 const decreaseFactor = 0.75;
 const increaseShare = 1 / 64;
@@ -69,9 +75,11 @@ export class RateLimiter {
   }
 
   /** Counts a chunk, and measures the harm that follows it. */
-  spend(bytes: number): void {
+  spend(bytes: number, rows: number): void {
     const { clock, engine } = this.#parts;
-    this.#pace.spend(bytes);
+    const slowdown = (1 - this.#share) / (1 - minShare);
+    const rowBytes = slowdown * Math.min(rowBytesMin, this.rate / rowsPerSMin);
+    this.#pace.spend(Math.max(bytes, rows * rowBytes));
     const dueMs = clock.nowMs() + probeMs;
     this.#cancelProbe ??= clock.after(probeMs, () => {
       this.#cancelProbe = undefined;

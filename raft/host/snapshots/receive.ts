@@ -1,7 +1,7 @@
 import { addressOf, type GroupId, type NodeId, ProtocolError } from "#proto";
 import type { Message } from "#raft/core";
 import { type Clock, invariant, type Logger } from "#runtime";
-import type { Batch, Range } from "#storage";
+import { type Batch, PackedRows, type Range } from "#storage";
 import type { Transport } from "#transport";
 import type { Group } from "../group/group.ts";
 import { anyOverlap, hostRows, subtract } from "../io/ranges.ts";
@@ -140,11 +140,12 @@ export class SnapshotReceiver {
 
   #store(group: Group, stream: Stream, body: Uint8Array): void {
     stream.next += 1;
-    stream.limiter.spend(body.length);
     stream.checksum = addChecksum(stream.checksum, body);
     this.#parts.stats.snapshotBytesReceived += body.length;
     try {
-      stream.rows.add(body);
+      const page = PackedRows.parse(body);
+      stream.limiter.spend(body.length, page?.size ?? 0);
+      stream.rows.add(body, page);
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       return this.#fail(stream, error.message);

@@ -1,6 +1,6 @@
 import { type GroupId, noBytes, ProtocolError } from "#proto";
 import { invariant } from "#runtime";
-import { type Batch, type Engine, PackedRows, type Range, readEach, whenFetched } from "#storage";
+import { type Batch, type Engine, type PackedRows, type Range, readEach, whenFetched } from "#storage";
 import type { FailStop } from "../io/fail-stop.ts";
 import { containsRow } from "../io/ranges.ts";
 import type { Writer } from "../io/writer.ts";
@@ -110,10 +110,10 @@ export class ReceivedRows {
 
   /**
    * Validates a chunk and stores it, because an install cannot be undone once its marker is written.
+   * @param parsed - the result of `PackedRows.parse` for `body`
    * @throws ProtocolError
    */
-  add(body: Uint8Array): void {
-    const parsed = PackedRows.parse(body);
+  add(body: Uint8Array, parsed: PackedRows | undefined): void {
     const page = parsed !== undefined && isInOneOf(parsed, this.#declared) ? parsed : undefined;
     if (page === undefined && !isWithin(decodeBlock(body), this.#declared))
       throw new ProtocolError("snapshot rows: one is outside its ranges");

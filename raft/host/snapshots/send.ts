@@ -1,7 +1,7 @@
 import { addressOf, type GroupId, type NodeId, type ReplicaId } from "#proto";
 import type { Message, SnapshotMeta } from "#raft/core";
 import type { Clock, Logger } from "#runtime";
-import { type CursorPage, type Engine, isDamage, type Range, type RangeCursor } from "#storage";
+import { type Engine, isDamage, PackedRows, type Range, type RangeCursor } from "#storage";
 import type { Transport } from "#transport";
 import type { HostLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";
@@ -11,11 +11,12 @@ import type { EntryId } from "../log/rows.ts";
 import type { HostStats } from "../options.ts";
 import { RateLimiter } from "./rate-limiter.ts";
 import { commitNotice, splitsOf } from "./split-entries.ts";
-import { addChecksum, type BulkMessage, encodeBlock, encodeBulk, type SnapshotEnd } from "./wire.ts";
+import { addChecksum, type BulkMessage, encodeBulk, type SnapshotEnd } from "./wire.ts";
 
 /** An encoded message that has not been sent yet. */
 interface Unsent {
   readonly bytes: Uint8Array;
+  readonly rows: number;
   readonly isEnd: boolean;
   /** The transport had no space for it, so it waits for the receiver. */
   isBlocked?: true;
@@ -238,7 +239,7 @@ export class SnapshotSender {
       if (sending.ended || sending.sequence - sending.acked > window || !this.#limiter.mayPass()) return;
       if (sending.unsent === undefined) this.#readNext(sending);
       if (typeof sending.unsent !== "object") return;
-      const { bytes, isEnd } = sending.unsent;
+      const { bytes, rows, isEnd } = sending.unsent;
       const result = this.#transport.send(addressOf(sending.node), "bulk", bytes);
       // The transport window is shared, and starts small for a new peer. Keep the chunk until there is space
       // (R28).
@@ -251,7 +252,7 @@ export class SnapshotSender {
       sending.inFlightBytes.push(bytes.length);
       sending.sequence += 1;
       sending.ended = isEnd;
-      this.#limiter.spend(bytes.length);
+      this.#limiter.spend(bytes.length, rows);
       this.#stats.snapshotBytesSent += bytes.length;
     }
   }
@@ -265,18 +266,18 @@ export class SnapshotSender {
         // A group may need this node for its quorum, and another leader can send the snapshot (R117).
         if (isDamage(page)) return this.#fail(sending, "the store is damaged");
         if (page instanceof Error) throw page;
-        sending.unsent = this.#encode(sending, page === "end" ? undefined : page);
+        sending.unsent = this.#encode(sending, page === "end" ? undefined : PackedRows.of(page));
         if (isLater) this.#pump(sending);
       }),
     );
     isLater = true;
   }
 
-  #encode(sending: Sending, block: CursorPage | undefined): Unsent {
-    const body = block === undefined ? undefined : encodeBlock(block);
+  #encode(sending: Sending, page: PackedRows | undefined): Unsent {
+    const body = page?.block;
     const bytes = encodeBulk(this.#message(sending, body));
     if (body !== undefined) sending.checksum = addChecksum(sending.checksum, body);
-    return { bytes, isEnd: block === undefined };
+    return { bytes, rows: page?.size ?? 0, isEnd: page === undefined };
   }
 
   #message(sending: Sending, body: Uint8Array | undefined): BulkMessage {

@@ -2,7 +2,7 @@
 import { describe, expect, it, vi } from "vitest";
 import { type NodeId, nodeOf } from "#proto";
 import { silentLogger, VirtualClock } from "#runtime";
-import { type Engine, noPressure } from "#storage";
+import { type Engine, noPressure, PackedRows } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import type { Transport } from "#transport";
 import { defaultLimits } from "../config.ts";
@@ -12,7 +12,7 @@ import { type HarnessOptions, type HostHarness, withLeaders } from "../testing/h
 import { SnapshotReceiver } from "./receive.ts";
 import { installMarkerRow, stagingRange } from "./rows.ts";
 import { SnapshotSender } from "./send.ts";
-import { addChecksum, type BulkMessage, decodeBulk, encodeBlock } from "./wire.ts";
+import { addChecksum, type BulkMessage, decodeBulk } from "./wire.ts";
 
 const three = [1, 2, 3];
 const conf = { voters: three, outgoing: [], learners: [], learnersNext: [], autoLeave: false };
@@ -226,8 +226,8 @@ describe("the receiver of a stream", () => {
     return made;
   }
 
-  const bodies = [0, 1, 2].map((i) =>
-    encodeBlock({ family: "data", rows: [new Uint8Array([i]), new Uint8Array([i])] }),
+  const bodies = [0, 1, 2].map(
+    (i) => PackedRows.of({ family: "data", rows: [new Uint8Array([i]), new Uint8Array([i])] }).block,
   );
 
   function chunk(id: string, sequence: number): Extract<BulkMessage, { kind: "chunk" }> {
@@ -333,7 +333,7 @@ describe("the receiver of a stream", () => {
     const ranges = [{ family: "raft", start: new Uint8Array(0) }] as const;
     receive(r, r.group, 1, { ...chunk("a", 0), ranges });
     expect([last(r), staged(r)]).toEqual(["refused", 0]);
-    const foreign = encodeBlock({ family: "meta", rows: [Uint8Array.of(1), Uint8Array.of(1)] });
+    const foreign = PackedRows.of({ family: "meta", rows: [Uint8Array.of(1), Uint8Array.of(1)] }).block;
     receive(r, r.group, 1, { ...chunk("b", 0), body: foreign });
     expect([last(r), staged(r)]).toEqual(["refused", 0]);
   });
@@ -355,7 +355,7 @@ describe("the receiver of a stream", () => {
   function sendKeys(r: Fixture, sequence: number, keys: readonly number[], valueBytes = 1): void {
     const rows = keys.flatMap((key) => [Uint8Array.of(key), new Uint8Array(valueBytes)]);
     const ranges = [{ family: "data", start: Uint8Array.of(10), end: Uint8Array.of(200) }] as const;
-    const body = encodeBlock({ family: "data", rows });
+    const body = PackedRows.of({ family: "data", rows }).block;
     receive(r, r.group, 1, { ...chunk("a", 0), sequence, ranges, body });
   }
 

@@ -1,7 +1,7 @@
 import { crc32 } from "node:zlib";
 import { encode, FieldReader, type GroupId, ProtocolError, type ReplicaId } from "#proto";
 import { confProblem, type SnapshotMeta } from "#raft/core";
-import { type Family, families, PackedRows, type Range } from "#storage";
+import { type Family, families, type Range } from "#storage";
 import {
   type EntryId,
   entryIdFields,
@@ -63,12 +63,10 @@ export type BulkMessage =
   | { readonly kind: "done"; readonly id: string }
   | { readonly kind: "refused"; readonly id: string; readonly reason: string };
 
-/** A page that a reader thread has packed is not encoded again. */
-export function encodeBlock(block: RowBlock): Uint8Array {
-  return PackedRows.of(block).block;
-}
-
-/** @throws ProtocolError */
+/**
+ * Decodes the body of a chunk, which `PackedRows` encodes.
+ * @throws ProtocolError
+ */
 export function decodeBlock(body: Uint8Array): RowBlock {
   const f = FieldReader.of(body, "snapshot rows");
   const family = families[f.integer()];
