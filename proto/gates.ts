@@ -91,8 +91,6 @@ export const gates = {
   splitTasks: 8,
   /** A task records the target that replaced its planned one. */
   redirects: 8,
-  /** Every node reports the reads of its leaders. One that does not would attract every busy shard. */
-  leaderReads: 8,
   /** A large keyspace changes its tier without a decision for each shard. */
   tierDecisionsLimit: 8,
 
@@ -121,6 +119,8 @@ export const gates = {
   jsonCounters: 10,
   /** Every node names its cluster in `/readyz`, so that a client can verify its address (R123). */
   discovery: 10,
+  /** Every node reports its CPU, and a job has a `trigger` (R124). */
+  cpuLoad: 10,
 } as const;
 
 export type Feature = keyof typeof gates;

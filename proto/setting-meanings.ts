@@ -6,7 +6,7 @@ export const settingMeanings = {
   split_bytes:
     "A shard that is larger than this is split. Key history counts only while `history_disk_percent` is 0.",
   split_qps:
-    "A shard that sustains more requests per second than this, summed over its replicas, is split if that spreads its load over more nodes.",
+    "A shard that sustains more requests per second than this, summed over its replicas, is split if that spreads its load over more nodes. The shard of a saturated node is split at any rate, unless this is above 30000.",
   merge_bytes:
     "With `merge_enabled`, two adjacent shards are merged if together they are smaller than this and than half of `split_bytes`, and serve less than half of `split_qps`.",
   merge_enabled: "Whether small adjacent shards are merged automatically.",

@@ -12,6 +12,7 @@ export { TimeWatermark } from "./dedup/time-watermark.ts";
 export { snapshotSettingsOf } from "./service/cuts/cut-handler.ts";
 export { ShardService } from "./service/service.ts";
 export type { ShardSettings } from "./service/writes/write-handler.ts";
+export { type ReplicaWork, routerUs } from "./stats/work.ts";
 export { KeyOrder, keyOrderBytes } from "./store/key-order.ts";
 export { dataRange, keyedRanges } from "./store/owned-rows.ts";
 export { initialRows, loadDescriptor, putDescriptor, routerSessionsRange } from "./store/state-rows.ts";

@@ -1,7 +1,6 @@
 /**
- * Reads the memory limits of the process's control group. `process.constrainedMemory()` does not serve: it
- * ignores the group's ancestors, and takes a reservation of version 1 (`memory.soft_limit_in_bytes`) for a
- * limit.
+ * Reads the limits of the process's control group. `process.constrainedMemory()` does not serve: it ignores
+ * the group's ancestors, and takes a reservation of version 1 (`memory.soft_limit_in_bytes`) for a limit.
  * @module
  */
 import { readFileSync } from "node:fs";
@@ -16,14 +15,10 @@ export interface MemoryLimits {
 
 /** @param root - the root of the file system */
 export function controlGroupLimits(root = "/"): MemoryLimits {
-  const read = (...path: string[]): string => readOrEmpty(posix.join(root, ...path));
-  const groups = read("proc/self/cgroup");
-  // On a host with both versions, the memory controller belongs to version 1 if that lists it.
-  const v1 = /^\d+:(?:[^:\n]*,)?memory(?:,[^:\n]*)?:(.*)$/m.exec(groups)?.[1];
-  const group = v1 ?? /^0::(.*)$/m.exec(groups)?.[1];
-  const folders = group === undefined ? [] : foldersOf(group, read("proc/self/mountinfo"), v1 !== undefined);
+  const read = (...path: string[]): string => readOrEmpty(posix.join(...path));
+  const { folders, isV1 } = controlGroupOf("memory", root);
   // Above `memory.high`, the kernel throttles the process.
-  const files = v1 === undefined ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes"];
+  const files = isV1 ? ["memory.limit_in_bytes"] : ["memory.max", "memory.high"];
   const [limitBytes = Number.POSITIVE_INFINITY, ...above] = folders.map((folder) =>
     Math.min(...files.map((file) => bytesOf(read(folder, file)))),
   );
@@ -34,12 +29,54 @@ export function controlGroupLimits(root = "/"): MemoryLimits {
   return { limitBytes, sharedLimitBytes: Math.min(...above) };
 }
 
-/** The folders of the group and of its visible ancestors, in that order. */
-function foldersOf(group: string, mountinfo: string, isV1: boolean): string[] {
+export interface CpuQuota {
+  readonly cores: number;
+  /** The total length of the periods in which the group has used all of its quota. */
+  readonly throttledMs: number;
+}
+
+/**
+ * The lowest CPU quota of the group and its ancestors; undefined without one.
+ * @param root - the root of the file system
+ */
+export function cpuQuotaOf(root = "/"): CpuQuota | undefined {
+  const { folders, isV1 } = controlGroupOf("cpu", root);
+  let lowest: CpuQuota | undefined;
+  for (const folder of folders) {
+    const read = (file: string): string => readOrEmpty(posix.join(folder, file));
+    const limit = isV1 ? `${read("cpu.cfs_quota_us")} ${read("cpu.cfs_period_us")}` : read("cpu.max");
+    // No quota reads as "max" or "-1".
+    const [quotaUs = 0, periodUs = 0] = limit.trim().split(/\s+/).map(Number);
+    const cores = quotaUs / periodUs;
+    if (!(cores > 0 && cores < (lowest?.cores ?? Number.POSITIVE_INFINITY))) continue;
+    const periods = Number(/^nr_throttled (\d+)$/m.exec(read("cpu.stat"))?.[1] ?? 0);
+    lowest = { cores, throttledMs: (periods * periodUs) / 1000 };
+  }
+  return lowest;
+}
+
+/** Finds the folders of the process's group and of its visible ancestors, in that order. */
+function controlGroupOf(controller: "cpu" | "memory", root: string): { folders: string[]; isV1: boolean } {
+  const groups = readOrEmpty(posix.join(root, "proc/self/cgroup"));
+  // On a host with both versions, a controller belongs to version 1 if that lists it.
+  const v1 = new RegExp(`^\\d+:(?:[^:\\n]*,)?${controller}(?:,[^:\\n]*)?:(.*)$`, "m").exec(groups)?.[1];
+  const group = v1 ?? /^0::(.*)$/m.exec(groups)?.[1];
+  const isV1 = v1 !== undefined;
+  if (group === undefined) return { folders: [], isV1 };
+  const mountinfo = readOrEmpty(posix.join(root, "proc/self/mountinfo"));
+  const folders = foldersOf(group, mountinfo, isV1 ? controller : undefined);
+  return { folders: folders.map((folder) => posix.join(root, folder)), isV1 };
+}
+
+/** @param controller - undefined for version 2, which has one mount for all */
+function foldersOf(group: string, mountinfo: string, controller: string | undefined): string[] {
   for (const line of mountinfo.split("\n")) {
     const [head = "", tail = ""] = line.split(" - ");
     const [type, , options = ""] = tail.split(" ");
-    if (isV1 ? type !== "cgroup" || !options.split(",").includes("memory") : type !== "cgroup2") continue;
+    const isMount = controller
+      ? type === "cgroup" && options.split(",").includes(controller)
+      : type === "cgroup2";
+    if (!isMount) continue;
     // A container's mount shows only a subtree, which begins at `top`.
     const [top = "/", mountPoint = ""] = head.split(" ").slice(3).map(unescaped);
     const names = posix.relative(top, group).split("/").filter(Boolean);
@@ -59,7 +96,7 @@ function bytesOf(text = ""): number {
 }
 
 /** Other systems than Linux have none of these files, and a group without the controller has no limits. */
-function readOrEmpty(path: string): string {
+export function readOrEmpty(path: string): string {
   try {
     return readFileSync(path, "utf8");
   } catch {

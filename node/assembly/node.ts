@@ -41,6 +41,9 @@ import { clusterIdOf } from "../founding/charter.ts";
 import { type BootstrapSpec, type Member, writeIdentity } from "../identity/identity.ts";
 import { OtherClusters } from "../identity/other-clusters.ts";
 import type { NodeLineageCheck } from "../lineage/check.ts";
+import { CpuMeter } from "../load/cpu-meter.ts";
+import { modelledCpu } from "../load/cpu-source.ts";
+import { replicaLoadOf } from "../load/replica-load.ts";
 import { DiskKeeper } from "./disk-keeper.ts";
 import { isExpectedReplica } from "./expected-replica.ts";
 import { NodeEngine } from "./node-engine.ts";
@@ -87,6 +90,7 @@ export class AssembledNode {
   readonly routes: RouteCache;
   readonly router: Router;
   readonly services: Services;
+  readonly cpu: CpuMeter;
   readonly #options: AssembleOptions;
   readonly #identity: Member;
   readonly #lineage: NodeLineageCheck;
@@ -140,6 +144,7 @@ export class AssembledNode {
       self: this.nodeId,
       clusterVersion: this.clusterVersion,
       lastSeenMs: (node) => this.mesh.lastSeenMs(addressOf(node)),
+      isSaturated: (node) => this.mesh.isPeerSaturated(addressOf(node)),
     });
     this.services = new Services(this.router, { name: options.name, rpc: this.rpc });
     this.#reservations = this.#serveRouters();
@@ -153,6 +158,7 @@ export class AssembledNode {
     const { engine, rpc, clusterVersion } = this;
     this.shards = new ShardService({
       engine,
+      address: self,
       keyOrder: engine.keyOrder,
       routes: this.routes,
       rpc,
@@ -168,6 +174,8 @@ export class AssembledNode {
       onScrubMark: (mark) => this.placement.localCheck.onMark(mark),
     });
     this.shards.setResolver(this.router.resolver);
+    const source = options.cpu ?? modelledCpu();
+    this.cpu = new CpuMeter({ clock, source, shards: this.shards, router: this.router });
     this.placement = new Placement(this.#placementParts());
     this.host = this.#makeHost(timing, isNew);
     this.disk = new DiskKeeper({ ...options.disk, engine, host: this.host, clock, logger });
@@ -247,6 +255,7 @@ export class AssembledNode {
       timing,
       limits: this.#hostLimits(),
       isClockCompared: () => this.clock.isCompared,
+      isSaturated: () => this.cpu.isWorking,
       isCold: () => this.placement.tier === "cold",
       factory: {
         make: (group, replica) => {
@@ -301,7 +310,7 @@ export class AssembledNode {
         descriptorOf: (group) => this.shards.machineOf(group)?.descriptor,
         statsOf: (group, isLimited) => this.shards.reportOf(group, isLimited),
         hasSizeLimit: (keyspace) => this.routes.keyspaceById(keyspace)?.descriptor.sizeLimit !== undefined,
-        ratesOf: (group) => this.shards.ratesOf(group),
+        ratesOf: (group) => replicaLoadOf(this, group),
         frozenOf: (group) => this.shards.machineOf(group)?.frozen,
         cutsOf: (group) => this.shards.machineOf(group)?.cuts.all,
         historySerialOf: (group) => this.shards.machineOf(group)?.versions.limits?.serial,
@@ -349,6 +358,9 @@ export class AssembledNode {
   }
 
   #capacity(): ReturnType<PlacementDependencies["capacity"]> {
+    const cpu = this.cpu.measure();
+    this.mesh.setSaturated(this.cpu.isSaturated);
+    this.router.load.isSaturated = this.cpu.isSaturated;
     const { freeBytes, totalBytes, marginBytes, diskId } = this.engine.diskSpace();
     const { row, block } = this.engine.caches.usage();
     return {
@@ -360,6 +372,8 @@ export class AssembledNode {
       bytes: this.#storedBytes(),
       fsyncP99Ms: this.engine.syncP99Ms,
       ailment: this.host.ailment,
+      cpu,
+      ...(this.host.slowness && { slowness: this.host.slowness }),
       shardClocks: this.shards.clocks,
       idempotency: this.shards.idempotencyReport,
       cachedBytes: Math.round(row.usedBytes + (block?.usedBytes ?? 0)),

@@ -4,6 +4,7 @@ import type { Clock, Logger, Random } from "#runtime";
 import type { Engine } from "#storage";
 import type { TransportLimits, Wire } from "#transport";
 import type { BootstrapSpec } from "../identity/identity.ts";
+import type { CpuSource } from "../load/cpu-source.ts";
 import type { DiskOptions } from "./disk-keeper.ts";
 
 /** A node's identity and its injected dependencies. */
@@ -25,6 +26,8 @@ export interface AssembleOptions {
   readonly engine: Engine;
   /** Default: the disk is reported as empty, and only the Raft logs shrink when the node is quiet. */
   readonly disk?: DiskOptions;
+  /** Default: a modelled core without a quota. */
+  readonly cpu?: CpuSource | undefined;
   readonly wire: Wire;
   /** A separate connection for snapshots. Default: `wire`. */
   readonly bulkWire?: Wire;

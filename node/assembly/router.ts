@@ -94,6 +94,7 @@ export class AssembledRouter {
       cache: this.routes,
       clusterVersion: this.clusterVersion,
       lastSeenMs,
+      isSaturated: (node) => this.mesh.isPeerSaturated(addressOf(node)),
     });
     this.services = new Services(this.router, { name: options.name, rpc: this.rpc });
     this.#registration = new Registration({

@@ -2,6 +2,8 @@
  * The options of a server. Every `kvorum` command may load this module, so it imports nothing heavy.
  * @module
  */
+
+export type { CpuCounters, CpuSource } from "../load/cpu-source.ts";
 export { addressText, type HostPort } from "./address.ts";
 export type {
   BootstrapOptions,

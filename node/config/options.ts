@@ -1,5 +1,6 @@
 import type { Logger } from "#runtime";
 import type { NatsAccess } from "#transport";
+import type { CpuSource } from "../load/cpu-source.ts";
 
 /** The options that nodes and stateless routers share. */
 export interface ServerOptions {
@@ -62,6 +63,8 @@ export interface NodeOptions extends ServerOptions {
   readonly advertise?: string;
   /** Ends a drain that is in force when the node starts. */
   readonly undrain?: boolean;
+  /** Measures the CPU of the process. Default: a modelled core without a quota. */
+  readonly cpu?: CpuSource;
   /** The resident memory that the process may use. */
   readonly memoryBytes: number;
   /** The ID that the NATS login is restricted to, if any. */

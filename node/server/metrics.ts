@@ -111,6 +111,8 @@ export function nodeValues(node: AssembledNode, memoryBytes: number): MetricValu
     kvorum_disk_ailment: Object.fromEntries(
       diskConditions.map((kind) => [kind, host.ailment === kind ? 1 : 0]),
     ),
+    kvorum_node_slow: host.slowness === undefined ? 0 : 1,
+    kvorum_cpu_busy_ratio: node.cpu.busyShare,
     kvorum_expired_keys_total: shards.expiredKeys,
     kvorum_lock_waits_total: lockStats.waits,
     kvorum_lock_wait_seconds_total: lockStats.waitedMs / 1000,

@@ -342,6 +342,7 @@ function assemble(
       ...(founding === undefined ? {} : { founding }),
       onWaiting,
       engine,
+      cpu: options.cpu,
       disk: { measure: (done) => void measureDataDirectory(options.dataDir).then(done), ballast },
       wire,
       ...(bulkWire === undefined ? {} : { bulkWire }),

@@ -36,6 +36,8 @@ export const adminSchemas = {
             description: "Nodes whose store is damaged. Absent if none is",
             type: "integer",
           },
+          saturated: { description: "Nodes with a `saturation`. Absent if none has one", type: "integer" },
+          slow: { description: "Nodes with a `slowness`. Absent if none has one", type: "integer" },
           sick: {
             description: "Nodes with an unhealthy disk; see each node's `ailment`",
             type: "integer",
@@ -312,6 +314,23 @@ export const adminSchemas = {
         type: ["string", "null"],
         enum: ["slow_disk", "low_space", "no_space", null],
       },
+      cores: {
+        description:
+          "How busy the node was in the last ten seconds, as a share of one core. Waits for a core count as busy. Null unless the node is up and reports it",
+        type: ["number", "null"],
+      },
+      capacity_cores: {
+        description: "The limit of `cores`: 1, or the lower CPU quota of the node's container",
+        type: ["number", "null"],
+      },
+      saturation: { $ref: "#/components/schemas/Saturation" },
+      slowness: {
+        description:
+          "Present while the node avoids leadership, because it has responded much more slowly than its peers. The values are the last such 90th percentiles",
+        type: "object",
+        required: ["round_trip_ms", "peers_round_trip_ms"],
+        properties: { round_trip_ms: { type: "integer" }, peers_round_trip_ms: { type: "integer" } },
+      },
       disk: {
         description: "Not in lists. Null if the node does not respond, or below cluster version 5",
         anyOf: [{ $ref: "#/components/schemas/DiskUsage" }, { type: "null" }],
@@ -320,6 +339,28 @@ export const adminSchemas = {
         description: "Not in lists. The latest requested compaction since the node started",
         anyOf: [{ $ref: "#/components/schemas/Compaction" }, { type: "null" }],
       },
+    },
+  },
+  Saturation: {
+    description: "Present while a node has hardly any CPU time left",
+    type: "object",
+    required: ["cause", "detail"],
+    properties: {
+      cause: {
+        description: "Why it is still saturated. Placement resolves only `balancing` by itself",
+        type: "string",
+        enum: [
+          "balancing",
+          "no_room",
+          "shared_cores",
+          "one_key",
+          "ascending_keys",
+          "related_keys",
+          "other_work",
+          "disabled",
+        ],
+      },
+      detail: { description: "The cause and its remedy in words", type: "string" },
     },
   },
   DiskUsage: {
@@ -429,6 +470,10 @@ export const adminSchemas = {
       keys: { type: ["integer", "null"] },
       writes_per_s: { type: ["number", "null"] },
       reads_per_s: { type: ["number", "null"] },
+      cores: {
+        description: "The part of its nodes' `cores` that all its replicas cause; null if unknown",
+        type: ["number", "null"],
+      },
       tier: { description: "The tier on which the shard belongs", type: "string", enum: ["warm", "cold"] },
       temperature: { description: "Writes and reads that miss memory, per second", type: ["number", "null"] },
       health: { type: "string", enum: ["healthy", "under_replicated", "leaderless"] },
@@ -599,6 +644,8 @@ export const adminSchemas = {
         items: { $ref: "#/components/schemas/NodeShare" },
       },
       imbalance: {
+        description:
+          "(most − least) ÷ mean of the nodes' replicas or leaders, whichever is worse. `reason` names the gain of a plan that does not lower it",
         type: "object",
         required: ["before", "after"],
         properties: { before: { type: "number" }, after: { type: "number" } },

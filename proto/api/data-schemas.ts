@@ -109,6 +109,11 @@ export const dataSchemas = {
               type: "string",
             },
             leader: { description: "The name of the leader's node", type: ["string", "null"] },
+            voters: {
+              description: "The nodes that serve linearizable reads without forwarding them",
+              type: "array",
+              items: { type: "string" },
+            },
           },
         },
       },

@@ -134,6 +134,7 @@ export const monitorSchemas = {
         type: "array",
         items: { type: "array", items: { type: "integer" } },
       },
+      cores: { description: "As `cores` of a shard", type: "array", items: { type: ["number", "null"] } },
       states: {
         description:
           "One letter per replica: Leader, follower, missing, new (being created), joining, outgoing (leaving), snapshot, catching up",
@@ -183,6 +184,12 @@ export const monitorSchemas = {
       replicas: { $ref: "#/components/schemas/BeforeAfter" },
       leaders: { $ref: "#/components/schemas/BeforeAfter" },
       bytes: { $ref: "#/components/schemas/BeforeAfter" },
+      cores: {
+        description: "The node's `cores`, and their forecast under the same load. Absent if they are unknown",
+        type: "object",
+        required: ["before", "after"],
+        properties: { before: { type: "number" }, after: { type: "number" } },
+      },
     },
   },
   BeforeAfter: {

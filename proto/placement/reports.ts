@@ -109,6 +109,26 @@ const records = {
     /** Absent if there is nothing to report, and from releases up to 0.9.0. */
     shape: "HistoryShape?",
   },
+  /** The part of a node's `NodeCpu.cores` that one replica causes, by what moves it to another node. */
+  ReplicaCpu: {
+    /** Moves with the leadership. */
+    leaderCores: "number",
+    /** Applying the writes that this replica has proposed. Each other replica needs as much for them. */
+    applyCores: "number",
+    /** Other reads. They move with the replica. */
+    readCores: "number",
+  },
+  /** How busy a node is, on average over ten seconds (ADR 116). */
+  NodeCpu: {
+    /** The busy share of `capacityCores`. Time in which the node waits for a core counts as busy. */
+    cores: "number",
+    /** One core, because a node has one event loop, or a lower CPU quota. */
+    capacityCores: "number",
+    /** Other processes leave it no further CPU time: its machine or a shared quota is exhausted. */
+    isContended: "flag",
+  },
+  /** The round trips by which a node is much slower than its peers (R39). */
+  Slowness: { roundTripMs: "uint", peersRoundTripMs: "uint" },
   /** The requests that one replica serves, whether it is the leader or not. */
   LoadReport: {
     /** The range version in which they were counted. */
@@ -123,9 +143,13 @@ const records = {
     missesPerSecond: "number?",
     /**
      * The part of `readsPerSecond` that would follow the leadership to another node. Absent if there is
-     * none, and from release 0.7.0.
+     * none. Only placement leaders of releases up to 0.9.0 read it.
      */
     leaderReadsPerSecond: "number?",
+    /** Absent from releases up to 0.9.0. */
+    cpu: "ReplicaCpu?",
+    /** Why a split by load would fail. Only a replica that takes much of a busy node's time checks that. */
+    indivisible: "string?",
   },
   ReplicaReport: {
     group: "uint",
@@ -192,6 +216,9 @@ const records = {
     /** Equal for the nodes whose data directories are on one file system. */
     diskId: "string?",
     idempotency: "IdempotencyReport?",
+    /** Absent from releases up to 0.9.0. */
+    cpu: "NodeCpu?",
+    slowness: "Slowness?",
   },
   /** The retention of callers' idempotency keys in the shards that a node leads (R69). */
   IdempotencyReport: {
@@ -330,6 +357,9 @@ export type HistoryBucket = TypeOf<Schema, "HistoryBucket">;
 export type HistoryReport = TypeOf<Schema, "HistoryReport">;
 export type DeletedEdge = TypeOf<Schema, "DeletedEdge">;
 export type HistoryShape = TypeOf<Schema, "HistoryShape">;
+export type ReplicaCpu = TypeOf<Schema, "ReplicaCpu">;
+export type NodeCpu = TypeOf<Schema, "NodeCpu">;
+export type Slowness = TypeOf<Schema, "Slowness">;
 export type LoadReport = TypeOf<Schema, "LoadReport">;
 export type ShardRates = Omit<LoadReport, "splitHint">;
 export type ReplicaReport = TypeOf<Schema, "ReplicaReport">;
@@ -338,6 +368,14 @@ export type NodeReport = TypeOf<Schema, "NodeReport">;
 export type Order = TypeOf<Schema, "Order">;
 export type NodeStatus = TypeOf<Schema, "NodeStatus">;
 export type ReportReply = TypeOf<Schema, "ReportReply">;
+
+/** Why no boundary divides the load of a shard. Placement derives its advice from these texts. */
+export const indivisibleLoads = {
+  oneKey: "nearly all of the load is on one key",
+  oneSlot: "nearly all of the load is on one slot",
+  movingKeys: "the load moves through the keys, and would stay in one shard",
+  relatedKeys: "a boundary would separate keys that the same requests use",
+} as const;
 
 /** The requests per second that need the disk: writes, and reads that miss memory. */
 export function temperatureOf(load: Pick<LoadReport, "writesPerSecond" | "missesPerSecond">): number {

@@ -54,6 +54,8 @@ export interface ShardObserver extends TtlObserver {
   leadershipChanged(machine: ShardStateMachine, view: GroupView): void;
   /** The shard has something to report to watchers after this turn. */
   changesReady?(machine: ShardStateMachine): void;
+  /** An entry with this many commands and bytes is being applied. */
+  applying?(commands: number, bytes: number): void;
   readonly onScrubMark?: ApplyContext["onScrubMark"];
   closed(machine: ShardStateMachine): void;
 }
@@ -140,6 +142,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
       const { stampMicros, time, commands, isBounded, keepsJson } =
         this.#takeUnapplied(entry.data) ?? this.#decodeEntry(entry.data);
       if (stampMicros > timeMicrosMax) return commands.map(() => this.#rejectForClock());
+      this.#observer?.applying?.(commands.length, entry.data.length);
       this.beginEntry(time);
       const at: ApplyContext = {
         entry,

@@ -730,7 +730,7 @@ describe("dumps", () => {
 describe("for placement", () => {
   it("has no statistics of a shard without requests, and no split keys of a missing one", () => {
     service.make(8, 21);
-    expect(service.ratesOf(8)).toBeUndefined();
+    expect(service.loadOf(8)?.rates()).toBeUndefined();
     expect(service.idempotencyWindowMs).toBe(initialIdempotencyLimits.keepMs);
     const kinds: string[] = [];
     service.suggestSplit(8, { by: "size", ways: 2, partition: "range", slots: 0 }, ({ kind }) =>
@@ -759,9 +759,9 @@ describe("for placement", () => {
       clockMicros: service.machineOf(group)!.clockMicros,
       keys: 100,
     });
-    expect(service.ratesOf(group)).toMatchObject({ writesPerSecond: 10, readsPerSecond: 5 });
+    expect(service.loadOf(group)?.rates()).toMatchObject({ writesPerSecond: 10, readsPerSecond: 5 });
     clock.advance(20_000);
-    expect(service.ratesOf(group)).toBeUndefined();
+    expect(service.loadOf(group)?.rates()).toBeUndefined();
     lead("follower");
     expect(service.ledShards()).toEqual([]);
   });

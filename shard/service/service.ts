@@ -17,19 +17,16 @@ import {
   type ReplicaId,
   type ShardClocks,
   type ShardDescriptor,
-  type ShardRates,
   type SplitCommand,
   type Tier,
   type TxnResolver,
   versionsMethod,
 } from "#proto";
 import type { GroupHost, StateMachine, StateMachineFactory } from "#raft/host";
-import type { Clock } from "#runtime";
-import { type Engine, whenFetched } from "#storage";
+import { whenFetched } from "#storage";
 import type { Rpc } from "#transport";
-import type { ClockResult, LogCommand } from "../apply/command.ts";
+import type { ClockResult } from "../apply/command.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
-import { stepProofMs } from "../dedup/time-watermark.ts";
 import type { ExpiryLog } from "../expiry/led-shard.ts";
 import { OverdueReads } from "../expiry/overdue-reads.ts";
 import { ExpirySweeper } from "../expiry/sweeper.ts";
@@ -37,7 +34,7 @@ import { upcomingBytes } from "../expiry/upcoming.ts";
 import type { ReportLease } from "../leases/ended-leases.ts";
 import { Locking } from "../locking/locking.ts";
 import type { LockStats } from "../locking/stats.ts";
-import type { ReadCounts } from "../stats/load.ts";
+import type { ReadCounts, ShardLoad } from "../stats/load.ts";
 import { type SplitSpec, type SplitSuggestion, splitByLoad, splitBySize } from "../stats/split-keys.ts";
 import type { KeyOrder } from "../store/key-order.ts";
 import { CutHandler, snapshotSettingsOf } from "./cuts/cut-handler.ts";
@@ -59,6 +56,7 @@ import { VersionsHandler } from "./reads/versions-handler.ts";
 import {
   type HistoryStats,
   LocalShards,
+  type LocalShardsOptions,
   type ShardEvents,
   type ShardReport,
 } from "./replicas/local-shards.ts";
@@ -81,17 +79,11 @@ import { PurgeHandler } from "./writes/purge-handler.ts";
 import type { GateRoutes } from "./writes/standby-gate.ts";
 import { type ShardSettings, type WriteGate, WriteHandler } from "./writes/write-handler.ts";
 
-export interface ShardServiceOptions {
-  readonly engine: Engine;
+export interface ShardServiceOptions extends LocalShardsOptions {
   /** Makes short scans of hash shards cheaper. Every write to `engine` must be reported to it. */
   readonly keyOrder?: KeyOrder;
   readonly rpc: Pick<Rpc, "receive">;
-  readonly clock: Clock;
   readonly settings: ShardSettings;
-  /** The version that all nodes support (R11). */
-  readonly clusterVersion: () => number;
-  /** How far `clock` has stepped forward within the last `withinMs` (R113). Defaults to 0. */
-  readonly steppedMs?: (withinMs: number) => number;
   /** Without routes, the cluster counts as open, and not as a standby. */
   readonly routes?: GateRoutes;
   /** Without it, cuts from before a recovery stay until their TTL ends. */
@@ -99,8 +91,6 @@ export interface ShardServiceOptions {
   /** This node's tier. Defaults to warm. */
   readonly tier?: () => Tier;
   readonly onScrubMark?: ShardEvents["onScrubMark"];
-  /** The log commands that this build supports. */
-  readonly commands?: readonly LogCommand[];
 }
 
 /**
@@ -111,6 +101,7 @@ export class ShardService implements StateMachineFactory {
   readonly locking: Locking;
   readonly pauses: WritePauses;
   readonly readCounts: ReadCounts = { hot: 0, warm: 0, cold: 0 };
+  #workUs = 0;
   /** Undefined until the service has its host. */
   pastReads: PastReads | undefined;
   readonly #options: ShardServiceOptions;
@@ -134,7 +125,7 @@ export class ShardService implements StateMachineFactory {
   constructor(options: ShardServiceOptions) {
     this.#options = options;
     this.#settings = options.settings;
-    const { engine, clock, commands } = options;
+    const { engine, clock } = options;
     const expiryLog: ExpiryLog = {
       expire: (group, command, done) => {
         const machine = this.machineOf(group);
@@ -148,6 +139,9 @@ export class ShardService implements StateMachineFactory {
       read: (missedMemory) => {
         this.readCounts[missedMemory ? (options.tier?.() ?? "warm") : "hot"] += 1;
       },
+      work: (us) => {
+        this.#workUs += us;
+      },
       leaseLeft: (lease, keyspace, key) => this.#reportDetached?.(lease, keyspace, key),
       changesReady: (group) => this.#changes?.changesReady(group),
       locksChanged: (machine) => this.locking.changed(machine),
@@ -156,8 +150,7 @@ export class ShardService implements StateMachineFactory {
       onScrubMark: options.onScrubMark,
     };
     const { clusterVersion, steppedMs = () => 0 } = options;
-    const steppedS = (): number => Math.ceil(steppedMs(stepProofMs) / 1_000);
-    this.#shards = new LocalShards(engine, clock, this.#expiry, events, clusterVersion, steppedS, commands);
+    this.#shards = new LocalShards(options, this.#expiry, events);
     this.pauses = new WritePauses(clock);
     const maintenance: MaintenanceContext = {
       shards: this.#shards,
@@ -365,9 +358,14 @@ export class ShardService implements StateMachineFactory {
     return this.#shards.reportOf(group, isLimited);
   }
 
-  /** The request rates of the local replica, leader or not; undefined while it has no load. */
-  ratesOf(group: GroupId): ShardRates | undefined {
-    return this.#shards.find(group)?.load.rates();
+  /** The requests that the local replica has served, leader or not. */
+  loadOf(group: GroupId): ShardLoad | undefined {
+    return this.#shards.find(group)?.load;
+  }
+
+  /** The estimated work of all replicas since the start, in µs. */
+  get workUs(): number {
+    return this.#workUs;
   }
 
   /**

@@ -1,4 +1,4 @@
-import { type Partition, slotBytes } from "#proto";
+import { indivisibleLoads, type Partition, slotBytes } from "#proto";
 import { boundaryBetween, sharedGroups } from "./key-groups.ts";
 import type { KeySpan } from "./load-sample.ts";
 
@@ -42,9 +42,9 @@ export function loadBoundaries(
     ({ share }) => share >= partShareMin && 1 - share >= partShareMin,
   );
   if (balanced.length === 0)
-    return blocked(`nearly all of the load is on one ${partition === "hash" ? "slot" : "key"}`);
+    return blocked(partition === "hash" ? indivisibleLoads.oneSlot : indivisibleLoads.oneKey);
   const stable = balanced.filter(({ boundary }) => driftAt(spans, boundary) <= driftMax);
-  if (stable.length === 0) return blocked("the load moves through the keys, and would stay in one shard");
+  if (stable.length === 0) return blocked(indivisibleLoads.movingKeys);
   const chosen: Candidate[] = [];
   for (let part = 1; part < ways; part++) {
     const shareMin = (chosen.at(-1)?.share ?? 0) + partShareMin;
@@ -54,7 +54,7 @@ export function loadBoundaries(
     const best = nearest(allowed, part / ways, tolerance / ways);
     if (best !== undefined) chosen.push(best);
   }
-  if (chosen.length === 0) return blocked("a boundary would separate keys that the same requests use");
+  if (chosen.length === 0) return blocked(indivisibleLoads.relatedKeys);
   return { kind: "at", boundaries: chosen.map(({ boundary }) => boundary) };
 }
 

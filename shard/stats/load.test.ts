@@ -3,10 +3,12 @@ import { VirtualClock } from "#runtime";
 import { testDescriptor } from "../testing/replica-fixture.ts";
 import { ShardLoad } from "./load.ts";
 
+const read = { missedMemory: false, shardUs: 20, routerUs: 30, isLocal: false, followsLeader: true };
+
 function setUp(): { load: ShardLoad; split(): void; serve(seconds: number, perSecond: number): void } {
   const clock = new VirtualClock();
   const shard = { descriptor: testDescriptor };
-  const load = new ShardLoad(clock, shard, () => {});
+  const load = new ShardLoad(clock, shard, { read: () => {}, work: () => {} });
   return {
     load,
     split: () => {
@@ -15,7 +17,7 @@ function setUp(): { load: ShardLoad; split(): void; serve(seconds: number, perSe
     serve: (seconds, perSecond) => {
       for (let second = 0; second < seconds; second++) {
         for (let i = 0; i < perSecond; i++) {
-          load.addRead(i % 4 === 0);
+          load.addRead({ ...read, missedMemory: i % 4 === 0 });
           load.sample.add(Uint8Array.of(second));
         }
         clock.advance(1_000);
@@ -62,4 +64,22 @@ it("the sample is limited, covers the last six seconds at any rate, and is relea
   }
   serve(12, 0);
   expect([load.rates(), load.sample.keys]).toEqual([undefined, []]);
+});
+
+it("divides work by what would move it to another node (R124)", () => {
+  const { load, serve } = setUp();
+  load.addWrite(2, 0, true);
+  load.addRead({ ...read, isLocal: true, followsLeader: false });
+  load.addRead({ ...read, followsLeader: false });
+  serve(1, 1);
+  // The shortest average is over two seconds.
+  expect(load.work()).toEqual({ leaderUs: 20, applyUs: 10, remoteReadUs: 10, localReadUs: 6, routerUs: 59 });
+});
+
+it("the work of a split's part is known after two seconds, not ten", () => {
+  const { load, serve, split } = setUp();
+  serve(20, 300);
+  split();
+  serve(3, 100);
+  expect(load.work().leaderUs).toBeCloseTo(100 * read.shardUs);
 });

@@ -20,6 +20,7 @@ import { isLoopback, pair, UsageError, type Values } from "../../args/setting.ts
 import type { Context, Run } from "../../command.ts";
 import { flushCompileCache } from "../../compile-cache.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { processCpu } from "../../machine/cpu.ts";
 import { sizeHeapForServer } from "../../machine/heap.ts";
 import { defaultMemoryBytes, machineMemory } from "../../machine/memory.ts";
 import { loadServer, type Server } from "./bundle.ts";
@@ -71,6 +72,7 @@ export function nodeOptions(values: Values): NodeOptions {
     ...(advertise === undefined ? {} : { advertise, hosts: [...server.hosts, advertise] }),
     name,
     undrain: values.get(set.undrain, false),
+    cpu: processCpu(),
     dataDir: resolvePath(required(values, set.nodeData)),
     memoryBytes: values.get(set.memory) ?? defaultMemoryBytes(machineMemory()),
     labels: values.get(set.labels, {}),

@@ -1,5 +1,6 @@
 import { appendFoundRow, type ReadRequest, readReadRequest, type ShardDescriptor } from "#proto";
 import { missed } from "#storage";
+import { getUs } from "../../stats/work.ts";
 import { readKey } from "../../store/user-rows.ts";
 import { keyFootprint } from "../../transactions/footprint.ts";
 import { type PendingRead, ReadHandler } from "./read-handler.ts";
@@ -35,7 +36,7 @@ export class GetHandler extends ReadHandler<ReadRequest> {
     const { row, expiresMs, bytesRead } = stored;
     if (bytesRead > largeBytesMin) this.throttle.spend(bytesRead);
     if (this.divertsForExpiry(read, expiresMs, stalenessMs)) return;
-    this.countRead(read, missesBefore);
+    this.countRead(read, missesBefore, getUs(bytesRead));
     shard.load.sample.add(key);
     const found = { clockMicros, stalenessMs, row };
     responder.respond(number, found, appendFoundRow, row?.length);

@@ -1,5 +1,4 @@
 import {
-  addressOf,
   appendReadRejection,
   type PastTime,
   type ReadRejection,
@@ -13,6 +12,7 @@ import type { Responder } from "#transport";
 import { type ReadState, stateAtCut, stateAtTime } from "../../apply/read-state.ts";
 import type { OverdueReads } from "../../expiry/overdue-reads.ts";
 import { type BlockedRead, blockerOfRead, type LockWait, type ReadWaits } from "../../locking/read-waits.ts";
+import { routerUs } from "../../stats/work.ts";
 import type { Footprint } from "../../transactions/footprint.ts";
 import type { LocalShard, LocalShards } from "../replicas/local-shards.ts";
 import { notLeader } from "../replicas/not-leader.ts";
@@ -238,9 +238,19 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     else reject(read, { kind: "no_replica" });
   }
 
-  /** @param missesBefore - the engine's count of cache misses before the rows were read */
-  protected countRead(read: PendingRead<Request>, missesBefore: number): void {
-    read.shard.load.addRead(this.engine.caches.readMisses !== missesBefore, followsLeader(read));
+  /**
+   * @param missesBefore - the engine's count of cache misses before the rows were read
+   * @param shardUs - the estimated cost of the read
+   */
+  protected countRead(read: PendingRead<Request>, missesBefore: number, shardUs: number): void {
+    const isLocal = read.responder.address === this.#shards.address;
+    read.shard.load.addRead({
+      missedMemory: this.engine.caches.readMisses !== missesBefore,
+      shardUs,
+      routerUs: this.kind === "get" ? routerUs.read : routerUs.scan,
+      isLocal,
+      followsLeader: followsLeader(read, isLocal),
+    });
   }
 
   /** The state that a request reads: that of its cut or time, if it names one, and otherwise the present. */
@@ -326,10 +336,9 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
  * Whether the router chose this replica because it leads. A router sends a linearizable read to the leader
  * only if its own node has no replica, and a stale read to the nearest replica.
  */
-function followsLeader({ request, shard, responder }: PendingRead<ShardReadParams>): boolean {
-  const { isLeader, leaderNode } = shard.machine.leadership;
-  if (!isLeader || leaderNode === undefined || request.consistency === "stale") return false;
-  return request.consistency === "leader" || responder.address !== addressOf(leaderNode);
+function followsLeader({ request, shard }: PendingRead<ShardReadParams>, isLocal: boolean): boolean {
+  if (!shard.machine.leadership.isLeader || request.consistency === "stale") return false;
+  return request.consistency === "leader" || !isLocal;
 }
 
 function isTooStale(request: ShardReadParams, stalenessMs: number, { machine }: LocalShard): boolean {

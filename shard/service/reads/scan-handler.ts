@@ -7,6 +7,7 @@ import {
 } from "#proto";
 import { type Family, missed, type Range, type Rows, type ScanOptions } from "#storage";
 import type { Responder } from "#transport";
+import { pageUs } from "../../stats/work.ts";
 import { readCountPage } from "../../store/count-page.ts";
 import type { RowSource } from "../../store/ranges.ts";
 import { earliestExpiryMs, readPage } from "../../store/scan.ts";
@@ -73,7 +74,7 @@ export class ShardScanHandler extends ReadHandler<ScanRequest> {
     if (this.divertsForExpiry(read, earliestExpiryMs(page.rows), stalenessMs)) return;
     const [first] = page.rows;
     if (first !== undefined) shard.load.sample.add(first, page.rows.at(-2));
-    this.countRead(read, missesBefore);
+    this.countRead(read, missesBefore, pageUs(pageCostBytes + metered.costBytes));
     const sent = request.countOnly ? [] : page.rows;
     const count = request.countOnly ? page.rows.length / 2 : undefined;
     const bytes = sent.reduce((sum, { length }) => sum + length, 0);

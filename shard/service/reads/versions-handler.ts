@@ -5,6 +5,7 @@ import {
   type VersionsRequest,
 } from "#proto";
 import { missed } from "#storage";
+import { getUs, pageUs } from "../../stats/work.ts";
 import { rangeFootprint } from "../../transactions/footprint.ts";
 import { VersionListing } from "../../versions/listing.ts";
 import { type PendingRead, ReadHandler } from "./read-handler.ts";
@@ -35,7 +36,7 @@ export class VersionsHandler extends ReadHandler<VersionsRequest> {
     const result = this.readOrFetch(read, undefined, () => listing.read());
     this.throttle.spend(listing.work);
     if (result === missed) return;
-    this.countRead(read, missesBefore);
+    this.countRead(read, missesBefore, getUs(0) + pageUs(listing.work));
     let bytes = 0;
     for (const { key, previous, after } of result.versions)
       bytes += key.length + (previous?.length ?? 0) + (after?.length ?? 0);

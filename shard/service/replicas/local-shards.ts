@@ -1,3 +1,4 @@
+import type { Address } from "#proto";
 import {
   type GroupId,
   type HistoryShape,
@@ -19,11 +20,13 @@ import {
   type ShardObserver,
   ShardStateMachine,
 } from "../../apply/state-machine.ts";
+import { stepProofMs } from "../../dedup/time-watermark.ts";
 import { EndedLeases } from "../../leases/ended-leases.ts";
 import { LeasedKeys } from "../../leases/leased-keys.ts";
 import { HistorySurvey } from "../../stats/history-survey.ts";
-import { ShardLoad } from "../../stats/load.ts";
+import { type LoadEvents, ShardLoad } from "../../stats/load.ts";
 import { ShardSize } from "../../stats/size.ts";
+import { applyUs } from "../../stats/work.ts";
 import { allVersionBytes } from "../../store/stored-sizes.ts";
 
 /** A smaller lead of a shard's clock ends too soon to be reported. */
@@ -70,9 +73,7 @@ export interface HistoryStats {
 }
 
 /** What the registry reports to the service. Most events occur while an entry is applied. */
-export interface ShardEvents {
-  /** A local replica has served a read. */
-  read(missedMemory: boolean): void;
+export interface ShardEvents extends LoadEvents {
   /** An encoded key of a shard led here may have left its lease. */
   leaseLeft(lease: LeaseId, keyspace: number, key: Uint8Array): void;
   /** A shard has something new for watchers, or is closed. */
@@ -86,8 +87,22 @@ export interface ShardEvents {
   readonly onScrubMark?: ShardObserver["onScrubMark"];
 }
 
+export interface LocalShardsOptions {
+  readonly engine: Engine;
+  readonly clock: Clock;
+  /** This node's address. Without it, every request counts as another node's. */
+  readonly address?: Address;
+  /** The version that all nodes support (R11). */
+  readonly clusterVersion: () => number;
+  /** How far `clock` has stepped forward within the last `withinMs` (R113). Defaults to 0. */
+  readonly steppedMs?: (withinMs: number) => number;
+  /** The log commands that this build supports. */
+  readonly commands?: readonly LogCommand[];
+}
+
 /** The registry of this node's shards. It creates their state machines and tracks which are led here. */
 export class LocalShards implements StateMachineFactory {
+  readonly address: Address | undefined;
   readonly endedLeases: EndedLeases;
   readonly #leasedKeys = new LeasedKeys();
   readonly #engine: Engine;
@@ -100,26 +115,16 @@ export class LocalShards implements StateMachineFactory {
   readonly #shards: Map<GroupId, LocalShard> = new Map();
   readonly #led: Set<GroupId> = new Set();
 
-  /**
-   * @param expiry - receives the events of all state machines
-   * @param steppedS - that of a new entry
-   * @param commands - the log commands that this build supports
-   */
-  constructor(
-    engine: Engine,
-    clock: Clock,
-    expiry: ShardObserver,
-    events: ShardEvents,
-    clusterVersion: () => number,
-    steppedS: () => number,
-    commands: readonly LogCommand[] = logCommands,
-  ) {
+  /** @param expiry - receives the events of all state machines */
+  constructor(options: LocalShardsOptions, expiry: ShardObserver, events: ShardEvents) {
+    const { engine, clock, clusterVersion, steppedMs = () => 0, commands = logCommands } = options;
+    this.address = options.address;
     this.#engine = engine;
     this.#clock = clock;
     this.#expiry = expiry;
     this.#events = events;
     this.#clusterVersion = clusterVersion;
-    this.#steppedS = steppedS;
+    this.#steppedS = () => Math.ceil(steppedMs(stepProofMs) / 1_000);
     this.#commands = commandsByTag(commands);
     this.endedLeases = new EndedLeases(engine, clock, {
       groups: () => this.led(),
@@ -150,6 +155,7 @@ export class LocalShards implements StateMachineFactory {
         },
         watermarkRaised: (changed) => this.#expiry.watermarkRaised(changed),
         changesReady: (changed) => this.#events.changesReady(changed.group),
+        applying: (commands, bytes) => this.#events.work(commands * applyUs(bytes / Math.max(1, commands))),
         onScrubMark: this.#events.onScrubMark,
       },
       locate: (keyspace, key) => this.#locate(keyspace, key),
@@ -164,7 +170,7 @@ export class LocalShards implements StateMachineFactory {
     });
     const shard = {
       machine,
-      load: new ShardLoad(this.#clock, machine, (missedMemory) => this.#events.read(missedMemory)),
+      load: new ShardLoad(this.#clock, machine, this.#events),
       size: new ShardSize(machine, this.#engine.fetches, new HistorySurvey(machine, this.#engine)),
     };
     this.#shards.set(group, shard);

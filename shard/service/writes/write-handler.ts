@@ -273,7 +273,7 @@ export class WriteHandler {
     const { machine, load } = write.shard;
     const { result } = applied;
     let response = applied;
-    load.addWrite(write.count);
+    load.addWrite(write.count, write.command.length, write.responder.address === this.#shards.address);
     load.sample.addWrite(write.command);
     if (result.kind === "locked") {
       this.#locking.stats.conflicts += 1;

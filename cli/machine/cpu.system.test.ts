@@ -1,0 +1,69 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { expect, it, onTestFinished } from "vitest";
+import { cpuQuotaOf } from "./control-group.ts";
+import { idleMsOf, processCpu, spareCoresBetween } from "./cpu.ts";
+
+function rootWith(files: Record<string, string>): string {
+  const root = mkdtempSync(join(tmpdir(), "kvorum-cpu-"));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  for (const [path, content] of Object.entries(files)) {
+    mkdirSync(dirname(join(root, path)), { recursive: true });
+    writeFileSync(join(root, path), `${content}\n`);
+  }
+  return root;
+}
+
+const v2 = {
+  "proc/self/cgroup": "0::/a/b",
+  "proc/self/mountinfo": "30 23 0:26 / /cg rw - cgroup2 cgroup2 rw",
+};
+const v1 = {
+  "proc/self/cgroup": "6:cpuset:/other\n5:cpu,cpuacct:/a\n0::/",
+  "proc/self/mountinfo":
+    "36 27 0:32 / /set rw - cgroup cgroup rw,cpuset\n37 36 0:33 / /cg rw - cgroup cgroup rw,cpu,cpuacct",
+  "cg/a/cpu.cfs_period_us": "20000",
+};
+
+it.each<[string, Record<string, string>, object | undefined]>([
+  ["no control groups", {}, undefined],
+  ["v2 without a quota", { ...v2, "cg/a/b/cpu.max": "max 100000" }, undefined],
+  ["v1 without a quota", { ...v1, "cg/a/cpu.cfs_quota_us": "-1" }, undefined],
+  ["an unreadable quota", { ...v2, "cg/a/b/cpu.max": "50000 0" }, undefined],
+  [
+    "v1",
+    { ...v1, "cg/a/cpu.cfs_quota_us": "5000", "cg/a/cpu.stat": "nr_periods 9\nnr_throttled 3" },
+    { cores: 0.25, throttledMs: 60 },
+  ],
+  [
+    "a lower v2 quota above",
+    { ...v2, "cg/a/b/cpu.max": "400000 100000", "cg/a/cpu.max": "150000 100000" },
+    { cores: 1.5, throttledMs: 0 },
+  ],
+])("reads the CPU quota with %s", (_, files, want) => {
+  expect(cpuQuotaOf(rootWith(files))).toEqual(want);
+});
+
+it("counts the idle time of only the cores on which the process may run", () => {
+  const cores = [0, 1, 2, 3].map((core) => `cpu${core} 5 0 5 ${10 ** core} 1 0 0 0`);
+  const stat = { "proc/stat": ["cpu  20 0 20 1111 4 0 0 0", ...cores].join("\n") };
+  expect(idleMsOf(rootWith(stat))).toBe(11_150);
+  expect(idleMsOf(rootWith({ ...stat, "proc/self/status": "Name:\tnode\nCpus_allowed_list:\t0,2-3" }))).toBe(
+    11_040,
+  );
+});
+
+it("an exhausted quota leaves no spare core only if other processes have used it", () => {
+  const from = { atMs: 0, usedMs: 0, idleMs: 1, quota: { cores: 2, throttledMs: 0 } };
+  const to = { atMs: 1_000, idleMs: 6_001, quota: { cores: 2, throttledMs: 900 } };
+  expect(spareCoresBetween(from, { ...to, usedMs: 600 })).toBe(0);
+  expect(spareCoresBetween(from, { ...to, usedMs: 1_900 })).toBe(6);
+});
+
+it("counts the CPU time of this process", async () => {
+  const source = processCpu();
+  const before = source(0);
+  await expect.poll(() => source(0).usedMs).toBeGreaterThan(before.usedMs);
+  expect(before.quotaCores).toBeGreaterThan(0);
+});
