@@ -1,11 +1,12 @@
 /**
- * The formats and the backoff that servers, backups and every command share with the client. This entry
+ * The formats and the algorithms that servers, backups and every command share with the client. This entry
  * point loads none of the client's calls.
  * @module
  */
 
 export { parseAgoMs, parseDuration, parseTypedDurationMs } from "./arguments/duration-grammar.ts";
 export { type Backoff, backoffMs } from "./base/backoff.ts";
+export { ReadSpreader, saturatedMsMax } from "./base/read-spreader.ts";
 export {
   acknowledgedBytesMin,
   channelFrameBytesMax,

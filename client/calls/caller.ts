@@ -20,7 +20,7 @@ import { type Endpoint, Endpoints } from "./endpoints.ts";
 import { type Failure, failureOfError, failureOfResponse, Unfinished } from "./failure.ts";
 import { hedge, type Tried } from "./hedge.ts";
 import { WriteIds } from "./ids.ts";
-import { Leaders, type Routed } from "./leaders.ts";
+import { Leaders, type Route, type Routed } from "./leaders.ts";
 import { addressOf, planRetry, type RetryPlan } from "./retry.ts";
 import { WriteSession } from "./session.ts";
 
@@ -207,10 +207,12 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     return this.#run(state, options, route?.at, async (at, outgoing, limit) => {
       const multiplexer = state.endpoints.all[at]?.multiplexer;
       outgoing.isScan = isShortScan;
+      const isRouted = markRouted(outgoing, route, at);
       const mayShare = isShared || isSharedLease || (isShortScan && multiplexer?.acceptsScans);
       const reply = await (multiplexer && mayShare
         ? multiplexer.send(outgoing, limit, signal)
         : this.#sendAlone(state.endpoints.urlAt(at), outgoing, limit, signal, replyOf));
+      if (isRouted && route) this.leaders?.onResponse(route, at, reply.headers);
       if (!isResult(request, options, reply)) {
         const failure = failureOfResponse(reply.status, reply.body);
         // The failure of a hedged attempt is returned only after the others have ended.
@@ -237,9 +239,10 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     };
     const isRouted = request.routingKey || request.method === "DELETE";
     const route = isRouted ? this.leaders?.routeOf(request, this.seams.nowMs()) : undefined;
-    return this.#run(state, options, policy?.first ?? route?.at, (at, outgoing, limit) =>
-      this.#sendAlone(state.endpoints.urlAt(at), outgoing, limit, options.signal, triedOf, policy),
-    );
+    return this.#run(state, options, policy?.first ?? route?.at, (at, outgoing, limit) => {
+      markRouted(outgoing, route, at);
+      return this.#sendAlone(state.endpoints.urlAt(at), outgoing, limit, options.signal, triedOf, policy);
+    });
   }
 
   /** Notes the use of a snapshot, and chooses how servers recognise the call's retries. */
@@ -439,6 +442,17 @@ export class Caller<R extends HttpResponse = HttpResponse> {
  * @throws as `Multiplexer.send` does
  */
 type Send<T> = (at: number, outgoing: Outgoing, limit: Limit) => Promise<Tried<T>>;
+
+/**
+ * Tells the node that the request would follow its shard elsewhere, so that placement counts the router's
+ * work for the shard (ADR 116).
+ * @returns whether the attempt at this address follows a route
+ */
+function markRouted(outgoing: Outgoing, route: Route | undefined, at: number): boolean {
+  if (route?.at !== at || !route.shard.voters) return false;
+  outgoing.headers["kvorum-routed"] = "1";
+  return true;
+}
 
 function mayWait({ unavailableShard }: Failure, options: CallOptions): boolean {
   return unavailableShard === undefined || options[onOutage]?.() !== false;

@@ -95,3 +95,29 @@ it("learns no leader from a transaction, which another shard may have served", a
   leaders.onWritten(leaders.routeOf({ path: "/v1/kv/a" }, 0)!, "n2");
   expect(leaders.routeOf({ path: "/v1/kv/a" }, 0)?.at).toBe(1);
 });
+
+it("sends reads, but no writes or leader reads, to the followers of a saturated leader (R125)", async () => {
+  const shards = [{ start: "", leader: "n1", voters: ["n1", "n2", "n3"] }];
+  const body = new TextEncoder().encode(JSON.stringify({ partition: "range", shards }));
+  let nowMs = 0;
+  const get = async (_path: string, at = 0): Promise<Reply> => ({
+    status: 200,
+    headers: new Headers({ "kvorum-served-by": `n${at + 1}` }),
+    body,
+  });
+  const leaders = new Leaders({ addresses: 3, nowMs: () => nowMs, get });
+  const addressesOf = async (request: object): Promise<number[]> => {
+    const used = new Set<number>();
+    for (let call = 0; call < 500; call++, nowMs += 10) {
+      const route = leaders.routeOf({ path: "/v1/kv/a", ...request }, nowMs);
+      await Promise.resolve();
+      if (route?.at === undefined) continue;
+      used.add(route.at);
+      leaders.onResponse(route, route.at, new Headers(route.at === 0 ? { "kvorum-saturated": "true" } : {}));
+    }
+    return [...used].sort();
+  };
+  expect(await addressesOf({ method: "GET" })).toEqual([0, 1, 2]);
+  expect(await addressesOf({ method: "PUT" })).toEqual([0]);
+  expect(await addressesOf({ method: "GET", query: { consistency: "leader" } })).toEqual([0]);
+});

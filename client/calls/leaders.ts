@@ -1,7 +1,8 @@
 import { getOrCreate } from "../base/maps.ts";
+import { ReadSpreader, saturatedMsMax } from "../base/read-spreader.ts";
 import { keepInRequest } from "../base/sharing.ts";
 import { jsonOf, type Reply } from "../transport/http.ts";
-import { RouteTable } from "./route-table.ts";
+import { type RoutedShard, RouteTable } from "./route-table.ts";
 
 /** Routes are fetched only after this many calls, so that a short script sends only its own requests. */
 const callsMin = 50;
@@ -14,6 +15,8 @@ const ageMsMin = 1_000;
 const freshFactor = 10;
 /** Routes serve this many calls before a periodic refresh, which costs the servers as much as ten. */
 const freshCallsMin = 500;
+/** A saturated node may soon lose its leaders, so routes then count as outdated after this many calls. */
+const saturatedCallsMin = 100;
 
 /** Splits the path of a key request into the keyspace's path and the escaped key. */
 const keyPath = /^(\/v1(?:\/ks\/[^/]+)?)\/kv\/(.*)/;
@@ -28,12 +31,16 @@ interface Keyspace {
   /** The client's count of calls at that time. */
   fetchedCalls: number;
   isOutdated: boolean;
+  /** A node has been saturated since the last request for routes. */
+  isDoubtful?: boolean;
 }
 
 const unfetched = (): Keyspace => ({ fetchedMs: -Infinity, fetchedCalls: -Infinity, isOutdated: false });
 
 /** What selects the address of a request. */
 export interface Routed {
+  readonly method?: string;
+  readonly query?: Readonly<Record<string, unknown>> | undefined;
   /** The escaped path, starting with `/v1`. It may include a query. */
   readonly path: string;
   /** An escaped key of a transaction, or of a batch whose keys share a shard. */
@@ -42,9 +49,9 @@ export interface Routed {
 
 /** The address for one call. */
 export interface Route {
-  /** The index of the leader's address; undefined if the client has none that it can reach. */
+  /** The index of the chosen replica's address; undefined if the client has none that it can reach. */
   readonly at: number | undefined;
-  readonly shard: { leader: string | null };
+  readonly shard: RoutedShard;
   readonly keyspace: Keyspace;
   /** Whether the call has one key. Otherwise it may involve other shards too. */
   readonly isForOneKey: boolean;
@@ -58,14 +65,19 @@ export interface LeadersOptions {
 }
 
 /**
- * Finds the address of the node that leads a key's shard (ADR 24). This is only a hint, because every node
- * forwards requests: no result depends on routes.
+ * Finds the address of the node that leads a key's shard (ADR 24), or of a follower while that node is
+ * saturated. This is only a hint, because every node forwards requests: no result depends on routes.
  */
 export class Leaders {
   readonly #options: LeadersOptions;
   readonly #keyspaces = new Map<string, Keyspace>();
   /** The index of each reachable node's address, by the node's name. */
   readonly #addresses = new Map<string | null, number>();
+  /** When the node at each address last said that it is saturated, unless it has recovered since. */
+  readonly #saturatedMs = new Map<number, number>();
+  readonly #spreader = new ReadSpreader<number>(
+    (at, nowMs) => nowMs - (this.#saturatedMs.get(at) ?? -Infinity) < saturatedMsMax,
+  );
   /** The number of addresses that may lead to a leader. They come first among the client's. */
   #count: number;
   #calls = 0;
@@ -82,6 +94,7 @@ export class Leaders {
   onDiscovered(names: readonly string[]): void {
     this.#count = names.length || this.#options.addresses;
     this.#addresses.clear();
+    this.#saturatedMs.clear();
     for (const [at, name] of names.entries()) this.#addresses.set(name, at);
     for (const keyspace of this.#keyspaces.values()) keyspace.isOutdated = true;
   }
@@ -91,7 +104,7 @@ export class Leaders {
    * its home.
    * @returns undefined if the request names no key, or its keyspace's routes are not known
    */
-  routeOf({ path, routingKey = "" }: Routed, nowMs: number): Route | undefined {
+  routeOf({ method, path, query, routingKey = "" }: Routed, nowMs: number): Route | undefined {
     if (this.#count === 1) return undefined;
     const forKey = keyPath.exec(path);
     const [, space, escaped = routingKey] = forKey ?? rangePath.exec(path) ?? [];
@@ -101,7 +114,23 @@ export class Leaders {
     const isForOneKey = forKey !== null;
     if (!isForOneKey && table?.isHashed && !(routingKey && path.endsWith("/txn"))) return undefined;
     const shard = table?.shardOf(unescape(escaped));
-    return shard && { at: this.#addresses.get(shard.leader), shard, keyspace, isForOneKey };
+    if (shard === undefined) return undefined;
+    let at = this.#addresses.get(shard.leader);
+    const mayUseFollower = method === "GET" && query?.["consistency"] !== "leader";
+    if (mayUseFollower && at !== undefined && this.#spreader.diverts(at, nowMs)) {
+      const followers = shard.voters?.flatMap((name) =>
+        name === shard.leader ? [] : (this.#addresses.get(name) ?? []),
+      );
+      at = this.#spreader.choose(at, followers ?? [], nowMs);
+    }
+    return { at, shard, keyspace, isForOneKey };
+  }
+
+  /** Learns from a response to a routed request whether its node is saturated. */
+  onResponse({ keyspace }: Route, at: number, headers: Reply["headers"]): void {
+    if (!headers.get("kvorum-saturated")) return void this.#saturatedMs.delete(at);
+    this.#saturatedMs.set(at, this.#options.nowMs());
+    keyspace.isDoubtful = true;
   }
 
   /** The routes for a batch, each of whose keys counts as a call. `table` changes with each refresh. */
@@ -120,10 +149,11 @@ export class Leaders {
   /** Starts a refresh if one is due. */
   #keyspaceOf(space: string, nowMs: number): Keyspace {
     const keyspace = getOrCreate(this.#keyspaces, space, unfetched);
-    const { table, fetchedMs, fetchedCalls, isOutdated } = keyspace;
+    const { table, fetchedMs, fetchedCalls, isOutdated, isDoubtful } = keyspace;
     const ages = (nowMs - fetchedMs) / (ageMsMin + (table?.size ?? 0));
-    if (isOutdated ? ages > 1 : ages > freshFactor && this.#calls - fetchedCalls >= freshCallsMin)
-      this.#refresh(space, keyspace);
+    const calls = this.#calls - fetchedCalls;
+    const isUrgent = isOutdated || (isDoubtful && calls >= saturatedCallsMin);
+    if (isUrgent ? ages > 1 : ages > freshFactor && calls >= freshCallsMin) this.#refresh(space, keyspace);
     return keyspace;
   }
 
@@ -143,10 +173,11 @@ export class Leaders {
   #refresh(space: string, keyspace: Keyspace): void {
     const { get, nowMs } = this.#options;
     // A moved leader is no reason to doubt a known address, and many clients notice it at the same time.
-    const known = keyspace.isOutdated ? [...this.#addresses.values()] : [];
+    const known = keyspace.isOutdated || keyspace.isDoubtful ? [...this.#addresses.values()] : [];
     keyspace.fetchedMs = nowMs();
     keyspace.fetchedCalls = this.#calls;
     keyspace.isOutdated = false;
+    keyspace.isDoubtful = false;
     keyspace.fetching = get(`${space}/routes`)
       .then((reply) => {
         // An older cluster has no routes to give. A node that is starting or stopping has none yet.

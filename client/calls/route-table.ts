@@ -1,17 +1,23 @@
 import type { ApiType } from "#proto";
 
+export interface RoutedShard {
+  leader: string | null;
+  /** Undefined if the server is of a release up to 0.9.0. */
+  readonly voters: readonly string[] | undefined;
+}
+
 /** The leaders of one keyspace's shards. Keys are binary strings here: one character for each byte. */
 export class RouteTable {
   /** The most operations in a group of a batch; undefined if the server accepts no groups. */
   readonly groupOpsMax: number | undefined;
   readonly #slots: number | undefined;
   /** The shards, in key order. */
-  readonly #shards: { readonly start: string; leader: string | null }[];
+  readonly #shards: (RoutedShard & { readonly start: string })[];
 
   constructor({ partition, slots, shards, max_group_ops }: ApiType<"Routes">) {
     this.groupOpsMax = max_group_ops;
     this.#slots = partition === "hash" ? slots : undefined;
-    this.#shards = shards.map(({ start, leader }) => ({ start: atob(start), leader }));
+    this.#shards = shards.map(({ start, leader, voters }) => ({ start: atob(start), leader, voters }));
   }
 
   get size(): number {
@@ -22,7 +28,7 @@ export class RouteTable {
     return this.#slots !== undefined;
   }
 
-  shardOf(key: string): { leader: string | null } | undefined {
+  shardOf(key: string): RoutedShard | undefined {
     let encoded = key;
     if (this.#slots !== undefined) {
       const slot = slotOf(key, this.#slots);

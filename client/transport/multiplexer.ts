@@ -41,6 +41,7 @@ const endMs = 1_000;
 
 /** One attempt of a call. */
 export interface Outgoing extends Omit<HttpInit, "signal"> {
+  readonly headers: Record<string, string>;
   /** The path and query. */
   readonly target: string;
   /**

@@ -29,6 +29,7 @@ export type {
   Failure,
   RangeDeleteOutcome,
   ReadOutcome,
+  RouterStats,
   ScannedItem,
   ScanOutcome,
   Served,
@@ -79,6 +80,7 @@ export {
   type OpsRequest,
   opFailureTexts,
 } from "./ops.ts";
+export type { RouterLoad } from "./router.ts";
 export {
   type DumpIntent,
   type ReadIntent,

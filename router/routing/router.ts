@@ -87,6 +87,16 @@ export interface RouterOptions {
   readonly clusterVersion?: () => number;
   /** When a node's last packet arrived, in monotonic ms. A node that still sends is slow, not down (R42). */
   readonly lastSeenMs: (node: NodeId) => number | undefined;
+  /** Whether that packet has said that the node has no CPU time left. Default: never. */
+  readonly isSaturated?: (node: NodeId) => boolean;
+}
+
+/** What the HTTP server and the CPU meter of a node exchange (ADR 116). */
+export interface RouterLoad {
+  /** The node has no CPU time for further requests. */
+  isSaturated: boolean;
+  /** The operations that clients have sent here because of their routes, and would send elsewhere too. */
+  routedOperations: number;
 }
 
 type Attach = (intent: TxnIntent, done: (outcome: TxnOutcome) => void) => void;
@@ -115,6 +125,7 @@ export interface DumpIntent extends PartIntent {
  */
 export class Router {
   readonly stats: RouterStats = emptyRouterStats();
+  readonly load: RouterLoad = { isSaturated: false, routedOperations: 0 };
   readonly clusterVersion: () => number;
   readonly snapshots: Snapshots;
   readonly transactions: Transactions;
@@ -144,7 +155,7 @@ export class Router {
       logger,
       rpc,
       cache,
-      peers: new PeerHints(clock, options.lastSeenMs),
+      peers: new PeerHints(clock, options.lastSeenMs, options.isSaturated),
       wheel: new TimerWheel(clock),
       stats: this.stats,
       traffic: this.traffic,

@@ -77,6 +77,7 @@ function observeRouter(router: Router, observers: Observers): ObservedFront["rou
     clusterVersion: router.clusterVersion,
     raiseFloor: router.raiseFloor.bind(router),
     largeReads: router.largeReads,
+    load: router.load,
     // A read of the past does not take effect during its request, so the checker must not see it.
     read: (intent, done) =>
       router.read(intent, recording(intent.at === undefined ? history.read(intent) : noRecord, done)),

@@ -50,8 +50,13 @@ export class Lane {
       limits: options.limits,
       grantBytes: options.limits.windowBytes,
       totalSent: 0,
+      isSaturated: false,
     };
     this.#shareWindow(0);
+  }
+
+  setSaturated(isSaturated: boolean): void {
+    this.#context.isSaturated = isSaturated;
   }
 
   start(onMessage: WireHandler, onStatus: (connected: boolean) => void): void {

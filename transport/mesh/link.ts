@@ -9,6 +9,7 @@ import {
   type Fragment,
   flagLineage,
   flagProbe,
+  flagSaturated,
   type Header,
   headerBytes,
   headerPrefix,
@@ -40,6 +41,8 @@ export interface LinkContext {
   readonly clock: Clock;
   readonly lineage: LineageCheck | undefined;
   limits: TransportLimits;
+  /** See `flagSaturated`. */
+  isSaturated: boolean;
   /** The window that this node currently grants to each source. */
   grantBytes: number;
   /** Bytes sent over all links. A new link starts at this position, so that positions never decrease. */
@@ -227,10 +230,10 @@ export class Link {
   }
 
   #writeHeader(target: Buffer, flags: number, fragment?: Fragment, counted = target.length): number {
-    const { wire, grantBytes, lineage } = this.#context;
+    const { wire, grantBytes, lineage, isSaturated } = this.#context;
     const position = this.#sent + counted;
     const numbers = {
-      flags: lineage === undefined ? flags : flags | flagLineage,
+      flags: flags | (lineage === undefined ? 0 : flagLineage) | (isSaturated ? flagSaturated : 0),
       epoch: wire.epoch,
       position,
       grantBytes,

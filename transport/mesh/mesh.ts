@@ -11,6 +11,7 @@ import {
   flagJoin,
   flagLineage,
   flagProbe,
+  flagSaturated,
   type Header,
   HeaderReader,
   packetBytesMax,
@@ -256,6 +257,16 @@ export class Mesh implements Transport {
     return peer === this.self ? this.#clock.nowMs() : this.#peers.lastSeenMs(peer);
   }
 
+  /** Sets `flagSaturated` in all further packets, or clears it. */
+  setSaturated(isSaturated: boolean): void {
+    for (const lane of this.#lanes) lane.setSaturated(isSaturated);
+  }
+
+  /** Whether the latest packet of a peer had `flagSaturated`. */
+  isPeerSaturated(peer: Address): boolean {
+    return this.#peers.isSaturated(peer);
+  }
+
   async close(): Promise<void> {
     if (this.#closed) return;
     this.flush();
@@ -336,6 +347,7 @@ export class Mesh implements Transport {
       this.#drop("stale_boot", from);
       return;
     }
+    this.#peers.setSaturated(from, (header.flags & flagSaturated) !== 0);
     const link = lane.link(from);
     const reconnected = link.onHeader(header, nowMs);
     if (peerStatus === "up")

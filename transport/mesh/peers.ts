@@ -9,6 +9,7 @@ interface Peer {
   /** The epoch of our own connection when this peer was last seen. */
   seenEpoch: number;
   absent: boolean;
+  isSaturated: boolean;
   doubt: Doubt | undefined;
 }
 
@@ -133,6 +134,15 @@ export class PeerTable {
     return this.#peers.get(address)?.lastSeenMs;
   }
 
+  setSaturated(address: Address, isSaturated: boolean): void {
+    const peer = this.#peers.get(address);
+    if (peer !== undefined) peer.isSaturated = isSaturated;
+  }
+
+  isSaturated(address: Address): boolean {
+    return this.#peers.get(address)?.isSaturated === true;
+  }
+
   forget(address: Address): void {
     this.#peers.delete(address);
   }
@@ -144,6 +154,7 @@ export class PeerTable {
       lastSeenMs: undefined,
       seenEpoch: -1,
       absent: false,
+      isSaturated: false,
       doubt: undefined,
     };
     this.#peers.set(address, peer);

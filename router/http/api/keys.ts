@@ -6,7 +6,7 @@ export const keyResources = {
       id: "getKey",
       summary: "Get a key",
       query: ["consistency", "max_staleness", "min_revision", "snapshot", "at"],
-      headers: ["If-Match", "If-None-Match"],
+      headers: ["If-Match", "If-None-Match", "Kvorum-Routed"],
       responses: { 200: "Value", 304: null },
       codes: ["not_found", "precondition_failed"],
     },

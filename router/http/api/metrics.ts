@@ -444,6 +444,14 @@ export const nodeMetrics = {
     help: "1 while the disk has this condition (slow_disk, low_space or no_space), otherwise 0.",
     labels: ["kind"],
   },
+  kvorum_node_slow: {
+    type: "gauge",
+    help: "1 while the node gives up its leaders because it has responded much more slowly than its peers.",
+  },
+  kvorum_cpu_busy_ratio: {
+    type: "gauge",
+    help: "The busy share of the node's event loop or of its CPU quota, whichever is higher, over ten seconds.",
+  },
   kvorum_lock_waits_total: {
     type: "counter",
     help: "Times that a write or a read waited for a transaction's lock on this node.",

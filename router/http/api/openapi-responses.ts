@@ -6,9 +6,9 @@ import type { ResponseHeader } from "./parameters.ts";
 
 /** Headers that accompany a response body, in addition to those of every response. */
 const headersOf: Readonly<Partial<Record<SchemaName, readonly ResponseHeader[]>>> = {
-  Value: ["ETag", "Kvorum-Expires", "Kvorum-Lease", "Kvorum-Staleness-Ms"],
+  Value: ["ETag", "Kvorum-Expires", "Kvorum-Lease", "Kvorum-Staleness-Ms", "Kvorum-Saturated"],
   KeyCount: ["Kvorum-Staleness-Ms", "Kvorum-Shard-Count"],
-  ScannedItem: ["Kvorum-Staleness-Ms", "Kvorum-Shard-Count", "Kvorum-Multiplex"],
+  ScannedItem: ["Kvorum-Staleness-Ms", "Kvorum-Shard-Count", "Kvorum-Multiplex", "Kvorum-Saturated"],
   Written: ["ETag", "Idempotent-Replay", "Kvorum-Sessions"],
   Deleted: ["Idempotent-Replay", "Kvorum-Sessions"],
   Counted: ["ETag", "Idempotent-Replay", "Kvorum-Sessions"],

@@ -610,6 +610,7 @@ describe("idle connections", () => {
       new UnreadResponses(realClock()),
     ];
     const shared = {
+      load: { isSaturated: false, routedOperations: 0 },
       ownName: "n1",
       logger: silentLogger,
       clock,

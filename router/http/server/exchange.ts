@@ -9,6 +9,7 @@ import type {
   Failure,
   Requester,
   RouterLimits,
+  RouterLoad,
   Work,
 } from "#router/routing";
 import { type Clock, type Logger, reportException } from "#runtime";
@@ -33,6 +34,7 @@ import { tooMuchUnreadText, type UnreadResponses } from "./unread.ts";
 export interface ExchangeOptions {
   /** The value of `Kvorum-Served-By` if no replica served the request. */
   readonly ownName: string;
+  readonly load: RouterLoad;
   readonly accounts: Accounts;
   readonly audit: AuditLog;
   readonly clock: Clock;
@@ -386,6 +388,11 @@ export abstract class Exchange implements AccountedRequest, Requester {
     let completeHead = `${head}Kvorum-Request-Id: ${this.requestId}\r\n`;
     if (this.allowedOrigin !== undefined) completeHead += originHead(this.allowedOrigin);
     if (this.headers["kvorum-trace"] === "1") completeHead += timingHead(ms, head);
+    if (this.headers["kvorum-routed"] === "1") {
+      const { load } = this.#options;
+      load.routedOperations += this.#countedOperations;
+      if (load.isSaturated) completeHead += "Kvorum-Saturated: true\r\n";
+    }
     return completeHead;
   }
 

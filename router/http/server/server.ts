@@ -63,6 +63,7 @@ export class HttpServer {
     const pipelined = new UnreadResponses(clock);
     this.#shared = {
       ownName: name,
+      load: options.router.load,
       accounts: options.services.accounts,
       audit: options.services.audit,
       clock,

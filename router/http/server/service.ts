@@ -39,6 +39,7 @@ export interface Backend {
     | "admin"
     | "clusterVersion"
     | "stats"
+    | "load"
     | "largeReads"
     | "inFlight"
     | "inFlightBytes"

@@ -163,6 +163,7 @@ export class HttpFixture {
       router: {
         largeReads: router.largeReads,
         stats: router.stats,
+        load: router.load,
         snapshots: router.snapshots,
         raiseFloor: router.raiseFloor.bind(router),
         clusterVersion: () => supportedClusterVersion,

@@ -8,7 +8,7 @@ import { readRequest } from "../../request/data-request.ts";
 import type { Exchange } from "../../server/exchange.ts";
 
 /**
- * `GET /v1/routes`: the shards of a keyspace and their leaders, from this router's cache.
+ * `GET /v1/routes`: the shards of a keyspace and their nodes, from this router's cache.
  * @throws Problem
  */
 export function serveRouteTable(
@@ -26,12 +26,13 @@ export function serveRouteTable(
   const prefixes = scopesFor(permissions, "read")
     .map(({ prefix }) => (partition === "range" ? prefix : undefined) ?? noBytes)
     .sort(compareBytes);
-  const shards = routes.sorted.flatMap(({ shard: { start, end }, leader }) => {
+  const shards = routes.sorted.flatMap(({ shard: { start, end, replicas }, leader }) => {
     const prefix = prefixes.find((one) => rangesOverlap(start, end, one, prefixEnd(one) ?? noBytes));
     if (prefix === undefined) return [];
     return {
       start: bufferOf(compareBytes(start, prefix) < 0 ? prefix : start).toString("base64"),
       leader: (leader === undefined ? undefined : cache.node(leader)?.name) ?? null,
+      voters: replicas.flatMap(({ nodeId, role }) => (role === "voter" && cache.node(nodeId)?.name) || []),
     };
   });
   const table: ApiType<"Routes"> = {

@@ -1,3 +1,4 @@
+import { ReadSpreader, saturatedMsMax } from "#client/shared";
 import type { NodeId } from "#proto";
 import type { Clock } from "#runtime";
 
@@ -28,16 +29,27 @@ interface Peer {
 }
 
 /**
- * Tracks which nodes are unresponsive and which are near. These are routing hints: correctness never depends
+ * Tracks which nodes are unresponsive, near or saturated. These are routing hints: correctness never depends
  * on them.
  */
 export class PeerHints {
+  readonly spreader: ReadSpreader<NodeId>;
   readonly #clock: Clock;
   readonly #lastSeenMs: (node: NodeId) => number | undefined;
   readonly #peers = new Map<NodeId, Peer>();
 
-  /** @param lastSeenMs - when the last packet of any kind arrived from a node */
-  constructor(clock: Clock, lastSeenMs: (node: NodeId) => number | undefined) {
+  /**
+   * @param lastSeenMs - when the last packet of any kind arrived from a node
+   * @param isSaturated - whether that packet has said that the node has no CPU time left
+   */
+  constructor(
+    clock: Clock,
+    lastSeenMs: (node: NodeId) => number | undefined,
+    isSaturated: (node: NodeId) => boolean = () => false,
+  ) {
+    this.spreader = new ReadSpreader(
+      (node, nowMs) => isSaturated(node) && nowMs - (lastSeenMs(node) ?? 0) < saturatedMsMax,
+    );
     this.#clock = clock;
     this.#lastSeenMs = lastSeenMs;
   }

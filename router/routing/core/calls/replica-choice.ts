@@ -32,3 +32,21 @@ export function chooseReplica(
   }
   return best;
 }
+
+/**
+ * Chooses between another node's leader and its followers for a linearizable read. A local replica is never
+ * passed over, because forwarding a read costs about as much as serving it.
+ */
+export function spreadRead(
+  { peers }: Pick<Context, "peers">,
+  { shard }: RouteEntry,
+  leader: NodeId,
+  nowMs: number,
+): NodeId {
+  if (!peers.spreader.diverts(leader, nowMs)) return leader;
+  const followers = shard.replicas
+    .filter(({ nodeId, role }) => role === "voter" && nodeId !== leader && !isVacancy(nodeId))
+    .map(({ nodeId }) => nodeId)
+    .filter((node) => !peers.isSuspect(node));
+  return peers.spreader.choose(leader, followers, nowMs);
+}

@@ -17,7 +17,7 @@ import { Attempt, Call, type Context } from "./call.ts";
 import { readProbeMs } from "./circuit-breaker.ts";
 import type { InFlightPermit, Requested } from "./in-flight.ts";
 import { lockCause } from "./lock-cause.ts";
-import { chooseReplica } from "./replica-choice.ts";
+import { chooseReplica, spreadRead } from "./replica-choice.ts";
 
 /** Overload rejections that are retried before the call fails. */
 const busyMax = 3;
@@ -169,7 +169,10 @@ export abstract class ReplicaReadCall<Outcome> extends Call {
     }
     if (latest !== undefined) stats.hedges++;
     this.wakeAt(nowMs + retryTimeoutMs);
-    this.send(new Attempt(this, node, route, nowMs, 0), 0);
+    const isRemoteLeader = node === route.leader && node !== this.context.self;
+    const maySpread = isRemoteLeader && this.attempts === 0 && this.#consistency === "linearizable";
+    const to = maySpread ? spreadRead(this.context, route, node, nowMs) : node;
+    this.send(new Attempt(this, to, route, nowMs, 0), 0);
   }
 
   protected override onMalformed(attempt: Attempt): void {
