@@ -10,6 +10,7 @@ import type {
   IdempotencyReport,
   KeyspaceDescriptor,
   MergeStep,
+  NodeCpu,
   NodeId,
   NodeInfo,
   NodeStatus,
@@ -21,6 +22,7 @@ import type {
   ShardClocks,
   ShardDescriptor,
   ShardRates,
+  Slowness,
   SplitCommand,
 } from "#proto";
 import type { GroupHost, ReplicaInit } from "#raft/host";
@@ -102,6 +104,8 @@ export interface Capacity {
   readonly bytes: number;
   readonly fsyncP99Ms: number;
   readonly ailment?: DiskCondition | undefined;
+  readonly cpu?: NodeCpu;
+  readonly slowness?: Slowness;
   /** The size of the data in memory. */
   readonly cachedBytes?: number;
   readonly shardClocks?: ShardClocks;

@@ -39,6 +39,8 @@ describe("bodies", () => {
     expect(node).toEqual({
       name: "n2",
       tier: "warm",
+      cores: null,
+      capacity_cores: null,
       history_bytes: 0,
       history_budget_bytes: null,
       id: 2,

@@ -112,10 +112,15 @@ function whyYield({ settings, state }: Model, { tasks }: JobRow): string | undef
   if (!settings.rebalance_enabled) return "rebalance_enabled is off";
   const mismatched = tasks.find((task) => task.state === "waiting" && isMismatched(state, task.shard));
   if (mismatched !== undefined) return `the replicas of shard ${mismatched.shard} differ`;
-  const requested = [...state.jobs.values()].find(
+  const requested = requestedJob({ state });
+  return requested === undefined ? undefined : `superseded by operation ${requested.id}`;
+}
+
+/** A running job that moves replicas at an operator's request. */
+export function requestedJob({ state }: Pick<Model, "state">): JobRow | undefined {
+  return [...state.jobs.values()].find(
     (job) => job.state === "running" && movingJobKinds.has(job.kind) && !isAutomatic(job),
   );
-  return requested === undefined ? undefined : `superseded by operation ${requested.id}`;
 }
 
 export function isFinished({ state }: Task): boolean {
@@ -202,6 +207,8 @@ function whyStale(model: Model, shard: GroupModel, task: Task, isBlocked: boolea
 }
 
 function whyStalled(model: Model, { descriptor, working }: GroupModel, node: NodeId): string | undefined {
+  if (model.nodes.get(node)?.reported?.slowness !== undefined)
+    return `${nameOf(model, node)} is slower than its peers`;
   const isWorking = descriptor.replicas.some((r) => r.nodeId === node && working.has(r.replicaId));
   if (isWorking || model.nodes.get(node)?.settled !== true) return undefined;
   return `the replica on ${nameOf(model, node)} makes no progress`;

@@ -4,8 +4,9 @@
  */
 import { type GroupId, keepsHistory, latin1Of, type NodeId } from "#proto";
 import { triggerShare } from "../history/cutoffs.ts";
-import { loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
+import { coresOf, loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
 import { ageOf, bytesOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
+import { cpuOf, splitShareMin } from "../model/overloads.ts";
 import { automatic, beginMerge, beginSplit, splitAt } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import { isNearlyFull } from "../planner/disks.ts";
@@ -229,8 +230,16 @@ function mayMerge(model: Model, first: GroupModel, second: GroupModel): boolean 
     isFree(model, first) &&
     isFree(model, second) &&
     tierOfShard(state, first.id) === tierOfShard(state, second.id) &&
-    rateOf(model, first, second) < splitHeadroom * settings.split_qps
+    rateOf(model, first, second) < splitHeadroom * settings.split_qps &&
+    coresOf(model, first) + coresOf(model, second) <
+      splitHeadroom * splitShareMin * capacityOf(model, first, second)
   );
+}
+
+/** The lowest CPU capacity among the nodes of these shards, in cores. */
+function capacityOf({ nodes }: Model, ...shards: GroupModel[]): number {
+  const replicas = shards.flatMap(({ descriptor }) => descriptor.replicas);
+  return Math.min(...replicas.map(({ nodeId }) => cpuOf(nodes.get(nodeId))?.capacityCores ?? 1));
 }
 
 function rateOf(model: Model, first: GroupModel, second: GroupModel): number {

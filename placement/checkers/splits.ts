@@ -1,6 +1,7 @@
-import { equalBytes, isSameEpoch, type LeadReport, type ShardDescriptor } from "#proto";
+import { equalBytes, hasFeature, isSameEpoch, type LeadReport, type ShardDescriptor } from "#proto";
 import { isSizedByLiveData } from "../model/live-sizes.ts";
-import { loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
+import { coresOf, loadOf, requestsPerSecond, samplingReplica, usableNodes } from "../model/load.ts";
+import { newParts } from "../model/load-moves.ts";
 import { ageOf, type Checker, type GroupModel, isIdle, type Model, unsteadyShards } from "../model/model.ts";
 import { liveBytes } from "../model/report-changes.ts";
 import { isUnsplittable } from "../model/unsplittable.ts";
@@ -22,6 +23,15 @@ const averagedMs = 10_000;
 const nodeSharesMin = 4 / 3;
 /** The sample of a shard's requests is too small to place more boundaries. */
 const loadWaysMax = 4;
+/** A `split_qps` above this is meant to prevent splits by load, so an overloaded node causes none either. */
+const splitRateMax = 30_000;
+
+export interface LoadSplit {
+  readonly shard: GroupModel;
+  /** How many nodes its load could occupy. */
+  readonly nodeShares: number;
+  readonly reason: string;
+}
 
 /** Records a split after the shard's leader reports the range that results from it. */
 export const recordSplits: Checker = (model) => {
@@ -82,7 +92,7 @@ export const checkSplits: Checker = (model) => {
     if (!isIdle(shard)) continue;
     if (isUnsplittable(shard) || splits.some((row) => postpones(model, row, shard, isLarge))) continue;
     if (isLarge) commands.push(automatic(model, bySize, "size"));
-    else busy.push(shard);
+    else if (samplingReplica(model, shard)?.indivisible === undefined) busy.push(shard);
   }
   if (busy.length > 0 && !splits.some((row) => hasResetRates(model, row)))
     commands.push(...splitsByLoad(model, busy));
@@ -114,17 +124,45 @@ function splitBySize(
  * node, and fewer writes would share each log entry (ADR 66).
  */
 function splitsByLoad(model: Model, busy: readonly GroupModel[]): Command[] {
-  const rateOf = (shard: GroupModel): number => requestsPerSecond(loadOf(model, shard));
-  const total = [...model.shards.values()].reduce((sum, shard) => sum + rateOf(shard), 0);
-  const nodeShare = total / usableNodes(model);
+  const isMeasured = hasFeature(model.state.cluster?.version, "cpuLoad");
+  const loadIn = (shard: GroupModel): number =>
+    isMeasured ? coresOf(model, shard) : requestsPerSecond(loadOf(model, shard));
+  const total = [...model.shards.values()].reduce((sum, shard) => sum + loadIn(shard), 0);
   return busy.flatMap((shard) => {
-    const nodeShares = rateOf(shard) / nodeShare;
+    const nodeShares = total === 0 ? 0 : (loadIn(shard) / total) * usableNodes(model);
     if (nodeShares <= nodeSharesMin) return [];
-    const ways = Math.min(Math.max(2, Math.round(nodeShares)), loadWaysMax);
     const rate = Math.round(sustainedRate(model, shard));
     const reason = `shard ${shard.id} serves ${rate} requests/s, more than split_qps (${model.settings.split_qps})`;
-    return automatic(model, beginSplit(shard, reason, { kind: "suggest", by: "load", ways }), "load");
+    return beginLoadSplit(model, { shard, nodeShares, reason });
   });
+}
+
+function beginLoadSplit(model: Model, { shard, nodeShares, reason }: LoadSplit): Command {
+  // Load for six nodes becomes three parts, whose halves fit them, and not four.
+  const laterWays = Math.ceil(Math.round(nodeShares) / loadWaysMax);
+  const ways = Math.max(2, Math.round(nodeShares / Math.max(1, laterWays)));
+  const step = { kind: "suggest", by: "load", ways: Math.min(ways, loadWaysMax) } as const;
+  return automatic(model, beginSplit(shard, reason, step), "load");
+}
+
+/** Whether a shard of an overloaded node may be split now. Its sample must be of its present range. */
+export function canSplitForLoad(model: Model, shard: GroupModel): boolean {
+  if (isUnsplittable(shard) || newParts(model, averagedMs).has(shard.id)) return false;
+  if (!allowsOverloadSplits(model) || samplingReplica(model, shard)?.indivisible !== undefined) return false;
+  return ![...model.state.operations.values()].some(
+    (row) => row.kind === "split" && postpones(model, row, shard, false),
+  );
+}
+
+export function allowsOverloadSplits({ settings }: Model): boolean {
+  return settings.split_qps <= splitRateMax;
+}
+
+/** Begins as many of the splits as may run now. */
+export function loadSplits(model: Model, splits: readonly LoadSplit[]): Command[] {
+  const operations = [...model.state.operations.values()];
+  const running = operations.filter(({ kind, state }) => kind === "split" && state === "running").length;
+  return splits.slice(0, Math.max(0, splitsMax - running)).map((split) => beginLoadSplit(model, split));
 }
 
 function sustainedRate(model: Model, shard: GroupModel): number {

@@ -16,8 +16,8 @@ import type { Steps } from "../model/steps.ts";
 import { recordMerges } from "../operators/merge.ts";
 import { checkOperations } from "../operators/progress.ts";
 import { balanceLeaders } from "../schedulers/balance-leaders.ts";
+import { balanceLoad } from "../schedulers/balance-load.ts";
 import { balanceReplicas, evacuateFullDisks, separateReplicas } from "../schedulers/balance-replicas.ts";
-import { balanceHotShards } from "../schedulers/hot-shards.ts";
 import { planMovesAfterSplits } from "../schedulers/rebalance-splits.ts";
 import { moveToTiers } from "../schedulers/tiers.ts";
 import type { Command } from "../state/commands.ts";
@@ -58,8 +58,8 @@ const backgroundCheckers: readonly (Checker | SlicedChecker)[] = [
   evacuateFullDisks,
   separateReplicas,
   moveToTiers,
+  balanceLoad,
   balanceReplicas,
-  balanceHotShards,
   balanceLeaders,
 ];
 

@@ -2,7 +2,7 @@ import type { NodeId, ShardDescriptor } from "#proto";
 import type { PlacementState } from "../state/state.ts";
 import type { Ages } from "./ages.ts";
 import { livenessOf } from "./liveness.ts";
-import { type NodeModel, settledAfterMs } from "./model.ts";
+import { avoidsLeading, type NodeModel, settledAfterMs } from "./model.ts";
 import { isClockSkewed, type ReportStore } from "./reports.ts";
 
 export interface NodesInput {
@@ -52,7 +52,7 @@ export function buildNodes(input: NodesInput, groups: readonly ShardDescriptor[]
     const clockBad = isClockSkewed(row.id, live, state.nodes, settings.max_clock_skew_ms);
     const isFit = row.membership === "active" && !clockBad && damage === undefined;
     const usable = liveness === "up" && reported !== undefined && isFit;
-    const acceptsLeaders = reported?.ailment === undefined && reported?.isStopping !== true;
+    const acceptsLeaders = !avoidsLeading(reported) && reported?.isStopping !== true;
     const settled = usable && acceptsLeaders && nowMs - reported.sinceMs >= settledAfterMs;
     nodes.set(row.id, {
       row,

@@ -1,4 +1,4 @@
-import { hasFeature, type LoadReport, type NodeId, type SplitHint } from "#proto";
+import type { LoadReport, NodeId } from "#proto";
 import type { GroupModel, Load, Model } from "./model.ts";
 
 /**
@@ -13,31 +13,32 @@ export function loadOf(model: Pick<Model, "nodes">, shard: GroupModel): Load | u
 }
 
 export function sumOfLoads(loads: Iterable<LoadReport>): Load {
+  // After a transfer, the old leader's average falls as the new one's rises, so only their sum is steady.
   const sum = {
     writesPerSecond: 0,
     readsPerSecond: 0,
     sustainedPerSecond: 0,
     missesPerSecond: 0,
-    leaderReadsPerSecond: 0,
+    cpu: { leaderCores: 0, applyCores: 0, readCores: 0 },
   };
   for (const load of loads) {
     sum.writesPerSecond += load.writesPerSecond;
     sum.readsPerSecond += load.readsPerSecond;
     sum.missesPerSecond += load.missesPerSecond ?? 0;
-    sum.leaderReadsPerSecond += load.leaderReadsPerSecond ?? 0;
+    sum.cpu.leaderCores += load.cpu?.leaderCores ?? 0;
+    sum.cpu.applyCores += load.cpu?.applyCores ?? 0;
+    sum.cpu.readCores += load.cpu?.readCores ?? 0;
     sum.sustainedPerSecond += load.sustainedPerSecond;
   }
   return sum;
 }
 
-/**
- * The requests per second that move with a shard's leadership. After a transfer, the old leader's average
- * falls as the new one's rises, so only their sum is steady.
- */
-export function leaderLoadOf(model: Pick<Model, "nodes" | "state">, shard: GroupModel): number {
-  const countsReads = hasFeature(model.state.cluster?.version, "leaderReads");
-  const { writesPerSecond = 0, leaderReadsPerSecond = 0 } = loadOf(model, shard) ?? {};
-  return writesPerSecond + (countsReads ? leaderReadsPerSecond : 0);
+/** The CPU time of all replicas of a shard, in cores. */
+export function coresOf(model: Pick<Model, "nodes">, shard: GroupModel): number {
+  const cpu = loadOf(model, shard)?.cpu;
+  return cpu === undefined
+    ? 0
+    : cpu.leaderCores + cpu.readCores + cpu.applyCores * shard.descriptor.replicas.length;
 }
 
 export function requestsPerSecond(load: Load | undefined): number {
@@ -48,19 +49,20 @@ export function requestsPerSecond(load: Load | undefined): number {
 const negligibleWriteShare = 0.02;
 
 /**
- * The node whose key sample decides a split by load, with its split hint. Only the leader sees which keys are
- * written together. If there are hardly any writes, the replica with the most requests has the best sample.
+ * The node whose key sample decides a split by load, with what it has found. Only the leader sees which keys
+ * are written together. If there are hardly any writes, the replica with the most requests has the best
+ * sample.
  */
 export function samplingReplica(
   model: Pick<Model, "nodes">,
   shard: GroupModel,
-): { readonly node: NodeId; readonly splitHint: SplitHint | undefined } | undefined {
+): ({ readonly node: NodeId } & Pick<LoadReport, "splitHint" | "indivisible">) | undefined {
   const loads = [...loadsByNode(model, shard)];
   const all = loadOf(model, shard);
   const isWritten = (all?.writesPerSecond ?? 0) > negligibleWriteShare * requestsPerSecond(all);
   if (!isWritten) loads.sort(([, a], [, b]) => requestsPerSecond(b) - requestsPerSecond(a));
   const [first] = loads;
-  return first && { node: first[0], splitHint: first[1].splitHint };
+  return first && { ...first[1], node: first[0] };
 }
 
 /**

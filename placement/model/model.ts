@@ -37,7 +37,9 @@ export interface NodeModel {
   readonly clockBad: boolean;
   /** Up, reporting, active, undamaged and without clock skew. The node can receive new replicas. */
   readonly usable: boolean;
-  /** Usable for some time, with a healthy disk, and not stopping. The node can receive leaders. */
+  /**
+   * Usable for some time, with a healthy disk, and neither slow nor stopping. The node can receive leaders.
+   */
   readonly settled: boolean;
 }
 
@@ -80,8 +82,8 @@ export interface GroupModel {
   readonly load?: Load | undefined;
 }
 
-/** Requests per second. */
-export type Load = Omit<LoadReport, "version" | "splitHint">;
+/** Requests per second, and their CPU time. */
+export type Load = Omit<LoadReport, "version" | "splitHint" | "indivisible" | "leaderReadsPerSecond">;
 
 /**
  * Shards that have the same keyspace, tier, leader's node and trouble, and replicas in the same roles and
@@ -144,6 +146,8 @@ export interface Model {
   /** Of the nodes that are up and have reported their disks. */
   readonly historyBudgets: ReadonlyMap<NodeId, HistoryBudget>;
   readonly departures?: Departures;
+  /** For each overloaded node, its excess summed over the seconds since it became overloaded. */
+  readonly overloads?: ReadonlyMap<NodeId, number>;
   /** The latest check of each group that has a voter in a damaged store (R117). */
   readonly copiesRead?: ReadonlyMap<GroupId, CopiesRead>;
 }
@@ -236,10 +240,15 @@ export function canHaveLeader(model: Pick<Model, "nodes">, group: GroupModel): b
   return group.leader !== undefined || quorumsOf(model, group).every(({ margin }) => margin >= 0);
 }
 
-/** A transfer to any other node would wait until its drain or its disk condition has ended. */
+/** Whether the node gives up its leaders by itself, because of its disk or because it is slow (R39). */
+export function avoidsLeading(reported: ReportedNode | undefined): boolean {
+  return reported?.ailment !== undefined || reported?.slowness !== undefined;
+}
+
+/** A transfer to any other node would wait until its drain or its condition has ended. */
 export function canTakeLeaders({ nodes }: Pick<Model, "nodes">, id: NodeId): boolean {
   const node = nodes.get(id);
-  return node?.usable === true && node.reported?.ailment === undefined;
+  return node?.usable === true && !avoidsLeading(node.reported);
 }
 
 /** The number of entries that a replica may lag and still count as caught up. */

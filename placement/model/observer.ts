@@ -8,6 +8,7 @@ import { DepartureTracker } from "./departures.ts";
 import { GroupModels } from "./group-models.ts";
 import { HistoryBudgetTracker } from "./history-budgets.ts";
 import { type CopiesRead, type GroupModel, type Model, representatives } from "./model.ts";
+import { OverloadTracker } from "./overloads.ts";
 import { isClockSkewed, ReportStore } from "./reports.ts";
 import { RouterVersions } from "./routers.ts";
 import { complete, type Steps } from "./steps.ts";
@@ -43,6 +44,7 @@ export class Observer {
   readonly groups: GroupModels;
   readonly #ages = new AgeTracker();
   readonly #departures = new DepartureTracker();
+  readonly #overloads = new OverloadTracker();
   readonly #historyBudgets = new HistoryBudgetTracker();
   readonly #timings = new TimingTracker();
   readonly #temperatures = new TemperatureTracker();
@@ -166,6 +168,7 @@ export class Observer {
       ...model,
       tierUnits: isLarge(model) ? this.#temperatures.units : complete(this.#temperatures.update(model)),
       departures: this.#departures.update(model),
+      overloads: this.#overloads.update(model),
       timings: this.#timings.update(model),
     };
     return this.#lastModel;

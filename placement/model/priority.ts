@@ -28,7 +28,10 @@ export function receiversOf({ kind, move, steps }: OperationRow): NodeId[] {
   return steps.flatMap((step) => (step.kind === "conf" ? step.added.map(({ nodeId }) => nodeId) : []));
 }
 
-/** Whether placement started this rebalance by itself, for new nodes. A requested one has a plan id. */
+/**
+ * Whether placement started this rebalance by itself, for new nodes or for load. A requested one has a plan
+ * id.
+ */
 export function isAutomatic({ kind, plan }: JobRow): boolean {
   return kind === "rebalance" && plan === undefined;
 }

@@ -11,6 +11,7 @@ import {
   type LoadReport,
   noBytes,
   type PeerReport,
+  type ReplicaCpu,
   type ReplicaReport,
   type SplitHint,
   temperatureOf,
@@ -18,6 +19,9 @@ import {
 
 /** A lag that crosses this many entries is always reported, so that a replica that catches up is noticed. */
 export const nearlyCaughtUpLag = 64;
+
+/** A smaller change of a replica's CPU time is not reported. */
+const coresChangeMin = 0.001;
 
 export function liveBytes({
   bytes,
@@ -97,11 +101,22 @@ function loadDiffers(previous: LoadReport | undefined, now: LoadReport | undefin
   if (previous === undefined || now === undefined) return previous !== now;
   return (
     previous.version !== now.version ||
+    previous.indivisible !== now.indivisible ||
     differsEnough(previous.writesPerSecond, now.writesPerSecond, 5) ||
     differsEnough(previous.readsPerSecond, now.readsPerSecond, 5) ||
     differsEnough(previous.missesPerSecond ?? 0, now.missesPerSecond ?? 0, 5) ||
     differsEnough(previous.leaderReadsPerSecond ?? 0, now.leaderReadsPerSecond ?? 0, 5) ||
-    differsEnough(previous.sustainedPerSecond, now.sustainedPerSecond, 5)
+    differsEnough(previous.sustainedPerSecond, now.sustainedPerSecond, 5) ||
+    cpuDiffers(previous.cpu, now.cpu)
+  );
+}
+
+function cpuDiffers(previous: ReplicaCpu | undefined, now: ReplicaCpu | undefined): boolean {
+  if (previous === undefined || now === undefined) return previous !== now;
+  return (
+    differsEnough(previous.leaderCores, now.leaderCores, coresChangeMin) ||
+    differsEnough(previous.applyCores, now.applyCores, coresChangeMin) ||
+    differsEnough(previous.readCores, now.readCores, coresChangeMin)
   );
 }
 

@@ -3,12 +3,14 @@ import type {
   DiskCondition,
   GroupId,
   IdempotencyReport,
+  NodeCpu,
   NodeId,
   NodeInfo,
   NodeReport,
   ReplicaReport,
   RouteVersion,
   ShardClocks,
+  Slowness,
 } from "#proto";
 import { stateDiffers } from "./report-changes.ts";
 
@@ -33,6 +35,8 @@ export interface ReportedNode {
   readonly bytes: number;
   readonly fsyncP99Ms: number;
   readonly ailment?: DiskCondition | undefined;
+  readonly cpu?: NodeCpu | undefined;
+  readonly slowness?: Slowness | undefined;
   readonly cachedBytes?: number | undefined;
   readonly shardClocks?: ShardClocks | undefined;
   readonly idempotency?: IdempotencyReport | undefined;
@@ -153,6 +157,8 @@ export class ReportStore {
       bytes: report.bytes,
       fsyncP99Ms: report.fsyncP99Ms,
       ailment: report.ailment,
+      cpu: report.cpu,
+      slowness: report.slowness,
       cachedBytes: report.cachedBytes,
       shardClocks: report.shardClocks,
       idempotency: report.idempotency,
@@ -163,7 +169,10 @@ export class ReportStore {
       absent: new Set(report.absent),
       replicas,
     });
-    const isSameCondition = report.ailment === same?.ailment && report.isStopping === same?.isStopping;
+    const isSameCondition =
+      report.ailment === same?.ailment &&
+      report.isStopping === same?.isStopping &&
+      (report.slowness === undefined) === (same?.slowness === undefined);
     const changed = full || !steady || report.removed.length > 0 || !isSameCondition || !isSameDamage;
     const isOnlyTraffic = report.replicas.every((replica) => {
       const before = replicas.get(replica.group);

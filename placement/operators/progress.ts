@@ -4,6 +4,7 @@ import { isSizedByLiveData } from "../model/live-sizes.ts";
 import { samplingReplica } from "../model/load.ts";
 import {
   ageOf,
+  avoidsLeading,
   type Checker,
   type GroupModel,
   isCaughtUp,
@@ -331,7 +332,7 @@ export function orderOf(
 /** Whether a node can lead now or soon. */
 function mayLead({ nodes }: Model, id: NodeId): boolean {
   const node = nodes.get(id);
-  if (node === undefined || node.liveness === "down" || node.reported?.ailment !== undefined) return false;
+  if (node === undefined || node.liveness === "down" || avoidsLeading(node.reported)) return false;
   return node.row.membership !== "draining" && !node.clockBad;
 }
 

@@ -1,6 +1,7 @@
 import type { GroupId, NodeId } from "#proto";
 import { lowSpaceThresholdBytes } from "#storage";
 import { cohortsOf, type Selection, selectAll } from "../model/cohorts.ts";
+import { relievedNodes } from "../model/load-moves.ts";
 import {
   ageOf,
   bytesOf,
@@ -17,13 +18,14 @@ import { complete, type Steps, visitInSteps } from "../model/steps.ts";
 import type { JobRow, OperationRow } from "../state/records.ts";
 import { isMismatched } from "../state/scrubs.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
+import { cpuLoadsOf } from "./cpu-loads.ts";
 import { disksOf, weightsOfSmallDisks } from "./disks.ts";
 import { Layout, type LayoutNode, type LayoutShard, type Placed } from "./layout.ts";
 
 /** Background work leaves a shard alone for this long after a failed move. */
 export const failureCooldownMs = 60_000;
 /** For this long, it avoids returning a replica to the node that it has left. */
-const returnCooldownMs = 600_000;
+export const returnCooldownMs = 600_000;
 
 /**
  * What a layout allows.
@@ -97,7 +99,7 @@ export function* layoutInSteps(model: Model, options: LayoutOptions): Steps<Layo
   });
   const weighted = withDisks(model, nodes, [...shards, ...omitted], options.leaving);
   yield;
-  return new Layout(weighted, shards, omitted);
+  return new Layout(weighted, shards, omitted, cpuLoadsOf(model));
 }
 
 /** Only a leader reports a shard's size. A new shard is empty. */
@@ -189,9 +191,9 @@ function nodesAfter({ descriptor }: GroupModel, operation: OperationRow | undefi
   return operation === undefined ? nodes : [...new Set([...nodes, ...receiversOf(operation)])];
 }
 
-/** The nodes from which single moves have recently taken each shard. */
+/** The nodes from which single moves and jobs for load have recently taken each shard. */
 function recentSources(model: Model): Map<GroupId, NodeId[]> {
-  const sources = new Map<GroupId, NodeId[]>();
+  const sources = relievedNodes(model, "move", returnCooldownMs);
   for (const row of model.state.operations.values()) {
     const { kind, state, job, group, move } = row;
     if (kind !== "move_replica" || state !== "done" || job !== undefined || move?.from === undefined)

@@ -2,6 +2,7 @@ import { type GroupId, type NodeId, type Tier, tiers } from "#proto";
 import { invariant } from "#runtime";
 import { complete, type Steps, visitInSteps } from "../model/steps.ts";
 import { formCopysets, Peers } from "./copysets.ts";
+import { CpuLoads } from "./cpu-loads.ts";
 import { type Disk, fullness, fullnessOf, isSameDisk } from "./disks.ts";
 import { conflictsAmong, type Located, needsDistinctHosts, sharesHost } from "./failure-domains.ts";
 import { compareRanks } from "./rank.ts";
@@ -78,6 +79,8 @@ export class Layout {
   readonly nodes: ReadonlyMap<NodeId, LayoutNode>;
   readonly shards: ReadonlyMap<GroupId, LayoutShard>;
   readonly hasBothTiers: boolean;
+  /** Follows the simulated moves. */
+  readonly cpu: CpuLoads;
   readonly #omitted: readonly Placed[];
   /** The nodes of the shards that have been moved. */
   readonly #on = new Map<GroupId, NodeId[]>();
@@ -95,7 +98,13 @@ export class Layout {
   #copysetOf: ReadonlyMap<NodeId, readonly NodeId[]> | undefined;
 
   /** @param omitted - further shards, which count for loads and copysets but are never moved */
-  constructor(nodes: readonly LayoutNode[], shards: readonly LayoutShard[], omitted: readonly Placed[] = []) {
+  constructor(
+    nodes: readonly LayoutNode[],
+    shards: readonly LayoutShard[],
+    omitted: readonly Placed[] = [],
+    cpu: CpuLoads = new CpuLoads(),
+  ) {
+    this.cpu = cpu;
     this.nodes = new Map(nodes.map((node) => [node.id, node]));
     const byId = new Map<GroupId, LayoutShard>();
     for (const shard of shards) byId.set(shard.id, shard);
@@ -153,6 +162,7 @@ export class Layout {
       nodes,
       tier === undefined ? shards : shards.filter(({ on }) => on.some(isKept)),
       this.#omitted.filter(({ on }) => on.some(isKept)),
+      this.cpu.copy(),
     );
     copy.#addedBytes = new Map(this.#addedBytes);
     copy.#copysets = this.copysets.filter((copyset) => copyset.every(isKept));
@@ -386,6 +396,7 @@ export class Layout {
       for (const node of [...on, to]) this.#reach.delete(node);
     if (shard.bytes < (this.#smallest.get(to)?.bytes ?? Number.POSITIVE_INFINITY)) this.#smallest.delete(to);
     if (this.#smallest.get(from) === shard) this.#smallest.delete(from);
+    this.cpu.move(id, from, to);
     this.#account(from, -1, -shard.bytes);
     this.#account(to, 1, shard.bytes);
     this.#held?.get(from)?.delete(id);

@@ -94,7 +94,7 @@ function overshoots(
   return !canGive || !canTake;
 }
 
-/** Whether the move is allowed, and lowers the sum of squared loads. */
+/** Whether the move is allowed, lowers the sum of squared loads, and saturates no node. */
 export function isUseful(
   layout: Layout,
   shard: LayoutShard,
@@ -107,7 +107,8 @@ export function isUseful(
   if (difference < minimumGain * shares) return false;
   // A return needs twice the load on the source. Only an outside change, such as a new weight, causes that.
   if (isReturn(shard, to) && difference < shares + layout.load(to)) return false;
-  return arrived?.get(shard.id)?.has(from) !== true && layout.allowsMove(shard, from, to);
+  if (arrived?.get(shard.id)?.has(from) === true) return false;
+  return layout.allowsMove(shard, from, to) && layout.cpu.allowsMove(shard.id, from, to);
 }
 
 /**

@@ -12,7 +12,7 @@ function transfers(upMs: number, lagOfShard1 = 0): number {
     on: i % 2 === 0 ? [1, 2, 3] : [2, 1, 3],
   }));
   const base = modelOf(3, shards);
-  const reported = { sinceMs: base.nowMs - upMs } as ReportedNode;
+  const reported = { sinceMs: base.nowMs - upMs, replicas: new Map() } as unknown as ReportedNode;
   const model: Model = {
     ...base,
     nodes: new Map([...base.nodes].map(([id, node]) => [id, id === 3 ? { ...node, reported } : node])),

@@ -1,5 +1,7 @@
 import type { NodeId } from "#proto";
 import { selectSample } from "../model/cohorts.ts";
+import { coresOf } from "../model/load.ts";
+import { relievedNodes } from "../model/load-moves.ts";
 import {
   type GroupModel,
   isCaughtUp,
@@ -12,6 +14,8 @@ import {
 } from "../model/model.ts";
 import type { Steps } from "../model/steps.ts";
 import { groupsInCooldown, hasJustLeft, targetsInCooldown } from "../model/transfer-cooldowns.ts";
+import { returnCooldownMs } from "../planner/build-layout.ts";
+import { cpuLoadsOf } from "../planner/cpu-loads.ts";
 import type { LeaderMove, Leadership } from "../planner/leader-moves.ts";
 import { leaderMovesByTier } from "../planner/leaders-by-tier.ts";
 import type { Command } from "../state/commands.ts";
@@ -45,11 +49,13 @@ export function* balanceLeaders(model: Model): Steps<Command[]> {
   const nodes = [...model.nodes.values()]
     .filter((node) => node.settled && !targets.has(node.row.id))
     .map((node) => node.row.id);
+  const cpu = cpuLoadsOf(model);
+  const relieved = relievedNodes(model, "transfer_leader", returnCooldownMs);
   const { shards, omitted } = selectSample(model);
   const leaderships = omitted.flatMap(({ shard: { id, leader }, count }): Leadership[] =>
     leader === undefined ? [] : [{ group: id, leader: leader.nodeId, candidates: [], count }],
   );
-  for (const shard of quietFirst(shards)) {
+  for (const shard of quietFirst(model, shards)) {
     if (shard.leader === undefined) continue;
     const leader = shard.leader.nodeId;
     const isPinned =
@@ -57,7 +63,8 @@ export function* balanceLeaders(model: Model): Steps<Command[]> {
     const candidates = shard.descriptor.replicas
       .filter((r) => r.role === "voter" && r.nodeId !== leader && shard.present.has(r.replicaId))
       .filter((r) => isCaughtUp(shard, r.replicaId) && !hasJustLeft(model, shard.id, r.nodeId))
-      .map((r) => r.nodeId);
+      .map((r) => r.nodeId)
+      .filter((node) => !relieved.get(shard.id)?.includes(node) && cpu.allowsTransfer(shard.id, node));
     leaderships.push({
       group: shard.id,
       leader,
@@ -87,11 +94,10 @@ export function* balanceLeaders(model: Model): Steps<Command[]> {
   });
 }
 
-/** A plan prefers the first shards. The transfer of a busy one would undo the work of `balanceHotShards`. */
-function quietFirst(shards: readonly GroupModel[]): GroupModel[] {
-  const rateOf = ({ lead }: GroupModel): number => (lead?.writesPerSecond ?? 0) + (lead?.readsPerSecond ?? 0);
-  const mean = shards.reduce((sum, shard) => sum + rateOf(shard), 0) / shards.length;
-  const isBusy = (shard: GroupModel): boolean => rateOf(shard) > mean;
+/** A plan prefers the first shards. The transfer of a quiet one pauses few requests, and moves no load. */
+function quietFirst(model: Model, shards: readonly GroupModel[]): GroupModel[] {
+  const mean = shards.reduce((sum, shard) => sum + coresOf(model, shard), 0) / shards.length;
+  const isBusy = (shard: GroupModel): boolean => coresOf(model, shard) > mean;
   return [...shards.filter((shard) => !isBusy(shard)), ...shards.filter(isBusy)];
 }
 

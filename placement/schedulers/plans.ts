@@ -14,6 +14,7 @@ import {
   nameOf,
 } from "../model/model.ts";
 import { obstacleText, unusableNodes } from "../model/obstacles.ts";
+import { excessesOf } from "../model/overloads.ts";
 import { complete, type Steps, visitInSteps } from "../model/steps.ts";
 import { applyWaitingMoves, buildLayout, layoutInSteps } from "../planner/build-layout.ts";
 import { type Layout, type LayoutShard, type ReplicaMove, spread } from "../planner/layout.ts";
@@ -33,17 +34,19 @@ import { leaderBalanceReason } from "./balance-leaders.ts";
 import { loadsOf, replicaBalanceReason, separationReason } from "./balance-replicas.ts";
 import { estimatePlan, estimateWork, transferEtaMs } from "./estimates.ts";
 import type { Blocker, Plan, PlannedStep } from "./plan-cache.ts";
+import { rebalanceReason } from "./rebalance-reason.ts";
 import { regroupReason } from "./regroup.ts";
+import { Relief } from "./relief.ts";
 import { tierMoveReason, tierObstacle } from "./tiers.ts";
 
 /**
  * Plans all the work of the background schedulers at once: separate replicas, move them to their tiers,
- * regroup and balance them, and balance leaders.
+ * regroup and balance them, relieve overloaded nodes, and balance leaders.
  * @param layout - receives the moves
  */
 export function* rebalanceInSteps(model: Model, layout: Layout): Steps<Plan> {
   yield* layout.index();
-  const before = Math.max(layout.imbalance(), leaderSpread(model, leaderCounts(model)));
+  const before = { replicas: layout.imbalance(), leaders: leaderSpread(model, leaderCounts(model)) };
   const loads = loadsOf(layout);
   const unlimited = Number.POSITIVE_INFINITY;
   const separations = (yield* separateInSteps(layout, unlimited)).map((move) =>
@@ -56,17 +59,20 @@ export function* rebalanceInSteps(model: Model, layout: Layout): Steps<Plan> {
   const balancing = (yield* layout.planEachTier((tier) => balanceInSteps(tier, 0, unlimited))).map((move) =>
     moveStep(model, move, replicaBalanceReason(model, move, loads)),
   );
-  const leaderships = yield* leadershipsAfter(model, layout);
+  const relief = new Relief(model, [...excessesOf(model).keys()]).steps({ mayMove: true, layout });
+  const leaderships = yield* respectingLoad(layout, yield* leadershipsAfter(model, layout), relief);
   const transfers = yield* transferSteps(model, layout, leaderships);
-  const steps = [...separations, ...tiering, ...regrouping, ...balancing, ...transfers];
+  const steps = [...separations, ...tiering, ...regrouping, ...balancing, ...relief, ...transfers];
   const leaders = new Map<NodeId, number>();
   const transferred = new Map(transfers.map(({ shard, to }) => [shard, to]));
   yield* visitInSteps(leaderships, ({ group, leader }) => {
     const node = transferred.get(group) ?? leader;
     leaders.set(node, (leaders.get(node) ?? 0) + 1);
   });
-  const after = Math.max(layout.imbalance(), leaderSpread(model, leaders));
+  const after = { replicas: layout.imbalance(), leaders: leaderSpread(model, leaders) };
   yield;
+  const worst = ({ replicas, leaders }: typeof after): number => rounded(Math.max(replicas, leaders));
+  const parts = { separations, tiering, regrouping, balancing, relief, transfers };
   return {
     kind: "rebalance",
     steps,
@@ -75,13 +81,30 @@ export function* rebalanceInSteps(model: Model, layout: Layout): Steps<Plan> {
       ...diskBlockers(model, layout),
       ...(yield* tierBlockers(model, layout)),
     ],
-    imbalance: { before: rounded(before), after: rounded(after) },
+    imbalance: { before: worst(before), after: worst(after) },
     ...estimatePlan(model, steps),
-    reason:
-      steps.length === 0
-        ? "nothing to do"
-        : `move ${plural(steps.length - transfers.length, "replica")} and transfer ${plural(transfers.length, "leader")} to balance the nodes${tiering.length === 0 ? "" : `; ${plural(tiering.length, "of the moves changes", "of the moves change")} tier`}`,
+    reason: rebalanceReason(parts, before, after),
   };
+}
+
+/** Keeps the leaders that `relief` has chosen, and lets no other transfer saturate a node (R124). */
+function* respectingLoad(
+  { cpu }: Layout,
+  leaderships: readonly Leadership[],
+  relief: readonly PlannedStep[],
+): Steps<Leadership[]> {
+  const relocated = new Set(relief.map(({ shard }) => shard));
+  yield* visitInSteps(leaderships, ({ group, leader }) => {
+    if (!relocated.has(group)) cpu.transfer(group, leader);
+  });
+  const limited: Leadership[] = [];
+  yield* visitInSteps(leaderships, ({ group, leader, candidates }) => {
+    if (relocated.has(group))
+      limited.push({ group, leader: cpu.shard(group)?.leader ?? leader, candidates: [] });
+    else
+      limited.push({ group, leader, candidates: candidates.filter((to) => cpu.allowsTransfer(group, to)) });
+  });
+  return limited;
 }
 
 /** @param leaders - the number of shards that each node leads */
@@ -139,7 +162,9 @@ function* transferSteps(
   layout: Layout,
   leaderships: readonly Leadership[],
 ): Steps<PlannedStep[]> {
-  const nodes = [...layout.nodes.values()].filter((node) => node.acceptsReplicas).map((node) => node.id);
+  const nodes = [...layout.nodes.values()]
+    .filter((node) => node.acceptsReplicas && canTakeLeaders(model, node.id))
+    .map((node) => node.id);
   const moves = yield* leaderMovesByTier(
     nodes,
     (node) => layout.tierOf(node),
@@ -161,6 +186,11 @@ function rebalanceBlockers(model: Model): Blocker[] {
   const blockers: Blocker[] = [];
   for (const { row, liveness, usable, clockBad, reported } of model.nodes.values()) {
     const ailment = reported?.ailment;
+    if (usable && ailment === undefined && reported?.slowness !== undefined)
+      blockers.push({
+        node: row.id,
+        reason: `${row.name} is slower than its peers and cannot accept leaders`,
+      });
     if ((usable && ailment === undefined) || !isStaying(row.membership)) continue;
     const why =
       row.membership === "draining"

@@ -8,7 +8,12 @@ import { emptyNodes } from "./empty-nodes.ts";
 import { planRequestedRebalance } from "./rebalance-plan.ts";
 
 const disk = (freeShare: number, more = {}) =>
-  ({ diskTotalBytes: 1e12, diskFreeBytes: freeShare * 1e12, ...more }) as ReportedNode;
+  ({
+    diskTotalBytes: 1e12,
+    diskFreeBytes: freeShare * 1e12,
+    replicas: new Map(),
+    ...more,
+  }) as unknown as ReportedNode;
 
 /** Equal hash shards on the first three nodes. */
 function grown(nodes: number, shards: number, parts: Parameters<typeof modelOf>[2] = {}, slots = 256): Model {

@@ -3,12 +3,15 @@ import { plural } from "#runtime";
 import type { Model } from "../model/model.ts";
 import type { Steps } from "../model/steps.ts";
 import { layoutInSteps } from "../planner/build-layout.ts";
+import { safeShare } from "../planner/cpu-loads.ts";
 import type { Layout } from "../planner/layout.ts";
 import { imbalanceMax } from "../planner/splits.ts";
 import { emptyNodesAfter, keepsApart } from "./empty-nodes.ts";
 import type { Plan } from "./plan-cache.ts";
 import { rebalanceInSteps } from "./plans.ts";
 import { modelAfterSplits, neededSplits } from "./rebalance-splits.ts";
+import { busyText } from "./relief.ts";
+import { saturationsOf } from "./saturation.ts";
 
 export function* planRequestedRebalance(model: Model, maySplit: boolean): Steps<Plan> {
   const { plan, splits } = yield* explainedPlan(model);
@@ -36,9 +39,24 @@ function* explainedPlan(model: Model): Steps<{ plan: Plan; splits: NonNullable<P
   const nodes = [...layout.nodes.values()].filter((node) => node.acceptsReplicas).length;
   const balanced = `replicas and leaders are balanced across ${plural(nodes, "node")}`;
   let { reason } = plan;
-  if (plan.steps.length === 0) reason += `: ${rest ?? balanced}`;
+  if (plan.steps.length === 0) reason += `: ${emptyPlanText(model, rest, balanced)}`;
   else if (rest !== undefined) reason += `; ${rest}`;
   return { plan: { ...plan, reason, needsSplits: splits.length > 0 }, splits };
+}
+
+/** A plan counts the running moves as done, so an empty one does not mean that the nodes are balanced. */
+function emptyPlanText(model: Model, remainder: string | undefined, balanced: string): string {
+  const [saturated] = saturationsOf(model);
+  const load = saturated && `${busyText(model, saturated[0])}, and ${saturated[1].detail}`;
+  const running = [...model.state.operations.values()].filter(
+    ({ state, kind, move }) => state === "running" && (move !== undefined || kind === "transfer_leader"),
+  );
+  const work =
+    running.length === 0
+      ? undefined
+      : `placement is already at work, with ${plural(running.length, "move or transfer", "moves or transfers")} running`;
+  const parts = [work, remainder, load].filter((part) => part !== undefined);
+  return parts.length === 0 ? balanced : parts.join("; ");
 }
 
 /** What stays unbalanced after the plan, and why. Undefined if nothing does. */
@@ -69,8 +87,12 @@ function obstacleOf({ blockers }: Plan, layout: Layout): string {
     if (apart.length === 0) return "the replicas of a shard are kept in different zones and hosts";
     if (!apart.some((shard) => tier.allowsMove(shard, from, to)))
       return "the least loaded node has too little disk space";
+    if (!apart.some(({ id }) => tier.cpu.allowsMove(id, from, to)))
+      return "the node with the fewest replicas has too little CPU time for more";
   }
   if (blockers.length > 0) return "some nodes or shards are blocked";
+  if ([...layout.nodes.keys()].some((node) => layout.cpu.busy(node) > safeShare))
+    return "the CPU time of a busy node counts for more than the number of its replicas and leaders";
   // Only a leader reports whether its shard can be split.
   const electing = [...layout.shards.values()].find(({ leader }) => leader === undefined);
   if (electing !== undefined)

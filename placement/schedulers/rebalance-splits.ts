@@ -4,11 +4,13 @@
  * new placement leader continues it.
  * @module
  */
+
 import { consulKeyspace, type GroupId, slotsOf } from "#proto";
 import { awaitsMoves, endOfPlan, isFinished, newTask } from "../checkers/jobs.ts";
 import { shardsWhere } from "../model/cohorts.ts";
 import { isInternal } from "../model/conditions.ts";
 import { isNearlyEmpty, isSizedByLiveData } from "../model/live-sizes.ts";
+import type { Load } from "../model/model.ts";
 import { ageOf, bytesOf, type GroupModel, type Model } from "../model/model.ts";
 import { liveBytes } from "../model/report-changes.ts";
 import type { Steps } from "../model/steps.ts";
@@ -80,11 +82,17 @@ export function modelAfterSplits(model: Model, splits: readonly PlannedSplit[]):
     };
     const children = Array.from({ length: ways - 1 }, () => nextId++);
     for (const id of [shard, ...children]) {
-      shards.set(id, { ...parent, id, lead });
+      shards.set(id, { ...parent, id, lead, load: parent.load && partOf(parent.load, ways) });
       if (row !== undefined) rows.set(id, row);
     }
   }
   return { ...model, shards, state: { ...model.state, shards: rows } };
+}
+
+function partOf(load: Load, ways: number): Load {
+  const { leaderCores = 0, applyCores = 0, readCores = 0 } = load.cpu ?? {};
+  const cpu = { leaderCores: leaderCores / ways, applyCores: applyCores / ways, readCores: readCores / ways };
+  return { ...load, cpu };
 }
 
 export function splitTask({ shard, ways, leader, reason }: PlannedSplit): Task {

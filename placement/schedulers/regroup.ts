@@ -1,7 +1,7 @@
 import type { NodeId } from "#proto";
 import { plural } from "#runtime";
 import { newTask } from "../checkers/jobs.ts";
-import { isStaying, type Model, nameOf } from "../model/model.ts";
+import { avoidsLeading, isStaying, type Model, nameOf } from "../model/model.ts";
 import type { Steps } from "../model/steps.ts";
 import { layoutInSteps } from "../planner/build-layout.ts";
 import type { Layout, ReplicaMove } from "../planner/layout.ts";
@@ -70,7 +70,7 @@ export function areNodesStarting(model: Model): boolean {
     ({ row, liveness, settled, usable, reported }) =>
       isStaying(row.membership) &&
       liveness === "up" &&
-      (reported === undefined || (usable && reported.ailment === undefined)) &&
+      (reported === undefined || (usable && !avoidsLeading(reported))) &&
       !settled,
   );
 }
@@ -79,6 +79,7 @@ function hasAbandonedRebalance({ state, wallMicros }: Model): boolean {
   return [...state.jobs.values()].some(
     (job) =>
       job.kind === "rebalance" &&
+      job.trigger === undefined &&
       job.state !== "done" &&
       wallMicros - (job.finishedMicros ?? wallMicros) < cooldownMicros,
   );

@@ -15,7 +15,6 @@ import { modelOf, type ShardSpec } from "../testing/model-fixture.ts";
 import { planRebalance } from "../testing/plan-rebalance.ts";
 import { balanceLeaders } from "./balance-leaders.ts";
 import { balanceReplicas } from "./balance-replicas.ts";
-import { balanceHotShards } from "./hot-shards.ts";
 import { planDecommission, planScatter } from "./plans.ts";
 import { moveToTiers } from "./tiers.ts";
 
@@ -151,16 +150,8 @@ describe("balance is judged within a tier", () => {
   const uneven = [...many(3, 1, rotated([1, 2, 3])), ...many(30, 4, rotated([4, 5, 6]), "cold")];
 
   it("so a full cold tier beside an empty warm tier is balanced", () => {
-    const model = tiered(
-      3,
-      3,
-      uneven.map((spec) => ({ ...spec, rate: spec.id < 4 ? 2000 : 0 })),
-    );
-    expect([
-      ...complete(balanceReplicas(model)),
-      ...complete(balanceLeaders(model)),
-      ...balanceHotShards(model),
-    ]).toEqual([]);
+    const model = tiered(3, 3, uneven);
+    expect([...complete(balanceReplicas(model)), ...complete(balanceLeaders(model))]).toEqual([]);
     expect(planRebalance(model)).toMatchObject({ steps: [], imbalance: { before: 0, after: 0 } });
     expect(planScatter(model, model.shards.get(4)!)).toEqual([]);
   });

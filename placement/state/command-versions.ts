@@ -88,6 +88,8 @@ function needsOf(command: Command): (readonly [string, number])[] {
       own,
       ...Object.keys(command.changes).map((name) => [name, settingsSince.get(name) ?? 1] as const),
     ];
+  if (command.name === "job.begin" && command.job.trigger !== undefined)
+    return [["a job for load", gates.cpuLoad]];
   if (command.name === "keyspace.create" && command.placements.flat().some(isVacancy))
     return [["a missing replica", gates.initialVacancies]];
   if (command.name === "keyspace.create" && command.maxBytes !== undefined)

@@ -10,6 +10,7 @@ const records = {
     total: "uint",
     tasks: "Task[]",
     plan: "string?",
+    trigger: "SplitBy?",
   },
   KeyspaceTier: ["warm", "cold", "auto"],
   FinalState: ["done", "failed", "cancelled"],

@@ -311,6 +311,8 @@ const records = {
     startedMicros: "uint",
     finishedMicros: "uint?",
     detail: "string?",
+    /** Set for a rebalance that relieves overloaded nodes. Needs `gates.cpuLoad`. */
+    trigger: "SplitBy?",
   },
 
   /** The reason for a change to a shard. */

@@ -83,6 +83,17 @@ export const nodeReports: readonly NodeReport[] = [
       },
     ],
   },
+  {
+    ...report,
+    cpu: { cores: 0.25, capacityCores: 0.5, isContended: true },
+    slowness: { roundTripMs: 200, peersRoundTripMs: 3 },
+    replicas: [
+      {
+        ...replica,
+        load: { ...rates, cpu: { leaderCores: 0.5, applyCores: 0.25, readCores: 1 }, indivisible: "i" },
+      },
+    ],
+  },
 ];
 
 const orders: readonly Order[] = [
@@ -347,6 +358,7 @@ export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
     t.putOperation({ ...operation, ...details, ...progress, ...finished, rollback }),
   job: (t) => t.putJob({ ...job, ...running }),
   "job, split": (t) => t.putJob({ ...job, ...running, tasks: [{ ...task, action: "split", ways: 9 }] }),
+  "job, for load": (t) => t.putJob({ ...job, ...running, trigger: "load" }),
   "job, finished": (t) => t.putJob({ ...fullJob, ...finished }),
   decisions: (t) => {
     t.putShard({ descriptor: shard });

@@ -14,6 +14,7 @@ const programOf = (beforeOpen: string, whileOpen: string) => `
   import { realClock, silentLogger } from "#runtime";
   import { openRocks } from "./dist/storage/rocks/rocks.js";
   import { currentPlatform, findLibrary, libraryVersion } from "./dist/storage/rocks/rocks-platform.js";
+  import { PackedRows } from "./dist/storage/rows/packed-rows.js";
 
   const installed = findLibrary(currentPlatform());
   const name = "rocksdb-js-" + libraryVersion + "-" + currentPlatform() + ".node";
@@ -21,11 +22,12 @@ const programOf = (beforeOpen: string, whileOpen: string) => `
   ${beforeOpen};
   const engine = openRocks("data", { clock: realClock(), logger: silentLogger });
   ${whileOpen};
-  for (const method of ["ingest", "write"]) {
-    const batch = engine.batch();
-    batch.put("data", Buffer.from(method), Buffer.from("row"));
-    await promisify(engine[method].bind(engine))(batch, { sync: false });
-  }
+  const rowOf = (key) => [Buffer.from(key), Buffer.from("row")];
+  const page = PackedRows.of({ family: "data", rows: rowOf("ingest") });
+  await promisify(engine.ingest.bind(engine))(page, { sync: false });
+  const batch = engine.batch();
+  batch.put("data", ...rowOf("write"));
+  await promisify(engine.write.bind(engine))(batch, { sync: false });
   const reads = ["ingest", "write"].map((key) => ({ family: "data", key }));
   const { thread } = engine.reader.placeCursor();
   const results = await new Promise((resolve) => thread.send({ kind: "read", reads }, resolve));
@@ -37,7 +39,7 @@ const programOf = (beforeOpen: string, whileOpen: string) => `
 async function run(beforeOpen: string, whileOpen: string): Promise<{ output: string; instances: number }> {
   const cwd = realpathSync(scope.folder());
   const filter = (path: string) => !/\.(node|map|ts)$/.test(path);
-  for (const path of ["package.json", "dist/storage", "dist/runtime", "dist/node/config"])
+  for (const path of ["package.json", "dist/storage", "dist/runtime", "dist/proto", "dist/node/config"])
     cpSync(join(root, path), join(cwd, path), { recursive: true, filter });
   symlinkSync(join(root, "node_modules"), join(cwd, "node_modules"));
   writeFileSync(join(cwd, "program.mjs"), programOf(beforeOpen, whileOpen));

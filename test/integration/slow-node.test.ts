@@ -68,5 +68,7 @@ it("R39: a node with 100 ms each way to NATS leads nothing, while writes continu
     { ...patiently, everyMs: 100 },
   );
   expect(seen).not.toContain("n1");
+  const { items } = await client.json<{ items: { name: string; slowness?: object }[] }>("/v1/admin/nodes");
+  expect(items.filter(({ slowness }) => slowness !== undefined).map(({ name }) => name)).toEqual(["n1"]);
   expect(cluster.members.filter(wasSlow).map(({ name }) => name)).toEqual(["n1"]);
 });

@@ -1,7 +1,9 @@
 import type { ApiType, NodeId, Tier } from "#proto";
+import { rounded } from "#runtime";
 import { cohortsOf, type Selection, selectPlanned } from "../../model/cohorts.ts";
 import { bytesOf, type GroupModel, type Model } from "../../model/model.ts";
 import { complete } from "../../model/steps.ts";
+import { cpuLoadsOf } from "../../planner/cpu-loads.ts";
 import type { Plan } from "../../schedulers/plan-cache.ts";
 import { leadershipsAfter } from "../../schedulers/plans.ts";
 import { modelAfterSplits } from "../../schedulers/rebalance-splits.ts";
@@ -61,5 +63,13 @@ export function distributionOf(now: Model, { steps, splits = [] }: Plan): ApiTyp
   for (const shard of shards) {
     add("after", { shard, count: 1, bytes: bytesOf(shard) }, on(shard.id), leaders.get(shard.id));
   }
-  return [...shares.values()];
+  const before = cpuLoadsOf(now);
+  const after = cpuLoadsOf(model);
+  for (const { action, shard, from, to } of steps) if (action === "move") after.move(shard, from, to);
+  for (const [shard, leader] of leaders) after.transfer(shard, leader);
+  return [...shares].map(([id, share]) => {
+    const [first, second] = [before.node(id), after.node(id)];
+    if (first === undefined || second === undefined) return share;
+    return { ...share, cores: { before: rounded(first.cores), after: rounded(second.cores) } };
+  });
 }

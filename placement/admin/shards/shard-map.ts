@@ -9,6 +9,7 @@ import { roundedRate } from "../../model/load-history.ts";
 import { nameOf } from "../../model/model.ts";
 import { type AdminContext, requireKeyspace } from "../request/context.ts";
 import type { Parameters } from "../request/parameters.ts";
+import { shardCores } from "../views/load-views.ts";
 import { replicaState } from "../views/views.ts";
 
 /** Keyed by the states of the API, so that a new state does not compile without a letter. */
@@ -53,6 +54,7 @@ export function shardMap({ model }: AdminContext, parameters: Parameters): ApiTy
     bytes: rows.map(({ shard }) => shard.lead?.bytes ?? 0),
     reads: rows.map(({ load }) => roundedRate(load?.readsPerSecond ?? 0)),
     writes: rows.map(({ load }) => roundedRate(load?.writesPerSecond ?? 0)),
+    cores: rows.map(({ shard }) => shardCores(model, shard)),
   };
 }
 

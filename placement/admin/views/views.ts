@@ -32,6 +32,7 @@ import { conditionsView } from "./condition-views.ts";
 import { keyspaceHistoryView, nodeHistoryView } from "./history-views.ts";
 import { type Holdings, holdingsOf, isListed } from "./holdings.ts";
 import { idempotencyView } from "./idempotency-view.ts";
+import { loadCounts, nodeLoadView, shardCores } from "./load-views.ts";
 import { hasScrubs, scrubSummary, shardScrub } from "./scrub-views.ts";
 import { placementWarning, survivalView } from "./survival.ts";
 import { shardTemperature, shardTierView, tiersView } from "./tier-views.ts";
@@ -62,6 +63,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
       draining: nodes.filter((node) => node.row.membership === "draining").length,
       ...(damaged === 0 ? {} : { damaged }),
       sick: nodes.filter((node) => node.reported?.ailment !== undefined).length,
+      ...loadCounts(model),
     },
     shards: {
       total: countShards(model, isListed),
@@ -120,6 +122,7 @@ export function nodeView(
     joined_at: formatTimeToMs(row.joinedMicros),
     clock_off: node.clockBad,
     ailment: reported?.ailment ?? null,
+    ...nodeLoadView(model, node),
     ...(node.damage === undefined
       ? {}
       : { damage: `${node.damage}; ${whyStoreIsNeeded(model, row.id) ?? "the node may replace its store"}` }),
@@ -149,6 +152,7 @@ export function shardView(model: Model, shard: GroupModel): ApiType<"Shard"> {
     keys: lead?.keys ?? null,
     writes_per_s: load?.writesPerSecond ?? null,
     reads_per_s: load?.readsPerSecond ?? null,
+    cores: shardCores(model, shard),
     tier: tierOfShard(model.state, shard.id),
     temperature: shardTemperature(model, shard),
     health: shard.health,

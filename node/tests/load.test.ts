@@ -1,0 +1,120 @@
+// @module-tag slow
+import { describe, expect, it } from "vitest";
+import { type ApiType, type Consistency, encodeKey, inRange } from "#proto";
+import { modelledCpu } from "../load/cpu-source.ts";
+import { TestCluster } from "../testing/cluster.ts";
+
+/** About 400 reads or 100 writes a second saturate a leader. */
+const cpu = modelledCpu(0.005);
+const stepMs = 50;
+
+function clusterOf(names: string[], shards: number, partition: "hash" | "range" = "range"): TestCluster {
+  const cluster = new TestCluster(names, { shards, replicas: 3, partition }, { cpu });
+  cluster.run(20_000);
+  return cluster;
+}
+
+const changesOf = ({ model }: TestCluster, kind: string): number =>
+  [...model!.state.operations.values()].filter((row) => row.kind === kind && row.state === "done").length;
+
+const nodesOf = (cluster: TestCluster): ApiType<"Node">[] =>
+  (cluster.admin("nodes.list") as { body: { items: ApiType<"Node">[] } }).body.items;
+
+/** Calls `send` at this rate, in virtual time. */
+function offer(
+  cluster: TestCluster,
+  seconds: number,
+  perSecond: number,
+  send: (number: number) => void,
+): void {
+  for (let [ms, sent] = [0, 0]; ms < 1000 * seconds; ms += stepMs) {
+    for (; sent < (perSecond * ms) / 1000; sent++) send(sent);
+    cluster.run(stepMs);
+  }
+}
+
+describe("load leaves a saturated node (R124)", () => {
+  function readThrough(cluster: TestCluster, name: string, consistency: Consistency): void {
+    const { router, nodeId } = cluster.node(name);
+    const candidates = Array.from({ length: 100 }, (_, i) => Buffer.from(`key${i}`));
+    const keys = [...cluster.model!.shards.values()]
+      .filter(({ leader }) => leader?.nodeId === nodeId)
+      .map(({ descriptor: { start, end }, keyspace }) =>
+        candidates.find((key) => inRange(encodeKey(key, "hash", keyspace!.slots), start, end)),
+      );
+    offer(cluster, 40, 120, (number) =>
+      router.read(
+        { keyspace: "default", key: keys[number % keys.length]!, consistency, timeoutMs: 5_000 },
+        () => {},
+      ),
+    );
+  }
+
+  it("the work of a router with one address moves no leader, and the node says so", () => {
+    const cluster = clusterOf(["n1", "n2", "n3"], 6, "hash");
+    const before = changesOf(cluster, "transfer_leader");
+    readThrough(cluster, "n1", "linearizable");
+    expect(changesOf(cluster, "transfer_leader")).toBe(before);
+    expect(nodesOf(cluster)[0]?.saturation?.cause).toBe("other_work");
+  });
+
+  it("reads that need the leader move leaders", () => {
+    const cluster = clusterOf(["n1", "n2", "n3"], 6, "hash");
+    const before = changesOf(cluster, "transfer_leader");
+    readThrough(cluster, "n1", "leader");
+    expect(changesOf(cluster, "transfer_leader")).toBeGreaterThan(before);
+  });
+
+  const value = Buffer.from("v");
+  function write(cluster: TestCluster, keyOf: (number: number) => string): void {
+    const names = [...cluster.nodes.keys()];
+    offer(cluster, 45, 100, (number) => {
+      const op = { kind: "put", key: Buffer.from(keyOf(number)), value, contentType: "text/plain" } as const;
+      const txn = { mode: "atomic", if: [], then: [op], else: [] } as const;
+      cluster
+        .node(names[number % names.length]!)
+        .router.execute({ keyspace: "default", txn, timeoutMs: 5_000 }, () => {});
+    });
+  }
+
+  it("a shard far below split_qps is split", () => {
+    const cluster = clusterOf(["n1", "n2", "n3"], 1);
+    write(cluster, (number) => `key/${(number * 7919) % 1000}`);
+    const leaders = [...cluster.model!.shards.values()].map(({ leader }) => leader?.nodeId);
+    expect(new Set(leaders).size).toBe(3);
+  });
+
+  it.each([
+    { cause: "one_key", keyOf: () => "key" },
+    { cause: "ascending_keys", keyOf: (number: number) => `key/${1e6 + number}` },
+  ])("nothing is split or moved for $cause", ({ cause, keyOf }) => {
+    const cluster = clusterOf(["n1", "n2", "n3"], 1);
+    const before = cluster.model!.state.counters.operation;
+    write(cluster, keyOf);
+    expect(cluster.model!.state.counters.operation).toBe(before);
+    expect(nodesOf(cluster).map(({ saturation }) => saturation?.cause)).toContain(cause);
+  });
+});
+
+it("a router spreads the reads of a saturated leader's one key, and they stay linearizable (R125)", () => {
+  const cluster = clusterOf(["n1", "n2", "n3"], 1);
+  cluster.admin("config.set", { changes: { rebalance_enabled: false } });
+  cluster.start("n4");
+  cluster.until("n4 has routes", () => cluster.nodes.get("n4")?.routes.loaded === true);
+  const { router } = cluster.node("n4");
+  const key = Buffer.from("key");
+  const servers = new Set<number | undefined>();
+  const outdated: number[] = [];
+  for (let written = 0; written < 20; written++) {
+    cluster.put("key", `${written}`);
+    offer(cluster, 0.5, 800, () =>
+      router.read({ keyspace: "default", key, consistency: "linearizable", timeoutMs: 5_000 }, (outcome) => {
+        servers.add(outcome.servedBy);
+        if (outcome.kind !== "found" || Number(`${Buffer.from(outcome.stored.value)}`) < written)
+          outdated.push(written);
+      }),
+    );
+  }
+  expect(outdated).toEqual([]);
+  expect(servers.size).toBe(3);
+});

@@ -1,0 +1,70 @@
+/** What has lately moved for load, and whose measurements are therefore outdated (R124). @module */
+import type { GroupId, NodeId } from "#proto";
+import type { JobRow, OperationRow } from "../state/records.ts";
+import { coresOf } from "./load.ts";
+import { ageOf, type Model } from "./model.ts";
+
+/** A node's average covers ten seconds, and clients need a few more to follow a shard. */
+const movedMs = 13_000;
+/** A split changes no node's load, and its parts report their own after this long. */
+const splitMs = 4_000;
+/** An operation on a shard with less load than this share of a node's capacity outdates nothing. */
+const outdatingShareMin = 0.03;
+
+/** The jobs for load that are running, or have ended within this time. */
+export function loadJobs({ state, wallMicros }: Model, withinMs: number): JobRow[] {
+  return [...state.jobs.values()].filter(
+    ({ trigger, finishedMicros = wallMicros }) =>
+      trigger === "load" && Math.abs(wallMicros - finishedMicros) <= 1000 * withinMs,
+  );
+}
+
+/** The nodes from which jobs have taken each shard's leader or replica for load, within this time. */
+export function relievedNodes(
+  model: Model,
+  action: "move" | "transfer_leader",
+  withinMs: number,
+): Map<GroupId, NodeId[]> {
+  const relieved = new Map<GroupId, NodeId[]>();
+  for (const task of loadJobs(model, withinMs).flatMap(({ tasks }) => tasks))
+    if (task.action === action) relieved.set(task.shard, [...(relieved.get(task.shard) ?? []), task.from]);
+  return relieved;
+}
+
+/** The nodes whose reported load does not yet show the effect of an operation, or is about to change. */
+export function changingNodes(model: Model): Set<NodeId> {
+  const waiting = loadJobs(model, 0).filter(({ state }) => state === "running");
+  const nodes = new Set(waiting.flatMap(({ tasks }) => tasks.flatMap(({ from, to }) => [from, to])));
+  for (const row of model.state.operations.values()) {
+    if (!changesLoad(model, row)) continue;
+    for (const { nodeId } of model.shards.get(row.group)?.descriptor.replicas ?? []) nodes.add(nodeId);
+    for (const node of [row.move?.from, row.move?.to]) if (node !== undefined) nodes.add(node);
+  }
+  return nodes;
+}
+
+function changesLoad(model: Model, row: OperationRow): boolean {
+  const ageMs = row.state === "running" ? 0 : ageOf(model, row);
+  if (ageMs >= movedMs || row.state === "failed") return false;
+  if (row.kind === "split") return row.trigger === "load" && ageMs < splitMs;
+  if (row.kind !== "transfer_leader" && row.move === undefined) return false;
+  if (model.state.jobs.get(row.job ?? 0)?.trigger === "load") return true;
+  const shard = model.shards.get(row.group);
+  if (shard === undefined) return false;
+  // Only a leader reports a shard's load.
+  if (shard.leader === undefined) return true;
+  const capacityCores = model.nodes.get(shard.leader.nodeId)?.reported?.cpu?.capacityCores ?? 1;
+  return coresOf(model, shard) >= outdatingShareMin * capacityCores;
+}
+
+/** The parts of the splits that have ended within `withinMs`. By default, those whose load is unknown. */
+export function newParts(model: Model, withinMs: number = splitMs): Set<GroupId> {
+  const parts = new Set<GroupId>();
+  for (const row of model.state.operations.values()) {
+    if (row.kind !== "split" || row.state !== "done" || ageOf(model, row) >= withinMs) continue;
+    parts.add(row.group);
+    for (const step of row.steps)
+      if (step.kind === "split") for (const { id } of step.children) parts.add(id);
+  }
+  return parts;
+}

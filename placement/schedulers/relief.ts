@@ -1,0 +1,187 @@
+import type { GroupId, NodeId } from "#proto";
+import { canSplitForLoad, type LoadSplit } from "../checkers/splits.ts";
+import { selectPlanned } from "../model/cohorts.ts";
+import { coresOf } from "../model/load.ts";
+import { changingNodes, newParts } from "../model/load-moves.ts";
+import { isCaughtUp, isIdle, isSendingSnapshot, type Model, nameOf } from "../model/model.ts";
+import { cpuOf, meanBusyShare, splitShareMin } from "../model/overloads.ts";
+import { targetsInCooldown } from "../model/transfer-cooldowns.ts";
+import { buildLayout } from "../planner/build-layout.ts";
+import { type CpuLoads, coresOn, cpuLoadsOf, negligibleShare } from "../planner/cpu-loads.ts";
+import type { Layout } from "../planner/layout.ts";
+import {
+  couldRelocatePart,
+  type Limits,
+  planRelocations,
+  type Relocation,
+  type Source,
+} from "../planner/relocations.ts";
+import { tierOfNode } from "../state/tiers.ts";
+import { estimateWork, transferEtaMs } from "./estimates.ts";
+import type { PlannedStep } from "./plan-cache.ts";
+
+/** A source is relieved down to this multiple of its tier's busy share, … */
+const aimFactor = 1.05;
+/** … but not below this share, so that a large idle cluster does not spread one node's load over all. */
+const aimShareMin = 0.5;
+/** The busiest sources of one plan, and the busiest shards of each (R13). */
+const sourcesMax = 8;
+const shardsPerSourceMax = 64;
+/** A split is made only if a part with this fraction of the load could then move. */
+const smallestPart = 1 / 4;
+
+/** What could take load off some overloaded nodes, in one model. */
+export class Relief {
+  /** Busiest first, and so are the shards of each. */
+  readonly sources: readonly Source[];
+  readonly #model: Model;
+  readonly #cpu: CpuLoads;
+  readonly #failedTargets: ReadonlySet<NodeId>;
+  /** The nodes whose reported load is outdated. They are neither sources nor targets. */
+  readonly #changing: ReadonlySet<NodeId>;
+  /** False if all nodes share saturated cores. No layout is built then. */
+  readonly #hasRoomElsewhere: boolean;
+  #layout: Layout | undefined;
+
+  constructor(model: Model, overloaded: readonly NodeId[]) {
+    const cpu = cpuLoadsOf(model);
+    this.#model = model;
+    this.#cpu = cpu;
+    this.#failedTargets = targetsInCooldown(model);
+    this.#changing = changingNodes(model);
+    this.#hasRoomElsewhere = [...model.nodes.keys()].some((node) => cpu.node(node)?.isContended !== true);
+    const unknown = newParts(model);
+    this.sources = overloaded
+      .filter((node) => !this.#changing.has(node))
+      .sort((a, b) => cpu.busy(b) - cpu.busy(a) || a - b)
+      .slice(0, sourcesMax)
+      .map((node) => ({
+        node,
+        aim: Math.max(aimShareMin, aimFactor * meanBusyShare(model, tierOfNode(model.state, node))),
+        shards: busiestShards(model, cpu, node).filter((id) => !unknown.has(id) && this.#isFree(id)),
+      }));
+  }
+
+  #isFree(id: GroupId): boolean {
+    const shard = this.#model.shards.get(id);
+    return shard !== undefined && isIdle(shard) && !isSendingSnapshot(shard);
+  }
+
+  /**
+   * Plans transfers and moves.
+   * @param options.layout - the result of earlier steps. It receives these too.
+   */
+  steps(options: { mayMove: boolean; sources?: readonly Source[]; layout?: Layout }): PlannedStep[] {
+    const { mayMove, sources = this.sources } = options;
+    if (sources.every(({ shards }) => shards.length === 0) || !this.#hasRoomElsewhere) return [];
+    const limits = this.#limits(mayMove);
+    const relocations = planRelocations((options.layout ?? this.#measured()).copy(), sources, limits);
+    for (const { shard, moves, leader } of relocations) {
+      for (const move of moves) options.layout?.move(move);
+      options.layout?.cpu.transfer(shard, leader);
+    }
+    return relocations.flatMap((relocation) => this.#stepsOf(relocation));
+  }
+
+  /** Whether an overloaded node is no source now, because its load is changing or others are busier. */
+  isPostponed(node: NodeId): boolean {
+    return this.#hasRoomElsewhere && !this.sources.some((source) => source.node === node);
+  }
+
+  /** The split for a source that no transfer or move of a whole shard can relieve. */
+  neededSplit(node: NodeId): LoadSplit | undefined {
+    const source = this.sources.find((one) => one.node === node);
+    const split = source !== undefined && this.#hasRoomElsewhere ? this.#splitFor(source) : undefined;
+    if (source === undefined || split === undefined) return undefined;
+    return this.steps({ mayMove: true, sources: [source] }).length === 0 ? split : undefined;
+  }
+
+  #splitFor({ node, shards }: Source): LoadSplit | undefined {
+    const model = this.#model;
+    const capacityCores = this.#cpu.node(node)?.capacityCores ?? 1;
+    for (const id of shards) {
+      const shard = model.shards.get(id);
+      const load = this.#cpu.shard(id);
+      if (shard === undefined || load === undefined) continue;
+      if (coresOn(load, node) < splitShareMin * capacityCores) return undefined;
+      if (!canSplitForLoad(model, shard)) continue;
+      if (!couldRelocatePart(this.#measured(), node, id, smallestPart, this.#limits(true))) continue;
+      const reason = `${busyText(model, node)}, of which shard ${id} takes ${coresText(coresOn(load, node))}`;
+      const nodeCores = capacityCores * meanBusyShare(model, tierOfNode(model.state, node));
+      return { shard, nodeShares: coresOf(model, shard) / nodeCores, reason };
+    }
+    return undefined;
+  }
+
+  /** The layout with the sources' shards. Nothing changes it. */
+  #measured(): Layout {
+    const shards = this.sources.flatMap((source) => source.shards.map((shard) => ({ shard })));
+    this.#layout ??= buildLayout(this.#model, {
+      background: true,
+      pinMismatched: true,
+      select: (model) => selectPlanned(model, shards),
+    });
+    return this.#layout;
+  }
+
+  /** A contended node gains no CPU time by a move, however idle it is. */
+  #isTarget(id: NodeId): boolean {
+    const node = this.#model.nodes.get(id);
+    const cpu = cpuOf(node);
+    if (node?.settled !== true || cpu === undefined || cpu.isContended) return false;
+    return !this.#changing.has(id) && !this.#failedTargets.has(id);
+  }
+
+  #limits(mayMove: boolean): Limits {
+    const canLead = (id: GroupId, node: NodeId): boolean => {
+      const shard = this.#model.shards.get(id);
+      const replica = shard?.descriptor.replicas.find(({ nodeId }) => nodeId === node);
+      if (shard === undefined || replica === undefined) return false;
+      return this.#isTarget(node) && isCaughtUp(shard, replica.replicaId);
+    };
+    return { mayMove, canLead, isTarget: (node) => this.#isTarget(node) };
+  }
+
+  #stepsOf({ shard, source, moves, leader }: Relocation): PlannedStep[] {
+    const model = this.#model;
+    const group = model.shards.get(shard);
+    const from = group?.leader?.nodeId;
+    if (group === undefined || from === undefined) return [];
+    const why = `${busyText(model, source)}, and shard ${shard} takes ${coresText(coresOf(model, group))} on its nodes`;
+    const path = (step: { from: NodeId; to: NodeId }): string =>
+      `from ${nameOf(model, step.from)} to ${nameOf(model, step.to)}`;
+    const steps = moves.map((move): PlannedStep => {
+      const { etaMs } = estimateWork(model, { action: "move", bytes: move.bytes });
+      return { ...move, action: "move", reason: `${why}: move a replica ${path(move)}`, etaMs };
+    });
+    if (leader === from) return steps;
+    const transfer = { action: "transfer_leader", shard, from, to: leader, bytes: 0 } as const;
+    const reason = `${why}: transfer its leader ${path(transfer)}`;
+    return [...steps, { ...transfer, reason, etaMs: transferEtaMs(model) }];
+  }
+}
+
+/** The shards with the most load on a node, in that order. */
+export function busiestShards(model: Model, cpu: CpuLoads, node: NodeId): GroupId[] {
+  const coresMin = negligibleShare * (cpu.node(node)?.capacityCores ?? 1);
+  const loaded: { id: GroupId; cores: number }[] = [];
+  for (const id of model.nodes.get(node)?.reported?.replicas.keys() ?? []) {
+    const shard = model.shards.get(id);
+    const load = shard !== undefined && coresOf(model, shard) >= coresMin ? cpu.shard(id) : undefined;
+    if (load !== undefined && coresOn(load, node) >= coresMin)
+      loaded.push({ id, cores: coresOn(load, node) });
+  }
+  loaded.sort((a, b) => b.cores - a.cores || a.id - b.id);
+  return loaded.slice(0, shardsPerSourceMax).map(({ id }) => id);
+}
+
+/** For example, "n1 uses 21 % of a core under a quota of 22 %". */
+export function busyText(model: Model, node: NodeId): string {
+  const { cores = 0, capacityCores = 1 } = cpuOf(model.nodes.get(node)) ?? {};
+  const limit = capacityCores < 1 ? ` under a quota of ${Math.round(100 * capacityCores)} %` : "";
+  return `${nameOf(model, node)} uses ${coresText(cores)}${limit}`;
+}
+
+export function coresText(cores: number): string {
+  return `${Math.round(100 * cores)} % of a core`;
+}

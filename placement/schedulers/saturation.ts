@@ -1,0 +1,146 @@
+/** Why a node is saturated, and what an operator can do about it. @module */
+import { type ApiType, hasFeature, indivisibleLoads, type NodeId } from "#proto";
+import { allowsOverloadSplits } from "../checkers/splits.ts";
+import { samplingReplica } from "../model/load.ts";
+import { newParts } from "../model/load-moves.ts";
+import type { GroupModel, Model, NodeModel } from "../model/model.ts";
+import { busyShareOf, cpuOf, excessesOf, saturatedShare, splitShareMin } from "../model/overloads.ts";
+import { isOneSlot, isUnsplittable } from "../model/unsplittable.ts";
+import { type CpuLoads, coresOn, cpuLoadsOf } from "../planner/cpu-loads.ts";
+import { busiestShards, Relief } from "./relief.ts";
+
+export type Saturation = ApiType<"Saturation">;
+
+/** A process that has just started is busy compiling its code. */
+const startMs = 20_000;
+/** The event loop of a node that waits for its cores is idle between its turns, and so looks less busy. */
+const contendedShareMin = 0.6;
+/** The parts of a split need this long for a sample of their keys. */
+const samplingMs = 10_000;
+
+const oneKeyRemedy = "find the key with kvorum top, and cache it or divide it into several keys";
+const indivisible: ReadonlyMap<string | undefined, readonly [Saturation["cause"], remedy: string]> = new Map([
+  [indivisibleLoads.oneKey, ["one_key", oneKeyRemedy]],
+  [indivisibleLoads.oneSlot, ["one_key", oneKeyRemedy]],
+  [
+    indivisibleLoads.movingKeys,
+    ["ascending_keys", "use a hash keyspace, or start the keys with a varying part"],
+  ],
+  [
+    indivisibleLoads.relatedKeys,
+    ["related_keys", "give the keys that one transaction or list uses a common prefix"],
+  ],
+] as const);
+
+/** A list of nodes would otherwise repeat the work for each. */
+const known = new WeakMap<Model, ReadonlyMap<NodeId, Saturation>>();
+
+/** The saturated nodes. */
+export function saturationsOf(model: Model): ReadonlyMap<NodeId, Saturation> {
+  const saturations = known.get(model) ?? diagnose(model);
+  known.set(model, saturations);
+  return saturations;
+}
+
+function diagnose(model: Model): Map<NodeId, Saturation> {
+  const saturated = [...model.nodes.values()].filter((node) => isSaturated(model, node));
+  if (saturated.length === 0) return new Map();
+  const overloaded = excessesOf(model);
+  const diagnosis = new Diagnosis(model, new Relief(model, [...overloaded.keys()]));
+  return new Map(saturated.map(({ row }) => [row.id, diagnosis.of(row.id, overloaded.has(row.id))]));
+}
+
+function isSaturated({ nowMs }: Model, node: NodeModel): boolean {
+  const cpu = cpuOf(node);
+  if (cpu === undefined || nowMs - (node.reported?.sinceMs ?? nowMs) < startMs) return false;
+  return busyShareOf(cpu) >= (cpu.isContended ? contendedShareMin : saturatedShare);
+}
+
+class Diagnosis {
+  readonly #model: Model;
+  readonly #relief: Relief;
+  readonly #cpu: CpuLoads;
+
+  constructor(model: Model, relief: Relief) {
+    this.#model = model;
+    this.#relief = relief;
+    this.#cpu = cpuLoadsOf(model);
+  }
+
+  of(node: NodeId, isOverloaded: boolean): Saturation {
+    const model = this.#model;
+    const isContended = this.#cpu.node(node)?.isContended === true;
+    const canRelocate = isOverloaded && this.#canRelocate(node);
+    if (canRelocate || (isOverloaded && this.#relief.isPostponed(node))) return this.#balancing();
+    if (isContended) {
+      const detail =
+        "it shares saturated cores with other processes, so no move among them helps: add cores, or nodes on other machines";
+      return { cause: "shared_cores", detail };
+    }
+    const large = this.#largeShards(node);
+    const obstacle = large.map((shard) => this.#obstacleIn(shard)).find((one) => one !== undefined);
+    if (obstacle !== undefined) return obstacle;
+    if (!hasFeature(model.state.cluster?.version, "cpuLoad"))
+      return {
+        cause: "disabled",
+        detail: "no load moves while a node runs an older release: finish the upgrade",
+      };
+    if (!isOverloaded)
+      return { cause: "no_room", detail: "no other node of its tier has much more room: add nodes" };
+    const parts = newParts(model, samplingMs);
+    if (large.some(({ id }) => parts.has(id)) || this.#relief.neededSplit(node) !== undefined)
+      return this.#balancing();
+    return this.#otherCause(node, large);
+  }
+
+  #canRelocate(node: NodeId): boolean {
+    const sources = this.#relief.sources.filter((source) => source.node === node);
+    return this.#relief.steps({ mayMove: true, sources }).length > 0;
+  }
+
+  #balancing(): Saturation {
+    if (this.#model.settings.rebalance_enabled)
+      return { cause: "balancing", detail: "placement moves load to other nodes, if it lasts" };
+    const detail = "other nodes have room, but rebalance_enabled is off: turn it on, or run kvorum rebalance";
+    return { cause: "disabled", detail };
+  }
+
+  /** The shards that take a large part of the node's capacity, the largest first. */
+  #largeShards(node: NodeId): GroupModel[] {
+    const coresMin = splitShareMin * (this.#cpu.node(node)?.capacityCores ?? 1);
+    return busiestShards(this.#model, this.#cpu, node)
+      .filter((id) => this.#coresOf(id, node) >= coresMin)
+      .flatMap((id) => this.#model.shards.get(id) ?? []);
+  }
+
+  #coresOf(shard: number, node: NodeId): number {
+    const load = this.#cpu.shard(shard);
+    return load === undefined ? 0 : coresOn(load, node);
+  }
+
+  #obstacleIn(shard: GroupModel): Saturation | undefined {
+    const reason = isOneSlot(shard)
+      ? indivisibleLoads.oneSlot
+      : samplingReplica(this.#model, shard)?.indivisible;
+    const [cause, remedy] = indivisible.get(reason) ?? [];
+    return cause && { cause, detail: `shard ${shard.id} cannot be split, because ${reason}: ${remedy}` };
+  }
+
+  #otherCause(node: NodeId, [largest]: readonly GroupModel[]): Saturation {
+    const model = this.#model;
+    if (largest !== undefined && isUnsplittable(largest))
+      return { cause: "related_keys", detail: `shard ${largest.id} is never split: use another keyspace` };
+    if (largest !== undefined && !allowsOverloadSplits(model))
+      return { cause: "disabled", detail: `split_qps keeps shard ${largest.id} from being split: lower it` };
+    const shards = [...(model.nodes.get(node)?.reported?.replicas.keys() ?? [])];
+    const movableCores = shards.reduce((sum, id) => sum + this.#coresOf(id, node), 0);
+    if (2 * movableCores < (this.#cpu.node(node)?.cores ?? 0)) {
+      const detail =
+        "most of its work is not that of its replicas: if many clients use its address, give them the other nodes' too, or the option discovery";
+      return { cause: "other_work", detail };
+    }
+    const detail =
+      "zones, hosts, disks or their own load keep the other nodes from taking its shards: add a node to each zone";
+    return { cause: "no_room", detail };
+  }
+}
