@@ -1,6 +1,6 @@
 import type { Received } from "../api/response-types.ts";
 import { blockerText } from "../exit-codes.ts";
-import { bytesText, type Column, show, table } from "./table.ts";
+import { bytesText, type Column, coresText, show, table } from "./table.ts";
 
 const stepColumns: readonly Column<Received<"Step">>[] = [
   { title: "SHARD", cell: (step) => step.shard, right: true },
@@ -13,7 +13,7 @@ const stepColumns: readonly Column<Received<"Step">>[] = [
 ];
 
 /**
- * Formats a plan: its steps with their reasons, its blockers, and its effect on the imbalance.
+ * Formats a plan: its steps with their reasons, its blockers, and its effect on the imbalance and the load.
  * @param isOffered - adds how to apply the plan
  */
 export function planText(plan: Received<"Plan">, isOffered: boolean): string {
@@ -36,6 +36,7 @@ export function planText(plan: Received<"Plan">, isOffered: boolean): string {
   for (const { nodes = [], reason } of plan.empty_nodes ?? [])
     lines.push(`no data for ${nodes.join(", ")}: ${show(reason)}\n`);
   if (before !== undefined) lines.push(`imbalance ${percent(before)} → ${percent(after)}\n`);
+  lines.push(loadText(plan));
   if (hasWork && typeof plan.reason === "string" && plan.reason !== "") {
     lines.push(`${plan.reason}\n`);
   }
@@ -44,6 +45,15 @@ export function planText(plan: Received<"Plan">, isOffered: boolean): string {
     lines.push(`nothing was changed; to apply this plan, repeat the command with --plan ${plan.plan}\n`);
   }
   return lines.join("");
+}
+
+/** The nodes whose load the plan changes. Only a dry run has that forecast. */
+function loadText({ distribution = [] }: Received<"Plan">): string {
+  const changes = distribution.flatMap(({ node, cores }) => {
+    const [before, after] = [coresText(cores?.before), coresText(cores?.after)];
+    return before === after ? [] : `${node} ${before} → ${after}`;
+  });
+  return changes.length === 0 ? "" : `CPU, of one core: ${changes.join(", ")}\n`;
 }
 
 export function warningsText({ warnings = [] }: Received<"Preview">): string {

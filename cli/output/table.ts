@@ -48,3 +48,11 @@ export function bytesText(bytes: unknown): string {
   }
   return `${unit === 0 ? size : size.toFixed(1)} ${units[unit]}`;
 }
+
+/** Formats a share of one core, with its limit if that is lower than one core: `21%` or `21/22%`. */
+export function coresText(cores: unknown, capacityCores: unknown = 1): string {
+  if (typeof cores !== "number") return show(cores);
+  const limit =
+    typeof capacityCores === "number" && capacityCores < 1 ? `/${Math.round(100 * capacityCores)}` : "";
+  return `${Math.round(100 * cores)}${limit}%`;
+}

@@ -539,6 +539,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: kvorum_node_slow{job="kvorum", instance="a"}
+        values: 0x10 1x20
+    alert_rule_test:
+      - { alertname: KvorumSlowNode, eval_time: 19m }
+      - alertname: KvorumSlowNode
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a }
+            exp_annotations:
+              summary: a responds much more slowly than the other nodes.
+              runbook: docs/guides/monitoring.md#kvorumslownode
+
+  - interval: 1m
+    input_series:
       - series: kvorum_storage_debt_ratio{job="kvorum", instance="a"}
         values: 0.1x20 0.6x20
     alert_rule_test:

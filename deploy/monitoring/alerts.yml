@@ -264,6 +264,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} writes much more slowly than the others."
           runbook: docs/guides/monitoring.md#kvorumslowdisk
+      - alert: KvorumSlowNode
+        expr: kvorum_node_slow{job=~".*kvorum.*"} == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} responds much more slowly than the other nodes."
+          runbook: docs/guides/monitoring.md#kvorumslownode
       - alert: KvorumWritesThrottled
         expr: avg_over_time(kvorum_storage_debt_ratio{job=~".*kvorum.*"}[5m]) > 0.25
         for: 10m

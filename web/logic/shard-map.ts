@@ -17,6 +17,8 @@ export interface MapShard {
   readonly bytes: number;
   readonly reads: number;
   readonly writes: number;
+  /** The CPU time of all its replicas, if the cluster reports it. */
+  readonly cores?: number | null | undefined;
 }
 
 const states: Readonly<Record<string, ReplicaState>> = {
@@ -44,6 +46,7 @@ export function fromShardMap(map: ShardMap): MapShard[] {
     bytes: map.bytes[i] ?? 0,
     reads: map.reads[i] ?? 0,
     writes: map.writes[i] ?? 0,
+    cores: map.cores?.[i],
   }));
 }
 

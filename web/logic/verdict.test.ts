@@ -124,6 +124,13 @@ describe("the verdict", () => {
     });
   });
 
+  it("reports a saturation only if placement does not resolve it", () => {
+    const stuck = { saturation: { cause: "no_room", detail: "add nodes" } } as const;
+    const moving = { saturation: { cause: "balancing", detail: "it moves" } } as const;
+    expect(verdictOf(statusOf([stuck, moving, stuck])).sentence).toBe("n1 and n3 have no CPU time left.");
+    expect(verdictOf(statusOf([{}, moving, {}])).tone).toBe("good");
+  });
+
   it("ignores a decommissioned node that was stopped, and mentions a drain", () => {
     const verdict = verdictOf(
       statusOf([{}, {}, { membership: "draining" }, { ...silent, membership: "decommissioned" }]),

@@ -50,6 +50,7 @@ export function verdictOf(
     ...damageProblems(members),
     ...replicaProblems(status, lost, withoutNats),
     ...nodeProblems(members),
+    ...saturationProblems(members),
   ];
   const [first, ...others] = problems.sort((a, b) => Number(b.isCritical) - Number(a.isCritical));
   if (first !== undefined) {
@@ -215,6 +216,12 @@ const conditions: readonly (readonly [
   [({ ailment }) => ailment === "low_space", "disk", "nearly full", "Free some space, or add a node."],
   [({ ailment }) => ailment === "slow_disk", "disk", "slow", "Check the hardware, and what else uses it."],
   [({ clock_off: isOff }) => isOff, "clock", "off", "Check the time synchronisation."],
+  [
+    ({ slowness }) => slowness !== undefined,
+    "response time",
+    "much longer than that of the other nodes",
+    "Check the connection to NATS, and what else runs on the machine.",
+  ],
 ];
 
 function nodeProblems(members: readonly ClusterNode[]): Problem[] {
@@ -226,6 +233,20 @@ function nodeProblems(members: readonly ClusterNode[]): Problem[] {
     const noun = affected.length === 1 ? part : `${part}s`;
     const verb = affected.length === 1 ? "is" : "are";
     return [{ isCritical: false, what: `The ${noun} of ${names(affected)} ${verb} ${state}.`, advice }];
+  });
+}
+
+/** Saturation that placement is resolving needs no operator. */
+function saturationProblems(members: readonly ClusterNode[]): Problem[] {
+  const details = members.flatMap(({ saturation }) =>
+    saturation === undefined || saturation.cause === "balancing" ? [] : saturation.detail,
+  );
+  return [...new Set(details)].map((detail) => {
+    const affected = members
+      .filter(({ saturation }) => saturation?.detail === detail)
+      .map(({ name }) => name);
+    const what = `${names(affected)} ${affected.length === 1 ? "has" : "have"} no CPU time left.`;
+    return { isCritical: false, what, advice: `${capital(detail)}.` };
   });
 }
 

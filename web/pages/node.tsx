@@ -1,5 +1,5 @@
 import type { ClusterNode, Shard } from "../api/types.ts";
-import { bytes, count, duration, rate, time, words } from "../logic/format.ts";
+import { bytes, count, duration, percent, rate, time, words } from "../logic/format.ts";
 import { visible } from "../logic/keys.ts";
 import { hrefOf, type Route } from "../logic/route.ts";
 import { lossText } from "../logic/verdict.ts";
@@ -162,6 +162,7 @@ function Replicas({ name }: { readonly name: string }) {
     { title: "Leader", class: "wide", cell: ({ leader }) => leader ?? "–" },
     { title: "Lag in entries", class: "number minor", cell: (shard) => count(own(shard)?.match_lag) },
     { title: "Size", class: "number minor", cell: (shard) => bytes(shard.bytes) },
+    { title: "CPU", class: "number", cell: (shard) => percent(shard.cores) },
     { title: "Reads/s", class: "number", cell: (shard) => rate(shard.reads_per_s) },
     { title: "Writes/s", class: "number", cell: (shard) => rate(shard.writes_per_s) },
   ];

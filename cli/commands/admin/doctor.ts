@@ -38,6 +38,8 @@ const nodeChecks: Readonly<Record<NodeTrouble["kind"], Omit<Finding, "detail">>>
   damaged: { check: "damage", verdict: "failed" },
   disk: { check: "node disk", verdict: "warning" },
   clock: { check: "clocks", verdict: "warning" },
+  slow: { check: "slow node", verdict: "warning" },
+  saturated: { check: "load", verdict: "warning" },
   "not checked": { check: "nodes", verdict: "warning" },
 };
 

@@ -90,6 +90,22 @@ it("each kind of trouble is named once, and only damage fails doctor", async () 
   });
 });
 
+it("a slow node and saturated nodes are named with their cause and remedy (R39, R124)", async () => {
+  const saturated = {
+    cores: 0.21,
+    capacity_cores: 0.22,
+    saturation: { cause: "no_room", detail: "add nodes" },
+  };
+  const slowness = { round_trip_ms: 210, peers_round_trip_ms: 2 };
+  respondWith({}, [node("a-1", { slowness }), node("b-1", saturated), node("c-1", saturated)]);
+  const load = "b-1 (21/22% of a core), c-1 (21/22% of a core): add nodes";
+  expect((await linesOf("status")).slice(0, 2)).toEqual([
+    expect.stringMatching(/^slow a-1: its round trips have taken 210 ms, and those of its peers 2 ms/),
+    `saturated ${load}`,
+  ]);
+  expect((await linesOf("doctor"))[1]).toBe(`warning load: ${load}`);
+});
+
 it("both say so if the nodes cannot be listed", async () => {
   fixture.respond = ({ url }) => (url.includes("nodes") ? problem(403, "forbidden") : { body: "{}" });
   expect((await linesOf("status"))[0]).toMatch(/^not checked the state of each node is unknown: forbidden/);

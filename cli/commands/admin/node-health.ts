@@ -1,12 +1,13 @@
 /**
- * The nodes in trouble, which `kvorum status` and `kvorum doctor` name first. Release 0.8.0 has every field
- * that is used here.
+ * The nodes in trouble, which `kvorum status` and `kvorum doctor` name first. An earlier release may lack
+ * the field of a trouble, and then reports none.
  * @module
  */
 import { openAdmin } from "../../api/admin.ts";
 import type { Received } from "../../api/response-types.ts";
 import type { Context } from "../../command.ts";
 import { CommandError } from "../../exit-codes.ts";
+import { coresText } from "../../output/table.ts";
 import { ageText } from "./archives.ts";
 
 type Node = Received<"Node">;
@@ -18,7 +19,7 @@ const reportWaitMsMax = 2_500;
 const pollMs = 250;
 
 export interface NodeTrouble {
-  readonly kind: "unreachable" | "damaged" | "disk" | "clock" | "not checked";
+  readonly kind: "unreachable" | "damaged" | "disk" | "clock" | "slow" | "saturated" | "not checked";
   readonly detail: string;
 }
 
@@ -91,6 +92,23 @@ function troublesOf(nodes: readonly Node[], unreachable: readonly Node[]): NodeT
       const detail = `the system clock of ${name} disagrees with most nodes, so it leads no shard: correct it`;
       troubles.push({ kind: "clock", detail });
     }
+  }
+  return [...troubles, ...loadTroubles(nodes.filter((one) => !unreachable.includes(one)))];
+}
+
+function loadTroubles(nodes: readonly Node[]): NodeTrouble[] {
+  const troubles = nodes.flatMap(({ name, slowness }): NodeTrouble[] => {
+    if (slowness === undefined) return [];
+    const times = `its round trips have taken ${slowness.round_trip_ms} ms, and those of its peers ${slowness.peers_round_trip_ms} ms`;
+    const remedy = "check its connection to NATS, and what else runs on its machine";
+    return [{ kind: "slow", detail: `${name}: ${times}, so it leads no shard: ${remedy}` }];
+  });
+  // The nodes of a machine or a copyset are usually saturated together, for one cause.
+  for (const cause of new Set(nodes.flatMap(({ saturation }) => saturation?.detail ?? []))) {
+    const names = nodes
+      .filter(({ saturation }) => saturation?.detail === cause)
+      .map((node) => `${node.name} (${coresText(node.cores, node.capacity_cores)} of a core)`);
+    troubles.push({ kind: "saturated", detail: `${names.join(", ")}: ${cause}` });
   }
   return troubles;
 }

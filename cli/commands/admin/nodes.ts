@@ -6,7 +6,7 @@ import * as set from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
 import { dataFacts, diskFacts } from "../../output/disk.ts";
-import { bytesText, type Column, facts } from "../../output/table.ts";
+import { bytesText, type Column, coresText, facts } from "../../output/table.ts";
 import { canStop } from "./can-stop.ts";
 import { followChange, followPlan, planFields } from "./change.ts";
 import { within } from "./flags.ts";
@@ -17,13 +17,17 @@ const columns: readonly Column<Received<"Node">>[] = [
   { title: "ID", cell: (node) => node.id, right: true },
   {
     title: "STATE",
-    cell: ({ state, ailment, damage }) => [state, ailment, damage && "damaged"].filter(Boolean).join(", "),
+    cell: ({ state, ailment, damage, slowness, saturation }) =>
+      [state, ailment, damage && "damaged", slowness && "slow", saturation && "saturated"]
+        .filter(Boolean)
+        .join(", "),
   },
   { title: "HTTP", cell: (node) => node.http },
   { title: "PID", cell: (node) => node.pid, right: true },
   { title: "REPLICAS", cell: (node) => node.replicas, right: true },
   { title: "LEADERS", cell: (node) => node.leaders, right: true },
   { title: "BYTES", cell: (node) => bytesText(node.bytes), right: true },
+  { title: "CPU", cell: (node) => coresText(node.cores, node.capacity_cores), right: true },
   { title: "VERSION", cell: (node) => node.version },
   { title: "COMMIT", cell: (node) => node.commit },
   { title: "LABELS", cell: (node) => labelText(node.labels) },

@@ -6,7 +6,7 @@ import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
 import { type Setting, UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
-import { bytesText, type Column } from "../../output/table.ts";
+import { bytesText, type Column, coresText } from "../../output/table.ts";
 import { followChange, printPreview } from "./change.ts";
 
 const columns: readonly Column<Received<"Shard">>[] = [
@@ -18,6 +18,7 @@ const columns: readonly Column<Received<"Shard">>[] = [
   { title: "TERM", cell: (shard) => shard.term, right: true },
   { title: "KEYS", cell: (shard) => shard.keys, right: true },
   { title: "BYTES", cell: (shard) => bytesText(shard.bytes), right: true },
+  { title: "CPU", cell: (shard) => coresText(shard.cores), right: true },
   { title: "HEALTH", cell: (shard) => shard.health },
   { title: "SCRUBBED", cell: ({ scrub }) => (scrub?.state === "ok" ? scrub.checked_at : scrub?.state) },
 ];

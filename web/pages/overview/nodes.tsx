@@ -23,6 +23,8 @@ export function NodeState({ node }: { readonly node: ClusterNode }) {
       {membership !== "active" && <Badge tone="info">{membership}</Badge>}
       {ailment !== null && <Badge tone="warning">{words(ailment)}</Badge>}
       {node.damage !== undefined && <Badge tone="critical">damaged</Badge>}
+      {node.slowness !== undefined && <Badge tone="warning">slow</Badge>}
+      {node.saturation !== undefined && <Badge tone="warning">saturated</Badge>}
       {isClockOff && <Badge tone="warning">clock off</Badge>}
     </span>
   );
@@ -50,6 +52,16 @@ function DiskUsage({ disk }: { readonly disk: ClusterNode["disk"] }) {
     ([name, size]) => `${name.replace("_bytes", "")}: ${bytes(size)}`,
   );
   return <span title={parts.join("\n")}>{bytes(disk?.total_bytes)}</span>;
+}
+
+/** The number is a share of one core, and the meter a share of the node's own capacity. */
+function Load({ node: { cores, capacity_cores: capacity } }: { readonly node: ClusterNode }) {
+  if (cores == null || capacity == null) return <>{percent(cores)}</>;
+  return (
+    <span title={`${percent(cores)} of a core, of at most ${percent(capacity)}`}>
+      {percent(cores)} <Meter share={cores / capacity} />
+    </span>
+  );
 }
 
 export function NodeTable({
@@ -80,6 +92,7 @@ export function NodeTable({
     { title: "State", cell: (node) => <NodeState node={node} /> },
     counted("Leaders", ({ leaders }) => leaders),
     counted("Replicas", ({ replicas }) => replicas),
+    { title: "CPU", class: "number", cell: (node) => <Load node={node} /> },
     { title: "Requests/s", class: "number", cell: ({ name }) => rate(rates.get(name)) },
     { title: "Data", class: "number", cell: (node) => bytes(node.bytes) },
     { title: "On disk", class: "number", cell: ({ name }) => <DiskUsage disk={disks.get(name)} /> },

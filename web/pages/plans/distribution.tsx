@@ -1,11 +1,23 @@
 import type { NodeShare } from "../../api/types.ts";
-import { bytes, compareNames, count } from "../../logic/format.ts";
+import { bytes, compareNames, count, percent } from "../../logic/format.ts";
 import { Card, Legend } from "../../ui/basics.tsx";
 import { type Column, Table } from "../../ui/table.tsx";
 
 type Measure = Exclude<keyof NodeShare, "node">;
 
-const titles: Readonly<Record<Measure, string>> = { replicas: "Replicas", leaders: "Leaders", bytes: "Data" };
+const titles: Readonly<Record<Measure, string>> = {
+  replicas: "Replicas",
+  leaders: "Leaders",
+  bytes: "Data",
+  cores: "CPU, of one core",
+};
+const formats: Readonly<Record<Measure, (value: number) => string>> = {
+  replicas: count,
+  leaders: count,
+  bytes,
+  cores: percent,
+};
+const unknown = { before: 0, after: 0 };
 const legend = [
   ["follower", "stays"],
   ["good", "gains"],
@@ -22,15 +34,16 @@ interface DistributionProps {
 export function Distribution({
   title,
   shares,
-  measures = ["replicas", "leaders", "bytes"],
+  measures = ["replicas", "leaders", "bytes", "cores"],
 }: DistributionProps) {
-  const columns = measures.map((measure): Column<NodeShare> => {
-    const most = Math.max(1, ...shares.flatMap((share) => Object.values(share[measure])));
-    const format = measure === "bytes" ? bytes : count;
-    const cell = ({ [measure]: { before, after } }: NodeShare) => (
+  const reported = measures.filter((measure) => shares.some((share) => share[measure] !== undefined));
+  const columns = reported.map((measure): Column<NodeShare> => {
+    const most = Math.max(0, ...shares.flatMap((share) => Object.values(share[measure] ?? unknown))) || 1;
+    const format = formats[measure];
+    const cell = ({ [measure]: { before, after } = unknown }: NodeShare) => (
       <div class="change">
         <span>
-          {before !== after && <span class="muted">{format(before)} → </span>}
+          {format(before) !== format(after) && <span class="muted">{format(before)} → </span>}
           <strong>{format(after)}</strong>
         </span>
         <span class="bar" aria-hidden="true">

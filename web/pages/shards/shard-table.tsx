@@ -1,6 +1,6 @@
 import { useMemo, useState } from "preact/hooks";
 import type { ClusterNode, Keyspace, Operation, Shard, Tone } from "../../api/types.ts";
-import { bytes, count, rate, words } from "../../logic/format.ts";
+import { bytes, count, percent, rate, words } from "../../logic/format.ts";
 import { rangeText } from "../../logic/keys.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { isUnhealthy, leaderOf, type MapShard, type ReplicaState } from "../../logic/shard-map.ts";
@@ -26,7 +26,8 @@ export function toneOfReplica(state: ReplicaState): Tone {
 
 const orders = {
   key: () => 0,
-  load: (a: MapShard, b: MapShard) => b.reads + b.writes - a.reads - a.writes,
+  load: (a: MapShard, b: MapShard) =>
+    (b.cores ?? 0) - (a.cores ?? 0) || b.reads + b.writes - a.reads - a.writes,
   size: (a: MapShard, b: MapShard) => b.bytes - a.bytes,
 } as const;
 
@@ -115,6 +116,7 @@ function columnsOf(keyspace: Keyspace, moves: ShardTableProps["moves"]): Column<
     { title: "Leader", cell: (shard) => leaderOf(shard) ?? "–" },
     { title: "Replicas", class: "wide minor", cell: replicasOf },
     { title: "Size", class: "number minor", cell: (shard) => bytes(shard.bytes) },
+    { title: "CPU", class: "number", cell: ({ cores }) => percent(cores) },
     { title: "Reads/s", class: "number", cell: ({ reads }) => rate(reads) },
     { title: "Writes/s", class: "number", cell: ({ writes }) => rate(writes) },
   ];

@@ -1,6 +1,6 @@
 import { hasListings } from "../../api/api.ts";
 import type { Keyspace, Shard, Why } from "../../api/types.ts";
-import { bytes, capital, count, names, rate, time, words } from "../../logic/format.ts";
+import { bytes, capital, count, names, percent, rate, time, words } from "../../logic/format.ts";
 import { rangeText } from "../../logic/keys.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { shardScrubText } from "../../logic/scrub.ts";
@@ -109,6 +109,7 @@ function Facts({ shard, keyspace }: { readonly shard: Shard; readonly keyspace: 
           ["Tier", shard.tier ?? "warm"],
           ["Size", bytes(shard.bytes)],
           ["Keys", count(shard.keys)],
+          ["CPU, of one core", percent(shard.cores)],
           ["Reads/s", rate(shard.reads_per_s)],
           ["Writes/s", rate(shard.writes_per_s)],
           ["Scrubbed", shardScrubText(shard)],
