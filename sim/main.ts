@@ -8,7 +8,7 @@ import { setImmediate } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { cryptoRandom, realClock } from "#runtime";
 import { productAssembly } from "./cluster/product-assembly.ts";
-import { planConvergence, planFullSize } from "./convergence/plan.ts";
+import { planConvergence, planFullSize, planLoad } from "./convergence/plan.ts";
 import { type ConvergenceResult, describeDivergence, runConvergence } from "./convergence/run.ts";
 import { focuses } from "./focused/mod.ts";
 import { type Focus, runFocused } from "./focused/run.ts";
@@ -31,7 +31,7 @@ const rateSeeds = 40;
 
 const usage = `usage: npm run sim -- [--transactions] [--seeds N] [--from S] [--minutes M] [--fresh N] [--verbose]
        npm run sim -- --focus NAME [--seeds N] [--from S] [--minutes M] [--fresh N]
-       npm run sim -- --convergence [--full-size] [--seeds N] [--from S] [--minutes M] [--fresh N] [--verbose]
+       npm run sim -- --convergence [--full-size | --load] [--seeds N] [--from S] [--fresh N] [--verbose]
        npm run sim -- --mutants [--only NAME,...] [--seeds N] [--from S] [--rate] [--workers N] [--verbose]
        npm run sim -- --mutants --record [--only NAME,...] [--workers N]
        npm run sim -- --founding [--mutants] [--seeds N] [--from S]`;
@@ -48,6 +48,7 @@ async function main(): Promise<number> {
       founding: { type: "boolean" },
       convergence: { type: "boolean" },
       "full-size": { type: "boolean" },
+      load: { type: "boolean" },
       mutants: { type: "boolean" },
       only: { type: "string" },
       rate: { type: "boolean" },
@@ -59,8 +60,9 @@ async function main(): Promise<number> {
   const from = positiveInteger(values.from ?? "1", "--from");
   const seeds = values.seeds === undefined ? undefined : positiveInteger(values.seeds, "--seeds");
   const { founding = false, rate = false, transactions = false, verbose = false } = values;
-  const { convergence = false, "full-size": isFullSize = false } = values;
-  if (isFullSize && !convergence) throw new Error("--full-size: needs --convergence");
+  const { convergence = false } = values;
+  const variant = (["full-size", "load"] as const).find((name) => values[name] === true);
+  if (variant !== undefined && !convergence) throw new Error(`--${variant}: needs --convergence`);
   const isRecording = values.record === true;
   // A replay and a rate are about the seeds that they name.
   const usesRecord = values.mutants === true && values.from === undefined && !rate;
@@ -90,7 +92,7 @@ async function main(): Promise<number> {
     transactions,
     focus,
     convergence,
-    isFullSize,
+    variant,
     verbose,
   });
 }
@@ -109,17 +111,17 @@ interface SearchOptions {
   readonly transactions: boolean;
   readonly focus: Focus | undefined;
   readonly convergence: boolean;
-  readonly isFullSize: boolean;
+  readonly variant: "full-size" | "load" | undefined;
   readonly verbose: boolean;
 }
 
 async function search(seeds: Iterable<number>, options: SearchOptions): Promise<number> {
-  const { hashing, minutes, transactions, focus, convergence, isFullSize, verbose } = options;
+  const { hashing, minutes, transactions, focus, convergence, variant, verbose } = options;
   const planOf = transactions ? planStoreRun : planMixedRun;
   const clock = realClock();
   const endMs = minutes === undefined ? Number.POSITIVE_INFINITY : clock.nowMs() + minutes * 60_000;
   const total = new Totals();
-  const onRunStart = watchRuns(isFullSize ? fullSizeHangsAfterMs : hangsAfterMs);
+  const onRunStart = watchRuns(variant === "full-size" ? fullSizeHangsAfterMs : hangsAfterMs);
   for (const seed of seeds) {
     if (clock.nowMs() >= endMs) break;
     await releaseFinishedRuns();
@@ -153,11 +155,13 @@ async function search(seeds: Iterable<number>, options: SearchOptions): Promise<
   return total.failed === 0 ? 0 : 1;
 }
 
-function checkConvergence(seed: number, { isFullSize, verbose }: SearchOptions): ConvergenceResult {
-  const result = runConvergence(isFullSize ? planFullSize(seed) : planConvergence(seed));
+function checkConvergence(seed: number, { variant, verbose }: SearchOptions): ConvergenceResult {
+  const planOf =
+    variant === undefined ? planConvergence : { "full-size": planFullSize, load: planLoad }[variant];
+  const result = runConvergence(planOf(seed));
   if (verbose) print(result.events.join("\n"));
   if (result.violation !== undefined)
-    print(describeDivergence(result, isFullSize ? "--convergence --full-size" : "--convergence"));
+    print(describeDivergence(result, variant === undefined ? "--convergence" : `--convergence --${variant}`));
   return result;
 }
 

@@ -2,8 +2,8 @@ import { decodePlacementCommand } from "#placement";
 import { isVacancy } from "#proto";
 import type { Experiment } from "../mutants/hunt.ts";
 import { replacing } from "../mutants/mutant.ts";
+import { ModelledNode } from "./model/node.ts";
 import { PlacementLog } from "./model/placement-log.ts";
-import { ModelledReplica } from "./model/replica.ts";
 import { type ConvergencePlan, calmPlan, type Fault } from "./plan.ts";
 import { describeDivergence, runConvergence } from "./run.ts";
 
@@ -18,6 +18,8 @@ interface ConvergenceMutant {
 type Command = ReturnType<typeof decodePlacementCommand>;
 
 const slowCopies = { move_bytes_per_s: 2 * 2 ** 20 };
+const pressure = { demand: 0.45, isClosedLoop: false, hasHotKey: false, capacities: [1] };
+const quiet = { actions: [], faults: [] };
 
 function permanent(kind: Fault["kind"], victim: Fault["victim"], at: string): Fault[] {
   return [{ kind, victim, at, delayMs: 0, forMs: Number.POSITIVE_INFINITY }];
@@ -50,22 +52,28 @@ const mutants: readonly ConvergenceMutant[] = [
     name: "local-reads-count-for-leader",
     plan: {
       nodes: 3,
-      requestsPerSecond: 6_000,
+      requestsPerSecond: 600,
       hasOneAddress: true,
-      episodes: [{ actions: [], faults: [] }],
+      pressure,
+      episodes: [quiet, quiet, quiet],
     },
     patch: () =>
       replacing(
-        ModelledReplica.prototype,
-        "rates",
-        (rates) =>
-          function (this: ModelledReplica, nowMs) {
-            const own = rates.call(this, nowMs);
-            return (
-              own && { ...own, leaderReadsPerSecond: this.group.leader === this ? own.readsPerSecond : 0 }
-            );
+        ModelledNode.prototype,
+        "ratesOf",
+        (ratesOf) =>
+          function (this: ModelledNode, replica) {
+            const own = ratesOf.call(this, replica);
+            if (own?.cpu === undefined) return own;
+            const { leaderCores, applyCores, readCores } = own.cpu;
+            return { ...own, cpu: { leaderCores: leaderCores + readCores, applyCores, readCores: 0 } };
           },
       ),
+  },
+  {
+    name: "saturated-node-keeps-its-load",
+    plan: { requestsPerSecond: 600, pressure: { ...pressure, isClosedLoop: true, demand: 2 } },
+    patch: without((command) => command.name === "job.begin" && command.job.trigger === "load"),
   },
   {
     name: "decommission-keeps-full-target",

@@ -55,6 +55,19 @@ export interface Episode {
   readonly faults: readonly Fault[];
   /** `grows`: a few shards grow. `ascends`: the last one does, and the data before it expires. */
   readonly data?: "grows" | "ascends" | undefined;
+  /** `shifts`: other shards become the busy ones. `alternates`: two sets of shards take turns for a while. */
+  readonly load?: "shifts" | "alternates" | undefined;
+}
+
+/** Requests that cost enough to saturate nodes. */
+export interface Pressure {
+  /** The share of the nodes' capacity that the clients want. */
+  readonly demand: number;
+  readonly isClosedLoop: boolean;
+  /** Whether the busiest shard has all its requests on one key. */
+  readonly hasHotKey: boolean;
+  /** The capacities that a node can have, in cores. */
+  readonly capacities: readonly number[];
 }
 
 export interface ConvergencePlan {
@@ -70,11 +83,41 @@ export interface ConvergencePlan {
   readonly requestsPerSecond: number;
   /** Whether all readers use n1, which serves their reads whichever node leads. */
   readonly hasOneAddress: boolean;
+  /** Without it, the requests are plain ones, and saturate no node. */
+  readonly pressure?: Pressure | undefined;
   readonly settings: Partial<Settings>;
   readonly episodes: readonly Episode[];
 }
 
 export function planConvergence(seed: number): ConvergencePlan {
+  const plan = planCluster(seed);
+  const random = seededRandom(`pressure/${seed}`);
+  return random.chance(0.2) ? withPressure(plan, random) : plan;
+}
+
+/** A seed whose load saturates nodes. It is skewed, and then shifts or alternates. */
+export function planLoad(seed: number): ConvergencePlan {
+  return withPressure(planCluster(seed), seededRandom(`load/${seed}`));
+}
+
+function withPressure(plan: ConvergencePlan, random: Random): ConvergencePlan {
+  const isClosedLoop = random.chance(0.4);
+  const pressure = {
+    demand: isClosedLoop ? 2 : pickOne(random, [0.25, 0.45, 0.65]),
+    isClosedLoop,
+    hasHotKey: random.chance(0.2),
+    capacities: pickOne(random, [[1], [0.25], [0.25, 0.5, 1]]),
+  };
+  const load = pickOne(random, ["shifts", "shifts", "alternates"] as const);
+  // The change of the load comes alone, or together with an operator's actions and faults.
+  const [first = { actions: [], faults: [] }, ...others] = plan.episodes;
+  const episodes = random.chance(0.5)
+    ? [{ ...first, load }, ...others]
+    : [{ actions: [], faults: [], load }, ...plan.episodes];
+  return { ...plan, pressure, episodes };
+}
+
+function planCluster(seed: number): ConvergencePlan {
   const random = seededRandom(`convergence/${seed}`);
   const size = weighted(random, { small: 186, medium: 13, large: 1 });
   const nodes = { small: 3 + random.below(5), medium: 9 + random.below(12), large: 40 + random.below(61) }[
@@ -131,7 +174,7 @@ export function calmPlan(seed: number): ConvergencePlan {
 export function planFullSize(seed: number): ConvergencePlan {
   const newTerm: Fault = { kind: "newTerm", at: "caughtUp", victim: "placement", delayMs: 0, forMs: 0 };
   return {
-    ...planConvergence(seed),
+    ...planCluster(seed),
     nodes: 100,
     shards: 50_000,
     disks: [4, 8, 20],
@@ -164,7 +207,7 @@ function planFault(random: Random): Fault {
   };
 }
 
-/** The labels and the disk of a node, including one that joins later. The first node has index 0. */
+/** The labels, disk and CPU of a node, including one that joins later. The first node has index 0. */
 export function nodeSpecOf(plan: ConvergencePlan, index: number): NodeSpec {
   const { seed, nodes, shards, zones, nodesPerHost, disks, shardBytes } = plan;
   const host = Math.floor(index / Math.max(1, nodesPerHost));
@@ -172,5 +215,6 @@ export function nodeSpecOf(plan: ConvergencePlan, index: number): NodeSpec {
   return {
     labels: { ...(zones > 0 && { zone: `z${host % zones}` }), ...(nodesPerHost > 0 && { host: `h${host}` }) },
     diskBytes: Math.round(shareBytes * pickOne(seededRandom(`disk/${seed}/${index}`), disks)),
+    capacityCores: pickOne(seededRandom(`cpu/${seed}/${index}`), plan.pressure?.capacities ?? [1]),
   };
 }

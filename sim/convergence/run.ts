@@ -1,4 +1,5 @@
 import { unexpectedException, Violation } from "../checker/violation.ts";
+import { LoadCheck } from "./checks/load.ts";
 import { MovedBytesCheck } from "./checks/moved-bytes.ts";
 import { ProgressCheck } from "./checks/progress.ts";
 import { remainingWork } from "./checks/rest.ts";
@@ -9,7 +10,7 @@ import type { Operation } from "./model/placement-log.ts";
 import { act } from "./operator.ts";
 import type { ConvergencePlan, Episode } from "./plan.ts";
 import { Scenario } from "./scenario.ts";
-import { changeData, startLoad } from "./workload.ts";
+import { changeData, changeLoad, startLoad } from "./workload.ts";
 
 const pollMs = 500;
 /** A cluster is at rest after this time without a change. Most of placement's cool-downs last a minute. */
@@ -60,6 +61,7 @@ class Run {
   readonly #progress: ProgressCheck;
   readonly #movedBytes: MovedBytesCheck;
   readonly #returns: ReturnCheck;
+  readonly #load: LoadCheck;
   #faults: StepFaults | undefined;
   #running = new Map<number, Operation>();
   /** The failed operations of each group in this episode. */
@@ -71,6 +73,7 @@ class Run {
     this.#scenario = scenario;
     this.#progress = new ProgressCheck(cluster);
     this.#movedBytes = new MovedBytesCheck(cluster);
+    this.#load = new LoadCheck(cluster);
     this.#returns = new ReturnCheck(scenario);
     cluster.log.onApplied = () => this.#followOperations();
     cluster.listeners.push(() => {
@@ -81,33 +84,42 @@ class Run {
   run(): void {
     this.#poll();
     startLoad(this.#scenario);
-    this.#settle(firstRestMs);
+    this.#settle(this.#scenario.plan.pressure === undefined ? firstRestMs : restMs);
     for (const episode of this.#scenario.plan.episodes) this.#play(episode);
   }
 
   #poll(): void {
     this.#progress.poll();
+    this.#load.poll();
     this.#scenario.cluster.clock.after(pollMs, () => this.#poll());
   }
 
-  #play({ actions, faults, data }: Episode): void {
+  #play({ actions, faults, data, load }: Episode): void {
     const scenario = this.#scenario;
     const { cluster, random } = scenario;
-    const hasOneCause = actions.length === 1 && faults.length === 0 && data === undefined;
+    const hasOneCause =
+      actions.length === 1 && faults.length === 0 && data === undefined && load === undefined;
     // Otherwise a new node also unblocks the work that an earlier fault has left.
     const isIntact = [...cluster.nodes.values()].every(
       (node) => isHealthy(cluster, node) || membershipOf(cluster, node.id) === "decommissioned",
     );
     this.#movedBytes.begin();
+    this.#load.beginEpisode();
     this.#failures.clear();
     this.#faults = new StepFaults(scenario, faults);
     if (data !== undefined) changeData(scenario, data);
+    if (load !== undefined) changeLoad(scenario, load);
     for (const action of actions) {
       act(scenario, action);
       cluster.run(random.below(8_000));
     }
     this.#settle(restMs);
-    const isBounded = hasOneCause && isIntact && (actions[0] === "join" || actions[0] === "decommission");
+    if (this.#load.jobs > 0) scenario.count(`jobs for load that ${load ?? "is steady"}`, this.#load.jobs);
+    const isBounded =
+      hasOneCause &&
+      isIntact &&
+      scenario.plan.pressure === undefined &&
+      (actions[0] === "join" || actions[0] === "decommission");
     if (!isBounded) return;
     const { copiedMib, neededMib } = this.#movedBytes.check();
     scenario.count(`${actions[0]}: MiB copied`, copiedMib);

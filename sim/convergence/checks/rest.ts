@@ -6,6 +6,7 @@ import { type GroupId, isSameEpoch, type NodeId, placementGroup } from "#proto";
 import type { ModelledCluster } from "../model/cluster.ts";
 import type { ModelledGroup } from "../model/group.ts";
 import type { ModelledNode } from "../model/node.ts";
+import { overloadedNodes } from "./load.ts";
 import {
   canTake,
   countHosts,
@@ -44,6 +45,7 @@ export function* remainingWork(
   yield* unevenLeaders(cluster);
   // Balancing pauses during a job, even a blocked one.
   if (cluster.log.jobs.length > 0) return;
+  yield* overloadedNodes(cluster);
   yield* sharedZones(cluster);
   yield* unevenReplicas(cluster, hasLeft);
 }
@@ -90,8 +92,9 @@ function* unevenLeaders(cluster: ModelledCluster): Generator<string> {
     const count = leader && counts.get(leader.node.id);
     if (leader !== undefined && count !== undefined) counts.set(leader.node.id, count + 1);
   }
-  for (const { id, leader, on, frozen } of cluster.shards) {
-    if (leader === undefined || frozen !== undefined) continue;
+  for (const shard of cluster.shards) {
+    const { id, leader, on, frozen } = shard;
+    if (leader === undefined || frozen !== undefined || isCostly(shard)) continue;
     const most = counts.get(leader.node.id) ?? 0;
     const to = on.find((node) => (counts.get(node) ?? most) <= most - 2);
     if (to !== undefined) yield `n${leader.node.id} leads ${most} shards, and n${to} could lead shard ${id}`;
@@ -105,6 +108,7 @@ function* unevenReplicas(cluster: ModelledCluster, hasLeft: HasLeft): Generator<
       if (to.diskBytes < from.diskBytes || shards.length <= imbalanceMax * theirs.length + 2) continue;
       const shard = shards.find(
         (each) =>
+          !isCostly(each) &&
           from.bytes > imbalanceMax * to.bytes + 2 * each.bytes &&
           (theirs.length === 0 || !hasLeft(each.id, to.id)) &&
           canTake(cluster, each, to, from.id) &&
@@ -114,6 +118,11 @@ function* unevenReplicas(cluster: ModelledCluster, hasLeft: HasLeft): Generator<
         yield `${from.name} has ${shards.length} replicas, and ${to.name} with ${theirs.length} can take shard ${shard.id}`;
     }
   }
+}
+
+/** Such a shard stays where its load fits, whatever the counts. */
+function isCostly({ load }: ModelledGroup): boolean {
+  return load.cost !== undefined;
 }
 
 function healthyNodes(cluster: ModelledCluster): ModelledNode[] {

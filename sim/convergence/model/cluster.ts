@@ -15,6 +15,7 @@ import {
 import { invariant, type Random, seededRandom, VirtualClock } from "#runtime";
 import type { Change } from "./change.ts";
 import { Copies } from "./copies.ts";
+import { ModelledCpus } from "./cpu.ts";
 import { ModelledGroup, type World } from "./group.ts";
 import { type Endpoint, Network } from "./network.ts";
 import { build, clusterId, ModelledNode, type NodeSpec } from "./node.ts";
@@ -40,7 +41,7 @@ const plannedShardsPerNode = 30;
 
 /**
  * Real placement on modelled nodes, under a virtual clock. The leader, the state machine, the agents and
- * their messages are the product's. Raft groups, data and disks are numbers.
+ * their messages are the product's. Raft groups, data, disks and CPUs are numbers.
  */
 export class ModelledCluster implements World {
   readonly clock: VirtualClock;
@@ -49,6 +50,7 @@ export class ModelledCluster implements World {
   readonly log: PlacementLog = new PlacementLog();
   readonly routes: RouteSinks = new RouteSinks();
   readonly copies: Copies = new Copies(this);
+  readonly cpus: ModelledCpus;
   readonly nodes: Map<NodeId, ModelledNode> = new Map();
   /** The true state of all groups, including group 0. */
   readonly groups: Map<GroupId, ModelledGroup> = new Map();
@@ -60,6 +62,7 @@ export class ModelledCluster implements World {
     const { nodes, shards, settings = {}, bytesOf = () => 64 * 2 ** 20 } = options;
     this.clock = options.clock ?? new VirtualClock();
     this.random = seededRandom(options.seed ?? 1);
+    this.cpus = new ModelledCpus(this.clock);
     this.network = new Network(this.clock);
     this.#operator = this.network.connect("operator");
     for (const spec of typeof nodes === "number" ? Array.from({ length: nodes }, () => ({})) : nodes)

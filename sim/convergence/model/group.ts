@@ -15,6 +15,7 @@ import { defaultTiming } from "#raft/host";
 import type { Random, VirtualClock } from "#runtime";
 import type { Change } from "./change.ts";
 import type { Copies } from "./copies.ts";
+import type { ModelledCpus } from "./cpu.ts";
 import type { Network } from "./network.ts";
 import type { PlacementLog } from "./placement-log.ts";
 import { leaderPenalties, ModelledReplica, type Replicated, type Requests, type Site } from "./replica.ts";
@@ -28,6 +29,7 @@ export interface World {
   readonly log: PlacementLog;
   readonly routes: RouteSinks;
   readonly copies: Copies;
+  readonly cpus: ModelledCpus;
   readonly nodes: ReadonlyMap<NodeId, Site>;
   readonly groups: Map<GroupId, ModelledGroup>;
   record(change: Change): void;
@@ -39,6 +41,10 @@ export interface Load {
   readonly reads: number;
   /** The only address of the readers. That node serves the reads if it has a voter, whichever node leads. */
   readonly readsAt?: NodeId | undefined;
+  /** The CPU time of a request, relative to a plain one. Absent means 1. */
+  readonly cost?: number;
+  /** All requests are for one key, so no split divides them. */
+  readonly isOneKey?: boolean;
 }
 
 /** How often a Raft host looks for leaderships to give up. */
@@ -60,7 +66,7 @@ export class ModelledGroup implements Replicated {
   frozen: Frozen | undefined;
   /** Call `update` after a change of the size or the load. */
   bytes = 0;
-  load: Load = noLoad;
+  #load: Load = noLoad;
   readonly #world: World;
   #isElecting = false;
 
@@ -81,6 +87,16 @@ export class ModelledGroup implements Replicated {
       autoLeave: false,
     };
     world.groups.set(this.id, this);
+  }
+
+  get load(): Load {
+    return this.#load;
+  }
+
+  set load(load: Load) {
+    this.#load = load;
+    if (load === noLoad) this.#world.cpus.loaded.delete(this);
+    else this.#world.cpus.loaded.add(this);
   }
 
   /** The nodes of the configuration, including those of learners. */
@@ -107,14 +123,16 @@ export class ModelledGroup implements Replicated {
   }
 
   requestsAt(replica: ModelledReplica): Requests {
-    if (this.load === noLoad || this.leader === undefined) return { writes: 0, reads: 0, leaderReads: 0 };
-    const { writes, reads, readsAt } = this.load;
+    const { writes, reads, readsAt, cost = 1 } = this.load;
+    if (this.load === noLoad || this.leader === undefined)
+      return { writes: 0, reads: 0, leaderReads: 0, cost };
     const local =
       readsAt === undefined ? undefined : this.#liveVoters().find(({ node }) => node.id === readsAt);
     return {
       writes: replica === this.leader ? writes : 0,
       reads: replica === (local ?? this.leader) ? reads : 0,
       leaderReads: local === undefined && replica === this.leader ? reads : 0,
+      cost,
     };
   }
 

@@ -3,23 +3,29 @@ import {
   addressOf,
   type DiskCondition,
   type GroupId,
+  indivisibleLoads,
+  type NodeCpu,
   type NodeId,
   placementGroup,
+  type ShardRates,
   supportedClusterVersion,
 } from "#proto";
 import { defaultTiming } from "#raft/host";
-import { silentLogger } from "#runtime";
+import { type Random, seededRandom, silentLogger } from "#runtime";
 import { type FreeSpaceLevel, freeSpaceLevelOf } from "#storage";
+import { demandOf } from "./cpu.ts";
 import type { World } from "./group.ts";
 import { ModelledHost } from "./host.ts";
 import type { Endpoint } from "./network.ts";
-import { leaderPenalties, type ModelledReplica, type Site } from "./replica.ts";
+import { averagedMs, leaderPenalties, type ModelledReplica, type Site } from "./replica.ts";
 import { applyMergeStep, applySplit, splitKeys } from "./reshape.ts";
 
 export interface NodeSpec {
   readonly labels?: Readonly<Record<string, string>>;
   /** The default is 1 TiB. */
   readonly diskBytes?: number;
+  /** The default is one core. */
+  readonly capacityCores?: number;
 }
 
 export const clusterId: string = "c".repeat(32);
@@ -29,9 +35,13 @@ export const build: { readonly version: string; readonly supports: number } = {
 };
 
 const bytesPerKey = 1024;
+/** A sample of the CPU differs from the truth by up to this share. */
+const noiseShare = 0.15;
+/** The weight of the first two seconds in an average. */
+const filledMin = 0.35;
 const conditions = { enough: undefined, low: "low_space", none: "no_space" } as const;
 
-/** A node that runs the real `Placement`, with its agent, on a modelled Raft host and disk. */
+/** A node that runs the real `Placement`, with its agent, on a modelled Raft host, disk and CPU. */
 export class ModelledNode implements Site {
   readonly id: NodeId;
   readonly name: string;
@@ -42,15 +52,21 @@ export class ModelledNode implements Site {
   bytes = 0;
   /** The size of other programs' files on the disk. */
   foreignBytes = 0;
+  /** Whether other programs use all cores of its machine. */
+  isContended = false;
   active: Set<GroupId> = new Set();
   readonly #world: World;
   #process:
     | { readonly placement: Placement; readonly host: ModelledHost; readonly endpoint: Endpoint }
     | undefined;
+  readonly #noise: Random;
+  #cpu = { atMs: 0, cores: 0 };
   #lostAtMs: number | undefined = 0;
   #space: FreeSpaceLevel = "enough";
 
-  constructor(world: World, id: NodeId, { labels = {}, diskBytes = 2 ** 40 }: NodeSpec) {
+  constructor(world: World, id: NodeId, { labels = {}, diskBytes = 2 ** 40, capacityCores = 1 }: NodeSpec) {
+    world.cpus.add(id, capacityCores);
+    this.#noise = seededRandom(`noise/${id}`);
     this.#world = world;
     this.id = id;
     this.name = `n${id}`;
@@ -156,7 +172,7 @@ export class ModelledNode implements Site {
         startedAtMs: Math.floor(world.clock.wallMicros() / 1000),
       },
       clusterVersion: build.supports,
-      capacity: () => this.#measureDisk(),
+      capacity: () => this.#measure(),
       shards: this.#shardReporter(),
       orders: {
         initialRows: () => () => {},
@@ -174,7 +190,7 @@ export class ModelledNode implements Site {
     };
   }
 
-  #measureDisk(): ReturnType<PlacementDependencies["capacity"]> {
+  #measure(): ReturnType<PlacementDependencies["capacity"]> {
     const { freeBytes, diskBytes, bytes } = this;
     const space = freeSpaceLevelOf({ freeBytes, totalBytes: diskBytes }, this.#space);
     if (space !== this.#space) this.#world.clock.soon(() => this.#updateGroups());
@@ -185,6 +201,33 @@ export class ModelledNode implements Site {
       bytes,
       fsyncP99Ms: 1,
       ailment: this.condition,
+      cpu: this.#measureCpu(),
+    };
+  }
+
+  #measureCpu(): NodeCpu {
+    const { cores: present, capacityCores } = this.#world.cpus.of(this.id);
+    const atMs = this.#world.clock.nowMs();
+    const kept = averagedMs / (averagedMs + atMs - this.#cpu.atMs);
+    const sample = Math.min(capacityCores, present * (1 + noiseShare * (this.#noise.below(201) / 100 - 1)));
+    this.#cpu = { atMs, cores: kept * this.#cpu.cores + (1 - kept) * sample };
+    return { cores: this.#cpu.cores, capacityCores, ...(this.isContended && { isContended: true }) };
+  }
+
+  /** Like a real replica, it reports its CPU time at the full level soon after a split. */
+  ratesOf(replica: ModelledReplica): ShardRates | undefined {
+    const { clock, cpus } = this.#world;
+    const served = replica.served(clock.nowMs(), cpus.servedShare(this.id));
+    if (served === undefined) return undefined;
+    return {
+      version: replica.group.descriptor.epoch.version,
+      writesPerSecond: served.writes,
+      readsPerSecond: served.reads,
+      sustainedPerSecond: served.sustained,
+      cpu: demandOf({ ...served, cost: served.cost / Math.max(filledMin, served.filled) }),
+      ...(this.#world.groups.get(replica.group.id)?.load.isOneKey && {
+        indivisible: indivisibleLoads.oneKey,
+      }),
     };
   }
 
@@ -196,9 +239,14 @@ export class ModelledNode implements Site {
         const { descriptor, bytes = 0 } = replicas.get(id) ?? {};
         return descriptor && { descriptor, bytes, keys: Math.ceil(bytes / bytesPerKey) };
       },
-      ratesOf: (id) => replicas.get(id)?.rates(this.#world.clock.nowMs()),
+      ratesOf: (id) => {
+        const replica = replicas.get(id);
+        return replica && this.ratesOf(replica);
+      },
       frozenOf: (id) => replicas.get(id)?.group.frozen,
       suggestSplit: (id, request, done) => {
+        if (request.by === "load" && this.#world.groups.get(id)?.load.isOneKey === true)
+          return done({ kind: "blocked", reason: indivisibleLoads.oneKey });
         const descriptor = replicas.get(id)?.descriptor;
         const boundaries = descriptor === undefined ? [] : splitKeys(descriptor, request);
         done(

@@ -1,4 +1,4 @@
-import type { Frozen, GroupId, NodeId, ReplicaId, ShardDescriptor, ShardRates } from "#proto";
+import type { Frozen, GroupId, NodeId, ReplicaId, ShardDescriptor } from "#proto";
 import type { ConfState } from "#raft/core";
 
 /** The penalty of each level of free space, and of a drain. */
@@ -21,8 +21,19 @@ export interface Site {
   leadershipChanged(group: GroupId): void;
 }
 
-/** The requests per second that one replica serves. `leaderReads` is the part of `reads` for its leader. */
-export type Requests = Readonly<Record<"writes" | "reads" | "leaderReads", number>>;
+/**
+ * The requests per second that clients want of one replica. `leaderReads` is the part of `reads` for its
+ * leader, and `cost` the CPU time of each, relative to a plain request.
+ */
+export type Requests = Readonly<Record<"writes" | "reads" | "leaderReads" | "cost", number>>;
+
+/** The averages of a replica. */
+export interface Served extends Requests {
+  /** The rate that a burst does not raise. */
+  readonly sustained: number;
+  /** The weight of the time since the last reset, by which the averages are too low. */
+  readonly filled: number;
+}
 
 /** A group, as its replicas see it. */
 export interface Replicated {
@@ -40,7 +51,7 @@ export interface Replicated {
 }
 
 /** The time constant with which a replica's reported rates follow its requests. A real one takes 10 s. */
-const averagedMs = 4_000;
+export const averagedMs = 4_000;
 /** A replica with fewer requests a second reports no load. */
 const rateMin = 0.5;
 
@@ -55,7 +66,16 @@ export class ModelledReplica {
   term = 0;
   match = 0;
   #bytes = 0;
-  #measured: { readonly atMs: number; readonly rates: ShardRates } | undefined;
+  /** The range version at the last call of `served`. */
+  #version: number | undefined;
+  #measured:
+    | {
+        readonly atMs: number;
+        readonly filled: number;
+        readonly requests: Requests;
+        readonly version: number;
+      }
+    | undefined;
 
   constructor(group: Replicated, node: Site, id: ReplicaId) {
     this.group = group;
@@ -88,20 +108,33 @@ export class ModelledReplica {
     this.node.active.add(this.group.id);
   }
 
-  /** Moving averages of the requests that the replica serves. A split or a merge resets them. */
-  rates(nowMs: number): ShardRates | undefined {
-    const { writes, reads, leaderReads } = this.group.requestsAt(this);
-    if (writes + reads === 0 && this.#measured === undefined) return undefined;
+  /**
+   * Moving averages of the requests that the replica serves. A split or a merge resets them.
+   * @param servedShare - of the requests that clients want
+   */
+  served(nowMs: number, servedShare: number): Served | undefined {
+    const wanted = this.group.requestsAt(this);
     const { version } = this.group.descriptor.epoch;
-    const before = this.#measured?.rates.version === version ? this.#measured : undefined;
+    const before = this.#measured?.version === version ? this.#measured : undefined;
+    // Load that arrives later, as with a leadership, rises as slowly as the average of its node.
+    const isReset = version !== this.#version;
+    this.#version = version;
+    if (wanted.writes + wanted.reads === 0 && this.#measured === undefined) return undefined;
     const kept = averagedMs / (averagedMs + nowMs - (before?.atMs ?? nowMs));
-    const writesPerSecond = kept * (before?.rates.writesPerSecond ?? 0) + (1 - kept) * writes;
-    const readsPerSecond = kept * (before?.rates.readsPerSecond ?? 0) + (1 - kept) * reads;
-    const leaderReadsPerSecond = kept * (before?.rates.leaderReadsPerSecond ?? 0) + (1 - kept) * leaderReads;
-    const average = writesPerSecond + readsPerSecond;
-    const sustainedPerSecond = Math.min(average, writes + reads);
-    const rates = { version, writesPerSecond, readsPerSecond, leaderReadsPerSecond, sustainedPerSecond };
-    this.#measured = Math.max(average, writes + reads) < rateMin ? undefined : { atMs: nowMs, rates };
-    return this.#measured?.rates;
+    const average = (kind: "writes" | "reads" | "leaderReads"): number =>
+      kept * (before?.requests[kind] ?? 0) + (1 - kept) * servedShare * wanted[kind];
+    const requests = {
+      writes: average("writes"),
+      reads: average("reads"),
+      leaderReads: average("leaderReads"),
+      cost: wanted.cost,
+    };
+    const present = servedShare * (wanted.writes + wanted.reads);
+    const isQuiet = Math.max(requests.writes + requests.reads, present) < rateMin;
+    const filled = kept * (before?.filled ?? (isReset ? 0 : 1)) + (1 - kept);
+    this.#measured = isQuiet ? undefined : { atMs: nowMs, filled, requests, version };
+    return isQuiet
+      ? undefined
+      : { ...requests, filled, sustained: Math.min(requests.writes + requests.reads, present) };
   }
 }

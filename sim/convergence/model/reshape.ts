@@ -36,18 +36,19 @@ export function splitKeys(
   });
 }
 
-/** Each part gets an equal share of the data and the load. */
+/** Each part gets an equal share of the data, and of load that can be divided. */
 export function applySplit(world: World, group: ModelledGroup, command: SplitCommand): void {
   if (group.frozen !== undefined || validateSplit(command, group.descriptor) !== undefined) return;
   const { parent, children } = splitDescriptors(command, group.descriptor);
   const ways = children.length + 1;
   const { load } = group;
   group.bytes = Math.round(group.bytes / ways);
-  if (load !== noLoad) group.load = { ...load, writes: load.writes / ways, reads: load.reads / ways };
+  if (load !== noLoad && load.isOneKey !== true)
+    group.load = { ...load, writes: load.writes / ways, reads: load.reads / ways };
   for (const descriptor of children) {
     const child = new ModelledGroup(world, descriptor);
     child.bytes = group.bytes;
-    child.load = group.load;
+    child.load = load.isOneKey === true ? noLoad : group.load;
     for (const replica of group.members)
       if (replica.descriptor !== undefined) child.createOn(replica.node.id);
     child.elect(group.leader?.node.id);
@@ -83,6 +84,7 @@ function absorb(world: World, target: ModelledGroup, step: Extract<MergeStep, { 
   }
   for (const replica of source.members) replica.destroy();
   source.leader = undefined;
+  source.load = noLoad;
   world.groups.delete(source.id);
   target.commit(mergedDescriptor(step.source, target.descriptor));
 }

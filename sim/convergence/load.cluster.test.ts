@@ -1,0 +1,260 @@
+import { describe, expect, it } from "vitest";
+import type { ApiType, NodeId, Settings } from "#proto";
+import { busyShare } from "./checks/load.ts";
+import { ModelledCluster } from "./model/cluster.ts";
+import { type Load, noLoad } from "./model/group.ts";
+import type { NodeSpec } from "./model/node.ts";
+
+/** Reads that take this share of a core, at a rate far below `split_qps`. */
+const reads = (cores: number): Load => ({ reads: 200, writes: 0, cost: 100 * cores });
+/** Writes that take this share of a core on the leader, and 0.4 of that on each follower. */
+const writes = (cores: number): Load => ({ reads: 0, writes: 200, cost: 50 * cores });
+
+const rotated = (nodes: readonly NodeId[], by: number) => nodes.map((_, at) => nodes[(at + by) % 3]!);
+const inCopyset = (count: number, nodes = [1, 2, 3]) =>
+  Array.from({ length: count }, (_, at) => rotated(nodes, at));
+/** Shards 1 to 12 are on n1 to n3, and shards 13 to 24 on n4 to n6. */
+const twoCopysets = [...inCopyset(12), ...inCopyset(12, [4, 5, 6])];
+
+class Fixture {
+  readonly cluster: ModelledCluster;
+  #firstOperation = 0;
+
+  constructor(nodes: number | NodeSpec[], shards: NodeId[][], settings: Partial<Settings> = {}) {
+    this.cluster = new ModelledCluster({ nodes, shards, settings, bytesOf: () => 2 ** 20 });
+    this.cluster.run(30_000);
+    this.forget();
+  }
+
+  load(load: Load, ...shards: number[]): void {
+    for (const id of shards) {
+      this.cluster.group(id).load = load;
+      this.cluster.group(id).update();
+    }
+  }
+
+  forget(): void {
+    this.#firstOperation = this.cluster.log.state.counters.operation;
+  }
+
+  /** The kinds of the operations that have changed something since `forget`. */
+  get changes(): string[] {
+    const rows = [...this.cluster.log.state.operations.values()];
+    return rows
+      .filter(({ id, state }) => id >= this.#firstOperation && state !== "failed")
+      .map(({ kind }) => kind);
+  }
+
+  get shares(): number[] {
+    return [...this.cluster.nodes.keys()].map((node) => busyShare(this.cluster, node));
+  }
+
+  get busiestOverMean(): number {
+    const { shares } = this;
+    return (Math.max(...shares) * shares.length) / shares.reduce((sum, share) => sum + share);
+  }
+
+  admin<T>(operation: string, parameters: Record<string, unknown> = {}): T {
+    const response = this.cluster.admin(operation, parameters);
+    expect(response).toMatchObject({ kind: "ok" });
+    return (response as { body: T }).body;
+  }
+
+  get nodes(): readonly ApiType<"Node">[] {
+    return this.admin<{ items: ApiType<"Node">[] }>("nodes.list").items;
+  }
+
+  plan(): ApiType<"Plan"> {
+    return this.admin("rebalance", { dry_run: true });
+  }
+
+  expectRest(): void {
+    this.forget();
+    this.cluster.run(600_000);
+    expect(this.changes).toEqual([]);
+  }
+}
+
+describe("load moves to the nodes that have room (R124)", () => {
+  it.each([
+    { name: "reads", load: reads(12) },
+    { name: "writes", load: writes(12) },
+  ])("$name of one shard spread over three nodes that join three", ({ load }) => {
+    const fixture = new Fixture(3, inCopyset(1));
+    fixture.cluster.cpus.isClosedLoop = true;
+    fixture.load(load, 1);
+    fixture.cluster.run(60_000);
+    expect(fixture.busiestOverMean).toBeLessThan(1.2);
+    for (let joined = 0; joined < 3; joined++) fixture.cluster.join();
+    fixture.cluster.run(120_000);
+    expect(fixture.busiestOverMean).toBeLessThan(1.2);
+    fixture.expectRest();
+  });
+
+  it.each([
+    { name: "reads", load: reads(2) },
+    { name: "writes", load: writes(2) },
+  ])("$name leave a saturated copyset in whole shards", ({ load }) => {
+    const fixture = new Fixture(6, twoCopysets);
+    fixture.cluster.cpus.isClosedLoop = true;
+    fixture.load(load, 1, 2, 3, 4, 5, 6);
+    fixture.cluster.run(120_000);
+    expect(fixture.busiestOverMean).toBeLessThan(1.2);
+    for (const { on } of fixture.cluster.shards) expect(["1,2,3", "4,5,6"]).toContain(on.toSorted().join());
+    fixture.expectRest();
+  });
+
+  it("a transfer is preferred to a copy", () => {
+    const fixture = new Fixture(6, twoCopysets);
+    fixture.load(reads(0.45), 1, 4);
+    fixture.cluster.run(60_000);
+    expect(Math.max(...fixture.shares)).toBeLessThan(0.5);
+    expect(new Set(fixture.changes)).toEqual(new Set(["transfer_leader"]));
+  });
+
+  it("a node with a lower quota gets less", () => {
+    const fixture = new Fixture([{ capacityCores: 0.25 }, {}, {}], inCopyset(30));
+    fixture.load(reads(0.04), ...fixture.cluster.shards.map(({ id }) => id));
+    fixture.cluster.run(120_000);
+    expect(Math.max(...fixture.shares)).toBeLessThan(0.8);
+    fixture.expectRest();
+  });
+
+  it("no shard gives up a zone", () => {
+    const zones = ["a", "b", "c", "a", "a"].map((zone) => ({ labels: { zone } }));
+    const fixture = new Fixture(zones, [
+      ...inCopyset(3),
+      ...inCopyset(3, [4, 2, 3]),
+      ...inCopyset(3, [5, 2, 3]),
+    ]);
+    fixture.load(writes(0.4), 1, 2, 3, 5, 6, 8);
+    fixture.cluster.run(300_000);
+    expect(fixture.changes).not.toEqual([]);
+    for (const { on } of fixture.cluster.shards) expect(on).toEqual(expect.arrayContaining([2, 3]));
+  });
+
+  it("no load moves between the tiers", () => {
+    const cold = { labels: { tier: "cold" } };
+    const fixture = new Fixture([{}, {}, {}, cold, cold, cold], inCopyset(6));
+    fixture.load(reads(0.5), 1, 2, 3, 4, 5, 6);
+    fixture.expectRest();
+    expect(fixture.nodes[0]?.saturation?.cause).toBe("no_room");
+  });
+
+  it("a load that alternates moves a shard only a few times an hour", () => {
+    const fixture = new Fixture(3, inCopyset(4));
+    fixture.load({ ...reads(0.75), isOneKey: true }, 3);
+    // Whichever of n1 and n2 leads shard 4 is overloaded in every second phase.
+    fixture.load({ ...reads(0.3), isOneKey: true }, 4);
+    for (let phase = 0; phase < 60; phase++) {
+      fixture.load({ ...reads(0.65), isOneKey: true }, 1 + (phase % 2));
+      fixture.load(noLoad, 2 - (phase % 2));
+      fixture.cluster.run(45_000);
+    }
+    expect(fixture.changes.length).toBeGreaterThan(0);
+    expect(fixture.changes.length).toBeLessThan(12);
+  });
+});
+
+describe("nothing moves for load (R124)", () => {
+  it("while every node has spare capacity", () => {
+    const fixture = new Fixture(6, twoCopysets);
+    fixture.load(reads(0.17), 1, 4, 7, 10);
+    fixture.expectRest();
+    expect(fixture.nodes[0]).toMatchObject({ cores: expect.closeTo(0.7, 0.8), capacity_cores: 1 });
+    expect(fixture.nodes[0]?.saturation).toBeUndefined();
+  });
+
+  it("for a burst of some seconds", () => {
+    const fixture = new Fixture(6, twoCopysets);
+    fixture.load(reads(0.6), 1, 4);
+    fixture.cluster.run(8_000);
+    fixture.load(noLoad, 1, 4);
+    fixture.cluster.run(60_000);
+    expect(fixture.changes).toEqual([]);
+  });
+
+  const cases: {
+    cause: string;
+    detail: string;
+    settings?: Partial<Settings>;
+    setUp(fixture: Fixture): void;
+  }[] = [
+    {
+      cause: "one_key",
+      detail: "shard 1 cannot be split, because nearly all of the load is on one key: find the key",
+      setUp: (fixture) => fixture.load({ ...writes(3), isOneKey: true }, 1),
+    },
+    {
+      cause: "shared_cores",
+      detail: "add cores",
+      setUp(fixture) {
+        for (const node of fixture.cluster.nodes.values()) node.isContended = true;
+        fixture.load(reads(0.5), 1, 4);
+      },
+    },
+    {
+      cause: "no_room",
+      detail: "add nodes",
+      setUp: (fixture) => fixture.load(reads(0.95), 1, 2, 3, 13, 14, 15),
+    },
+    {
+      cause: "disabled",
+      detail: "rebalance_enabled is off",
+      settings: { rebalance_enabled: false },
+      setUp: (fixture) => fixture.load(reads(0.5), 1, 4),
+    },
+    {
+      cause: "disabled",
+      detail: "split_qps keeps shard 1 from being split",
+      settings: { split_qps: 10_000_000 },
+      setUp: (fixture) => fixture.load(reads(2), 1),
+    },
+  ];
+
+  it.each(cases)("and the node names the cause: $detail", ({ cause, detail, settings, setUp }) => {
+    const fixture = new Fixture(6, twoCopysets, settings);
+    setUp(fixture);
+    fixture.expectRest();
+    expect(fixture.nodes[0]?.saturation).toEqual({ cause, detail: expect.stringContaining(detail) });
+    expect(fixture.admin<ApiType<"Cluster">>("cluster.get").nodes.saturated).toBeGreaterThan(0);
+  });
+});
+
+describe("a plan tells the truth about load", () => {
+  it("a requested rebalance relieves a saturated copyset, and forecasts each node's CPU", () => {
+    const fixture = new Fixture(6, twoCopysets, { rebalance_enabled: false });
+    fixture.load(reads(0.48), 1, 2, 3, 4, 5, 6);
+    fixture.cluster.run(30_000);
+    expect(fixture.admin<ApiType<"Shard">>("shards.get", { id: "1" }).cores).toBeCloseTo(0.48, 1);
+    const { reason, distribution = [], plan } = fixture.plan();
+    expect(reason).toContain("to take load off saturated nodes");
+    expect(distribution.map(({ cores }) => Math.round(cores!.before))).toEqual([1, 1, 1, 0, 0, 0]);
+    fixture.admin("rebalance", { plan });
+    fixture.cluster.run(60_000);
+    for (const [at, share] of fixture.shares.entries()) {
+      expect(share).toBeLessThan(0.6);
+      expect(Math.abs(distribution[at]!.cores!.after - share)).toBeLessThan(0.1);
+    }
+  });
+
+  it("an empty plan names a saturation that it cannot relieve", () => {
+    const fixture = new Fixture(6, twoCopysets);
+    fixture.load({ ...reads(3), isOneKey: true }, 1);
+    fixture.cluster.run(60_000);
+    expect(fixture.plan().reason).toMatch(
+      /^nothing to do: n1 uses \d+ % of a core, and shard 1 cannot be split/,
+    );
+  });
+
+  it("an empty plan says that placement is already at work", () => {
+    const zones = ["a", "a", "b"].map((zone) => ({ labels: { zone } }));
+    const fixture = new Fixture(zones, inCopyset(1), { move_bytes_per_s: 2 ** 20 });
+    fixture.cluster.group(1).bytes = 2 ** 26;
+    fixture.cluster.join({ labels: { zone: "c" } });
+    fixture.cluster.until("a move", () => fixture.changes.includes("move_replica"));
+    expect(fixture.plan().reason).toContain(
+      "nothing to do: placement is already at work, with 1 move or transfer running",
+    );
+  });
+});
