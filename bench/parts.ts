@@ -4,6 +4,8 @@ import { freePorts, root } from "#test/support";
 import type { PartResult } from "./report/page.ts";
 import { type Run, start, startContenders } from "./run.ts";
 import { measureArchiver } from "./scenarios/archiver.ts";
+import { measureBalance } from "./scenarios/balance/measure.ts";
+import { balanceReport } from "./scenarios/balance/report.ts";
 import { measureClients } from "./scenarios/client/measure.ts";
 import { clientHeadlines, clientReport } from "./scenarios/client/report.ts";
 import { costReport, measureCost } from "./scenarios/crossing/cost.ts";
@@ -96,12 +98,17 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<PartResult>>
   "data-growth": (run) => compareSizes(run, dataGrowth(run)),
 
   async scale(run) {
-    if (!canSetQuotas()) throw new Error("CPU quotas need write access to the cpu controller of cgroup v1");
+    requireQuotas();
     const options = throughClient(run);
     const ofSize = (nodes: number): Promise<Kvorum> =>
       start(run, `${nodes}`, { nodes, shards: shardsPerNode * nodes });
     const samples = await measureScale(ofSize, options, run.scope);
     return { report: scaleReport(options, samples), headlines: scaleHeadlines(options, samples) };
+  },
+
+  async balance(run) {
+    requireQuotas();
+    return { report: balanceReport(await measureBalance(run)) };
   },
 
   async space(run) {
@@ -145,6 +152,10 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<PartResult>>
     report: measurePlacement({ nodes: run.placementNodes, shards: run.placementShards }, run.log),
   }),
 };
+
+function requireQuotas(): void {
+  if (!canSetQuotas()) throw new Error("CPU quotas need write access to the cpu controller of cgroup v1");
+}
 
 function timed(run: Run): Run & ThroughputOptions {
   return { ...run, warmUpMs: run.warmUpSeconds * 1000, measureMs: run.seconds * 1000 };

@@ -2,6 +2,7 @@
 import { Command } from "commander";
 import { atMost, count, counts, positive, someOf } from "./arguments.ts";
 import { keysMax, type System } from "./load/requests.ts";
+import { type BalanceCase, balanceCases } from "./scenarios/balance/cases.ts";
 import { clientCalls } from "./scenarios/client/measure.ts";
 import type { ClientCall } from "./scenarios/client/process.ts";
 import { type CrossingCall, crossingCalls } from "./scenarios/crossing/names.ts";
@@ -32,6 +33,7 @@ export const partNames = [
   "shard-growth",
   "data-growth",
   "scale",
+  "balance",
   "space",
   "memory",
   "watchers",
@@ -89,6 +91,9 @@ export interface Settings {
   readonly growthMib: readonly number[];
   readonly growthSeconds: number;
   readonly scaleNodes: readonly number[];
+  readonly balanceCases: readonly BalanceCase[];
+  readonly balanceSeconds: number;
+  readonly balanceSteadyMinutes: number;
   readonly spaceMib: number;
   readonly memoryMib: number;
   readonly memoryDataMib: number;
@@ -257,6 +262,19 @@ function withOwnOptions(command: Command): Command {
     .option("--growth-mib <N,…>", "data-growth: one node for each data size", counts, [100, 2_048])
     .option("--growth-seconds <N>", "shard-growth, data-growth: length of each measurement", positive, 15)
     .option("--scale-nodes <N,…>", "scale: one cluster for each count", counts, [3, 9])
+    .option(
+      "--balance-cases <NAMES>",
+      `balance: any of ${balanceCases.join(", ")}`,
+      someOf(balanceCases),
+      balanceCases,
+    )
+    .option("--balance-seconds <N>", "balance: time to adapt", positive, 120)
+    .option(
+      "--balance-steady-minutes <N>",
+      "balance: further load after a join; under 0.1, none",
+      positive,
+      10,
+    )
     .option("--space-mib <N>", "space: size of the JSON values", count, 1_024)
     .option("--memory-mib <N>", "memory: the node's budget", count, 512)
     .option("--memory-data-mib <N>", "memory: data size", count, 2_048)
