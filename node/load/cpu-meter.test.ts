@@ -58,14 +58,21 @@ describe("a node's load is relative to the CPU that it can get (R124)", () => {
       name: "starved",
       process: { used: 0.1, loop: 1, spareCores: 0 },
       busy: 1,
-      isSaturated: true,
+      isSaturated: false,
       isWorking: false,
+    },
+    {
+      name: "at its limit on a full machine",
+      process: { used: 1, loop: 1, spareCores: 0.1 },
+      busy: 1,
+      isSaturated: false,
+      isWorking: true,
     },
     {
       name: "a full machine",
       process: { used: 0.1, spareCores: 0.1 },
       busy: 0.1,
-      isSaturated: true,
+      isSaturated: false,
       isWorking: false,
     },
   ])("$name", ({ process, busy, isSaturated, isWorking }) => {

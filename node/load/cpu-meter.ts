@@ -75,7 +75,10 @@ export class CpuMeter {
     return this.#isWorking;
   }
 
-  /** Whether this node has just had no time for further requests, whichever process is the cause. */
+  /**
+   * Whether this node has just reached its own limit. A read at a follower costs more in total, so a node
+   * whose machine has no idle core does not ask for that.
+   */
   get isSaturated(): boolean {
     return this.#isSaturated;
   }
@@ -92,7 +95,7 @@ export class CpuMeter {
     samples.push(now);
     if (oldest === undefined || recent === undefined) return this.#cpu;
     this.#isWorking = (now.usedMs - recent.usedMs) / (atMs - recent.atMs) >= workingShare * capacityOf(now);
-    this.#isSaturated = busyShare(recent, now) >= saturatedShare || isContended(now);
+    this.#isSaturated = this.#isWorking && busyShare(recent, now) >= saturatedShare && !isContended(now);
     this.#average(oldest, now);
     return this.#cpu;
   }
