@@ -58,13 +58,19 @@ function changesLoad(model: Model, row: OperationRow): boolean {
 }
 
 /** The parts of the splits that have ended within `withinMs`. By default, those whose load is unknown. */
-export function newParts(model: Model, withinMs: number = splitMs): Set<GroupId> {
+export function newParts(model: Model, withinMs: number = splitMs, trigger?: "load"): Set<GroupId> {
   const parts = new Set<GroupId>();
   for (const row of model.state.operations.values()) {
     if (row.kind !== "split" || row.state !== "done" || ageOf(model, row) >= withinMs) continue;
+    if (trigger !== undefined && row.trigger !== trigger) continue;
     parts.add(row.group);
     for (const step of row.steps)
       if (step.kind === "split") for (const { id } of step.children) parts.add(id);
   }
   return parts;
+}
+
+/** The parts of splits for load that still look idle. Balancing by count would move them into saturation. */
+export function unmeasuredParts(model: Model): Set<GroupId> {
+  return newParts(model, splitMs, "load");
 }

@@ -70,6 +70,7 @@ export function* layoutInSteps(model: Model, options: LayoutOptions): Steps<Layo
     return { ...layoutNode(node, keepsSpare), acceptsReplicas, tier };
   });
   const left = options.background ? recentSources(model) : undefined;
+  const relieved = options.background ? relievedNodes(model, "move", returnCooldownMs) : undefined;
   const selection = (options.select ?? selectAll)(model);
   const assumedBytes = meanBytesOf(model);
   const omitted = selection.omitted.map(({ shard, count, bytes }) => ({
@@ -90,6 +91,7 @@ export function* layoutInSteps(model: Model, options: LayoutOptions): Steps<Layo
       on: nodesAfter(shard, isPreempted ? undefined : shard.operation),
       receiver: isPreempted ? move?.to : undefined,
       left: left?.get(shard.id),
+      relieved: relieved?.get(shard.id),
       leader: shard.leader?.nodeId,
       bytes: hasUnknownSize(shard) ? assumedBytes : bytesOf(shard),
       tier: tierOfShard(model.state, shard.id),
@@ -191,9 +193,9 @@ function nodesAfter({ descriptor }: GroupModel, operation: OperationRow | undefi
   return operation === undefined ? nodes : [...new Set([...nodes, ...receiversOf(operation)])];
 }
 
-/** The nodes from which single moves and jobs for load have recently taken each shard. */
+/** The nodes from which single moves have recently taken each shard. */
 function recentSources(model: Model): Map<GroupId, NodeId[]> {
-  const sources = relievedNodes(model, "move", returnCooldownMs);
+  const sources = new Map<GroupId, NodeId[]>();
   for (const row of model.state.operations.values()) {
     const { kind, state, job, group, move } = row;
     if (kind !== "move_replica" || state !== "done" || job !== undefined || move?.from === undefined)

@@ -1,5 +1,6 @@
 import type { GroupId, NodeCpu, NodeId } from "#proto";
 import { loadOf, loadsByNode } from "../model/load.ts";
+import { unmeasuredParts } from "../model/load-moves.ts";
 import type { Model } from "../model/model.ts";
 import { cpuOf } from "../model/overloads.ts";
 
@@ -28,6 +29,7 @@ export function coresOn({ leader, leaderCores, applyCores, readCores }: ShardCpu
 export class CpuLoads {
   readonly #nodes: Map<NodeId, NodeCpu>;
   readonly #measured: (shard: GroupId) => ShardCpu | undefined;
+  readonly #unmeasured: ReadonlySet<GroupId>;
   /** The shards that have been looked up or changed. */
   #shards = new Map<GroupId, ShardCpu | undefined>();
 
@@ -35,13 +37,15 @@ export class CpuLoads {
   constructor(
     nodes: ReadonlyMap<NodeId, NodeCpu> = new Map(),
     measured: (shard: GroupId) => ShardCpu | undefined = () => undefined,
+    unmeasured: ReadonlySet<GroupId> = new Set(),
   ) {
+    this.#unmeasured = unmeasured;
     this.#nodes = new Map(nodes);
     this.#measured = measured;
   }
 
   copy(): CpuLoads {
-    const copy = new CpuLoads(this.#nodes, this.#measured);
+    const copy = new CpuLoads(this.#nodes, this.#measured, this.#unmeasured);
     copy.#shards = new Map(this.#shards);
     return copy;
   }
@@ -64,12 +68,14 @@ export class CpuLoads {
 
   /** Whether balancing by count and size may move a replica, which it must not do into saturation (R124). */
   allowsMove(id: GroupId, from: NodeId, to: NodeId): boolean {
+    if (this.#unmeasured.has(id)) return false;
     const shard = this.shard(id);
     return shard === undefined || this.#allows(coresOn(shard, from), from, to);
   }
 
   /** Like `allowsMove`, for the leadership. */
   allowsTransfer(id: GroupId, to: NodeId): boolean {
+    if (this.#unmeasured.has(id)) return false;
     const shard = this.shard(id);
     return shard === undefined || this.#allows(shard.leaderCores, shard.leader, to);
   }
@@ -112,13 +118,13 @@ export class CpuLoads {
 }
 
 /** The loads as they were last reported. A shard is looked up only when a planner needs it. */
-export function cpuLoadsOf(model: Pick<Model, "nodes" | "shards">): CpuLoads {
+export function cpuLoadsOf(model: Model): CpuLoads {
   const nodes = new Map<NodeId, NodeCpu>();
   for (const [id, node] of model.nodes) {
     const cpu = cpuOf(node);
     if (cpu !== undefined) nodes.set(id, cpu);
   }
-  return new CpuLoads(nodes, (id) => measuredCpu(model, id));
+  return new CpuLoads(nodes, (id) => measuredCpu(model, id), unmeasuredParts(model));
 }
 
 function measuredCpu(model: Pick<Model, "nodes" | "shards">, id: GroupId): ShardCpu | undefined {

@@ -107,7 +107,7 @@ export function isUseful(
   if (difference < minimumGain * shares) return false;
   // A return needs twice the load on the source. Only an outside change, such as a new weight, causes that.
   if (isReturn(shard, to) && difference < shares + layout.load(to)) return false;
-  if (arrived?.get(shard.id)?.has(from) === true) return false;
+  if (arrived?.get(shard.id)?.has(from) === true || shard.relieved?.includes(to) === true) return false;
   return layout.allowsMove(shard, from, to) && layout.cpu.allowsMove(shard.id, from, to);
 }
 

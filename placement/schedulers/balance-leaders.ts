@@ -50,7 +50,7 @@ export function* balanceLeaders(model: Model): Steps<Command[]> {
     .filter((node) => node.settled && !targets.has(node.row.id))
     .map((node) => node.row.id);
   const cpu = cpuLoadsOf(model);
-  const relieved = relievedNodes(model, "transfer_leader", returnCooldownMs);
+  const placedByLoad = relievedNodes(model, "transfer_leader", returnCooldownMs);
   const { shards, omitted } = selectSample(model);
   const leaderships = omitted.flatMap(({ shard: { id, leader }, count }): Leadership[] =>
     leader === undefined ? [] : [{ group: id, leader: leader.nodeId, candidates: [], count }],
@@ -59,12 +59,15 @@ export function* balanceLeaders(model: Model): Steps<Command[]> {
     if (shard.leader === undefined) continue;
     const leader = shard.leader.nodeId;
     const isPinned =
-      shard.operation !== undefined || coolingDown.has(shard.id) || shard.creation !== undefined;
+      shard.operation !== undefined ||
+      coolingDown.has(shard.id) ||
+      placedByLoad.has(shard.id) ||
+      shard.creation !== undefined;
     const candidates = shard.descriptor.replicas
       .filter((r) => r.role === "voter" && r.nodeId !== leader && shard.present.has(r.replicaId))
       .filter((r) => isCaughtUp(shard, r.replicaId) && !hasJustLeft(model, shard.id, r.nodeId))
       .map((r) => r.nodeId)
-      .filter((node) => !relieved.get(shard.id)?.includes(node) && cpu.allowsTransfer(shard.id, node));
+      .filter((node) => cpu.allowsTransfer(shard.id, node));
     leaderships.push({
       group: shard.id,
       leader,

@@ -4,6 +4,8 @@ import { busyShare } from "./checks/load.ts";
 import { ModelledCluster } from "./model/cluster.ts";
 import { type Load, noLoad } from "./model/group.ts";
 import type { NodeSpec } from "./model/node.ts";
+import { planLoad } from "./plan.ts";
+import { runConvergence } from "./run.ts";
 
 /** Reads that take this share of a core, at a rate far below `split_qps`. */
 const reads = (cores: number): Load => ({ reads: 200, writes: 0, cost: 100 * cores });
@@ -257,4 +259,8 @@ describe("a plan tells the truth about load", () => {
       "nothing to do: placement is already at work, with 1 move or transfer running",
     );
   });
+});
+
+it("R124: balancing by count returns no replica to a node that a relief has nearly emptied", () => {
+  expect(runConvergence(planLoad(1005)).violation).toBeUndefined();
 });

@@ -94,7 +94,7 @@ function* unevenLeaders(cluster: ModelledCluster): Generator<string> {
   }
   for (const shard of cluster.shards) {
     const { id, leader, on, frozen } = shard;
-    if (leader === undefined || frozen !== undefined || isCostly(shard)) continue;
+    if (leader === undefined || frozen !== undefined || isPlacedByLoad(cluster, shard)) continue;
     const most = counts.get(leader.node.id) ?? 0;
     const to = on.find((node) => (counts.get(node) ?? most) <= most - 2);
     if (to !== undefined) yield `n${leader.node.id} leads ${most} shards, and n${to} could lead shard ${id}`;
@@ -108,7 +108,7 @@ function* unevenReplicas(cluster: ModelledCluster, hasLeft: HasLeft): Generator<
       if (to.diskBytes < from.diskBytes || shards.length <= imbalanceMax * theirs.length + 2) continue;
       const shard = shards.find(
         (each) =>
-          !isCostly(each) &&
+          !isPlacedByLoad(cluster, each) &&
           from.bytes > imbalanceMax * to.bytes + 2 * each.bytes &&
           (theirs.length === 0 || !hasLeft(each.id, to.id)) &&
           canTake(cluster, each, to, from.id) &&
@@ -121,8 +121,9 @@ function* unevenReplicas(cluster: ModelledCluster, hasLeft: HasLeft): Generator<
 }
 
 /** Such a shard stays where its load fits, whatever the counts. */
-function isCostly({ load }: ModelledGroup): boolean {
-  return load.cost !== undefined;
+function isPlacedByLoad(cluster: ModelledCluster, { id, load }: ModelledGroup): boolean {
+  const jobs = [...cluster.log.state.jobs.values()].filter(({ trigger }) => trigger === "load");
+  return load.cost !== undefined || jobs.some(({ tasks }) => tasks.some(({ shard }) => shard === id));
 }
 
 function healthyNodes(cluster: ModelledCluster): ModelledNode[] {

@@ -8,6 +8,7 @@ import { targetsOf } from "./truth.ts";
 const reactionMs = 5_000;
 
 const leaderAwayMsMin = 60_000;
+const reliefKeptMs = 600_000;
 
 /**
  * Without an outside change, no replica returns to a node that it has left. A leader may return once, after a
@@ -26,6 +27,10 @@ export class ReturnCheck {
 
   /** The group and node of each replica that a background or single move has removed. */
   readonly #moved = new Set<string>();
+
+  /** The departures that have relieved a saturated node, and the time of the last one. */
+  readonly #relieved = new Set<string>();
+  #reliefMs = Number.NEGATIVE_INFINITY;
 
   constructor(scenario: Scenario) {
     this.#scenario = scenario;
@@ -59,13 +64,29 @@ export class ReturnCheck {
 
   #leave(what: string, node: number, operation: Operation): void {
     const { clock, log } = this.#scenario.cluster;
-    const { startedMicros } = log.state.jobs.get(operation.job ?? 0) ?? operation;
-    this.#leftMs.set(`${what} ${node}`, clock.nowMs() - (clock.wallMicros() - startedMicros) / 1000);
+    const job = log.state.jobs.get(operation.job ?? 0);
+    const { startedMicros } = job ?? operation;
+    const leftMs = clock.nowMs() - (clock.wallMicros() - startedMicros) / 1000;
+    this.#leftMs.set(`${what} ${node}`, leftMs);
+    this.#relieved.delete(`${what} ${node}`);
+    if (job?.trigger !== "load") return;
+    this.#reliefMs = clock.nowMs();
+    const action = operation.kind === "transfer_leader" ? "transfer_leader" : "move";
+    if (
+      job.tasks.some((task) => task.shard === operation.group && task.action === action && task.from === node)
+    )
+      this.#relieved.add(`${what} ${node}`);
   }
 
-  #arrive(what: string, node: number, { kind, reason }: Operation): void {
+  #arrive(what: string, node: number, { kind, reason, job }: Operation): void {
     const leftMs = this.#leftMs.get(`${what} ${node}`);
     if (leftMs === undefined || leftMs <= this.#scenario.disturbedMs + reactionMs) return;
+    // A saturated node must be relieved, wherever the room is. `LoadCheck` limits how often a shard moves.
+    if (this.#scenario.cluster.log.state.jobs.get(job ?? 0)?.trigger === "load") return;
+    // A relief changes the counts as an outside change does, but balancing must not undo the relief itself.
+    const isRelief = this.#relieved.has(`${what} ${node}`) && reason.includes("are unbalanced");
+    if (isRelief ? this.#scenario.nowMs - leftMs >= reliefKeptMs : leftMs <= this.#reliefMs + reactionMs)
+      return;
     const { nowMs, disturbedMs } = this.#scenario;
     const isFirst = (this.#returnedMs.get(`${what} ${node}`) ?? 0) <= disturbedMs;
     this.#returnedMs.set(`${what} ${node}`, nowMs);
