@@ -34,7 +34,10 @@ const modules: Readonly<Record<string, Module>> = {
     imports: ["router/routing", "transport"],
     packages: ["ajv", "fastify", "prom-client", "@msgpack/msgpack"],
   },
-  "router/compat": { imports: ["router/routing", "router/http", "transport"], packages: ["fastify"] },
+  "router/compat": {
+    imports: ["router/routing", "router/http", "transport"],
+    packages: ["fastify", "lua-redis-wasm"],
+  },
   client: { imports: [] },
   adapters: {
     imports: ["client"],
@@ -54,7 +57,10 @@ const modules: Readonly<Record<string, Module>> = {
     imports: [...adapters, "client", "node", "backup"],
     packages: ["pino", "@peculiar/x509", "reflect-metadata", "csv-parse", "@streamparser/json", "ioredis"],
   },
-  sim: { imports: [...product, "client", "node", "backup"], packages: ["light-my-request"] },
+  sim: {
+    imports: [...product, "client", "node", "backup"],
+    packages: ["light-my-request", "lua-redis-wasm"],
+  },
   web: { imports: ["client"], packages: ["preact", "uplot", "vite"] },
   bench: {
     imports: [...product, "client", "node", "sim", "test"],
@@ -96,7 +102,7 @@ const real: readonly RegExp[] = [
   /^node\/(server\/|config\/version\.ts$)/,
   /^node\/(packets\/main|testing\/(settle|tenants))\.ts$/,
   /^router\/http\//,
-  /^router\/compat\/redis\/(server|connection)\.ts$/,
+  /^router\/compat\/redis\/(server|connection|scripts\/thread(-main)?)\.ts$/,
   /^transport\/(nats\/|testing\/ports\.ts$)/,
   /^storage\/rocks\/(rocks[^/]*|reader-[^/]*|sequence-file|shared-database|thread-main)\.ts$/,
   /^storage\/(disk\/|assembly\/data-directory\.ts$)/,
@@ -279,7 +285,6 @@ describe("time, randomness and I/O (R37)", () => {
 it("only the listed files of the product change V8's flags", () => {
   const sources = files.filter((file) => !testing.test(file) && !/^(test|bench)\/|\/testing\//.test(file));
   expect(sources.filter((file) => read(file).includes("setFlagsFromString")).toSorted()).toEqual([
-    "cli/commands/server/bundle.ts",
     "cli/machine/heap.ts",
   ]);
 });

@@ -539,6 +539,10 @@ export const natsCa: Setting<string> = textSetting({
   value: "FILE",
   help: "CA certificates to trust for NATS servers (PEM; default: those of Node.js)",
 });
+export const natsTlsFirst: Setting<boolean> = switchSetting({
+  flag: "nats-tls-first",
+  help: "start TLS before the greeting of NATS, for servers with handshake_first",
+});
 export const natsCert: Setting<string> = textSetting({
   flag: "nats-tls-cert",
   value: "FILE",
@@ -598,6 +602,14 @@ export const redis: Setting<HostPort> = addressSetting({
   value: "HOST:PORT",
   help: "address to serve the Redis protocol on",
 });
+export const redisScripts: Setting<"on" | "off"> = choiceSetting(
+  {
+    flag: "redis-scripts",
+    value: "MODE",
+    help: "on or off: whether the Redis listener runs Lua scripts (default on)",
+  },
+  ["on", "off"],
+);
 export const labels: Setting<Readonly<Record<string, string>>> = labelsSetting({
   flag: "labels",
   value: "K=V",
@@ -838,6 +850,7 @@ export const natsSettings: readonly Setting<unknown>[] = [
   natsCa,
   natsCert,
   natsKey,
+  natsTlsFirst,
   natsMaxPending,
 ];
 /** Flags that `kvorum dev` passes unchanged to all its nodes. */
@@ -848,6 +861,7 @@ export const serverSettings: readonly Setting<unknown>[] = [
   watchCredentials,
   insecure,
   compat,
+  redisScripts,
   slowRequest,
   logPretty,
   logLevel,

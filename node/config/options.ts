@@ -13,6 +13,8 @@ export interface ServerOptions {
   readonly http: { readonly host: string; readonly port: number };
   /** The address of the Redis listener, if any. */
   readonly redis?: { readonly host: string; readonly port: number };
+  /** The Redis listener runs no Lua scripts. */
+  readonly rejectsScripts?: boolean;
   /** The origins that CORS allows. */
   readonly corsOrigins: readonly string[];
   /** Names accepted in the `Host` header, besides loopback names and the HTTP address. */

@@ -3,8 +3,8 @@
  * @module
  */
 import { fileURLToPath } from "node:url";
-import type { Settings } from "#proto";
-import { ConsulService, legacyService, RedisServer } from "#router/compat";
+import type { ApiType, Settings } from "#proto";
+import { ConsulService, legacyService, RedisServer, ScriptThread } from "#router/compat";
 import {
   type ConnectionLimit,
   type HttpLimits,
@@ -29,8 +29,13 @@ import { auditTokenReload } from "./token-changes.ts";
 
 /** The build writes the dashboard to dist/web/. */
 const dashboardFolder = fileURLToPath(new URL("../../web", import.meta.url));
+/** The build writes the thread of scripts, and its engine, to dist/lua/. */
+const luaFolder = fileURLToPath(new URL("../../lua", import.meta.url));
 
-export type Backend = { readonly selector?: ServerSelector } & (
+export type Backend = {
+  readonly selector?: ServerSelector;
+  readonly natsDenial?: () => string | undefined;
+} & (
   | {
       readonly kind: "node";
       readonly name: string;
@@ -60,7 +65,7 @@ export async function startListeners(
   const { http, consulHttp, logger, corsOrigins, hosts } = options;
   const assembled = backend.kind === "node" ? backend.node : backend.router;
   const { router, services, clusterVersion, clock } = assembled;
-  const ownView = () => (backend.kind === "node" ? localView(backend.node, backend.name, clock) : undefined);
+  const ownView = () => ownViewOf(backend);
   const monitored = { name: backend.name, service: assembled, clock, localView: ownView };
   const { monitor, slowLog } = monitorWithSlowLog(monitored, options, credentials.tls !== undefined);
   backend.selector?.expectNodes(() => assembled.routes.nodes.length);
@@ -78,8 +83,7 @@ export async function startListeners(
     slowLog,
     connections,
     limits: () => limitsOf(assembled.settings),
-    readiness: () =>
-      readinessOf(assembled.notReadyReasons().concat(backend.selector?.notReadyReasons() ?? [])),
+    readiness: () => readinessOf(backend),
     localView: ownView,
     collect: () => [
       transportValues(assembled, backend.selector),
@@ -103,8 +107,10 @@ export async function startListeners(
     await listenAt("consul-http", consulHttp, (address) =>
       server.listenFor((shared) => new ConsulService(shared), address.host, address.port),
     );
-    if (options.redis !== undefined)
-      redis = new RedisServer({ ...settings, unread: server.unread, clusterVersion });
+    if (options.redis !== undefined) {
+      const scriptRunner = options.rejectsScripts === true ? undefined : new ScriptThread(luaFolder, logger);
+      redis = new RedisServer({ ...settings, unread: server.unread, clusterVersion, scriptRunner });
+    }
     await listenAt("redis", options.redis, (address) => redis?.listen(address.host, address.port));
   } catch (error) {
     await server.close();
@@ -136,7 +142,19 @@ export async function startListeners(
   };
 }
 
-function readinessOf(reasons: readonly string[]): ReturnType<HttpServerOptions["readiness"]> {
+function ownViewOf(backend: Backend): ApiType<"LocalView"> | undefined {
+  if (backend.kind !== "node") return undefined;
+  const view = localView(backend.node, backend.name, backend.node.clock);
+  const denial = backend.natsDenial?.();
+  return denial === undefined ? view : { ...view, nats_denial: denial };
+}
+
+function readinessOf(backend: Backend): ReturnType<HttpServerOptions["readiness"]> {
+  const assembled = backend.kind === "node" ? backend.node : backend.router;
+  const reasons = assembled.notReadyReasons().concat(backend.selector?.notReadyReasons() ?? []);
+  const denial = backend.natsDenial?.();
+  // A denial alone, as of the bulk lane, does not stop the process from serving.
+  if (reasons.length > 0 && denial !== undefined) reasons.push(denial);
   return { ready: reasons.length === 0, reasons };
 }
 

@@ -179,7 +179,9 @@ it.each(holders)("every Consul and legacy route rejects the %s token", async (ho
 
 /** The commands that concern only the connection or the server's version. */
 const keyless =
-  "PING ECHO HELLO AUTH CLIENT COMMAND CONFIG FUNCTION INFO SELECT READONLY READWRITE MULTI EXEC DISCARD UNWATCH RESET QUIT";
+  "PING ECHO HELLO AUTH CLIENT COMMAND CONFIG FUNCTION INFO SELECT READONLY READWRITE MULTI EXEC DISCARD UNWATCH RESET QUIT TIME";
+/** The commands inside a script are checked: see test/integration/redis-scripts.test.ts. */
+const scripting = ["EVAL", "EVALSHA", "SCRIPT"];
 
 it.each(holders)("every Redis command rejects the %s token", async (holder) => {
   const socket = connect(ports.redis, "127.0.0.1");
@@ -188,7 +190,7 @@ it.each(holders)("every Redis command rejects the %s token", async (holder) => {
     return String(await cluster.settled(once(socket, "data")));
   };
   expect(await ask(`AUTH ${secrets[holder]}`)).toBe("+OK\r\n");
-  const names = [...redisCommands].filter(([name]) => !keyless.split(" ").includes(name));
+  const names = [...redisCommands].filter(([name]) => ![...keyless.split(" "), ...scripting].includes(name));
   expect(names.length).toBeGreaterThan(30);
   for (const [name, { arity }] of names) {
     const words = [name, name === "SCAN" ? "0" : key, "1", "1"].slice(0, Math.abs(arity));

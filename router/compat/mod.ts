@@ -9,4 +9,9 @@ export { allCommands as redisCommands, RedisConnectionState } from "./redis/conn
 export { Cursors } from "./redis/cursors.ts";
 export { Databases } from "./redis/databases.ts";
 export { ReplyWriter } from "./redis/reply.ts";
+export type { ScriptRunner } from "./redis/scripts/batch.ts";
+export { evaluateBatch } from "./redis/scripts/evaluator.ts";
+export { Lua } from "./redis/scripts/lua.ts";
+export { Scripts } from "./redis/scripts/scripts.ts";
+export { ScriptThread } from "./redis/scripts/thread.ts";
 export { RedisServer } from "./redis/server.ts";

@@ -2,6 +2,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, isAbsolute, relative } from "node:path";
 import { build, normalizePath } from "vite";
+import { luaPackage } from "./layout.mjs";
 
 /**
  * Bundles the server, which starts faster as one script (ADR 69). Its loader passes `bundleUrl`.
@@ -31,6 +32,11 @@ export async function threadModule(entry) {
   return `export const threadScript = ${JSON.stringify(await bundle(entry, {}, []))};\n`;
 }
 
+/** @returns {Promise<string>} the code of the thread that runs Redis scripts */
+export function luaThread() {
+  return bundle("dist/router/compat/redis/scripts/thread-main.js", {}, [], luaPackage);
+}
+
 /** @typedef {{ paths?: Record<string, string>, intro?: string }} Output - `paths` maps remaining aliases */
 
 /**
@@ -49,17 +55,23 @@ async function writeBundle(entry, file, output) {
  * @param {string} entry
  * @param {Output} output
  * @param {import("vite").Plugin[]} plugins
+ * @param {string} [included] - a package to include. Such a bundle also omits every module that it does not
+ *   use.
  * @returns {Promise<string>} the script
  */
-async function bundle(entry, output, plugins) {
+async function bundle(entry, output, plugins, included) {
   /** @param {string} specifier */
-  const isPackage = (specifier) => !/^[.#\0]/.test(specifier) && !isAbsolute(specifier);
+  const isPackage = (specifier) =>
+    !/^[.#\0]/.test(specifier) && !isAbsolute(specifier) && specifier !== included;
   const result = await build({
     configFile: false,
     publicDir: false,
     logLevel: "warn",
     plugins,
-    ssr: { resolve: { conditions: entry.endsWith(".ts") ? ["source"] : [] } },
+    ssr: {
+      noExternal: included === undefined ? [] : [included],
+      resolve: { conditions: entry.endsWith(".ts") ? ["source"] : [] },
+    },
     build: {
       ssr: entry,
       write: false,
@@ -69,6 +81,7 @@ async function bundle(entry, output, plugins) {
         // A busy machine is no reason for a warning.
         checks: { pluginTimings: false },
         external: (specifier) => isPackage(specifier) || specifier in (output.paths ?? {}),
+        ...(included === undefined ? {} : { treeshake: { moduleSideEffects: false } }),
         output: {
           ...output,
           format: "cjs",

@@ -1,10 +1,18 @@
 // Turns the compiler's output into what the two packages ship (docs/internals/build.md). The build runs this
 // file as a program in the repository, because vite is not installed yet when the set-up loads its modules.
-import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { dirname } from "node:path";
-import { bundleServer, bundleTesting, threadModule } from "./bundle.mjs";
+import {
+  chmodSync,
+  copyFileSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { basename, dirname } from "node:path";
+import { bundleServer, bundleTesting, luaThread, threadModule } from "./bundle.mjs";
 import { commitFile } from "./commit.mjs";
-import { clientPackage, dashboardFolder, rocksLicences, sbomFile } from "./layout.mjs";
+import { clientPackage, dashboardFolder, luaFolder, luaPackage, rocksLicences, sbomFile } from "./layout.mjs";
 import { reachedFrom, withoutAliases } from "./modules.mjs";
 
 /** Programs that the command starts by path, so that no import leads to them. */
@@ -38,7 +46,7 @@ for (const file of copied) write(`dist/${file}`, read(file));
 write("dist/storage/rocks/thread-script.js", await threadModule("dist/storage/rocks/thread-main.js"));
 
 const modules = reachedFrom([...entriesOf(manifest), ...Object.keys(launchers), ...programs]);
-const bundles = [await bundleServer(), await bundleTesting()];
+const bundles = [await bundleServer(), await bundleTesting(), ...(await assembleLua())];
 const commonJs = assembleClient();
 const testingTypes = reachedFrom(["dist/sim/kit/mod.d.ts"], (file) => !file.startsWith("dist/sim/"));
 for (const file of testingTypes) commonJs.push(completeCommonJs(file));
@@ -52,6 +60,16 @@ ignoreOthers("dist", new Set([...modules, ...bundles, ...commonJs, ...assets]));
 function entriesOf({ exports, browser }) {
   const forBrowsers = Object.values(browser).filter((file) => file.startsWith("./dist/"));
   return [...Object.values(exports).flatMap((target) => [target.types, target.default]), ...forBrowsers];
+}
+
+/** @returns {Promise<string[]>} the files of the thread that runs Redis scripts */
+async function assembleLua() {
+  const thread = `${luaFolder}/thread.cjs`;
+  write(thread, await luaThread());
+  const engine = ["dist/redis_lua.mjs", "dist/redis_lua.wasm", "LICENSE", "THIRD_PARTY_NOTICES.md"];
+  for (const file of engine)
+    copyFileSync(`node_modules/${luaPackage}/${file}`, `${luaFolder}/${basename(file)}`);
+  return [thread, ...engine.map((file) => `${luaFolder}/${basename(file)}`)];
 }
 
 /**

@@ -12,7 +12,10 @@ export const sbomFile = "dist/sbom.cdx.json";
 /** The licences of RocksDB's libraries. The build copies the file to the same path in dist/. */
 export const rocksLicences = "storage/rocks/LICENSES.txt";
 
-/** The program that writes the server's code cache. The cache itself is not shipped (ADR 69). */
-export const codeCacheWriter = "dist/cli/commands/server/write-code-cache.js";
-
 export const compilerScript = "node_modules/typescript/bin/tsc";
+
+/** The thread that runs Redis scripts, and the files of its engine. */
+export const luaFolder = "dist/lua";
+
+/** Bundled, because its manifest asks for Node 22, which it does not need, and yarn enforces that. */
+export const luaPackage = "lua-redis-wasm";

@@ -2,7 +2,7 @@
 // those, in the versions that are installed.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { dashboardFolder, rocksLicences } from "./layout.mjs";
+import { dashboardFolder, luaFolder, luaPackage, rocksLicences } from "./layout.mjs";
 import { librariesOf } from "./rocksdb.mjs";
 
 /** The version of rocksdb-js that `linked` describes. After an update, inspect the new libraries. */
@@ -49,6 +49,16 @@ export function sbomOf(root) {
     return component(source.replace(/.*\//, ""), version, purl, licence, licences);
   });
 
+  const engine = JSON.parse(readFileSync(join(root, "node_modules", luaPackage, "package.json"), "utf8"));
+  const lua = npmComponent(luaPackage, engine.version, engine.license, `${luaFolder}/LICENSE`);
+  const inLua = component(
+    "lua",
+    "5.1.5",
+    "pkg:generic/lua@5.1.5",
+    "MIT",
+    `${luaFolder}/THIRD_PARTY_NOTICES.md`,
+  );
+
   /** @type {(user: { purl: string }, used: { purl: string }[]) => object} */
   const dependency = (user, used) => ({ ref: user.purl, dependsOn: used.map(({ purl }) => purl) });
   const sbom = {
@@ -56,9 +66,10 @@ export function sbomOf(root) {
     specVersion: "1.5",
     version: 1,
     metadata: { component: own },
-    components: [...inPage, ...libraries, ...inLibraries],
+    components: [...inPage, ...libraries, ...inLibraries, lua, inLua],
     dependencies: [
-      dependency(own, [...inPage, ...libraries]),
+      dependency(own, [...inPage, ...libraries, lua]),
+      dependency(lua, [inLua]),
       ...libraries.map((library) => dependency(library, inLibraries)),
     ],
   };

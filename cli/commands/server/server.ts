@@ -109,6 +109,7 @@ function serverOptions(values: Values, logFields: object): ServerOptions {
     natsAccess: natsAccess(values),
     http,
     ...(redis === undefined ? {} : { redis }),
+    ...(values.get(set.redisScripts) === "off" ? { rejectsScripts: true } : {}),
     corsOrigins: values.get(set.corsOrigin, []),
     hosts: values.get(set.host, []),
     ...(tokenFile === undefined ? {} : { tokenFile: resolvePath(tokenFile) }),

@@ -1,5 +1,6 @@
 import { hasSecretForm, latin1Of } from "#proto";
 import { Problem } from "#router/http";
+import type { Clock } from "#runtime";
 import type { ClientState } from "./client-state.ts";
 import { type Arguments, type CommandSpec, noKeys, noValue } from "./command.ts";
 import { databasesCount } from "./databases.ts";
@@ -19,6 +20,7 @@ export interface ClientContext {
   /** Called for each failed authentication. */
   readonly onRejected: () => void;
   readonly version: string;
+  readonly clock: Pick<Clock, "wallMicros">;
   /** All supported commands. */
   readonly commands: ReadonlyMap<string, CommandSpec>;
 }
@@ -27,8 +29,6 @@ export interface ClientContext {
 export interface ClientCommand extends CommandSpec {
   /** The command is allowed before authentication. */
   readonly allowsAnonymous?: true;
-  /** The arity of each subcommand, counted like that of the command. */
-  readonly subcommands?: Readonly<Record<string, number>>;
   /** @throws ReplyError */
   reply(args: Arguments, context: ClientContext): Reply;
 }
@@ -59,7 +59,12 @@ export const clientCommands: Readonly<Record<string, ClientCommand>> = {
   // Functions are not supported, so there is nothing to flush.
   FUNCTION: { ...plain(-2, () => ok), subcommands: { FLUSH: -2 } },
   INFO: plain(-1, ([, ...sections], context) => bulk(info(sections.map(nameIn), context))),
+  TIME: plain(1, (_, { clock }) => timeReply(clock.wallMicros())),
 };
+
+export function timeReply(wallMicros: number): Reply {
+  return [bulk(`${Math.floor(wallMicros / 1e6)}`), bulk(`${Math.floor(wallMicros % 1e6)}`)];
+}
 
 function plain(arity: number, reply: ClientCommand["reply"]): ClientCommand {
   return { arity, flags: ["fast", "loading", "stale"], keys: noKeys, reply };
@@ -73,9 +78,8 @@ function nameIn(argument: Uint8Array | undefined): string {
  * Checks the number of arguments, and the subcommand if the command has any.
  * @throws ReplyError
  */
-export function checkArity(name: string, { arity }: CommandSpec, args: Arguments): void {
+export function checkArity(name: string, { arity, subcommands }: CommandSpec, args: Arguments): void {
   if (!hasArity(args, arity)) throw wrongArity(name.toLowerCase());
-  const subcommands = clientCommands[name]?.subcommands;
   const word = args[1]?.subarray(0, 128);
   if (subcommands === undefined || word === undefined) return;
   const ownArity = subcommands[nameIn(word)];

@@ -1,6 +1,6 @@
 import type { TxnCompare, TxnOp, TxnOpResult } from "#proto";
 import type { Failure, Requested } from "#router/routing";
-import type { Reply } from "./reply.ts";
+import { type Reply, ReplyError } from "./reply.ts";
 
 /** The command name, then its arguments. Their number has been checked against the arity. */
 export type Arguments = readonly Buffer[];
@@ -40,6 +40,8 @@ export interface CommandSpec {
   readonly flags: readonly ("readonly" | "write" | "fast" | "admin" | "loading" | "stale")[];
   /** Positions of the keys: first, last (negative counts from the end) and stride. */
   readonly keys: readonly [first: number, last: number, step: number];
+  /** The arity of each subcommand, counted like that of the command. */
+  readonly subcommands?: Readonly<Record<string, number>>;
 }
 
 export interface WorkContext {
@@ -58,3 +60,9 @@ export interface KeyCommand extends CommandSpec {
 export const noKeys = [0, 0, 0] as const;
 export const oneKey = [1, 1, 1] as const;
 export const allKeys = [1, -1, 1] as const;
+
+/** @throws ReplyError */
+export function checkValueSize(op: TxnOp, bytesMax: number): void {
+  if ("value" in op && op.value.length > bytesMax)
+    throw new ReplyError(`ERR string exceeds maximum allowed size (max_value_bytes: ${bytesMax})`);
+}

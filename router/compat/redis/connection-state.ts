@@ -16,6 +16,7 @@ import {
   type Arguments,
   allKeys,
   type CommandSpec,
+  checkValueSize,
   type KeyWork,
   noKeys,
   noValue,
@@ -31,12 +32,14 @@ import {
   keyspaceOf,
   timeoutMs,
 } from "./databases.ts";
-import { errorOf, noAuthText, rejectionOf } from "./errors.ts";
+import { errorOf, noAuthText, rejectionOf, replyOf } from "./errors.ts";
 import { keyCommands } from "./key-commands.ts";
 import { integerIn } from "./numbers.ts";
-import { Pipeline, type PipelineOptions, replyOf } from "./pipeline.ts";
+import { Pipeline, type PipelineOptions } from "./pipeline.ts";
 import { bytesOf, ok, type Reply, ReplyError } from "./reply.ts";
-import { Transaction } from "./transaction.ts";
+import { bytesOfText, type Step } from "./scripts/batch.ts";
+import { type Caller, declaredKeys, type Scripts, scriptCommands } from "./scripts/scripts.ts";
+import { type QueuedCommand, Transaction } from "./transaction.ts";
 
 /** Dependencies that all connections share. */
 export interface ConnectionOptions
@@ -46,6 +49,8 @@ export interface ConnectionOptions
   readonly services: DatabaseServices;
   readonly tokens: Authenticator;
   readonly cursors: Cursors;
+  /** Absent if scripts are turned off. */
+  readonly scripts?: Scripts | undefined;
   readonly random: Random;
   readonly clock: Clock;
   readonly slowLog?: SlowLog | undefined;
@@ -84,6 +89,7 @@ export const allCommands: ReadonlyMap<string, CommandSpec> = new Map<string, Com
   ...Object.entries(databaseCommands),
   ...Object.entries(clientCommands),
   ...Object.entries(stateCommands),
+  ...Object.entries(scriptCommands),
 ]);
 
 /** What each command on keys or on a database costs, for the sharing of an overloaded process. */
@@ -156,10 +162,12 @@ export class RedisConnectionState {
   }
 
   /** Whether the command may start now, unless `isBlocked`. Some commands wait for all earlier ones. */
-  mayStart({ args: [first] }: Command): boolean {
+  mayStart({ args }: Command): boolean {
     if (this.#inFlight === 0) return true;
-    const name = nameOf(first);
-    return !barrierCommands.includes(name) && (this.#isInMulti || !(name in databaseCommands));
+    const name = nameOf(args[0]);
+    if (barrierCommands.includes(name)) return false;
+    if (this.#isInMulti) return name !== "EXEC" || this.#transaction?.hasScripts !== true;
+    return !(name in databaseCommands) && !declaresNoKeys(name, args);
   }
 
   /**
@@ -192,7 +200,7 @@ export class RedisConnectionState {
   /** A queued command is accounted by its `EXEC`, so that a transaction of any size passes as a whole. */
   #usesData(name: string): boolean {
     if (this.#isInMulti) return name === "EXEC";
-    return name in keyCommands || name in databaseCommands || name === "WATCH";
+    return name in keyCommands || name in databaseCommands || name in scriptCommands || name === "WATCH";
   }
 
   /** The admission and completion points of Redis. */
@@ -303,12 +311,44 @@ export class RedisConnectionState {
     else if (isStateCommand(name)) this.#serveState(name, args, responder);
     else if (name in databaseCommands) this.#serveDatabase(name, args, responder);
     else if (name in clientCommands) responder.respond(this.#replyTo(name, args));
+    else if (name in scriptCommands) this.#serveScript(name, args, responder);
     else {
       const work = this.#workOf(name, args);
       this.#check(work);
       this.#countOperations(work.ops.length);
       this.#pipeline.add(work, responder);
     }
+  }
+
+  /** @throws ReplyError */
+  #serveScript(name: string, args: Arguments, responder: Responder): void {
+    const scripts = this.#scripts();
+    const step = scripts.parse(name, args, this.#permissions());
+    if ("ops" in step) return responder.respond(step.reply([]));
+    const keys = declaredKeys(step).map(bytesOfText);
+    const caller = this.#callerOf(responder);
+    this.#countOperations(keys.length);
+    if (declaresNoKeys(name, args)) this.#isExclusive = true;
+    this.#pipeline.addScript(keys, caller.permissions, (finished) =>
+      scripts.run(caller, step, (reply) => {
+        responder.respond(reply);
+        finished();
+      }),
+    );
+  }
+
+  /** @throws ReplyError */
+  #scripts(): Scripts {
+    const { scripts } = this.#options;
+    if (scripts === undefined)
+      throw new ReplyError("ERR scripts are turned off on this server: see --redis-scripts");
+    return scripts;
+  }
+
+  #callerOf({ reserve }: Responder): Caller {
+    const client = this.#client;
+    const isAuthenticated = (): boolean => client.permissions !== undefined;
+    return { database: client.database, permissions: this.#permissions(), isAuthenticated, reserve };
   }
 
   #serveDatabase(name: string, args: Arguments, { respond, reserve }: Responder): void {
@@ -336,11 +376,11 @@ export class RedisConnectionState {
 
   /** @throws ReplyError */
   #replyTo(name: string, args: Arguments): Reply {
-    const { tokens, version } = this.#options;
+    const { tokens, version, clock } = this.#options;
     const requiresAuth = tokens.requiresToken;
     const onRejected = (): void =>
       this.#options.services.audit.rejectCredentials("redis", plainAddress(this.#socket.remoteAddress), true);
-    const context = { client: this.#client, onRejected, requiresAuth, version, commands: allCommands };
+    const context = { client: this.#client, onRejected, requiresAuth, version, clock, commands: allCommands };
     return clientCommands[name]?.reply(args, context) ?? null;
   }
 
@@ -359,8 +399,7 @@ export class RedisConnectionState {
     for (const op of ops) {
       checkKey(op.key);
       authorise(permissions, op.kind === "get" || op.kind === "mark" ? "read" : "write", op.key);
-      if ("value" in op && op.value.length > maxValueBytes)
-        throw new ReplyError(`ERR string exceeds maximum allowed size (max_value_bytes: ${maxValueBytes})`);
+      checkValueSize(op, maxValueBytes);
     }
   }
 
@@ -452,34 +491,46 @@ export class RedisConnectionState {
     )
       throw new ReplyError("ERR Command not allowed inside a transaction");
     // Copy the arguments, because they are views that would keep a much larger chunk alive.
-    const work = this.#queuedWorkOf(
+    const command = this.#queuedCommandOf(
       name,
       args.map((argument) => Buffer.from(argument)),
     );
-    this.#check(work);
-    this.#transaction?.queue(work, bytes);
+    if ("work" in command) this.#check(command.work);
+    // `EVALSHA` holds a script that it has not sent.
+    this.#transaction?.queue(
+      command,
+      bytes + (name === "EVALSHA" && "source" in command ? command.source.length : 0),
+    );
     return "QUEUED";
   }
 
   /** As in Redis, invalid arguments are reported by `EXEC` and do not affect the other commands. */
-  #queuedWorkOf(name: string, args: Arguments): KeyWork {
+  #queuedCommandOf(name: string, args: Arguments): QueuedCommand {
+    // A transaction must not run without its script.
+    const scripts = name in scriptCommands ? this.#scripts() : undefined;
     try {
-      return this.#workOf(name, args);
+      const parsed: Step | KeyWork =
+        scripts?.parse(name, args, this.#permissions()) ?? this.#workOf(name, args);
+      return "ops" in parsed ? { work: parsed, args } : parsed;
     } catch (error) {
       const rejection = rejectionOf(error);
-      return { ops: [], reply: () => rejection };
+      return { work: { ops: [], reply: () => rejection }, args };
     }
   }
 
   /** @throws ReplyError */
-  #exec({ respond }: Responder): void {
+  #exec(responder: Responder): void {
+    const { respond } = responder;
     const transaction = this.#transaction;
     if (transaction?.isOpen !== true) throw new ReplyError("ERR EXEC without MULTI");
     this.#transaction = undefined;
     transaction.check();
     const { works, keys } = transaction;
     this.#countOperations(keys.length);
-    if (keys.length === 0) respond(works.map((work) => replyOf(work, [])));
+    if (transaction.hasScripts) {
+      this.#isExclusive = true;
+      this.#scripts().exec(this.#callerOf(responder), transaction, respond);
+    } else if (keys.length === 0) respond(works.map((work) => replyOf(work, [])));
     else this.#pipeline.transact(works, { keys, conditions: () => transaction.conditions }, respond);
   }
 }
@@ -522,15 +573,14 @@ function logSlow(
   }));
 }
 
-const scriptCommands = ["EVAL", "EVAL_RO", "EVALSHA", "EVALSHA_RO", "SCRIPT", "FCALL", "FCALL_RO"];
+/** A script without declared keys may use any, so it is ordered with all other commands. */
+function declaresNoKeys(name: string, [, , keyCount]: Arguments): boolean {
+  return (name === "EVAL" || name === "EVALSHA") && nameOf(keyCount) === "0";
+}
 
 function unknownCommand([name = noValue, ...args]: Arguments): ReplyError {
-  if (scriptCommands.includes(nameOf(name))) {
-    const instead =
-      "release a lock with DELIFEQ key token or DELEX key IFEQ token; " +
-      "for other scripts use WATCH and MULTI, SET with NX or IFEQ, or kv.transaction of the Kvorum client";
-    return new ReplyError(`ERR unknown command '${name}': Lua scripts are not supported; ${instead}`);
-  }
+  if (["EVAL_RO", "EVALSHA_RO", "FCALL", "FCALL_RO"].includes(nameOf(name)))
+    return new ReplyError(`ERR unknown command '${name}': use EVAL or EVALSHA`);
   const shown = args.slice(0, 8).map((argument) => `'${argument.subarray(0, 64)}' `);
   const text = `ERR unknown command '${name.subarray(0, 128)}', with args beginning with: ${shown.join("")}`;
   return new ReplyError(text);

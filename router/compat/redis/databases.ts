@@ -1,10 +1,12 @@
-import type { Attribution, TxnCompare, TxnOp } from "#proto";
+import type { Attribution, Txn, TxnOp } from "#proto";
 import {
   executeOps,
   type Failure,
   type OpsRequest,
+  type ReservationApi,
   type Router,
   type Services,
+  type TxnIntent,
   type TxnOutcome,
 } from "#router/routing";
 import { createKeyspace } from "../keyspaces.ts";
@@ -18,7 +20,16 @@ export const timeoutMs = 5_000;
 const createTimeoutMs = 30_000;
 
 export type DatabaseRouter = Pick<Router, "read" | "execute" | "scan" | "deleteRange" | "admin">;
-export type DatabaseServices = Pick<Services, "audit" | "accounts">;
+export interface DatabaseServices extends Pick<Services, "audit" | "accounts"> {
+  readonly reservations: ReservationApi;
+}
+
+interface Writer {
+  readonly database: number;
+  readonly attribution: Attribution | undefined;
+  /** The writer holds the reservation of its keys. */
+  readonly isReserved?: boolean;
+}
 
 export function keyspaceOf(database: number): string {
   return database === 0 ? "default" : `redis-${database}`;
@@ -46,6 +57,16 @@ export class Databases {
     done: (outcome: OpResult, index: number) => void,
   ): void {
     const keyspace = keyspaceOf(database);
+    const { exclusions } = this.#services.reservations;
+    if (!exclusions.holdsWrites(keyspace, request.ops, () => this.#perform(keyspace, request, done)))
+      this.#perform(keyspace, request, done);
+  }
+
+  #perform(
+    keyspace: string,
+    request: Omit<OpsRequest, "keyspace" | "timeoutMs">,
+    done: (outcome: OpResult, index: number) => void,
+  ): void {
     const { ops } = request;
     const isRead = ops.every(({ kind }) => kind === "get");
     let isCreating = false;
@@ -64,14 +85,20 @@ export class Databases {
 
   /** Executes operations as one best-effort transaction, if all conditions hold. */
   transact(
-    { database, attribution }: { readonly database: number; readonly attribution: Attribution | undefined },
-    conditions: readonly TxnCompare[],
-    ops: readonly TxnOp[],
+    { database, attribution, isReserved }: Writer,
+    branches: Pick<Txn, "if" | "then"> & { readonly else?: readonly TxnOp[] },
     done: (outcome: TxnOutcome) => void,
   ): void {
     const keyspace = keyspaceOf(database);
-    const txn = { if: conditions, then: ops, else: [], mode: "best_effort" } as const;
-    const intent = { keyspace, timeoutMs, txn, attribution };
+    const txn = { else: [], ...branches, mode: "best_effort" } as const;
+    const execute = (): void => this.#transact({ keyspace, timeoutMs, txn, attribution }, done);
+    const { exclusions } = this.#services.reservations;
+    if (isReserved === true || !exclusions.holdsWrites(keyspace, txn.then, execute)) execute();
+  }
+
+  #transact(intent: TxnIntent, done: (outcome: TxnOutcome) => void): void {
+    const { keyspace, txn } = intent;
+    const { if: conditions, then: ops } = txn;
     this.#router.execute(intent, (outcome) => {
       if (!isMissing(outcome)) return done(outcome);
       // A reader may lack the permission to create a keyspace, and a standby would reject that.

@@ -1,8 +1,8 @@
 import type { Code, TxnOpRejection } from "#proto";
 import { Problem } from "#router/http";
 import { type Failure, opFailureTexts } from "#router/routing";
-import type { OpResult } from "./command.ts";
-import { ReplyError } from "./reply.ts";
+import type { KeyWork, OpResult } from "./command.ts";
+import { type Reply, ReplyError } from "./reply.ts";
 
 export const noAuthText = "NOAUTH Authentication required.";
 
@@ -39,7 +39,7 @@ function detailOf(cause: Failure | TxnOpRejection): string {
  * Returns the error for a command with several operations, if any failed. A partial success is reported as an
  * unknown outcome, never as not applied. An unmet condition, or a touch of an absent key, is not a failure.
  */
-export function failureIn(outcomes: readonly OpResult[]): ReplyError | undefined {
+function failureIn(outcomes: readonly OpResult[]): ReplyError | undefined {
   let worst: Failure | TxnOpRejection | undefined;
   let written = 0;
   for (const outcome of outcomes) {
@@ -65,4 +65,14 @@ export function rejectionOf(error: unknown): ReplyError {
   if (!(error instanceof Problem)) throw error;
   if (error.code === "unavailable") return new ReplyError(`CLUSTERDOWN ${error.message}`);
   return new ReplyError(`${error.code === "forbidden" ? "NOPERM" : "ERR"} ${error.message}`);
+}
+
+export function replyOf(work: KeyWork, outcomes: readonly OpResult[]): Reply {
+  const failure = failureIn(outcomes);
+  if (failure !== undefined) return failure;
+  try {
+    return work.reply(outcomes);
+  } catch (error) {
+    return rejectionOf(error);
+  }
 }

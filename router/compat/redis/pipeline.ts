@@ -13,6 +13,7 @@ import {
   type HttpLimits,
   KeyScheduler,
   nextReadWindow,
+  type Permissions,
   readsMaxOf,
   type Task,
   tooMuchUnreadText,
@@ -22,12 +23,14 @@ import { confirmReads, type Failure, type ReadSpec, type Requester, type TxnOutc
 import type { Clock } from "#runtime";
 import { type KeyWork, type OpResult, type Responder, replyBytesMax } from "./command.ts";
 import { type Databases, timeoutMs } from "./databases.ts";
-import { errorOf, failureIn, rejectionOf } from "./errors.ts";
+import { errorOf, replyOf } from "./errors.ts";
 import { fitsTransaction, readingOf, readingsOf } from "./multi-key.ts";
 import { nullArray, type Reply, ReplyError } from "./reply.ts";
 
 /** The most that a batch of writes should carry. */
 const batchBytesMax = 256 * 1024;
+/** Each task of scripts holds the values of its keys, whose size is not known in advance (R41). */
+const scriptTasksMax = 32;
 
 export interface PipelineOptions {
   readonly databases: Databases;
@@ -63,7 +66,10 @@ interface Pending {
 /** The destination of an operation's outcome, or a transaction that needs exclusive use of its keys. */
 type Place =
   | { readonly pending: Pending; readonly index: number }
-  | { readonly run: (finished: () => void) => void };
+  | { readonly run: Run; readonly scripts?: Scripts };
+type Run = (finished: () => void) => void;
+/** Scripts that start together. They keep their order only with the same permissions. */
+type Scripts = { readonly permissions: Permissions; readonly runs: Run[] };
 
 /** Returns the conditions of a transaction, or undefined if they are unknown and it must abort. */
 export type Conditions = () => readonly TxnCompare[] | undefined;
@@ -78,6 +84,7 @@ export class Pipeline {
   readonly #sequence: KeyScheduler<Place>;
   /** How many reads may be in flight. */
   #window = firstReadWindow;
+  #scriptTasks = 0;
 
   constructor(options: PipelineOptions) {
     this.#options = options;
@@ -91,7 +98,7 @@ export class Pipeline {
 
   /** Further commands should stay unparsed, which costs far less memory than their queued work (R41). */
   get isReadWindowFull(): boolean {
-    return this.#sequence.pendingReads >= this.#window;
+    return this.#sequence.pendingReads >= this.#window || this.#scriptTasks >= scriptTasksMax;
   }
 
   /** Queues a command until the next `dispatch`. */
@@ -108,6 +115,31 @@ export class Pipeline {
     else if (ops.every(({ kind }) => kind === "get") && choice().freshness.consistency !== "stale")
       this.#addReads(work, responder);
     else this.#addByKey(work, responder);
+  }
+
+  /**
+   * Queues a script. Consecutive scripts on the same keys start together, and in order, so that they can
+   * share a commit.
+   */
+  addScript(keys: readonly Uint8Array[], permissions: Permissions, script: Run): void {
+    const waiting = this.#sequence.lastWaiting(keys);
+    if (waiting !== undefined && "scripts" in waiting && waiting.scripts.permissions === permissions) {
+      waiting.scripts.runs.push(script);
+      return;
+    }
+    const runs = [script];
+    const run: Run = (finished) => {
+      let open = runs.length;
+      for (const one of runs)
+        one(() => {
+          open -= 1;
+          if (open > 0) return;
+          this.#scriptTasks -= 1;
+          finished();
+        });
+    };
+    this.#scriptTasks += 1;
+    this.#sequence.addExclusive(keys, { run, scripts: { permissions, runs } });
   }
 
   #addWrites(work: KeyWork, responder: Responder): void {
@@ -213,7 +245,7 @@ export class Pipeline {
     done: (outcome: TxnOutcome) => void,
   ): void {
     const choice = this.#options.choice();
-    if (choice.isAuthenticated) this.#options.databases.transact(choice, compares, ops, done);
+    if (choice.isAuthenticated) this.#options.databases.transact(choice, { if: compares, then: ops }, done);
     else done(tokenEnded);
   }
 
@@ -361,16 +393,6 @@ const tokenEnded: Failure = {
   attempts: 0,
 };
 const replyTooLarge = new ReplyError(`ERR the values exceed ${replyBytesMax} bytes in total`);
-
-export function replyOf(work: KeyWork, outcomes: readonly OpResult[]): Reply {
-  const failure = failureIn(outcomes);
-  if (failure !== undefined) return failure;
-  try {
-    return work.reply(outcomes);
-  } catch (error) {
-    return rejectionOf(error);
-  }
-}
 
 function repliesOf(works: readonly KeyWork[], outcomes: readonly OpResult[]): Reply {
   let at = 0;

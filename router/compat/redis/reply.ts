@@ -23,6 +23,7 @@ export const nullArray: unique symbol = Symbol("no array");
 export type Reply =
   | string
   | number
+  | bigint
   | Uint8Array
   | null
   | typeof nullArray
@@ -49,7 +50,7 @@ export class ReplyWriter {
 
   write(reply: Reply, protocol: Protocol): void {
     if (typeof reply === "string") this.#text += `+${reply}\r\n`;
-    else if (typeof reply === "number") this.#text += `:${reply}\r\n`;
+    else if (typeof reply === "number" || typeof reply === "bigint") this.#text += `:${reply}\r\n`;
     else if (reply instanceof Uint8Array) this.#bulk(reply);
     else if (reply === null) this.#text += protocol === 3 ? "_\r\n" : "$-1\r\n";
     else if (reply === nullArray) this.#text += protocol === 3 ? "_\r\n" : "*-1\r\n";
@@ -96,6 +97,7 @@ function oneLine(text: string): string {
 
 /** The approximate size of a reply. */
 export function bytesOf(reply: Reply): number {
-  if (reply instanceof Uint8Array) return reply.length + 16;
+  if (reply instanceof Uint8Array || typeof reply === "string") return reply.length + 16;
+  if (reply instanceof ReplyError) return reply.message.length + 16;
   return Array.isArray(reply) ? reply.reduce((sum: number, one: Reply) => sum + bytesOf(one), 16) : 16;
 }

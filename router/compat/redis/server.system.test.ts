@@ -17,10 +17,10 @@ import {
   type Failure,
   plainWriteOf,
   type ReadIntent,
+  type ReservationApi,
   type TxnIntent,
 } from "#router/routing";
 import { realClock, seededRandom, silentLogger } from "#runtime";
-import { clientCommands } from "./client-commands.ts";
 import { CommandReader } from "./command-reader.ts";
 import { allCommands } from "./connection-state.ts";
 import type { DatabaseRouter } from "./databases.ts";
@@ -86,6 +86,7 @@ class Fixture {
         clusterVersion: () => 1,
       }),
       accounts: new Accounts(),
+      reservations: { exclusions: { holdsWrites: () => false } } as unknown as ReservationApi,
     };
     const rules = tokens === undefined ? undefined : parseTokenFile(tokens);
     if (typeof rules === "string") throw new Error(rules);
@@ -173,8 +174,8 @@ describe("outcomes (R24)", () => {
 
 describe("every command", () => {
   /** Each command and subcommand, with its arity. */
-  const forms = [...allCommands].flatMap(([name, { arity }]) => {
-    const subcommands = Object.entries(clientCommands[name]?.subcommands ?? {});
+  const forms = [...allCommands].flatMap(([name, { arity, subcommands: arities }]) => {
+    const subcommands = Object.entries(arities ?? {});
     const own = subcommands.length === 0 || arity === -1 ? [{ name, arity }] : [];
     return [...own, ...subcommands.map(([word, arity]) => ({ name: `${name} ${word}`, arity }))];
   });

@@ -15,6 +15,8 @@ import { Connection } from "./connection.ts";
 import type { ConnectionOptions } from "./connection-state.ts";
 import { Cursors } from "./cursors.ts";
 import { type DatabaseRouter, type DatabaseServices, Databases } from "./databases.ts";
+import type { ScriptRunner } from "./scripts/batch.ts";
+import { Scripts } from "./scripts/scripts.ts";
 
 /** Grace period for commands in flight when the server closes. */
 const closeGraceMs = 2_000;
@@ -40,6 +42,8 @@ export interface RedisServerOptions extends TokenSources {
   /** The connection limit that all listeners share. If absent, only each port's own limit applies. */
   readonly connections?: ConnectionLimit;
   readonly slowLog?: ConnectionOptions["slowLog"];
+  /** Absent if scripts are turned off. The server closes it. */
+  readonly scriptRunner?: ScriptRunner | undefined;
 }
 
 /** A listener for the Redis protocol. Databases map to keyspaces, and commands go to their keys' shards. */
@@ -52,6 +56,7 @@ export class RedisServer {
   readonly #sockets = new Set<Socket>();
   readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #scriptRunner: ScriptRunner | undefined;
 
   /** @throws Error if the certificate or key is invalid, or they do not match */
   constructor(options: RedisServerOptions) {
@@ -62,6 +67,10 @@ export class RedisServer {
     this.#stopFollowingTokens = this.#tokens.onChange(() => {
       for (const connection of this.#connections.values()) connection.checkToken();
     });
+    const runner = options.scriptRunner;
+    this.#scriptRunner = runner;
+    const databases = new Databases(router, services);
+    const { reservations } = services;
     const shared: ConnectionOptions = {
       router,
       services,
@@ -71,7 +80,9 @@ export class RedisServer {
       clusterVersion,
       tokens: this.#tokens,
       limits,
-      databases: new Databases(router, services),
+      databases,
+      scripts:
+        runner && new Scripts({ runner, databases, reservations, clock, random, limits, clusterVersion }),
       cursors: new Cursors(random),
       unread,
       slowLog: options.slowLog,
@@ -140,5 +151,6 @@ export class RedisServer {
     await closed;
     cancel();
     this.#stopFollowingTokens();
+    await this.#scriptRunner?.close();
   }
 }

@@ -1,6 +1,7 @@
 import { latin1Of, type TxnCompare, txnOpsMax } from "#proto";
-import type { KeyWork, OpResult } from "./command.ts";
+import type { Arguments, KeyWork, OpResult } from "./command.ts";
 import { ok, type Reply, ReplyError } from "./reply.ts";
+import type { Step } from "./scripts/batch.ts";
 
 /** Memory limit of one transaction. */
 const bytesMax = 4 * 1024 * 1024;
@@ -10,11 +11,14 @@ interface Watched {
   condition: TxnCompare | undefined;
 }
 
+/** A command that waits for `EXEC`. */
+export type QueuedCommand = { readonly work: KeyWork; readonly args: Arguments } | Step;
+
 /** The keys that a client has watched and the commands that it has queued since `MULTI`. */
 export class Transaction {
   /** Between `MULTI` and `EXEC`. */
   isOpen = false;
-  readonly works: KeyWork[] = [];
+  readonly commands: QueuedCommand[] = [];
   /** The watched keys, by key (latin1). */
   readonly #watched = new Map<string, Watched>();
   #ops = 0;
@@ -28,6 +32,15 @@ export class Transaction {
     return this.#bytes;
   }
 
+  /** The queued commands, without the scripts. */
+  get works(): KeyWork[] {
+    return this.commands.flatMap((command) => ("work" in command ? [command.work] : []));
+  }
+
+  get hasScripts(): boolean {
+    return this.commands.some((command) => !("work" in command));
+  }
+
   /** The watched keys and the keys of all queued commands. */
   get keys(): readonly Uint8Array[] {
     const watched = [...this.#watched.keys()].map(keyOf);
@@ -35,9 +48,9 @@ export class Transaction {
   }
 
   /** @throws ReplyError */
-  queue(work: KeyWork, bytes: number): void {
-    this.#reserve(work.ops.length, bytes);
-    this.works.push(work);
+  queue(command: QueuedCommand, bytes: number): void {
+    this.#reserve("work" in command ? command.work.ops.length : 1, bytes);
+    this.commands.push(command);
   }
 
   /** @throws ReplyError */

@@ -88,6 +88,16 @@ export class KeyScheduler<Slot> {
     this.#enter(task);
   }
 
+  /** The slot of the last task on exactly these keys, if that is exclusive and has not started. */
+  lastWaiting(keys: readonly Uint8Array[]): Slot | undefined {
+    const names = [...new Set(keys.map(latin1Of))];
+    const last = names[0] === undefined ? undefined : this.#lastOf.get(names[0]);
+    if (last === undefined || last.isStarted || last.ops.length > 0) return undefined;
+    const isSame =
+      last.names.length === names.length && names.every((name) => this.#lastOf.get(name) === last);
+    return isSame ? last.slots[0] : undefined;
+  }
+
   finished(task: Task<Slot>): void {
     this.#open -= 1;
     if (task.isRead) this.#readsOpen -= 1;

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { decodeExclusion, type Exclusion, noBytes } from "#proto";
+import { decodeExclusion, type Exclusion, noBytes, type TxnOp } from "#proto";
 import type { Cancel, Clock } from "#runtime";
 import type { RpcHandler } from "#transport";
 import type { TxnIntent } from "../../core/txn.ts";
@@ -66,13 +66,36 @@ export class Exclusions {
     const exclusion = this.#byKey.size === 0 || this.#held >= heldMax ? undefined : this.#exclusionOf(intent);
     if (exclusion === undefined) return run(intent);
     const startMs = this.#clock.nowMs();
+    this.#hold(exclusion, timeoutMs / 2, () =>
+      run({ ...intent, timeoutMs: Math.max(1, Math.floor(startMs + timeoutMs - this.#clock.nowMs())) }),
+    );
+  }
+
+  /**
+   * Holds back operations that write a reserved key, for that one reservation. The writes of the Redis API
+   * compare no revision, but a stream of them would starve a script.
+   * @param resume - called later, and only if the result is true
+   */
+  holdsWrites(keyspace: string, ops: readonly TxnOp[], resume: () => void): boolean {
+    if (this.#byKey.size === 0 || this.#held >= heldMax) return false;
+    for (const op of ops) {
+      const exclusion =
+        op.kind === "get" || op.kind === "mark" ? undefined : this.#byKey.get(digestOf(op, keyspace));
+      if (exclusion === undefined) continue;
+      this.#hold(exclusion, exclusion.ttlMs, resume);
+      return true;
+    }
+    return false;
+  }
+
+  #hold(exclusion: Active, msMax: number, run: () => void): void {
     const resume = (): void => {
       cancel();
       exclusion.held.delete(resume);
       this.#held -= 1;
-      run({ ...intent, timeoutMs: Math.max(1, Math.floor(startMs + timeoutMs - this.#clock.nowMs())) });
+      run();
     };
-    const cancel = this.#clock.after(timeoutMs / 2, resume);
+    const cancel = this.#clock.after(msMax, resume);
     exclusion.held.add(resume);
     this.#held += 1;
   }

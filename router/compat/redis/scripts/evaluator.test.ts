@@ -1,0 +1,181 @@
+import { load } from "lua-redis-wasm";
+import { beforeEach, describe, expect, it } from "vitest";
+import { type Batch, type ReadKey, type Step, scriptLimits } from "./batch.ts";
+import { cacheLimits, ScriptCache } from "./cache.ts";
+import { evaluateBatch, type TimeLimit } from "./evaluator.ts";
+import { Lua } from "./lua.ts";
+
+let lua = await Lua.start(load);
+beforeEach(async () => {
+  if (lua.isBroken) lua = await Lua.start(load);
+});
+
+const unlimited: TimeLimit = (run) => {
+  run();
+  return true;
+};
+const script = (source: string): Step[] => [{ kind: "script", source, sha: "SHA", keys: [], args: [] }];
+const key = (name: string, value?: string, denials = {}): ReadKey => ({
+  key: name,
+  stored: value === undefined ? undefined : { value, contentType: "a/b", expiresMs: 9_000 },
+  denials: { read: undefined, write: undefined, ...denials },
+});
+
+function evaluate(sources: readonly string[], keys = [key("a", "1"), key("b")], limit = unlimited) {
+  const batch: Batch = {
+    jobs: sources.map(script),
+    keys,
+    wallMicros: 5_000_000,
+    seed: 1,
+    valueBytesMax: 2 ** 20,
+  };
+  const { results, ops, missingKey } = evaluateBatch(lua, batch, limit);
+  return {
+    replies: results.map((result) => (result.kind === "done" ? result.replies[0] : result.error)),
+    writes: ops.map((op) => [
+      op.kind,
+      `${op.key}`,
+      ...("value" in op ? [`${op.value}`] : []),
+      ...("lifetime" in op ? [op.lifetime] : []),
+    ]),
+    missingKey,
+  };
+}
+
+describe("R127: a batch", () => {
+  it("runs its scripts in order, and writes each key once", () => {
+    const { replies, writes } = evaluate(Array(3).fill("return redis.call('INCR', 'a')"));
+    expect([replies, writes]).toEqual([[2, 3, 4], [["put", "a", "4", { kind: "kept" }]]]);
+  });
+
+  it("leaves a new TTL relative, for the leader's clock", () => {
+    const { replies, writes } = evaluate(["redis.call('PEXPIRE', 'a', 70) return redis.call('PTTL', 'a')"]);
+    expect([replies, writes]).toEqual([[70], [["touch", "a", { kind: "for", ms: 70 }]]]);
+  });
+
+  it("stops before a script that needs another key, even if that catches the error", () => {
+    const needy = "redis.call('DEL', 'a') pcall(redis.call, 'GET', 'c') return 2";
+    expect(evaluate(["return 1", needy, "return 3"])).toEqual({ replies: [1], writes: [], missingKey: "c" });
+  });
+
+  it("keeps the writes before a script's own error, as Redis does", () => {
+    expect(evaluate(["redis.call('DEL', 'a')\nerror('stop')"])).toMatchObject({
+      replies: [{ error: "ERR user_script:2: stop script: SHA, on @user_script:2." }],
+      writes: [["delete", "a"]],
+    });
+  });
+
+  it("deletes an absent key, which key history records (R78)", () => {
+    expect(evaluate(["return redis.call('DEL', 'b')"])).toMatchObject({
+      replies: [0],
+      writes: [["delete", "b"]],
+    });
+  });
+
+  it("writes a key that was created and deleted, so that WATCH notices", () => {
+    const { writes } = evaluate(["redis.call('SET', 'b', 1)", "redis.call('DEL', 'b')"]);
+    expect(writes.map(([kind]) => kind)).toEqual(["put", "delete"]);
+  });
+});
+
+describe("R128: a script", () => {
+  it.each([
+    ["memory", "local s = string.rep('x', 2^30)"],
+    ["memory", "local t = {} for i = 1, 1e9 do t[i] = string.rep('x', 1e6) .. i end"],
+    ["reply exceeds", "return string.rep('x', 5e6)"],
+    ["levels", "local t = {} t[1] = t return t"],
+    ["values of the script's keys", "for i = 1, 5 do redis.call('SET', i, string.rep('x', 2^20)) end"],
+    ["setresp", "redis.setresp(3)"],
+    ["double", "return {double = 1.5}"],
+  ])("writes nothing beyond the limit of %s: %s", (cause, source) => {
+    const keys = ["a", "b", "1", "2", "3", "4", "5"].map((name) => key(name));
+    const { replies, writes } = evaluate(
+      ["redis.call('SET', 'b', 1)", `redis.call('SET', 'a', 1) ${source}`],
+      keys,
+    );
+    expect(replies).toEqual([null, expect.stringMatching(`^ERR .*${cause}.*; nothing was written$`)]);
+    expect(writes.map(([, name]) => name)).toEqual(["b"]);
+  });
+
+  it("writes nothing after the time limit", () => {
+    expect(evaluate(["redis.call('DEL', 'a')"], undefined, () => false)).toMatchObject({
+      replies: [`ERR the script ran for more than ${scriptLimits.runMsMax} ms; nothing was written`],
+      writes: [],
+    });
+  });
+
+  it.each("io os require package debug dofile loadfile getfenv setfenv print process".split(" "))(
+    "has no %s",
+    (name) => {
+      expect(evaluate([`return ${name}`]).replies).toEqual([
+        { error: expect.stringContaining(`nonexistent global variable '${name}'`) },
+      ]);
+    },
+  );
+
+  it("loads no bytecode", () => {
+    const dumped = "local code = string.dump(function() return 1 end)";
+    const reader = "function() local piece = code code = nil return piece end";
+    const { replies } = evaluate([`${dumped} return {type((loadstring(code))), type((load(${reader})))}`]);
+    expect(replies).toEqual([["nil", "nil"]]);
+  });
+
+  it("leaves nothing for the next one", () => {
+    const encode = "return {cjson.encode(1.23456), type(redis.mine), ('x'):upper()}";
+    const changes = [
+      "cjson.encode_number_precision(1) redis.mine = 1",
+      "mine = 1",
+      "getmetatable('').__index.upper = nil",
+    ];
+    expect(evaluate([...changes, encode]).replies.at(-1)).toEqual(["1.23456", "nil", "X"]);
+  });
+
+  it("that imitates the driver ends with an error, and the next job runs", () => {
+    const { replies } = evaluate([
+      "redis.call('DEL', 'a') redis.pcall('\\0report', 'reply', '*9;')",
+      "return redis.call('GET', 'a')",
+    ]);
+    expect(replies).toEqual([expect.stringContaining("reserved command"), "1"]);
+  });
+
+  it("gets other random numbers than the one before it", () => {
+    expect(new Set(evaluate(Array(5).fill("return math.random(1e9)")).replies).size).toBe(5);
+  });
+
+  it("is denied what its token is, also through the engine's own table", () => {
+    const keys = [
+      key("a", "1", { write: "NOPERM no write" }),
+      key("b", undefined, { read: "NOPERM no read" }),
+    ];
+    const sources = [
+      "return redis.call('GET', 'a')",
+      "return _G.redis.pcall('DEL', 'a')",
+      "return redis.pcall('MGET', 'a', 'b')",
+    ];
+    expect(evaluate(sources, keys)).toMatchObject({
+      replies: ["1", { error: "NOPERM no write" }, { error: "NOPERM no read" }],
+      writes: [],
+    });
+  });
+});
+
+describe("R128: the cache", () => {
+  it("keeps the scripts of owners apart", () => {
+    const cache = new ScriptCache();
+    const { sha } = cache.add("ann", Buffer.from("return 1"));
+    cache.flush("bob");
+    expect([cache.find("ann", sha)?.source, cache.find("bob", sha)]).toEqual(["return 1", undefined]);
+  });
+
+  it.each([
+    [cacheLimits.scriptsMax, 8],
+    [cacheLimits.bytesMax / scriptLimits.sourceBytesMax, scriptLimits.sourceBytesMax],
+  ])("holds %i scripts of %i bytes, and then drops the least recently used", (count, bytes) => {
+    const cache = new ScriptCache();
+    const add = (i: number) => cache.add("", Buffer.from(`${i}`.padEnd(bytes))).sha;
+    const [first = "", second = ""] = Array.from({ length: count }, (_, i) => add(i));
+    expect(cache.find("", first)).toBeDefined();
+    add(count);
+    expect([cache.find("", first) !== undefined, cache.find("", second)]).toEqual([true, undefined]);
+  });
+});

@@ -1,0 +1,191 @@
+import { latin1Of, type TxnOp } from "#proto";
+import { checkKey } from "#router/http";
+import { checkArity, timeReply } from "../client-commands.ts";
+import { type Arguments, checkValueSize, type KeyWork, noKeys } from "../command.ts";
+import { rejectionOf, replyOf } from "../errors.ts";
+import { keyCommands } from "../key-commands.ts";
+import { type Reply, ReplyError } from "../reply.ts";
+import {
+  abortedBy,
+  type Batch,
+  bytesOfText,
+  type Evaluation,
+  type JobResult,
+  type PlainReply,
+  type Step,
+  scriptLimits,
+} from "./batch.ts";
+import { LocalKeys } from "./local-keys.ts";
+import type { Host, Lua, ScriptStep } from "./lua.ts";
+
+/** Calls `run`, and returns false if it has interrupted that after `scriptLimits.runMsMax`. */
+export type TimeLimit = (run: () => void) => boolean;
+
+/** Why the current job cannot continue, although its script may catch the error. */
+type Halt = { readonly missingKey: string } | { readonly limit: string };
+
+const halted: PlainReply = { error: "ERR the script has ended" };
+
+/** Runs the jobs of a batch in order, each on the keys as the earlier ones have left them. */
+export function evaluateBatch(lua: Lua, batch: Batch, limitTime: TimeLimit): Evaluation {
+  const evaluator = new Evaluator(lua, batch);
+  const isInTime = limitTime(() => evaluator.runJobs());
+  const { results, keys } = evaluator.progress;
+  const { missingKey } = evaluator;
+  // A later job has shared the time with the earlier ones, so it gets another run.
+  if (!isInTime && results.length === 0 && missingKey === undefined)
+    return { results: [abortedBy(`the script ran for more than ${scriptLimits.runMsMax} ms`)], ops: [] };
+  return { results, ops: keys.writes(), ...(missingKey === undefined ? {} : { missingKey }) };
+}
+
+class Evaluator {
+  /** The finished jobs. It is replaced as a whole, because the time limit can interrupt any statement. */
+  progress: { readonly results: readonly JobResult[]; readonly keys: LocalKeys };
+  readonly #lua: Lua;
+  readonly #batch: Batch;
+  #keys: LocalKeys;
+  #halt: Halt | undefined;
+  #replyBytes = 0;
+
+  constructor(lua: Lua, batch: Batch) {
+    this.#lua = lua;
+    this.#batch = batch;
+    this.#keys = LocalKeys.of(batch.keys, this.#wallMs());
+    this.progress = { results: [], keys: this.#keys };
+  }
+
+  readonly #wallMs = (): number => Math.floor(this.#batch.wallMicros / 1000);
+
+  /** The key that the first unfinished job needs. */
+  get missingKey(): string | undefined {
+    return this.#halt !== undefined && "missingKey" in this.#halt ? this.#halt.missingKey : undefined;
+  }
+
+  runJobs(): void {
+    const steps = this.#scriptSteps();
+    let next = steps.next();
+    for (let seed = this.#batch.seed; next.done !== true; seed++) {
+      const { source } = next.value;
+      const finish: Host["finish"] = (outcome, mayContinue) => {
+        if ("limit" in outcome) this.#halt ??= outcome;
+        next = steps.next("reply" in outcome ? outcome.reply : halted);
+        const step = next.value ?? undefined;
+        return mayContinue && step?.kind === "script" && step.source === source ? step : undefined;
+      };
+      this.#lua.run(next.value, seed, { call: this.#call, finish });
+      if (this.#lua.isBroken) return;
+    }
+  }
+
+  /** Runs the jobs. It yields each step that needs Lua, and continues with its reply. */
+  *#scriptSteps(): Generator<ScriptStep, void, PlainReply> {
+    for (const steps of this.#batch.jobs) {
+      const { results, keys } = this.progress;
+      const outcome = yield* this.#runJob(steps);
+      if ("missingKey" in outcome) return;
+      this.progress =
+        "limit" in outcome
+          ? { results: [...results, abortedBy(outcome.limit)], keys }
+          : { results: [...results, { kind: "done", replies: outcome }], keys: this.#keys };
+      if (this.#replyBytes > scriptLimits.replyBytesMax) return;
+    }
+  }
+
+  *#runJob(steps: readonly Step[]): Generator<ScriptStep, PlainReply[] | Halt, PlainReply> {
+    this.#keys = this.progress.keys.copy();
+    this.#halt = undefined;
+    const replies: PlainReply[] = [];
+    const bytesMax = this.#replyBytes + scriptLimits.replyBytesMax;
+    for (const step of steps) {
+      const reply = step.kind === "command" ? this.#call(step.args.map(bytesOfText)) : yield step;
+      this.#replyBytes += bytesOf(reply);
+      if (this.#replyBytes > bytesMax)
+        this.#halt ??= { limit: `the replies exceed ${scriptLimits.replyBytesMax} bytes` };
+      if (this.#halt !== undefined) return this.#halt;
+      replies.push(reply);
+    }
+    return replies;
+  }
+
+  readonly #call = (args: Arguments): PlainReply => {
+    if (this.#halt !== undefined) return halted;
+    try {
+      const reply = this.#replyTo(args);
+      if (this.#keys.valueBytes > scriptLimits.valueBytesMax)
+        this.#halt = { limit: `the values of the script's keys exceed ${scriptLimits.valueBytesMax} bytes` };
+      return this.#halt === undefined ? plainOf(reply) : halted;
+    } catch (error) {
+      return { error: rejectionOf(error).message };
+    }
+  };
+
+  /** @throws ReplyError */
+  #replyTo(args: Arguments): Reply {
+    if (args[0] === undefined)
+      throw new ReplyError("ERR Please specify at least one argument for this redis lib call");
+    const name = latin1Of(args[0].subarray(0, 128)).toUpperCase();
+    const command = Object.hasOwn(keyCommands, name) ? keyCommands[name] : undefined;
+    if (name === "TIME") {
+      checkArity(name, { arity: 1, flags: [], keys: noKeys }, args);
+      return timeReply(this.#batch.wallMicros);
+    }
+    if (command === undefined)
+      throw new ReplyError(
+        `ERR Unknown Redis command called from script: a script can call TIME and the commands on string keys, but not ${name}`,
+      );
+    checkArity(name, command, args);
+    const { valueBytesMax } = this.#batch;
+    return this.#perform(
+      command.work(args, { name: name.toLowerCase(), valueBytesMax, wallMs: this.#wallMs }),
+    );
+  }
+
+  /** @throws ReplyError */
+  #perform(work: KeyWork): Reply {
+    if (!work.ops.every((op) => this.#admits(op))) return null;
+    // Only `MSETNX` has conditions: that its keys are absent.
+    if (work.conditions?.some(({ key }) => this.#keys.valueBytesOf(key) !== undefined) === true) return 0;
+    const reads = work.ops.filter(({ kind }) => kind === "get");
+    const readBytes = reads.reduce((sum, { key }) => sum + (this.#keys.valueBytesOf(key) ?? 0), 0);
+    if (readBytes > scriptLimits.replyBytesMax)
+      throw new ReplyError(`ERR the values exceed ${scriptLimits.replyBytesMax} bytes in total`);
+    return replyOf(
+      work,
+      work.ops.map((op) => this.#keys.apply(op)),
+    );
+  }
+
+  /**
+   * @returns false if the key has not been read
+   * @throws ReplyError or Problem if the token lacks the access (R128), or the key or value is too large
+   */
+  #admits(op: TxnOp): boolean {
+    checkKey(op.key);
+    const key = latin1Of(op.key);
+    const denials = this.#keys.denialsOf(key);
+    if (denials === undefined) {
+      this.#halt = { missingKey: key };
+      return false;
+    }
+    const denial = op.kind === "get" ? denials.read : denials.write;
+    if (denial !== undefined) throw new ReplyError(denial);
+    checkValueSize(op, this.#batch.valueBytesMax);
+    return true;
+  }
+}
+
+function plainOf(reply: Reply): PlainReply {
+  if (reply instanceof Uint8Array) return latin1Of(reply);
+  if (reply instanceof ReplyError) return { error: reply.message };
+  if (typeof reply === "string") return { status: reply };
+  if (Array.isArray(reply)) return reply.map(plainOf);
+  return typeof reply === "number" ? reply : null;
+}
+
+/** Counts 16 bytes for each element, which becomes an object in the main thread. */
+function bytesOf(reply: PlainReply): number {
+  if (typeof reply === "string") return 16 + reply.length;
+  if (reply === null || typeof reply !== "object") return 16;
+  if ("status" in reply) return bytesOf(reply.status);
+  return "error" in reply ? bytesOf(reply.error) : reply.reduce((sum: number, one) => sum + bytesOf(one), 16);
+}
