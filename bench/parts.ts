@@ -23,6 +23,7 @@ import { measureRedis, type RedisTarget, redisHeadlines, redisReport } from "./s
 import { measureReplace } from "./scenarios/replace/measure.ts";
 import { measureFullNode } from "./scenarios/rows/full-node.ts";
 import { measureScale, scaleHeadlines, scaleReport, shardsPerNode } from "./scenarios/scale.ts";
+import { measureScripts, scriptsReport } from "./scenarios/scripts.ts";
 import { measureService, type ServiceSample } from "./scenarios/service/measure.ts";
 import { serviceHeadlines, serviceReport } from "./scenarios/service/report.ts";
 import { measureShards, type ShardsResult } from "./scenarios/shards.ts";
@@ -106,6 +107,9 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<PartResult>>
     return { report: scaleReport(options, samples), headlines: scaleHeadlines(options, samples) };
   },
 
+  async scripts(run) {
+    return { report: scriptsReport(await measureScripts(run)) };
+  },
   async balance(run) {
     requireQuotas();
     return { report: balanceReport(await measureBalance(run)) };

@@ -34,6 +34,7 @@ export const partNames = [
   "data-growth",
   "scale",
   "balance",
+  "scripts",
   "space",
   "memory",
   "watchers",

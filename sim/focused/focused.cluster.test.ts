@@ -11,6 +11,7 @@ import { deadShard } from "./dead-shard/mod.ts";
 import { lockDelay } from "./lock-delay.ts";
 import { oldRouters } from "./old-routers.ts";
 import { recovery } from "./recovery.ts";
+import { redisScripts } from "./redis-scripts.ts";
 import { redisWatch } from "./redis-watch.ts";
 import { type Focus, runFocused } from "./run.ts";
 import { slices } from "./slices.ts";
@@ -64,6 +65,9 @@ it("R74: EXEC never commits after a watched key was modified", () =>
     "EXECs aborted after a deletion",
     "EXECs committed with watched keys in several shards",
   ]));
+
+it("R127: scripts are serializable, and apply once", () =>
+  expectExercised(redisScripts, ["sums read by a script", "transfers by a script"]));
 
 it("R83: a revocation holds behind a cut link, and after a restart beside a stale member", () =>
   expectExercised(storedTokens, [

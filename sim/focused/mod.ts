@@ -15,6 +15,7 @@ import { largeRanges } from "./large-ranges.ts";
 import { lockDelay } from "./lock-delay.ts";
 import { oldRouters } from "./old-routers.ts";
 import { recovery } from "./recovery.ts";
+import { redisScripts } from "./redis-scripts.ts";
 import { redisWatch } from "./redis-watch.ts";
 import { reservations } from "./reservations.ts";
 import { type Focus, runFocused } from "./run.ts";
@@ -28,6 +29,7 @@ export const focuses: readonly Focus[] = [
   oldRouters,
   lockDelay,
   redisWatch,
+  redisScripts,
   storedTokens,
   reservations,
   largeRanges,

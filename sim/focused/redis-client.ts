@@ -1,13 +1,28 @@
-import { Cursors, Databases, RedisConnectionState, ReplyWriter } from "#router/compat";
+import { load } from "lua-redis-wasm";
+import {
+  Cursors,
+  Databases,
+  evaluateBatch,
+  Lua,
+  RedisConnectionState,
+  ReplyWriter,
+  type ScriptRunner,
+  Scripts,
+} from "#router/compat";
 import { Authenticator, UnreadResponses } from "#router/http";
 import type { Router } from "#router/routing";
-import type { Random } from "#runtime";
+import type { Clock, Random } from "#runtime";
 import type { Endpoint, Front } from "../cluster/endpoint.ts";
 import { SimNode } from "../cluster/sim-node.ts";
 import type { FocusedRun } from "./run.ts";
 
 /** The timeout of the Redis API's requests to shards. */
 const timeoutMs = 5000;
+
+/** Its state is restored after each script, so all runs can share it. */
+const lua = await Lua.start(load);
+/** The connections of a process share its scripts. */
+const scriptsByRouter = new WeakMap<Router, Scripts>();
 
 /** One connection to the Redis command layer of a random process, without a socket. */
 export class RedisClient {
@@ -56,18 +71,42 @@ export class RedisClient {
   #connect({ router, services }: Front): RedisConnectionState {
     const clock = (this.#endpoint instanceof SimNode && this.#endpoint.clock) || this.#run.world.clock;
     const socket = { destroyed: false };
-    return new RedisConnectionState(1, socket, {
-      router,
-      services,
+    const databases = new Databases(router, services);
+    const shared = {
       clock,
       random: this.#random,
-      version: "test",
       clusterVersion: router.clusterVersion,
-      tokens: new Authenticator({}),
       limits: () => ({ maxValueBytes: 2 ** 20, maxInflightBytes: 2 ** 28 }),
-      databases: new Databases(router, services),
+      databases,
+    };
+    const scripts =
+      scriptsByRouter.get(router) ??
+      new Scripts({ ...shared, reservations: services.reservations, runner: runnerOn(clock) });
+    scriptsByRouter.set(router, scripts);
+    return new RedisConnectionState(1, socket, {
+      ...shared,
+      router,
+      services,
+      scripts,
+      version: "test",
+      tokens: new Authenticator({}),
       cursors: new Cursors(this.#random),
       unread: new UnreadResponses(clock),
     });
   }
+}
+
+/** Takes the place of the thread, and has no time limit. */
+function runnerOn(clock: Clock): ScriptRunner {
+  const unlimited = (run: () => void): boolean => {
+    run();
+    return true;
+  };
+  return {
+    evaluate: (_owner, batchOf, done) => {
+      const evaluation = evaluateBatch(lua, batchOf(), unlimited);
+      clock.after(0.2, () => done(evaluation));
+    },
+    close: async () => {},
+  };
 }

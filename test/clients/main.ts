@@ -15,11 +15,13 @@ import type { Check, Target } from "./check.ts";
 import { consulLock } from "./consul-lock.ts";
 import { patroniFailover } from "./patroni.ts";
 import { MissingProgram } from "./programs.ts";
+import { redisLocks } from "./redis-locks.ts";
 import { redisPy } from "./redis-py.ts";
 import { tofuStateLock } from "./tofu.ts";
 
 const checks: ReadonlyMap<string, Check> = new Map([
   ["redis-py", redisPy],
+  ["redis-locks", redisLocks],
   ["consul-lock", consulLock],
   ["tofu", tofuStateLock],
   ["patroni", patroniFailover],

@@ -1,8 +1,5 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { runCommand } from "../support/launcher/command.ts";
-import { root } from "../support/launcher/root.ts";
 import type { Check } from "./check.ts";
 import { pythonWith } from "./programs.ts";
 
@@ -39,28 +36,7 @@ for thread in threads:
 assert [int(value) for value in r.mget(keys[:5])] == [80, 100, 100, 100, 120]
 `;
 
-/** Continues the example of the migration guide, which defines `KvorumLock`. */
-const locks = `
-assert r.mget("report", "reports") == [None, b"1"]
-
-def error_of(release):
-    try:
-        release()
-    except redis.RedisError as error:
-        return error
-
-late = r.lock("report", timeout=30, lock_class=KvorumLock)
-assert late.acquire(blocking=False)
-r.set("report", "the next holder")
-assert isinstance(error_of(late.release), LockNotOwnedError)
-assert r.get("report") == b"the next holder"
-
-scripted = r.lock("scripted", timeout=30)
-assert scripted.acquire(blocking=False)
-assert "DELIFEQ" in str(error_of(scripted.release))
-`;
-
-/** redis-py, whose default pipeline is a `MULTI`, and whose lock needs Lua. */
+/** redis-py, whose default pipeline is a `MULTI`. */
 export const redisPy: Check = () => {
   const python = pythonWith("redis", "apt-get install python3-redis");
   return async ({ folder, redis, passed }) => {
@@ -70,10 +46,5 @@ export const redisPy: Check = () => {
     };
     await run(pipelines);
     passed("a default pipeline over 51 keys, and 80 concurrent transfers with WATCH");
-    const guide = readFileSync(join(root, "docs/guides/migrating.md"), "utf8");
-    await run(/^```python\n(.*?)^```$/ms.exec(guide)?.[1] + locks);
-    passed(
-      "the lock of the migration guide is released only by its holder, and a script's error names DELIFEQ",
-    );
   };
 };

@@ -41,6 +41,7 @@ describe("replies match Redis", () => {
   it.each([
     ["7.0", "redis-dialogue.txt"],
     ["8.8", "redis-8-dialogue.txt"],
+    ["8.8, with scripts", "redis-scripts-dialogue.txt"],
   ])("exactly as recorded from redis-server %s", async (_, file) => {
     const path = new URL(file, import.meta.url).pathname;
     const parts = readFileSync(path, "utf8").split("\n\n");
@@ -206,10 +207,8 @@ describe("ioredis", () => {
     await Promise.all([write(), read()]);
   });
 
-  it("a script's error names what to use instead", async () => {
-    await expect(client().eval("return 1", 0)).rejects.toThrow(
-      /^ERR unknown command 'eval': .*DELIFEQ.*DELEX.*WATCH and MULTI/,
-    );
+  it("a function's error names what to use instead", async () => {
+    await expect(client().fcall("f", 0)).rejects.toThrow("ERR unknown command 'fcall': use EVAL");
   });
 
   it("SCAN goes over all shards, and SELECT creates its database with the first write", async () => {

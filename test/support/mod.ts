@@ -13,6 +13,7 @@ export { Commands } from "./launcher/commands.ts";
 export { DelayProxy } from "./launcher/delay-proxy.ts";
 export { Dev, devPorts } from "./launcher/dev.ts";
 export { inheritedEnvironment, ManagedProcess } from "./launcher/processes.ts";
+export { startRedisCluster } from "./launcher/redis-cluster.ts";
 export { root } from "./launcher/root.ts";
 export { Scope } from "./launcher/scope.ts";
 export { type DiskDelays, SlowDisk } from "./launcher/slow-disk.ts";

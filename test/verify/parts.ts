@@ -50,7 +50,7 @@ export function releaseParts(minutes: number): readonly Part[] {
     },
     {
       name: "clients",
-      summary: "Run redis-py, consul lock, OpenTofu and Patroni",
+      summary: "Run Redis libraries, consul lock, OpenTofu and Patroni",
       needs: [natsServer, programs.clientPrograms],
       commands: [[node, "dist/test/clients/main.js"]],
       limitMinutes: 15,
@@ -150,6 +150,7 @@ const simulations = [
   ["old-routers", "an upgrade beside an old router", [sim, "--focus", "old-routers"]],
   ["lock-delay", "Consul's lock delay", [sim, "--focus", "lock-delay"]],
   ["redis-watch", "Redis's WATCH", [sim, "--focus", "redis-watch"]],
+  ["redis-scripts", "Redis's scripts", [sim, "--focus", "redis-scripts"]],
   ["tokens", "stored tokens", [sim, "--focus", "tokens"]],
   ["reservations", "reservations", [sim, "--focus", "reservations"]],
   ["large-ranges", "large scans and range deletes", [sim, "--focus", "large-ranges"]],

@@ -37,6 +37,7 @@ export const clientPrograms: Need = need(
   conda("consul"),
   conda("tofu", "opentofu"),
   pythonModule("redis"),
+  { ...apt("django-redis", "python3-django-redis"), check: "/usr/bin/python3 -c 'import django_redis'" },
   pythonModule("consul"),
   apt("patroni"),
   { ...apt("PostgreSQL", "postgresql"), check: "ls /usr/lib/postgresql/*/bin/initdb" },

@@ -1,0 +1,217 @@
+// @module-tag slow
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { Redis, type RedisOptions } from "ioredis";
+import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { seededRandom } from "#runtime";
+import { freePorts } from "#transport/testing/ports";
+import { leaderOf, type RedisCluster, startRedisCluster } from "../support/launcher/redis-cluster.ts";
+import { fileScope } from "../support/launcher/test-scope.ts";
+import { until } from "../support/wait.ts";
+
+const scope = fileScope();
+let servers: RedisCluster;
+
+beforeAll(async () => {
+  servers = await startRedisCluster({ folder: scope.folder(), defer: scope.defer.bind(scope) });
+});
+
+function client(node = 0, options: RedisOptions = {}): Redis {
+  const redis = new Redis({ port: servers.ports[node % 3]!, maxRetriesPerRequest: 0, ...options } as never);
+  onTestFinished(() => redis.disconnect());
+  return redis;
+}
+
+/** Reads and writes separately, so it counts exactly only if it is atomic. */
+const count = "local n = (redis.call('GET', KEYS[1]) or 0) + 1 redis.call('SET', KEYS[1], n) return n";
+const upTo = (length: number): number[] => Array.from({ length }, (_, i) => i + 1);
+const sorted = (numbers: readonly unknown[]): number[] => numbers.map(Number).sort((a, b) => a - b);
+
+describe("R127: scripts are serializable", () => {
+  it("64 connections through three nodes count exactly on one key", async () => {
+    const counts: unknown[] = [];
+    await Promise.all(
+      upTo(64).map(async (i) => {
+        const redis = client(i);
+        for (const _ of upTo(20)) counts.push(await redis.eval(count, 1, "hot"));
+      }),
+    );
+    expect(sorted(counts)).toEqual(upTo(1280));
+  });
+
+  it("a script commits while plain writes to its key continue", async () => {
+    let isRunning = true;
+    const counts: unknown[] = [];
+    const writers = upTo(12).map(async (i) => {
+      for (const redis = client(i); isRunning; ) counts.push(await redis.incr("mixed"));
+    });
+    const redis = client();
+    try {
+      for (const _ of upTo(10)) counts.push(await redis.eval(count, 1, "mixed"));
+    } finally {
+      isRunning = false;
+      await Promise.all(writers);
+    }
+    expect(sorted(counts)).toEqual(upTo(counts.length));
+  });
+
+  it("a TTL that scripts extend loses no extension", async () => {
+    await client().set("lock", "mine", "PXAT", 4e12);
+    const extend = "return redis.call('PEXPIREAT', KEYS[1], redis.call('PEXPIRETIME', KEYS[1]) + 1)";
+    await Promise.all(upTo(30).map((i) => client(i).eval(extend, 1, "lock")));
+    expect(await client().pexpiretime("lock")).toBe(4e12 + 30);
+  });
+
+  it("a key's name may depend on the time and on chance", async () => {
+    const source = "return redis.call('SET', redis.call('TIME')[2] .. ':' .. math.random(1e9), 1)";
+    expect(await client().eval(source, 0)).toBe("OK");
+  });
+
+  it("a counter starts again after each of its windows", async () => {
+    const redis = client();
+    const source =
+      "local n = redis.call('INCR', KEYS[1]) if n == 1 then redis.call('PEXPIRE', KEYS[1], 50) end return n";
+    for (let windows = 0, last = 0; windows < 4; ) {
+      const hits = Number(await redis.eval(source, 1, "window"));
+      expect([1, last + 1]).toContain(hits);
+      if (hits === 1) windows += 1;
+      last = hits;
+    }
+  });
+
+  it("a pipeline keeps the order of scripts and commands on a key", async () => {
+    const pipeline = client().pipeline();
+    for (const i of upTo(2000)) {
+      if (i % 100 === 0) pipeline.incr("piped");
+      else if (i % 333 === 0) pipeline.eval("return redis.call('INCR', 'piped')", 0);
+      else pipeline.eval(count, 1, "piped");
+    }
+    expect((await pipeline.exec())?.map(([error, number]) => error ?? number)).toEqual(upTo(2000));
+  });
+
+  it("commands have the same results and effects in a script as outside", async () => {
+    const redis = client();
+    const random = seededRandom("commands");
+    const [soon, late] = ["4000000000000", "5000000000000"];
+    const commands = [
+      ...[
+        "SET 5",
+        "SET x NX",
+        "SET 7 XX KEEPTTL",
+        `SET 1 PXAT ${soon}`,
+        "SET 2 PXAT 1",
+        "SET 3 IFEQ 5",
+        "SET 3 IFNE 5 GET",
+      ],
+      ...[
+        "INCR",
+        "DECRBY 9007199254740991",
+        "APPEND 0",
+        "DEL",
+        "DELIFEQ 5",
+        "GETDEL",
+        "GETEX PERSIST",
+        "MSETNX 4",
+        "PERSIST",
+      ],
+      ...["", " NX", " XX", " GT", " LT"].flatMap((option) =>
+        [soon, late, "1"].map((at) => `PEXPIREAT ${at}${option}`),
+      ),
+    ].map((text) => text.split(" "));
+    const script =
+      "local r = {} for i, c in ipairs(cjson.decode(ARGV[1])) do r[i] = redis.pcall(c[1], KEYS[1], unpack(c, 2)) end return r";
+    const stateOf = (key: string) => Promise.all([redis.get(key), redis.pexpiretime(key)]);
+    for (const _ of upTo(150)) {
+      const some = upTo(1 + random.below(4)).map(() => commands[random.below(commands.length)]!);
+      const plain = await Promise.all(
+        some.map(([name, ...args]) => redis.call(name!, "plain", ...args).catch((error) => error)),
+      );
+      const scripted = (await redis.eval(script, 1, "scripted", JSON.stringify(some))) as unknown[];
+      expect([scripted.map(String), await stateOf("scripted")], `${some}`).toEqual([
+        plain.map(String),
+        await stateOf("plain"),
+      ]);
+    }
+  });
+});
+
+describe("R128: a script is confined", () => {
+  it("one beyond a limit ends with an error, writes nothing, and causes no election", async () => {
+    const redis = client();
+    const terms = async () => (await servers.cluster.shards()).map(({ term }) => term);
+    await servers.cluster.member("n1").client.call("PATCH", "/v1/admin/settings", {
+      body: Buffer.from('{"rebalance_enabled":false}'),
+      headers: { "content-type": "application/json" },
+    });
+    await servers.cluster.untilHealthy();
+    const before = await terms();
+    const cases = [
+      ["while true do pcall(function() while true do end end) end", /more than 1000 ms/],
+      ["return string.find(string.rep('a', 5000), string.rep('a-', 9) .. 'b')", /more than 1000 ms/],
+      ["return string.rep('x', 2^30)", /nothing was written/],
+      ["local s = 'x' while true do s = s .. s end", /64 MiB/],
+      ["for i = 1, 300 do redis.call('GET', 'key' .. i) end", /more than 256 keys/],
+    ] as const;
+    for (const [source, message] of cases) {
+      await expect(redis.eval(`redis.call('SET', KEYS[1], 1) ${source}`, 1, "limited")).rejects.toThrow(
+        message,
+      );
+      expect(await redis.eval("return redis.call('EXISTS', KEYS[1])", 1, "limited")).toBe(0);
+    }
+    await expect(redis.eval(" ".repeat(256 * 1024 + 1), 0)).rejects.toThrow("limited to 262144 bytes");
+    expect(await terms()).toEqual(before);
+  });
+
+  it("a node that lacks a script responds with NOSCRIPT", async () => {
+    const sha = String(await client(0).script("LOAD", "return 'only here'"));
+    await expect(client(1).evalsha(sha, 0)).rejects.toThrow(/^NOSCRIPT/);
+    expect(await client(0).evalsha(sha, 0)).toBe("only here");
+  });
+
+  async function startRouter(number: 1 | 2, flags: readonly string[]): Promise<number> {
+    const port = await freePorts(1);
+    const router = servers.cluster.router(number, ["--redis", `127.0.0.1:${port}`, ...flags]);
+    router.start();
+    await router.untilReady();
+    return port;
+  }
+
+  it("it has the rights of its token", async () => {
+    const tokens = join(scope.folder(), "tokens");
+    writeFileSync(tokens, "some write a/\nlook read");
+    const port = await startRouter(1, ["--token-file", tokens]);
+    const [some, look] = [client(0, { port, password: "some" }), client(0, { port, password: "look" })];
+    expect(await some.eval(count, 1, "a/1")).toBe(1);
+    expect(await look.eval("return redis.call('GET', 'a/1')", 0)).toBe("1");
+    await expect(look.eval(count, 1, "a/1")).rejects.toThrow(/^NOPERM/);
+    await expect(some.eval(count, 1, "b")).rejects.toThrow(/^NOPERM/);
+    await expect(some.eval("return redis.call('GET', 'hot')", 1, "a/1")).rejects.toThrow(/^NOPERM/);
+    await expect(some.eval("return redis.call('FLUSHALL')", 0)).rejects.toThrow(/but not FLUSHALL/);
+  });
+
+  it("--redis-scripts off rejects them, and a transaction with one", async () => {
+    const redis = client(0, { port: await startRouter(2, ["--redis-scripts", "off"]) });
+    await expect(redis.eval("return 1", 0)).rejects.toThrow("--redis-scripts");
+    await expect(redis.multi().set("off", 1).eval("return 1", 0).exec()).rejects.toThrow(/^EXECABORT/);
+  });
+});
+
+it("R127: a script applies once across the kill of its shard's leader", async () => {
+  const { cluster } = servers;
+  await client().set("failover", 0);
+  const leader = await leaderOf(cluster, "failover");
+  const survivors = [0, 1, 2].filter((node) => cluster.members[node] !== leader);
+  const counts: unknown[] = [];
+  let isRunning = true;
+  const loops = upTo(8).map(async (i) => {
+    for (const redis = client(survivors[i % 2]); isRunning; )
+      counts.push(await redis.eval(count, 1, "failover"));
+  });
+  await until("the scripts run", () => counts.length > 100);
+  await leader.kill();
+  const wanted = counts.length + 100;
+  await Promise.race([until("they continue", () => counts.length > wanted), Promise.all(loops)]);
+  isRunning = false;
+  await Promise.all(loops);
+  expect(sorted(counts)).toEqual(upTo(counts.length));
+});
