@@ -106,6 +106,7 @@ export interface Capacity {
   readonly ailment?: DiskCondition | undefined;
   readonly cpu?: NodeCpu;
   readonly slowness?: Slowness;
+  readonly natsDenial?: string;
   /** The size of the data in memory. */
   readonly cachedBytes?: number;
   readonly shardClocks?: ShardClocks;

@@ -9,7 +9,7 @@ export { type TransportLimits, windowsFor } from "./mesh/limits.ts";
 export type { LineageCheck, SyncPoint } from "./mesh/lineage.ts";
 export { Mesh } from "./mesh/mesh.ts";
 export { Notices } from "./mesh/notices.ts";
-export { inboxSubject } from "./mesh/subjects.ts";
+export { inboxSubject, isBulkSubject } from "./mesh/subjects.ts";
 export type { NatsAccess, NatsLogin } from "./nats/access.ts";
 export {
   authoritiesProblem,
@@ -29,6 +29,7 @@ export { Rpc, type RpcHandler, type RpcResult } from "./rpc/rpc.ts";
 export type { RequestHandler, Responder } from "./rpc/server.ts";
 export type { RpcFailure } from "./rpc/stats.ts";
 export { MovableWire } from "./servers/movable-wire.ts";
+export { denialText, PermissionCheck } from "./servers/permission-check.ts";
 export { ServerSelector } from "./servers/selector.ts";
 export type {
   Priority,
@@ -36,4 +37,4 @@ export type {
   Transport,
   TransportEvent,
 } from "./transport.ts";
-export type { Wire, WireHandler } from "./wire.ts";
+export type { Denial, Wire, WireHandler } from "./wire.ts";

@@ -44,3 +44,12 @@ export interface ServerWire extends Wire {
   /** The version that the server announces. */
   readonly serverVersion: string;
 }
+
+/** The server's permissions have rejected an operation. */
+export interface Denial {
+  readonly operation: "publish" | "subscription";
+  readonly subject: string;
+}
+
+/** How often a denied operation is tried again, so that a corrected permission needs no restart. */
+export const deniedRetryMs = 4_000;

@@ -363,6 +363,7 @@ export class AssembledNode {
     this.router.load.isSaturated = this.cpu.isSaturated;
     const { freeBytes, totalBytes, marginBytes, diskId } = this.engine.diskSpace();
     const { row, block } = this.engine.caches.usage();
+    const natsDenial = this.#options.natsDenial?.();
     return {
       diskFreeBytes: freeBytes,
       diskTotalBytes: totalBytes,
@@ -374,6 +375,7 @@ export class AssembledNode {
       ailment: this.host.ailment,
       cpu,
       ...(this.host.slowness && { slowness: this.host.slowness }),
+      ...(natsDenial !== undefined && { natsDenial }),
       shardClocks: this.shards.clocks,
       idempotency: this.shards.idempotencyReport,
       cachedBytes: Math.round(row.usedBytes + (block?.usedBytes ?? 0)),

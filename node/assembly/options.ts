@@ -31,6 +31,8 @@ export interface AssembleOptions {
   readonly wire: Wire;
   /** A separate connection for snapshots. Default: `wire`. */
   readonly bulkWire?: Wire;
+  /** Describes the subjects that NATS denies at present, if any (R129). */
+  readonly natsDenial?: () => string | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;

@@ -1,5 +1,5 @@
 import { type Clock, cryptoRandom } from "#runtime";
-import { MovableWire, NatsDialer, ServerSelector, type Wire } from "#transport";
+import { type Denial, MovableWire, NatsDialer, PermissionCheck, ServerSelector, type Wire } from "#transport";
 import type { ServerOptions } from "../config/options.ts";
 
 /** How long start-up retries the first connection to NATS. */
@@ -10,13 +10,15 @@ export interface NatsConnections {
   /** The wire for messages, and on a node another one for snapshots. Closing them ends the selector. */
   readonly wires: readonly [Wire, ...Wire[]];
   readonly selector: ServerSelector;
+  /** Describes the subjects that NATS denies at present, if any. */
+  readonly natsDenial: () => string | undefined;
 }
 
 interface Client {
   readonly name: string;
   readonly hasBulkWire: boolean;
   readonly clock: Clock;
-  readonly onDenied: () => void;
+  readonly onDenied: (denial: Denial) => void;
 }
 
 /**
@@ -25,8 +27,13 @@ interface Client {
  */
 export async function openNats(
   { cluster, natsUrls: servers, natsPreferences: preferences = [], natsAccess, logger }: ServerOptions,
-  { name, hasBulkWire, clock, onDenied }: Client,
+  { name, hasBulkWire, clock, onDenied: notify }: Client,
 ): Promise<NatsConnections> {
+  const permissions = new PermissionCheck(clock);
+  const onDenied = (denial: Denial): void => {
+    permissions.record(denial);
+    notify(denial);
+  };
   const shared = { servers, ...natsAccess, logger, timeoutMs: connectTimeoutMs, onDenied };
   const dialers = {
     main: new NatsDialer({ ...shared, name }),
@@ -46,5 +53,10 @@ export async function openNats(
     random: cryptoRandom(),
     logger,
   });
-  return { wires: bulkWire === undefined ? [wire] : [wire, bulkWire], selector };
+  if (bulkWire !== undefined) permissions.probe(bulkWire, cluster);
+  return {
+    wires: bulkWire === undefined ? [wire] : [wire, bulkWire],
+    selector,
+    natsDenial: permissions.describe,
+  };
 }

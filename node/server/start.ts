@@ -21,6 +21,7 @@ import {
   StorageError,
 } from "#storage";
 import type { Wire } from "#transport";
+import { type Denial, denialText, isBulkSubject } from "#transport";
 import { addressText } from "../config/address.ts";
 import type {
   NodeOptions,
@@ -114,7 +115,7 @@ async function runNode(
         : await serveState(options, credentials, connections, () => state);
     if (freePort !== undefined) closers.unshift(freePort);
     const denied = new Latch();
-    const { wires, selector } = await connectTo(options, name, denied, { hasBulkWire: true });
+    const { wires, selector, natsDenial } = await connectTo(options, name, denied, { hasBulkWire: true });
     closers.unshift(...wires.map((wire) => () => wire.close()));
     const fatal = new Latch();
     damage.listen(denied.raise);
@@ -124,7 +125,12 @@ async function runNode(
         closers.unshift(() => new Promise((stopped) => started.stop({ handOver: false }, stopped)));
         resolve(started);
       };
-      return assemble(options, { http, engine, ballast, wires, clock, fatal, onWaiting }, onNode, reject);
+      return assemble(
+        options,
+        { http, engine, ballast, wires, natsDenial, clock, fatal, onWaiting },
+        onNode,
+        reject,
+      );
     });
     withdraw = () => node.withdraw();
     damage.listen(({ message }) => {
@@ -133,7 +139,7 @@ async function runNode(
     });
     await copyIdentity(dataDir, engine, logger);
     await freePort?.();
-    const backend = { kind: "node", name, node, memoryBytes, selector } as const;
+    const backend = { kind: "node", name, node, memoryBytes, selector, natsDenial } as const;
     const listeners = await startListeners(options, credentials, backend, connections);
     return running(listeners, node, closeStorage, wires, fatal);
   } catch (error) {
@@ -206,7 +212,7 @@ export async function startRouter(options: RouterOptions): Promise<RunningServer
   const servedMax = connectionBudget("router", openFilesLimit(), logger);
   const connections = new ConnectionLimit({ clock, logger, servedMax });
   const denied = new Latch();
-  const { wires, selector } = await connectTo(options, "router", denied);
+  const { wires, selector, natsDenial } = await connectTo(options, "router", denied);
   const [wire] = wires;
   const closers: Closer[] = [() => wire.close()];
   const fatal = new Latch();
@@ -217,7 +223,7 @@ export async function startRouter(options: RouterOptions): Promise<RunningServer
       return assembleRouter({ cluster, ...named, ...dependencies, ...limitsOf(options) }, resolve);
     });
     closers.unshift(() => new Promise((resolve) => router.stop(resolve)));
-    const backend = { kind: "router", name: name ?? "router", router, selector } as const;
+    const backend = { kind: "router", name: name ?? "router", router, selector, natsDenial } as const;
     const listeners = await startListeners({ ...options, http }, credentials, backend, connections);
     return {
       httpUrl: listeners.url,
@@ -284,7 +290,11 @@ function connectTo(
   denied: Latch,
   { hasBulkWire = false } = {},
 ): Promise<NatsConnections> {
-  const onDenied = (): void => denied.raise(new Error(deniedText));
+  const onDenied = (denial: Denial): void => {
+    // A node can serve without the bulk lane, and reports that denial instead.
+    if (!isBulkSubject(denial.subject))
+      denied.raise(new Error(`${deniedText} (it denies ${denialText(denial)})`));
+  };
   return openNats(options, { name, hasBulkWire, clock: realClock(), onDenied });
 }
 
@@ -318,6 +328,7 @@ interface NodeParts {
   readonly engine: Engine;
   readonly ballast: Ballast;
   readonly wires: NatsConnections["wires"];
+  readonly natsDenial: NatsConnections["natsDenial"];
   readonly clock: Clock;
   readonly fatal: Latch;
   readonly onWaiting: (why: string, missingFounders?: number) => void;
@@ -325,7 +336,7 @@ interface NodeParts {
 
 function assemble(
   options: NodeOptions,
-  { http, engine, ballast, wires: [wire, bulkWire], clock, fatal, onWaiting }: NodeParts,
+  { http, engine, ballast, wires: [wire, bulkWire], natsDenial, clock, fatal, onWaiting }: NodeParts,
   resolve: (node: AssembledNode) => void,
   reject: (error: Error) => void,
 ): () => void {
@@ -343,6 +354,7 @@ function assemble(
       onWaiting,
       engine,
       cpu: options.cpu,
+      natsDenial,
       disk: { measure: (done) => void measureDataDirectory(options.dataDir).then(done), ballast },
       wire,
       ...(bulkWire === undefined ? {} : { bulkWire }),

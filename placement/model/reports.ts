@@ -37,6 +37,7 @@ export interface ReportedNode {
   readonly ailment?: DiskCondition | undefined;
   readonly cpu?: NodeCpu | undefined;
   readonly slowness?: Slowness | undefined;
+  readonly natsDenial?: string | undefined;
   readonly cachedBytes?: number | undefined;
   readonly shardClocks?: ShardClocks | undefined;
   readonly idempotency?: IdempotencyReport | undefined;
@@ -159,6 +160,7 @@ export class ReportStore {
       ailment: report.ailment,
       cpu: report.cpu,
       slowness: report.slowness,
+      natsDenial: report.natsDenial,
       cachedBytes: report.cachedBytes,
       shardClocks: report.shardClocks,
       idempotency: report.idempotency,
@@ -172,6 +174,7 @@ export class ReportStore {
     const isSameCondition =
       report.ailment === same?.ailment &&
       report.isStopping === same?.isStopping &&
+      report.natsDenial === same?.natsDenial &&
       (report.slowness === undefined) === (same?.slowness === undefined);
     const changed = full || !steady || report.removed.length > 0 || !isSameCondition || !isSameDamage;
     const isOnlyTraffic = report.replicas.every((replica) => {

@@ -37,6 +37,7 @@ export const adminSchemas = {
             type: "integer",
           },
           saturated: { description: "Nodes with a `saturation`. Absent if none has one", type: "integer" },
+          nats_denied: { description: "Nodes with a `nats_denial`. Absent if none has one", type: "integer" },
           slow: { description: "Nodes with a `slowness`. Absent if none has one", type: "integer" },
           sick: {
             description: "Nodes with an unhealthy disk; see each node's `ailment`",
@@ -324,6 +325,10 @@ export const adminSchemas = {
         type: ["number", "null"],
       },
       saturation: { $ref: "#/components/schemas/Saturation" },
+      nats_denial: {
+        description: "Present while the permissions of the node's NATS login lack a subject, which it names",
+        type: "string",
+      },
       slowness: {
         description:
           "Present while the node avoids leadership, because it has responded much more slowly than its peers. The values are the last such 90th percentiles",
@@ -474,7 +479,13 @@ export const adminSchemas = {
         description: "The part of its nodes' `cores` that all its replicas cause; null if unknown",
         type: ["number", "null"],
       },
-      tier: { description: "The tier on which the shard belongs", type: "string", enum: ["warm", "cold"] },
+      // Generators would name this type like the schema `ShardTier`.
+      tier: {
+        title: "AssignedTier",
+        description: "The tier on which the shard belongs",
+        type: "string",
+        enum: ["warm", "cold"],
+      },
       temperature: { description: "Writes and reads that miss memory, per second", type: ["number", "null"] },
       health: { type: "string", enum: ["healthy", "under_replicated", "leaderless"] },
       condition: {
@@ -776,6 +787,7 @@ export const adminSchemas = {
       at: { type: "string" },
       cluster_id: { type: "string" },
       nats_connected: { type: "boolean" },
+      nats_denial: { description: "As in `Node`", type: "string" },
       nodes: {
         description: "The other nodes that this node knows of",
         type: "array",

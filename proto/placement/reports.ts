@@ -219,6 +219,8 @@ const records = {
     /** Absent from releases up to 0.9.0. */
     cpu: "NodeCpu?",
     slowness: "Slowness?",
+    /** Describes the subjects that NATS denies to the node (R129). */
+    natsDenial: "string?",
   },
   /** The retention of callers' idempotency keys in the shards that a node leads (R69). */
   IdempotencyReport: {

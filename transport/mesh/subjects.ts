@@ -47,3 +47,7 @@ export function sourceOf(subject: string): Address {
 export function destinationOf(subject: string): Address {
   return subject.split(".")[2] ?? "";
 }
+
+export function isBulkSubject(subject: string): boolean {
+  return subject.startsWith(`${prefixes.bulk}.`);
+}

@@ -1,9 +1,13 @@
 // @module-tag slow
+import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { pipeline } from "node:stream";
+import { createServer } from "node:tls";
 import { fileURLToPath } from "node:url";
-import { afterAll, afterEach, describe, expect, it, vi } from "vitest";
+import { afterAll, afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { type Logger, realClock, silentLogger } from "#runtime";
 import { freePorts } from "../testing/ports.ts";
 import { accessOptions, type NatsAccess } from "./access.ts";
@@ -138,6 +142,51 @@ describe("TLS", () => {
 
   it("with a server whose certificate names its address", async () => {
     expect(await connectError(encrypted, { tls: { caFile } })).toBeUndefined();
+  });
+
+  it("keeps to an account's payload limit, which the server announces after the handshake", async () => {
+    const account = "accounts { A { users: [{ user: a, password: b }], limits: { max_payload: 65536 } } }";
+    server = await startNatsServer({ port: await freePorts(1), configuration: `${encrypted}\n${account}` });
+    const login = { by: "password", user: "a", file: fileOf("b") } as const;
+    const wire = await connectNats({
+      servers: [server.url],
+      name: "test",
+      logger: silentLogger,
+      login,
+      tls: { caFile },
+    });
+    const limits = [wire.maxPayloadBytes];
+    wire.onStatus(() => limits.push(wire.maxPayloadBytes));
+    await server.kill();
+    await server.restart();
+    await vi.waitFor(() => expect(wire.epoch).toBe(2), { timeout: 10_000 });
+    await wire.close();
+    expect(new Set(limits)).toEqual(new Set([65_536]));
+  });
+
+  // Debian's server has no `handshake_first`, so a proxy ends the TLS.
+  it("before the greeting only with the flag, which the error names", async () => {
+    server = await startNatsServer({
+      port: await freePorts(1),
+      configuration: `${encrypted}\nallow_non_tls: true`,
+    });
+    const proxy = createServer({ cert: readFileSync(certFile), key: readFileSync(keyFile) }, (client) => {
+      pipeline(client, connect(server.port, "127.0.0.1"), client, () => {});
+    });
+    const port = await freePorts(1);
+    onTestFinished(() => void proxy.close());
+    await once(proxy.listen(port, "127.0.0.1"), "listening");
+    const open = (to: number, isHandshakeFirst: boolean, timeoutMs = 30_000) =>
+      connectNats({
+        servers: [`tls://127.0.0.1:${to}`],
+        name: "test",
+        logger: silentLogger,
+        timeoutMs,
+        tls: { caFile, isHandshakeFirst },
+      });
+    await (await open(port, true)).close();
+    await expect(open(port, false, 1)).rejects.toThrow("if it has handshake_first, pass --nats-tls-first");
+    await expect(open(server.port, true)).rejects.toThrow("omit --nats-tls-first");
   });
 
   it("with a client certificate, if the server requires one", async () => {

@@ -28,6 +28,8 @@ export interface NatsTls {
   readonly caFile?: string;
   /** The client certificate, for servers that require one. */
   readonly certificate?: { readonly certFile: string; readonly keyFile: string };
+  /** TLS starts before the server's greeting, as its `handshake_first` requires. */
+  readonly isHandshakeFirst?: boolean;
 }
 
 export interface NatsAccess {
@@ -89,13 +91,14 @@ function readAuthenticator(login: NatsLogin): Authenticator {
 }
 
 function tlsOptions(
-  { caFile, certificate }: NatsTls,
+  { caFile, certificate, isHandshakeFirst = false }: NatsTls,
   servers: readonly string[],
   logger: Logger,
   wallMs: () => number,
 ): TlsOptions {
   const hosts = servers.map((server) => new URL(server).hostname.replaceAll(/[[\]]/g, ""));
   const options: TlsOptions & { checkServerIdentity: typeof checkServerIdentity } = {
+    handshakeFirst: isHandshakeFirst,
     // For a server given by IP address, the client would check the certificate against `localhost`.
     checkServerIdentity(_host: string, certificate: PeerCertificate): Error | undefined {
       const mismatches = hosts.map((host) => checkServerIdentity(host, certificate));

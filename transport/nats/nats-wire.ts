@@ -10,7 +10,7 @@ import {
   type Subscription,
 } from "@nats-io/transport-node";
 import { type Logger, realClock, reportException } from "#runtime";
-import type { ServerWire, WireHandler } from "../wire.ts";
+import { type Denial, deniedRetryMs, type ServerWire, type WireHandler } from "../wire.ts";
 import { accessOptions, type NatsAccess, secretHint } from "./access.ts";
 
 export interface NatsOptions extends NatsAccess {
@@ -24,7 +24,7 @@ export interface NatsOptions extends NatsAccess {
   /** Aborts the first connect. */
   readonly signal?: AbortSignal;
   /** Called for each publish or subscription that the server's permissions deny. */
-  readonly onDenied?: () => void;
+  readonly onDenied?: (denial: Denial) => void;
 }
 
 const defaultPort = 4222;
@@ -67,7 +67,7 @@ export class NatsDialer {
   /** Makes one attempt. Returns undefined if it fails. */
   async tryServer(server: string): Promise<ServerWire | undefined> {
     // The client leaves its socket open after a timeout, so each attempt at a frozen server would leak one.
-    if (this.#silent.has(server) && !(await sendsGreeting(server))) return undefined;
+    if (this.#silent.has(server) && !(await responds(server, this.#options))) return undefined;
     this.#silent.delete(server);
     try {
       return await wireOf(await connect({ ...this.#client, servers: [server] }), this.#options);
@@ -79,13 +79,16 @@ export class NatsDialer {
   }
 }
 
-function sendsGreeting(server: string): Promise<boolean> {
+function responds(server: string, { tls }: NatsAccess): Promise<boolean> {
   const { hostname, port } = new URL(server);
   const host = hostname.replaceAll(/[[\]]/g, "");
   const socket = connectSocket({ host, port: Number(port || defaultPort), timeout: dialTimeoutMs }).unref();
+  // A server that expects TLS first sends no greeting, but it closes the connection after anything else.
+  const isFirst = tls?.isHandshakeFirst === true;
+  if (isFirst) socket.write("PING\r\n");
   return new Promise((resolve) => {
     for (const event of ["data", "error", "timeout"]) socket.on(event, () => socket.destroy());
-    socket.on("close", () => resolve(socket.bytesRead > 0));
+    socket.on("close", () => resolve(socket.bytesRead > 0 || (isFirst && socket.readableEnded)));
   });
 }
 
@@ -95,23 +98,33 @@ async function connectToAny(client: ConnectionOptions, options: NatsOptions): Pr
   for (let tries = 1; ; tries++) {
     try {
       signal?.throwIfAborted();
-      return wireOf(await connect(client), options);
+      return await wireOf(await connect(client), options);
     } catch (error) {
       const permanent = permanentFailureOf(error, options);
       const isExpired = signal?.aborted === true || performance.now() + retryEveryMs >= deadlineMs;
       if (permanent !== undefined || isExpired) {
-        const reason = permanent ?? (error instanceof Error ? error.message : String(error));
+        const reason = permanent ?? transientFailureOf(error, options);
         throw new Error(`no connection to NATS at ${servers.join(", ")}: ${reason}`, { cause: error });
       }
-      if (tries === 1) logger.warn({ err: error, servers }, "NATS is not reachable yet; retrying");
+      const reason = transientFailureOf(error, options);
+      if (tries === 1) logger.warn({ err: error, servers, reason }, "NATS is not reachable yet; retrying");
     }
     await delay(retryEveryMs, undefined, signal === undefined ? {} : { signal }).catch(() => undefined);
   }
 }
 
+function transientFailureOf(error: unknown, { tls }: NatsAccess): string {
+  const message = error instanceof Error ? error.message : String(error);
+  // The client has no error for a connection that ends before the server's greeting.
+  const lacksGreeting = error instanceof errors.TimeoutError || message.includes("undefined error");
+  if (!lacksGreeting || tls?.isHandshakeFirst === true) return message;
+  return "no greeting from the server (timeout); if it has handshake_first, pass --nats-tls-first";
+}
+
 /** Describes an error that a retry cannot fix. Returns undefined for a transient error. */
-function permanentFailureOf(error: unknown, { login }: NatsAccess): string | undefined {
+function permanentFailureOf(error: unknown, { login, tls }: NatsAccess): string | undefined {
   if (!(error instanceof Error)) return undefined;
+  if (error instanceof PayloadLimitError) return error.message;
   // An authentication timeout is also an `AuthorizationError`, but on a busy machine it is transient.
   // The NATS protocol has no error codes: its `-ERR` texts are the only way to distinguish the two.
   if (error instanceof errors.AuthorizationError && /violation/i.test(error.message)) {
@@ -121,17 +134,23 @@ function permanentFailureOf(error: unknown, { login }: NatsAccess): string | und
   }
   const { message, cause = error } = error;
   const code = typeof cause === "object" && cause !== null && "code" in cause ? cause.code : "";
+  if (tls?.isHandshakeFirst === true && code === "ERR_SSL_WRONG_VERSION_NUMBER")
+    return "the server does not start with TLS: omit --nats-tls-first, or give it handshake_first";
   const isPermanent = /CERT|^UNABLE_TO|^ERR_(?:TLS|SSL|OSSL)|support 'tls'/.test(`${code} ${message}`);
   return isPermanent ? `TLS: ${message}` : undefined;
 }
 
+class PayloadLimitError extends Error {}
+
 async function wireOf(connection: NatsConnection, options: NatsOptions): Promise<ServerWire> {
   // Restore the servers that the client removed because they did not respond to the first connect.
   connection.setServers([...options.servers]);
+  // An account's limit follows the handshake, in a second INFO. A later loss of the connection is no error.
+  await connection.flush().catch(() => undefined);
   const maxPayloadBytes = connection.info?.max_payload ?? 0;
   if (maxPayloadBytes >= maxPayloadBytesMin) return new NatsWire(connection, options, maxPayloadBytes);
   await connection.close();
-  throw new Error(
+  throw new PayloadLimitError(
     `the NATS server's max_payload is ${maxPayloadBytes}; at least ${maxPayloadBytesMin} is required`,
   );
 }
@@ -180,7 +199,7 @@ function forceClose(connection: NatsConnection): void {
 
 /** The handlers of one subject. The list is replaced, not changed, because a handler may unsubscribe. */
 interface SharedSubscription {
-  readonly subscription: Subscription;
+  subscription: Subscription;
   handlers: readonly WireHandler[];
 }
 
@@ -188,10 +207,10 @@ interface SharedSubscription {
 class NatsWire implements ServerWire {
   #connected = true;
   #epoch = 1;
-  #maxPayloadBytes: number;
+  readonly #maxPayloadBytes: number;
   readonly #connection: NatsConnection;
   readonly #logger: Logger;
-  readonly #onDenied: () => void;
+  readonly #onDenied: (denial: Denial) => void;
   #nextErrorLogMs = Number.NEGATIVE_INFINITY;
   readonly #subscriptions = new Map<string, SharedSubscription>();
   readonly #statusHandlers = new Set<(connected: boolean) => void>();
@@ -217,7 +236,8 @@ class NatsWire implements ServerWire {
   }
 
   get maxPayloadBytes(): number {
-    return this.#maxPayloadBytes;
+    // After a reconnect, the client has the server's limit until the lower one of the account arrives.
+    return Math.min(this.#maxPayloadBytes, this.#connection.info?.max_payload ?? this.#maxPayloadBytes);
   }
 
   get server(): string {
@@ -250,8 +270,7 @@ class NatsWire implements ServerWire {
    * send each message once for each of them (R28), but "no responders" to only one (R21).
    */
   subscribe(subject: string, handler: WireHandler): () => void {
-    const known = this.#subscriptions.get(subject);
-    const shared = known === undefined || known.subscription.isClosed() ? this.#open(subject) : known;
+    const shared = this.#subscriptions.get(subject) ?? this.#open(subject);
     shared.handlers = [...shared.handlers, handler];
     return () => {
       shared.handlers = shared.handlers.filter((other) => other !== handler);
@@ -262,15 +281,21 @@ class NatsWire implements ServerWire {
   }
 
   #open(subject: string): SharedSubscription {
-    const subscription = this.#connection.subscribe(subject, {
-      callback: (error, message) => {
-        if (error !== null) return this.#logger.warn({ err: error, subject }, "a NATS subscription failed");
-        const { data, headers } = message;
-        for (const handler of shared.handlers)
-          this.#deliver(handler, message.subject, data, headers?.code === 503);
-      },
-    });
-    const shared: SharedSubscription = { subscription, handlers: [] };
+    const subscribe = (): Subscription =>
+      this.#connection.subscribe(subject, {
+        callback: (error, message) => {
+          // The client closes a subscription that the server has denied. `#onError` reports that.
+          if (error !== null) return void setTimeout(retry, deniedRetryMs).unref();
+          const { data, headers } = message;
+          for (const handler of shared.handlers)
+            this.#deliver(handler, message.subject, data, headers?.code === 503);
+        },
+      });
+    const retry = (): void => {
+      if (this.#subscriptions.get(subject) === shared && !this.#connection.isClosed())
+        shared.subscription = subscribe();
+    };
+    const shared: SharedSubscription = { subscription: subscribe(), handlers: [] };
     this.#subscriptions.set(subject, shared);
     return shared;
   }
@@ -317,7 +342,8 @@ class NatsWire implements ServerWire {
   }
 
   #onError(error: Error): void {
-    if (error instanceof errors.PermissionViolationError) this.#onDenied();
+    if (error instanceof errors.PermissionViolationError)
+      this.#onDenied({ operation: error.operation, subject: error.subject });
     const nowMs = performance.now();
     if (nowMs < this.#nextErrorLogMs) return;
     this.#nextErrorLogMs = nowMs + errorLogEveryMs;
@@ -327,10 +353,7 @@ class NatsWire implements ServerWire {
   #setConnected(connected: boolean): void {
     if (connected === this.#connected || (connected && this.#connection.isClosed())) return;
     this.#connected = connected;
-    if (connected) {
-      this.#epoch++;
-      this.#maxPayloadBytes = this.#connection.info?.max_payload ?? this.#maxPayloadBytes;
-    }
+    if (connected) this.#epoch++;
     for (const handler of [...this.#statusHandlers]) {
       try {
         handler(connected);

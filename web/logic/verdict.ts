@@ -217,6 +217,12 @@ const conditions: readonly (readonly [
   [({ ailment }) => ailment === "slow_disk", "disk", "slow", "Check the hardware, and what else uses it."],
   [({ clock_off: isOff }) => isOff, "clock", "off", "Check the time synchronisation."],
   [
+    ({ nats_denial: denial }) => denial !== undefined,
+    "NATS login",
+    "denied a subject",
+    "Allow the subjects kvorum.> and kvorum-bulk.>; kvorum status names the denied one.",
+  ],
+  [
     ({ slowness }) => slowness !== undefined,
     "response time",
     "much longer than that of the other nodes",

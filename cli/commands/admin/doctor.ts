@@ -36,6 +36,7 @@ const standbyLagMsMax = 60_000;
 const nodeChecks: Readonly<Record<NodeTrouble["kind"], Omit<Finding, "detail">>> = {
   unreachable: { check: "unreachable", verdict: "warning" },
   damaged: { check: "damage", verdict: "failed" },
+  nats: { check: "nats permissions", verdict: "failed" },
   disk: { check: "node disk", verdict: "warning" },
   clock: { check: "clocks", verdict: "warning" },
   slow: { check: "slow node", verdict: "warning" },

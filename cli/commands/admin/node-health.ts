@@ -19,7 +19,7 @@ const reportWaitMsMax = 2_500;
 const pollMs = 250;
 
 export interface NodeTrouble {
-  readonly kind: "unreachable" | "damaged" | "disk" | "clock" | "slow" | "saturated" | "not checked";
+  readonly kind: "unreachable" | "damaged" | "nats" | "disk" | "clock" | "slow" | "saturated" | "not checked";
   readonly detail: string;
 }
 
@@ -83,7 +83,9 @@ function troublesOf(nodes: readonly Node[], unreachable: readonly Node[]): NodeT
   });
   for (const { name, damage } of nodes)
     if (damage !== undefined) troubles.push({ kind: "damaged", detail: `${name}: ${damage}` });
-  for (const { name, ailment, clock_off: isClockOff } of nodes.filter((one) => !unreachable.includes(one))) {
+  for (const node of nodes.filter((one) => !unreachable.includes(one))) {
+    const { name, ailment, clock_off: isClockOff, nats_denial: denial } = node;
+    if (denial !== undefined) troubles.push({ kind: "nats", detail: denialAdvice(name, denial) });
     if (ailment != null) {
       const remedy = ailment === "slow_disk" ? "check its disk" : "free some space, or add a node";
       troubles.push({ kind: "disk", detail: `${name}: ${ailment}, so it receives no replicas: ${remedy}` });
@@ -94,6 +96,10 @@ function troublesOf(nodes: readonly Node[], unreachable: readonly Node[]): NodeT
     }
   }
   return [...troubles, ...loadTroubles(nodes.filter((one) => !unreachable.includes(one)))];
+}
+
+export function denialAdvice(name: string | undefined, denial: string): string {
+  return `${name}: ${denial}, without which it cannot replicate: allow its login kvorum.> and kvorum-bulk.>`;
 }
 
 function loadTroubles(nodes: readonly Node[]): NodeTrouble[] {

@@ -7,6 +7,7 @@ import { json, url } from "../../args/flags.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { table } from "../../output/table.ts";
+import { denialAdvice } from "./node-health.ts";
 
 /**
  * The fallback of `status`, `nodes` and `doctor` when placement is unavailable: combines the local views of
@@ -81,6 +82,9 @@ export function report(views: readonly LocalView[]): readonly string[] {
   const shards = withoutQuorum.filter((id) => id !== 0);
   const known = new Set(views.flatMap(({ groups = [] }) => groups.map(({ id }) => id)));
   const withoutNats = views.filter((view) => view.nats_connected === false).map(({ node }) => node ?? "");
+  const denials = views.flatMap(({ node, nats_denial: denial }) =>
+    denial === undefined ? [] : [denialAdvice(node, denial)],
+  );
   const columns = [
     { title: "NODE", cell: ({ name }: NodeState) => name },
     { title: "STATE", cell: ({ state }: NodeState) => state },
@@ -98,8 +102,11 @@ export function report(views: readonly LocalView[]): readonly string[] {
       ? "all shards on the responding nodes have a quorum"
       : `${shards.length} of ${plural(known.size - (known.has(0) ? 1 : 0), "shard")} on the responding nodes ${shards.length === 1 ? "has" : "have"} no quorum: ${idsText(shards)}`,
     ...(withoutNats.length === 0 ? [] : [natsAdvice(withoutNats)]),
+    ...denials,
     // A node without NATS hears from no other, whether they run or not.
-    ...(withoutQuorum.length === 0 || unreachable.length === 0 || withoutNats.length === views.length
+    ...(withoutQuorum.length === 0 ||
+    unreachable.length === 0 ||
+    withoutNats.length + denials.length >= views.length
       ? []
       : adviceFor(unreachable)),
   ];

@@ -19,6 +19,7 @@ export function natsAccess(values: Values): NatsAccess {
   const ca = values.get(set.natsCa);
   const certificate = pair(values, set.natsCert, set.natsKey);
   const tls = {
+    ...(values.get(set.natsTlsFirst, false) ? { isHandshakeFirst: true } : {}),
     ...(ca === undefined ? {} : { caFile: resolvePath(ca) }),
     ...(certificate === undefined
       ? {}

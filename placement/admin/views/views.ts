@@ -41,6 +41,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
   const { state, placement } = model;
   const nodes = [...model.nodes.values()];
   const live = (liveness: string): number => nodes.filter((node) => node.liveness === liveness).length;
+  const denied = nodes.filter((node) => node.reported?.natsDenial !== undefined).length;
   const damaged = nodes.filter((node) => node.damage !== undefined).length;
   const warning = placementWarning(model);
   const health = (kind: string): number =>
@@ -62,6 +63,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
       down: live("down"),
       draining: nodes.filter((node) => node.row.membership === "draining").length,
       ...(damaged === 0 ? {} : { damaged }),
+      ...(denied === 0 ? {} : { nats_denied: denied }),
       sick: nodes.filter((node) => node.reported?.ailment !== undefined).length,
       ...loadCounts(model),
     },
@@ -123,6 +125,7 @@ export function nodeView(
     clock_off: node.clockBad,
     ailment: reported?.ailment ?? null,
     ...nodeLoadView(model, node),
+    ...(reported?.natsDenial === undefined ? {} : { nats_denial: reported.natsDenial }),
     ...(node.damage === undefined
       ? {}
       : { damage: `${node.damage}; ${whyStoreIsNeeded(model, row.id) ?? "the node may replace its store"}` }),

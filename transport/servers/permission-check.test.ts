@@ -1,0 +1,35 @@
+import { expect, it } from "vitest";
+import { VirtualClock } from "#runtime";
+import { deniedRetryMs, type ServerWire } from "../wire.ts";
+import { MovableWire } from "./movable-wire.ts";
+import { PermissionCheck } from "./permission-check.ts";
+
+it("R129: a denial of the idle bulk lane is found, and reported until NATS allows it", async () => {
+  const clock = new VirtualClock();
+  const check = new PermissionCheck(clock);
+  let isDenied = false;
+  let publishes = 0;
+  const publish = (subject: string): boolean => {
+    publishes += 1;
+    if (isDenied) check.record({ operation: "publish", subject });
+    return true;
+  };
+  const server = { publish, subscribe: () => () => {}, close: async () => {} } as unknown as ServerWire;
+  const wire = new MovableWire(server, clock);
+  check.probe(wire, "c");
+  wire.subscribe("kvorum-bulk.c.7.*", () => {});
+  const after = (retries: number): string | undefined => {
+    clock.advance(retries * deniedRetryMs);
+    return check.describe();
+  };
+  expect(after(2)).toBeUndefined();
+  isDenied = true;
+  expect([after(1), after(100)]).toEqual(Array(2).fill("NATS denies publishing to kvorum-bulk.c.7.7"));
+  isDenied = false;
+  expect(after(3)).toBeUndefined();
+
+  await wire.close();
+  publishes = 0;
+  after(3);
+  expect(publishes).toBe(0);
+});
