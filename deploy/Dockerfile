@@ -1,6 +1,9 @@
 # Build from the root of a checkout:
 #   docker build -f deploy/Dockerfile -t kvorum .
 ARG NODE_VERSION=24
+ARG NATS_VERSION=2.15.1
+
+FROM nats:${NATS_VERSION}-scratch AS nats
 
 # The package runs on every platform, so it is built once, on the builder's own platform. Its
 # dependencies are plain JavaScript, and get the tested versions of the lock file.
@@ -20,13 +23,10 @@ RUN --mount=type=cache,target=/root/.npm \
 FROM node:${NODE_VERSION}-bookworm-slim
 LABEL org.opencontainers.image.title=Kvorum org.opencontainers.image.licenses=Apache-2.0
 # The same image runs the NATS servers.
-RUN apt-get update \
-    && apt-get install -y --no-install-recommends nats-server \
-    && rm -rf /var/lib/apt/lists/*
+COPY --from=nats /nats-server /usr/local/bin/nats-server
 WORKDIR /opt/kvorum
 COPY --from=build /package .
-RUN node dist/cli/commands/server/write-code-cache.js \
-    && ln -s /opt/kvorum/dist/node/main.js /usr/local/bin/kvorum \
+RUN ln -s /opt/kvorum/dist/node/main.js /usr/local/bin/kvorum \
     && install -d -o 1000 -g 1000 /var/lib/kvorum \
     && kvorum --version
 

@@ -1,6 +1,7 @@
 /** Builds deploy/Dockerfile and runs containers without a container engine, on Machines. @module */
 import { cpSync, existsSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { findNatsServer } from "#transport";
 import type { CommandResult } from "../support/launcher/command.ts";
 import { inheritedEnvironment, type ManagedProcess } from "../support/launcher/processes.ts";
 import { root } from "../support/launcher/root.ts";
@@ -17,7 +18,8 @@ export interface Image {
 }
 
 /**
- * Runs the Dockerfile's instructions. This machine's Debian and Node take the place of the base image.
+ * Runs the Dockerfile's instructions. This machine's Debian, Node and `nats-server` take the place of the
+ * base images.
  * @throws Error if a step fails, or at an instruction that is not implemented here
  */
 export async function buildImage(scope: Scope): Promise<Image> {
@@ -35,6 +37,7 @@ export async function buildImage(scope: Scope): Promise<Image> {
   let image: Image | undefined;
   for (const stage of text.split(/^FROM /m).slice(1)) {
     const [from = "", ...lines] = stage.trim().split(/\n+/);
+    if (from.endsWith(" AS nats")) continue;
     const machine = await Machine.start(scope, { name: "build", copies, isOnline: true });
     stages.set(/ AS (\w+)$/.exec(from)?.[1] ?? "", machine);
     image = { folder: machine.folder, environment: {}, user: "0:0", workdir: "/", entrypoint: [] };
@@ -46,6 +49,13 @@ export async function buildImage(scope: Scope): Promise<Image> {
       if (instruction === "RUN")
         await machine.sh(rest, { user, workdir, environment: { ...buildEnvironment, ...environment } });
       else if (instruction === "COPY" && rest === ". .") await copyContext(machine.path(workdir));
+      else if (instruction === "COPY" && rest.startsWith("--from=nats /nats-server "))
+        await tool([
+          "install",
+          "-D",
+          findNatsServer() ?? "nats-server",
+          machine.path(rest.split(" ")[2] ?? ""),
+        ]);
       else if (instruction === "COPY" && path !== "" && other !== undefined)
         await tool(["cp", "-a", `${other.path(path)}/.`, machine.path(workdir)]);
       else if (instruction === "WORKDIR") {

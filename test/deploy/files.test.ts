@@ -55,3 +55,11 @@ it("the image limits glibc's arenas, as the memory budget assumes", () => {
   const lastStage = read("deploy/Dockerfile").split("\nFROM ").at(-1);
   expect(lastStage).toContain("\nENV MALLOC_ARENA_MAX=2\n");
 });
+
+it("the image has a pinned nats-server from its makers, of which doctor does not warn", () => {
+  const dockerfile = read("deploy/Dockerfile");
+  const [, minor] = /^ARG NATS_VERSION=2\.(\d+)\.\d+$/m.exec(dockerfile) ?? [];
+  expect(Number(minor)).toBeGreaterThan(10);
+  expect(dockerfile).toMatch(/^FROM nats:\$\{NATS_VERSION\}-scratch AS nats$/m);
+  expect(dockerfile).not.toContain("apt-get");
+});
