@@ -163,12 +163,13 @@ export const operationSchemas = {
   },
   Result: {
     description: "The result of one operation",
+    // Generated clients take the first alternative whose required fields are present.
     anyOf: [
-      { $ref: "#/components/schemas/Written" },
       { $ref: "#/components/schemas/Item" },
-      { $ref: "#/components/schemas/Deleted" },
       { $ref: "#/components/schemas/Counted" },
+      { $ref: "#/components/schemas/Deleted" },
       { $ref: "#/components/schemas/Touched" },
+      { $ref: "#/components/schemas/Written" },
     ],
   },
   Batch: {

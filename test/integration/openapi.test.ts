@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { Ajv } from "ajv";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { encodeFrames, multiplexType } from "#client/shared";
+import { apiSchemas } from "#proto";
 import { openApi } from "#router/http";
 import { type DocumentedOperation, errorsOf, operationsOf } from "../support/client/openapi.ts";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";
@@ -281,6 +282,23 @@ describe("a running node matches the OpenAPI document", () => {
     for (const sent of requests) answers.push(await send(sent));
     expect(answers.at(-1)?.code).toBe(code);
     expect(answers.slice(0, -1).map(({ status }) => status)).toEqual(requests.slice(1).map(() => 200));
+  });
+
+  // A generated client takes the first alternative that fits.
+  it.each([
+    ["Written", { put: { key: "first", value: "1" } }],
+    ["Item", { get: { key: "first" } }],
+    ["Item", { get: { key: "first, absent" } }],
+    ["Counted", { increment: { key: "first", by: 1 } }],
+    ["Touched", { touch: { key: "first", ttl: "1h" } }],
+    ["Counted", { increment: { key: "first", by: 1 } }],
+    ["Item", { get: { key: "first" } }],
+    ["Deleted", { delete: { key: "first" } }],
+  ])("a result matches %s before any other alternative: %j", async (kind, operation) => {
+    const { text } = await send(json("/v1/txn", { then: [operation] }));
+    const [result] = JSON.parse(text).results;
+    const first = apiSchemas.Result.anyOf.find(({ $ref }) => ajv.validate(`api${$ref}`, result));
+    expect(first?.$ref).toBe(`#/components/schemas/${kind}`);
   });
 
   it("no other error is in the document", () => {

@@ -124,7 +124,12 @@ function typesOf(type: string): readonly string[] {
 export function requestContentOf(body: SchemaName, formats: readonly string[] | undefined): Json {
   if (body === "Settings") return { "application/json": { schema: ref("schemas", "SettingsChange") } };
   const content = contentOf([body], formats);
-  return body === "Value" ? { ...content, "application/json": { schema: {} } } : content;
+  if (body !== "Value") return content;
+  const binary = { schema: { type: "string", format: "binary" } };
+  // This admits any value, as `{}` does. For `{}`, openapi-python-client writes code that fails on every
+  // body.
+  const anyJson = { schema: { allOf: [{}] } };
+  return { ...content, "application/octet-stream": binary, "application/json": anyJson };
 }
 
 /** @returns undefined for a structured body */

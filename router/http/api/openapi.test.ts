@@ -10,6 +10,16 @@ const document = openApi("1.2.3");
 const text = JSON.stringify(document);
 const codes = Object.keys(errorCodes) as Code[];
 
+interface Schema {
+  readonly title?: string;
+  readonly type?: string | readonly string[];
+  readonly enum?: readonly unknown[];
+  readonly properties?: Readonly<Record<string, Schema>>;
+  readonly items?: Schema;
+  readonly anyOf?: readonly Schema[];
+  readonly oneOf?: readonly Schema[];
+}
+
 /** test/integration/openapi.test.ts checks the document against a running node. */
 describe("the OpenAPI document", () => {
   it("has no dangling references", () => {
@@ -43,6 +53,36 @@ describe("the OpenAPI document", () => {
       const shapes = new Set(Object.values(content).map((media) => JSON.stringify(media)));
       if ("application/json" in content) expect(shapes.size, name).toBe(1);
     }
+  });
+
+  it("has no inline type that generators would name like another type", () => {
+    const { schemas } = document["components"] as { schemas: Record<string, Schema> };
+    const pascal = (name: string): string => name.replace(/(?:^|_)(\w)/g, (_, first) => first.toUpperCase());
+    // A generator names an inline object or enum after its parent, and its title or field.
+    const inlineNames = (schema: Schema, name: string): string[] => {
+      const children = [
+        ...Object.entries(schema.properties ?? {}).map(
+          ([field, child]) => [pascal(child.title ?? field), child] as const,
+        ),
+        ...(schema.items === undefined ? [] : [["Item", schema.items] as const]),
+        ...(schema.anyOf ?? schema.oneOf ?? []).map((child, i) => [`Type${i}`, child] as const),
+      ];
+      const isClass = schema.enum !== undefined || [schema.type].flat().includes("object");
+      return [
+        ...(isClass ? [name] : []),
+        ...children.flatMap(([suffix, child]) => inlineNames(child, name + suffix)),
+      ];
+    };
+    const names = Object.entries(schemas).flatMap(([name, schema]) => inlineNames(schema, name));
+    expect(names).toContain("ShardHealth");
+    expect(names.filter((name, i) => names.indexOf(name) !== i)).toEqual([]);
+  });
+
+  it("offers a binary body for the PUT of a key", () => {
+    const binary = {
+      requestBody: { content: { "application/octet-stream": { schema: { format: "binary" } } } },
+    };
+    expect(document["paths"]).toMatchObject({ "/v1/kv/{key}": { put: binary } });
   });
 
   it("keeps the types of clients that were generated from 0.7.0", () => {
