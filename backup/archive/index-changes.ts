@@ -2,6 +2,7 @@
  * The changes that an archiver makes to the index. A function that changes nothing returns its input.
  * @module
  */
+import { invariant } from "#runtime";
 import { type Configuration, limitedTo } from "../format/configuration.ts";
 import {
   type ArchiveIndex,
@@ -74,7 +75,10 @@ export function prune(
     neededSegment,
   );
   const unseen = index.unseen.filter(({ toMicros }) => toMicros >= startMicros);
-  return { ...index, startMicros, firstSegment, spans, unseen };
+  const pruned = { ...index, startMicros, firstSegment, spans, unseen };
+  const keptLatestMicros = rangesOf(recordedCoverage(pruned, untilMicros)).at(-1)?.toMicros ?? 0;
+  invariant(keptLatestMicros >= latestMicros, "pruning keeps the latest restorable time (R80)");
+  return pruned;
 }
 
 /** The keyspaces of a cluster at one time. */

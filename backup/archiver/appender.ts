@@ -1,6 +1,6 @@
 import { archiveAheadText, isArchiveAhead } from "#proto";
 import { formatTime } from "#proto/times";
-import { plural, type Random } from "#runtime";
+import { invariant, plural, type Random } from "#runtime";
 import {
   type ArchiveIndex,
   type Base,
@@ -30,7 +30,7 @@ import {
 } from "./feed-buffer.ts";
 import { Retention } from "./retention.ts";
 import { FatalError } from "./retries.ts";
-import { type SweepScope, sweep } from "./sweep.ts";
+import { Sweeper } from "./sweep.ts";
 
 /** Without changes, the pause between two segments doubles up to this. */
 const idlePauseMsMax = 30_000;
@@ -93,6 +93,7 @@ export class Appender {
   readonly #alignment: Alignment;
   readonly #retention: Retention;
   readonly #backlogs: Backlogs;
+  readonly #sweeper: Sweeper;
   /** The feed of each span, by the span's id. */
   readonly #feeds = new Map<number, FeedBuffer>();
   readonly #jobs = new Map<number, BaseJob>();
@@ -109,9 +110,6 @@ export class Appender {
   readonly #losses: { readonly loss: Loss; readonly untilMicros: number }[] = [];
   /** An open request for bases, with the names of the bases that had begun before it. */
   #request: { readonly id: number; readonly stale: ReadonlySet<string> } | undefined;
-  /** The start of the archive as of the last complete sweep. */
-  #prunedMicros: number | undefined;
-  #sweep: { state: "idle" } | { state: "running"; next: SweepScope | undefined } = { state: "idle" };
 
   constructor(parts: AppenderParts, writer: SegmentWriter) {
     this.#parts = parts;
@@ -121,7 +119,7 @@ export class Appender {
     this.#backlogs = new Backlogs(writer.tail);
     this.#takenMicros = writer.untilMicros;
     this.safeMs = parts.clock.nowMs();
-    this.#prunedMicros = writer.index.cluster === "" ? undefined : writer.index.startMicros;
+    this.#sweeper = new Sweeper(parts, writer.index);
     this.#updateSafeTime();
     this.#updateHealth();
   }
@@ -385,7 +383,10 @@ export class Appender {
     const started = [...this.#jobs.values()].map(({ start }) => start.segment);
     const neededSegment = Math.min(this.#writer.segment + 1, this.#backlogs.firstSegment, ...started);
     const keptMicros = this.#retention.keptMicros(index, this.#endMicros, keepMs);
-    return prune(index, { untilMicros, keptMicros, neededSegment });
+    const pruned = prune(index, { untilMicros, keptMicros, neededSegment });
+    const keepsBacklogs = pruned === index || pruned.firstSegment <= this.#backlogs.firstSegment;
+    invariant(keepsBacklogs, "pruning keeps every backlog (R80)");
+    return pruned;
   }
 
   #updateAhead(): void {
@@ -530,24 +531,7 @@ export class Appender {
     this.#hasGarbage = false;
     const { segment, index } = this.#writer;
     const scope = { segment, index, started: [...this.#jobs.values()].map(({ start }) => start.name) };
-    if (this.#sweep.state === "running") this.#sweep.next = scope;
-    else this.#runSweeps(scope).catch(this.#parts.fail);
-  }
-
-  async #runSweeps(first: SweepScope): Promise<void> {
-    const { store, retries, log } = this.#parts;
-    const running: { state: "running"; next: SweepScope | undefined } = { state: "running", next: first };
-    this.#sweep = running;
-    for (let scope = running.next; scope !== undefined; scope = running.next) {
-      const current = scope;
-      running.next = undefined;
-      await retries.run("pruning", () => sweep(store, current));
-      const { startMicros } = current.index;
-      if (startMicros > (this.#prunedMicros ?? startMicros))
-        log(`pruned the times before ${formatTime(startMicros)}`);
-      this.#prunedMicros = startMicros;
-    }
-    this.#sweep = { state: "idle" };
+    this.#sweeper.request(scope);
   }
 
   #logChanges(before: ArchiveIndex): void {

@@ -1,8 +1,10 @@
+import { formatTime } from "#proto/times";
 import type { ArchiveIndex } from "../archive/archive-index.ts";
 import { manifestName } from "../archive/bases.ts";
 import { segmentName, segmentOfBase } from "../archive/objects.ts";
 import { segmentNumbers } from "../archive/segments.ts";
 import type { Store } from "../base/store.ts";
+import type { Retries } from "./retries.ts";
 
 const removalsInFlight = 8;
 
@@ -12,6 +14,50 @@ export interface SweepScope {
   readonly index: ArchiveIndex;
   /** The names of the archiver's bases in progress. */
   readonly started: readonly string[];
+}
+
+interface SweeperParts {
+  readonly store: Store;
+  readonly retries: Retries;
+  readonly log: (text: string) => void;
+  /** Receives what a sweep throws. */
+  readonly fail: (error: unknown) => void;
+}
+
+/**
+ * Runs one sweep at a time, in the background. Of the requests that arrive meanwhile, the last one follows.
+ */
+export class Sweeper {
+  readonly #parts: SweeperParts;
+  #next: SweepScope | undefined;
+  #isRunning = false;
+  /** The start of the archive as of the last complete sweep. */
+  #prunedMicros: number | undefined;
+
+  constructor(parts: SweeperParts, { cluster, startMicros }: ArchiveIndex) {
+    this.#parts = parts;
+    this.#prunedMicros = cluster === "" ? undefined : startMicros;
+  }
+
+  request(scope: SweepScope): void {
+    this.#next = scope;
+    if (!this.#isRunning) this.#run().catch(this.#parts.fail);
+  }
+
+  async #run(): Promise<void> {
+    const { store, retries, log } = this.#parts;
+    this.#isRunning = true;
+    while (this.#next !== undefined) {
+      const scope = this.#next;
+      this.#next = undefined;
+      await retries.run("pruning", () => sweep(store, scope));
+      const { startMicros } = scope.index;
+      if (startMicros > (this.#prunedMicros ?? startMicros))
+        log(`pruned the times before ${formatTime(startMicros)}`);
+      this.#prunedMicros = startMicros;
+    }
+    this.#isRunning = false;
+  }
 }
 
 /**

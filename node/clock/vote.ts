@@ -3,6 +3,7 @@
  * is an *offset*: a wall clock minus the monotonic clock of this process, in ms.
  * @module
  */
+import { invariant } from "#runtime";
 
 /** A reading of one node's system clock. */
 export interface Reading {
@@ -70,6 +71,17 @@ function roughMajorityMs(current: Choice, { readings, voters }: Vote): number | 
  * whole cluster, the time of the most hosts is used provisionally.
  */
 export function chooseTime(current: Choice, vote: Vote): Choice {
+  const choice = electTime(current, vote);
+  const read = vote.readings.flatMap(({ offsetMs, confirmedMs }) => [offsetMs, confirmedMs]);
+  invariant(
+    [current.offsetMs, vote.systemMs, ...read].includes(choice.offsetMs),
+    "the chosen time is that of a clock (R112)",
+  );
+  invariant(choice.isConfirmed || !current.isConfirmed, "only a majority replaces a confirmed time (R112)");
+  return choice;
+}
+
+function electTime(current: Choice, vote: Vote): Choice {
   const { systemMs, readings, voters, skewMsMax } = vote;
   const votesFor = (offsetMs: number): number =>
     countVotes(readings, (reading) => agrees(reading, offsetMs, skewMsMax));

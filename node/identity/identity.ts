@@ -9,6 +9,7 @@ import {
   type NodeId,
   type ReplicaId,
 } from "#proto";
+import { invariant } from "#runtime";
 import type { Batch, Engine } from "#storage";
 import { unwrap } from "./legacy-wrapper.ts";
 
@@ -154,9 +155,13 @@ export function encodeIdentity(identity: Identity): Uint8Array {
     fields.push(identity.hasSeenCluster === true);
   }
   const charter = identity.kind === "member" ? identity.charter : identity.pledge;
+  const resets = identity.kind === "member" ? identity.resets : undefined;
+  invariant(
+    charter === undefined || resets === undefined,
+    "a reset removes the charter, or its record would be lost (R105)",
+  );
   if (charter !== undefined) fields.push(encodeCharter(charter));
-  else if (identity.kind === "member" && identity.resets !== undefined)
-    fields.push(null, identity.resets.count, identity.resets.replicaIdMin);
+  if (resets !== undefined) fields.push(null, resets.count, resets.replicaIdMin);
   return encode(fields);
 }
 

@@ -199,6 +199,10 @@ const slowCases: Record<string, Case> = {
     said: /^lost: journal. is missing or empty$/,
     missing: { j1: 10, j2: 10, j3: 10 },
   },
+  "a recorded loss in a folder that is named like lasting damage": {
+    damage: (dir) => writeFileSync(join(dir, "damaged"), "/srv/options/rocksdb/000009.blob is missing"),
+    said: /^lost: the node has recorded damage .*options.* is missing.$/,
+  },
   "a recorded loss that has left no trace": {
     damage: (dir) => writeFileSync(join(dir, "damaged"), "a table is forgotten"),
     said: /^lost: the node has recorded damage .a table is forgotten.$/,

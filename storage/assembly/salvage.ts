@@ -6,7 +6,7 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Engine } from "../contract/engine.ts";
-import { isDamage, StorageError } from "../contract/errors.ts";
+import { isDamage, isLastingDamage, StorageError } from "../contract/errors.ts";
 import { readDamage } from "../disk/damage-record.ts";
 import type { Finding } from "../offline/finding.ts";
 import { readJournalRows } from "../offline/journal-rows.ts";
@@ -18,9 +18,6 @@ import type { RocksOptions } from "../rocks/rocks.ts";
 import { SequenceFile } from "../rocks/sequence-file.ts";
 import { OverlayBatch } from "../rows/overlay.ts";
 import { checkFormat, openWatermark } from "./data-directory.ts";
-
-/** The reports of damage that a salvage meets by itself, if it affects a key. */
-const lastingDamage = /block checksum mismatch|blob.*mismatch|with EIO|journal file is truncated|OPTIONS/i;
 
 export interface DamagedStore {
   /** The rows of RocksDB, under those of the journal. A read of a bad block throws `read_failed`. */
@@ -51,7 +48,7 @@ export function withDamagedStore<T>(
  */
 function pastLoss(dir: string): readonly Finding[] {
   const reason = readDamage(dir);
-  if (reason === undefined || lastingDamage.test(reason)) return [];
+  if (reason === undefined || isLastingDamage(reason)) return [];
   return [{ effect: "lost", text: `the node has recorded damage (${reason})` }];
 }
 

@@ -41,6 +41,24 @@ export class StorageError extends Error {
 /** The report of a damaged journal file. It has the form of RocksDB's reports, which `damageOf` finds. */
 export const journalDamage = "Corruption: a journal file is truncated or damaged";
 
+export const optionsDamage = "RocksDB's OPTIONS file is missing or malformed";
+
+const unreadableSuffix = " fail repeatedly with EIO";
+
+/**
+ * Whether a reader of the store meets this reported damage again. A report can contain the data directory's
+ * path, so each pattern is anchored.
+ */
+export function isLastingDamage(report: string): boolean {
+  const isBadBlock = /^(?:Corruption: )+(?:block checksum mismatch|blob [a-z ]*mismatch)/i.test(report);
+  return (
+    isBadBlock ||
+    report.startsWith(journalDamage) ||
+    report === optionsDamage ||
+    report.endsWith(unreadableSuffix)
+  );
+}
+
 /** The errors that show damage although their text does not, with the report of each. */
 const reports: WeakMap<Error, string> = new WeakMap();
 
@@ -56,7 +74,7 @@ export function markDamage(error: Error, report: string): void {
 
 /** Makes `error` count as damage, because its read of the file at `path` has failed twice. */
 export function markUnreadable(error: Error, path: string): void {
-  markDamage(error, `reads of ${path} fail repeatedly with EIO`);
+  markDamage(error, `reads of ${path}${unreadableSuffix}`);
 }
 
 /**

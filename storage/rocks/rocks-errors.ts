@@ -1,6 +1,6 @@
 import { closeSync, existsSync, openSync, readSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { isReadError, markDamage, markUnreadable } from "../contract/errors.ts";
+import { isReadError, markDamage, markUnreadable, optionsDamage } from "../contract/errors.ts";
 
 /** RocksDB's report of a failed read or opening of a file. Only a positional read names its range. */
 const readFailure = /While (?:pread offset (\d+) len (\d+)|[a-z ]*read[a-z ]*): (.+): /;
@@ -15,8 +15,7 @@ const chunkBytes = 2 ** 20;
  */
 export function classifyError(error: unknown): void {
   if (!(error instanceof Error)) return;
-  if (optionsFailure.test(error.message))
-    return markDamage(error, "RocksDB's OPTIONS file is missing or malformed");
+  if (optionsFailure.test(error.message)) return markDamage(error, optionsDamage);
   const [, offset = "0", bytes = "Infinity", path] = readFailure.exec(error.message) ?? [];
   if (path === undefined) return;
   try {

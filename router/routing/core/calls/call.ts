@@ -270,16 +270,16 @@ export abstract class Call extends ShardCall {
 
   #beginWait(calls: ShardCalls, outage: "short" | "long"): boolean {
     // Only a waiting call probes the shard, so the first one may exceed the small budget.
-    const budget = this.context.inFlight.waitBudget(calls.waiting === 0 ? "short" : outage);
+    const budget = this.context.inFlight.waitBudget(calls.hasWaiting ? outage : "short");
     this.#wait = { kind: "outage", calls };
     this.#outage = { unavailableShard: calls.shard };
-    calls.waiting += 1;
+    calls.beginWait(this);
     if (!this.#permit.beginWait(budget)) this.#failOverBudget(calls.shard);
     return !this.finished;
   }
 
   #endWait(calls: ShardCalls): void {
-    calls.waiting -= 1;
+    calls.endWait(this);
     this.#wait = { kind: "queue" };
     this.#outage = undefined;
     this.#permit.endWait(() => this.#resume());
@@ -340,7 +340,7 @@ export abstract class Call extends ShardCall {
     if (calls === undefined) return;
     calls.breaker.close();
     this.#outage = undefined;
-    if (calls.waiting > 0) this.#wakeOthers(calls);
+    if (calls.hasWaiting) this.#wakeOthers(calls);
   }
 
   /** Advances the shard's other calls at the next tick, so that none runs within this one. */
@@ -513,7 +513,7 @@ export abstract class Call extends ShardCall {
     this.finished = true;
     wheel.clear(this);
     this.shardCalls?.leave(this);
-    if (this.#wait?.kind === "outage") this.#wait.calls.waiting -= 1;
+    if (this.#wait?.kind === "outage") this.#wait.calls.endWait(this);
     else if (this.#wait?.kind === "home") this.#wait.cancel?.();
     for (let open = this.latest; open !== undefined; open = open.older) rpc.forget(open);
     this.#permit.release();

@@ -1,4 +1,4 @@
-import type { Random } from "#runtime";
+import { invariant, type Random } from "#runtime";
 
 /**
  * Allocates the sequence numbers by which shards deduplicate a router's retries (R23). A number is unanswered
@@ -29,6 +29,8 @@ export class RouterSession {
   }
 
   close(sequence: number): void {
+    const isOpen = sequence >= this.#lowest && sequence < this.#next && !this.#completed.has(sequence);
+    invariant(isOpen, "a sequence number is closed once (R23)");
     if (sequence !== this.#lowest) {
       this.#completed.add(sequence);
       return;

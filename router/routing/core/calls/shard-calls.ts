@@ -1,6 +1,6 @@
 import { type Backoff, backoffMs } from "#client/shared";
 import type { GroupId } from "#proto";
-import { jittered, type Random } from "#runtime";
+import { invariant, jittered, type Random } from "#runtime";
 import { CircuitBreaker } from "./circuit-breaker.ts";
 import { RouterSession } from "./router-session.ts";
 import { WheelTimer } from "./timer-wheel.ts";
@@ -25,9 +25,9 @@ export abstract class ShardCall extends WheelTimer {
 export class ShardCalls {
   readonly shard: GroupId;
   readonly breaker: CircuitBreaker = new CircuitBreaker();
-  /** The number of calls that wait for the end of an outage. */
-  waiting = 0;
   readonly #random: Random;
+  /** The calls that wait for the end of an outage. */
+  readonly #waiting = new Set<ShardCall>();
   #first: ShardCall | undefined;
   #session: RouterSession | undefined;
   #nextProbeMs = 0;
@@ -56,6 +56,20 @@ export class ShardCalls {
     const calls: ShardCall[] = [];
     for (let call = this.#first; call !== undefined; call = call.nextSibling) calls.push(call);
     return calls;
+  }
+
+  get hasWaiting(): boolean {
+    return this.#waiting.size > 0;
+  }
+
+  beginWait(call: ShardCall): void {
+    invariant(!this.#waiting.has(call), "a call waits once at a time (R111)");
+    this.#waiting.add(call);
+  }
+
+  endWait(call: ShardCall): void {
+    const wasWaiting = this.#waiting.delete(call);
+    invariant(wasWaiting, "only a waiting call ends its wait (R111)");
   }
 
   enter(call: ShardCall): void {

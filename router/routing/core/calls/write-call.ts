@@ -483,6 +483,7 @@ export class WriteCall extends Call {
   #release(): void {
     this.end();
     this.#session?.close(this.#sequence);
+    this.#session = undefined;
   }
 }
 
