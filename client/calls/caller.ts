@@ -200,7 +200,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
       Number(request.query?.["limit"]) <= sharedScanLimitMax &&
       /\/scan\?(?!.*&delimiter=)/.test(request.path);
     const isSharedLease =
-      this.#session.coversAnyKeys && request.method !== "GET" && leasePath.test(request.path);
+      this.#session.sharesLeases && request.method !== "GET" && leasePath.test(request.path);
     const route = this.leaders?.routeOf(request, this.seams.nowMs());
     const { signal } = options;
     const state = this.#begin(request, options, isShared && !request.hasLongResult);

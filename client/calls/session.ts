@@ -58,6 +58,13 @@ export class WriteSession {
     return this.#isOpen && timeoutMs <= timeoutMsMax ? this.#next++ : 0;
   }
 
+  /**
+   * Whether the servers accept lease requests inside a multiplexed one. The same release added both features.
+   */
+  get sharesLeases(): boolean {
+    return this.coversAnyKeys;
+  }
+
   /** The part of a write's header that all its attempts must share, from `START` on. */
   ending(startedMs: number): string {
     return `${Math.floor(startedMs)}${this.coversAnyKeys ? ".all" : ""}`;

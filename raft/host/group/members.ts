@@ -37,10 +37,13 @@ export class Members {
    */
   acceptsFrom(replica: ReplicaId, node: NodeId): boolean {
     const known = this.#machine.nodeOf(replica);
-    if (known !== undefined) return known === node;
-    if (this.#learnedNodes.get(replica) === node) return true;
+    return known === undefined || known === node;
+  }
+
+  /** Notes where to respond to a replica that the state machine does not know yet. */
+  learnNode(replica: ReplicaId, node: NodeId): void {
+    if (this.nodeOf(replica) === node || this.#machine.nodeOf(replica) !== undefined) return;
     if (this.#learnedNodes.size >= learnedNodesMax) this.#learnedNodes.clear();
     this.#learnedNodes.set(replica, node);
-    return true;
   }
 }

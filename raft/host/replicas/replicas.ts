@@ -70,8 +70,11 @@ export class Replicas {
     kind: Message["kind"],
   ): Group | undefined {
     const known = this.#parts.registry.get(id);
-    if (known !== undefined)
-      return known.replica === to && known.members.acceptsFrom(from, node) ? known : undefined;
+    if (known !== undefined) {
+      if (known.replica !== to || !known.members.acceptsFrom(from, node)) return undefined;
+      known.members.learnNode(from, node);
+      return known;
+    }
     const sender = creators[kind];
     if (sender === undefined || this.#parts.creations.isPending(id) || this.#parts.removals.isPending(id))
       return undefined;
@@ -86,7 +89,7 @@ export class Replicas {
     const batch = this.#parts.engine.batch();
     batch.put("meta", replicaRow(id), replicaValue({ replica: to, state: "live" }));
     this.#parts.writer.writeUnsynced(batch);
-    group.members.acceptsFrom(from, node);
+    group.members.learnNode(from, node);
     return group;
   }
 

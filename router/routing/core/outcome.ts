@@ -35,6 +35,8 @@ export interface Failure extends Served {
   readonly unavailableShard?: GroupId;
   /** The request has failed before its deadline, because too many others wait for unavailable shards. */
   readonly isOverWaitBudget?: true;
+  /** The request has met a lock, and timed out early, because too little time was left to wait for that. */
+  readonly isOutOfTime?: true;
   /** For `compacted`: the start of the window of key history, in µs since 1970. */
   readonly earliestMicros?: number;
   /** For a range delete: the number of keys whose deletion was confirmed before the failure. */

@@ -25,7 +25,7 @@ const busyMax = 3;
 const aheadMsMax = 2_000;
 
 /** A replica ends a wait for a lock at most this long before the deadline. */
-export const lockMarginMs = 100;
+const lockMarginMs = 100;
 
 export interface ReadSpec extends Requested {
   readonly consistency: Consistency;
@@ -245,7 +245,8 @@ export abstract class ReplicaReadCall<Outcome> extends Call {
     const { cache, clock } = this.context;
     if (!this.#maySkipLeader) this.recordAvailable();
     this.lastError = lockCause(cache, holder);
-    if (this.deadlineMs - clock.nowMs() <= lockMarginMs) return this.#fail("timeout", this.lastError);
+    if (this.deadlineMs - clock.nowMs() <= lockMarginMs)
+      return this.#fail("timeout", this.lastError, { isOutOfTime: true });
     this.hasMetLock = true;
     this.#rejectedBy = noNodes;
     if (holder.isStalled) return this.awaitHome(holder);
@@ -291,10 +292,10 @@ export abstract class ReplicaReadCall<Outcome> extends Call {
     this.#tryAnother(attempt, detail);
   }
 
-  #fail(code: Code, detail: string): void {
+  #fail(code: Code, detail: string, more?: Pick<Failure, "isOutOfTime">): void {
     const failure = this.withOutage(failureOf(this.context.stats, code, detail, this.served()));
     this.end();
-    this.done(failure);
+    this.done(more === undefined ? failure : { ...failure, ...more });
   }
 }
 

@@ -14,7 +14,7 @@ import {
 } from "#proto";
 import type { Attempt, Context } from "../../core/calls/call.ts";
 import type { Requested, Requester } from "../../core/calls/in-flight.ts";
-import { lockMarginMs, ReplicaReadCall } from "../../core/calls/replica-read-call.ts";
+import { ReplicaReadCall } from "../../core/calls/replica-read-call.ts";
 import type { Failure } from "../../core/outcome.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
 
@@ -89,9 +89,14 @@ export function fanOut(
     done(outcome);
   };
   const create = ({ span, step }: SpanStep): CutCall => {
+    const hasAllTime = leftMs() <= callMsMax;
     const call = new CutCall(context, span, step, Math.min(leftMs(), callMsMax), requester, (response) => {
       calls.delete(call);
-      if (!("end" in response)) return onFailure({ span, step }, response);
+      if (!("end" in response)) {
+        // A new call would time out at once too.
+        if (hasAllTime && response.isOutOfTime === true) return finish(response);
+        return onFailure({ span, step }, response);
+      }
       const { end, result } = response;
       const isShort = end.length > 0 && rangesOverlap(end, noBytes, span.start, span.end);
       results.push({ span: isShort ? { ...span, end } : span, result });
@@ -103,9 +108,7 @@ export function fanOut(
     return call;
   };
   const onFailure = (failed: SpanStep, failure: Failure): void => {
-    // A call that meets a lock times out a little early, and so would each new one, without a pause.
-    const marginMs = failure.code === "timeout" ? lockMarginMs : 0;
-    if (leftMs() <= marginMs || isClosed()) return finish(failure);
+    if (leftMs() <= 0 || isClosed()) return finish(failure);
     if (failure.isOverWaitBudget !== true) return create(failed).advance();
     // The other shards still take the step, or they would keep a snapshot that is being closed (R111).
     overBudget = failure;
