@@ -3,14 +3,7 @@ import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { commitFile, commitOf } from "./commit.mjs";
-import {
-  clientPackage,
-  codeCacheWriter,
-  compilerScript,
-  dashboardFolder,
-  rocksLicences,
-  sbomFile,
-} from "./layout.mjs";
+import { clientPackage, compilerScript, dashboardFolder, rocksLicences, sbomFile } from "./layout.mjs";
 import { planBuild } from "./plan.mjs";
 import { sbomOf } from "./sbom.mjs";
 
@@ -73,7 +66,6 @@ function compileSources(root) {
   const steps = [
     ...projects.map((project) => [compilerScript, "-p", project]),
     ["scripts/setup/distribution.mjs"],
-    [codeCacheWriter],
   ];
   if (!steps.every((args) => runNode(root, args))) return false;
   writeFileSync(stamp, JSON.stringify(sources));

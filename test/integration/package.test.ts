@@ -185,9 +185,8 @@ describe("the package as it is packed", () => {
     expect(filesOf("kvorum")).toContain("dist/sim/kit/mod.js");
   });
 
-  it("writes the code cache by the program that the install.sh of each release runs", async () => {
+  it("has the program that the install.sh of each release runs", async () => {
     expect(await run(process.execPath, [join(installed, "dist/storage/rocks/rocks-install.js")])).toBe("");
-    expect(readFileSync(join(installed, "dist/node/server/bundle.cjs.cache")).length).toBeGreaterThan(0);
   });
 
   it("runs a test cluster where require cannot load an ES module, as in Jest", async () => {

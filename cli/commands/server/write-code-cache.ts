@@ -1,4 +1,2 @@
-/** A program that writes the server's code cache. The build, install.sh and the Dockerfile run it. */
-import { serverBundle, writeCodeCache } from "./bundle.ts";
-
-writeCodeCache(serverBundle);
+/** Does nothing. Users' Dockerfiles and copies of install.sh run this program by its path. */
+export {};

@@ -108,7 +108,7 @@ if ! has nats-server; then
 fi
 [ $# = 0 ] || npm install --global --prefix /usr/local --no-fund --no-audit --loglevel error "$(realpath "$1")" ||
   fail "npm could not install $1: the host needs an npm registry, or a tarball that contains its dependencies"
-# Writes the server's code cache. In releases up to 0.7.0, this program installs RocksDB instead.
+# In releases up to 0.7.0, this program installs RocksDB. In later ones it is not needed.
 node /usr/local/lib/node_modules/kvorum/dist/storage/rocks/rocks-install.js
 
 # Each program has its own user, so that it cannot read the others' secrets.
