@@ -119,7 +119,13 @@ export const strace = { name: "strace", byHand: "put strace on your PATH", notFr
  * @type {ReadonlyArray<{ program: string, needsRoot: boolean, update?: string[], install: string[] }>}
  */
 const managers = [
-  { program: "apt-get", needsRoot: true, update: ["update"], install: ["install", "-y"] },
+  // Recommended packages are left out, because some of them start services.
+  {
+    program: "apt-get",
+    needsRoot: true,
+    update: ["update"],
+    install: ["install", "-y", "--no-install-recommends"],
+  },
   { program: "dnf", needsRoot: true, install: ["install", "-y"] },
   { program: "zypper", needsRoot: true, install: ["--non-interactive", "install"] },
   { program: "apk", needsRoot: true, install: ["add"] },
@@ -128,8 +134,7 @@ const managers = [
 ];
 
 /**
- * Packages by their names in Debian, which other package managers do not share. Recommended packages are left
- * out, because some of them start services.
+ * Packages by their names in Debian, which other package managers do not share.
  * @param {string[]} packages
  * @returns {Program}
  */
@@ -137,7 +142,7 @@ export function debianPackages(packages) {
   return {
     name: packages.join(", "),
     byHand: "install the equivalent of your system",
-    args: ["--no-install-recommends", ...packages],
+    args: packages,
     notFrom: managers.map(({ program }) => program).filter((program) => program !== "apt-get"),
   };
 }

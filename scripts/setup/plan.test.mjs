@@ -105,7 +105,7 @@ describe("getting a nats-server", () => {
   it("other users without a terminal are shown the command", () => {
     expect(planServer({ root: false, terminal: false, has: apt })).toEqual({
       kind: "cannot",
-      message: expect.stringContaining("sudo apt-get install -y nats-server"),
+      message: expect.stringContaining("sudo apt-get install -y --no-install-recommends nats-server"),
     });
   });
   it("without sudo it says what root has to run", () => {
@@ -129,7 +129,13 @@ describe("getting a nats-server", () => {
 
 it("the tests' browser comes from apt, and otherwise from a variable", () => {
   const plan = planInstall({ root: true, terminal: false, has: having("apt-get") }, chromium);
-  expect(plan.kind === "run" && plan.steps.at(-1)?.command).toEqual(["apt-get", "install", "-y", "chromium"]);
+  expect(plan.kind === "run" && plan.steps.at(-1)?.command).toEqual([
+    "apt-get",
+    "install",
+    "-y",
+    "--no-install-recommends",
+    "chromium",
+  ]);
   expect(planInstall({ root: false, terminal: true, has: having("brew") }, chromium)).toEqual({
     kind: "cannot",
     message: expect.stringContaining("KVORUM_TEST_CHROMIUM"),
