@@ -24,7 +24,7 @@ let environment: Record<string, string>;
 beforeAll(async () => {
   folder = scope.folder();
   const flags = JSON.parse(read("package.json")).scripts.start.split(" dev ")[1].split(" ");
-  dev = new Dev({ folder, ports: await devPorts(1), flags: [...flags, "--nodes", "1"] });
+  dev = new Dev({ folder, ports: await devPorts(2), flags: [...flags, "--nodes", "1"] });
   scope.defer(() => {
     dev.close();
     return dev.process.stop();
@@ -85,6 +85,14 @@ it("a wrong delete is undone", async () => {
 it("the client reads what the example of shards imports as text", async () => {
   await shell(find(readme, /^seq .*/m).replace("30000", "3"));
   expect(await storedValue("users/00003")).toBe("hi");
+});
+
+it("a node joins, and a rebalance through the admin API gives it replicas", { skip: !hasCurl }, async () => {
+  const example = find(readme, /^kvorum dev add .*(\ncurl .*)+/m);
+  await shell(example.replaceAll(/^curl /gm, "curl --fail "));
+  await until("the new node has a replica", async () =>
+    (await kv.admin.listShards()).some(({ replicas }) => replicas.some(({ node }) => node === "n2")),
+  );
 });
 
 it("a new keyspace inherits the history, except that of kvorum bench", async () => {
