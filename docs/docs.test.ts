@@ -104,6 +104,21 @@ describe("the safety rules", () => {
     expect(numbers.sort((a, b) => a - b)).toEqual(rules.map((_, i) => i + 1));
   });
 
+  it("are each in the index, under their section", () => {
+    const [head = "", ...sections] = read("docs/rules.md").split(/^## /m);
+    const rows = sections.map((section) => {
+      const title = section.slice(0, section.indexOf("\n"));
+      const numbers = captures(section, /^### R(\d+):/gm)
+        .map(Number)
+        .sort((a, b) => a - b);
+      const starts = numbers.filter((number) => !numbers.includes(number - 1));
+      const ends = numbers.filter((number) => !numbers.includes(number + 1));
+      const ranges = starts.map((start, i) => (start === ends[i] ? `R${start}` : `R${start}–R${ends[i]}`));
+      return `| [${title}](#${anchorOf(title)}) | ${ranges.join(", ")} |`;
+    });
+    expect(head.match(/^\| \[.*/gm)).toEqual(rows);
+  });
+
   it("each name tests, and only test files, mutants and focused runs that exist", () => {
     const testsOf = (rule: string): string[] =>
       captures(/^\*Tests:\*\s(?:.+\n?)+/m.exec(rule)?.[0] ?? "", /`(.+?)`/g);
