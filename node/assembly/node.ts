@@ -28,11 +28,11 @@ import {
 } from "#proto";
 import type { GroupView } from "#raft/host";
 import { defaultLimits, defaultTiming, Host, type HostLimits, type HostTiming } from "#raft/host";
-import { DemandLedger, ReservationQueue, RouteCache, Router, Services } from "#router/routing";
+import { DemandLedger, ReservationQueue, type RouteCache, type Router, type Services } from "#router/routing";
 import type { Cancel } from "#runtime";
 import { allVersionBytes, initialRows, ShardService, type ShardSettings, snapshotSettingsOf } from "#shard";
 import { StorageError } from "#storage";
-import { JoinExchange, Mesh, Rpc, windowsFor } from "#transport";
+import { JoinExchange, Mesh, Rpc } from "#transport";
 import type { ClusterClock } from "../clock/cluster-clock.ts";
 import { ClockSteps } from "../clock/steps.ts";
 import { PermanentError } from "../config/permanent-error.ts";
@@ -49,6 +49,7 @@ import { isExpectedReplica } from "./expected-replica.ts";
 import { NodeEngine } from "./node-engine.ts";
 import { type AssembleOptions, supportedVersionOf } from "./options.ts";
 import { Readiness } from "./readiness.ts";
+import { assembleRouting, type Routing } from "./routing.ts";
 import { undrainAtStart } from "./undrain.ts";
 
 /** How long a stopping node waits for its leader transfers. */
@@ -95,6 +96,7 @@ export class AssembledNode {
   readonly #identity: Member;
   readonly #lineage: NodeLineageCheck;
   readonly #clockSteps: ClockSteps;
+  readonly #routing: Routing;
   readonly #joins: JoinExchange;
   readonly #reservations: ReservationQueue;
   readonly #others: OtherClusters;
@@ -117,7 +119,7 @@ export class AssembledNode {
     lineage: NodeLineageCheck,
     { members, isNew }: Entry,
   ) {
-    const { clock, random, logger, wire } = options;
+    const { clock, logger, wire } = options;
     this.#options = options;
     this.#identity = identity;
     this.#lineage = lineage;
@@ -134,19 +136,10 @@ export class AssembledNode {
     this.rpc = new Rpc({ transport: this.mesh, boot: this.boot, clock, logger });
     const self = addressOf(this.nodeId);
     this.#joins = new JoinExchange({ clusterName: options.cluster, self, wire, logger });
-    this.routes = this.#makeRoutes();
-    this.router = new Router({
-      clock,
-      random,
-      logger,
-      rpc: this.rpc,
-      cache: this.routes,
-      self: this.nodeId,
-      clusterVersion: this.clusterVersion,
-      lastSeenMs: (node) => this.mesh.lastSeenMs(addressOf(node)),
-      isSaturated: (node) => this.mesh.isPeerSaturated(addressOf(node)),
-    });
-    this.services = new Services(this.router, { name: options.name, rpc: this.rpc });
+    this.#routing = this.#makeRouting();
+    this.routes = this.#routing.routes;
+    this.router = this.#routing.router;
+    this.services = this.#routing.services;
     this.#reservations = this.#serveRouters();
     // No limits until the real settings arrive: the defaults could make shards drop idempotency records or
     // versions early.
@@ -212,15 +205,13 @@ export class AssembledNode {
   }
 
   /** While placement has no quorum, a node that is none of its members may be the only source (R72). */
-  #makeRoutes(): RouteCache {
-    const { clock, random, logger } = this.#options;
+  #makeRouting(): Routing {
     const seeds = (): Address[] => [
       ...this.#seeds(),
       ...this.placement.knownNodes.map(({ id }) => addressOf(id)),
     ];
-    const self = addressOf(this.nodeId);
-    const isOutOfContact = (): boolean => this.services.tokens.table.mayBeStale;
-    return new RouteCache({ clock, random, rpc: this.rpc, logger, self, seeds, isOutOfContact });
+    const { nodeId, mesh, rpc, clusterVersion } = this;
+    return assembleRouting({ ...this.#options, nodeId, mesh, rpc, seeds, clusterVersion });
   }
 
   #makeMesh(timing: HostTiming): Mesh {
@@ -399,11 +390,8 @@ export class AssembledNode {
   }
 
   #configure(settings: Settings): void {
-    const { max_value_bytes: maxValueBytes, max_inflight_bytes: maxInflightBytes } = settings;
     this.shards.configure(shardSettings(settings));
-    this.services.configure(settings);
-    this.router.setLimits({ ...this.router.limits, bytes: maxInflightBytes });
-    this.mesh.setLimits({ ...windowsFor(maxValueBytes), ...this.#options.transportLimits });
+    this.#routing.configure(settings);
   }
 
   #setDraining(isRequested: boolean): void {

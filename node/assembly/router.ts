@@ -1,11 +1,12 @@
 import { joinAsRouter, type RouterWelcome } from "#placement";
-import { type Address, addressOf, defaultSettings, type NodeId, type Settings } from "#proto";
-import { Registration, RouteCache, Router, Services } from "#router/routing";
+import { type Address, addressOf, defaultSettings, type Settings } from "#proto";
+import { Registration, type RouteCache, type Router, type Services } from "#router/routing";
 import type { Clock, Logger, Random } from "#runtime";
-import { JoinExchange, Mesh, Rpc, type TransportLimits, type Wire, windowsFor } from "#transport";
+import { JoinExchange, Mesh, Rpc, type TransportLimits, type Wire } from "#transport";
 import { ClusterClock } from "../clock/cluster-clock.ts";
 import { RouterGuard } from "../recovery/router-guard.ts";
 import { routesNotReadyReasons } from "./readiness.ts";
+import { assembleRouting } from "./routing.ts";
 
 export interface AssembleRouterOptions {
   readonly cluster: string;
@@ -55,7 +56,6 @@ export class AssembledRouter {
   readonly services: Services;
   readonly #registration: Registration;
   readonly #guard: RouterGuard;
-  readonly #transportLimits: Partial<TransportLimits> | undefined;
   #settings: Settings = defaultSettings;
   #clusterVersion: number;
   #stopped = false;
@@ -68,7 +68,6 @@ export class AssembledRouter {
     const { cluster, wire, clock, random, logger, transportLimits: limits } = options;
     const boot = random.hex(6);
     this.clock = clock;
-    this.#transportLimits = limits;
     this.#clusterVersion = clusterVersion;
     this.mesh = new Mesh({
       clusterName: cluster,
@@ -83,27 +82,28 @@ export class AssembledRouter {
     this.rpc = new Rpc({ transport: this.mesh, boot, clock, logger });
     const seeds = (): readonly Address[] =>
       [...members, ...this.routes.nodes.map((node) => node.id)].map(addressOf);
-    const isOutOfContact = (): boolean => this.services.tokens.table.mayBeStale;
-    this.routes = new RouteCache({ clock, random, rpc: this.rpc, logger, self, seeds, isOutOfContact });
-    const lastSeenMs = (node: NodeId): number | undefined => this.mesh.lastSeenMs(addressOf(node));
-    this.router = new Router({
-      clock,
-      random,
-      logger,
-      rpc: this.rpc,
-      cache: this.routes,
-      clusterVersion: this.clusterVersion,
-      lastSeenMs,
-      isSaturated: (node) => this.mesh.isPeerSaturated(addressOf(node)),
+    const { mesh, rpc, clusterVersion: version } = this;
+    const routing = assembleRouting({
+      ...options,
+      name: options.name,
+      mesh,
+      rpc,
+      seeds,
+      clusterVersion: version,
     });
-    this.services = new Services(this.router, { name: options.name, rpc: this.rpc });
+    this.routes = routing.routes;
+    this.router = routing.router;
+    this.services = routing.services;
     this.#registration = new Registration({
       clock,
       random,
       logger,
       rpc: this.rpc,
       cache: this.routes,
-      onSettings: ({ values }) => this.#configure(values),
+      onSettings: ({ values }) => {
+        this.#settings = values;
+        routing.configure(values);
+      },
       onClusterVersion: (version) => {
         this.#clusterVersion = Math.max(this.#clusterVersion, version);
       },
@@ -133,14 +133,6 @@ export class AssembledRouter {
 
   /** The version that every node supports. It limits what may be proposed, and never decreases (R11). */
   readonly clusterVersion = (): number => this.#clusterVersion;
-
-  #configure(settings: Settings): void {
-    this.#settings = settings;
-    const { max_inflight_bytes: bytes, max_value_bytes: maxValueBytes } = settings;
-    this.services.configure(settings);
-    this.router.setLimits({ ...this.router.limits, bytes });
-    this.mesh.setLimits({ ...windowsFor(maxValueBytes), ...this.#transportLimits });
-  }
 
   ready(): boolean {
     return this.notReadyReasons().length === 0;
