@@ -185,6 +185,15 @@ describe("the package as it is packed", () => {
     expect(filesOf("kvorum")).toContain("dist/sim/kit/mod.js");
   });
 
+  it("holds every page and image that its README and changelog link to", () => {
+    const text = ["README.md", "CHANGELOG.md"]
+      .map((page) => readFileSync(join(installed, page), "utf8"))
+      .join();
+    const targets = [...text.matchAll(/\]\((?![a-z]+:|#)([^)#]+)/g)].map(([, path]) => path ?? "");
+    expect(targets.length).toBeGreaterThan(70);
+    expect(targets.filter((path) => !filesOf("kvorum").includes(path))).toEqual([]);
+  });
+
   it("has the program that the install.sh of each release runs", async () => {
     expect(await run(process.execPath, [join(installed, "dist/storage/rocks/rocks-install.js")])).toBe("");
   });
