@@ -158,8 +158,8 @@ describe("GET /v1/routes", () => {
       partition: "range",
       max_group_ops: 250,
       shards: [
-        { start: btoa("m/"), leader: "n2" },
-        { start: btoa("m/5"), leader: "n1" },
+        { start: btoa("m/"), leader: "n2", voters: ["n2"] },
+        { start: btoa("m/5"), leader: "n1", voters: ["n1"] },
       ],
     });
     expect((await f.server.inject({ url: "/v1/routes", headers })).statusCode).toBe(403);
