@@ -9,10 +9,18 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
-import { basename, dirname } from "node:path";
+import { dirname } from "node:path";
 import { bundleServer, bundleTesting, luaThread, threadModule } from "./bundle.mjs";
 import { commitFile } from "./commit.mjs";
-import { clientPackage, dashboardFolder, luaFolder, luaPackage, rocksLicences, sbomFile } from "./layout.mjs";
+import {
+  clientPackage,
+  dashboardFolder,
+  luaFolder,
+  luaLicences,
+  luaPackage,
+  rocksLicences,
+  sbomFile,
+} from "./layout.mjs";
 import { reachedFrom, withoutAliases } from "./modules.mjs";
 
 /** Programs that the command starts by path, so that no import leads to them. */
@@ -66,10 +74,15 @@ function entriesOf({ exports, browser }) {
 async function assembleLua() {
   const thread = `${luaFolder}/thread.cjs`;
   write(thread, await luaThread());
-  const engine = ["dist/redis_lua.mjs", "dist/redis_lua.wasm", "LICENSE", "THIRD_PARTY_NOTICES.md"];
-  for (const file of engine)
-    copyFileSync(`node_modules/${luaPackage}/${file}`, `${luaFolder}/${basename(file)}`);
-  return [thread, ...engine.map((file) => `${luaFolder}/${basename(file)}`)];
+  const source = `node_modules/${luaPackage}`;
+  const notices = read(`${source}/THIRD_PARTY_NOTICES.md`);
+  write(
+    luaLicences,
+    `# Licences\n\n## ${luaPackage}\n\n${read(`${source}/LICENSE`)}\n## lua and its libraries\n\n${notices}`,
+  );
+  const engine = ["redis_lua.mjs", "redis_lua.wasm"];
+  for (const file of engine) copyFileSync(`${source}/dist/${file}`, `${luaFolder}/${file}`);
+  return [thread, luaLicences, ...engine.map((file) => `${luaFolder}/${file}`)];
 }
 
 /**

@@ -16,6 +16,7 @@ export const compilerScript = "node_modules/typescript/bin/tsc";
 
 /** The thread that runs Redis scripts, and the files of its engine. */
 export const luaFolder = "dist/lua";
+export const luaLicences = `${luaFolder}/LICENSES.md`;
 
 /** Bundled, because its manifest asks for Node 22, which it does not need, and yarn enforces that. */
 export const luaPackage = "lua-redis-wasm";

@@ -2,7 +2,7 @@
 // those, in the versions that are installed.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { dashboardFolder, luaFolder, luaPackage, rocksLicences } from "./layout.mjs";
+import { dashboardFolder, luaLicences, luaPackage, rocksLicences } from "./layout.mjs";
 import { librariesOf } from "./rocksdb.mjs";
 
 /** The version of rocksdb-js that `linked` describes. After an update, inspect the new libraries. */
@@ -50,14 +50,8 @@ export function sbomOf(root) {
   });
 
   const engine = JSON.parse(readFileSync(join(root, "node_modules", luaPackage, "package.json"), "utf8"));
-  const lua = npmComponent(luaPackage, engine.version, engine.license, `${luaFolder}/LICENSE`);
-  const inLua = component(
-    "lua",
-    "5.1.5",
-    "pkg:generic/lua@5.1.5",
-    "MIT",
-    `${luaFolder}/THIRD_PARTY_NOTICES.md`,
-  );
+  const lua = npmComponent(luaPackage, engine.version, engine.license, luaLicences);
+  const inLua = component("lua", "5.1.5", "pkg:generic/lua@5.1.5", "MIT", luaLicences);
 
   /** @type {(user: { purl: string }, used: { purl: string }[]) => object} */
   const dependency = (user, used) => ({ ref: user.purl, dependsOn: used.map(({ purl }) => purl) });
