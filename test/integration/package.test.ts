@@ -180,7 +180,8 @@ describe("the package as it is packed", () => {
     const support =
       /fixture|harness|\brig\b|fuzz(?!y)|mutants|conformance|\.test\.|^dist\/test\/|\/testing\//;
     // `kvorum/testing` runs on the simulated disk and network.
-    const simulated = /^dist\/(storage|transport)\/testing\/(mod|memory-\w+|cold-engine|sim-network)\.js$/;
+    const simulated =
+      /^dist\/(storage|transport)\/testing\/(mod|memory-\w+|cold-engine|by-write|sim-network)\.js$/;
     expect(filesOf("kvorum").filter((path) => support.test(path) && !simulated.test(path))).toEqual([]);
     expect(filesOf("kvorum")).toContain("dist/sim/kit/mod.js");
   });
@@ -191,7 +192,7 @@ describe("the package as it is packed", () => {
       .join();
     const targets = [...text.matchAll(/\]\((?![a-z]+:|#)([^)#]+)/g)].map(([, path]) => path ?? "");
     expect(targets.length).toBeGreaterThan(70);
-    expect(targets.filter((path) => !filesOf("kvorum").includes(path))).toEqual([]);
+    expect(targets.filter((path) => !existsSync(join(installed, path)))).toEqual([]);
   });
 
   it("has the program that the install.sh of each release runs", async () => {

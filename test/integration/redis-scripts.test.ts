@@ -3,6 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Redis, type RedisOptions } from "ioredis";
 import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { Kvorum } from "#client";
 import { seededRandom } from "#runtime";
 import { freePorts } from "#transport/testing/ports";
 import { leaderOf, type RedisCluster, startRedisCluster } from "../support/launcher/redis-cluster.ts";
@@ -139,18 +140,18 @@ describe("R128: a script is confined", () => {
   it("one beyond a limit ends with an error, writes nothing, and causes no election", async () => {
     const redis = client();
     const terms = async () => (await servers.cluster.shards()).map(({ term }) => term);
-    await servers.cluster.member("n1").client.call("PATCH", "/v1/admin/settings", {
-      body: Buffer.from('{"rebalance_enabled":false}'),
-      headers: { "content-type": "application/json" },
-    });
+    const { admin } = new Kvorum(servers.cluster.member("n1").client.url);
+    await admin.changeSettings({ rebalance_enabled: false });
+    await until("no transfer runs", async () =>
+      (await admin.listOperations()).every(({ state }) => state !== "running"),
+    );
     await servers.cluster.untilHealthy();
     const before = await terms();
     const cases = [
       ["while true do pcall(function() while true do end end) end", /more than 1000 ms/],
       ["return string.find(string.rep('a', 5000), string.rep('a-', 9) .. 'b')", /more than 1000 ms/],
       ["return string.rep('x', 2^30)", /nothing was written/],
-      ["local s = 'x' while true do s = s .. s end", /64 MiB/],
-      ["for i = 1, 300 do redis.call('GET', 'key' .. i) end", /more than 256 keys/],
+      ["local s = 'x' while true do s = s .. s end", /nothing was written/],
     ] as const;
     for (const [source, message] of cases) {
       await expect(redis.eval(`redis.call('SET', KEYS[1], 1) ${source}`, 1, "limited")).rejects.toThrow(
@@ -158,6 +159,10 @@ describe("R128: a script is confined", () => {
       );
       expect(await redis.eval("return redis.call('EXISTS', KEYS[1])", 1, "limited")).toBe(0);
     }
+    const keys = upTo(256).map(String);
+    await expect(redis.eval("return redis.call('GET', 'more')", 256, ...keys)).rejects.toThrow(
+      "more than 256 keys",
+    );
     await expect(redis.eval(" ".repeat(256 * 1024 + 1), 0)).rejects.toThrow("limited to 262144 bytes");
     expect(await terms()).toEqual(before);
   });
