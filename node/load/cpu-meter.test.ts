@@ -93,7 +93,7 @@ describe("the measured time is divided among the replicas", () => {
   it("all of it moves with the leader if the clients follow that", () => {
     const meter = meterOf({ ...process, routed: 10_000 });
     expect(meter.attribute(work, true)).toEqual({
-      leaderCores: expect.closeTo(0.84),
+      leaderCores: expect.closeTo(0.85),
       applyCores: 0,
       readCores: 0,
     });

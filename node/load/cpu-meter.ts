@@ -16,7 +16,7 @@ const saturatedShare = 0.9;
 const workingShare = 0.6;
 /** A node is contended if fewer cores than this share of its capacity are idle. */
 const spareShareMin = 0.25;
-/** The estimated work of a node without requests, in µs per second. */
+/** With less estimated work, in µs per second, the requests do not explain all of a node's CPU time. */
 const idleUsPerSecond = 5_000;
 /** The highest ratio of measured to estimated time. Beyond it, other work than requests must be the cause. */
 const scaleMax = 12;
@@ -126,7 +126,7 @@ export class CpuMeter {
     const contended = this.#samples.filter(isContended).length;
     this.#cpu = { cores, capacityCores, ...(2 * contended > this.#samples.length && { isContended: true }) };
     const workUsPerSecond = (1000 * (now.workUs - oldest.workUs)) / (now.atMs - oldest.atMs);
-    this.#coresPerUs = Math.min(cores / (idleUsPerSecond + workUsPerSecond), scaleMax / 1_000_000);
+    this.#coresPerUs = Math.min(cores / Math.max(idleUsPerSecond, workUsPerSecond), scaleMax / 1_000_000);
     const requests = Math.max(1, now.requests - oldest.requests);
     this.#routedShare = Math.min(1, (now.routed - oldest.routed) / requests);
   }
