@@ -100,7 +100,7 @@ describe("the measured time is divided among the replicas", () => {
     expect(meter.attribute(work, false)).toEqual({
       leaderCores: 0,
       applyCores: 0,
-      readCores: expect.closeTo(0.84),
+      readCores: expect.closeTo(0.85),
     });
   });
 

@@ -104,15 +104,18 @@ class Fixture implements AsyncDisposable {
     return items.filter((operation) => operation.kind === kind && operation.state === state);
   }
 
-  /** Expects that every node leads a shard with load, and none more than `shareMax` of it. */
+  /**
+   * Expects that no shard has more than `shareMax` of the load. No node is saturated, so the leaders are spread
+   * only by their count (R124).
+   */
   async expectSpread(shareMax: number): Promise<void> {
     const shards = await this.shards();
-    const writesOf = (some: readonly Shard[]): number => some.reduce((sum, s) => sum + s.writes_per_s, 0);
-    for (const { name } of this.cluster.nodes) {
-      const share = writesOf(shards.filter(({ leader }) => leader === name)) / writesOf(shards);
-      expect(share, name).toBeGreaterThan(0.1);
-      expect(share, name).toBeLessThan(shareMax);
+    const total = shards.reduce((sum, shard) => sum + shard.writes_per_s, 0);
+    for (const { start, writes_per_s: writes } of shards) {
+      expect(writes / total, `${start}`).toBeGreaterThan(0.1);
+      expect(writes / total, `${start}`).toBeLessThan(shareMax);
     }
+    expect(new Set(shards.map(({ leader }) => leader)).size).toBeGreaterThan(1);
   }
 
   async expectOneShard(reason: string): Promise<void> {
