@@ -54,7 +54,7 @@ const mutants: readonly ConvergenceMutant[] = [
       nodes: 3,
       requestsPerSecond: 600,
       hasOneAddress: true,
-      pressure,
+      pressure: { ...pressure, demand: 0.55 },
       episodes: [quiet, quiet, quiet],
     },
     patch: () =>

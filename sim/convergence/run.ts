@@ -90,7 +90,7 @@ class Run {
 
   #poll(): void {
     this.#progress.poll();
-    this.#load.poll();
+    this.#load.poll(this.#scenario.disturbedMs);
     this.#scenario.cluster.clock.after(pollMs, () => this.#poll());
   }
 

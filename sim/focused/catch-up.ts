@@ -96,20 +96,21 @@ export const catchUp: Focus = {
     {
       name: "snapshots-without-backoff",
       about: "R9: a rejected snapshot is sent again with the next heartbeat",
-      runs: only("missed splits"),
+      // The backoff saves attempts only while the parent's snapshot takes long.
+      runs: only("missed splits", { snapshotBytesPerS: limits.snapshotBytesPerS / 4 }),
       install: () => replacing(SnapshotDelays.prototype, "noteFailure", () => () => {}),
     },
   ],
 };
 
-function only(name: Case): Pick<Focus, "plan" | "phases"> {
-  return { plan, phases: (run) => phases(run, name) };
+function only(name: Case, changed: Partial<typeof limits> = {}): Pick<Focus, "plan" | "phases"> {
+  return { plan: (seed) => plan(seed, changed), phases: (run) => phases(run, name) };
 }
 
-function plan(seed: number): Plan {
+function plan(seed: number, changed: Partial<typeof limits> = {}): Plan {
   const calm = calmPlan(seed);
   const partition = pickPartition(seededRandom(`catch-up/${seed}`));
-  return { ...calm, partition, limits: { ...calm.limits, ...limits } };
+  return { ...calm, partition, limits: { ...calm.limits, ...limits, ...changed } };
 }
 
 async function phases(run: FocusedRun, name: Case): Promise<void> {

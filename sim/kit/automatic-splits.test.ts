@@ -105,8 +105,8 @@ class Fixture implements AsyncDisposable {
   }
 
   /**
-   * Expects that no shard has more than `shareMax` of the load. No node is saturated, so the leaders are spread
-   * only by their count (R124).
+   * Expects that no shard has more than `shareMax` of the load. No node is saturated, so the leaders are
+   * spread only by their count (R124).
    */
   async expectSpread(shareMax: number): Promise<void> {
     const shards = await this.shards();

@@ -10,6 +10,8 @@ const busyShareMin = 0.72;
 const rememberedMs = 20_000;
 /** A load that alternates for minutes may move a shard this often. */
 const relocationsMax = 6;
+/** A fifth of the least relief for which placement plans. */
+const reliefShareMin = 0.01;
 
 export function busyShare(cluster: ModelledCluster, node: NodeId, addedCores = 0): number {
   const { cores, capacityCores } = cluster.cpus.of(node);
@@ -34,8 +36,11 @@ export class LoadCheck {
     this.jobs = 0;
   }
 
-  /** @throws Violation */
-  poll(): void {
+  /**
+   * @param disturbedMs - the time of the last outside change
+   * @throws Violation
+   */
+  poll(disturbedMs: number): void {
     const cluster = this.#cluster;
     const nowMs = cluster.clock.nowMs();
     if ([...cluster.nodes.keys()].some((node) => busyShare(cluster, node) >= busyShareMin))
@@ -46,6 +51,8 @@ export class LoadCheck {
       this.jobs += 1;
       if (nowMs - this.#saturatedMs > rememberedMs)
         throw new Violation("R124", `no node is saturated: ${reason}`);
+      if (nowMs - disturbedMs > rememberedMs && tasks.every(({ action }) => action === "transfer_leader"))
+        this.#checkRelief(tasks, reason);
       for (const shard of new Set(tasks.map((task) => task.shard))) {
         const count = (this.#relocations.get(shard) ?? 0) + 1;
         this.#relocations.set(shard, count);
@@ -53,6 +60,22 @@ export class LoadCheck {
           throw new Violation("R124", `shard ${shard} moves for load ${count} times`);
       }
     }
+  }
+
+  /** The leadership must really be work. Reads that a node serves from its own replica stay there. */
+  #checkRelief(
+    transfers: readonly { readonly shard: GroupId; readonly from: NodeId }[],
+    reason: string,
+  ): void {
+    const cluster = this.#cluster;
+    let share = 0;
+    for (const { shard, from } of transfers) {
+      const group = cluster.groups.get(shard);
+      // The transfer may have ended since the last poll, and the work of a leader is the same on every node.
+      if (group?.leader === undefined) return;
+      share += demandOf(group.requestsAt(group.leader)).leaderCores / cluster.cpus.of(from).capacityCores;
+    }
+    if (share < reliefShareMin) throw new Violation("R124", `a transfer relieves no node: ${reason}`);
   }
 }
 
