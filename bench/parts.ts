@@ -5,7 +5,7 @@ import type { PartResult } from "./report/page.ts";
 import { type Run, start, startContenders } from "./run.ts";
 import { measureArchiver } from "./scenarios/archiver.ts";
 import { measureBalance } from "./scenarios/balance/measure.ts";
-import { balanceReport } from "./scenarios/balance/report.ts";
+import { balanceHeadlines, balanceReport } from "./scenarios/balance/report.ts";
 import { measureClients } from "./scenarios/client/measure.ts";
 import { clientHeadlines, clientReport } from "./scenarios/client/report.ts";
 import { costReport, measureCost } from "./scenarios/crossing/cost.ts";
@@ -22,7 +22,7 @@ import { measurePlacement } from "./scenarios/placement/measure.ts";
 import { measureRedis, type RedisTarget, redisHeadlines, redisReport } from "./scenarios/redis.ts";
 import { measureReplace } from "./scenarios/replace/measure.ts";
 import { measureFullNode } from "./scenarios/rows/full-node.ts";
-import { measureScale, scaleHeadlines, scaleReport, shardsPerNode } from "./scenarios/scale.ts";
+import { measureScale, scaleReport, shardsPerNode } from "./scenarios/scale.ts";
 import { measureScripts, scriptsReport } from "./scenarios/scripts.ts";
 import { measureService, type ServiceSample } from "./scenarios/service/measure.ts";
 import { serviceHeadlines, serviceReport } from "./scenarios/service/report.ts";
@@ -35,6 +35,7 @@ import type { ThroughputOptions } from "./scenarios/throughput.ts";
 import { measureWatchers } from "./scenarios/watchers.ts";
 import { describeSplits } from "./servers/admin.ts";
 import { canSetQuotas } from "./servers/cpu-quota.ts";
+import { setWindow, shortWindowMs, untilPruned } from "./servers/history.ts";
 import type { Kvorum } from "./servers/kvorum.ts";
 import { redisVersion, startRedis, waitEnvironment } from "./servers/redis.ts";
 import type { PartName } from "./settings.ts";
@@ -73,11 +74,23 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<PartResult>>
   async redis(run) {
     if (redisVersion() === undefined) throw new Error("redis-server and redis-benchmark are not installed");
     const redisPort = await freePorts(1);
-    const kvorum = await start(run, "kvorum", { redisPort });
+    const kvorum = await start(run, "kvorum", { layout: "range", shards: 1, redisPort });
+    await setWindow(kvorum, shortWindowMs);
     const redis = await startRedis(join(run.directory, "redis"), run.scope);
     const targets: readonly RedisTarget[] = [
-      { ...kvorum, system: "kvorum", port: redisPort, environment: {} },
-      { ...redis, system: "redis", environment: waitEnvironment(root, run.directory) },
+      {
+        ...kvorum,
+        system: "kvorum",
+        port: redisPort,
+        environment: {},
+        untilSettled: () => untilPruned(kvorum),
+      },
+      {
+        ...redis,
+        system: "redis",
+        environment: waitEnvironment(root, run.directory),
+        untilSettled: () => Promise.resolve(),
+      },
     ];
     const samples = await measureRedis(targets, { ...run, requests: run.redisRequests });
     return { report: redisReport(samples), headlines: redisHeadlines(samples) };
@@ -104,15 +117,17 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<PartResult>>
     const ofSize = (nodes: number): Promise<Kvorum> =>
       start(run, `${nodes}`, { nodes, shards: shardsPerNode * nodes });
     const samples = await measureScale(ofSize, options, run.scope);
-    return { report: scaleReport(options, samples), headlines: scaleHeadlines(options, samples) };
+    return { report: scaleReport(options, samples) };
   },
 
   async scripts(run) {
     return { report: scriptsReport(await measureScripts(run)) };
   },
+
   async balance(run) {
     requireQuotas();
-    return { report: balanceReport(await measureBalance(run)) };
+    const results = await measureBalance(run);
+    return { report: balanceReport(results), headlines: balanceHeadlines(results) };
   },
 
   async space(run) {

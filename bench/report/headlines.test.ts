@@ -7,19 +7,36 @@ const cellsOf = (headline: Omit<Headline, "title">): readonly string[] =>
     .slice(2, -1)
     .map((cell) => cell.trim());
 
+const verdictOf = (unit, turns, theirs) => cellsOf({ unit, turns, peer: { name: "etcd", turns: theirs } })[3];
+
+it("shows the medians, and the ratios within pairs of turns", () => {
+  const peer = { name: "etcd", turns: [1_000, 3_000, 500] };
+  expect(cellsOf({ unit: "a second", turns: [2_000, 9_000, 4_000], peer })).toEqual([
+    "4,000 a second",
+    "etcd: 1,000 a second",
+    "3.00 (2.00–8.00)",
+    "better",
+  ]);
+});
+
 it.each([
-  ["ms", 12, 6, ["12.0 ms", "etcd: 6.0 ms", "2.0 times slower"]],
-  ["ms", 6, 150, ["6.0 ms", "etcd: 150 ms", "25.0 times faster"]],
-  ["a second", 4_500, 1_000, ["4,500 a second", "etcd: 1,000 a second", "4.5 times faster"]],
-  ["a second", 100, 250, ["100 a second", "etcd: 250 a second", "2.5 times slower"]],
-  ["a second", 100, 105, ["100 a second", "etcd: 105 a second", "about equal"]],
-  ["a second", 105, 100, ["105 a second", "etcd: 100 a second", "about equal"]],
-] as const)("compares %s: %d with %d", (unit, value, theirs, cells) => {
-  expect(cellsOf({ unit, value, peer: { name: "etcd", value: theirs } })).toEqual(cells);
+  ["all pairs differ by over a tenth", [118, 115, 130], true],
+  ["the median does, and no pair disagrees", [118, 101, 130], true],
+  ["one pair disagrees", [120, 97, 145], false],
+  ["all pairs agree, but by little", [105, 102, 120], false],
+])("judges a win and a loss alike if %s", (_, high, isClear) => {
+  const low = [100, 100, 100];
+  const [better, worse] = isClear ? ["better", "worse"] : ["no clear difference", "no clear difference"];
+  expect(verdictOf("a second", high, low)).toBe(better);
+  expect(verdictOf("a second", low, high)).toBe(worse);
+  for (const unit of ["ms", "µs"]) {
+    expect(verdictOf(unit, high, low)).toBe(worse);
+    expect(verdictOf(unit, low, high)).toBe(better);
+  }
 });
 
 it("shows a caveat, with or without a peer", () => {
-  const headline = { unit: "ms", value: 300, caveat: "noisy" } as const;
-  expect(cellsOf(headline)).toEqual(["300 ms", "", "noisy"]);
-  expect(cellsOf({ ...headline, peer: { name: "etcd", value: 100 } })[2]).toBe("3.0 times slower; noisy");
+  const headline = { unit: "ms", turns: [300], caveat: "noisy" } as const;
+  expect(cellsOf(headline)).toEqual(["300 ms", "", "", "noisy"]);
+  expect(cellsOf({ ...headline, peer: { name: "etcd", turns: [100] } })[3]).toBe("worse; noisy");
 });

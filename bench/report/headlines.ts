@@ -1,14 +1,18 @@
 /** The README's table, whose rows the parts supply. @module */
+import { ratioText } from "./comparison.ts";
+import { median, medianRatio } from "./statistics.ts";
 import { formatNumber, markdownTable } from "./table.ts";
 
 /** One row. */
 export interface Headline {
   /** Says what is measured, in terms that need no method. */
   readonly title: string;
-  /** A time is better if it is lower, and a rate if it is higher. */
-  readonly unit: "ms" | "a second";
-  readonly value: number;
-  readonly peer?: { readonly name: string; readonly value: number };
+  /** A rate is better if it is higher, and a time if it is lower. */
+  readonly unit: "a second" | "ms" | "µs";
+  /** The figure of each turn. */
+  readonly turns: readonly number[];
+  /** Its turn of the same index was taken within seconds of Kvorum's. */
+  readonly peer?: { readonly name: string; readonly turns: readonly number[] };
   /** A condition that limits the meaning of the figures. */
   readonly caveat?: string;
 }
@@ -21,27 +25,32 @@ export const busyCores = "the cores were not free";
 
 export function headlineTable(headlines: readonly Headline[]): string {
   const rows = headlines.map((headline) => {
-    const { title, unit, value, peer, caveat } = headline;
+    const { title, unit, turns, peer, caveat } = headline;
     return [
       title,
-      figureOf(value, unit),
-      peer === undefined ? "" : `${peer.name}: ${figureOf(peer.value, unit)}`,
+      figureOf(turns, unit),
+      peer === undefined ? "" : `${peer.name}: ${figureOf(peer.turns, unit)}`,
+      peer === undefined ? "" : ratioText(turns, peer.turns),
       [verdictOf(headline), caveat].filter((text) => text !== undefined).join("; "),
     ];
   });
   const left = (title: string) => ({ title, align: "left" }) as const;
-  return markdownTable([left("workload"), { title: "Kvorum" }, left("compared with"), left("result")], rows);
+  const columns = [left("workload"), { title: "Kvorum" }, left("compared with"), { title: "ratio (range)" }];
+  return markdownTable([...columns, left("result")], rows);
 }
 
-function figureOf(value: number, unit: Headline["unit"]): string {
+function figureOf(turns: readonly number[], unit: Headline["unit"]): string {
+  const value = median(turns);
   return `${formatNumber(value, value < 20 ? 1 : 0)} ${unit}`;
 }
 
-/** A win and a loss have the same form. */
-function verdictOf({ unit, value, peer }: Headline): string | undefined {
+/** One rule for wins and losses: the median ratio exceeds a tenth, and every pair of turns agrees. */
+function verdictOf({ unit, turns, peer }: Headline): string | undefined {
   if (peer === undefined) return undefined;
-  const speed = unit === "ms" ? peer.value / value : value / peer.value;
-  const factor = Math.max(speed, 1 / speed);
-  if (factor < equalRatioMax) return "about equal";
-  return `${formatNumber(factor, 1)} times ${speed > 1 ? "faster" : "slower"}`;
+  const exceeds = (high: readonly number[], low: readonly number[]): boolean =>
+    medianRatio(high, low) > equalRatioMax && high.every((value, at) => value > (low[at] ?? Number.NaN));
+  const isRate = unit === "a second";
+  if (exceeds(turns, peer.turns)) return isRate ? "better" : "worse";
+  if (exceeds(peer.turns, turns)) return isRate ? "worse" : "better";
+  return "no clear difference";
 }

@@ -84,12 +84,12 @@ describe("the pages", () => {
 });
 
 describe("the README's table", () => {
-  const part = (title: string) => ({ report: "", headlines: [{ title, unit: "ms", value: 1 }] }) as const;
+  const part = (title: string) => ({ report: "", headlines: [{ title, unit: "ms", turns: [1] }] }) as const;
 
   it("has the rows in its own order, and names the parts that it lacks", () => {
     const text = headlinesOf({ environment, parts: { shards: part("second"), service: part("first") } });
     expect(text).toMatch(/\| first .*\n\| second /);
-    expect(text).toContain("missing: client, scale, redis, large.");
+    expect(text).toContain("missing: client, balance, redis, large.");
     expect(text).toContain("Kvorum 1.2.3 under Node v20.20.0, on 2 × Some CPU");
   });
 

@@ -27,7 +27,7 @@ export const pages: Readonly<Record<string, readonly Section[]>> = {
 };
 
 /** The parts that have headlines, in the order of the README's table. */
-const headlineParts: readonly PartName[] = ["service", "client", "scale", "redis", "large", "shards"];
+const headlineParts: readonly PartName[] = ["service", "client", "balance", "redis", "large", "shards"];
 
 /** The text of a section whose part has not succeeded yet. */
 export const pending = "Not measured.";

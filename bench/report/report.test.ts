@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
+import { balanceHeadlines } from "../scenarios/balance/report.ts";
 import { clientHeadlines, clientReport } from "../scenarios/client/report.ts";
 import { dataGrowth, growthReport } from "../scenarios/growth.ts";
 import { largeHeadlines, largeReport, type Row } from "../scenarios/large/report.ts";
 import { redisHeadlines } from "../scenarios/redis.ts";
-import { scaleHeadlines } from "../scenarios/scale.ts";
 import { shardsHeadlines, shardsReport } from "../scenarios/shards-report.ts";
 import { parseSettings } from "../settings.ts";
 
@@ -98,37 +98,37 @@ it("the table of shards has a column for each cluster, also for one that was not
     ]),
   );
   expect(shardsHeadlines([{ ...common, shards: 16, failover }])).toMatchObject([
-    { unit: "ms", value: 400, caveat: "the cores were not free" },
+    { unit: "ms", turns: [300, 900, 400], caveat: "the cores were not free" },
   ]);
 });
 
 describe("the README's rows", () => {
-  it("take writes from the range layout, and transactions from the hash layout", () => {
+  it("compare the servers by their CPU time, and take only transactions also from the hash layout", () => {
     const samples = (["put", "transfer"] as const).flatMap((call) => {
       const common = { ...figures, call, inFlight: 256 };
       return [
-        { ...common, system: "kvorum", layout: "range", perSecond: 4_000 },
-        { ...common, system: "kvorum", layout: "hash", perSecond: 200 },
+        { ...common, system: "kvorum", layout: "range", perSecond: 4_000, serverCpuUs: 50 },
+        { ...common, system: "kvorum", layout: "hash", perSecond: 200, serverCpuUs: 700 },
         { ...common, system: "baseline", layout: "hash", perSecond: 1 },
-        { ...common, system: "etcd", clientCpuUs: call === "put" ? 900 : 30 },
+        { ...common, system: "etcd" },
       ] as const;
     });
-    const peer = { name: "etcd", value: 1_000 };
+    const common = { unit: "µs", peer: { name: "etcd", turns: [90] } };
     expect(clientHeadlines(samples)).toEqual([
-      { title: "Writes", unit: "a second", value: 4_000, peer, caveat: "etcd's Node client limits its rate" },
-      { title: expect.stringContaining("across shards"), unit: "a second", value: 200, peer },
+      { ...common, title: expect.stringMatching(/a write.* 4,000 a second/), turns: [50] },
+      { ...common, title: expect.stringMatching(/two keys.* 4,000 a second/), turns: [50] },
+      { ...common, title: expect.stringMatching(/across shards.* 200 a second/), turns: [700] },
     ]);
   });
 
-  it("compare the writes of the largest cluster with those of the smallest", () => {
-    const options = { ...parseSettings([]), warmUpMs: 0, measureMs: 0, log: () => {} };
-    const samples = [
-      { call: "put", nodes: 3, perSecond: 1_000 },
-      { call: "put", nodes: 9, perSecond: 2_500 },
-      { call: "get", nodes: 9, perSecond: 9_000 },
+  it("compare the writes of a grown cluster with those of its first three nodes", () => {
+    const common = { byHand: [9], busiest: 1, laterOperations: 0, failures: 0 };
+    const results = [
+      { ...common, name: "join-list", unattended: [900], onThree: [300] },
+      { ...common, name: "join-put", unattended: [2_500], onThree: [1_000] },
     ] as const;
-    expect(scaleHeadlines(options, samples)).toMatchObject([
-      { value: 2_500, peer: { name: "3 such nodes", value: 1_000 } },
+    expect(balanceHeadlines(results)).toMatchObject([
+      { turns: [2_500], peer: { name: "3 nodes", turns: [1_000] } },
     ]);
   });
 
@@ -140,12 +140,14 @@ describe("the README's rows", () => {
       { ...common, system: "redis", perSecond: 11_000 },
       { ...common, system: "redis", command: "GET", perSecond: 30_000 },
     ] as const;
-    expect(redisHeadlines(samples)).toMatchObject([{ value: 2_000, peer: { name: "Redis", value: 11_000 } }]);
+    expect(redisHeadlines(samples)).toMatchObject([
+      { turns: [2_000], peer: { name: "Redis", turns: [11_000] } },
+    ]);
   });
 
   it("take the reads of large data from the slow disk, and its load", () => {
-    const turn = (calls: number, clientCpuUs = 1e6) => ({
-      ...{ calls, seconds: 10, p99Us: 1, failures: 0, lastFailure: "", serverCpuUs: 6e6, clientCpuUs },
+    const turn = (calls: number) => ({
+      ...{ calls, seconds: 10, p99Us: 1, failures: 0, lastFailure: "", serverCpuUs: 6e6, clientCpuUs: 1e6 },
       ...{ mainThreadReads: 0, otherThreadReads: 0, suspicions: 0, residentBytes: 2 ** 29 },
     });
     const row = (disk: Row["disk"], ours: number): Row => ({
@@ -158,21 +160,16 @@ describe("the README's rows", () => {
     });
     const loads = new Map([
       ["kvorum", [turn(40_000)]],
-      ["mongodb", [turn(90_000, 7e6)]],
+      ["mongodb", [turn(90_000)]],
     ] as const);
     const rows: Row[] = [
       { name: "load", disk: "local", turns: loads },
       row("local", 60_000),
       row("slow", 10_000),
     ];
-    const headlines = largeHeadlines(1_024, rows);
-    expect(headlines).toMatchObject([
-      { value: 1_000, peer: { value: 2_000 } },
-      { value: 4_000, peer: { value: 9_000 } },
-    ]);
-    expect(headlines.map(({ caveat }) => caveat)).toEqual([
-      undefined,
-      "MongoDB's Node driver limits its rate",
+    expect(largeHeadlines(1_024, rows)).toMatchObject([
+      { unit: "µs", turns: [600], peer: { turns: [300] } },
+      { unit: "a second", turns: [4_000], peer: { turns: [9_000] } },
     ]);
     expect(rowsOf(largeReport("values", rows))).toContain(
       "|uniformreads|slow|1,000/2,000(0.50)|600/300(2.00)|100/50|512/512|",

@@ -54,7 +54,7 @@ export async function measureArchiver(run: Run): Promise<string> {
 async function measureCluster(run: Run, name: string, checkout: string, shards: number): Promise<string[]> {
   const { scope, clientKeys: keys, valueBytes } = run;
   const [own, main] = [`${name}-${shards}`, join(checkout, "dist/node/main.js")];
-  const kvorum = await start(run, own, { main, shards, history: true });
+  const kvorum = await start(run, own, { main, shards });
   await disableReshaping(kvorum);
   const spec = { system: "kvorum", urls: kvorum.hosts.map(urlOf), keys, valueBytes } as const;
   const service = new Application<ServiceRound, ServiceResult, ServiceSpec>(

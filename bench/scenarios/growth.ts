@@ -4,6 +4,7 @@ import { writeAll } from "../load/bulk.ts";
 import { median } from "../report/statistics.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
 import { disableReshaping } from "../servers/admin.ts";
+import { setWindow, shortWindowMs, untilPruned } from "../servers/history.ts";
 import type { Kvorum } from "../servers/kvorum.ts";
 import { cpuUs } from "../servers/proc.ts";
 import type { Settings } from "../settings.ts";
@@ -24,6 +25,8 @@ export interface Growth {
   readonly sizes: readonly Size[];
   readonly valueBytes: number;
   readonly connections: number;
+  /** Whether the window of key history is short. Otherwise the versions would soon exceed the data. */
+  readonly isPruned: boolean;
 }
 
 export interface GrowthSample extends Sample {
@@ -42,12 +45,12 @@ export function dataGrowth({ growthMib, shards }: Settings): Growth {
     shards,
     keys: Math.ceil((amount * 2 ** 20) / valueBytes),
   }));
-  return { title: "data, MiB", nodes: 1, sizes, valueBytes, connections: 64 };
+  return { title: "data, MiB", nodes: 1, sizes, valueBytes, connections: 64, isPruned: true };
 }
 
 export function shardGrowth({ growthShards, keys, valueBytes }: Settings): Growth {
   const sizes = growthShards.map((shards) => ({ amount: shards, shards, keys }));
-  return { title: "shards", nodes: 3, sizes, valueBytes, connections: 256 };
+  return { title: "shards", nodes: 3, sizes, valueBytes, connections: 256, isPruned: false };
 }
 
 /**
@@ -55,10 +58,11 @@ export function shardGrowth({ growthShards, keys, valueBytes }: Settings): Growt
  * alike.
  */
 export async function measureGrowth(
-  { title, sizes, valueBytes, connections }: Growth,
+  growth: Growth,
   start: (size: Size) => Promise<Kvorum>,
   options: ThroughputOptions,
 ): Promise<readonly GrowthSample[]> {
+  const { title, sizes, valueBytes, isPruned } = growth;
   const clusters: { amount: number; kvorum: Kvorum; load: ThroughputOptions }[] = [];
   for (const size of sizes) {
     const { amount, keys } = size;
@@ -66,14 +70,15 @@ export async function measureGrowth(
     const kvorum = await start(size);
     const load = { ...options, keys, valueBytes };
     await disableReshaping(kvorum);
+    if (isPruned) await setWindow(kvorum, shortWindowMs);
     await writeAll({ hosts: kvorum.hosts, keys, valueBytes });
-    await measureWrites(kvorum, 64, 0, { ...load, measureMs: jitWarmUpMs });
+    await measureWrites(kvorum, { ...growth, connections: 64 }, 0, { ...load, measureMs: jitWarmUpMs });
     clusters.push({ amount, kvorum, load });
   }
   const samples: GrowthSample[] = [];
   for (let repetition = 1; repetition <= options.repetitions; repetition++) {
     for (const { amount, kvorum, load } of repetition % 2 === 1 ? clusters : clusters.toReversed()) {
-      const sample = await measureWrites(kvorum, connections, repetition, load);
+      const sample = await measureWrites(kvorum, growth, repetition, load);
       options.log(`${title} ${amount}: ${Math.round(sample.serverCpuUs)} µs/op`);
       samples.push({ ...sample, amount });
     }
@@ -81,26 +86,27 @@ export async function measureGrowth(
   return samples;
 }
 
-/** Includes the CPU time of the compactions that follow the writes. */
+/** Includes the CPU time of the pruning and the compactions that follow the writes. */
 async function measureWrites(
   kvorum: Kvorum,
-  connections: number,
+  { connections, isPruned }: Growth,
   repetition: number,
   load: ThroughputOptions,
 ): Promise<Sample> {
   const sample = await measure(kvorum, "put", connections, { ...load, repetition, newKeysFrom: load.keys });
-  const compactionUs = await cpuUsUntilIdle(kvorum.pids());
-  return { ...sample, serverCpuUs: sample.serverCpuUs + compactionUs / sample.operations };
+  const pids = kvorum.pids();
+  const endUs = cpuUs(pids);
+  if (isPruned) await untilPruned(kvorum);
+  await untilIdle(pids);
+  return { ...sample, serverCpuUs: sample.serverCpuUs + (cpuUs(pids) - endUs) / sample.operations };
 }
 
-async function cpuUsUntilIdle(pids: readonly number[]): Promise<number> {
-  const startUs = cpuUs(pids);
+async function untilIdle(pids: readonly number[]): Promise<void> {
   for (let look = 0; look < rest.looksMax; look++) {
     const beforeUs = cpuUs(pids);
     await delay(rest.forMs);
     if (cpuUs(pids) - beforeUs < rest.coreShare * rest.forMs * 1000) break;
   }
-  return cpuUs(pids) - startUs;
 }
 
 export function growthReport({ title, sizes }: Growth, samples: readonly GrowthSample[]): string {

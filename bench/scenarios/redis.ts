@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { comparisonTables } from "../report/comparison.ts";
 import type { Headline } from "../report/headlines.ts";
-import { median } from "../report/statistics.ts";
+import { pruningLeadInMs } from "../servers/history.ts";
 import { cpuUs } from "../servers/proc.ts";
 
 const commands = ["SET", "GET"] as const;
@@ -19,6 +19,8 @@ export interface RedisTarget {
   readonly environment: Readonly<Record<string, string>>;
   pids(): readonly number[];
   assertAlive(): void;
+  /** Resolves when the work that follows writes has ended. */
+  untilSettled(): Promise<unknown>;
 }
 
 export interface RedisOptions {
@@ -52,13 +54,19 @@ export async function measureRedis(
   const samples: RedisSample[] = [];
   // Creates nearly all keys and warms the servers up.
   const filling = { ...options, requests: 2 * options.keys };
-  for (const target of targets) await measure(target, { command: "SET", pipeline: 16 }, filling);
+  for (const target of targets) {
+    await measure(target, { command: "SET", pipeline: 16 }, filling);
+    await target.untilSettled();
+  }
   for (let repetition = 1; repetition <= options.repetitions; repetition++) {
     const order = repetition % 2 === 0 ? targets.toReversed() : targets;
     for (const command of commands)
       for (const pipeline of pipelines)
         for (const target of order) {
-          const sample = await measure(target, { command, pipeline }, options);
+          const cell = { command, pipeline };
+          if (command === "SET") await leadIn(target, cell, options);
+          const sample = await measure(target, cell, options);
+          await target.untilSettled();
           samples.push(sample);
           const rate = `${Math.round(sample.perSecond)}/s  p50 ${sample.p50Ms} ms`;
           options.log(
@@ -67,6 +75,13 @@ export async function measureRedis(
         }
   }
   return samples;
+}
+
+/** redis-benchmark has no time limit, so short runs follow each other. */
+async function leadIn(target: RedisTarget, cell: Cell, options: RedisOptions): Promise<void> {
+  const short = { ...options, requests: Math.ceil(options.requests / 10) };
+  for (const endMs = performance.now() + pruningLeadInMs; performance.now() < endMs; )
+    await measure(target, cell, short);
 }
 
 async function measure(target: RedisTarget, cell: Cell, options: RedisOptions): Promise<RedisSample> {
@@ -114,8 +129,8 @@ export function redisReport(samples: readonly RedisSample[]): string {
 /** SET without a pipeline. */
 export function redisHeadlines(samples: readonly RedisSample[]): readonly Headline[] {
   const sets = samples.filter(({ command, pipeline }) => command === "SET" && pipeline === 1);
-  const rateOf = (of: RedisSample["system"]): number =>
-    median(sets.filter(({ system }) => system === of).map(({ perSecond }) => perSecond));
-  const peer = { name: "Redis", value: rateOf("redis") };
-  return [{ title: "Writes through the Redis protocol", unit: "a second", value: rateOf("kvorum"), peer }];
+  const ratesOf = (of: RedisSample["system"]): number[] =>
+    sets.filter(({ system }) => system === of).map(({ perSecond }) => perSecond);
+  const peer = { name: "Redis", turns: ratesOf("redis") };
+  return [{ title: "Writes through the Redis protocol", unit: "a second", turns: ratesOf("kvorum"), peer }];
 }

@@ -3,7 +3,6 @@ import { availableParallelism } from "node:os";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Scope } from "#test/support";
 import { ratioText } from "../report/comparison.ts";
-import type { Headline } from "../report/headlines.ts";
 import { median } from "../report/statistics.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
 import { Admin, disableSplits } from "../servers/admin.ts";
@@ -106,15 +105,6 @@ function ratesIn(samples: readonly ScaleSample[], call: ClientCall, nodes?: numb
   return samples
     .filter((sample) => sample.call === call && sample.nodes === nodes)
     .map(({ perSecond }) => perSecond);
-}
-
-/** The writes of the last cluster, beside those of the first. */
-export function scaleHeadlines(options: ScaleOptions, samples: readonly ScaleSample[]): readonly Headline[] {
-  const [few, many] = [options.scaleNodes[0], options.scaleNodes.at(-1)];
-  if (few === many || !options.clientCalls.includes("put")) return [];
-  const title = `Writes of ${many} nodes, each limited to ${formatNumber(100 * quotaOf(options))} % of a core`;
-  const peer = { name: `${few} such nodes`, value: median(ratesIn(samples, "put", few)) };
-  return [{ title, unit: "a second", value: median(ratesIn(samples, "put", many)), peer }];
 }
 
 export function scaleReport(options: ScaleOptions, samples: readonly ScaleSample[]): string {

@@ -43,5 +43,5 @@ export function shardsHeadlines([first]: readonly ShardsResult[]): readonly Head
   const { shards, failover } = first;
   const title = `Pause of writes after \`kill -9\` of a node, with ${formatNumber(shards)} shards`;
   const caveat = areFree(failover.cores) ? {} : { caveat: busyCores };
-  return [{ title, unit: "ms", value: median(gaps(failover)), ...caveat }];
+  return [{ title, unit: "ms", turns: gaps(failover), ...caveat }];
 }

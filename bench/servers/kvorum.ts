@@ -8,6 +8,7 @@ import {
   inheritedEnvironment,
   type Scope,
 } from "#test/support";
+import { defaultWindowMs } from "./history.ts";
 import { processTree } from "./proc.ts";
 import type { RunningSystem } from "./served.ts";
 import { slowSyncEnvironment } from "./slow-sync.ts";
@@ -35,7 +36,7 @@ export interface KvorumOptions {
   readonly redisPort?: number;
   /** The memory budget of each node. By default the nodes choose it. */
   readonly memoryMib?: number;
-  /** Whether `default` keeps key history. By default it does not. */
+  /** Whether `default` keeps key history. By default it does, as under `npm start`. */
   readonly history?: boolean;
   /** It must have an admin token. By default requests need no token. */
   readonly tokenFile?: string;
@@ -58,6 +59,7 @@ export interface Kvorum extends RunningSystem {
  */
 export async function startKvorum(options: KvorumOptions, scope: Scope): Promise<Kvorum> {
   const { nodes: nodeCount = 3, directory, shards, restart, syncDelayMs = 0, redisPort } = options;
+  const { history = true } = options;
   mkdirSync(directory, { recursive: true });
   const ports = await devPorts(nodeCount);
   const flags = [
@@ -68,7 +70,7 @@ export async function startKvorum(options: KvorumOptions, scope: Scope): Promise
     "--shards",
     `${shards}`,
     restart ? "--restart" : "--no-restart",
-    ...(options.history === true ? ["--history", "24h"] : []),
+    ...(history ? ["--history", `${defaultWindowMs}ms`] : []),
     ...(redisPort === undefined ? [] : ["--redis", `127.0.0.1:${redisPort}`]),
     ...(options.memoryMib === undefined ? [] : ["--memory", `${options.memoryMib}MiB`]),
     ...(options.tokenFile === undefined ? [] : ["--token-file", options.tokenFile]),
@@ -90,7 +92,7 @@ export async function startKvorum(options: KvorumOptions, scope: Scope): Promise
   const readyMs = performance.now() - startedMs;
   // These clients send no token.
   if (options.tokenFile === undefined)
-    for (const client of dev.clients.slice(0, 1)) await assertHistory(client, options.history === true);
+    for (const client of dev.clients.slice(0, 1)) await assertHistory(client, history);
   const supervisor = dev.process.pid;
   return {
     system: "kvorum",

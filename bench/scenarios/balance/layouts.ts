@@ -4,9 +4,6 @@ import { seededRandom } from "#runtime";
 import type { Operator } from "../replace/operator.ts";
 import { keysPerTenant, tenantPrefix } from "./cases.ts";
 
-/** The history of `npm start`. */
-export const historyMs: number = 24 * 3_600_000;
-
 export async function fill(kv: Kvorum, tenants: readonly number[], valueBytes: number): Promise<void> {
   const random = seededRandom("fill");
   const entries = tenants.flatMap((tenant) =>

@@ -8,13 +8,14 @@ import { median } from "../../report/statistics.ts";
 import type { Run } from "../../run.ts";
 import { Admin } from "../../servers/admin.ts";
 import { limitCpu } from "../../servers/cpu-quota.ts";
+import { defaultWindowMs, setWindow, shortWindowMs, untilPruned } from "../../servers/history.ts";
 import { cpuUs } from "../../servers/proc.ts";
 import { urlOf } from "../../servers/served.ts";
 import { Application } from "../client/application.ts";
 import type { LoopResult } from "../client/closed-loop.ts";
 import { Operator } from "../replace/operator.ts";
 import { type BalanceCase, tenants } from "./cases.ts";
-import { arrange, evenShards, fill, historyMs } from "./layouts.ts";
+import { type Arrangement, arrange, evenShards, fill } from "./layouts.ts";
 import type { BalanceRound, BalanceSpec } from "./process.ts";
 
 type Member = Cluster["members"][number];
@@ -24,6 +25,8 @@ export interface BalanceResult {
   /** Calls per second in the layout that placement has made, and in the one by hand, in alternating turns. */
   readonly unattended: readonly number[];
   readonly byHand: readonly number[];
+  /** Of a `join`: the same for three equal shards on the first three nodes, through a client of only those. */
+  readonly onThree: readonly number[];
   /** The CPU time of the busiest node over the mean, in the turns of `unattended`. */
   readonly busiest: number;
   /** The moves, splits and transfers after the time to adapt; undefined without that phase. */
@@ -35,12 +38,20 @@ export interface BalanceResult {
 const nodesShare = 0.6;
 const roundMs = 10_000;
 const warmUpMs = 15_000;
-const turns = { count: 3, ms: 4_000 };
+/** The lead-in fills the window of key history, and lets the client spread its reads. */
+const turns = { count: 3, leadInMs: 4_000, ms: 4_000 };
 const inFlight = { list: 32, put: 128 };
 /** Of a `shift`: all shards, and those that get the load. */
 const shiftShards = { all: 24, busy: 6 };
 const handKeyspace = "by-hand";
+const threeKeyspace = "on-three";
 const everyTenant = Array.from({ length: tenants }, (_, tenant) => tenant);
+
+interface Turn {
+  readonly perSecond: number;
+  /** Each node's share of its quota. */
+  readonly shares: readonly number[];
+}
 
 export function quotaCores(): number {
   return Math.min(0.9, (nodesShare * availableParallelism()) / 6);
@@ -85,7 +96,7 @@ class Experiment {
     this.#kv = new Kvorum(hosts.map(urlOf));
     this.#operator = new Operator(new Admin({ hosts, assertAlive: () => cluster.assertAlive() }));
     this.#application = new Application(
-      { urls: hosts.map(urlOf), valueBytes: run.valueBytes },
+      { urls: hosts.map(urlOf), valueBytes: run.valueBytes, keyspaceWithoutDiscovery: threeKeyspace },
       "../balance/process",
     );
     run.scope.defer(() => this.#application.stop());
@@ -94,12 +105,15 @@ class Experiment {
 
   async measure(): Promise<BalanceResult> {
     const { balanceSeconds, balanceSteadyMinutes } = this.#run;
-    const isJoin = this.#name.startsWith("join");
-    await (isJoin ? this.#prepareJoin() : this.#prepareShift());
+    await (this.#isJoin ? this.#prepareJoin() : this.#prepareShift());
     await this.#observe(balanceSeconds * 1000);
-    const steadyMs = isJoin ? balanceSteadyMinutes * 60_000 : 0;
+    const steadyMs = this.#isJoin ? balanceSteadyMinutes * 60_000 : 0;
     const laterOperations = steadyMs < roundMs / 2 ? undefined : await this.#observe(steadyMs);
     return { name: this.#name, ...(await this.#compare()), laterOperations, failures: this.#failures };
+  }
+
+  get #isJoin(): boolean {
+    return this.#name.startsWith("join");
   }
 
   async #prepareJoin(): Promise<void> {
@@ -135,7 +149,7 @@ class Experiment {
     for (const member of members) member.start();
     await Promise.all(members.map((member) => member.untilReady()));
     await this.#cluster.untilCaughtUp();
-    await this.#kv.admin.changeKeyspace("default", { history_ms: historyMs });
+    await setWindow(this.#cluster, defaultWindowMs);
     await this.#operator.untilIdle();
     await this.#freeze();
     await fill(this.#kv, everyTenant, this.#run.valueBytes);
@@ -168,8 +182,7 @@ class Experiment {
     for (const { process } of members) limitCpu(process.pid, quotaCores(), this.#quotas);
   }
 
-  /** @returns the calls per second, and each node's share of its quota */
-  async #load(measureMs: number, keyspace = "default"): Promise<{ perSecond: number; shares: number[] }> {
+  async #load(measureMs: number, keyspace = "default"): Promise<Turn> {
     const call = this.#name.endsWith("list") ? "list" : "put";
     const usedUs = (): number[] => this.#running.map(({ process }) => cpuUs([process.pid]));
     const [before, startMs] = [usedUs(), performance.now()];
@@ -210,30 +223,39 @@ class Experiment {
     return recent;
   }
 
-  /** Measures the present layout in turns with a keyspace that has one equal shard for each node. */
-  async #compare(): Promise<Pick<BalanceResult, "unattended" | "byHand" | "busiest">> {
+  /** Measures the present layout in turns with keyspaces that have one equal shard for each node. */
+  async #compare(): Promise<Pick<BalanceResult, "unattended" | "byHand" | "onThree" | "busiest">> {
     await this.#freeze();
     await this.#quotas.end();
-    await this.#kv.admin.createKeyspace({ name: handKeyspace, partition: "range", history_ms: historyMs });
-    await arrange(this.#kv, this.#operator, {
-      keyspace: handKeyspace,
-      tenants: this.#tenants,
-      shards: evenShards(6),
-    });
-    await fill(this.#kv.keyspace(handKeyspace), this.#tenants, this.#run.valueBytes);
-    await this.#load(warmUpMs / 2, handKeyspace);
+    await setWindow(this.#cluster, shortWindowMs);
+    await this.#addKeyspace(handKeyspace, evenShards(6));
+    const firstCopyset = evenShards(6).filter((nodes) => nodes.includes("n1"));
+    if (this.#isJoin) await this.#addKeyspace(threeKeyspace, firstCopyset);
+    await untilPruned(this.#cluster);
     await this.#warmUp();
-    const own: { perSecond: number; shares: number[] }[] = [];
+    const own: Turn[] = [];
     const byHand: number[] = [];
+    const onThree: number[] = [];
     for (let turn = 0; turn < turns.count; turn++) {
-      // The client needs some seconds to spread its reads.
-      await this.#load(turns.ms);
-      own.push(await this.#load(turns.ms));
-      await this.#load(turns.ms / 2, handKeyspace);
-      byHand.push((await this.#load(turns.ms, handKeyspace)).perSecond);
+      if (this.#isJoin) onThree.push((await this.#turn(threeKeyspace)).perSecond);
+      own.push(await this.#turn("default"));
+      byHand.push((await this.#turn(handKeyspace)).perSecond);
     }
     const used = this.#running.map((_, at) => median(own.map(({ shares }) => shares[at] ?? 0)));
     const busiest = (Math.max(...used) * used.length) / used.reduce((sum, share) => sum + share, 0);
-    return { unattended: own.map(({ perSecond }) => perSecond), byHand, busiest };
+    return { unattended: own.map(({ perSecond }) => perSecond), byHand, onThree, busiest };
+  }
+
+  async #addKeyspace(keyspace: string, shards: Arrangement["shards"]): Promise<void> {
+    await this.#kv.admin.createKeyspace({ name: keyspace, partition: "range", history_ms: shortWindowMs });
+    await arrange(this.#kv, this.#operator, { keyspace, tenants: this.#tenants, shards });
+    await fill(this.#kv.keyspace(keyspace), this.#tenants, this.#run.valueBytes);
+    await this.#load(warmUpMs / 2, keyspace);
+  }
+
+  async #turn(keyspace: string): Promise<Turn> {
+    await untilPruned(this.#cluster);
+    await this.#load(turns.leadInMs, keyspace);
+    return await this.#load(turns.ms, keyspace);
   }
 }

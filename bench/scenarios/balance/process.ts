@@ -7,6 +7,8 @@ import { keysPerTenant, tenantPrefix } from "./cases.ts";
 export interface BalanceSpec {
   readonly urls: readonly string[];
   readonly valueBytes: number;
+  /** Its calls go only to `urls`. */
+  readonly keyspaceWithoutDiscovery: string;
 }
 
 export interface BalanceRound extends Loop {
@@ -17,11 +19,13 @@ export interface BalanceRound extends Loop {
 }
 
 const spec = JSON.parse(process.argv[2] ?? "") as BalanceSpec;
-const kv = new Kvorum({ urls: spec.urls, discovery: true });
+const discovering = new Kvorum({ urls: spec.urls, discovery: true });
+const fixed = new Kvorum(spec.urls);
 const random = seededRandom("balance");
 const values = Array.from({ length: 1024 }, () => Buffer.from(random.hex(spec.valueBytes), "hex"));
 
 function run(round: BalanceRound): Promise<LoopResult> {
+  const kv = round.keyspace === spec.keyspaceWithoutDiscovery ? fixed : discovering;
   const keys = kv.keyspace(round.keyspace).at("", bytes);
   return runLoop(round, async () => {
     const prefix = tenantPrefix(round.tenants[random.below(round.tenants.length)] ?? 0);

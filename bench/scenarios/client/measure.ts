@@ -1,14 +1,12 @@
 /** Measures what one Node application gets from each store through that store's own client. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import type { Scope } from "#test/support";
+import { pruningLeadInMs, setWindow, shortWindowMs, untilPruned } from "../../servers/history.ts";
 import { assertSuccess, describeFigures, fill, settleMs, type ThroughputOptions } from "../throughput.ts";
 import { Application, type Contender, labelOf, type Origin, originOf, specOf } from "./application.ts";
 import type { ClientCall } from "./process.ts";
 
 export const clientCalls: readonly ClientCall[] = ["put", "get", "transfer"];
-
-/** Transfers queue for about a second, and the callers need two of them to spread out. */
-const transferWarmUpFactor = 5;
 
 export interface ClientOptions extends ThroughputOptions {
   readonly clientCalls: readonly ClientCall[];
@@ -48,6 +46,8 @@ export async function measureClients(
     options.inFlight.map((inFlight) => ({ call, inFlight })),
   );
   log(`writing ${keys} keys to each system, and warming up`);
+  const clusters = served.filter(({ system }) => system === "kvorum");
+  for (const cluster of clusters) await setWindow(cluster, shortWindowMs);
   for (const { running } of targets) await fill(running, options);
   const eachMs = (options.clientWarmUpSeconds * 1000) / cells.length;
   // The systems take turns, because a Node process that is idle for long loses compiled code.
@@ -55,6 +55,7 @@ export async function measureClients(
     for (const { application } of targets)
       await application.run({ ...cell, warmUpMs: eachMs, measureMs: 0, seed: "warm-up", serverPids: [] });
   }
+  for (const cluster of clusters) await untilPruned(cluster);
   const samples: ClientSample[] = [];
   for (let repetition = 1; repetition <= repetitions; repetition++) {
     for (const cell of cells) {
@@ -63,7 +64,7 @@ export async function measureClients(
         const seed = `${options.seed}/${cell.call}/${cell.inFlight}/${repetition}`;
         const result = await application.run({
           ...cell,
-          warmUpMs: cell.call === "transfer" ? transferWarmUpFactor * warmUpMs : warmUpMs,
+          warmUpMs: cell.call === "get" ? warmUpMs : Math.max(warmUpMs, pruningLeadInMs),
           measureMs,
           seed,
           serverPids: running.pids(),
@@ -82,9 +83,10 @@ export async function measureClients(
           serverCpuUs: result.serverCpuUs / calls,
           failures,
         };
-        log(
-          `${repetition}/${repetitions} ${cell.call} ${cell.inFlight} ${labelOf(running)}: ${describeFigures(sample)}`,
-        );
+        const name = `${repetition}/${repetitions} ${cell.call} ${cell.inFlight} ${labelOf(running)}`;
+        const isPruning = cell.call !== "get" && clusters.includes(running);
+        const pruning = isPruning ? `  pruned after ${Math.round(await untilPruned(running))} ms` : "";
+        log(`${name}: ${describeFigures(sample)}${pruning}`);
         samples.push(sample);
       }
     }

@@ -1,6 +1,7 @@
 import { byLayout, comparisonTables, failureNote } from "../../report/comparison.ts";
 import type { Headline } from "../../report/headlines.ts";
 import { median } from "../../report/statistics.ts";
+import { formatNumber } from "../../report/table.ts";
 import type { ClientSample } from "./measure.ts";
 
 /** @param samples - in the order of their repetitions */
@@ -19,24 +20,26 @@ export function clientReport(samples: readonly ClientSample[]): string {
 
 /** The two accounts of a transfer are nearly always in different hash shards. */
 const headlineCalls = [
-  { title: "Reads", call: "get", layout: "range" },
-  { title: "Writes", call: "put", layout: "range" },
-  { title: "Transactions across shards, which read and write two keys", call: "transfer", layout: "hash" },
+  { name: "a read", call: "get", layout: "range" },
+  { name: "a write", call: "put", layout: "range" },
+  { name: "a transaction of two keys", call: "transfer", layout: "range" },
+  { name: "such a transaction across shards", call: "transfer", layout: "hash" },
 ] as const;
 
-/** The rates with the most calls in flight. */
+/**
+ * The servers' CPU time with the most calls in flight. The rates would not compare the servers, because
+ * etcd's Node client limits its own.
+ */
 export function clientHeadlines(samples: readonly ClientSample[]): readonly Headline[] {
   const most = Math.max(...samples.map(({ inFlight }) => inFlight));
-  const rateOf = (turns: readonly ClientSample[]): number => median(turns.map(({ perSecond }) => perSecond));
-  return headlineCalls.flatMap(({ title, call, layout }): Headline[] => {
+  const costsOf = (turns: readonly ClientSample[]): number[] => turns.map(({ serverCpuUs }) => serverCpuUs);
+  return headlineCalls.flatMap(({ name, call, layout }): Headline[] => {
     const own = samples.filter((sample) => sample.call === call && sample.inFlight === most);
     const ours = own.filter((sample) => sample.system === "kvorum" && sample.layout === layout);
     const theirs = own.filter(({ system }) => system === "etcd");
     if (ours.length === 0 || theirs.length === 0) return [];
-    // On shared cores, the side that needs more CPU time determines the rate.
-    const isClientBound = median(theirs.map(({ clientCpuUs, serverCpuUs }) => clientCpuUs / serverCpuUs)) > 1;
-    const caveat = isClientBound ? { caveat: "etcd's Node client limits its rate" } : {};
-    const peer = { name: "etcd", value: rateOf(theirs) };
-    return [{ title, unit: "a second", value: rateOf(ours), peer, ...caveat }];
+    const rate = formatNumber(median(ours.map(({ perSecond }) => perSecond)));
+    const title = `CPU time of ${name}, at Kvorum's limit of ${rate} a second`;
+    return [{ title, unit: "µs", turns: costsOf(ours), peer: { name: "etcd", turns: costsOf(theirs) } }];
   });
 }

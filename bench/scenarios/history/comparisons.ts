@@ -18,8 +18,8 @@ export interface Comparison {
 /** The order within a pair alternates, so that a steady drift of the machine favours neither side. */
 export async function compareHistory(options: HistoryOptions): Promise<readonly Comparison[]> {
   const { keys, valueBytes, historyTurns, historyWarmUpSeconds, log } = options;
-  const theirs = await Subject.start("off", options);
-  const subjects = { theirs, ours: await Subject.start("on", options, { history: true }) };
+  const theirs = await Subject.start("off", options, { history: false });
+  const subjects = { theirs, ours: await Subject.start("on", options) };
   const taken = [
     { name: "Overwrites with history ÷ without", call: "put" as const },
     { name: "New keys with history ÷ without", call: "insert" as const },

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { writeAll } from "../../load/bulk.ts";
 import { formatNumber } from "../../report/table.ts";
-import { Admin } from "../../servers/admin.ts";
+import { setWindow } from "../../servers/history.ts";
 import type { Comparison } from "./comparisons.ts";
 import { type HistoryOptions, Subject, type Turn } from "./fixture.ts";
 
@@ -44,13 +44,7 @@ async function start(
 ): Promise<{ readonly subject: Subject; readonly taken: Turn[] }> {
   const shape = { layout: "range", shards: 1, history, ...(main !== undefined && { main }) } as const;
   const subject = await Subject.start(`steady-${name}`, options, shape);
-  const window = { history_ms: history ? windowMs : 0 };
-  const { status, body } = await new Admin(subject.kvorum).send(
-    "PATCH",
-    "/v1/admin/keyspaces/default",
-    window,
-  );
-  if (status !== 200) throw new Error(`the window was rejected: ${status} ${body}`);
+  if (history) await setWindow(subject.kvorum, windowMs);
   await writeAll({ hosts: subject.kvorum.hosts, keys, valueBytes: options.valueBytes });
   return { subject, taken: [] };
 }

@@ -25,12 +25,11 @@ export const largeWorkloads = [
   "ycsb-a",
   "ycsb-f",
   "put",
-  "put-history",
 ] as const;
 export type LargeWorkload = (typeof largeWorkloads)[number];
 
 /** The workloads of a run without `--large-workloads`. */
-export const publishedWorkloads: readonly LargeWorkload[] = ["get", "ycsb-e", "ycsb-a", "put-history"];
+export const publishedWorkloads: readonly LargeWorkload[] = ["get", "ycsb-e", "ycsb-a", "put"];
 
 /** The names of the table's rows. `load` always runs. */
 export const workloadTitles: Readonly<Record<LargeWorkload | "load", string>> = {
@@ -43,5 +42,4 @@ export const workloadTitles: Readonly<Record<LargeWorkload | "load", string>> = 
   "ycsb-a": "half reads, half writes (YCSB A)",
   "ycsb-f": "read, then write (YCSB F)",
   put: "uniform overwrites",
-  "put-history": "uniform overwrites with history",
 };

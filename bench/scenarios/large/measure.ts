@@ -12,7 +12,7 @@ import type { TaskResult } from "./tasks.ts";
 const loadTurns = 4;
 /** The warm-up of each workload but the first, on each disk. */
 const laterWarmUpMs = 4_000;
-/** The wait for the compactions of a load, or for the deletion of key history. */
+/** The wait for the compactions of a load. */
 const backgroundWorkMsMax = 20_000;
 
 export async function measureLarge(run: Run): Promise<PartResult> {
@@ -34,11 +34,11 @@ async function measureDataSet(
   records: number,
 ): Promise<readonly Row[]> {
   const [firstDisk = "local"] = run.largeDisks;
-  await prepare(subjects, false);
+  await prepare(subjects);
   const loading = { name: "load", disk: firstDisk, turns: loadTurns } as const;
   const rows = [await compare(run, subjects, loading, (subject, turn) => load(subject, records, turn))];
   for (const name of run.largeWorkloads) {
-    await prepare(subjects, name === "put-history");
+    await prepare(subjects);
     // The first workload also has to warm the code that all calls share.
     const warmUpMs = rows.length === 1 ? 1000 * run.largeWarmUpSeconds : laterWarmUpMs;
     const forMs = 1000 * run.largeSeconds;
@@ -53,9 +53,9 @@ async function measureDataSet(
   return rows;
 }
 
-async function prepare(subjects: readonly Subject[], hasHistory: boolean): Promise<void> {
+async function prepare(subjects: readonly Subject[]): Promise<void> {
   for (const { disk } of subjects) disk.setDelays(diskDelays.local);
-  await Promise.all(subjects.map((subject) => subject.prepare(hasHistory)));
+  await Promise.all(subjects.map((subject) => subject.prepare()));
   await Promise.all(subjects.map((subject) => untilIdle(subject, backgroundWorkMsMax)));
 }
 
@@ -85,5 +85,5 @@ async function load({ name, application }: Subject, records: number, turn: numbe
 }
 
 function call({ application }: Subject, workload: LargeWorkload, forMs: number): Promise<TaskResult> {
-  return application.run({ kind: workload === "put-history" ? "put" : workload, forMs });
+  return application.run({ kind: workload, forMs });
 }

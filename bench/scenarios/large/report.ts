@@ -32,9 +32,11 @@ function quotient(dividend: Total, divisor: Total): Figure["of"] {
 
 export const rateOf: Figure["of"] = quotient("calls", "seconds");
 
+const serverCpuOf = quotient("serverCpuUs", "calls");
+
 const figures: readonly Figure[] = [
   { title: "calls/s", of: rateOf, isCompared: true },
-  { title: "server µs/call", of: quotient("serverCpuUs", "calls"), isCompared: true },
+  { title: "server µs/call", of: serverCpuOf, isCompared: true },
   { title: "client µs/call", of: quotient("clientCpuUs", "calls") },
   { title: "resident MiB", of: (turns) => Math.max(...turns.map((turn) => turn.residentBytes)) / 2 ** 20 },
 ];
@@ -74,23 +76,27 @@ export function largeReport(heading: string, rows: readonly Row[]): string {
   return `Each store has ${heading}.\n\n${table}${failureNote(turns, "the rates exclude them")}`;
 }
 
-/** Uniform reads from the slow disk, which the page cache cannot speed up, and the load. */
+/**
+ * Uniform reads from the slow disk, which the page cache cannot speed up, and the load. The reads are
+ * compared by CPU time, because MongoDB's Node driver can limit their rate.
+ */
 export function largeHeadlines(dataMib: number, rows: readonly Row[]): readonly Headline[] {
   const size = `${formatNumber(dataMib / 1024, 1)} GiB`;
   const reads = rows.find(({ name, disk }) => name === "get" && disk === "slow");
   const load = rows.find(({ name }) => name === "load");
+  const readTitle = `CPU time of a random read of ${size}, on a simulated network disk`;
   return [
-    headlineOf(`Random reads of ${size} of data, on a simulated network disk`, reads),
-    headlineOf(`Values stored by a bulk load of ${size}`, load),
+    headlineOf({ title: readTitle, unit: "µs" }, reads, serverCpuOf),
+    headlineOf({ title: `Values stored by a bulk load of ${size}`, unit: "a second" }, load, rateOf),
   ].filter((headline) => headline !== undefined);
 }
 
-function headlineOf(title: string, row: Row | undefined): Headline | undefined {
-  const [ours, theirs] = [row?.turns.get("kvorum"), row?.turns.get("mongodb")];
-  if (ours === undefined || theirs === undefined) return undefined;
-  // On shared cores, the side that needs more CPU time determines the rate.
-  const isClientBound = sum(theirs, "clientCpuUs") > sum(theirs, "serverCpuUs");
-  const caveat = isClientBound ? { caveat: "MongoDB's Node driver limits its rate" } : {};
-  const peer = { name: "MongoDB", value: rateOf(theirs) };
-  return { title, unit: "a second", value: rateOf(ours), peer, ...caveat };
+function headlineOf(
+  heading: Pick<Headline, "title" | "unit">,
+  row: Row | undefined,
+  of: Figure["of"],
+): Headline | undefined {
+  const figuresOf = (store: StoreName) => row?.turns.get(store)?.map((turn) => of([turn]));
+  const [ours, theirs] = [figuresOf("kvorum"), figuresOf("mongodb")];
+  return ours && theirs && { ...heading, turns: ours, peer: { name: "MongoDB", turns: theirs } };
 }

@@ -20,8 +20,8 @@ export type LargeApplication = Application<Task, TaskResult, LargeSpec>;
 export interface Subject extends Metered {
   readonly name: StoreName;
   readonly application: LargeApplication;
-  /** Switches key history on or off, and returns the leaders that an earlier workload has displaced. */
-  prepare(hasHistory: boolean): Promise<void>;
+  /** Returns the leaders that an earlier workload has displaced. */
+  prepare(): Promise<void>;
 }
 
 export function startApplication({ scope, seed }: Run, spec: Omit<LargeSpec, "seed">): LargeApplication {
@@ -57,10 +57,7 @@ async function startKvorumSubject(run: Run, name: StoreName, data: DataSet): Pro
     disk,
     servers,
     application: startApplication(run, spec),
-    async prepare(hasHistory) {
-      await kv.admin.changeKeyspace("default", { history_ms: hasHistory ? 86_400_000 : 0 });
-      await spreadLeaders(kv);
-    },
+    prepare: () => spreadLeaders(kv),
   };
 }
 

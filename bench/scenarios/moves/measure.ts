@@ -66,7 +66,6 @@ async function startSubject(run: Run, build: string, checkout: string): Promise<
     nodes: moveNodes,
     layout: "range",
     shards: 1,
-    history: true,
   });
   await disableReshaping(kvorum);
   run.log(`${build}: writing ${keys} keys`);

@@ -6,6 +6,7 @@ import { Kvorum as Client } from "#client";
 import { Cluster, inheritedEnvironment } from "#test/support";
 import type { Run } from "../../run.ts";
 import { Admin } from "../../servers/admin.ts";
+import { defaultWindowMs, setWindow } from "../../servers/history.ts";
 import { urlOf } from "../../servers/served.ts";
 import { grownShardCount, splitEvenly } from "../large/shards.ts";
 import { defaultKeyspaceId, filledOnce, runStoreJob } from "../rows/store.ts";
@@ -32,11 +33,13 @@ export function filledStores(run: Run, build: string, checkout: string): Promise
   });
 }
 
-export function startOnCopies(run: Run, checkout: string, stores: string): Promise<Cluster> {
+export async function startOnCopies(run: Run, checkout: string, stores: string): Promise<Cluster> {
   for (const name of nodeNames) cpSync(join(stores, name), join(run.directory, name), { recursive: true });
   // The kernel would otherwise write the copies during the measurement.
   execFileSync("sync", ["--file-system", run.directory]);
-  return startCluster(run, checkout, run.directory);
+  const cluster = await startCluster(run, checkout, run.directory);
+  await setWindow(cluster, defaultWindowMs);
+  return cluster;
 }
 
 function startCluster({ scope, rowsMemoryMib }: Run, checkout: string, folder: string): Promise<Cluster> {

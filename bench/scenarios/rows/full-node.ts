@@ -66,7 +66,7 @@ async function startNode(
   directory: string,
   environment: SlowDisk["environment"] = {},
 ): Promise<FullNode> {
-  const shape = { nodes: 1, layout: "range", shards: 1, restart: true, history: true } as const;
+  const shape = { nodes: 1, layout: "range", shards: 1, restart: true } as const;
   const servers = await startKvorum(
     { ...shape, directory, environment, memoryMib: run.rowsMemoryMib },
     run.scope,

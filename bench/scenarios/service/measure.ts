@@ -1,6 +1,7 @@
 /** Measures each store under the load of an ordinary service: many clients, few calls in flight. @module */
 import type { Scope } from "#test/support";
 import { type CoreUse, describeCores, meterCores } from "../../report/cores.ts";
+import { pruningLeadInMs, setWindow, shortWindowMs } from "../../servers/history.ts";
 import { type Usage, usageOf } from "../../servers/proc.ts";
 import {
   Application,
@@ -14,8 +15,6 @@ import { assertSuccess } from "../throughput.ts";
 import type { Latencies, ServiceResult, ServiceRound, ServiceSpec } from "./process.ts";
 
 export const serviceClients = 32;
-/** Unmeasured load before each turn, in which the clients reopen connections that were idle for too long. */
-const leadInMs = 500;
 const warmUpTurns = 4;
 
 export interface ServiceOptions {
@@ -52,6 +51,9 @@ export async function measureService(
       application.run({ perSecond, durationMs, seed: `${options.seed}/${label}` });
     return { contender, run };
   });
+  // With many shards, a short window would give nearly every write of a light load a sweep of its own.
+  for (const contender of contenders)
+    if (contender.layout === "range") await setWindow(contender, shortWindowMs);
   log(`${perSecond}/s: writing ${options.keys} keys to each system, and warming up`);
   // A Node process that is idle for long loses compiled code, so no system may idle longer than another.
   for (let turn = 1; turn <= warmUpTurns; turn++)
@@ -60,7 +62,8 @@ export async function measureService(
   for (let turn = 1; turn <= serviceTurns; turn++) {
     for (const { contender, run } of turn % 2 === 1 ? targets : targets.toReversed()) {
       const pids = contender.pids();
-      await run(leadInMs, `${turn}/lead-in`);
+      // The clients also reopen the connections that were idle for too long.
+      await run(pruningLeadInMs, `${turn}/lead-in`);
       const before = pids.map(usageOf);
       const coresSince = meterCores();
       const { calls, lastFailure, ...result } = await run(serviceSeconds * 1000, `${turn}`);

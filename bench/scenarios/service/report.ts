@@ -1,7 +1,6 @@
 import { failureNote, systemRows } from "../../report/comparison.ts";
 import { areFree, coresCell } from "../../report/cores.ts";
 import { busyCores, type Headline } from "../../report/headlines.ts";
-import { median } from "../../report/statistics.ts";
 import { formatNumber, markdownTable } from "../../report/table.ts";
 import type { ServiceSample } from "./measure.ts";
 
@@ -26,7 +25,7 @@ export function serviceReport(samples: readonly ServiceSample[]): string {
   return markdownTable([...first, ...figures, { title: "cores used" }], rows) + failureNote(samples);
 }
 
-/** The medians of the range layout and of etcd, at the lowest rate. */
+/** The median latencies of the range layout and of etcd, at the lowest rate. */
 export function serviceHeadlines(samples: readonly ServiceSample[]): readonly Headline[] {
   const rate = Math.min(...samples.map(({ perSecond }) => perSecond));
   const light = samples.filter(({ perSecond }) => perSecond === rate);
@@ -34,12 +33,12 @@ export function serviceHeadlines(samples: readonly ServiceSample[]): readonly He
   const theirs = light.filter(({ system }) => system === "etcd");
   if (ours.length === 0 || theirs.length === 0) return [];
   const headline = (call: string, name: "getP50Us" | "putP50Us"): Headline => {
-    const ms = (turns: readonly ServiceSample[]): number => median(turns.map((turn) => turn[name])) / 1000;
+    const ms = (turns: readonly ServiceSample[]): number[] => turns.map((turn) => turn[name] / 1000);
     return {
       title: `Median time of a ${call}, at ${formatNumber(rate)} calls a second`,
       unit: "ms",
-      value: ms(ours),
-      peer: { name: "etcd", value: ms(theirs) },
+      turns: ms(ours),
+      peer: { name: "etcd", turns: ms(theirs) },
       ...(![ours, theirs].map(coresOf).every(areFree) && { caveat: busyCores }),
     };
   };

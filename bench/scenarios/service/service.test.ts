@@ -41,8 +41,8 @@ it("a ratio is the median of the ratios within turns", () => {
 it("the README gets the medians of the range layout, with a caveat if either side's cores were busy", () => {
   const common = { title: expect.any(String), unit: "ms" };
   expect(serviceHeadlines([...ours, ...hashed, ...theirs])).toEqual([
-    { ...common, value: 4, peer: { name: "etcd", value: 1 } },
-    { ...common, value: 2, peer: { name: "etcd", value: 2 } },
+    { ...common, turns: [2, 9, 4], peer: { name: "etcd", turns: [1, 3, 0.5] } },
+    { ...common, turns: [2, 2, 2], peer: { name: "etcd", turns: [2, 2, 2] } },
   ]);
   const [disturbed] = serviceHeadlines([...ours, ...theirs.map((turn) => ({ ...turn, cores: busy }))]);
   expect(disturbed?.caveat).toBe("the cores were not free");
