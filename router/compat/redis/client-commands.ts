@@ -33,6 +33,8 @@ export interface ClientCommand extends CommandSpec {
   reply(args: Arguments, context: ClientContext): Reply;
 }
 
+export const timeCommand: ClientCommand = plain(1, (_, { clock }) => timeReply(clock.wallMicros()));
+
 export const clientCommands: Readonly<Record<string, ClientCommand>> = {
   PING: plain(-1, ([, message, ...more]) => {
     if (more.length > 0) throw new ReplyError("ERR wrong number of arguments for 'ping' command");
@@ -59,7 +61,7 @@ export const clientCommands: Readonly<Record<string, ClientCommand>> = {
   // Functions are not supported, so there is nothing to flush.
   FUNCTION: { ...plain(-2, () => ok), subcommands: { FLUSH: -2 } },
   INFO: plain(-1, ([, ...sections], context) => bulk(info(sections.map(nameIn), context))),
-  TIME: plain(1, (_, { clock }) => timeReply(clock.wallMicros())),
+  TIME: timeCommand,
 };
 
 export function timeReply(wallMicros: number): Reply {

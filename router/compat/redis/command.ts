@@ -1,4 +1,4 @@
-import type { TxnCompare, TxnOp, TxnOpResult } from "#proto";
+import { latin1Of, type TxnCompare, type TxnOp, type TxnOpResult } from "#proto";
 import type { Failure, Requested } from "#router/routing";
 import { type Reply, ReplyError } from "./reply.ts";
 
@@ -60,6 +60,14 @@ export interface KeyCommand extends CommandSpec {
 export const noKeys = [0, 0, 0] as const;
 export const oneKey = [1, 1, 1] as const;
 export const allKeys = [1, -1, 1] as const;
+
+/** No command has a longer name. */
+export const nameBytesMax = 128;
+
+/** The name of a command in upper case; empty if the argument is absent or too long. */
+export function nameOf(argument: Uint8Array | undefined): string {
+  return argument === undefined || argument.length > nameBytesMax ? "" : latin1Of(argument).toUpperCase();
+}
 
 /** @throws ReplyError */
 export function checkValueSize(op: TxnOp, bytesMax: number): void {

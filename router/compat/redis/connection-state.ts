@@ -1,4 +1,4 @@
-import { hasFeature, latin1Of } from "#proto";
+import { hasFeature } from "#proto";
 import {
   type Authenticator,
   authorise,
@@ -18,6 +18,7 @@ import {
   type CommandSpec,
   checkValueSize,
   type KeyWork,
+  nameOf,
   noKeys,
   noValue,
   type Responder,
@@ -551,10 +552,6 @@ function stateCommand(arity: number): CommandSpec {
 
 function isStateCommand(name: string): name is StateCommand {
   return Object.hasOwn(stateCommands, name);
-}
-
-export function nameOf(argument: Uint8Array | undefined): string {
-  return argument === undefined || argument.length > 128 ? "" : latin1Of(argument).toUpperCase();
 }
 
 /** Logs no argument, and only an error's first word: both may contain keys, values or passwords. */

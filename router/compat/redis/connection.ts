@@ -1,7 +1,8 @@
 import type { Socket } from "node:net";
 import { stalledMs, type UnreadResponses, unreadBytesSoftMax } from "#router/http";
+import { nameOf } from "./command.ts";
 import { CommandReader } from "./command-reader.ts";
-import { type ConnectionOptions, nameOf, RedisConnectionState } from "./connection-state.ts";
+import { type ConnectionOptions, RedisConnectionState } from "./connection-state.ts";
 import { rejectionOf } from "./errors.ts";
 import { bytesOf, type Protocol, type Reply, ReplyWriter } from "./reply.ts";
 

@@ -96,6 +96,9 @@ export interface ScriptRunner {
 /** Starts the error reply of a script with invalid syntax. */
 export const compileErrorPrefix = "ERR Error compiling script (new function): ";
 
+/** The cause of an abort at `scriptLimits.valueBytesMax`. */
+export const valuesTooLargeText: string = `the values of the script's keys exceed ${scriptLimits.valueBytesMax} bytes`;
+
 export function abortedBy(cause: string): Extract<JobResult, { kind: "aborted" }> {
   return { kind: "aborted", error: `ERR ${cause}; nothing was written` };
 }

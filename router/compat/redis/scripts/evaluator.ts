@@ -1,7 +1,7 @@
 import { latin1Of, type TxnOp } from "#proto";
 import { checkKey } from "#router/http";
-import { checkArity, timeReply } from "../client-commands.ts";
-import { type Arguments, checkValueSize, type KeyWork, noKeys } from "../command.ts";
+import { checkArity, timeCommand, timeReply } from "../client-commands.ts";
+import { type Arguments, checkValueSize, type KeyWork, nameBytesMax, nameOf } from "../command.ts";
 import { rejectionOf, replyOf } from "../errors.ts";
 import { keyCommands } from "../key-commands.ts";
 import { type Reply, ReplyError } from "../reply.ts";
@@ -14,6 +14,7 @@ import {
   type PlainReply,
   type Step,
   scriptLimits,
+  valuesTooLargeText,
 } from "./batch.ts";
 import { LocalKeys } from "./local-keys.ts";
 import type { Host, Lua, ScriptStep } from "./lua.ts";
@@ -111,8 +112,7 @@ class Evaluator {
     if (this.#halt !== undefined) return halted;
     try {
       const reply = this.#replyTo(args);
-      if (this.#keys.valueBytes > scriptLimits.valueBytesMax)
-        this.#halt = { limit: `the values of the script's keys exceed ${scriptLimits.valueBytesMax} bytes` };
+      if (this.#keys.valueBytes > scriptLimits.valueBytesMax) this.#halt = { limit: valuesTooLargeText };
       return this.#halt === undefined ? plainOf(reply) : halted;
     } catch (error) {
       return { error: rejectionOf(error).message };
@@ -123,10 +123,10 @@ class Evaluator {
   #replyTo(args: Arguments): Reply {
     if (args[0] === undefined)
       throw new ReplyError("ERR Please specify at least one argument for this redis lib call");
-    const name = latin1Of(args[0].subarray(0, 128)).toUpperCase();
+    const name = nameOf(args[0].subarray(0, nameBytesMax));
     const command = Object.hasOwn(keyCommands, name) ? keyCommands[name] : undefined;
     if (name === "TIME") {
-      checkArity(name, { arity: 1, flags: [], keys: noKeys }, args);
+      checkArity(name, timeCommand, args);
       return timeReply(this.#batch.wallMicros);
     }
     if (command === undefined)

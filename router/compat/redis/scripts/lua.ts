@@ -61,7 +61,7 @@ export class Lua {
   /** The step that has not finished. */
   #running: { readonly step: ScriptStep; readonly host: Host } | undefined;
   #wantsResp3 = false;
-  #isInterrupted = false;
+  #isBroken = false;
 
   static async start(load: LoadLua): Promise<Lua> {
     return new Lua(await load(options));
@@ -83,20 +83,20 @@ export class Lua {
 
   /** A run was interrupted. The stack pointer is not part of the memory, so this state must be replaced. */
   get isBroken(): boolean {
-    return this.#isInterrupted;
+    return this.#isBroken;
   }
 
   /** Runs `step`, and the steps with which the host continues. Each one finishes once. */
   run(step: ScriptStep, seed: number, host: Host): void {
-    invariant(!this.#isInterrupted, "a broken state runs no script");
+    invariant(!this.#isBroken, "a broken state runs no script");
     this.#running = { step, host };
     // The end of the time limit runs no `catch` and no `finally`.
-    this.#isInterrupted = true;
+    this.#isBroken = true;
     let limit = outOfMemory;
     try {
       limit = limitOf(this.#engine.evalWithArgs(driverBytes, [], [bytesOfText(step.source), `${seed}`]));
       this.#memory.set(this.#fresh);
-      this.#isInterrupted = false;
+      this.#isBroken = false;
     } catch {
       // The engine aborts when its memory is full.
     }

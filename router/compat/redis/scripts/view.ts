@@ -5,7 +5,7 @@ import type { OpResult } from "../command.ts";
 import { type Databases, keyspaceOf } from "../databases.ts";
 import { errorOf, rejectionOf } from "../errors.ts";
 import { ReplyError } from "../reply.ts";
-import { abortedBy, bytesOfText, type ReadKey, scriptLimits } from "./batch.ts";
+import { abortedBy, bytesOfText, type ReadKey, scriptLimits, valuesTooLargeText } from "./batch.ts";
 
 /** Limits the values that arrive before their total size is checked. */
 const readsAtOnceMax = 16;
@@ -15,6 +15,9 @@ export interface Access {
   readonly database: number;
   readonly permissions: Permissions;
 }
+
+/** A key before it is read. */
+type CheckedKey = Omit<ReadKey, "stored">;
 
 /** The keys that scripts run on, and the conditions under which those are still current. */
 export class View {
@@ -46,15 +49,18 @@ export class View {
    * @returns the error reply if that has failed
    */
   *read(names: readonly string[]): Procedure<ReplyError | undefined> {
-    const denied = names.filter((name) => this.#denialOf(name, "read") !== undefined);
-    for (const name of denied) this.#add(name, { kind: "absent" });
-    const readable = names.filter((name) => !denied.includes(name));
+    const readable: CheckedKey[] = [];
+    for (const name of names) {
+      const checked = this.#check(name);
+      if (checked.denials.read === undefined) readable.push(checked);
+      else this.#add(checked, { kind: "absent" });
+    }
     if (this.isSnapshot) return yield* this.#readSnapshot(readable);
     for (let at = 0; at < readable.length; at += readsAtOnceMax) {
       const some = readable.slice(at, at + readsAtOnceMax);
-      const results = yield* all(some.map((name) => this.#readMarked(name)));
-      for (const [i, name] of some.entries()) {
-        const failure = this.take(name, results[i] ?? []);
+      const results = yield* all(some.map(({ key }) => this.#readMarked(key)));
+      for (const [i, checked] of some.entries()) {
+        const failure = this.#take(checked, results[i] ?? []);
         if (failure !== undefined) return failure;
       }
     }
@@ -66,11 +72,15 @@ export class View {
    * @param results - of its `markedRead`
    * @returns the error reply if that has failed
    */
-  take(name: string, [mark, get]: readonly OpResult[]): ReplyError | undefined {
+  take(name: string, results: readonly OpResult[]): ReplyError | undefined {
+    return this.#take(this.#check(name), results);
+  }
+
+  #take(checked: CheckedKey, [mark, get]: readonly OpResult[]): ReplyError | undefined {
     if (mark?.kind !== "touched") return failureOf(mark);
     if (get?.kind !== "found" && get?.kind !== "absent") return failureOf(get);
-    this.conditions.push({ kind: "unmodified", key: bytesOfText(name), revision: mark.revision });
-    this.#add(name, get);
+    this.conditions.push({ kind: "unmodified", key: bytesOfText(checked.key), revision: mark.revision });
+    this.#add(checked, get);
     return this.valueBytes > scriptLimits.valueBytesMax ? valuesTooLarge() : undefined;
   }
 
@@ -88,18 +98,18 @@ export class View {
     );
   }
 
-  *#readSnapshot(names: readonly string[]): Procedure<ReplyError | undefined> {
+  *#readSnapshot(keys: readonly CheckedKey[]): Procedure<ReplyError | undefined> {
     const { databases, database } = this.#access;
-    const gets = names.map((name): TxnOp => ({ kind: "get", key: bytesOfText(name) }));
+    const gets = keys.map(({ key }): TxnOp => ({ kind: "get", key: bytesOfText(key) }));
     const outcome = yield* wait<TxnOutcome>((done) =>
       databases.transact({ database, attribution: undefined }, { if: [], then: gets }, done),
     );
     if (outcome.kind !== "applied") return failureOf(outcome.kind === "failed" ? outcome : outcome.rejection);
-    for (const [i, name] of names.entries()) this.#add(name, outcome.results[i]);
+    for (const [i, checked] of keys.entries()) this.#add(checked, outcome.results[i]);
     return undefined;
   }
 
-  #add(key: string, result: OpResult | undefined): void {
+  #add({ key, denials }: CheckedKey, result: OpResult | undefined): void {
     const found = result?.kind === "found" ? result.stored : undefined;
     const stored = found && {
       value: latin1Of(found.value),
@@ -107,11 +117,11 @@ export class View {
       expiresMs: found.expiresMs,
     };
     this.valueBytes += stored?.value.length ?? 0;
-    this.keys.push({
-      key,
-      stored,
-      denials: { read: this.#denialOf(key, "read"), write: this.#denialOf(key, "write") },
-    });
+    this.keys.push({ key, stored, denials });
+  }
+
+  #check(key: string): CheckedKey {
+    return { key, denials: { read: this.#denialOf(key, "read"), write: this.#denialOf(key, "write") } };
   }
 
   #denialOf(name: string, wanted: "read" | "write"): string | undefined {
@@ -141,7 +151,5 @@ function failureOf(result: OpResult | undefined): ReplyError {
 }
 
 function valuesTooLarge(): ReplyError {
-  return new ReplyError(
-    abortedBy(`the values of the script's keys exceed ${scriptLimits.valueBytesMax} bytes`).error,
-  );
+  return new ReplyError(abortedBy(valuesTooLargeText).error);
 }
