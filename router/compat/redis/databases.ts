@@ -24,6 +24,9 @@ export interface DatabaseServices extends Pick<Services, "audit" | "accounts"> {
   readonly reservations: ReservationApi;
 }
 
+type KeyRequest = Omit<OpsRequest, "keyspace" | "timeoutMs">;
+type OpDone = (outcome: OpResult, index: number) => void;
+
 interface Writer {
   readonly database: number;
   readonly attribution: Attribution | undefined;
@@ -51,22 +54,19 @@ export class Databases {
    * Executes operations on one key independently of each other.
    * @param done - called once per operation
    */
-  perform(
-    database: number,
-    request: Omit<OpsRequest, "keyspace" | "timeoutMs">,
-    done: (outcome: OpResult, index: number) => void,
-  ): void {
+  perform(database: number, request: KeyRequest, done: OpDone): void {
     const keyspace = keyspaceOf(database);
-    const { exclusions } = this.#services.reservations;
-    if (!exclusions.holdsWrites(keyspace, request.ops, () => this.#perform(keyspace, request, done)))
-      this.#perform(keyspace, request, done);
+    if (this.#services.reservations.exclusions.isEmpty) this.#perform(keyspace, request, done);
+    else this.#performAfterReservation(keyspace, request, done);
   }
 
-  #perform(
-    keyspace: string,
-    request: Omit<OpsRequest, "keyspace" | "timeoutMs">,
-    done: (outcome: OpResult, index: number) => void,
-  ): void {
+  /** A separate method, so that `perform` allocates no closure. */
+  #performAfterReservation(keyspace: string, request: KeyRequest, done: OpDone): void {
+    const perform = (): void => this.#perform(keyspace, request, done);
+    if (!this.#services.reservations.exclusions.holdsWrites(keyspace, request.ops, perform)) perform();
+  }
+
+  #perform(keyspace: string, request: KeyRequest, done: OpDone): void {
     const { ops } = request;
     const isRead = ops.every(({ kind }) => kind === "get");
     let isCreating = false;

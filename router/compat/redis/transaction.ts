@@ -19,6 +19,8 @@ export class Transaction {
   /** Between `MULTI` and `EXEC`. */
   isOpen = false;
   readonly commands: QueuedCommand[] = [];
+  /** The queued commands, without the scripts. */
+  readonly works: KeyWork[] = [];
   /** The watched keys, by key (latin1). */
   readonly #watched = new Map<string, Watched>();
   #ops = 0;
@@ -32,13 +34,8 @@ export class Transaction {
     return this.#bytes;
   }
 
-  /** The queued commands, without the scripts. */
-  get works(): KeyWork[] {
-    return this.commands.flatMap((command) => ("work" in command ? [command.work] : []));
-  }
-
   get hasScripts(): boolean {
-    return this.commands.some((command) => !("work" in command));
+    return this.commands.length > this.works.length;
   }
 
   /** The watched keys and the keys of all queued commands. */
@@ -51,6 +48,7 @@ export class Transaction {
   queue(command: QueuedCommand, bytes: number): void {
     this.#reserve("work" in command ? command.work.ops.length : 1, bytes);
     this.commands.push(command);
+    if ("work" in command) this.works.push(command.work);
   }
 
   /** @throws ReplyError */

@@ -35,6 +35,11 @@ export class Exclusions {
     this.#clock = clock;
   }
 
+  /** Whether no key is reserved. */
+  get isEmpty(): boolean {
+    return this.#byKey.size === 0;
+  }
+
   /**
    * Serves `reservationMethods.exclude`.
    * @throws ProtocolError
@@ -63,7 +68,7 @@ export class Exclusions {
    */
   pass(intent: TxnIntent, run: (intent: TxnIntent) => void): void {
     const { timeoutMs } = intent;
-    const exclusion = this.#byKey.size === 0 || this.#held >= heldMax ? undefined : this.#exclusionOf(intent);
+    const exclusion = this.isEmpty || this.#held >= heldMax ? undefined : this.#exclusionOf(intent);
     if (exclusion === undefined) return run(intent);
     const startMs = this.#clock.nowMs();
     this.#hold(exclusion, timeoutMs / 2, () =>
@@ -77,7 +82,7 @@ export class Exclusions {
    * @param resume - called later, and only if the result is true
    */
   holdsWrites(keyspace: string, ops: readonly TxnOp[], resume: () => void): boolean {
-    if (this.#byKey.size === 0 || this.#held >= heldMax) return false;
+    if (this.isEmpty || this.#held >= heldMax) return false;
     for (const op of ops) {
       const exclusion =
         op.kind === "get" || op.kind === "mark" ? undefined : this.#byKey.get(digestOf(op, keyspace));
