@@ -102,11 +102,9 @@ async function connectToAny(client: ConnectionOptions, options: NatsOptions): Pr
     } catch (error) {
       const permanent = permanentFailureOf(error, options);
       const isExpired = signal?.aborted === true || performance.now() + retryEveryMs >= deadlineMs;
-      if (permanent !== undefined || isExpired) {
-        const reason = permanent ?? transientFailureOf(error, options);
+      const reason = permanent ?? transientFailureOf(error, options);
+      if (permanent !== undefined || isExpired)
         throw new Error(`no connection to NATS at ${servers.join(", ")}: ${reason}`, { cause: error });
-      }
-      const reason = transientFailureOf(error, options);
       if (tries === 1) logger.warn({ err: error, servers, reason }, "NATS is not reachable yet; retrying");
     }
     await delay(retryEveryMs, undefined, signal === undefined ? {} : { signal }).catch(() => undefined);
