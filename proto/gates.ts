@@ -129,3 +129,11 @@ export type Feature = keyof typeof gates;
 export function hasFeature(version: number | null | undefined, feature: Feature): boolean {
   return (version ?? 1) >= gates[feature];
 }
+
+/**
+ * The reason why a request is rejected until an upgrade has ended.
+ * @param subject - the start of the message, with its verb: "a scrub needs"
+ */
+export function missingFeatureText(version: number, feature: Feature, subject: string): string {
+  return `${subject} cluster version ${gates[feature]}, but the cluster is at version ${version}: upgrade every node and router first`;
+}

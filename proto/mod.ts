@@ -37,7 +37,7 @@ export {
   KvorumError,
   type Outcome,
 } from "./errors.ts";
-export { type Feature, gates, hasFeature } from "./gates.ts";
+export { type Feature, gates, hasFeature, missingFeatureText } from "./gates.ts";
 export {
   type Address,
   addressOf,

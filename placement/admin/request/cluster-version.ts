@@ -1,4 +1,4 @@
-import { type Feature, gates, hasFeature } from "#proto";
+import { type Feature, hasFeature, missingFeatureText } from "#proto";
 import type { PlacementState } from "../../state/state.ts";
 import { AdminError } from "./parameters.ts";
 
@@ -10,6 +10,6 @@ import { AdminError } from "./parameters.ts";
 export function requireVersion({ cluster }: PlacementState, feature: Feature, subject: string): void {
   const version = cluster?.version ?? 1;
   if (hasFeature(version, feature)) return;
-  const reason = `${subject} cluster version ${gates[feature]}, but the cluster is at version ${version}: upgrade every node and router first`;
+  const reason = missingFeatureText(version, feature, subject);
   throw new AdminError("blocked", reason, { blockers: [{ reason }] });
 }

@@ -1,4 +1,4 @@
-import { type Feature, gates, hasFeature } from "#proto";
+import { type Feature, hasFeature, missingFeatureText } from "#proto";
 import { Problem } from "../../api/problem.ts";
 
 /**
@@ -7,6 +7,6 @@ import { Problem } from "../../api/problem.ts";
  */
 export function requireFeature(version: number, feature: Feature, subject: string): void {
   if (hasFeature(version, feature)) return;
-  const reason = `${subject} needs cluster version ${gates[feature]}, but the cluster is at version ${version}: upgrade every node and router first`;
+  const reason = missingFeatureText(version, feature, `${subject} needs`);
   throw new Problem("blocked", reason, { fields: { blockers: [{ reason }] } });
 }
