@@ -81,7 +81,6 @@ function splitStep({ steps }: OperationRow): Extract<Step, { kind: "split" }> | 
 export const checkSplits: Checker = (model) => {
   const { split_qps: rateMax } = model.settings;
   const splits = [...model.state.operations.values()].filter((row) => row.kind === "split");
-  const running = splits.filter((row) => row.state === "running").length;
   const commands: Command[] = [];
   const busy: GroupModel[] = [];
   for (const shard of model.shards.values()) {
@@ -96,8 +95,16 @@ export const checkSplits: Checker = (model) => {
   }
   if (busy.length > 0 && !splits.some((row) => hasResetRates(model, row)))
     commands.push(...splitsByLoad(model, busy));
-  return commands.slice(0, Math.max(0, splitsMax - running));
+  return commands.slice(0, startableSplits(model));
 };
+
+/** The number of splits that may begin now. */
+function startableSplits({ state }: Model): number {
+  const running = [...state.operations.values()].filter(
+    (row) => row.kind === "split" && row.state === "running",
+  );
+  return Math.max(0, splitsMax - running.length);
+}
 
 /** Under a history budget, versions split a shard only where and when its leader proposes it (ADR 111). */
 function splitBySize(
@@ -160,9 +167,7 @@ export function allowsOverloadSplits({ settings }: Model): boolean {
 
 /** Begins as many of the splits as may run now. */
 export function loadSplits(model: Model, splits: readonly LoadSplit[]): Command[] {
-  const operations = [...model.state.operations.values()];
-  const running = operations.filter(({ kind, state }) => kind === "split" && state === "running").length;
-  return splits.slice(0, Math.max(0, splitsMax - running)).map((split) => beginLoadSplit(model, split));
+  return splits.slice(0, startableSplits(model)).map((split) => beginLoadSplit(model, split));
 }
 
 function sustainedRate(model: Model, shard: GroupModel): number {

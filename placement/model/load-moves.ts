@@ -1,8 +1,9 @@
 /** What has lately moved for load, and whose measurements are therefore outdated (R124). @module */
 import type { GroupId, NodeId } from "#proto";
-import type { JobRow, OperationRow } from "../state/records.ts";
+import type { JobRow, OperationRow, Task } from "../state/records.ts";
 import { coresOf } from "./load.ts";
 import { ageOf, type Model } from "./model.ts";
+import { cpuOf } from "./overloads.ts";
 
 /** A node's average covers ten seconds, and clients need a few more to follow a shard. */
 const movedMs = 13_000;
@@ -19,15 +20,20 @@ export function loadJobs({ state, wallMicros }: Model, withinMs: number): JobRow
   );
 }
 
-/** The nodes from which jobs have taken each shard's leader or replica for load, within this time. */
-export function relievedNodes(
-  model: Model,
-  action: "move" | "transfer_leader",
-  withinMs: number,
-): Map<GroupId, NodeId[]> {
+function loadTasks(model: Model, action: Task["action"], withinMs: number): Task[] {
+  return loadJobs(model, withinMs).flatMap(({ tasks }) => tasks.filter((task) => task.action === action));
+}
+
+/** The shards whose leaders jobs have transferred for load, within this time. */
+export function transferredForLoad(model: Model, withinMs: number): Set<GroupId> {
+  return new Set(loadTasks(model, "transfer_leader", withinMs).map(({ shard }) => shard));
+}
+
+/** The nodes from which jobs have moved a replica of each shard for load, within this time. */
+export function relievedNodes(model: Model, withinMs: number): Map<GroupId, NodeId[]> {
   const relieved = new Map<GroupId, NodeId[]>();
-  for (const task of loadJobs(model, withinMs).flatMap(({ tasks }) => tasks))
-    if (task.action === action) relieved.set(task.shard, [...(relieved.get(task.shard) ?? []), task.from]);
+  for (const { shard, from } of loadTasks(model, "move", withinMs))
+    relieved.set(shard, [...(relieved.get(shard) ?? []), from]);
   return relieved;
 }
 
@@ -53,7 +59,7 @@ function changesLoad(model: Model, row: OperationRow): boolean {
   if (shard === undefined) return false;
   // Only a leader reports a shard's load.
   if (shard.leader === undefined) return true;
-  const capacityCores = model.nodes.get(shard.leader.nodeId)?.reported?.cpu?.capacityCores ?? 1;
+  const capacityCores = cpuOf(model.nodes.get(shard.leader.nodeId))?.capacityCores ?? 1;
   return coresOf(model, shard) >= outdatingShareMin * capacityCores;
 }
 

@@ -70,7 +70,7 @@ export function* layoutInSteps(model: Model, options: LayoutOptions): Steps<Layo
     return { ...layoutNode(node, keepsSpare), acceptsReplicas, tier };
   });
   const left = options.background ? recentSources(model) : undefined;
-  const relieved = options.background ? relievedNodes(model, "move", returnCooldownMs) : undefined;
+  const relieved = options.background ? relievedNodes(model, returnCooldownMs) : undefined;
   const selection = (options.select ?? selectAll)(model);
   const assumedBytes = meanBytesOf(model);
   const omitted = selection.omitted.map(({ shard, count, bytes }) => ({

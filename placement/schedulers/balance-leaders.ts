@@ -1,7 +1,7 @@
 import type { NodeId } from "#proto";
 import { selectSample } from "../model/cohorts.ts";
 import { coresOf } from "../model/load.ts";
-import { relievedNodes } from "../model/load-moves.ts";
+import { transferredForLoad } from "../model/load-moves.ts";
 import {
   type GroupModel,
   isCaughtUp,
@@ -50,7 +50,7 @@ export function* balanceLeaders(model: Model): Steps<Command[]> {
     .filter((node) => node.settled && !targets.has(node.row.id))
     .map((node) => node.row.id);
   const cpu = cpuLoadsOf(model);
-  const placedByLoad = relievedNodes(model, "transfer_leader", returnCooldownMs);
+  const placedByLoad = transferredForLoad(model, returnCooldownMs);
   const { shards, omitted } = selectSample(model);
   const leaderships = omitted.flatMap(({ shard: { id, leader }, count }): Leadership[] =>
     leader === undefined ? [] : [{ group: id, leader: leader.nodeId, candidates: [], count }],

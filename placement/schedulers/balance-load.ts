@@ -3,7 +3,6 @@
  * @module
  */
 import type { NodeId } from "#proto";
-import { plural } from "#runtime";
 import { isBalancingPaused, requestedJob } from "../checkers/jobs.ts";
 import { loadSplits } from "../checkers/splits.ts";
 import { loadJobs } from "../model/load-moves.ts";
@@ -12,6 +11,7 @@ import { isRepairRunning } from "../model/priority.ts";
 import type { Source } from "../planner/relocations.ts";
 import type { Command } from "../state/commands.ts";
 import { tasksOf } from "./plans.ts";
+import { workText } from "./rebalance-reason.ts";
 import { busyText, Relief } from "./relief.ts";
 
 /** A node's excess must add up to this many seconds: five at 40 % of its capacity, or twenty at 10 %. */
@@ -35,12 +35,10 @@ export const balanceLoad: Checker = (model) => {
     ]);
   }
   const tasks = tasksOf(steps);
-  const moves = tasks.filter(({ action }) => action === "move").length;
-  const work = `move ${plural(moves, "replica")} and transfer ${plural(tasks.length - moves, "leader")}`;
   const sources = relief.sources
     .map(({ node }) => node)
     .filter((node) => tasks.some(({ from }) => from === node));
-  const reason = `${overloadText(model, sources)}: ${work}`;
+  const reason = `${overloadText(model, sources)}: ${workText(steps)}`;
   const job = { kind: "rebalance", reason, shards: [], total: tasks.length, tasks, trigger: "load" } as const;
   return [{ name: "job.begin", job } satisfies Command];
 };

@@ -34,7 +34,7 @@ import { leaderBalanceReason } from "./balance-leaders.ts";
 import { loadsOf, replicaBalanceReason, separationReason } from "./balance-replicas.ts";
 import { estimatePlan, estimateWork, transferEtaMs } from "./estimates.ts";
 import type { Blocker, Plan, PlannedStep } from "./plan-cache.ts";
-import { rebalanceReason } from "./rebalance-reason.ts";
+import { imbalanceOf, rebalanceReason } from "./rebalance-reason.ts";
 import { regroupReason } from "./regroup.ts";
 import { Relief } from "./relief.ts";
 import { tierMoveReason, tierObstacle } from "./tiers.ts";
@@ -71,7 +71,6 @@ export function* rebalanceInSteps(model: Model, layout: Layout): Steps<Plan> {
   });
   const after = { replicas: layout.imbalance(), leaders: leaderSpread(model, leaders) };
   yield;
-  const worst = ({ replicas, leaders }: typeof after): number => rounded(Math.max(replicas, leaders));
   const parts = { separations, tiering, regrouping, balancing, relief, transfers };
   return {
     kind: "rebalance",
@@ -81,7 +80,7 @@ export function* rebalanceInSteps(model: Model, layout: Layout): Steps<Plan> {
       ...diskBlockers(model, layout),
       ...(yield* tierBlockers(model, layout)),
     ],
-    imbalance: { before: worst(before), after: worst(after) },
+    imbalance: { before: rounded(imbalanceOf(before)), after: rounded(imbalanceOf(after)) },
     ...estimatePlan(model, steps),
     reason: rebalanceReason(parts, before, after),
   };

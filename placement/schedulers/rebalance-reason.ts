@@ -16,20 +16,29 @@ type Spreads = Readonly<Record<"replicas" | "leaders", number>>;
 /** A smaller change of a spread does not show in whole percent. */
 const changeMin = 0.005;
 
+/** The imbalance of a plan is that of its worse spread. */
+export function imbalanceOf({ replicas, leaders }: Spreads): number {
+  return Math.max(replicas, leaders);
+}
+
+/** Counts the moves and the transfers among steps that are one or the other. */
+export function workText(steps: readonly PlannedStep[]): string {
+  const moves = steps.filter(({ action }) => action === "move").length;
+  return `move ${plural(moves, "replica")} and transfer ${plural(steps.length - moves, "leader")}`;
+}
+
 export function rebalanceReason(parts: Parts, before: Spreads, after: Spreads): string {
   const steps = Object.values(parts).flat();
   if (steps.length === 0) return "nothing to do";
-  const moves = steps.filter(({ action }) => action === "move").length;
-  const work = `move ${plural(moves, "replica")} and transfer ${plural(steps.length - moves, "leader")}`;
-  const worst = ({ replicas, leaders }: Spreads): number => Math.max(replicas, leaders);
-  if (worst(after) > worst(before) - changeMin || parts.relief.length > 0)
+  const work = workText(steps);
+  if (imbalanceOf(after) > imbalanceOf(before) - changeMin || parts.relief.length > 0)
     return `${work} to ${purposesOf(parts, before, after).join(", and to ")}`;
   const { length } = parts.tiering;
   const tiers = length === 0 ? "" : `; ${plural(length, "of the moves changes", "of the moves change")} tier`;
   return `${work} to balance the nodes${tiers}`;
 }
 
-/** The imbalance of a plan is that of its worse spread alone, which does not show these gains. */
+/** The gains of a plan that its imbalance does not show. */
 function purposesOf(parts: Parts, before: Spreads, after: Spreads): string[] {
   const purposes: string[] = [];
   if (parts.relief.length > 0) purposes.push("take load off saturated nodes");

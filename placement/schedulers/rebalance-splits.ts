@@ -10,8 +10,7 @@ import { awaitsMoves, endOfPlan, isFinished, newTask } from "../checkers/jobs.ts
 import { shardsWhere } from "../model/cohorts.ts";
 import { isInternal } from "../model/conditions.ts";
 import { isNearlyEmpty, isSizedByLiveData } from "../model/live-sizes.ts";
-import type { Load } from "../model/model.ts";
-import { ageOf, bytesOf, type GroupModel, type Model } from "../model/model.ts";
+import { ageOf, bytesOf, type GroupModel, type Load, type Model } from "../model/model.ts";
 import { liveBytes } from "../model/report-changes.ts";
 import type { Steps } from "../model/steps.ts";
 import { layoutInSteps } from "../planner/build-layout.ts";
