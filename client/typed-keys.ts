@@ -333,7 +333,7 @@ export class TypedKeys<T> implements Keys<T> {
     const selector = `${path}/scan?${this.#prefix.scanQuery(isAll ? {} : range)}`;
     const all = (isAll && this.#prefix.text === "") || undefined;
     const query = { all, purge: options.purge === true || undefined };
-    return await deletePages(caller, { method: "DELETE", path: selector, query }, options);
+    return await deletePages(caller, { method: "DELETE", path: selector, query, isRouted: true }, options);
   }
 
   /**

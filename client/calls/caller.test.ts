@@ -43,6 +43,18 @@ describe("a call", () => {
     expect(forRoutes).toEqual(["n1", "n1", "n2"].map((server) => `${server} GET /v1/routes`));
   });
 
+  it("starts a range delete at the leader of its first key", async () => {
+    const fixture = new ClientFixture({ leaderRouting: true });
+    const routes = { partition: "range", shards: [{ start: "", leader: "n2" }] };
+    fixture.answer = ({ server, what }) => ({
+      headers: { "kvorum-served-by": what.startsWith("PUT") ? "n2" : server },
+      body: { ...routes, deleted: 0, cursor: null },
+    });
+    while (fixture.trail.at(-1) !== "n2 PUT /v1/kv/a") await fixture.settle(fixture.kv.put("a", "x"));
+    await fixture.settle(fixture.kv.deleteRange({ prefix: "a" }));
+    expect(fixture.trail.at(-1)).toMatch(/^n2 DELETE/);
+  });
+
   it("R85: waits for a rate before it tries any address", async () => {
     const fixture = new ClientFixture();
     const limited = problem(429, "rate_limited", {

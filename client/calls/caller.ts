@@ -77,6 +77,8 @@ export interface Request extends Routed {
    * would only move it to the end of another queue.
    */
   readonly hedging?: boolean;
+  /** `open` starts at the node of the request's shard, as `call` always does. */
+  readonly isRouted?: boolean;
   /** The number of operations of a batch, for its span. */
   readonly batchSize?: number;
   /** Error codes that are returned as responses instead of thrown. */
@@ -237,8 +239,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         return { result: await read(response, () => state.isInDoubt, replacesId) };
       return failureOfResponse(response.status, (await replyOf(response)).body);
     };
-    const isRouted = request.routingKey || request.method === "DELETE";
-    const route = isRouted ? this.leaders?.routeOf(request, this.seams.nowMs()) : undefined;
+    const route = request.isRouted ? this.leaders?.routeOf(request, this.seams.nowMs()) : undefined;
     return this.#run(state, options, policy?.first ?? route?.at, (at, outgoing, limit) => {
       markRouted(outgoing, route, at);
       return this.#sendAlone(state.endpoints.urlAt(at), outgoing, limit, options.signal, triedOf, policy);

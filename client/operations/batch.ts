@@ -82,6 +82,7 @@ export async function sendBatch(
     method: "POST",
     path: `${path}/batch`,
     routingKey,
+    isRouted: Boolean(routingKey),
     batchSize: operations.length,
     query: { ...freshness(options), groups },
     headers: { "content-type": "application/json" },
