@@ -1,6 +1,6 @@
-import { equalBytes, hasFeature, isSameEpoch, type LeadReport, type ShardDescriptor } from "#proto";
+import { equalBytes, isSameEpoch, type LeadReport, type ShardDescriptor } from "#proto";
 import { isSizedByLiveData } from "../model/live-sizes.ts";
-import { coresOf, loadOf, requestsPerSecond, samplingReplica, usableNodes } from "../model/load.ts";
+import { comparableLoadOf, loadOf, samplingReplica, usableNodes } from "../model/load.ts";
 import { newParts } from "../model/load-moves.ts";
 import { ageOf, type Checker, type GroupModel, isIdle, type Model, unsteadyShards } from "../model/model.ts";
 import { liveBytes } from "../model/report-changes.ts";
@@ -131,12 +131,9 @@ function splitBySize(
  * node, and fewer writes would share each log entry (ADR 66).
  */
 function splitsByLoad(model: Model, busy: readonly GroupModel[]): Command[] {
-  const isMeasured = hasFeature(model.state.cluster?.version, "cpuLoad");
-  const loadIn = (shard: GroupModel): number =>
-    isMeasured ? coresOf(model, shard) : requestsPerSecond(loadOf(model, shard));
-  const total = [...model.shards.values()].reduce((sum, shard) => sum + loadIn(shard), 0);
+  const total = [...model.shards.values()].reduce((sum, shard) => sum + comparableLoadOf(model, shard), 0);
   return busy.flatMap((shard) => {
-    const nodeShares = total === 0 ? 0 : (loadIn(shard) / total) * usableNodes(model);
+    const nodeShares = total === 0 ? 0 : (comparableLoadOf(model, shard) / total) * usableNodes(model);
     if (nodeShares <= nodeSharesMin) return [];
     const rate = Math.round(sustainedRate(model, shard));
     const reason = `shard ${shard.id} serves ${rate} requests/s, more than split_qps (${model.settings.split_qps})`;

@@ -1,4 +1,4 @@
-import type { LoadReport, NodeId } from "#proto";
+import { hasFeature, type LoadReport, type NodeId } from "#proto";
 import type { GroupModel, Load, Model } from "./model.ts";
 
 /**
@@ -43,6 +43,15 @@ export function coresOf(model: Pick<Model, "nodes">, shard: GroupModel): number 
 
 export function requestsPerSecond(load: Load | undefined): number {
   return (load?.writesPerSecond ?? 0) + (load?.readsPerSecond ?? 0);
+}
+
+/**
+ * A measure that compares the loads of shards: their cores. Until every node reports its CPU, it is their
+ * request rate, because the shards of a node that does not would look idle.
+ */
+export function comparableLoadOf(model: Pick<Model, "nodes" | "state">, shard: GroupModel): number {
+  const isMeasured = hasFeature(model.state.cluster?.version, "cpuLoad");
+  return isMeasured ? coresOf(model, shard) : requestsPerSecond(loadOf(model, shard));
 }
 
 /** Below this share of a shard's requests, it does not matter whether a split divides its transactions. */

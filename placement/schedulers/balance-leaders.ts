@@ -1,6 +1,6 @@
 import type { NodeId } from "#proto";
 import { selectSample } from "../model/cohorts.ts";
-import { coresOf } from "../model/load.ts";
+import { comparableLoadOf } from "../model/load.ts";
 import { transferredForLoad } from "../model/load-moves.ts";
 import {
   type GroupModel,
@@ -99,9 +99,12 @@ export function* balanceLeaders(model: Model): Steps<Command[]> {
 
 /** A plan prefers the first shards. The transfer of a quiet one pauses few requests, and moves no load. */
 function quietFirst(model: Model, shards: readonly GroupModel[]): GroupModel[] {
-  const mean = shards.reduce((sum, shard) => sum + coresOf(model, shard), 0) / shards.length;
-  const isBusy = (shard: GroupModel): boolean => coresOf(model, shard) > mean;
-  return [...shards.filter((shard) => !isBusy(shard)), ...shards.filter(isBusy)];
+  const measured = shards.map((shard) => ({ shard, load: comparableLoadOf(model, shard) }));
+  const mean = measured.reduce((sum, { load }) => sum + load, 0) / shards.length;
+  const quiet: GroupModel[] = [];
+  const busy: GroupModel[] = [];
+  for (const { shard, load } of measured) (load > mean ? busy : quiet).push(shard);
+  return [...quiet, ...busy];
 }
 
 /** How many more leaders each recently started node can serve now. Other nodes have no limit. */
