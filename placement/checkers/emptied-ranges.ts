@@ -4,6 +4,7 @@
  * @module
  */
 import { type DeletedEdge, isInside, isQueueBound, queueCutBy } from "#proto";
+import { invariant } from "#runtime";
 import { isNearlyEmpty, isSizedByLiveData } from "../model/live-sizes.ts";
 import { loadOf } from "../model/load.ts";
 import { bytesOf, type GroupModel, type Model } from "../model/model.ts";
@@ -49,7 +50,14 @@ export function prepareEmptied(model: Model, first: GroupModel, second: GroupMod
   const steps = sides.map((side) =>
     queue === undefined ? prepareInRun(model, side) : prepareInQueue(model, side, queue[side.outer]),
   );
-  return steps.includes(blocked) ? blocked : (steps.find(({ kind }) => kind === "split") ?? ready);
+  if (steps.includes(blocked)) return blocked;
+  const split = steps.find(({ kind }) => kind === "split");
+  if (split !== undefined) return split;
+  invariant(
+    isNearlyEmpty(model, first) && isNearlyEmpty(model, second),
+    "only nearly empty shards merge whatever their history (R121)",
+  );
+  return ready;
 }
 
 function cutsRun({ settings }: Model, sides: readonly Side[], boundary: Uint8Array): boolean {

@@ -2,7 +2,8 @@
  * Chooses the automatic merges (ADRs 96 and 111).
  * @module
  */
-import { type GroupId, keepsHistory, latin1Of, type NodeId } from "#proto";
+import { equalBytes, type GroupId, keepsHistory, latin1Of, type NodeId } from "#proto";
+import { invariant } from "#runtime";
 import { triggerShare } from "../history/cutoffs.ts";
 import { coresOf, loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
 import { ageOf, bytesOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
@@ -134,6 +135,11 @@ function nextOperation(
   first: GroupModel,
   second: GroupModel,
 ): CommandOf<"operation.begin"> | undefined {
+  const { keyspace, end } = first.descriptor;
+  invariant(
+    keyspace === second.descriptor.keyspace && equalBytes(end, second.descriptor.start),
+    "the shards of a merge meet at one boundary",
+  );
   const preparation = policy.prepare(model, first, second);
   if (preparation.kind === "blocked" || !mayMerge(model, first, second)) return undefined;
   if (preparation.kind === "split") {

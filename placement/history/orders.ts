@@ -87,5 +87,10 @@ function agreedCutoff({ id, descriptor }: GroupModel, demands: ReadonlyMap<NodeI
   const forShare = ofVoters.map((demand) => demand?.forShare.get(id) ?? 0);
   const forRoom = ofVoters.map((demand) => demand?.forRoom.get(id) ?? 0);
   const ofMajority = forRoom.sort((a, b) => b - a)[Math.floor(forRoom.length / 2)] ?? 0;
+  const agreeing = forRoom.filter((micros) => micros >= ofMajority).length;
+  invariant(
+    ofMajority === 0 || 2 * agreeing > ofVoters.length,
+    "history gives way for room only if a majority of the voters lacks it (R119)",
+  );
   return Math.max(ofMajority, ...forShare);
 }
