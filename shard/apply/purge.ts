@@ -1,4 +1,5 @@
-import { inRange, noAttribution, type Purge, type PurgeCommand } from "#proto";
+import { compareBytes, inRange, noAttribution, type Purge, type PurgeCommand } from "#proto";
+import { invariant } from "#runtime";
 import type { NeededRows } from "../store/needed-rows.ts";
 import type { RowBatch } from "../store/ranges.ts";
 import { type LiveRows, purgeUndoRows, purgeVersions, readLiveRows } from "../store/version-purge.ts";
@@ -61,5 +62,9 @@ function purgeSavedRows(
 }
 
 function endingAt({ span, inSlots }: Purge, end = span.end): Purge {
+  invariant(
+    span.end.length === 0 || compareBytes(end, span.end) <= 0,
+    "a slice of a purge ends within its span (R120)",
+  );
   return { span: { start: span.start, end }, inSlots };
 }

@@ -18,6 +18,7 @@ import {
   readPurge,
   slotBytes,
 } from "#proto";
+import { invariant } from "#runtime";
 import type { Engine, OverlayBatch } from "#storage";
 import { changesOfChunk, noteAt, purgeRows } from "../store/change-log.ts";
 import { Chunks } from "./chunks.ts";
@@ -41,6 +42,7 @@ export class PurgeLog {
 
   /** @param since - the start of the change log */
   add(purged: Purged, revision: number, since: number, tx: OverlayBatch): void {
+    invariant(purged.beforeRevision <= revision, "a purge hides no value that is written after it (R120)");
     const description = encode([purged.beforeRevision, ...purgeFields(purged)]);
     this.chunks.add([noteAt(revision, description)], since, tx);
   }

@@ -14,6 +14,7 @@ import {
   type StoredValue,
   valueBytesOfRow,
 } from "#proto";
+import { invariant } from "#runtime";
 import { timeOfSaved } from "./past-rows.ts";
 import type { RowSource } from "./ranges.ts";
 import { bodyDigestBytes, decodeVersion, type Version, versionRow } from "./versions.ts";
@@ -39,7 +40,10 @@ export function withoutKeptBody(version: Version, next: StoredValue): Version {
   if (previous === undefined || previous.length + by.length + action.length <= wholeBytesMax) return version;
   if (!hasBodyOf(previous, next)) return version;
   const body = bodyOfRow(previous);
-  return { ...version, previous: previous.subarray(0, -body.length), bodyDigest: digestOf(body) };
+  const head = previous.subarray(0, -body.length);
+  // A version with an empty previous row says that the key was absent.
+  invariant(head.length > 0, "a renewal keeps the head of the row that it replaces (R77)");
+  return { ...version, previous: head, bodyDigest: digestOf(body) };
 }
 
 /** Reads the rows that versions have replaced, for one request. */

@@ -5,7 +5,8 @@
  * row.
  * @module
  */
-import { dataKey, expiryOfRow, keyAfter, type Purge, revisionOfRow } from "#proto";
+import { compareBytes, dataKey, expiryOfRow, keyAfter, type Purge, revisionOfRow } from "#proto";
+import { invariant } from "#runtime";
 import type { Budget } from "./budget.ts";
 import { type KeyRange, undoRange, versionsRange } from "./owned-rows.ts";
 import { absentRow, isSameKey, keyOfSaved } from "./past-rows.ts";
@@ -120,7 +121,13 @@ function purgeLongChain(batch: RowBatch, keys: KeyRange, key: Uint8Array): Uint8
  */
 function purgeNewest(batch: RowBatch, keyspace: number, rows: readonly Row[]): number {
   const [newest] = rows[0] ?? [];
-  const live = newest && batch.get("data", dataKey(keyspace, keyOfSaved(newest)));
+  const [oldest] = rows.at(-1) ?? [];
+  if (newest === undefined || oldest === undefined) return 0;
+  invariant(
+    isSameKey(newest, oldest) && compareBytes(newest, oldest) >= 0,
+    "the versions of one key are purged newest first (R77)",
+  );
+  const live = batch.get("data", dataKey(keyspace, keyOfSaved(newest)));
   for (const [i, [row, value]] of rows.entries()) {
     if (i === 0 && live !== undefined) batch.put("meta", row, withoutPrevious(value));
     else batch.delete("meta", row);
