@@ -1,4 +1,5 @@
 import { FieldReader, type IdempotencyKeyKind, kindOfId, readIntegers } from "#proto";
+import { invariant } from "#runtime";
 import { type EntryTime, TimeWatermark } from "../time-watermark.ts";
 import { RecordWindow } from "./window.ts";
 
@@ -69,11 +70,20 @@ export class KeyWindows {
 
   /** The kinds of the earlier records are not counted, so each window starts with all of them. */
   separate(): void {
-    if (!this.isSeparated) this.load([this.first.fields(), this.first.fields()]);
+    if (this.isSeparated) return;
+    const { first } = this;
+    this.load([first.fields(), first.fields()]);
+    for (const { window, lowWatermark } of this.#all) {
+      invariant(
+        window.cutoffMicros === first.window.cutoffMicros && lowWatermark.ms === first.lowWatermark.ms,
+        "a separation evicts no record, and admits no retry of an evicted one (R69)",
+      );
+    }
   }
 
   absorb(other: KeyWindows, time: EntryTime | undefined): void {
     if (other.isSeparated) this.separate();
+    invariant(this.#all.length >= other.#all.length, "a merge keeps every window of its source (R69)");
     for (const [at, own] of this.#all.entries()) own.absorb(other.#all[at] ?? other.first, time);
   }
 

@@ -11,6 +11,7 @@ import {
   type ShardDescriptor,
   timeOfId,
 } from "#proto";
+import { invariant } from "#runtime";
 import type { Engine, OverlayBatch, Rows } from "#storage";
 import { idempotencyRange } from "../../store/owned-rows.ts";
 import type { RowSource } from "../../store/ranges.ts";
@@ -237,6 +238,7 @@ export class IdempotencyRecords {
     if (record.atMicros <= window.cutoffMicros && createdMs * 1_000 <= this.#deletableMicros(window)) {
       tx.delete("meta", row);
       lowWatermark.raise(createdMs);
+      invariant(createdMs <= lowWatermark.ms, "the low watermark covers the id of a deleted record");
     } else if (record.response.length > 0 && this.#large.hasExpired(record))
       tx.put("meta", row, encodeRecord({ ...record, response: noBytes }));
   }
