@@ -47,6 +47,19 @@ export function serveIngests(port: MessagePort, database: SharedDatabase, setup:
   });
 }
 
+/**
+ * The iterator takes its bounds from a buffer that also receives its keys, and a key beyond them would be
+ * another replica's (R34). The keys ascend, so the first and the last decide.
+ * @throws Error, because the threads do not import `#runtime`
+ */
+function assertWithin({ block, bounds }: Block, { start, end }: Range): void {
+  if (bounds.length === 0) return;
+  const first = block.subarray(bounds[0], bounds[1]);
+  const last = block.subarray(bounds.at(-4), bounds.at(-3));
+  const isWithin = Buffer.compare(first, start) >= 0 && (end === undefined || Buffer.compare(last, end) < 0);
+  if (!isWithin) throw new Error("an erase has read a key outside its range");
+}
+
 /** Writes to the shared database. Each of its transactions has a link of the write chain (R116). */
 class IngestServer {
   readonly #database: SharedDatabase;
@@ -71,7 +84,9 @@ class IngestServer {
       const finished = this.#readKeys(request);
       // A message has a copy of the whole buffer behind a view.
       const block = new Uint8Array(this.#writer.finish(request.family));
-      this.#write(parseBlock(block) as Block, "delete");
+      const keys = parseBlock(block) as Block;
+      assertWithin(keys, request);
+      this.#write(keys, "delete");
       return { links: this.#links, erased: { block, finished } };
     } catch (error) {
       return (error as Error).message;

@@ -1,4 +1,5 @@
-import type { Clock } from "#runtime";
+import { compareBytes } from "#proto";
+import { type Clock, invariant } from "#runtime";
 import type { Engine, Range } from "#storage";
 import type { HostLimits } from "../config.ts";
 import type { FailStop } from "../io/fail-stop.ts";
@@ -86,14 +87,21 @@ export class RangeEraser {
       const erased = chosen.flatMap((whole) => subtract(whole, left));
       return writer.syncIngests(() => this.#finish(job, erased));
     }
+    invariant(!anyOverlap([range], hostRows), "an erase leaves the host's own rows (R126)");
     const startMs = clock.nowMs();
     writer.erase(range, limits.sliceRows, (rest) => {
+      invariant(
+        rest === undefined || compareBytes(rest.start, range.start) > 0,
+        "an erase continues after the rows that it has deleted",
+      );
       const pauseMs = Math.max(pauseMsMin, (clock.nowMs() - startMs) * pauseFactor);
       continueAfter(pauseMs, rest === undefined ? others : [rest, ...others]);
     });
   }
 
-  #finish({ ranges, done }: Job, erased: readonly Range[]): void {
+  #finish(job: Job, erased: readonly Range[]): void {
+    invariant(this.#jobs[0] === job, "only the running job finishes, and only once (R126)");
+    const { ranges, done } = job;
     ranges.splice(0, ranges.length, ...ranges.flatMap((range) => subtract(range, erased)));
     this.#jobs.shift();
     done();
