@@ -1,4 +1,4 @@
-import type { Clock } from "#runtime";
+import { type Clock, invariant } from "#runtime";
 import type { Failure } from "../../core/outcome.ts";
 import type { SharedRequest } from "./share.ts";
 
@@ -53,6 +53,7 @@ export class ClockWait {
 
   #check(): void {
     const all = this.#held;
+    invariant(all.length > 0, "one timer runs, and only while requests are held (R112)");
     this.#held = [];
     this.#bytes = 0;
     const isInDoubt = this.#clock.isInDoubt?.() === true;
