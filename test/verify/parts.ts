@@ -146,6 +146,7 @@ const simulations = [
   ["transactions", "transactions", [sim, "--transactions"]],
   ["founding", "a cluster's founding", [sim, "--founding"]],
   ["convergence", "placement on modelled nodes", [sim, "--convergence"]],
+  ["load", "placement on saturated nodes", [sim, "--convergence", "--load"]],
   ["recovery", "a recovery under transactions", [sim, "--focus", "recovery"]],
   ["old-routers", "an upgrade beside an old router", [sim, "--focus", "old-routers"]],
   ["lock-delay", "Consul's lock delay", [sim, "--focus", "lock-delay"]],
@@ -182,6 +183,14 @@ export function searchParts(size: SearchSize): readonly Part[] {
       commands: seedBatches(size).map((flags) => [node, ...args, ...flags]),
       limitMinutes: 20,
     })),
+    {
+      name: "sim-full-size",
+      summary: "Simulate one seed of placement on 100 nodes with 50,000 shards",
+      needs: [],
+      commands: [[node, sim, "--convergence", "--full-size", "--seeds", "1", "--from", `${size.from}`]],
+      // The simulator's watchdog reports such a run as hanging after an hour.
+      limitMinutes: 65,
+    },
     {
       name: "seeds",
       summary: "Run the fuzzers and scenarios with the seeds that npm test leaves out",

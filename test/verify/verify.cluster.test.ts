@@ -1,3 +1,4 @@
+import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { focuses } from "#sim";
 import { releases } from "../releases/list.ts";
@@ -182,6 +183,18 @@ describe("a search", () => {
     const expected = focuses.map(({ name }) => `${name} --seeds 1 --from 1`);
     expect(host.argumentsOf("--focus").sort()).toEqual(expected.sort());
     expect(host.argumentsOf("chaos/main.js")).toContain("counter --minutes 5");
+  });
+
+  it("has every mode of the simulator", async () => {
+    // An import would run the command, so its flags are read from its source.
+    const source = readFileSync(new URL("../../sim/main.ts", import.meta.url), "utf8");
+    const switches = [...source.matchAll(/([\w-]+)"?: \{ type: "boolean"/g)].map(([, name]) => `--${name}`);
+    const otherSwitches = ["--mutants", "--rate", "--record", "--verbose"];
+    const modes = switches.filter((flag) => !otherSwitches.includes(flag));
+    const host = new FakeHost();
+    await host.verify("--search", "--seeds", "1");
+    const used = host.argumentsOf("sim/main.js").flatMap((line) => line.match(/--[\w-]+/g) ?? []);
+    expect(new Set(used)).toEqual(new Set([...modes, "--focus", "--seeds", "--from"]));
   });
 });
 
