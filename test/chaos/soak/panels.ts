@@ -29,6 +29,8 @@ const tolerances = {
   diskRatio: { share: 0.1, amount: 0, quantile: 0.25 },
   // The archive and the memory of its archiver rise with each base, and fall again.
   archive: { share: 0.15, amount: 0, quantile: 1 },
+  // Key history follows the rate of writes, which falls while the cluster is slow.
+  history: { share: 0.2, amount: 1 },
   shards: { share: 0, amount: 1 },
   // On a small machine, repairs and bases raise the latency for half of the time.
   medianMs: { share: 0.5, amount: 1, quantile: 0.25 },
@@ -39,6 +41,7 @@ const steadyName = `n${steadyHost}`;
 const mib: Measure<number | undefined> = (bytes) => bytes && bytes / mebibyte;
 const resident: Measure<ProcessSample | undefined> = (process) => mib(process?.residentBytes);
 const disk = metricMib("kvorum_storage_disk_bytes");
+const history = metricMib("kvorum_history_bytes");
 const tablesAndBlobs = metricMib(/^kvorum_storage_disk_bytes.*"(tables|blobs)"/);
 const diskRatio: Measure<NodeSample> = (node) => {
   const [usedMib, dataMib] = [tablesAndBlobs(node), mib(node.replicaBytes)];
@@ -66,13 +69,17 @@ export const panels: readonly Panel[] = [
   {
     title: "Disk use, MiB",
     series: [
-      { name: "all nodes", measure: totalDisk, tolerance: tolerances.disk },
+      { name: "all nodes", measure: total(disk), tolerance: tolerances.disk },
       { name: "archive", measure: ({ archiveBytes }) => mib(archiveBytes), tolerance: tolerances.archive },
     ],
   },
   {
     title: "Tables and blobs ÷ size of replicas",
     series: [steady(steadyName, diskRatio, tolerances.diskRatio)],
+  },
+  {
+    title: "Key history, MiB",
+    series: [{ name: "all nodes", measure: total(history), tolerance: tolerances.history }],
   },
   {
     title: "File descriptors",
@@ -124,8 +131,12 @@ function metricMib(metric: string | RegExp): Measure<NodeSample> {
   };
 }
 
-function totalDisk({ nodes }: Sample): number | undefined {
-  return nodes.length < hosts.length ? undefined : nodes.reduce((sum, node) => sum + (disk(node) ?? 0), 0);
+/** The sum over all nodes. It is unmeasured if a node or its measurement is missing. */
+function total(measure: Measure<NodeSample>): Measure<Sample> {
+  return ({ nodes }) => {
+    const values = nodes.flatMap((node) => measure(node) ?? []);
+    return values.length < hosts.length ? undefined : values.reduce((sum, value) => sum + value, 0);
+  };
 }
 
 function onHost(host: number, measure: Measure<NodeSample>): Measure<Sample> {
