@@ -3,6 +3,7 @@ import { say } from "../drill.ts";
 import type { Run } from "../run.ts";
 import type { Archive } from "./archive.ts";
 import type { SoakCluster } from "./cluster.ts";
+import type { HotRange } from "./hot-range.ts";
 import type { LargeData } from "./large-data.ts";
 import { assertNone, differingKeys, readState } from "./state.ts";
 
@@ -15,11 +16,13 @@ export async function runFinalChecks(
   cluster: SoakCluster,
   archive: Archive,
   data: LargeData,
+  hotRange: HotRange,
 ): Promise<void> {
   const reading = readState(cluster.operator);
   const checkData = async (): Promise<void> => {
     assertNone(data.lostKeys(await reading), "keys lack their last acknowledged write");
-    say("the large data has every acknowledged write");
+    assertNone(await hotRange.lostKeys(cluster.operator), "keys lack their last acknowledged write");
+    say("the large data and the hot ranges have every acknowledged write");
   };
   const checkArchive = async (): Promise<void> => {
     const { gaps, restorable } = await archive.complete();

@@ -20,6 +20,7 @@ import { hosts } from "./deployment.ts";
 import { runExpiry } from "./expiry.ts";
 import { faultKinds, injectFaults } from "./faults.ts";
 import { runFinalChecks } from "./final-checks.ts";
+import { HotRange, hotSplitCount, splitQps } from "./hot-range.ts";
 import { LargeData } from "./large-data.ts";
 import { runLeases } from "./leases.ts";
 import { mebibyte } from "./options.ts";
@@ -27,11 +28,24 @@ import { describeSample } from "./panels.ts";
 import { runQueue } from "./queue.ts";
 import { Recording, type Sample, steadyHost } from "./recording.ts";
 import { Sampler } from "./sampler.ts";
+import { runSessions, sessionCounts } from "./sessions.ts";
 
 const sampleEveryMs = 10_000;
 const samplesPerLine = 3;
 /** The counts of the workloads, which must rise throughout. */
-const progressCounts = ["reads", "writes", "jobs", "expiries", "revoked leases", "expired leases"];
+const progressCounts = [
+  "reads",
+  "writes",
+  "jobs",
+  "expiries",
+  "revoked leases",
+  "expired leases",
+  "renewals",
+  "hot reads",
+  "hot writes",
+];
+/** The counts of rarer events, without which a check would pass vacuously. */
+const eventCounts = [...Object.values(sessionCounts), hotSplitCount];
 /** Less data gets a smaller `split_bytes`, so that its shards still split. */
 const shardsMin = 6;
 /** The nodes' memory during the load. With small write buffers, compactions would rewrite the data often. */
@@ -58,17 +72,19 @@ async function soak(scope: Scope): Promise<readonly string[]> {
   say(`the cluster is ready; loading ${dataMib} MiB`);
   const data = new LargeData(dataMib);
   await data.load(cluster.operator);
+  const hotRange = new HotRange(durationMs);
+  await hotRange.load(cluster.operator);
   say(`restarting the nodes with ${memoryMib} MiB`);
   await cluster.restart(memoryMib);
   await warmUpSteadyNode(cluster);
   const archive = new Archive(scope, cluster, { folder, logFolder: out, keepMs, baseEveryMs: 3 * keepMs });
-  const run = new Run(durationMs, [...faultKinds, ...progressCounts]);
+  const run = new Run(durationMs, [...faultKinds, ...progressCounts, ...eventCounts]);
   cluster.disk.setDelays({ readMs: 1, syncMs: 2 });
-  await runWorkloads(run, cluster, archive, data);
+  await runWorkloads(run, cluster, archive, data, hotRange);
   cluster.disk.setDelays({ readMs: 0, syncMs: 0 });
   for (const [name, count] of run.counts) say(`${String(count).padStart(7)}  ${name}`);
   say(`the final checks begin; violations so far: ${run.violations.join("; ") || "none"}`);
-  await runFinalChecks(run, cluster, archive, data);
+  await runFinalChecks(run, cluster, archive, data, hotRange);
   await run.guard(async () => cluster.assertAlive());
   for (const [what, count] of loggedErrors(cluster.members)) say(`logged ${count} times: ${what}`);
   return [...run.violations, ...run.missing.map((name) => `never happened: ${name}`)];
@@ -107,6 +123,7 @@ async function runWorkloads(
   cluster: SoakCluster,
   archive: Archive,
   data: LargeData,
+  hotRange: HotRange,
 ): Promise<void> {
   const kv = new Kvorum({ urls: cluster.urls, token: cluster.deployment.token("write") });
   const random = seededRandom("soak");
@@ -114,6 +131,8 @@ async function runWorkloads(
   const bank = new Bank(kv, random.fork("bank"), { pauseMs: 8_000, snapshotEveryMs: 10_000 });
   // Only the opening transaction can fail, and it can be repeated.
   await until("the bank has opened", () => bank.start().then(() => true));
+  // The rate is lowered only now, because the loading of the data would cause splits too.
+  await cluster.operator.admin.changeSettings({ split_qps: splitQps });
   say(`the workloads and faults run for ${minutes} min`);
   run.begin();
   const sampler = new Sampler(cluster, archive, data);
@@ -136,6 +155,8 @@ async function runWorkloads(
     () => runQueue(context),
     () => runExpiry(context),
     () => runLeases(context, (ttlMs) => grantLease(cluster, ttlMs)),
+    () => runSessions(context),
+    () => hotRange.run(context, cluster.operator),
   ];
   await Promise.all(tasks.map((task) => run.guard(task)));
   await run.guard(async () => run.violations.push(...(await bank.finish()).slice(0, 20)));
