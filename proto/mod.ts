@@ -133,7 +133,6 @@ export {
 export { type ClientWrite, idempotencyKeyOf } from "./log/client-write.ts";
 export {
   type Attempt,
-  checkCommand,
   commandAttempt,
   commandAttribution,
   commandClientWrite,
@@ -143,14 +142,12 @@ export {
   commandId,
   commandKey,
   commandKeyspace,
-  commandStep,
   commandStored,
   commandTxn,
   commandValueBytes,
   commandVersion,
   commandWindow,
   type DecodedWrite,
-  decodedTxn,
   decodeWrite,
   encodeCommand,
   hasAttribution,
@@ -162,7 +159,6 @@ export {
   operationTags,
   type PlainOperation,
   precedesPurge,
-  recallWrite,
   sequenceMax,
 } from "./log/command.ts";
 export {

@@ -2,11 +2,11 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encode, ProtocolError } from "../codec/msgpack.ts";
 import {
-  checkCommand,
   commandKey,
   commandKeyspace,
   commandValueBytes,
   commandVersion,
+  decodeWrite,
   encodeCommand,
   type KvCommand,
   type KvOperation,
@@ -101,7 +101,7 @@ describe("the bytes of a command", () => {
           version: commandVersion(bytes),
           keyspace: commandKeyspace(bytes),
           key: commandKey(bytes),
-          valueBytes: commandValueBytes(bytes),
+          valueBytes: commandValueBytes(decodeWrite(bytes)),
         }).toEqual({
           version: c.version,
           keyspace: c.keyspace,
@@ -160,7 +160,7 @@ describe("a command that apply could not handle is rejected (R12)", () => {
   });
 
   const readsOrRefuses = (bytes: Uint8Array): void => {
-    for (const read of [checkCommand, decodeCommand]) {
+    for (const read of [decodeWrite, decodeCommand]) {
       try {
         read(bytes);
       } catch (error) {

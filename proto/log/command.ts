@@ -206,7 +206,7 @@ function digit(code: number): number {
   return code < 0x60 ? code - 0x30 : code - 0x57;
 }
 
-/** These accessors read one field of a command that has passed `checkCommand`, and decode no other. */
+/** These accessors read one field of a command that has passed `decodeWrite`, and decode no other. */
 export const commandKeyspace = (bytes: Uint8Array): number => readU32(bytes, keyspaceAt);
 export const commandVersion = (bytes: Uint8Array): number => readU64(bytes, versionAt);
 export const commandDeadline = (bytes: Uint8Array): number => readU64(bytes, deadlineAt);
@@ -259,8 +259,7 @@ export const commandAttribution = (bytes: Uint8Array): Attribution => {
   return precedesPurge(bytes) ? { by, action, isPurge: true } : { by, action };
 };
 /** Tells the request of a put, delete, transaction or decide from others under the same idempotency key. */
-export const commandFingerprint = (bytes: Uint8Array): Fingerprint => {
-  const step = bytes[0] === operationTags.step ? commandStep(bytes) : undefined;
+export const commandFingerprint = ({ command: bytes, step }: DecodedWrite): Fingerprint => {
   if (step?.kind === "decide") return step.fingerprint;
   if (!isCompact(bytes)) return fingerprintOf(commandTxn(bytes));
   if (!hasFlag(bytes, flagKeyed)) return fingerprintOf(bytes.subarray(afterIdentity(bytes)));
@@ -268,66 +267,24 @@ export const commandFingerprint = (bytes: Uint8Array): Fingerprint => {
   return { length: readU32(bytes, at), checksum: readU32(bytes, at + 4) };
 };
 /** The size of the largest value that the command writes. */
-export const commandValueBytes = (bytes: Uint8Array): number => {
+export const commandValueBytes = (write: DecodedWrite): number => {
+  const { command: bytes } = write;
   if (isPut(bytes)) return bytes.length - textEnd(bytes, bodyAt(bytes));
-  return Math.max(0, ...txnOps(bytes).map((op) => ("value" in op ? op.value.length : 0)));
+  return Math.max(0, ...txnOps(write).map((op) => ("value" in op ? op.value.length : 0)));
 };
 
-/** A transaction or a commit step, with its decoded body. */
+/**
+ * A validated command, with the body of a transaction or a commit step. Every check of the command takes this
+ * value, so that the body is decoded once. A put, a delete and a slice have only their bytes.
+ */
 export type DecodedWrite =
+  | { readonly command: Uint8Array; readonly txn: undefined; readonly step: undefined }
   | { readonly command: Uint8Array; readonly txn: Txn; readonly step: undefined }
   | { readonly command: Uint8Array; readonly txn: undefined; readonly step: CommitStep };
 
-/**
- * The latest is cached, because each check of a command reads its body. A `WeakMap` would keep every decoded
- * operation alive through a collection of the young generation.
- */
-let latest: DecodedWrite | undefined;
-
-/**
- * The transaction of a transaction command.
- * @throws ProtocolError
- */
-export function decodedTxn(command: Uint8Array): Txn {
-  if (latest?.command === command && latest.txn !== undefined) return latest.txn;
-  const txn = decodeTxn(commandTxn(command));
-  latest = { command, txn, step: undefined };
-  return txn;
-}
-
-/**
- * The step of a commit step command.
- * @throws ProtocolError
- */
-export function commandStep(command: Uint8Array): CommitStep {
-  if (latest?.command === command && latest.step !== undefined) return latest.step;
-  const step = decodeCommitStep(commandTxn(command));
-  latest = { command, txn: undefined, step };
-  return step;
-}
-
-/**
- * Validates a transaction or a commit step, for a caller that returns to it after it has read others.
- * @throws ProtocolError
- */
-export function decodeWrite(command: Uint8Array): DecodedWrite {
-  checkCommand(command);
-  if (latest?.command !== command) fail("neither a transaction nor a commit step");
-  return latest;
-}
-
-/** Returns the bytes of a decoded write. The accessors then read its body without decoding it again. */
-export function recallWrite(write: DecodedWrite): Uint8Array {
-  latest = write;
-  return write.command;
-}
-
-function txnOps(bytes: Uint8Array): readonly TxnOp[] {
-  if (isCompact(bytes) || bytes[0] === operationTags.slice) return [];
-  const step = bytes[0] === operationTags.step ? commandStep(bytes) : undefined;
-  if (step !== undefined && !("part" in step)) return [];
-  const txn = step?.part.txn ?? decodedTxn(bytes);
-  return [...txn.then, ...txn.else];
+function txnOps(write: DecodedWrite): readonly TxnOp[] {
+  const txn = write.step !== undefined && "part" in write.step ? write.step.part.txn : write.txn;
+  return txn === undefined ? [] : [...txn.then, ...txn.else];
 }
 
 /**
@@ -335,7 +292,7 @@ function txnOps(bytes: Uint8Array): readonly TxnOp[] {
  * because it reads existing logs.
  * @throws ProtocolError
  */
-export function checkCommand(bytes: Uint8Array): void {
+export function decodeWrite(bytes: Uint8Array): DecodedWrite {
   const tag = bytes[0];
   const flags = bytes[1] ?? 0;
   const keyBytes = readU16(bytes, keyBytesAt);
@@ -356,13 +313,14 @@ export function checkCommand(bytes: Uint8Array): void {
   let at = afterIdentity(bytes);
   if (hasFlag(bytes, flagCondition)) at = checkCondition(bytes, at);
   if (tag === operationTags.put) checkContentType(bytes, at);
-  else if (tag !== operationTags.delete) checkTxn(bytes);
+  else if (tag !== operationTags.delete) return decodeBody(bytes);
   else if (bytes.length !== at) fail("trailing bytes");
+  return { command: bytes, txn: undefined, step: undefined };
 }
 
 /** @throws ProtocolError; key and value are views into `bytes` */
 export function readCommand(bytes: Uint8Array): KvCommand {
-  checkCommand(bytes);
+  const write = decodeWrite(bytes);
   return {
     attempt: commandAttempt(bytes),
     version: commandVersion(bytes),
@@ -370,7 +328,7 @@ export function readCommand(bytes: Uint8Array): KvCommand {
     key: commandKey(bytes),
     operation: {
       ...readOperation(bytes),
-      ...readIdentity(bytes),
+      ...readIdentity(write),
       ...(hasAttribution(bytes) ? { attribution: commandAttribution(bytes) } : {}),
     },
   };
@@ -404,28 +362,34 @@ function checkId(id: Uint8Array): void {
   if (!isCommandId(latin1Of(id))) fail("invalid idempotency key");
 }
 
-function readIdentity(bytes: Uint8Array): ClientIdentity {
+function readIdentity(write: DecodedWrite): ClientIdentity {
+  const { command: bytes } = write;
   if (hasFlag(bytes, flagClient)) return { client: commandClientWrite(bytes) };
   if (!hasFlag(bytes, flagKeyed)) return {};
-  return { keyed: { id: latin1Of(commandId(bytes)), fingerprint: commandFingerprint(bytes) } };
+  return { keyed: { id: latin1Of(commandId(bytes)), fingerprint: commandFingerprint(write) } };
 }
 
-function checkTxn(bytes: Uint8Array): void {
+function decodeBody(bytes: Uint8Array): DecodedWrite {
   if (hasFlag(bytes, flagCondition)) fail("a transaction cannot have an outer condition");
   const idAt = afterIdentity(bytes);
   if (idAt === bytes.length || textEnd(bytes, idAt) > bytes.length) fail("truncated idempotency key");
   const id = commandId(bytes);
   if (id.length > 0) checkId(id);
   if (bytes[0] === operationTags.step) {
-    if (commandStep(bytes).kind !== "decide" && (id.length > 0 || hasClientIdentity(bytes)))
+    const step = decodeCommitStep(commandTxn(bytes));
+    if (step.kind !== "decide" && (id.length > 0 || hasClientIdentity(bytes)))
       fail("only a decide has an idempotency key or a client's sequence number");
-    return;
+    return { command: bytes, txn: undefined, step };
   }
-  if (bytes[0] === operationTags.slice) return checkDeleteSlice(bytes);
-  const txn = decodedTxn(bytes);
+  if (bytes[0] === operationTags.slice) {
+    checkDeleteSlice(bytes);
+    return { command: bytes, txn: undefined, step: undefined };
+  }
+  const txn = decodeTxn(commandTxn(bytes));
   const first = txn.if[0] ?? txn.then[0] ?? txn.else[0];
   if (first === undefined || !equalBytes(first.key, commandKey(bytes)))
     fail("the routing key is not the transaction's first key");
+  return { command: bytes, txn, step: undefined };
 }
 
 function checkDeleteSlice(bytes: Uint8Array): void {

@@ -3,9 +3,9 @@ import { describe, expect, it } from "vitest";
 import { encode, ProtocolError } from "../codec/msgpack.ts";
 import { timeMicrosMax } from "../times.ts";
 import {
-  checkCommand,
   commandAttribution,
   commandFingerprint,
+  decodeWrite,
   encodeCommand,
   type KvCommand,
   type KvOperation,
@@ -133,21 +133,20 @@ describe("a write with an attribution", () => {
     const command = commandOf({ ...operation, attribution });
     const bytes = new Uint8Array(encodeCommand(command));
     const plain = encodeCommand(commandOf(operation));
-    checkCommand(bytes);
     expect(readCommand(bytes)).toEqual(command);
-    expect(commandFingerprint(bytes)).toEqual(commandFingerprint(plain));
+    expect(commandFingerprint(decodeWrite(bytes))).toEqual(commandFingerprint(decodeWrite(plain)));
     expect(commandAttribution(plain)).toEqual({ by: "", action: "" });
   });
 
   it("R12: is rejected if it is cut off anywhere", () => {
     const bytes = encodeCommand(commandOf({ kind: "delete", keyed, attribution }));
     for (let length = 0; length < bytes.length; length++)
-      expect(() => checkCommand(bytes.subarray(0, length)), `${length} bytes`).toThrow(ProtocolError);
+      expect(() => decodeWrite(bytes.subarray(0, length)), `${length} bytes`).toThrow(ProtocolError);
   });
 
   it.each(["a b", "é", "x".repeat(65)])("R12: is rejected with the author %s", (by) => {
     const command = commandOf({ ...put, attribution: { by, action: "" } });
-    expect(() => checkCommand(encodeCommand(command))).toThrow("invalid attribution");
+    expect(() => decodeWrite(encodeCommand(command))).toThrow("invalid attribution");
   });
 });
 

@@ -1,5 +1,5 @@
 import { encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
-import { checkCommand, encodeCommand, type KvCommand, readCommand } from "./command.ts";
+import { type DecodedWrite, decodeWrite, encodeCommand, type KvCommand, readCommand } from "./command.ts";
 import { readLegacyCommand } from "./legacy-command.ts";
 import { readTimeMicros } from "./provenance.ts";
 
@@ -43,10 +43,10 @@ export function decodeNoop(bytes: Uint8Array): number | undefined {
  * Validates a router's command and returns it in the fixed layout, converting the legacy format if necessary.
  * @throws ProtocolError if the command must not be applied (R11, R12)
  */
-export function checkedCommand(bytes: Uint8Array): Uint8Array {
-  if ((bytes[0] ?? 0) >= arrayMin) return encodeCommand(decodeCommand(bytes));
-  checkCommand(bytes);
-  return bytes;
+export function checkedCommand(bytes: Uint8Array): DecodedWrite {
+  if ((bytes[0] ?? 0) < arrayMin) return decodeWrite(bytes);
+  // The legacy format has only puts and deletes.
+  return { command: encodeCommand(decodeCommand(bytes)), txn: undefined, step: undefined };
 }
 
 /**

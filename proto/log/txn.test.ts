@@ -2,10 +2,10 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { encode, ProtocolError } from "../codec/msgpack.ts";
 import {
-  checkCommand,
   commandId,
   commandTxn,
   commandValueBytes,
+  decodeWrite,
   encodeCommand,
   type KvCommand,
 } from "./command.ts";
@@ -142,7 +142,7 @@ it.each([
   ["no visible character", "a\n"],
   ["more than 128 characters", "a".repeat(161)],
 ])("R12: an idempotency key with %s is rejected before it is proposed", (_, id) => {
-  expect(() => checkCommand(encodeCommand(commandOf(getOfA, Buffer.from("a"), id)))).toThrow(ProtocolError);
+  expect(() => decodeWrite(encodeCommand(commandOf(getOfA, Buffer.from("a"), id)))).toThrow(ProtocolError);
 });
 
 it.each([
@@ -168,15 +168,15 @@ it("R12: a command that passes validation can be decoded; any other throws only 
   fc.assert(
     fc.property(txn, fc.nat(), fc.nat({ max: 255 }), (made, place, byte) => {
       const broken = encodeCommand(commandOf(encodeTxn(made, same), txnKeys(made)[0]!)).slice();
-      expect(() => checkCommand(broken)).not.toThrow();
+      expect(() => decodeWrite(broken)).not.toThrow();
       broken[place % broken.length] = byte;
       try {
-        checkCommand(broken);
+        decodeWrite(broken);
       } catch (error) {
         expect(error).toBeInstanceOf(ProtocolError);
         return;
       }
-      expect(() => commandValueBytes(broken)).not.toThrow();
+      expect(() => commandValueBytes(decodeWrite(broken))).not.toThrow();
     }),
   );
 });
@@ -203,7 +203,7 @@ it.each([
 
 it("a transaction must be routed by its first key", () => {
   const made = encodeTxn({ ...emptyTxn, then: [{ kind: "get", key: Uint8Array.of(1) }] }, same);
-  expect(() => checkCommand(encodeCommand(commandOf(made, Uint8Array.of(2))))).toThrow(
+  expect(() => decodeWrite(encodeCommand(commandOf(made, Uint8Array.of(2))))).toThrow(
     /not the transaction's first key/,
   );
 });

@@ -1,11 +1,9 @@
 import {
   checkedCommand,
   commandKey,
-  commandStep,
   cutTag,
   type DecodedWrite,
   decodeCutCommand,
-  decodedTxn,
   decodeExpire,
   decodeHistoryLimits,
   decodeIdempotencyLimits,
@@ -35,9 +33,10 @@ import {
   mergeTags,
   noopTag,
   operationTags,
+  type PurgeCommand,
   precedesPurge,
   purgeTag,
-  recallWrite,
+  type SettleCommand,
   scrubTag,
   settleTag,
   shortenHistoryTag,
@@ -58,11 +57,10 @@ import { applyMergeStep } from "./merge.ts";
 import {
   prefetchCompact,
   prefetchCut,
+  prefetchDecoded,
   prefetchDeleteSlice,
   prefetchExpire,
   prefetchSettle,
-  prefetchStep,
-  prefetchTxn,
 } from "./prefetch.ts";
 import { applyPurge, prefetchPurge } from "./purge.ts";
 import type { ShardState } from "./shard-state.ts";
@@ -78,34 +76,33 @@ function identitySince(bytes: Uint8Array): number {
   return hasClientIdentity(bytes) ? gates.clientSessions : 1;
 }
 
-function stepSince(bytes: Uint8Array): number {
-  if (hasClientIdentity(bytes)) return gates.anyKeySessions;
-  return Math.max(identitySince(bytes), stepMinClusterVersion(commandStep(bytes)));
+function writeSince({ command, txn, step }: DecodedWrite): number {
+  if (txn !== undefined) return Math.max(identitySince(command), txnMinClusterVersion(txn));
+  if (step === undefined) return identitySince(command);
+  if (hasClientIdentity(command)) return gates.anyKeySessions;
+  return Math.max(identitySince(command), stepMinClusterVersion(step));
 }
 
-function settleSince(bytes: Uint8Array): number {
-  return "commitMicros" in decodeSettle(bytes) ? gates.commitTimes : gates.commitSteps;
+function settleSince(command: SettleCommand): number {
+  return "commitMicros" in command ? gates.commitTimes : gates.commitSteps;
 }
 
 const compactWrite = {
   since: 1,
-  sinceOf: identitySince,
+  sinceOf: writeSince,
   read: checkedCommand,
   prefetch: prefetchCompact,
-  writtenKeys: (command) => [commandKey(command)],
+  writtenKeys: ({ command }) => [commandKey(command)],
   apply: applyWrite,
-} satisfies Partial<LogCommand<Uint8Array>>;
+} satisfies Partial<LogCommand<DecodedWrite>>;
 
 /** A command whose body is decoded once, when its entry is, and serves both the dry run and apply. */
-function decodedWrite(
-  prefetch: typeof prefetchTxn,
-): Pick<LogCommand<DecodedWrite>, "read" | "prefetch" | "apply"> {
-  return {
-    read: decodeWrite,
-    prefetch: (shard, write, rows) => prefetch(shard, recallWrite(write), rows),
-    apply: (shard, write, at) => applyWrite(shard, recallWrite(write), at),
-  };
-}
+const decodedWrite = {
+  sinceOf: writeSince,
+  read: decodeWrite,
+  prefetch: prefetchDecoded,
+  apply: applyWrite,
+} satisfies Partial<LogCommand<DecodedWrite>>;
 
 /** Has no effect on a frozen shard. */
 function applyIdempotencyLimits(shard: ShardState, limits: IdempotencyLimits): ClockResult {
@@ -138,17 +135,10 @@ export const logCommands: readonly LogCommand[] = [
     tag: operationTags.txn,
     name: "transaction",
     since: gates.txns,
-    sinceOf: (bytes) => Math.max(identitySince(bytes), txnMinClusterVersion(decodedTxn(bytes))),
-    ...decodedWrite(prefetchTxn),
-    writtenKeys: (write: DecodedWrite) => txnKeys(decodedTxn(recallWrite(write))),
+    ...decodedWrite,
+    writtenKeys: ({ txn }: DecodedWrite) => (txn === undefined ? [] : txnKeys(txn)),
   },
-  {
-    tag: operationTags.step,
-    name: "commit step",
-    since: gates.commitSteps,
-    sinceOf: stepSince,
-    ...decodedWrite(prefetchStep),
-  },
+  { tag: operationTags.step, name: "commit step", since: gates.commitSteps, ...decodedWrite },
   {
     tag: operationTags.slice,
     name: "delete slice",
@@ -186,8 +176,7 @@ export const logCommands: readonly LogCommand[] = [
     tag: idempotencyLimitsTag,
     name: "idempotency limits",
     since: gates.txns,
-    sinceOf: (bytes) => {
-      const { separatesResults, separatesKeys } = decodeIdempotencyLimits(bytes);
+    sinceOf: ({ separatesResults, separatesKeys }: IdempotencyLimits) => {
       if (separatesKeys === true) return gates.separateKeys;
       return separatesResults === true ? gates.separateResults : gates.txns;
     },
@@ -198,7 +187,7 @@ export const logCommands: readonly LogCommand[] = [
     tag: noopTag,
     name: "floor",
     since: 1,
-    sinceOf: (bytes) => (decodeNoop(bytes) === undefined ? 1 : gates.commitTimes),
+    sinceOf: (floorMicros: number | undefined) => (floorMicros === undefined ? 1 : gates.commitTimes),
     read: decodeNoop,
     apply: (shard, floorMicros: number | undefined) => {
       if (floorMicros !== undefined) shard.nextTimestamp(floorMicros);
@@ -209,7 +198,7 @@ export const logCommands: readonly LogCommand[] = [
     tag: historyLimitsTag,
     name: "history limits",
     since: gates.commitTimes,
-    sinceOf: (bytes) => (decodeHistoryLimits(bytes).isCompact ? gates.compactHistory : gates.commitTimes),
+    sinceOf: ({ isCompact }: HistoryLimits) => (isCompact ? gates.compactHistory : gates.commitTimes),
     read: decodeHistoryLimits,
     apply: (shard, limits: HistoryLimits) => {
       if (shard.frozen === undefined) shard.versions.setLimits(limits, shard.clockMicros);
@@ -231,8 +220,8 @@ export const logCommands: readonly LogCommand[] = [
     tag: trimVersionsTag,
     name: "trim versions",
     since: gates.commitTimes,
-    sinceOf: (bytes) =>
-      decodeTrimVersions(bytes).steadyMicros === undefined ? gates.commitTimes : gates.clusterClock,
+    sinceOf: ({ steadyMicros }: TrimVersions) =>
+      steadyMicros === undefined ? gates.commitTimes : gates.clusterClock,
     read: decodeTrimVersions,
     prefetch: (shard, { slices }: TrimVersions, rows) =>
       shard.versions.prefetchTrim(rows, shard.currentDescriptor, slices),
@@ -247,7 +236,7 @@ export const logCommands: readonly LogCommand[] = [
     tag: purgeTag,
     name: "purge",
     since: gates.commitTimes,
-    sinceOf: (bytes) => (decodePurge(bytes).erasesCopies ? gates.purgedCopies : gates.commitTimes),
+    sinceOf: ({ erasesCopies }: PurgeCommand) => (erasesCopies ? gates.purgedCopies : gates.commitTimes),
     read: decodePurge,
     prefetch: prefetchPurge,
     apply: applyPurge,
@@ -256,7 +245,7 @@ export const logCommands: readonly LogCommand[] = [
     tag: keepHistoryTag,
     name: "keep history",
     since: gates.txns,
-    sinceOf: (bytes) => (decodeKeepHistory(bytes).isTimed === true ? gates.commitTimes : gates.txns),
+    sinceOf: ({ isTimed }: KeepHistory) => (isTimed === true ? gates.commitTimes : gates.txns),
     read: decodeKeepHistory,
     apply: (shard, retention: KeepHistory, { tx }) => {
       shard.keepHistory(retention, tx);

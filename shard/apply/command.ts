@@ -15,11 +15,8 @@ export interface LogCommand<Content = unknown> {
    * command and would have to stop (R11).
    */
   readonly since: number;
-  /**
-   * Refines `since` for commands whose version depends on their content.
-   * @throws ProtocolError
-   */
-  sinceOf?(bytes: Uint8Array): number;
+  /** Refines `since` for commands whose version depends on their content. */
+  sinceOf?(content: Content): number;
   /** @throws ProtocolError */
   read(bytes: Uint8Array): Content;
   /** Reads the rows that `apply` would read, and changes nothing (R101). */

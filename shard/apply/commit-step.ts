@@ -1,9 +1,10 @@
 import {
   type CommitResponse,
+  type CommitStep,
   commandKey,
   commandKeyspace,
-  commandStep,
   type Decide,
+  type DecodedWrite,
   encodeCommitResponse,
   type SettleCommand,
 } from "#proto";
@@ -20,19 +21,20 @@ import type { ShardState } from "./shard-state.ts";
 /** Evaluates a router's step of a two-phase commit, which has passed the checks of every write. */
 export function evaluateStep(
   shard: ShardState,
-  command: Uint8Array,
+  write: DecodedWrite,
+  step: CommitStep,
   tx: OverlayBatch,
   wallMicros: number,
 ): Effect {
+  const { command } = write;
   const key = commandKey(command);
   invariant(shard.frozen === undefined, "a frozen shard runs no commit step (R53)");
   invariant(shard.holds(commandKeyspace(command), key), "a commit step runs where its key is held (R47)");
-  const step = commandStep(command);
   switch (step.kind) {
     case "prepare":
-      return effectOf(shard, prepare(shard, command, step, tx, wallMicros));
+      return effectOf(shard, prepare(shard, write, step, tx, wallMicros));
     case "decide":
-      return decideOnce(shard, command, step, tx, wallMicros);
+      return decideOnce(shard, write, step, tx, wallMicros);
     case "finish":
       return txnEffect(shard, finish(shard, step, key, tx), false);
     case "resolve":
@@ -61,15 +63,15 @@ export function applySettle(shard: ShardState, command: SettleCommand, { tx }: A
  */
 function decideOnce(
   shard: ShardState,
-  command: Uint8Array,
+  write: DecodedWrite,
   step: Decide,
   tx: OverlayBatch,
   wallMicros: number,
 ): Effect {
-  const identity = identityOf(command);
+  const identity = identityOf(write);
   const known = identity && findRecord(shard, identity, tx, wallMicros);
   if (known !== undefined && !isCrossShard(known)) return known;
-  const response = decide(shard, command, step, tx, wallMicros);
+  const response = decide(shard, write, step, tx, wallMicros);
   const effect = effectOf(shard, response);
   const isDecided = response !== "locked" && response.kind === "decided";
   if (isDecided && identity !== undefined) addRecord(shard, identity, tx, wallMicros, effect);

@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from "vitest";
 import {
-  checkCommand,
   type DeleteSlice,
+  decodeWrite,
   deleteSliceKey,
   emptyTxn,
   encodeCommand,
@@ -188,13 +188,13 @@ describe("a slice of a range delete", () => {
     );
     expect(shard.machine.checkClusterVersion(command, gates.deleteSlices)).toBeUndefined();
     const routes = { isStandby: true, isClusterClosed: false, keyspace: () => undefined };
-    expect(isForeignWrite(command, routes)).toBe(true);
+    expect(isForeignWrite(decodeWrite(command), routes)).toBe(true);
   });
 
   it("R12: is rejected with a wrong limit, routing key or identity", () => {
     const shard = new Shard([]);
     const valid = shard.sliceCommand(sliceOf("a".repeat(5_000), "e"));
-    checkCommand(encodeCommand(valid));
+    decodeWrite(encodeCommand(valid));
     const body = encodeDeleteSlice(sliceOf("a", "e"));
     const invalid = [
       ...[0, 1_001].map((limit) => shard.sliceCommand(sliceOf("a", "e", limit))),
@@ -202,6 +202,6 @@ describe("a slice of a range delete", () => {
       shard.command(bytes("a"), { kind: "slice", body, id: "once" }),
       shard.command(bytes("a"), { kind: "slice", body: body.subarray(0, -1) }),
     ];
-    for (const command of invalid) expect(() => checkCommand(encodeCommand(command))).toThrow(ProtocolError);
+    for (const command of invalid) expect(() => decodeWrite(encodeCommand(command))).toThrow(ProtocolError);
   });
 });

@@ -7,6 +7,7 @@ import {
   commandKey,
   type Decide,
   type Decided,
+  type DecodedWrite,
   firstFailure,
   type Resolution,
   txnReadBytesMax,
@@ -23,7 +24,7 @@ import type { ShardState } from "./shard-state.ts";
  */
 export function decide(
   shard: ShardState,
-  command: Uint8Array,
+  write: DecodedWrite,
   step: Decide,
   tx: OverlayBatch,
   wallMicros: number,
@@ -46,7 +47,7 @@ export function decide(
   if (!part.isHeld) return { kind: "cross_shard" };
   const limit = chargePart(shard, step, tx);
   if (limit !== undefined) return { kind: "over_limit", limit };
-  const status = lockStatus(shard, command, tx);
+  const status = lockStatus(shard, write, tx);
   if (status !== "free") return status === "locked" ? status : aborted;
   part.deleteHidden();
   const checked = part.check();
@@ -62,7 +63,7 @@ export function decide(
   if (failure !== undefined) return { ...aborted, succeeded, failure };
   staged.commit();
   if (parts.length > 0) {
-    transactions.addCommit({ txnId, key: commandKey(command), verdict, parts, commitMicros }, tx);
+    transactions.addCommit({ txnId, key: commandKey(write.command), verdict, parts, commitMicros }, tx);
     if (commitMicros === undefined) shard.noteUntimedCommit(tx);
   }
   return { kind: "decided", txnId, succeeded, verdict, parts, receipt: staged.receipt, commitMicros };

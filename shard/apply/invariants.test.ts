@@ -6,6 +6,7 @@
 import { describe, expect, it } from "vitest";
 import {
   type CommitStep,
+  decodeWrite,
   emptyTxn,
   encodeCommand,
   encodeCommitStep,
@@ -289,9 +290,11 @@ describe("a bug that corrupts the state stops the replica:", () => {
 
   it("R47: a shard resolves a transaction whose home is elsewhere", () => {
     const { machine, engine } = prepared();
-    const operation = stepOperation({ kind: "resolve", txnId: "t", ticket: 1 });
-    const command = encodeCommand(testCommand({ key: bytes("z"), operation }));
-    expect(() => writeRows(engine, (tx) => evaluateStep(machine, command, tx, 1))).toThrow("key is held");
+    const step: CommitStep = { kind: "resolve", txnId: "t", ticket: 1 };
+    const write = decodeWrite(
+      encodeCommand(testCommand({ key: bytes("z"), operation: stepOperation(step) })),
+    );
+    expect(() => writeRows(engine, (tx) => evaluateStep(machine, write, step, tx, 1))).toThrow("key is held");
   });
 
   it("R61: a key gets both a TTL and a lease", () => {

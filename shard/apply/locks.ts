@@ -1,3 +1,4 @@
+import type { DecodedWrite } from "#proto";
 import type { OverlayBatch } from "#storage";
 import type { Effect } from "../dedup/sessions/effect.ts";
 import { accessOf, isOutdated } from "../transactions/access.ts";
@@ -12,9 +13,9 @@ import type { ShardState } from "./shard-state.ts";
  */
 export type LockStatus = "free" | "locked" | "outdated";
 
-export function lockStatus(shard: ShardState, command: Uint8Array, tx: OverlayBatch): LockStatus {
+export function lockStatus(shard: ShardState, write: DecodedWrite, tx: OverlayBatch): LockStatus {
   const { locks } = shard.transactions;
-  const access = locks.size === 0 ? undefined : accessOf(command);
+  const access = locks.size === 0 ? undefined : accessOf(write);
   if (access === undefined) return "free";
   const holder = locks.conflict(access.footprint, shard.watermarkMs, ({ txnId }) => txnId !== access.txnId);
   if (holder === undefined) return "free";

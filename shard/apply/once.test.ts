@@ -1,12 +1,12 @@
 import { afterEach, describe, expect, it } from "vitest";
 import {
   type ClientWrite,
-  checkCommand,
   dataKey,
   decodeCommand,
   decodeCommitResponse,
   decodeTxnResponse,
   decodeValueRow,
+  decodeWrite,
   emptyTxn,
   encodeCommand,
   encodeCommitStep,
@@ -306,14 +306,16 @@ describe("a compact command with an idempotency key", () => {
     expect(machine.checkClusterVersion(bytes, 5)).toBeUndefined();
     expect(encodeCommand(decodeCommand(bytes))).toEqual(bytes);
     for (let length = 0; length < bytes.length - value.length; length++)
-      expect(() => checkCommand(bytes.subarray(0, length))).toThrow(/^(command|invalid MessagePack)/);
+      expect(() => decodeWrite(bytes.subarray(0, length))).toThrow(/^(command|invalid MessagePack)/);
   });
 });
 
 it("R36: a write of a client session needs no disk space once it has a record", () => {
   const replica = new ReplicaFixture();
   const isRecorded = (sequence: number): boolean =>
-    replica.machine.hasIdempotencyRecord(encodeCommand(sent({ ...increment, client: write(1, sequence) })));
+    replica.machine.hasIdempotencyRecord(
+      decodeWrite(encodeCommand(sent({ ...increment, client: write(1, sequence) }))),
+    );
   add(replica, write(1, 1));
   Object.assign(clientLimits, { records: 1 });
   add(replica, write(1, 2));

@@ -13,13 +13,12 @@ import {
   commandId,
   commandKey,
   commandKeyspace,
-  decodedTxn,
+  type DecodedWrite,
   encodeCommitResponse,
   encodeTxnResponse,
   equalBytes,
   type IdempotencyRejection,
   idempotencyKeyOf,
-  isCompact,
 } from "#proto";
 import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
@@ -38,7 +37,7 @@ type Identity = SessionIdentity | { readonly kind: "key"; readonly request: Idem
 
 interface SessionIdentity {
   readonly kind: "session";
-  readonly command: Uint8Array;
+  readonly decoded: DecodedWrite;
   readonly write: ClientWrite;
   readonly keyHash: number;
 }
@@ -46,16 +45,16 @@ interface SessionIdentity {
 /** Evaluates a transaction or a compact command, unless its identity has a record or excludes it. */
 export function evaluateOnce(
   shard: ShardState,
-  command: Uint8Array,
+  decoded: DecodedWrite,
   tx: OverlayBatch,
   wallMicros: number,
   allowance: Allowance,
 ): Effect {
-  const identity = identityOf(command);
-  if (identity === undefined) return evaluate(shard, command, tx, wallMicros, allowance);
+  const identity = identityOf(decoded);
+  if (identity === undefined) return evaluate(shard, decoded, tx, wallMicros, allowance);
   const known = findRecord(shard, identity, tx, wallMicros);
   if (known !== undefined) return known;
-  const effect = evaluate(shard, command, tx, wallMicros, allowance);
+  const effect = evaluate(shard, decoded, tx, wallMicros, allowance);
   // The decide of a transaction over several shards follows under the same sequence number.
   if (identity.kind === "session" && isCrossShard(effect)) return effect;
   addRecord(shard, identity, tx, wallMicros, effect);
@@ -63,11 +62,11 @@ export function evaluateOnce(
 }
 
 /** @returns undefined if the write has no identity, so that it is never recorded */
-export function identityOf(command: Uint8Array): Identity | undefined {
-  const write = commandClientWrite(command);
-  if (write !== undefined) return { kind: "session", command, write, keyHash: keyHashOf(command) };
-  const id = commandId(command);
-  return id.length === 0 ? undefined : { kind: "key", request: requestOf(command, id) };
+export function identityOf(decoded: DecodedWrite): Identity | undefined {
+  const write = commandClientWrite(decoded.command);
+  if (write !== undefined) return { kind: "session", decoded, write, keyHash: keyHashOf(decoded) };
+  const id = commandId(decoded.command);
+  return id.length === 0 ? undefined : { kind: "key", request: requestOf(decoded, id) };
 }
 
 /** @returns undefined if the write may be evaluated; otherwise its replay or its rejection */
@@ -85,7 +84,7 @@ export function findRecord(
 /** Looks in the write's client session and, if that was full, in an idempotency row (R59). */
 function findInSession(
   shard: ShardState,
-  { command, write, keyHash }: SessionIdentity,
+  { decoded, write, keyHash }: SessionIdentity,
   tx: OverlayBatch,
   wallMicros: number,
 ): Effect | undefined {
@@ -94,7 +93,7 @@ function findInSession(
   if (typeof known === "string") return rejection(shard, known);
   if (known !== undefined) return txnEffect(shard, responseOf(known), true);
   const inRow = clients.mayHaveRow(write)
-    ? findRow(shard, tx, overflowOf(command, write), wallMicros)
+    ? findRow(shard, tx, overflowOf(decoded, write), wallMicros)
     : undefined;
   if (inRow !== undefined) return inRow;
   const reason = clients.checkStart(write, wallMicros / 1_000);
@@ -112,7 +111,7 @@ export function addRecord(
   const isInSession = identity.kind === "session";
   if (isInSession && shard.clients.record(identity.write, identity.keyHash, effect, wallMicros / 1_000))
     return;
-  const request = isInSession ? overflowOf(identity.command, identity.write) : identity.request;
+  const request = isInSession ? overflowOf(identity.decoded, identity.write) : identity.request;
   shard.idempotency.record(tx, request, responseOf(effect), shard.clockMicros);
 }
 
@@ -121,13 +120,13 @@ export function isCrossShard(effect: Effect): boolean {
   return effect.kind === "evaluated" && equalBytes(effect.response, crossShard);
 }
 
-function keyHashOf(command: Uint8Array): number {
+function keyHashOf({ command }: DecodedWrite): number {
   return hashOfKey(commandKeyspace(command), commandKey(command));
 }
 
 function evaluate(
   shard: ShardState,
-  command: Uint8Array,
+  { command, txn }: DecodedWrite,
   tx: OverlayBatch,
   wallMicros: number,
   allowance: Allowance,
@@ -139,8 +138,7 @@ function evaluate(
     wallMicros,
     commandAttribution(command),
   );
-  if (isCompact(command)) return evaluator.runCompact(command, commandKey(command));
-  const txn = decodedTxn(command);
+  if (txn === undefined) return evaluator.runCompact(command, commandKey(command));
   const response = evaluator.run(txn, allowance);
   const encoded =
     response.kind === "over_limit" ? encodeCommitResponse(response) : encodeTxnResponse(response, txn.mode);
@@ -150,34 +148,34 @@ function evaluate(
 /** Whether a retry of the command would be served from a record, and therefore needs no disk space. */
 export function hasRecord(
   shard: ShardState,
-  command: Uint8Array,
+  decoded: DecodedWrite,
   hasRow: (row: Uint8Array) => boolean,
 ): boolean {
-  const write = commandClientWrite(command);
+  const write = commandClientWrite(decoded.command);
   if (write === undefined) {
-    const id = commandId(command);
-    return id.length > 0 && hasRow(idempotencyRowOf(command, id));
+    const id = commandId(decoded.command);
+    return id.length > 0 && hasRow(idempotencyRowOf(decoded.command, id));
   }
   return (
-    shard.clients.find(write, keyHashOf(command)) !== undefined || hasRow(overflowOf(command, write).row)
+    shard.clients.find(write, keyHashOf(decoded)) !== undefined || hasRow(overflowOf(decoded, write).row)
   );
 }
 
 /** The idempotency row that `evaluateOnce` may read. */
-export function recordRowOf(shard: ShardState, command: Uint8Array): Uint8Array | undefined {
-  const write = commandClientWrite(command);
+export function recordRowOf(shard: ShardState, decoded: DecodedWrite): Uint8Array | undefined {
+  const write = commandClientWrite(decoded.command);
   if (write !== undefined)
-    return shard.clients.mayHaveRow(write) ? overflowOf(command, write).row : undefined;
-  const id = commandId(command);
-  return id.length === 0 ? undefined : idempotencyRowOf(command, id);
+    return shard.clients.mayHaveRow(write) ? overflowOf(decoded, write).row : undefined;
+  const id = commandId(decoded.command);
+  return id.length === 0 ? undefined : idempotencyRowOf(decoded.command, id);
 }
 
-function requestOf(command: Uint8Array, id: Uint8Array): IdempotentRequest {
-  return { row: idempotencyRowOf(command, id), id, fingerprint: commandFingerprint(command) };
+function requestOf(decoded: DecodedWrite, id: Uint8Array): IdempotentRequest {
+  return { row: idempotencyRowOf(decoded.command, id), id, fingerprint: commandFingerprint(decoded) };
 }
 
-function overflowOf(command: Uint8Array, write: ClientWrite): IdempotentRequest {
-  return requestOf(command, Buffer.from(idempotencyKeyOf(write), "latin1"));
+function overflowOf(decoded: DecodedWrite, write: ClientWrite): IdempotentRequest {
+  return requestOf(decoded, Buffer.from(idempotencyKeyOf(write), "latin1"));
 }
 
 function findRow(

@@ -7,6 +7,7 @@ import {
   type CommitResponse,
   commandKey,
   commandTxn,
+  type DecodedWrite,
   encodeCommitResponse,
   type Finish,
   type Prepare,
@@ -34,17 +35,17 @@ const noReceipt = encodeCommitResponse({ kind: "finished" });
 /** Evaluates a part's conditions, tries its branches without effect, and stores and locks it (R44, R46). */
 export function prepare(
   shard: ShardState,
-  command: Uint8Array,
+  write: DecodedWrite,
   step: Prepare,
   tx: OverlayBatch,
   wallMicros: number,
 ): CommitResponse | "locked" {
-  const key = commandKey(command);
+  const key = commandKey(write.command);
   const part = new PartEvaluator(shard, step.part, tx, wallMicros);
   if (!part.isHeld) return { kind: "cross_shard" };
   const limit = chargePart(shard, step, tx);
   if (limit !== undefined) return { kind: "over_limit", limit };
-  const status = lockStatus(shard, command, tx);
+  const status = lockStatus(shard, write, tx);
   if (status === "locked" || shard.transactions.part(step.txnId, key) !== undefined) return "locked";
   if (status === "outdated") return finalVote;
   part.deleteHidden();
@@ -56,7 +57,7 @@ export function prepare(
   const elseTrial = step.hasElse ? part.stage("else", checked.readBytes) : untried;
   const expiresMs = Math.min(checked.expiresMs, part.expiresMs);
   const stored = { key, prepare: step, sinceMicros: shard.clockMicros, wallMicros, expiresMs };
-  shard.transactions.addPart(stored, commandTxn(command), tx);
+  shard.transactions.addPart(stored, commandTxn(write.command), tx);
   // Without a commit time, the home may decide at an earlier time. A read at it would not wait for this part.
   if (step.provenance === undefined) shard.versions.raiseStart(shard.clockMicros);
   return { kind: "voted", holds, then: thenTrial, else: elseTrial, isLocked: true, counts };

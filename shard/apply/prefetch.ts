@@ -5,13 +5,13 @@
  * @module
  */
 import {
+  type CommitStep,
   type CutCommand,
   commandCondition,
   commandKey,
-  commandStep,
   commandTxn,
+  type DecodedWrite,
   decodeDeleteSlice,
-  decodedTxn,
   type ExpireCommand,
   type Finish,
   hasBasicEncoding,
@@ -36,22 +36,24 @@ import { isBlindCompact, readsEveryKey } from "./cost.ts";
 import { recordRowOf } from "./once.ts";
 import type { ShardState } from "./shard-state.ts";
 
-export function prefetchCompact(shard: ShardState, command: Uint8Array, rows: NeededRows): void {
-  needRecord(shard, command, rows);
+export function prefetchCompact(shard: ShardState, write: DecodedWrite, rows: NeededRows): void {
+  const { command } = write;
+  needRecord(shard, write, rows);
   if (isBlindCompact(shard, command)) return;
   const key = commandKey(command);
   if (isPut(command)) needChange(shard, key, rows);
   else needOp(shard, { kind: "delete", key, condition: commandCondition(command) ?? {} }, rows);
 }
 
-export function prefetchTxn(shard: ShardState, command: Uint8Array, rows: NeededRows): void {
-  needRecord(shard, command, rows);
-  needTxn(shard, decodedTxn(command), rows);
+/** The dry run of a transaction or a commit step. */
+export function prefetchDecoded(shard: ShardState, write: DecodedWrite, rows: NeededRows): void {
+  const { command, txn, step } = write;
+  if (txn !== undefined || step?.kind === "decide") needRecord(shard, write, rows);
+  if (txn !== undefined) needTxn(shard, txn, rows);
+  if (step !== undefined) needStep(shard, command, step, rows);
 }
 
-export function prefetchStep(shard: ShardState, command: Uint8Array, rows: NeededRows): void {
-  const step = commandStep(command);
-  if (step.kind === "decide") needRecord(shard, command, rows);
+function needStep(shard: ShardState, command: Uint8Array, step: CommitStep, rows: NeededRows): void {
   // A prepare reads the TTL of every key.
   if (step.kind === "prepare") for (const key of txnKeys(step.part.txn)) needValue(shard, key, rows);
   if (step.kind === "finish") needFinish(shard, step, commandKey(command), rows);
@@ -62,7 +64,7 @@ export function prefetchSettle(shard: ShardState, command: SettleCommand, rows: 
   if (command.kind === "finish") needFinish(shard, command, command.key, rows);
 }
 
-export function prefetchDeleteSlice(shard: ShardState, command: Uint8Array, rows: NeededRows): void {
+export function prefetchDeleteSlice(shard: ShardState, { command }: DecodedWrite, rows: NeededRows): void {
   const range = shard.currentDescriptor;
   const slice = decodeDeleteSlice(commandTxn(command));
   const { keys } = withReadAhead(
@@ -88,8 +90,8 @@ export function prefetchCut(shard: ShardState, command: CutCommand, rows: Needed
   if ("names" in command) shard.cuts.prefetchSweep(rows, shard.currentDescriptor);
 }
 
-function needRecord(shard: ShardState, command: Uint8Array, rows: NeededRows): void {
-  const row = recordRowOf(shard, command);
+function needRecord(shard: ShardState, write: DecodedWrite, rows: NeededRows): void {
+  const row = recordRowOf(shard, write);
   if (row === undefined) return;
   rows.need("meta", row);
   rows.records += 1;

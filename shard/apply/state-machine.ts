@@ -1,5 +1,6 @@
 import {
   commandTag,
+  type DecodedWrite,
   type GroupId,
   hasFeature,
   type NodeId,
@@ -217,15 +218,22 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   }
 
   /** Whether the command's idempotency key or client session has a record. A replay needs no disk space. */
-  hasIdempotencyRecord(command: Uint8Array): boolean {
-    return hasRecord(this, command, (row) => this.#engine.get("meta", row) !== undefined);
+  hasIdempotencyRecord(write: DecodedWrite): boolean {
+    return hasRecord(this, write, (row) => this.#engine.get("meta", row) !== undefined);
   }
 
-  /** Returns the reason why `command` must not be proposed at this cluster version, if any (R11). */
-  checkClusterVersion(command: Uint8Array, clusterVersion: number): string | undefined {
+  /**
+   * Returns the reason why `command` must not be proposed at this cluster version, if any (R11).
+   * @param decoded - the content of a router's command, so that it is not decoded again
+   */
+  checkClusterVersion(
+    command: Uint8Array,
+    clusterVersion: number,
+    decoded?: DecodedWrite,
+  ): string | undefined {
     const known = this.#commands[commandTag(command)];
     const isLatest = clusterVersion >= supportedClusterVersion;
-    const since = (isLatest ? undefined : known?.sinceOf?.(command)) ?? known?.since;
+    const since = (isLatest ? undefined : known?.sinceOf?.(decoded ?? known.read(command))) ?? known?.since;
     if (since !== undefined && since <= clusterVersion) return undefined;
     const name = known?.name ?? "this operation";
     return `${name} needs ${since === undefined ? "a later cluster version" : `cluster version ${since}`}, and the cluster is at ${clusterVersion}: a node runs an older version`;

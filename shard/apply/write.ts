@@ -5,7 +5,7 @@ import {
   commandKeyspace,
   commandTag,
   commandVersion,
-  decodedTxn,
+  type DecodedWrite,
   hasClientIdentity,
   operationTags,
   txnKeys,
@@ -38,17 +38,18 @@ export const deferredWrite: WriteResult = {
 };
 
 /** Applies a router's write: a compact put or delete, a transaction, a commit step or a slice of a delete. */
-export function applyWrite(shard: ShardState, command: Uint8Array, at: ApplyContext): WriteResponse {
-  const result = checkAndEvaluate(shard, command, at);
+export function applyWrite(shard: ShardState, write: DecodedWrite, at: ApplyContext): WriteResponse {
+  const result = checkAndEvaluate(shard, write, at);
   return { clockMicros: shard.clockMicros, result };
 }
 
 /** Checks the router session, range, deadline, epoch and budget, in that order, then evaluates (R22, R23). */
 function checkAndEvaluate(
   shard: ShardState,
-  command: Uint8Array,
+  write: DecodedWrite,
   { tx, stampMicros }: ApplyContext,
 ): WriteResult {
+  const { command } = write;
   const attempt = commandAttempt(command);
   const keyspace = commandKeyspace(command);
   const key = commandKey(command);
@@ -64,38 +65,38 @@ function checkAndEvaluate(
   if (current !== undefined) return { kind: "epoch_mismatch", current };
   if (shard.budget.isSpent) return deferredWrite;
 
-  const effect = evaluateWrite(shard, command, key, tx, stampMicros);
+  const effect = evaluateWrite(shard, write, key, tx, stampMicros);
   shard.record(attempt, keyHash, effect);
   return effect;
 }
 
 function evaluateWrite(
   shard: ShardState,
-  command: Uint8Array,
+  write: DecodedWrite,
   key: Uint8Array,
   tx: OverlayBatch,
   stampMicros: number,
 ): Effect {
-  const tag = commandTag(command);
+  const { command, txn, step } = write;
   const { watermarkMs } = shard;
   // A leader whose clock lags the watermark must not set a TTL that has already ended (R26).
   const wallMicros = watermarkMs > 0 ? Math.max(stampMicros, (watermarkMs + 1) * 1000) : stampMicros;
-  if (tag === operationTags.step) return evaluateStep(shard, command, tx, wallMicros);
-  if (tag === operationTags.slice) return evaluateDeleteSlice(shard, command, tx, wallMicros);
-  const isTxn = tag === operationTags.txn;
-  const allowance = isTxn ? chargeTxn(shard, decodedTxn(command), tx) : undefined;
+  if (step !== undefined) return evaluateStep(shard, write, step, tx, wallMicros);
+  if (commandTag(command) === operationTags.slice) return evaluateDeleteSlice(shard, command, tx, wallMicros);
+  const isTxn = txn !== undefined;
+  const allowance = isTxn ? chargeTxn(shard, txn, tx) : undefined;
   // A rejection changes no key, so it need not wait for locks.
-  if (typeof allowance === "string") return evaluateOnce(shard, command, tx, wallMicros, allowance);
+  if (typeof allowance === "string") return evaluateOnce(shard, write, tx, wallMicros, allowance);
   if (!isTxn && !isBlindCompact(shard, command)) chargeOps(shard, [{ kind: "delete", key }], tx);
-  const status = lockStatus(shard, command, tx);
+  const status = lockStatus(shard, write, tx);
   if (status === "locked") return lockedEffect(shard);
   const keyspace = commandKeyspace(command);
   if (watermarkMs > 0 && status === "free") {
-    const keys = isTxn ? txnKeys(decodedTxn(command)).slice(0, allowance) : [key];
+    const keys = isTxn ? txnKeys(txn).slice(0, allowance) : [key];
     new TxnEvaluator(shard, keyspace, tx, stampMicros).deleteHidden(keys);
   }
   return isTxn || hasClientIdentity(command)
-    ? evaluateOnce(shard, command, tx, wallMicros, allowance)
+    ? evaluateOnce(shard, write, tx, wallMicros, allowance)
     : new TxnEvaluator(shard, keyspace, tx, wallMicros, commandAttribution(command)).runCompact(command, key);
 }
 

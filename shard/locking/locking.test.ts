@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { type CommitStep, encodeCommand, type KvCommand } from "#proto";
+import { type CommitStep, decodeWrite, encodeCommand, type KvCommand } from "#proto";
 import type { GroupView } from "#raft/host";
 import { VirtualClock } from "#runtime";
 import { bytes, decideStep, prepareStep, putOp, stepOperation } from "../testing/commit-steps.ts";
@@ -7,6 +7,7 @@ import { ReplicaFixture, testCommand } from "../testing/replica-fixture.ts";
 import { keyFootprint } from "../transactions/footprint.ts";
 import { LockTable } from "../transactions/lock-table.ts";
 import { Locking } from "./locking.ts";
+import type { ContendingWrite } from "./write-waits.ts";
 
 /** A leader on which transaction "t" has locked "k". Waiting requests are reported in `events`. */
 class Leader extends ReplicaFixture {
@@ -34,12 +35,13 @@ class Leader extends ReplicaFixture {
   }
 
   write(command: KvCommand, timeoutMs = 1_000): void {
-    this.locking.writes.enter(this.machine, {
+    const write: ContendingWrite = {
       command: encodeCommand(command),
       timeoutMs,
       propose: () => this.events.push("proposed"),
       reject: ({ kind }) => this.events.push(kind),
-    });
+    };
+    this.locking.writes.enter(this.machine, write, decodeWrite(write.command));
   }
 
   read(timeoutMs: number): void {

@@ -2,8 +2,7 @@ import {
   commandAttempt,
   commandKey,
   commandKeyspace,
-  commandStep,
-  commandTag,
+  type DecodedWrite,
   type LockHolder,
   operationTags,
   type WriteResult,
@@ -12,7 +11,7 @@ import { type Cancel, type Clock, invariant } from "#runtime";
 import type { Engine } from "#storage";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { hashOfKey } from "../dedup/sessions/page.ts";
-import { accessOf } from "../transactions/access.ts";
+import { type Access, accessOf } from "../transactions/access.ts";
 import type { Footprint } from "../transactions/footprint.ts";
 import { holderOf, stalledMs } from "./holder.ts";
 import { type Contender, LockQueue, type Ruling } from "./lock-queue.ts";
@@ -73,8 +72,9 @@ export class WriteWaits {
     return this.#queues.size > 0 && this.#queues.has(machine);
   }
 
-  enter(machine: ShardStateMachine, write: ContendingWrite): void {
-    const waiter = this.#waiterOf(write);
+  /** @param decoded - the content of the write's command. A waiter keeps only its `Access`. */
+  enter(machine: ShardStateMachine, write: ContendingWrite, decoded: DecodedWrite): void {
+    const waiter = this.#waiterOf(write, decoded);
     if (waiter === undefined) return write.propose(false);
     const queue = this.#queueOf(machine);
     const ruling = queue.rule(waiter);
@@ -158,14 +158,12 @@ export class WriteWaits {
   }
 
   /** Describes a transaction whose lock is in the way of a command, if there is one. */
-  holderAgainst(
-    { transactions, watermarkMs }: ShardStateMachine,
-    command: Uint8Array,
-  ): LockHolder | undefined {
-    const access = accessOf(command);
-    const part =
-      access &&
-      transactions.locks.conflict(access.footprint, watermarkMs, ({ txnId }) => txnId !== access.txnId);
+  holderAgainst({ transactions, watermarkMs }: ShardStateMachine, access: Access): LockHolder | undefined {
+    const part = transactions.locks.conflict(
+      access.footprint,
+      watermarkMs,
+      ({ txnId }) => txnId !== access.txnId,
+    );
     return part && holderOf(part, this.#clock);
   }
 
@@ -229,8 +227,8 @@ export class WriteWaits {
   }
 
   /** Such a lock may last as long as an outage, so the write waits in its router instead (R111). */
-  #isStalled({ machine }: LockQueue<Waiter>, { write }: Waiter): boolean {
-    return this.holderAgainst(machine, write.command)?.isStalled === true;
+  #isStalled({ machine }: LockQueue<Waiter>, waiter: Waiter): boolean {
+    return this.holderAgainst(machine, waiter)?.isStalled === true;
   }
 
   /**
@@ -249,7 +247,7 @@ export class WriteWaits {
     if (!isPrepare || ruling === "fail") return write.propose(wait !== undefined);
     if (ruling === "die") {
       this.#stats.conflicts += 1;
-      const holder = this.holderAgainst(queue.machine, write.command);
+      const holder = this.holderAgainst(queue.machine, waiter);
       return write.reject({ kind: "locked", revision: queue.machine.clockMicros, holder });
     }
     invariant(queue.drains.size === 0, "no prepare is proposed while the shard drains (R53, R54)");
@@ -266,10 +264,10 @@ export class WriteWaits {
     return queue;
   }
 
-  #waiterOf(write: ContendingWrite): Waiter | undefined {
-    const access = accessOf(write.command);
+  #waiterOf(write: ContendingWrite, decoded: DecodedWrite): Waiter | undefined {
+    const access = accessOf(decoded);
     if (access === undefined) return undefined;
-    const step = commandTag(write.command) === operationTags.step ? commandStep(write.command) : undefined;
+    const { step } = decoded;
     const { txnId, keyspace, footprint, decisive } = access;
     return {
       txnId,

@@ -1,4 +1,4 @@
-import { commandKey, commandTag, decodedTxn, isCompact, latin1Of, operationTags, txnKeys } from "#proto";
+import { commandKey, commandTag, decodeWrite, latin1Of, operationTags, txnKeys } from "#proto";
 import { accessOf } from "../transactions/access.ts";
 
 /** The lowest and the highest key of a request, as strings from `latin1Of`, which sort like their bytes. */
@@ -61,12 +61,14 @@ export class LoadSample {
 
 /** @param rotation - chooses one operation of a batch, whose operations need not share a shard */
 function keysUsedTogether(command: Uint8Array, rotation: number): string[] {
-  if (isCompact(command)) return [latin1Of(commandKey(command))];
-  const txn = commandTag(command) === operationTags.txn ? decodedTxn(command) : undefined;
+  const tag = commandTag(command);
+  if (tag !== operationTags.txn && tag !== operationTags.step) return [latin1Of(commandKey(command))];
+  const write = decodeWrite(command);
+  const { txn } = write;
   if (txn !== undefined) {
     const keys = txnKeys(txn).map(latin1Of);
     const chosen = rotation % keys.length;
     return txn.mode === "independent" ? keys.slice(chosen, chosen + 1) : keys;
   }
-  return [latin1Of(commandKey(command)), ...(accessOf(command)?.footprint.keys.keys() ?? [])];
+  return [latin1Of(commandKey(command)), ...(accessOf(write)?.footprint.keys.keys() ?? [])];
 }

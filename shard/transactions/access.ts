@@ -1,13 +1,4 @@
-import {
-  commandKey,
-  commandKeyspace,
-  commandStep,
-  commandTag,
-  decodedTxn,
-  isCompact,
-  operationTags,
-  type TxnCompare,
-} from "#proto";
+import { commandKey, commandKeyspace, type DecodedWrite, isCompact, type TxnCompare } from "#proto";
 import type { Engine } from "#storage";
 import { storedRevision } from "../store/user-rows.ts";
 import { type Footprint, footprintOf, keyFootprint } from "./footprint.ts";
@@ -23,18 +14,16 @@ export interface Access {
 }
 
 /** Returns undefined for a command that touches no key of another transaction. */
-export function accessOf(command: Uint8Array): Access | undefined {
+export function accessOf({ command, txn, step }: DecodedWrite): Access | undefined {
   const keyspace = commandKeyspace(command);
   if (isCompact(command))
     return { txnId: "", keyspace, footprint: keyFootprint(commandKey(command), "write"), decisive: [] };
-  if (commandTag(command) === operationTags.txn) {
-    const txn = decodedTxn(command);
+  if (txn !== undefined) {
     const decisive = txn.else.length === 0 && txn.mode !== "independent" ? txn.if : [];
     return { txnId: "", keyspace, footprint: footprintOf(txn, []), decisive };
   }
   // A slice skips the locked keys.
-  if (commandTag(command) === operationTags.slice) return undefined;
-  const step = commandStep(command);
+  if (step === undefined) return undefined;
   if (!("part" in step)) return undefined;
   const { txnId, hasElse, part } = step;
   if (step.kind === "decide" && !step.votes.holds && !hasElse) return undefined;

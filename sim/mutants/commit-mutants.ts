@@ -4,9 +4,10 @@
  */
 import {
   type CommitStep,
-  commandStep,
   commandTag,
+  commandTxn,
   decodeCommand,
+  decodeCommitStep,
   encodeCommand,
   encodeCommitStep,
   operationTags,
@@ -28,7 +29,7 @@ import {
 } from "./store-plans.ts";
 
 const isStep = (command: Uint8Array, kind: CommitStep["kind"]): boolean =>
-  commandTag(command) === operationTags.step && commandStep(command).kind === kind;
+  commandTag(command) === operationTags.step && decodeCommitStep(commandTxn(command)).kind === kind;
 
 /** Changes every commit step before it is appended to the log. */
 export function rewritingSteps(
@@ -39,7 +40,7 @@ export function rewritingSteps(
   return new CommandRewriter(machine, (bytes) => {
     if (commandTag(bytes) !== operationTags.step) return bytes;
     const command = decodeCommand(bytes);
-    const txn = encodeCommitStep(change(commandStep(bytes), machine));
+    const txn = encodeCommitStep(change(decodeCommitStep(commandTxn(bytes)), machine));
     return encodeCommand({ ...command, operation: { ...command.operation, kind: "step", body: txn } });
   });
 }
@@ -93,7 +94,7 @@ function drawsRevisionsAtPrepare(shard: ShardStateMachine): void {
 }
 
 function withoutId(bytes: Uint8Array): Uint8Array {
-  const txn = encodeCommitStep(commandStep(bytes));
+  const txn = encodeCommitStep(decodeCommitStep(commandTxn(bytes)));
   return encodeCommand({ ...decodeCommand(bytes), operation: { kind: "step", body: txn } });
 }
 

@@ -1,10 +1,11 @@
 import {
   commandKey,
   commandKeyspace,
-  commandStep,
   commandTag,
+  commandTxn,
   dataKey,
   decodeCommitResponse,
+  decodeCommitStep,
   decodeSettle,
   type GroupId,
   noBytes,
@@ -77,7 +78,7 @@ export class CommitProbe extends MachineWrapper {
   #observeStep(command: Uint8Array, { result }: WriteResponse): void {
     if (result.kind !== "evaluated") return;
     const { commits } = this.#monitor;
-    const step = commandStep(command);
+    const step = decodeCommitStep(commandTxn(command));
     const part = { keyspace: commandKeyspace(command), key: commandKey(command) };
     if (step.kind === "prepare" && this.#shard.transactions.part(step.txnId, part.key) !== undefined)
       commits.prepared(step.txnId, part);

@@ -1,4 +1,4 @@
-import type { WriteResult } from "#proto";
+import type { DecodedWrite, WriteResult } from "#proto";
 import type { GroupHost } from "#raft/host";
 import type { Clock } from "#runtime";
 import type { Engine } from "#storage";
@@ -26,11 +26,11 @@ export class DiskGuard {
   }
 
   /** Returns the rejection of a write that needs too much space. An idempotent replay needs none. */
-  checkWrite(machine: ShardStateMachine, command: Uint8Array): WriteResult | undefined {
+  checkWrite(machine: ShardStateMachine, write: DecodedWrite): WriteResult | undefined {
     const space = this.#host.spaceStatus(machine.group);
     if (space === "enough") return undefined;
     const limit = space === "low" ? lowLimit : noSpaceLimit;
-    if (fitsSpace(machine, this.#engine, command, limit) || machine.hasIdempotencyRecord(command))
+    if (fitsSpace(machine, this.#engine, write, limit) || machine.hasIdempotencyRecord(write))
       return undefined;
     if (space !== "elsewhere") return { kind: "storage_full" };
     const detail = "this node's disk is nearly full; leadership is moving to another replica";

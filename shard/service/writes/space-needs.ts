@@ -5,11 +5,11 @@
  */
 import {
   addsData,
+  type CommitStep,
   carriedBytes,
   commandId,
   commandKey,
-  commandStep,
-  decodedTxn,
+  type DecodedWrite,
   emptyTxn,
   hasClientIdentity,
   operationTags,
@@ -46,10 +46,10 @@ function copiesOf(shard: ShardState, command: Uint8Array): number {
 }
 
 /** Whether a valid command stays within `limit`. It reads no further than the first value that exceeds it. */
-export function fitsSpace(shard: ShardState, rows: Rows, command: Uint8Array, limit: SpaceNeed): boolean {
+export function fitsSpace(shard: ShardState, rows: Rows, write: DecodedWrite, limit: SpaceNeed): boolean {
   let addedBytes = 0;
   let transientBytes = 0;
-  for (const need of commandNeeds(shard, rows, command)) {
+  for (const need of commandNeeds(shard, rows, write)) {
     addedBytes += need.addedBytes;
     transientBytes += need.transientBytes;
     if (addedBytes > limit.addedBytes || transientBytes > limit.transientBytes) return false;
@@ -57,27 +57,25 @@ export function fitsSpace(shard: ShardState, rows: Rows, command: Uint8Array, li
   return true;
 }
 
-function commandNeeds(shard: ShardState, rows: Rows, command: Uint8Array): Iterable<SpaceNeed> {
-  switch (command[0]) {
-    case operationTags.put:
-      return [unbounded];
-    case operationTags.slice:
-      return copiesOf(shard, command) > 0 ? [unbounded] : [];
-    case operationTags.delete:
-      return txnNeeds(shard, rows, command, {
-        ...emptyTxn,
-        then: [{ kind: "delete", key: commandKey(command) }],
-      });
-    case operationTags.txn:
-      return txnNeeds(shard, rows, command, decodedTxn(command));
-    default:
-      return stepNeeds(shard, rows, command);
-  }
+function commandNeeds(shard: ShardState, rows: Rows, write: DecodedWrite): Iterable<SpaceNeed> {
+  const { command, txn, step } = write;
+  if (txn !== undefined) return txnNeeds(shard, rows, command, txn);
+  if (step !== undefined) return stepNeeds(shard, rows, command, step);
+  if (command[0] === operationTags.put) return [unbounded];
+  if (command[0] === operationTags.slice) return copiesOf(shard, command) > 0 ? [unbounded] : [];
+  return txnNeeds(shard, rows, command, {
+    ...emptyTxn,
+    then: [{ kind: "delete", key: commandKey(command) }],
+  });
 }
 
 /** A prepare is charged for its finish, which must never be rejected (R56). */
-function* stepNeeds(shard: ShardState, rows: Rows, command: Uint8Array): Iterable<SpaceNeed> {
-  const step = commandStep(command);
+function* stepNeeds(
+  shard: ShardState,
+  rows: Rows,
+  command: Uint8Array,
+  step: CommitStep,
+): Iterable<SpaceNeed> {
   if (!("part" in step)) return;
   // Only the decide shows whether the other parts will store what they have read.
   if (step.kind === "decide" && storesResult(command))

@@ -1,14 +1,11 @@
 import {
   closedText,
   commandKeyspace,
-  commandStep,
-  decodedTxn,
+  type DecodedWrite,
   decodeKey,
   equalBytes,
-  isCompact,
   isWriteOp,
   openText,
-  operationTags,
   standbyPositionKey,
   systemKeyspace,
   type Txn,
@@ -26,9 +23,9 @@ export interface GateRoutes {
  * accepts what changes no user's key, and the parts of the replayer's transactions, whose home is the
  * position row.
  */
-export function isForeignWrite(command: Uint8Array, routes: GateRoutes): boolean {
-  if (!routes.isStandby || !changesUserKey(command, routes)) return false;
-  const step = command[0] === operationTags.step ? commandStep(command) : undefined;
+export function isForeignWrite(write: DecodedWrite, routes: GateRoutes): boolean {
+  if (!routes.isStandby || !changesUserKey(write, routes)) return false;
+  const { step } = write;
   const isReplayers =
     step?.kind === "prepare" &&
     isInternal(step.home.keyspace, routes) &&
@@ -41,21 +38,20 @@ export function isForeignWrite(command: Uint8Array, routes: GateRoutes): boolean
  * The write's router may have outdated routes, or may have admitted it before the state changed.
  */
 export function closureReason(
-  command: Uint8Array,
+  write: DecodedWrite,
   isRebuild: boolean,
   routes: GateRoutes,
 ): string | undefined {
-  if (routes.isClusterClosed === isRebuild || !changesUserKey(command, routes)) return undefined;
+  if (routes.isClusterClosed === isRebuild || !changesUserKey(write, routes)) return undefined;
   return isRebuild ? openText : closedText;
 }
 
 /** A finish does not count, because its transaction is decided. */
-function changesUserKey(command: Uint8Array, routes: GateRoutes): boolean {
+function changesUserKey({ command, txn, step }: DecodedWrite, routes: GateRoutes): boolean {
   if (isInternal(commandKeyspace(command), routes)) return false;
-  if (isCompact(command) || command[0] === operationTags.slice) return true;
-  if (command[0] !== operationTags.step) return hasWrite(decodedTxn(command));
-  const step = commandStep(command);
-  return "part" in step && hasWrite(step.part.txn);
+  if (txn !== undefined) return hasWrite(txn);
+  if (step !== undefined) return "part" in step && hasWrite(step.part.txn);
+  return true;
 }
 
 function isInternal(keyspace: number, routes: GateRoutes): boolean {

@@ -1,16 +1,14 @@
 import {
   appendWriteResponse,
-  checkCommand,
   commandDeadline,
   commandId,
   commandKey,
   commandKeyspace,
-  commandStep,
-  commandTag,
   commandValueBytes,
   commandVersion,
   commandWindow,
-  decodedTxn,
+  type DecodedWrite,
+  decodeWrite,
   encodeIdempotencyLimits,
   type GroupId,
   hasClientIdentity,
@@ -32,6 +30,8 @@ import type { Responder } from "#transport";
 import type { ShardStateMachine } from "../../apply/state-machine.ts";
 import { deferredWrite } from "../../apply/write.ts";
 import type { Locking } from "../../locking/locking.ts";
+import type { ContendingWrite } from "../../locking/write-waits.ts";
+import { accessOf } from "../../transactions/access.ts";
 import type { SnapshotSettings } from "../cuts/cut-handler.ts";
 import type { WritePauses } from "../cuts/write-pauses.ts";
 import type { LocalShard, LocalShards } from "../replicas/local-shards.ts";
@@ -85,7 +85,10 @@ export interface WriteGate {
   readonly disk: Pick<DiskGuard, "checkWrite">;
 }
 
-/** A write request and the destination of its response. */
+/**
+ * A write request and the destination of its response. It does not keep the `DecodedWrite`, whose operations
+ * would otherwise survive collections of the young generation while the write waits or is replicated.
+ */
 interface PendingWrite {
   readonly command: Uint8Array;
   readonly shard: LocalShard;
@@ -135,23 +138,23 @@ export class WriteHandler {
     if (shard?.machine.descriptor === undefined)
       return this.#reject({ responder, number }, this.#redirect(command));
     const write = { command, shard, responder, number, isRebuild, waits: undefined, count: 1 };
-    const result = this.#validate(write);
-    if (result !== undefined) return this.#reject(write, result);
-    write.count = countOf(command);
-    if (releasesLocks(command)) this.#propose(write);
-    else this.#admit(write);
+    const decoded = this.#validate(write);
+    if ("kind" in decoded) return this.#reject(write, decoded);
+    write.count = countOf(decoded);
+    if (releasesLocks(decoded)) this.#propose(write);
+    else this.#admit(write, decoded);
   }
 
-  #admit(write: PendingWrite): void {
+  #admit(write: PendingWrite, decoded: DecodedWrite): void {
     const bytes = write.command.length;
     const hold = this.#admission.queueOf(bytes).holdOf(write.shard.machine.group, bytes);
-    if (hold === undefined) this.#proposeUnlocked(write);
+    if (hold === undefined) this.#proposeUnlocked(write, decoded);
     else this.#enqueue(write, hold);
   }
 
   /** Admits a write after a snapshot's pause. It has already been counted against its shard's rate. */
-  #readmit(write: PendingWrite): void {
-    if (this.#admission.queueOf(write.command.length).hasRoom) this.#proposeUnlocked(write);
+  #readmit(write: PendingWrite, decoded: DecodedWrite): void {
+    if (this.#admission.queueOf(write.command.length).hasRoom) this.#proposeUnlocked(write, decoded);
     else this.#enqueue(write, "proposed_writes");
   }
 
@@ -161,57 +164,61 @@ export class WriteHandler {
     const timeOut = (): void =>
       this.#reject(write, { kind: "too_busy", rejectedBy: hold, detail: holdDetails[hold] });
     const start = (): void => {
-      if (endWait()) this.#proposeUnlocked(write);
+      const decoded = endWait();
+      if (decoded !== undefined) this.#proposeUnlocked(write, decoded);
     };
     const bytes = write.command.length;
     const queued = { group: write.shard.machine.group, bytes, hold, start, timeOut };
     if (!this.#admission.queueOf(bytes).wait(queued, this.#queueTimeoutMs(write))) timeOut();
   }
 
-  /** @returns a function that ends the wait. It returns false if the write has been rejected. */
-  #beginWait(write: PendingWrite, kind: keyof Waits): () => boolean {
+  /** @returns a function that ends the wait. It returns undefined if the write has been rejected. */
+  #beginWait(write: PendingWrite, kind: keyof Waits): () => DecodedWrite | undefined {
     const waited = this.#timing.wait(kind, write.waits);
     return () => {
-      if (!this.#isStillValid(write)) return false;
-      write.waits = waited();
-      return true;
+      const decoded = this.#revalidate(write);
+      if (decoded !== undefined) write.waits = waited();
+      return decoded;
     };
   }
 
   /** Validates a write again, because the state may have changed while it waited. Rejects it if necessary. */
-  #isStillValid(write: PendingWrite): boolean {
-    if (this.#rejected.has(write.responder, write.number)) return false;
+  #revalidate(write: PendingWrite): DecodedWrite | undefined {
+    if (this.#rejected.has(write.responder, write.number)) return undefined;
     const { machine } = write.shard;
     const isReady = this.#shards.isOpen(machine) && machine.descriptor !== undefined;
-    const result = isReady ? this.#validate(write) : this.#redirect(write.command);
-    if (result !== undefined) this.#reject(write, result);
-    return result === undefined;
+    const decoded = isReady ? this.#validate(write) : this.#redirect(write.command);
+    if (!("kind" in decoded)) return decoded;
+    this.#reject(write, decoded);
+    return undefined;
   }
 
   /** Proposes the write once no snapshot's pause and no transaction's lock is in its way. */
-  #proposeUnlocked(write: PendingWrite): void {
+  #proposeUnlocked(write: PendingWrite, decoded: DecodedWrite): void {
     const { machine } = write.shard;
     const paused = this.#gate.pauses.queueOf(machine.group);
     if (paused !== undefined) {
       const endWait = this.#beginWait(write, "snapshotMs");
       paused.push(() => {
-        if (endWait()) this.#readmit(write);
+        const revalidated = endWait();
+        if (revalidated !== undefined) this.#readmit(write, revalidated);
       });
-    } else if (this.#locking.writes.concerns(machine, write.command)) this.#contend(write);
+    } else if (this.#locking.writes.concerns(machine, write.command)) this.#contend(write, decoded);
     else this.#propose(write);
   }
 
-  #contend(write: PendingWrite): void {
+  #contend(write: PendingWrite, decoded: DecodedWrite): void {
     const endWait = this.#beginWait(write, "lockMs");
-    this.#locking.writes.enter(write.shard.machine, {
+    const contending: ContendingWrite = {
       command: write.command,
       timeoutMs: this.#queueTimeoutMs(write),
       propose: (hasWaited, done) => {
-        if (!hasWaited || endWait()) this.#propose(write, done);
+        if (!hasWaited || endWait() !== undefined) this.#propose(write, done);
         else done?.();
       },
       reject: (result) => this.#reject(write, result),
-    });
+    };
+    this.#locking.writes.enter(write.shard.machine, contending, decoded);
   }
 
   /** Ends shortly before the caller's deadline, so that it learns that the write was not applied (R24). */
@@ -243,7 +250,7 @@ export class WriteHandler {
   }
 
   #redirect(command: Uint8Array): WriteResult {
-    if (malformedReason(command) !== undefined) return { kind: "no_replica" };
+    if ("kind" in decodeOrReject(command)) return { kind: "no_replica" };
     return this.#shards.redirect(commandVersion(command), commandKeyspace(command), commandKey(command));
   }
 
@@ -277,7 +284,8 @@ export class WriteHandler {
     load.sample.addWrite(write.command);
     if (result.kind === "locked") {
       this.#locking.stats.conflicts += 1;
-      const holder = this.#locking.writes.holderAgainst(machine, write.command);
+      const access = accessOf(decodeWrite(write.command));
+      const holder = access && this.#locking.writes.holderAgainst(machine, access);
       response = { ...applied, result: { ...result, holder } };
     }
     const bytes = result.kind === "evaluated" ? result.response.length : 0;
@@ -285,46 +293,51 @@ export class WriteHandler {
     write.responder.respond(write.number, timed, appendWriteResponse, bytes);
   }
 
-  #validate({ command, shard, isRebuild }: PendingWrite): WriteResult | undefined {
+  /** @returns the decoded command if it may be proposed; otherwise its rejection */
+  #validate(write: PendingWrite): DecodedWrite | WriteResult {
+    const { leadership } = write.shard.machine;
+    if (!leadership.isLeader) return notLeader(leadership.leaderNode);
+    const decoded = decodeOrReject(write.command);
+    return "kind" in decoded ? decoded : (this.#check(write, decoded) ?? decoded);
+  }
+
+  #check({ command, shard, isRebuild }: PendingWrite, decoded: DecodedWrite): WriteResult | undefined {
     const { machine } = shard;
     const descriptor = machine.currentDescriptor;
-    if (!machine.leadership.isLeader) return notLeader(machine.leadership.leaderNode);
-    const malformed = malformedReason(command);
-    if (malformed !== undefined) return { kind: "bad_command", detail: malformed };
     const key = commandKey(command);
     const version = commandVersion(command);
     const current = machine.mismatch(version, commandKeyspace(command), key);
     // Reject only a version that is certainly stale. A newer one may be from a split that awaits apply.
     if (current !== undefined && version <= descriptor.epoch.version)
       return { kind: "epoch_mismatch", current };
-    const tooNew = machine.checkClusterVersion(command, this.#gate.clusterVersion());
+    const tooNew = machine.checkClusterVersion(command, this.#gate.clusterVersion(), decoded);
     if (tooNew !== undefined) return { kind: "not_now", detail: tooNew };
-    if (machine.versions.isActive && isUntimed(command))
+    if (machine.versions.isActive && isUntimed(decoded))
       return { kind: "bad_command", detail: untimedStepDetail };
     return (
-      this.#checkClusterState(command, isRebuild) ??
-      this.#checkNodeLimits(command, descriptor) ??
-      this.#gate.disk.checkWrite(machine, command)
+      this.#checkClusterState(decoded, isRebuild) ??
+      this.#checkNodeLimits(decoded, descriptor) ??
+      this.#gate.disk.checkWrite(machine, decoded)
     );
   }
 
-  #checkClusterState(command: Uint8Array, isRebuild: boolean): WriteResult | undefined {
+  #checkClusterState(decoded: DecodedWrite, isRebuild: boolean): WriteResult | undefined {
     const { routes } = this.#gate;
     if (routes === undefined) return undefined;
-    if (isForeignWrite(command, routes)) return { kind: "standby" };
-    const detail = closureReason(command, isRebuild, routes);
+    if (isForeignWrite(decoded, routes)) return { kind: "standby" };
+    const detail = closureReason(decoded, isRebuild, routes);
     if (detail === undefined || !hasFeature(this.#gate.clusterVersion(), "rebuildWrites")) return undefined;
     // The router retries, because the outdated routes may be this node's.
     return { kind: "not_now", detail };
   }
 
-  #checkNodeLimits(command: Uint8Array, descriptor: ShardDescriptor): WriteResult | undefined {
+  #checkNodeLimits(decoded: DecodedWrite, descriptor: ShardDescriptor): WriteResult | undefined {
     const closedReason = this.#gate.closedReason(descriptor);
     if (closedReason !== undefined) return { kind: "not_now", detail: closedReason };
     const { maxValueBytes } = this.#gate.settings();
-    if (commandValueBytes(command) > maxValueBytes)
+    if (commandValueBytes(decoded) > maxValueBytes)
       return { kind: "bad_command", detail: `value is larger than ${maxValueBytes} bytes` };
-    if (commandWindow(command) > windowMax && !releasesLocks(command))
+    if (commandWindow(decoded.command) > windowMax && !releasesLocks(decoded))
       return {
         kind: "too_busy",
         rejectedBy: "write_window",
@@ -335,14 +348,13 @@ export class WriteHandler {
 }
 
 /** Finish, resolve and forget pass all admission limits: the queued writes may be waiting for them (R56). */
-function releasesLocks(command: Uint8Array): boolean {
-  return command[0] === operationTags.step && !("part" in commandStep(command));
+function releasesLocks({ step }: DecodedWrite): boolean {
+  return step !== undefined && !("part" in step);
 }
 
 /** A transaction whose parts get no common commit time would end the shard's history (R75). */
-function isUntimed(command: Uint8Array): boolean {
-  if (command[0] !== operationTags.step) return false;
-  const step = commandStep(command);
+function isUntimed({ step }: DecodedWrite): boolean {
+  if (step === undefined) return false;
   const spans = step.kind === "prepare" || (step.kind === "decide" && step.parts.length > 0);
   return spans && step.provenance === undefined;
 }
@@ -351,14 +363,13 @@ function isClientSessionTxn(command: Uint8Array): boolean {
   return command[0] === operationTags.txn && hasClientIdentity(command);
 }
 
-/** Returns the reason why the command is malformed, if it is. */
-function malformedReason(command: Uint8Array): string | undefined {
+/** @returns the decoded command, or the rejection of a malformed one */
+function decodeOrReject(command: Uint8Array): DecodedWrite | WriteResult {
   try {
-    checkCommand(command);
-    return undefined;
+    return decodeWrite(command);
   } catch (error) {
     if (!(error instanceof ProtocolError)) throw error;
-    return error.message;
+    return { kind: "bad_command", detail: error.message };
   }
 }
 
@@ -381,8 +392,6 @@ function resultOf(outcome: Exclude<ProposeOutcome, { kind: "applied" }>): WriteR
 }
 
 /** Each operation of a batch's group counts as a write, so that grouping hides no load from placement. */
-function countOf(command: Uint8Array): number {
-  if (commandTag(command) !== operationTags.txn || commandId(command).length === 0) return 1;
-  const { mode, then: ops } = decodedTxn(command);
-  return mode === "independent" ? ops.length : 1;
+function countOf({ command, txn }: DecodedWrite): number {
+  return txn?.mode === "independent" && commandId(command).length > 0 ? txn.then.length : 1;
 }

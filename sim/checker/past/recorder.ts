@@ -2,11 +2,11 @@ import {
   type Attribution,
   commandAttribution,
   commandKey,
-  commandStep,
   commandTag,
   commandTxn,
   type Decided,
   decodeCommitResponse,
+  decodeCommitStep,
   decodeHistoryLimits,
   decodeSettle,
   decodeTxn,
@@ -79,7 +79,7 @@ export class Recorder {
     }
     if (tag !== operationTags.step) return this.#write(this.#afterHidden(applied));
     if (result?.kind !== "evaluated") return;
-    const step = commandStep(command);
+    const step = decodeCommitStep(commandTxn(command));
     if (step.kind === "finish") return this.#finish(applied, step.txnId, commandKey(command), step.verdict);
     const rest = this.#afterHidden(applied);
     const response = decodeCommitResponse(result.response);

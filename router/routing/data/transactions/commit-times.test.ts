@@ -2,7 +2,8 @@ import { describe, expect, it } from "vitest";
 import {
   type CommitResponse,
   type CommitStep,
-  commandStep,
+  commandTxn,
+  decodeCommitStep,
   emptyTxn,
   encodeCommitResponse,
   extents,
@@ -48,7 +49,7 @@ class Steps extends Fixture {
   get waiting(): CommitStep[] {
     return this.writes
       .slice(this.#responded)
-      .map(({ body }) => commandStep(body.subarray(requestHeaderBytes)));
+      .map(({ body }) => decodeCommitStep(commandTxn(body.subarray(requestHeaderBytes))));
   }
 
   respond(response: CommitResponse, clockMicros = 0): this {
