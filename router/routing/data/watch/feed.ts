@@ -16,7 +16,7 @@ import { commonRange, hullOf } from "./selection.ts";
 /** How long a replica may hold a poll. Short, so that a replica that receives no changes is noticed soon. */
 const waitMs = 3_000;
 const responseBytesMax = 1024 * 1024;
-/** Minimum interval between clock bumps. Each one appends a no-op entry to the shard's log. */
+/** Minimum interval between the clock bumps of an unordered feed. Each appends a no-op entry to the log. */
 const bumpEveryMs = 250;
 /** Minimum interval between the passes over all subscribers that narrow the poll after some have left. */
 const narrowEveryMs = 1_000;
@@ -29,7 +29,14 @@ const leaderChangesMax = 4;
 /** What a poll raises its shard's clock to: the leader's wall clock if `floor` is set, and `floorMicros`. */
 export interface ClockFloors {
   readonly floor: boolean;
-  readonly floorMicros: number;
+  readonly floorMicros?: number;
+}
+
+/** A request to raise the shard's clock. */
+interface PendingBump {
+  readonly floors: ClockFloors;
+  /** In monotonic ms. Earlier polls do not carry the floors. */
+  readonly atMs: number;
 }
 
 /** A watch's cursor that has caught up with the shard's history. It reads its position from the feed. */
@@ -98,11 +105,9 @@ export class Feed extends WheelTimer {
   #reachedVersion: number | undefined;
   /** When the coverage is computed again. Undefined if no subscriber has left since the last time. */
   #narrowAtMs: number | undefined;
-  /** When to request a no-op entry. Undefined if none is needed. */
-  #bumpAtMs: number | undefined;
-  #lastBumpMs = Number.NEGATIVE_INFINITY;
   /** Sent with every poll until one has a response, because a change of leader replaces the poll. */
-  #floors: ClockFloors | undefined;
+  #bump: PendingBump | undefined;
+  #lastBumpMs = Number.NEGATIVE_INFINITY;
   /** Since the last response. */
   #leaderChanges = 0;
   /** The failure of a poll that has been replaced since the last response. */
@@ -172,23 +177,26 @@ export class Feed extends WheelTimer {
     this.#waiting.add(subscriber);
   }
 
-  /** Advances an idle shard's clock to the present, by requesting a no-op entry. */
-  bumpClock(): void {
-    if (this.#bumpAtMs !== undefined) return;
-    const { clock, wheel } = this.#owner.context;
-    this.#bumpAtMs = Math.max(clock.nowMs(), this.#lastBumpMs + bumpEveryMs);
-    // If no poll is in flight, the next one is due soon and will make the request.
-    if (this.#state.kind === "polling") wheel.set(this, this.#bumpAtMs);
-  }
-
   /**
-   * Raises the shard's clock and reads its changes with one request.
-   * @returns false unless the feed is resting
+   * Raises the shard's clock with the poll that reads its changes. A bump that is pending takes the place of
+   * this one.
+   *
+   * An unordered feed replaces its poll in flight, and limits the rate itself. An ordered feed accepts a bump
+   * only while it rests: its watches bump too often to cancel a poll each time, so `ClockBumps` limits their
+   * rate and otherwise sends a request of its own.
+   * @returns false if the caller must send the floors itself
    */
-  tryToPollWith(floors: ClockFloors): boolean {
-    if (this.#state.kind !== "resting") return false;
-    this.#floors = floors;
-    this.run();
+  bumpClock(floors: ClockFloors): boolean {
+    const { context, isOrdered } = this.#owner;
+    const { kind } = this.#state;
+    if (isOrdered && kind !== "resting") return false;
+    if (this.#bump !== undefined) return true;
+    const nowMs = context.clock.nowMs();
+    const atMs = isOrdered ? nowMs : Math.max(nowMs, this.#lastBumpMs + bumpEveryMs);
+    this.#bump = { floors, atMs };
+    // A feed that pauses polls again soon, and sends the bump then.
+    if (kind === "resting") this.run();
+    else if (kind === "polling") context.wheel.set(this, atMs);
     return true;
   }
 
@@ -247,27 +255,26 @@ export class Feed extends WheelTimer {
     const coverage = this.#isOutdated(wanted) ? this.#exactCoverage() : wanted;
     const version = this.#version;
     const nowMs = context.clock.nowMs();
-    const floor = this.#bumpAtMs !== undefined && this.#bumpAtMs <= nowMs;
-    if (floor) this.#lastBumpMs = nowMs;
-    if (floor || this.#bumpAtMs === undefined) context.wheel.clear(this);
-    else context.wheel.set(this, this.#bumpAtMs);
+    const bump = this.#bump;
+    const floors = bump !== undefined && bump.atMs <= nowMs ? bump.floors : undefined;
+    if (floors !== undefined) this.#lastBumpMs = nowMs;
+    if (bump === undefined || floors !== undefined) context.wheel.clear(this);
+    else context.wheel.set(this, bump.atMs);
     const filter = this.#owner.filter.current();
-    const floors = this.#floors;
     const params = {
       range: coverage.range,
       log: this.shard,
       after: { revision: this.#upTo, of: this.shard },
       values: coverage.values,
       filter,
-      floor: floor || floors?.floor === true,
+      floor: floors?.floor === true,
       floorMicros: floors?.floorMicros,
-      waitMs: floor || floors !== undefined ? 0 : waitMs,
+      waitMs: floors === undefined ? waitMs : 0,
       maxBytes: responseBytesMax,
       resolvedMicros: isOrdered ? this.#resolvedMicros : undefined,
     };
     const poll = new ChangesPoll(this.#owner, this.shard, "leader", params, (result) => {
-      if (floor) this.#bumpAtMs = undefined;
-      this.#floors = undefined;
+      if (floors !== undefined) this.#bump = undefined;
       this.#leaderChanges = 0;
       this.#earlierFailure = undefined;
       this.#state = { kind: "pausing", coverage };

@@ -96,9 +96,9 @@ export class Feeds implements FeedOwner {
     this.#feeds.get(shard)?.followLeader();
   }
 
-  /** @returns false unless the shard has a feed that is resting */
-  tryToPollWith(shard: GroupId, floors: ClockFloors): boolean {
-    return this.#feeds.get(shard)?.tryToPollWith(floors) ?? false;
+  /** @returns false unless the shard has a feed that accepts the bump */
+  bumpClock(shard: GroupId, floors: ClockFloors): boolean {
+    return this.#feeds.get(shard)?.bumpClock(floors) ?? false;
   }
 
   recipientsOf(feed: Feed, changes: readonly Change[]): ReadonlyMap<Subscriber, readonly Change[]> {

@@ -326,7 +326,7 @@ export class ShardCursor implements CursorPosition, Subscriber {
 
   /** Advances the clock of an idle shard. */
   bumpClock(): void {
-    if (this.#state.kind === "following") this.#state.feed.bumpClock();
+    if (this.#state.kind === "following") this.#state.feed.bumpClock({ floor: true });
   }
 
   /** Advances the watch after the feed's next response, even if that has no change for it. */

@@ -49,7 +49,7 @@ class Bump extends WheelTimer {
   readonly #scope: BumpScope;
   readonly #cursor: Pick<ShardCursor, "shard" | "range">;
   readonly #ended: () => void;
-  #wanted: ClockFloors | undefined;
+  #wanted: Required<ClockFloors> | undefined;
   #poll: Poll | undefined;
 
   constructor(
@@ -78,7 +78,7 @@ class Bump extends WheelTimer {
     const { context, routes, feeds } = this.#scope;
     const { shard, range } = this.#cursor;
     const nextAtMs = context.clock.nowMs() + bumpIntervalMs(routes);
-    if (feeds.tryToPollWith(shard, wanted)) return context.wheel.set(this, nextAtMs);
+    if (feeds.bumpClock(shard, wanted)) return context.wheel.set(this, nextAtMs);
     // The poll reads nothing, so it returns at once. After a failure, the watches ask again.
     const nothing = { after: { revision: 0 }, until: 0, values: false, waitMs: 0, maxBytes: 1 };
     const params = { range, log: shard, resolvedMicros: 0, ...nothing, ...wanted };
