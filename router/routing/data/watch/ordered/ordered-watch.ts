@@ -1,4 +1,3 @@
-import { type Backoff, backoffMs } from "#client/shared";
 import { type Change, type CommitId, compareBytes, type ShardDescriptor } from "#proto";
 import { invariant } from "#runtime";
 import {
@@ -17,6 +16,7 @@ import { responseBytesMax, ShardCursor } from "../shard-cursor.ts";
 import { bumpIntervalMs, type ClockBumps, type Floor } from "./clock-bumps.ts";
 import { FuzzyPages } from "./fuzzy-pages.ts";
 import { HeldTransactions } from "./held-transactions.ts";
+import { Pacing, type PacingSpec } from "./pacing.ts";
 import {
   compareCommits,
   encodeOrderedToken,
@@ -24,19 +24,11 @@ import {
   type OrderedPosition,
   wholeTimeAt,
 } from "./position.ts";
-import { Rounds } from "./rounds.ts";
 
 /** A larger transaction ends the watch: it could not be held, nor written as one event. */
 const transactionBytesMax = 32 * 2 ** 20;
-/**
- * How long a shard may take to advance by its own writes before its clock is bumped. The time doubles while
- * the resolved time stands still.
- */
-const bumpBackoff: Backoff = { minMs: 16, maxMs: 256 };
 /** A shard that is this far behind, in µs, has so few writes that it is bumped without waiting for one. */
 const idleMicros = 50_000;
-/** How long the progress event of an idle watch waits for the bumps that precede it. */
-const progressAfterMs = 250;
 /** How far a start that no shard has reached may be ahead of this process's clock, in µs. */
 const aheadMicrosMax = 5_000_000;
 /** The part of its memory that a watch allows for the responses to its own polls, or to one round. */
@@ -48,13 +40,9 @@ export interface OrderedScope extends WatchScope {
   readonly heldBytesMax: () => number;
 }
 
-export interface OrderedSpec extends WatchSpec<OrderedPosition> {
+export interface OrderedSpec extends WatchSpec<OrderedPosition>, PacingSpec {
   /** `from` comes from a token, so every shard has been resolved up to it. */
   readonly isToken: boolean;
-  /** The longest interval between progress events. */
-  readonly progressMs: number;
-  /** If set, the open watch bumps its shards only in {@link Rounds} at this interval. */
-  readonly paceMs?: number | undefined;
 }
 
 /**
@@ -66,7 +54,7 @@ export class OrderedWatch extends BaseWatch {
   readonly #scope: OrderedScope;
   readonly #spec: OrderedSpec;
   readonly #held = new HeldTransactions();
-  readonly #schedule: Rounds | undefined;
+  readonly #pacing: Pacing;
   /**
    * - `starting`: waits for the clock of every shard. The highest is the start, because all logs cover it.
    * - `opening`: waits until every shard has confirmed its log, and is resolved up to the start.
@@ -86,16 +74,6 @@ export class OrderedWatch extends BaseWatch {
   #isProgressDue = false;
   /** The time of the last delivered transaction, until a progress event has covered it; otherwise 0. */
   #uncoveredMicros = 0;
-  /** In monotonic ms: when opening fails, or else when idle shards are bumped next. */
-  #tickAtMs: number;
-  #progressAtMs = Number.POSITIVE_INFINITY;
-  /** The shards that are not resolved up to `micros` at `atMs` are bumped. */
-  #overdue: { readonly micros: number; readonly atMs: number } | undefined;
-  #bumpWaits = 0;
-  /** The time that the latest round of a paced watch reaches; 0 before the first. */
-  #roundMicros = 0;
-  /** The same time, until the next progress event; otherwise 0. */
-  #unreportedRoundMicros = 0;
   #isAdvanceDue = false;
   /** The resolved time at the last tick. */
   #tickMicros = 0;
@@ -104,17 +82,20 @@ export class OrderedWatch extends BaseWatch {
 
   constructor(scope: OrderedScope, spec: OrderedSpec, listener: WatchListener) {
     super(scope, spec, listener);
-    const { from, initial, selection, timeoutMs } = spec;
+    const { from, initial, selection } = spec;
     this.#scope = scope;
     this.#spec = spec;
-    this.#schedule = spec.paceMs === undefined ? undefined : new Rounds(this.context.clock, spec.paceMs);
+    this.#pacing = new Pacing(
+      this.context.clock,
+      spec,
+      () => this.#phase === "open" && this.#readyMicros === 0,
+    );
     this.#phase = from === undefined ? "starting" : "opening";
     this.#last = from?.last ?? endOfTime(0);
     this.#uncoveredMicros = this.#last.timeMicros;
     this.#readyMicros = from?.readyMicros ?? 0;
     if (from === undefined ? initial : from.iterator !== undefined)
       this.#pages = new FuzzyPages(this, new KeyIterator(selection, this.routes.descriptor, from?.iterator));
-    this.#tickAtMs = this.context.clock.nowMs() + timeoutMs;
     this.#setTimer();
   }
 
@@ -154,8 +135,7 @@ export class OrderedWatch extends BaseWatch {
   }
 
   override restUntilMs(resolvedMicros: number): number {
-    const hasCompleted = resolvedMicros >= this.#roundMicros;
-    return (hasCompleted ? this.#rounds?.restUntilMs : undefined) ?? Number.NEGATIVE_INFINITY;
+    return this.#pacing.restUntilMs(resolvedMicros);
   }
 
   advance(): void {
@@ -195,7 +175,7 @@ export class OrderedWatch extends BaseWatch {
         invariant(this.#isAhead(commit), "a cursor buffers only what the watch wants");
         const bytesBefore = held.bytes;
         held.add(commit, change);
-        this.#schedule?.countChange(held.bytes - bytesBefore);
+        this.#pacing.countChange(held.bytes - bytesBefore);
         this.#seenMicros = Math.max(this.#seenMicros, commit.timeMicros);
         cursor.shift();
       }
@@ -238,7 +218,7 @@ export class OrderedWatch extends BaseWatch {
     }
     if (lowest <= this.#resolvedMicros) return;
     this.#resolvedMicros = lowest;
-    this.#bumpWaits = 0;
+    this.#pacing.noteAdvance();
   }
 
   #readAgain(): void {
@@ -277,7 +257,7 @@ export class OrderedWatch extends BaseWatch {
 
   #open(): void {
     this.#phase = "open";
-    this.#tickAtMs = this.#nextTickMs();
+    this.#pacing.planTick();
     this.#setTimer();
     this.#sendProgress(this.#pages === undefined && this.#readyMicros === 0);
   }
@@ -314,7 +294,7 @@ export class OrderedWatch extends BaseWatch {
       );
       if (wholeMicros >= this.#last.timeMicros) this.#last = endOfTime(wholeMicros);
       const isReady = this.#readyMicros > 0 && wholeTimeAt(this.#last) >= this.#readyMicros;
-      const coverMicros = Math.max(this.#uncoveredMicros, this.#unreportedRoundMicros);
+      const coverMicros = Math.max(this.#uncoveredMicros, this.#pacing.unreportedMicros);
       const endsBurst = !isResolved && coverMicros > 0 && wholeMicros >= coverMicros;
       if (isReady || endsBurst || this.#isProgressDue) this.#sendProgress(isReady);
       else if (isResolved) {
@@ -342,8 +322,7 @@ export class OrderedWatch extends BaseWatch {
     if (ready) this.#readyMicros = 0;
     const timeMicros = wholeTimeAt(this.#last);
     if (timeMicros >= this.#uncoveredMicros) this.#uncoveredMicros = 0;
-    if (this.#unreportedRoundMicros > 0) this.#progressAtMs = Number.POSITIVE_INFINITY;
-    this.#unreportedRoundMicros = 0;
+    this.#pacing.noteProgress();
     this.#send({ kind: "progress", ready, timeMicros, ...this.behindField(this.behindCursors()) });
   }
 
@@ -367,47 +346,29 @@ export class OrderedWatch extends BaseWatch {
     return Math.max(this.#held.latest?.timeMicros ?? this.#uncoveredMicros, this.#readyMicros);
   }
 
-  /** Undefined until the watch has delivered its initial state, which must not wait for a round. */
-  get #rounds(): Rounds | undefined {
-    return this.#phase === "open" && this.#readyMicros === 0 ? this.#schedule : undefined;
-  }
-
   /** Follows the shards that the next events wait for, and plans their bumps. */
   #awaitShards(): void {
     const micros = this.#awaitedMicros;
-    const followedMicros = Math.max(micros, this.#unreportedRoundMicros);
+    const followedMicros = Math.max(micros, this.#pacing.unreportedMicros);
     if (this.isFull || followedMicros <= this.#resolvedMicros) return;
     for (const cursor of this.cursors) if (cursor.resolvedMicros < followedMicros) cursor.awaitFeed();
-    if (this.#overdue !== undefined || micros <= this.#resolvedMicros) return;
-    const rounds = this.#rounds;
-    const isFirstWait = this.#bumpWaits === 0;
-    const atMs = rounds?.nextMs ?? this.context.clock.nowMs() + backoffMs(bumpBackoff, this.#bumpWaits);
-    this.#overdue = { micros, atMs };
-    this.#bumpWaits += 1;
+    if (this.#pacing.isWaiting || micros <= this.#resolvedMicros) return;
+    const bumpsIdleShards = this.#pacing.waitFor(micros);
     this.#setTimer();
-    if (isFirstWait && rounds === undefined) this.#bump(micros - idleMicros);
-  }
-
-  /** The tick of a paced watch coincides with a round. */
-  #nextTickMs(): number {
-    const { progressMs } = this.#spec;
-    return this.#schedule?.alignedWithin(progressMs) ?? this.context.clock.nowMs() + progressMs;
+    if (bumpsIdleShards) this.#bump(micros - idleMicros);
   }
 
   /** Brings every shard to the present and to the latest transaction, once if a tick is due as well. */
-  #startRound(rounds: Rounds): void {
+  #startRound(): void {
     const { clock } = this.context;
     // A round cannot reach the changes of a clock that is ahead, unless the watch has read them before it.
     const isAhead = this.#seenMicros > clock.wallMicros() + idleMicros;
     const limits = { gapMs: bumpIntervalMs(this.routes), restBytesMax: isAhead ? 0 : this.#burstBytesMax };
-    if (!rounds.tryToStart(limits)) return;
+    if (!this.#pacing.tryToStartRound(limits)) return;
     // A client that stays full would cost no-ops for changes that it cannot take.
     if (this.isFull) return;
     const micros = Math.max(this.#awaitedMicros, clock.wallMicros() - idleMicros);
-    this.#roundMicros = micros;
-    this.#unreportedRoundMicros = micros;
-    // A shard whose clock is behind this one's does not reach that time.
-    this.#progressAtMs = Math.min(this.#progressAtMs, clock.nowMs() + progressAfterMs);
+    this.#pacing.noteRound(micros);
     this.#bump(micros, [this.#seenMicros, "wall clock"]);
   }
 
@@ -416,18 +377,15 @@ export class OrderedWatch extends BaseWatch {
     if (this.#isAdvanceDue) this.advance();
     if (this.isClosed) return;
     const nowMs = this.context.clock.nowMs();
-    const rounds = this.#rounds;
-    if (this.#overdue !== undefined && this.#overdue.atMs <= nowMs) {
-      if (rounds === undefined) this.#bump(this.#overdue.micros);
-      else if (this.#awaitedMicros > this.#resolvedMicros) this.#startRound(rounds);
-      this.#overdue = undefined;
+    const pacing = this.#pacing;
+    const overdueMicros = pacing.takeOverdue(nowMs);
+    if (overdueMicros !== undefined) {
+      if (!pacing.hasRounds) this.#bump(overdueMicros);
+      else if (this.#awaitedMicros > this.#resolvedMicros) this.#startRound();
     }
-    if (rounds?.plannedMs !== undefined && rounds.plannedMs <= nowMs) this.#startRound(rounds);
-    if (this.#progressAtMs <= nowMs) {
-      this.#isProgressDue = true;
-      this.#progressAtMs = Number.POSITIVE_INFINITY;
-    }
-    if (this.#tickAtMs <= nowMs) this.#tick(nowMs);
+    if (pacing.isRoundDue(nowMs)) this.#startRound();
+    if (pacing.takeProgress(nowMs)) this.#isProgressDue = true;
+    if (pacing.isTickDue(nowMs)) this.#tick(nowMs);
     else if (this.#phase !== "open") this.failIfBlockedByOutage();
     this.#setTimer();
     this.advance();
@@ -435,20 +393,17 @@ export class OrderedWatch extends BaseWatch {
 
   #tick(nowMs: number): void {
     if (this.#phase !== "open") return this.fail("timeout", `${this.#obstacle()} before the deadline`);
-    const { progressMs } = this.#spec;
     this.failIfUnavailable(1);
     if (!this.isFull && this.#pages === undefined) this.#bumpIdleShards();
     this.#tickMicros = this.#resolvedMicros;
-    this.#tickAtMs = this.#nextTickMs();
-    this.#progressAtMs = nowMs + Math.min(progressAfterMs, progressMs / 2);
+    this.#pacing.noteTick(nowMs);
   }
 
   /** Skips the shards that writes, or the watches of other routers, have advanced recently. */
   #bumpIdleShards(): void {
     const wallMicros = this.context.clock.wallMicros();
     const isAhead = this.#seenMicros > wallMicros + aheadMicrosMax;
-    const rounds = this.#rounds;
-    if (!isAhead && rounds !== undefined) return this.#startRound(rounds);
+    if (!isAhead && this.#pacing.hasRounds) return this.#startRound();
     if (!isAhead) return this.#bump(wallMicros - 500 * this.#spec.progressMs);
     if (this.#resolvedMicros > this.#tickMicros) return;
     // A clock that is ahead of the wall clock advances only by entries, so every shard gets one.
@@ -476,13 +431,9 @@ export class OrderedWatch extends BaseWatch {
   }
 
   #setTimer(): void {
-    const atMs = Math.min(
-      this.#tickAtMs,
-      this.#phase === "open" ? this.#progressAtMs : this.context.clock.nowMs() + openingCheckMs,
-      this.#overdue?.atMs ?? Number.POSITIVE_INFINITY,
-      this.#rounds?.plannedMs ?? Number.POSITIVE_INFINITY,
-    );
-    if (!this.isClosed) this.context.wheel.set(this, atMs);
+    const { clock, wheel } = this.context;
+    const checkAtMs = this.#phase === "open" ? Number.POSITIVE_INFINITY : clock.nowMs() + openingCheckMs;
+    if (!this.isClosed) wheel.set(this, Math.min(this.#pacing.nextMs, checkAtMs));
   }
 
   override close(): void {
