@@ -78,7 +78,20 @@ export function chooseTime(current: Choice, vote: Vote): Choice {
     "the chosen time is that of a clock (R112)",
   );
   invariant(choice.isConfirmed || !current.isConfirmed, "only a majority replaces a confirmed time (R112)");
+  if (choice !== current && choice.isConfirmed) assertMajority(choice, current, vote);
   return choice;
+}
+
+/**
+ * A newly confirmed time has the votes of most hosts. They may agree only roughly if it replaces a confirmed
+ * time. A process without one may instead adopt the time that a majority has confirmed to a peer.
+ */
+function assertMajority({ offsetMs }: Choice, replaced: Choice, { readings, voters, skewMsMax }: Vote): void {
+  const toleranceMs = replaced.isConfirmed ? Math.max(skewMsMax, roughMs) : skewMsMax;
+  const votes = countVotes(readings, (reading) => agrees(reading, offsetMs, toleranceMs));
+  const isAdopted =
+    !replaced.isConfirmed && readings.map(({ confirmedMs }) => confirmedMs).includes(offsetMs);
+  invariant(2 * votes > voters || isAdopted, "a confirmed time has a majority of the hosts (R112)");
 }
 
 function electTime(current: Choice, vote: Vote): Choice {
