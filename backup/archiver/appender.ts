@@ -1,24 +1,16 @@
-import { archiveAheadText, isArchiveAhead } from "#proto";
 import { formatTime } from "#proto/times";
 import { invariant, plural, type Random } from "#runtime";
-import {
-  type ArchiveIndex,
-  type Base,
-  type Coverage,
-  rangesOf,
-  recordedCoverage,
-  type Span,
-} from "../archive/archive-index.ts";
-import { addBase, extendSpan, liveSpans, prune, reconcile, type Survey } from "../archive/index-changes.ts";
+import { type ArchiveIndex, type Coverage, recordedCoverage } from "../archive/archive-index.ts";
+import { extendSpan, liveSpans, prune, reconcile, type Survey } from "../archive/index-changes.ts";
 import { type Loss, recordLoss } from "../archive/losses.ts";
-import { asDamage, baseName, segmentNumberOf } from "../archive/objects.ts";
+import { asDamage, segmentNumberOf } from "../archive/objects.ts";
 import { segmentEnd, type TransactionPart } from "../archive/segments.ts";
-import { behindText } from "../archive/warnings.ts";
-import type { SegmentWriter } from "../archive/writer.ts";
+import type { SegmentContent, SegmentWriter } from "../archive/writer.ts";
 import { sleep, type Timers } from "../base/environment.ts";
 import { Alignment, highestClock } from "./alignment.ts";
 import { Backlogs } from "./backlogs.ts";
-import { type BaseEnvironment, BaseJob } from "./base-job.ts";
+import type { BaseEnvironment } from "./base-job.ts";
+import { BaseSchedule, type FinishedJobs } from "./base-schedule.ts";
 import type { Expected } from "./checker.ts";
 import {
   bufferedSizeMax,
@@ -28,14 +20,13 @@ import {
   smallFeedSize,
   stalledMs,
 } from "./feed-buffer.ts";
+import { Health, type HealthStatus } from "./health.ts";
 import { Retention } from "./retention.ts";
 import { FatalError } from "./retries.ts";
 import { Sweeper } from "./sweep.ts";
 
 /** Without changes, the pause between two segments doubles up to this. */
 const idlePauseMsMax = 30_000;
-/** Limit of concurrent first bases, each of which ends a gap. A periodic base waits for all others. */
-const firstBasesMax = 3;
 /** After a longer time without a segment, another archiver may have gone on and pruned the next number. */
 const absentMsMax = 2 * idlePauseMsMax;
 const settlePollMs = 50;
@@ -67,49 +58,41 @@ interface Round {
   /** The resolved time of each feed. */
   readonly resolved: ReadonlyMap<FeedBuffer, number>;
   readonly compacted: ReadonlySet<number>;
-  readonly finished: readonly (readonly [number, BaseJob])[];
+  readonly finished: FinishedJobs;
   /** The index after the survey. */
   readonly index: ArchiveIndex;
+}
+
+/** What a round adds to the archive. */
+interface Draft {
+  readonly lines: readonly string[];
+  readonly index: ArchiveIndex;
+  /** The jobs that end once the index is stored. */
+  readonly finished: FinishedJobs;
 }
 
 /**
  * Appends the feeds and bases of a cluster to an archive, until another archiver takes a segment's number.
  */
 export class Appender {
-  /** The latest time that is restorable, or has the same state as a restorable one; 0 if there is none. */
-  safeMicros = 0;
-  /** Every transaction that was received before this monotonic time is restorable. */
-  safeMs: number;
-  /** Whether a loss has taken the latest state, and no new base has made up for it yet (R94). */
-  isDamaged = false;
-  /** Whether the stored segments make any time restorable. */
-  isRestorable = false;
-  /** The id of the latest request for bases that has been served. */
-  servedRequest: number | undefined;
-  /** The keyspaces whose feeds stand still while others are archived. */
-  behind: readonly string[] = [];
   readonly #parts: AppenderParts;
   readonly #writer: SegmentWriter;
   readonly #alignment: Alignment;
   readonly #retention: Retention;
   readonly #backlogs: Backlogs;
   readonly #sweeper: Sweeper;
+  readonly #bases: BaseSchedule;
+  readonly #health: Health;
   /** The feed of each span, by the span's id. */
   readonly #feeds = new Map<number, FeedBuffer>();
-  readonly #jobs = new Map<number, BaseJob>();
   /** Up to this time the index is right, and every transaction is in a segment or on its way into one. */
   #takenMicros: number;
   /** The next round starts as soon as all feeds are resolved up to this time. */
   #dueMicros = Number.POSITIVE_INFINITY;
   #pauseMs = 0;
   #appendedMs = Number.NEGATIVE_INFINITY;
-  #hasGarbage = true;
-  /** Whether the archive's times are in the future of the wall clock. */
-  #isAhead = false;
   /** The losses that no segment records yet, each with the end of the archive when it was found. */
   readonly #losses: { readonly loss: Loss; readonly untilMicros: number }[] = [];
-  /** An open request for bases, with the names of the bases that had begun before it. */
-  #request: { readonly id: number; readonly stale: ReadonlySet<string> } | undefined;
 
   constructor(parts: AppenderParts, writer: SegmentWriter) {
     this.#parts = parts;
@@ -118,10 +101,20 @@ export class Appender {
     this.#retention = new Retention(parts.clock, writer.tail);
     this.#backlogs = new Backlogs(writer.tail);
     this.#takenMicros = writer.untilMicros;
-    this.safeMs = parts.clock.nowMs();
+    this.#bases = new BaseSchedule(parts);
+    this.#health = new Health(parts);
     this.#sweeper = new Sweeper(parts, writer.index);
     this.#updateSafeTime();
-    this.#updateHealth();
+    this.#updateStored();
+  }
+
+  get health(): HealthStatus {
+    return this.#health;
+  }
+
+  /** The id of the latest request for bases that has been served. */
+  get servedRequest(): number | undefined {
+    return this.#bases.servedRequest;
   }
 
   /** The stored segments, without what the known losses have taken. */
@@ -134,7 +127,7 @@ export class Appender {
       index: this.coverage.index,
       lastSegment: this.#writer.segment,
       indexSegment: this.#losses.length === 0 ? this.#writer.indexSegment : undefined,
-      started: [...this.#jobs.values()].map(({ start }) => start),
+      started: this.#bases.started,
     };
   }
 
@@ -142,24 +135,18 @@ export class Appender {
   noteLoss(loss: Loss): void {
     const { log, store, wake } = this.#parts;
     this.#losses.push({ loss, untilMicros: this.#writer.untilMicros });
-    for (const [span, { start }] of this.#jobs)
-      if (loss.kind === "marker" || (loss.kind === "segment" && start.segment <= loss.segment))
-        this.#cancelJob(span);
+    this.#bases.noteLoss(loss);
     this.#updateSafeTime();
-    this.#updateHealth();
-    const effect = this.isDamaged ? "; its latest state cannot be restored until a new base is complete" : "";
+    this.#updateStored();
+    const { isDamaged } = this.#health;
+    const effect = isDamaged ? "; its latest state cannot be restored until a new base is complete" : "";
     log(`warning: the archive ${store.location} is damaged: ${loss.detail}${effect}`);
     wake();
   }
 
   /** Starts a new base of every keyspace, unless the request is known. */
   requestBases(id: number): void {
-    if (id === this.#request?.id || id === this.servedRequest) return;
-    const stored = this.#writer.index.spans.flatMap(({ bases }) => bases);
-    const begun = [...stored, ...this.expected.started].map(({ name }) => name);
-    this.#request = { id, stale: new Set(begun) };
-    this.#parts.log("a new base was requested");
-    this.#parts.wake();
+    this.#bases.request(id, this.#writer.index);
   }
 
   /**
@@ -168,64 +155,25 @@ export class Appender {
    * @returns false if another archiver has appended first
    */
   async round(isLast: boolean): Promise<boolean> {
-    const { clock, retries, intervalMs } = this.#parts;
+    const { retries } = this.#parts;
     const broken = await this.#loadBacklogs();
     const round = await retries.run("the list of keyspaces", () => this.#survey(broken));
     const before = this.#writer.index;
-    const hasSameSpans =
-      round.index.lastSpan === before.lastSpan && liveSpans(round.index).length === liveSpans(before).length;
     // Changes after the previous survey may belong to a keyspace that has no feed yet, or to another history.
-    const { lines, index: taken } = hasSameSpans ? this.#take(round) : { lines: [], index: round.index };
-    if (hasSameSpans && this.#needsBacklogs) this.#extendBacklogs(round);
+    const draft = hasSameSpans(round.index, before) ? this.#draftChanges(round) : this.#draftSpans(round);
     for (const feed of this.#feeds.values()) feed.resume();
-    const backlogs = this.#backlogs.records;
-    const losses = this.#losses.length;
-    const changed = this.#withLosses(hasSameSpans ? this.#withBases(taken, round) : taken);
-    const stamped = this.#retention.stamped(changed, this.#takenMicros);
-    const index = hasSameSpans ? this.#pruned(stamped) : stamped;
-    const untilMicros = this.#takenMicros;
-    const hasChanges = lines.length > 0 || backlogs?.some(({ transactions }) => transactions.length > 0);
-    const hasNews = hasChanges === true || index !== before;
-    const hasAdvanced =
-      untilMicros > this.#writer.untilMicros || backlogs?.some((one) => one.untilMicros > one.afterMicros);
-    const isDue = hasAdvanced === true && clock.nowMs() - this.#appendedMs >= this.#pauseMs;
-    if (hasNews || isDue || (isLast && this.#pauseMs > 0)) {
-      this.#pauseMs = Math.min(
-        2 * (hasNews ? intervalMs : Math.max(intervalMs, this.#pauseMs)),
-        idlePauseMsMax,
-      );
-      const content = {
-        untilMicros,
-        lines,
-        index,
-        pauseMs: isLast ? 0 : Math.max(intervalMs, this.#pauseMs),
-        retentionMicros: this.#retention.nowMicros,
-        backlogs,
-      };
-      if (!(await retries.run("a segment", () => this.#writer.append(content)))) return false;
-      this.#backlogs.markStored();
-      this.#losses.splice(0, losses);
-      for (const [span] of round.finished) if (hasSameSpans) this.#jobs.delete(span);
-      this.#updateHealth();
-      const wasAbsent = clock.nowMs() - this.#appendedMs > absentMsMax;
-      this.#appendedMs = clock.nowMs();
-      if (wasAbsent && !(await retries.run("the archive", () => this.#writer.isAtEnd()))) return false;
-      if (index !== before) {
-        this.#logChanges(before);
-        // A new base is restorable, and a gap ends, only once the feeds have passed its time.
-        this.#hurry();
-      }
-      this.#sweepIf(this.#hasGarbage || index !== before);
-    }
+    const content = this.#nextSegment(draft, isLast);
+    if (content !== undefined && !(await this.#append(content, draft.finished))) return false;
     this.#updateSafeTime();
-    retries.hasWorked ||= this.safeMicros > 0 && round.resolvedMicros > 0;
+    retries.hasWorked ||= this.#health.safeMicros > 0 && round.resolvedMicros > 0;
     this.#matchFeeds(round.compacted);
     if (isLast) return true;
-    this.#updateAhead();
-    this.#updateBehind();
+    const feeds = [...this.#feeds.values()];
+    this.#health.updateAhead(this.#endMicros);
+    this.#health.updateBehind(feeds, this.#backlogs.spans.length > 0);
     this.#startBases();
-    const feeds = [...this.#feeds.values()].filter(({ isStalled }) => !isStalled);
-    this.#alignment.run(feeds, this.#writer.index, this.#endMicros).catch(this.#parts.fail);
+    const advancing = feeds.filter(({ isStalled }) => !isStalled);
+    this.#alignment.run(advancing, this.#writer.index, this.#endMicros).catch(this.#parts.fail);
     return true;
   }
 
@@ -300,7 +248,7 @@ export class Appender {
     const feeds = [...this.#feeds.values()];
     const resolved = new Map(feeds.map((feed) => [feed, feed.resolvedMicros]));
     const compacted = new Set([...broken, ...feeds.flatMap((feed) => (feed.isCompacted ? [feed.span] : []))]);
-    const finished = [...this.#jobs].filter(([span, job]) => job.base !== undefined && !compacted.has(span));
+    const finished = this.#bases.finished.filter(([span]) => !compacted.has(span));
     const survey = await source.survey();
     await this.#checkSource(survey);
     const presentMicros = (): Promise<number> => source.nowMicros();
@@ -332,8 +280,68 @@ export class Appender {
     throw new FatalError("failed", `${what}: check --url, or use another destination`);
   }
 
+  /** Drafts the transactions, the finished bases and the pruning of a round whose spans are unchanged. */
+  #draftChanges(round: Round): Draft {
+    const { finished } = round;
+    const { lines, index } = this.#take(round);
+    if (this.#needsBacklogs) this.#extendBacklogs(round);
+    const recorded = this.#withLossesAndStamps(this.#bases.withBases(index, finished));
+    return { lines, index: this.#pruned(recorded), finished };
+  }
+
+  /** Drafts the spans that have begun or ended. Nothing is taken or pruned until the feeds match them. */
+  #draftSpans({ index }: Round): Draft {
+    return { lines: [], index: this.#withLossesAndStamps(index), finished: [] };
+  }
+
+  /** @returns the content of the next segment, unless the draft can wait for a later round */
+  #nextSegment({ lines, index }: Draft, isLast: boolean): SegmentContent | undefined {
+    const { clock, intervalMs } = this.#parts;
+    const backlogs = this.#backlogs.records;
+    const untilMicros = this.#takenMicros;
+    const hasChanges = lines.length > 0 || backlogs?.some(({ transactions }) => transactions.length > 0);
+    const hasNews = hasChanges === true || index !== this.#writer.index;
+    const hasAdvanced =
+      untilMicros > this.#writer.untilMicros || backlogs?.some((one) => one.untilMicros > one.afterMicros);
+    const isDue = hasAdvanced === true && clock.nowMs() - this.#appendedMs >= this.#pauseMs;
+    if (!hasNews && !isDue && !(isLast && this.#pauseMs > 0)) return undefined;
+    this.#pauseMs = Math.min(
+      2 * (hasNews ? intervalMs : Math.max(intervalMs, this.#pauseMs)),
+      idlePauseMsMax,
+    );
+    const pauseMs = isLast ? 0 : Math.max(intervalMs, this.#pauseMs);
+    return { untilMicros, lines, index, pauseMs, retentionMicros: this.#retention.nowMicros, backlogs };
+  }
+
+  /**
+   * Stores a segment. It must be called in the turn of the draft, whose index records all known losses.
+   * @returns false if another archiver has appended first
+   */
+  async #append(content: SegmentContent, finished: FinishedJobs): Promise<boolean> {
+    const { clock, retries } = this.#parts;
+    const before = this.#writer.index;
+    const losses = this.#losses.length;
+    if (!(await retries.run("a segment", () => this.#writer.append(content)))) return false;
+    this.#backlogs.markStored();
+    this.#losses.splice(0, losses);
+    this.#bases.markStored(finished);
+    this.#updateStored();
+    const wasAbsent = clock.nowMs() - this.#appendedMs > absentMsMax;
+    this.#appendedMs = clock.nowMs();
+    if (wasAbsent && !(await retries.run("the archive", () => this.#writer.isAtEnd()))) return false;
+    const hasNewIndex = content.index !== before;
+    if (hasNewIndex) {
+      this.#logChanges(before);
+      // A new base is restorable, and a gap ends, only once the feeds have passed its time.
+      this.#hurry();
+    }
+    const hasGarbage = this.#bases.takeGarbage();
+    if (hasGarbage || hasNewIndex) this.#sweep();
+    return true;
+  }
+
   /** Advances the log to the time up to which the transactions of all keyspaces are at hand. */
-  #take(round: Round): { readonly lines: readonly string[]; readonly index: ArchiveIndex } {
+  #take(round: Round): Pick<Draft, "lines" | "index"> {
     const backlogs = this.#backlogs;
     const untilMicros = Math.max(this.#takenMicros, Math.min(round.resolvedMicros, backlogs.loadedMicros));
     const index = backlogs.spans.reduce(
@@ -365,11 +373,8 @@ export class Appender {
     }
   }
 
-  #withBases(index: ArchiveIndex, { finished }: Round): ArchiveIndex {
-    return finished.reduce((next, [span, job]) => {
-      // A loss may have cancelled the job during the survey.
-      return job.base === undefined || this.#jobs.get(span) !== job ? next : addBase(next, span, job.base);
-    }, index);
+  #withLossesAndStamps(index: ArchiveIndex): ArchiveIndex {
+    return this.#retention.stamped(this.#withLosses(index), this.#takenMicros);
   }
 
   #withLosses(index: ArchiveIndex): ArchiveIndex {
@@ -380,7 +385,7 @@ export class Appender {
     const { keepMs } = this.#parts;
     if (keepMs === undefined) return index;
     const untilMicros = this.#takenMicros;
-    const started = [...this.#jobs.values()].map(({ start }) => start.segment);
+    const started = this.#bases.started.map(({ segment }) => segment);
     const neededSegment = Math.min(this.#writer.segment + 1, this.#backlogs.firstSegment, ...started);
     const keptMicros = this.#retention.keptMicros(index, this.#endMicros, keepMs);
     const pruned = prune(index, { untilMicros, keptMicros, neededSegment });
@@ -389,56 +394,16 @@ export class Appender {
     return pruned;
   }
 
-  #updateAhead(): void {
-    const { clock, log, store } = this.#parts;
-    const wasAhead = this.#isAhead;
-    this.#isAhead = isArchiveAhead(this.#endMicros, clock.wallMicros());
-    if (this.#isAhead && !wasAhead) log(`warning: ${store.location}: ${archiveAheadText(this.#endMicros)}`);
-  }
-
-  #updateBehind(): void {
-    const { log } = this.#parts;
-    const hasBacklogs = this.#backlogs.spans.length > 0;
-    const feeds = [...this.#feeds.values()];
-    if (feeds.every(({ isStalled }) => isStalled)) return;
-    // A keyspace stays behind until the log has caught up with the backlogs.
-    const isBehind = ({ keyspace, isStalled }: FeedBuffer): boolean =>
-      isStalled || this.behind.includes(keyspace);
-    const behind = hasBacklogs ? feeds.filter(isBehind).map(({ keyspace }) => keyspace) : [];
-    for (const name of behind.filter((one) => !this.behind.includes(one)))
-      log(`warning: ${behindText([name])}`);
-    if (this.behind.length > 0 && behind.length === 0) log("no keyspace is behind any more");
-    this.behind = behind;
-  }
-
   #updateSafeTime(): void {
-    const coverage = recordedCoverage(this.coverage.index, this.#takenMicros);
-    this.safeMicros = rangesOf(coverage, this.#parts.keyspace).at(-1)?.toMicros ?? 0;
-    if (this.safeMicros < this.#endMicros) return;
-    const drainedMs = [...this.#feeds.values()].map((feed) => feed.drainedMs);
-    this.safeMs = Math.min(this.#parts.clock.nowMs(), ...drainedMs);
+    const taken = recordedCoverage(this.coverage.index, this.#takenMicros);
+    this.#health.updateSafeTime(taken, this.#endMicros, [...this.#feeds.values()]);
   }
 
-  /** Unlike the safe time, the health counts only what is stored. */
-  #updateHealth(): void {
+  /** Updates what depends on the stored segments and the losses. */
+  #updateStored(): void {
     const { coverage } = this;
-    const { index, untilMicros } = coverage;
-    const latestMicros = rangesOf(coverage).at(-1)?.toMicros ?? 0;
-    this.isRestorable = latestMicros > 0;
-    this.isDamaged = latestMicros < untilMicros && latestMicros <= (index.loss?.timeMicros ?? -1);
-    const isServed = (span: Span): boolean =>
-      (this.#currentBase(span)?.timeMicros ?? untilMicros) < untilMicros;
-    if (this.#request === undefined || !liveSpans(index).every(isServed)) return;
-    this.servedRequest = this.#request.id;
-    this.#request = undefined;
-  }
-
-  /** The last base of a span, unless it must be replaced. */
-  #currentBase({ bases }: Span): Base | undefined {
-    const base = bases.at(-1);
-    return base === undefined || base.cut !== undefined || this.#request?.stale.has(base.name)
-      ? undefined
-      : base;
+    this.#health.updateStored(coverage);
+    this.#bases.updateRequest(coverage);
   }
 
   #matchFeeds(compacted: ReadonlySet<number>): void {
@@ -467,12 +432,7 @@ export class Appender {
   #drop(span: number): void {
     this.#feeds.get(span)?.close();
     this.#feeds.delete(span);
-    this.#cancelJob(span);
-  }
-
-  #cancelJob(span: number): void {
-    this.#jobs.get(span)?.cancel();
-    if (this.#jobs.delete(span)) this.#hasGarbage = true;
+    this.#bases.cancel(span);
   }
 
   /**
@@ -486,52 +446,23 @@ export class Appender {
     return false;
   }
 
-  #isBaseDue(span: Span): boolean {
-    const base = this.#currentBase(span);
-    if (base === undefined) return true;
-    const everyMicros = this.#parts.baseEveryMs * 1_000;
-    if (this.#endOf(span.id) - base.timeMicros >= everyMicros) return true;
-    // Commit times that are ahead of the wall clock advance only by entries, and so measure no age.
-    const { nowMicros } = this.#retention;
-    return this.#isAhead && nowMicros - (base.recordedMicros ?? nowMicros) >= everyMicros;
-  }
-
   #startBases(): void {
-    const { random, wake, fail } = this.#parts;
-    const lastOf = (span: Span): number => this.#currentBase(span)?.timeMicros ?? 0;
-    // The base of a keyspace with an unavailable shard cannot finish, and must not keep others waiting.
-    const isAvailable = (span: number): boolean => this.#feeds.get(span)?.isStalled === false;
-    for (const span of liveSpans(this.coverage.index).toSorted((a, b) => lastOf(a) - lastOf(b))) {
-      if (!this.#isBaseDue(span)) continue;
-      const isFirst = span.bases.every(({ cut }) => cut !== undefined);
-      if (
-        !isAvailable(span.id) ||
-        [...this.#jobs.keys()].filter(isAvailable).length >= (isFirst ? firstBasesMax : 1)
-      )
-        continue;
-      const afterMicros = this.#feeds.get(span.id)?.resolvedMicros ?? 0;
-      if (this.#jobs.has(span.id) || afterMicros === 0 || afterMicros < this.#endOf(span.id)) continue;
-      const segment = this.#writer.segment + 1;
-      const job = new BaseJob(span.keyspace.name, {
-        name: baseName(segment, random.hex(8)),
-        segment,
-        afterMicros,
-      });
-      this.#jobs.set(span.id, job);
-      job.run(this.#parts).then(wake, fail);
-    }
+    this.#bases.startDue({
+      index: this.coverage.index,
+      nextSegment: this.#writer.segment + 1,
+      feeds: this.#feeds,
+      endOf: (span) => this.#endOf(span),
+      retentionMicros: this.#health.isAhead ? this.#retention.nowMicros : undefined,
+    });
   }
 
   /**
    * Starts a sweep of unneeded objects. It is safe only right after an append, which proves that no other
    * archiver can finish an earlier base.
    */
-  #sweepIf(isNeeded: boolean): void {
-    if (!isNeeded) return;
-    this.#hasGarbage = false;
+  #sweep(): void {
     const { segment, index } = this.#writer;
-    const scope = { segment, index, started: [...this.#jobs.values()].map(({ start }) => start.name) };
-    this.#sweeper.request(scope);
+    this.#sweeper.request({ segment, index, started: this.#bases.started.map(({ name }) => name) });
   }
 
   #logChanges(before: ArchiveIndex): void {
@@ -552,6 +483,10 @@ export class Appender {
         );
     }
   }
+}
+
+function hasSameSpans(index: ArchiveIndex, before: ArchiveIndex): boolean {
+  return index.lastSpan === before.lastSpan && liveSpans(index).length === liveSpans(before).length;
 }
 
 /**

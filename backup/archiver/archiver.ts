@@ -96,7 +96,7 @@ export class Archiver {
       errors,
       lastError,
       problem: this.#problem,
-      isDamaged: this.#appender?.isDamaged ?? false,
+      isDamaged: this.#appender?.health.isDamaged ?? false,
       isPartial: keyspace !== undefined,
       checkedMicros: checkAgeMs === undefined ? 0 : clock.wallMicros() - checkAgeMs * 1_000,
       reportedMicros: this.#supervision?.reportedMicros ?? 0,
@@ -104,7 +104,7 @@ export class Archiver {
   }
 
   get #safeMicros(): number {
-    if (this.#appender !== undefined) return this.#appender.safeMicros;
+    if (this.#appender !== undefined) return this.#appender.health.safeMicros;
     const tail = this.#archive?.tail;
     if (tail === undefined) return 0;
     return (
@@ -120,7 +120,7 @@ export class Archiver {
   get #lagMs(): number {
     const { clock } = this.#parts;
     const ageMs = (clock.wallMicros() - (this.#safeMicros || this.#startMicros)) / 1_000;
-    const waitedMs = this.#appender === undefined ? 0 : clock.nowMs() - this.#appender.safeMs;
+    const waitedMs = this.#appender === undefined ? 0 : clock.nowMs() - this.#appender.health.safeMs;
     return Math.max(ageMs, waitedMs);
   }
 
@@ -129,7 +129,7 @@ export class Archiver {
    * active one records.
    */
   get #problem(): string | undefined {
-    if (this.#appender?.isDamaged === true)
+    if (this.#appender?.health.isDamaged === true)
       return "the archive is damaged, and a new base is not complete yet";
     if (this.#safeMicros === 0) return "no time is restorable yet";
     if (this.#lagMs > readyLagMsMax + this.#parts.intervalMs) return "the archive is not recent";

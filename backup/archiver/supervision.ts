@@ -58,7 +58,8 @@ export class Supervision {
    */
   afterRound(): void {
     if (this.#summary === undefined) this.#checker.run().catch(this.#parts.fail);
-    const { isDamaged, isRestorable, servedRequest, behind } = this.#appender;
+    const { health, servedRequest } = this.#appender;
+    const { isDamaged, isRestorable, behind } = health;
     const summary = `${isDamaged} ${isRestorable} ${servedRequest} ${behind} ${this.checkAgeMs === undefined}`;
     if (summary !== this.#summary) this.#reporter.hurry();
     this.#summary = summary;
@@ -75,7 +76,8 @@ export class Supervision {
 
   #report(): Report {
     const { marker, location, retries } = this.#parts;
-    const { coverage, isDamaged, servedRequest, behind } = this.#appender;
+    const { coverage, health, servedRequest } = this.#appender;
+    const { isDamaged, behind } = health;
     const { checkAgeMs } = this;
     const lagMs = Math.round(this.#parts.lagMs());
     const failure = retries.lastingError ?? (lagMs > explainedLagMs ? retries.lastError : "");
