@@ -1,5 +1,4 @@
-import type { Metric } from "prom-client";
-import Registry from "prom-client/lib/registry.js";
+import { AggregatorRegistry } from "prom-client";
 import type { LeaseApi, ReservationApi, RouteCache, Router, Services, StandbyApi } from "#router/routing";
 import { caughtExceptions } from "#runtime";
 import {
@@ -62,20 +61,24 @@ export class HttpMetrics {
     return [...bounded, sum(all.map(({ count }) => count)) - sum(bounded)];
   }
 
-  /** Renders `/metrics`: the request metrics, the given values, and those of the process. */
+  /**
+   * Renders `/metrics`: the request metrics, the given values, and those of the process. A `Histogram` of
+   * prom-client cannot take finished counts, so the metrics go through `aggregate`, which accepts plain data.
+   */
   page(values: readonly MetricValues[]): Promise<string> {
-    const registry = new Registry();
+    const metrics = new Map<MetricName, PlainMetric>();
     const register = (name: MetricName, samples: readonly Sample[]): void => {
-      // A registry uses only these two members of a metric when it renders.
-      const get = () => Promise.resolve({ ...definitions[name], name, values: samples });
-      registry.registerMetric({ name, get } as unknown as Metric<string>);
+      // The aggregation would silently drop the second value.
+      if (metrics.has(name)) throw new Error(`the metric ${name} has two sources`);
+      const { type, help } = definitions[name];
+      metrics.set(name, { name, type, help, values: samples, aggregator: "first" });
     };
     register("kvorum_http_requests_total", this.#requestSamples());
     register(durationName, this.#durationSamples());
     for (const [name, value] of [...values, processValues()].flatMap((group) => Object.entries(group))) {
       register(name as MetricName, samplesOf(name as MetricName, value));
     }
-    return registry.metrics();
+    return AggregatorRegistry.aggregate([[...metrics.values()]]).metrics();
   }
 
   #requestSamples(): Sample[] {
@@ -103,6 +106,13 @@ export class HttpMetrics {
     }
     return samples;
   }
+}
+
+/** A metric in the format of prom-client's `getMetricsAsJSON`. */
+interface PlainMetric extends Pick<MetricDefinition, "type" | "help"> {
+  readonly name: MetricName;
+  readonly values: readonly Sample[];
+  readonly aggregator: "first";
 }
 
 /** One line of the page, in prom-client's format. */
