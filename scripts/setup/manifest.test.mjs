@@ -42,3 +42,10 @@ it("no dependency has an install script, or needs a peer, which Yarn may not fin
   );
   expect(peers).toEqual([]);
 });
+
+it("only TypeScript 7 provides the command tsc, although TypeDoc needs TypeScript 6", () => {
+  /** @type {{ packages: Record<string, { bin?: Record<string, string> }> }} */
+  const { packages } = read("package-lock.json");
+  const hoisted = Object.keys(packages).filter((path) => path.lastIndexOf("node_modules/") === 0);
+  expect(hoisted.filter((path) => packages[path]?.bin?.["tsc"])).toEqual(["node_modules/typescript"]);
+});
