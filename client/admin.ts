@@ -12,6 +12,7 @@ import { stringify } from "./values/json-text.ts";
 type Returns<Name extends SchemaName> = Promise<ApiType<Name>>;
 type List<Name extends SchemaName> = Promise<readonly ApiType<Name>[]>;
 type Fields<Name extends SchemaName> = ApiType<Name>;
+/** @inline */
 type None = Readonly<Record<string, never>>;
 
 /** `dry_run` returns a plan and changes nothing. `plan` runs exactly a dry run's plan, or fails. */
@@ -22,94 +23,147 @@ export interface PlanOptions {
 
 /**
  * The admin API: nodes, shards, keyspaces and settings. Methods, fields and responses have the names of the
- * HTTP API, which every node documents at `/docs`. A long-running change returns an operation id: see
- * `waitForOperation`.
+ * HTTP API, which every node documents at `/docs`. `Fields<"Drain">` is its object `Drain`, `Returns<"Plan">`
+ * a promise of its object `Plan`, and `List<"Node">` a promise of the `Node` objects of all pages. A
+ * long-running change returns an operation id: see `waitForOperation`.
  */
 export interface Admin {
+  /** Gets the cluster's status. */
   getCluster(fields?: None, options?: Call): Returns<"Cluster">;
+  /** Lists nodes. */
   listNodes(fields?: None, options?: Call): List<"Node">;
+  /** Gets a node, and what its disk holds. */
   getNode(node: string, fields?: None, options?: Call): Returns<"Node">;
+  /** Replaces a node's labels or sets its weight. */
   changeNode(node: string, fields: Fields<"NodeChange">, options?: Call): Returns<"Begun">;
+  /** Removes a decommissioned node or, with `force`, a node that is down. */
   removeNode(node: string, fields?: { readonly force?: boolean }, options?: Call): Returns<"RemovedNode">;
+  /** Returns the plan of a drain, and changes nothing. */
   drainNode(
     node: string,
     fields: Fields<"Drain"> & { readonly dry_run: true },
     options?: Call,
   ): Returns<"Plan">;
+  /** Transfers a node's leaderships away, and keeps its replicas. */
   drainNode(node: string, fields?: Fields<"Drain">, options?: Call): Returns<"Begun">;
-  /** @throws KvorumError `blocked` if a shard or placement needs the node for its quorum */
+  /**
+   * Checks that the node can be stopped.
+   * @throws KvorumError `blocked` if a shard or placement needs the node for its quorum
+   */
   canStopNode(node: string, fields?: None, options?: Call): Returns<"StoppableNode">;
+  /** Starts to compact a node's store. The node's `compaction` shows the progress. */
   compactNode(node: string, fields?: None, options?: Call): Returns<"Compaction">;
+  /** Ends a node's drain. */
   undrainNode(node: string, fields?: None, options?: Call): Returns<"Begun">;
+  /** Moves all replicas of a node to other nodes. */
   decommissionNode(node: string, fields?: PlanOptions, options?: Call): Returns<"Plan">;
+  /** Returns a decommissioning or decommissioned node to service. */
   recommissionNode(node: string, fields?: None, options?: Call): Returns<"Begun">;
+  /** Lists shards. */
   listShards(
     fields?: { readonly node?: string; readonly keyspace?: string; readonly state?: string },
     options?: Call,
   ): List<"Shard">;
+  /** Gets a shard. */
   getShard(shard: number, fields?: None, options?: Call): Returns<"Shard">;
+  /** Splits a shard at a key (`at`) or into parts of equal size (`ways`). */
   splitShard(shard: number, fields?: Fields<"Split">, options?: Call): Returns<"Begun">;
+  /** Merges an adjacent shard into this one. */
   mergeShards(shard: number, fields: Fields<"Merge">, options?: Call): Returns<"Begun">;
+  /** Transfers a shard's leadership. */
   transferLeader(shard: number, fields: Fields<"LeaderTransfer">, options?: Call): Returns<"Begun">;
-  /** A dry run returns only `warnings`. The type also admits implementations without dry runs. */
+  /** A dry run returns only `warnings`. The type also admits test doubles without dry runs. */
   moveReplica(
     shard: number,
     fields: Fields<"Move"> & { readonly dry_run: true },
     options?: Call,
   ): Promise<ApiType<"Preview"> | ApiType<"Begun">>;
+  /** Moves a replica to another node. */
   moveReplica(shard: number, fields: Fields<"Move">, options?: Call): Returns<"Begun">;
+  /** Redistributes a shard's replicas and leader. */
   scatterShard(shard: number, fields?: None, options?: Call): Returns<"Begun">;
+  /** Locates the shard and replicas of a key. */
   locateKey(
     fields: { readonly key: string; readonly keyspace?: string },
     options?: Call,
   ): Returns<"Location">;
+  /** Explains the placement decisions for a key's shard. */
   explainKey(fields: { readonly key: string; readonly keyspace?: string }, options?: Call): Returns<"Why">;
+  /** Explains the placement decisions for a shard. */
   explainShard(shard: number, fields?: None, options?: Call): Returns<"Why">;
+  /** Lists all shards of a keyspace in a compact form. */
   getShardMap(fields?: { readonly keyspace?: string }, options?: Call): Returns<"ShardMap">;
+  /** Gets the recent load of a keyspace by key range. */
   getLoadHistory(
     fields?: { readonly keyspace?: string; readonly after?: number },
     options?: Call,
   ): Returns<"LoadHistory">;
-  /** With `split`, it first splits the shards that are too few or too unequal to balance the nodes. */
+  /**
+   * Rebalances the cluster. With `split`, it first splits the shards that are too few or too unequal to
+   * balance the nodes.
+   */
   rebalance(fields?: PlanOptions & Fields<"Rebalance">, options?: Call): Returns<"Plan">;
+  /** Lists running and recent operations. */
   listOperations(fields?: { readonly state?: string }, options?: Call): List<"Operation">;
+  /** Gets an operation. */
   getOperation(operation: string, fields?: None, options?: Call): Returns<"Operation">;
+  /** Cancels an operation at a safe point. */
   cancelOperation(operation: string, fields?: None, options?: Call): Returns<"Operation">;
+  /** Gets the cluster settings. */
   getSettings(fields?: None, options?: Call): Returns<"Settings">;
-  /** A dry run returns only `warnings`. The type also admits implementations without dry runs. */
+  /** A dry run returns only `warnings`. The type also admits test doubles without dry runs. */
   changeSettings(
     fields: Fields<"Settings"> & { readonly dry_run: true },
     options?: Call,
   ): Promise<ApiType<"Preview"> | ApiType<"Settings">>;
+  /** Changes cluster settings atomically. */
   changeSettings(fields: Fields<"Settings">, options?: Call): Returns<"Settings">;
+  /** Lists keyspaces. */
   listKeyspaces(fields?: None, options?: Call): List<"Keyspace">;
+  /** Creates a keyspace, and waits until its shards accept requests. */
   createKeyspace(fields: Fields<"NewKeyspace">, options?: Call): Returns<"Keyspace">;
+  /** Changes a keyspace's options, such as its tier or key history. */
   changeKeyspace(keyspace: string, fields: Fields<"KeyspaceChange">, options?: Call): Returns<"Keyspace">;
+  /** Deletes a keyspace and all its data. */
   removeKeyspace(keyspace: string, fields?: None, options?: Call): Returns<"Begun">;
+  /** Takes Raft snapshots, and compacts the logs. */
   compactLogs(fields?: { readonly shard?: number }, options?: Call): Returns<"Snapshots">;
   /** Lists the open snapshots. It needs a quorum in every shard, or in those of `keyspace`. */
   listSnapshots(fields?: { readonly keyspace?: string }, options?: Call): List<"ListedSnapshot">;
-  /** @param snapshot - an `id` from `listSnapshots` */
+  /**
+   * Deletes an open snapshot.
+   * @param snapshot - an `id` from `listSnapshots`
+   */
   removeSnapshot(snapshot: string, fields?: None, options?: Call): Returns<"DeletedSnapshot">;
+  /** Lists the cluster's archives, with their restorable times, last check and last contact. */
   listArchives(fields?: None, options?: Call): List<"Archive">;
   /** Records an archiver's report about its archive. */
   reportArchive(fields: Fields<"ArchiveReport">, options?: Call): Returns<"ArchiveReceipt">;
-  /** The base is complete when the archive no longer has a `base_request`. */
+  /** Requests a new base. It is complete when the archive no longer has a `base_request`. */
   requestArchiveBase(archive: string, fields?: None, options?: Call): Returns<"ArchiveReceipt">;
+  /** Removes the record of a retired archive; its objects stay. */
   forgetArchive(archive: string, fields?: None, options?: Call): Returns<"ArchiveReceipt">;
+  /** Gets the cluster's state as a standby, with its position and lag. */
   getStandby(fields?: None, options?: Call): Returns<"Standby">;
   /** Makes the cluster reject writes until `promote`. */
   enterStandby(fields: Fields<"NewStandby">, options?: Call): Returns<"Standby">;
-  /** Applies archived changes. A standby's replayer calls this method and the next two. */
+  /** Applies archived changes. A standby's replayer calls it. */
   applyStandbyChanges(fields: Fields<"StandbyChanges">, options?: Call): Returns<"StandbyRevision">;
+  /** Creates or deletes a keyspace of a standby. Its replayer calls this. */
   changeStandbyKeyspace(fields: Fields<"StandbyKeyspace">, options?: Call): Returns<"StandbyRevision">;
+  /** Records a replayer's report about its archive. */
   reportStandbyContact(fields: Fields<"ReplayerReport">, options?: Call): Returns<"StandbyRevision">;
+  /** Promotes a standby: excludes its replayer, and waits until the cluster accepts writes. */
   promote(fields?: Fields<"Promotion">, options?: Call): Returns<"Standby">;
-  /** Makes the cluster reject all clients until `openCluster`. For `kvorum rebuild`, like the next four. */
+  /** Makes the cluster reject all clients until `openCluster`. `kvorum rebuild` calls it. */
   closeCluster(fields: Fields<"Closing">, options?: Call): Returns<"Closure">;
+  /** Opens a closed cluster, and waits until it serves clients. */
   openCluster(fields?: Fields<"Opening">, options?: Call): Returns<"Closure">;
+  /** Makes every later revision of a keyspace exceed a given one. */
   raiseFloor(fields: Fields<"RevisionFloor">, options?: Call): Returns<"RevisionFloor">;
+  /** Gets all stored tokens with the hashes of their secrets. */
   exportHashes(fields?: None, options?: Call): Returns<"TokenHashes">;
+  /** Replaces the tokens that a closed cluster or a standby has imported. */
   importHashes(fields: Fields<"TokenHashes">, options?: Call): Returns<"ImportedTokens">;
   /** Lists all matching records of the audit log, newest first. Times are RFC 3339, or µs since 1970. */
   listAudit(
@@ -121,14 +175,21 @@ export interface Admin {
     },
     options?: Call,
   ): List<"AuditRecord">;
+  /** Lists stored tokens with their last use. */
   listTokens(fields?: None, options?: Call): List<"Token">;
-  /** Only this response and that of `rotateToken` have a `secret`. */
+  /** Creates a stored token. Only this response and that of `rotateToken` have a `secret`. */
   createToken(fields: Fields<"NewToken">, options?: Call): Returns<"Token">;
+  /** Gets a stored token. */
   getToken(token: string, fields?: None, options?: Call): Returns<"Token">;
+  /** Replaces a token's grants, rates or TTL; null removes a rate or the expiry. */
   changeToken(token: string, fields: Fields<"TokenChange">, options?: Call): Returns<"Token">;
+  /** Gives a token a new `secret`; the replaced one stays valid during `overlap`. */
   rotateToken(token: string, fields: Fields<"TokenRotation">, options?: Call): Returns<"Token">;
+  /** Revokes a token, and ends its streams and connections. */
   revokeToken(token: string, fields?: None, options?: Call): Returns<"RevokedToken">;
+  /** Lists the cluster's events, of which the last 10,000 are kept. */
   listEvents(fields?: { readonly since?: number; readonly last?: number }, options?: Call): List<"Event">;
+  /** Lists the events of a shard. */
   listShardEvents(shard: number, fields?: { readonly since?: number }, options?: Call): List<"Event">;
   /**
    * Waits until an operation is done, within the call's `timeout`. A replica move can take minutes.
@@ -139,9 +200,11 @@ export interface Admin {
 
 /** The admin API with the comparison of replicas. A test double of `Admin` need not have these methods. */
 export interface ScrubAdmin extends Admin {
+  /** Gets the results of the comparisons of replicas, and the progress of a requested scrub. */
   getScrub(fields?: None, options?: Call): Returns<"Scrub">;
-  /** The scrub has ended when the `run` of `getScrub` is no longer running. */
+  /** Starts a scrub. It has ended when the `run` of `getScrub` is no longer running. */
   startScrub(fields?: Fields<"NewScrub">, options?: Call): Returns<"ScrubReceipt">;
+  /** Cancels the requested scrub; background checks continue. */
   cancelScrub(fields?: None, options?: Call): Returns<"ScrubReceipt">;
 }
 
@@ -152,6 +215,7 @@ export interface ScrubAdmin extends Admin {
 export interface ClientAdmin extends ScrubAdmin {
   /** A dry run returns only `warnings`. */
   changeSettings(fields: Fields<"Settings"> & { readonly dry_run: true }, options?: Call): Returns<"Preview">;
+  /** Changes cluster settings atomically. */
   changeSettings(fields: Fields<"Settings">, options?: Call): Returns<"Settings">;
 }
 

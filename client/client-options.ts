@@ -22,10 +22,12 @@ import { cheapest } from "./transport/platform.ts";
 
 const timeoutMsDefault = 10_000;
 
-/** A URL or `host:port`. A string may hold several, separated by commas. */
+/** @inline */
 type Address = string | { readonly href: string };
+/** One or more addresses, each a URL or `host:port`. A string may hold several, separated by commas. */
 export type Addresses = Address | readonly Address[];
 
+/** Options of `new Kvorum`. */
 export interface KvorumOptions {
   /**
    * Addresses of any nodes or routers of one cluster, as an array or separated by commas. Default:
@@ -34,7 +36,7 @@ export interface KvorumOptions {
   readonly urls?: Addresses | undefined;
   /** Another name for `urls`. */
   readonly url?: Addresses | undefined;
-  /** Default: `default`. */
+  /** The keyspace of the client's keys, which must exist. Default: `default`. */
   readonly keyspace?: string | undefined;
   /** The bearer token, or a function that is called for it before each request. Default: `KVORUM_TOKEN`. */
   readonly token?: string | (() => string | Promise<string>) | undefined;

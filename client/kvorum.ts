@@ -56,6 +56,7 @@ let spaceOfClient: (kv: Kvorum) => Space;
 
 /**
  * A client of a Kvorum cluster, for Node, Bun, Deno, workerd and browsers. It connects on the first call.
+ * Besides its own methods, it has all those of {@link Keys}, such as `get`, `put`, `scan` and `watch`.
  *
  * A call fails over between addresses until it succeeds or times out. Writes carry an idempotency key, so a
  * retried write is applied at most once.
@@ -141,6 +142,9 @@ export class Kvorum extends TypedKeys<Value> {
   ): Promise<{ readonly succeeded: boolean }>;
   /**
    * Runs a transaction atomically: `then` if all conditions are met, otherwise `else`.
+   * @throws KvorumError `contention`, or the error of a failed operation; nothing was applied then.
+   * `invalid_value` with the outcome `unknown` means that the transaction was applied, but a codec rejects a
+   * value that it read.
    */
   txn<
     const Then extends readonly Operation<unknown>[] = [],
@@ -206,6 +210,7 @@ export class Kvorum extends TypedKeys<Value> {
    * type: `kv.queue("mails", json(Mail))`.
    */
   queue(name: string, codec?: undefined, options?: QueueOptions): Queue<Value>;
+  /** Returns the queue of this name, whose jobs `codec` encodes and decodes. */
   queue<T>(name: string, codec: Codec<T>, options?: QueueOptions): Queue<T>;
   queue(name: string, codec: Codec<Value> = anyValue, options?: QueueOptions): Queue<Value> {
     return new JobQueue(this, new QueueStore(this.#space, name, codec, options));
@@ -247,6 +252,7 @@ export class Kvorum extends TypedKeys<Value> {
     return handlesOf(this.#space.caller).close();
   }
 
+  /** Calls `close`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -295,8 +295,8 @@ export class TypedKeys<T> implements Keys<T> {
     return count;
   }
 
-  /** The checks have made `keys` a range, and each `Date` a string. */
   history(keys: Key | Range, options: HistoryOptions = {}): Listing<Version<T>> {
+    // The checks have made `keys` a range, and each `Date` a string.
     const { caller, path } = this.#space;
     const { since, until, by, action, type, order } = options;
     const query = { since, until, by, action, type, order } as Query;

@@ -1,8 +1,8 @@
 import type { Outcome, Code as ServerCode } from "#proto";
 
 /**
- * A server's error code (docs/reference/errors.md); `invalid_value` if a codec or an index rejects a value;
- * or `duplicate` if a unique index has the value for another record.
+ * A server's error code, as the reference of errors lists them; `invalid_value` if a codec or an index
+ * rejects a value; or `duplicate` if a unique index has the value for another record.
  */
 export type Code = ServerCode | "invalid_value" | "duplicate";
 
@@ -11,6 +11,7 @@ export interface Attempt {
   readonly url: string;
   /** The server's error code, or the connection's. */
   readonly code: string;
+  /** How long the request took, in milliseconds. */
   readonly ms: number;
 }
 
@@ -41,6 +42,7 @@ const brand = Symbol.for("kvorum.KvorumError");
 /** The error of a failed call. Match on `code`, never on the message. */
 export class KvorumError<C extends Code = Code> extends Error {
   override readonly name = "KvorumError";
+  /** Identifies the kind of error. */
   declare readonly code: C;
   /** The HTTP status, or 0 if no request was sent. */
   declare readonly status: number;
@@ -52,6 +54,7 @@ export class KvorumError<C extends Code = Code> extends Error {
   declare readonly requestId: string | undefined;
   /** For `too_busy`: the mechanism that rejected the last attempt, if the server names it. */
   declare readonly rejectedBy: string | undefined;
+  /** The call's failed requests. */
   declare readonly attempts: readonly Attempt[];
   /** For `invalid_value`: the problems that the schema reported. */
   declare readonly issues: readonly Issue[];
@@ -72,6 +75,7 @@ export class KvorumError<C extends Code = Code> extends Error {
     });
   }
 
+  /** Creates an error, for example in a test double. `facts` sets the other properties, and `cause`. */
   constructor(code: C, message: string, facts: ErrorFacts = {}) {
     super(message, facts.cause === undefined ? undefined : { cause: facts.cause });
     this.code = code;

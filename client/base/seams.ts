@@ -5,6 +5,7 @@ export type Fetch = (url: string, init: RequestInit) => Promise<Response>;
 
 /** The client's injected dependencies: network, clock, timers and randomness. A simulation has its own. */
 export interface Seams {
+  /** Sends an HTTP request. */
   readonly fetch: Fetch;
   /** Monotonic milliseconds. */
   readonly nowMs: () => number;

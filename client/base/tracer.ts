@@ -52,13 +52,18 @@ export interface SpanFacts {
   readonly error?: unknown;
 }
 
+/** An open span, which a tracer passes to the work that it covers. */
 export interface Span {
   /** The span's W3C `traceparent` of 55 characters, or undefined if there is no trace. */
   readonly traceparent: string | undefined;
+  /** Adds facts to the span. */
   note(facts: SpanFacts): void;
 }
 
-/** Both methods call `work` exactly once, before they return, and pass on its result or its error. */
+/**
+ * Creates a client's spans. Both methods call `work` exactly once, before they return, and pass on its result
+ * or its error.
+ */
 export interface Tracer {
   /** Runs `work` in a new span, which ends when `work` settles. */
   span<T>(traced: Traced, work: (span: Span) => Promise<T>): Promise<T>;

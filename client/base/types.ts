@@ -39,8 +39,12 @@ type Plain<V> = V extends Json
 export interface Codec<T> {
   /** The content type that is stored with each value. */
   readonly contentType: string;
+  /** Returns the stored form of a value. A string is stored as UTF-8. */
   encode(value: T): string | Uint8Array | Promise<string | Uint8Array>;
-  /** @param contentType - the content type that the value was stored with, possibly by another client */
+  /**
+   * Returns the value of stored bytes, or throws if they are invalid.
+   * @param contentType - the content type that the value was stored with, possibly by another client
+   */
   decode(bytes: Uint8Array, contentType: string): T | Promise<T>;
 }
 
@@ -81,6 +85,7 @@ export type Time = Date | string | number;
 
 /** Options of a read. */
 export interface Read extends Call {
+  /** Default: `linearizable`. */
   readonly consistency?: Consistency | undefined;
   /**
    * Reads the state at this time, which is the same in all shards. Cannot be combined with `consistency`. The
@@ -89,7 +94,7 @@ export interface Read extends Call {
   readonly at?: Time | undefined;
 }
 
-/** Options of a write. */
+/** The option of a delete that leaves no copy of the value. */
 export interface Purge {
   /**
    * Also erases the old values from key history, open snapshots and the changes that watches read. No undo
@@ -98,6 +103,7 @@ export interface Purge {
   readonly purge?: boolean | undefined;
 }
 
+/** The option that labels a write. */
 export interface Labelled {
   /**
    * Labels the call's changes in key history, so that `undo` and `history` can select them. 1 to 64 visible
@@ -106,6 +112,7 @@ export interface Labelled {
   readonly action?: string | undefined;
 }
 
+/** Options of a write. */
 export interface Write extends Call, Labelled {
   /** The key expires after this time. Without it, a put removes any TTL that the key had. */
   readonly ttl?: Duration | undefined;
@@ -116,11 +123,13 @@ export interface Write extends Call, Labelled {
   readonly idempotencyKey?: string | undefined;
 }
 
+/** The option of a write that does not change when the key expires. */
 export interface KeepTtl {
   /** Keeps the key's current expiry time or lease, or its lack of one. */
   readonly keepTtl?: boolean | undefined;
 }
 
+/** The option of a write that ties the key to a lease. */
 export interface Attach {
   /**
    * Attaches the key to a lease, whose end deletes it. Cannot be combined with `ttl` or `keepTtl`. The put
@@ -129,8 +138,10 @@ export interface Attach {
   readonly lease?: Lease | string | undefined;
 }
 
+/** Options of `putMany`, which apply to every key. */
 export type PutManyOptions = Omit<Write, "idempotencyKey"> & KeepTtl & Attach;
 
+/** The option of a read that tolerates invalid values. */
 export interface OnInvalid {
   /**
    * What a read of several keys does with a value that the codec rejects. `throw`, the default: the read
@@ -153,6 +164,7 @@ export interface Entry<T> {
    * surrogate U+DC00 plus the byte.
    */
   readonly key: string;
+  /** The key as it is stored, without the prefix of a view. */
   readonly keyBytes: Uint8Array;
   readonly value: T;
   /** Increases with every change of the key, even across deletion and re-creation. */
@@ -181,6 +193,7 @@ export interface Refused {
 export interface Counted {
   readonly value: number;
   readonly revision: number;
+  /** When the counter expires. Absent if it has no TTL. */
   readonly expires?: Date;
 }
 
@@ -193,7 +206,9 @@ export type Range =
   | { readonly key: Key }
   | { readonly start?: Key; readonly end?: Key; readonly all?: true };
 
+/** Options of `scan`. */
 export interface ScanOptions extends Read, OnInvalid {
+  /** Returns the keys in descending order. */
   readonly reverse?: boolean | undefined;
   /** The maximum number of entries, across all pages. */
   readonly limit?: number | undefined;
@@ -203,6 +218,7 @@ export interface ScanOptions extends Read, OnInvalid {
   readonly keysOnly?: boolean | undefined;
 }
 
+/** One page of a scan. */
 export interface Page<T> {
   readonly entries: readonly Entry<T>[];
   /** The position of the next page, or null after the last. A cursor does not expire. */
@@ -217,6 +233,7 @@ export interface Listing<Item> extends AsyncIterable<Item> {
 
 /** Entries in key order. */
 export interface Scan<T> extends Listing<Entry<T>> {
+  /** Iterates over the pages, each with the cursor that resumes the scan after it. */
   pages(): AsyncIterable<Page<T>>;
 }
 
@@ -237,20 +254,24 @@ export interface CommonPrefix {
 
 /** The entries and common prefixes of one level, in key order. `"prefix" in item` distinguishes them. */
 export interface Level<T> extends Listing<Entry<T> | CommonPrefix> {
+  /** Iterates over the pages, each with the cursor that resumes the scan after it. */
   pages(): AsyncIterable<LevelPage<T>>;
 }
 
+/** One page of a scan with a delimiter. */
 export interface LevelPage<T> extends Pick<Page<T>, "cursor"> {
   readonly entries: readonly (Entry<T> | CommonPrefix)[];
 }
 
-/** Each filter that is given must match. */
+/** Options of `history`. Each filter that is given must match. */
 export interface HistoryOptions extends Call, OnInvalid {
   /** Inclusive. Changes from before the keyspace's window are missing. */
   readonly since?: Time | undefined;
   /** Inclusive. */
   readonly until?: Time | undefined;
+  /** The name of the token that made the changes. */
   readonly by?: string | undefined;
+  /** The `action` of the writes. */
   readonly action?: string | undefined;
   readonly type?: Version<unknown>["type"] | undefined;
   /** `time`, the default: newest first. `key`: key by key, oldest first, which is faster for many changes. */
@@ -275,15 +296,16 @@ export type Version<T> = {
   | { readonly type: "delete" | "expire"; readonly value?: undefined }
 );
 
+/** Options of `watch`. */
 export interface WatchOptions extends Call, OnInvalid {
   /** Resumes after this token, which must come from a watch on the same keys. Overrides `initial`. */
   readonly from?: string | undefined;
   /** Starts with a `put` for each existing key, followed by `ready`. */
   readonly initial?: boolean | undefined;
   /**
-   * What happens if the server no longer retains the changes since the last one received.
-   * - `reset`, the default: the watch yields `reset`, a `put` for each existing key, and `ready`.
-   * - `throw`: the watch fails with `compacted`.
+   * What happens if the server no longer retains the changes since the last one received. `reset`, the
+   * default: the watch yields `reset`, a `put` for each existing key, and `ready`. `throw`: the watch fails
+   * with `compacted`.
    */
   readonly onCompacted?: "reset" | "throw" | undefined;
   /**
@@ -304,16 +326,19 @@ export interface BehindRange {
   readonly end?: string;
 }
 
-/** An event of a watch. */
+/**
+ * An event of a watch.
+ * - `put`, `delete`, `expire`: a change of a key.
+ * - `ready`: the watch is established, and no later write will be missed.
+ * - `reset`: changes were missed. Discard any cached state; the current values follow.
+ */
 export type Change<T> = {
   /** Resumes after this change, in any process: `watch(range, { from: token })`. */
   readonly token: string;
 } & (
   | { readonly type: "put"; readonly entry: Entry<T> }
   | (Gone & ({ readonly type: "delete" } | { readonly type: "expire" }))
-  /** The watch is established: no later write will be missed. */
   | { readonly type: "ready" }
-  /** Changes were missed. Discard any cached state; the current values follow. */
   | { readonly type: "reset" }
 );
 
@@ -343,6 +368,7 @@ export type KeyChange<T> =
   | { readonly type: "touch"; readonly entry: Entry<T> }
   | (Gone & ({ readonly type: "delete" } | { readonly type: "expire" }));
 
+/** @inline */
 interface Gone {
   readonly key: string;
   readonly keyBytes: Uint8Array;
@@ -359,6 +385,7 @@ export interface Watch<T, Event = Change<T>> extends AsyncIterable<Event> {
   readonly token: string | undefined;
 }
 
+/** Options of `live`. */
 export interface LiveOptions extends Call, OnInvalid {
   /**
    * The map always shows a state that existed, never a part of a transaction: it changes all keys of one
@@ -375,6 +402,7 @@ export interface Live<T> extends ReadonlyMap<string, Entry<T>>, Disposable {
   /** Aborted when the map stops being updated: it was closed, or it met an error that retries cannot fix. */
   readonly lost: AbortSignal;
   /**
+   * Adds a listener for the changes of keys.
    * @param listener - called for each change; `entry` is undefined if the key was deleted or expired
    * @returns a function that removes the listener
    */
@@ -385,15 +413,19 @@ export interface Live<T> extends ReadonlyMap<string, Entry<T>>, Disposable {
    */
   readonly status: LiveStatus;
   /**
+   * Adds a listener for the state of the connection.
    * @param listener - called for each change of `status`
    * @returns a function that removes the listener
    */
   onStatus(listener: (status: LiveStatus) => void): () => void;
+  /** Stops the updates, and ends the watch. Disposal does the same. */
   close(): void;
 }
 
+/** The state of a live map. `connected` does not prove that the map has caught up. */
 export type LiveStatus = "connected" | "reconnecting" | "closed";
 
+/** Options of `lock`. */
 export interface LockOptions extends Call {
   /** How long the lock outlives a crashed holder; at least 3 s. The client renews it while it is held. */
   readonly ttl: Duration;
@@ -418,6 +450,7 @@ export interface Lock extends AsyncDisposable {
   release(): Promise<void>;
 }
 
+/** Options of `lease`. */
 export interface LeaseOptions extends Call {
   /** How long the lease and its keys outlive a crashed holder; at least 3 s. */
   readonly ttl: Duration;
@@ -449,6 +482,7 @@ export interface Keys<T> {
    * inherits the codec by default.
    */
   at(prefix: string): Keys<T>;
+  /** Returns a view whose values `codec` encodes and decodes. */
   at<U>(prefix: string, codec: Codec<U>): Keys<U>;
   /**
    * Reads a key.
@@ -506,10 +540,12 @@ export interface Keys<T> {
     change: (old: T | null) => T | null | Promise<T | null>,
     options?: Write & KeepTtl & Attach,
   ): Promise<Entry<T> | null>;
+  /** Iterates over the keys of a range, without their values. */
   scan(
     range: Range,
     options: ScanOptions & { readonly keysOnly: true; readonly delimiter?: never },
   ): Scan<undefined>;
+  /** Lists one level of keys, without their values. */
   scan(range: Range, options: ScanOptions & Delimited & { readonly keysOnly: true }): Level<undefined>;
   /** Lists one level of keys, at a cost that follows the number of results. */
   scan(range: Range, options: ScanOptions & Delimited): Level<T>;

@@ -4,8 +4,10 @@ import type { Tx, TxKeys, TxOptions, TxScanOptions } from "../transactions/types
 import type { Codec } from "../values/codec.ts";
 import type { TuplePart } from "../values/tuple.ts";
 
+/** @inline */
 type Part = TuplePart | undefined;
 
+/** An index with one value for each record. */
 export interface IndexOptions<T> {
   /**
    * Returns the record's value in the index; an array makes the index compound. With undefined, also as a
@@ -28,6 +30,7 @@ export interface MultiIndexOptions<T> {
   readonly unique?: boolean | undefined;
 }
 
+/** @inline */
 export type AnyIndexOptions<T> =
   | (IndexOptions<T> & { readonly each?: undefined })
   | (MultiIndexOptions<T> & { readonly by?: undefined });
@@ -38,9 +41,11 @@ export type Indexes<T> = { readonly [name: string]: IndexOptions<T> };
 /** The indexes of a collection, of either kind, by name. */
 export type AnyIndexes<T> = { readonly [name: string]: AnyIndexOptions<T> };
 
+/** Options of `collection`. */
 export interface CollectionOptions<T, I> {
   /** Default: values are stored as by `Kvorum.put`. */
   readonly codec?: Codec<T> | undefined;
+  /** The indexes by name, each an {@link IndexOptions} or a {@link MultiIndexOptions}. */
   readonly indexes?: I | undefined;
 }
 
@@ -82,7 +87,7 @@ export interface IndexRange<V> {
   readonly end?: Leading<V> | undefined;
 }
 
-/** Reads of an index throw `conflict` unless it has been built. */
+/** An index of records `T` by values `V`. Its reads throw `conflict` unless it has been built. */
 export interface Index<T, V> {
   /**
    * Iterates over the records in the order of their values, and then of their keys. Each record has its value
@@ -94,6 +99,7 @@ export interface Index<T, V> {
   count(range: IndexRange<V>, options?: Read): Promise<number>;
 }
 
+/** An index in which at most one record has each value. */
 export interface UniqueIndex<T, V> extends Index<T, V> {
   /**
    * A linearizable read of the record with this value.
@@ -103,21 +109,24 @@ export interface UniqueIndex<T, V> extends Index<T, V> {
 }
 
 /**
- * Records of type `T` with indexes. A write changes a record and its index entries in one transaction (R91).
- * It throws `duplicate` if a unique index has the value for another record; `invalid_value` if the codec or a
- * `by` function rejects the record; and `conflict` if the stored collection has an index that `I` lacks.
+ * Records of type `T` with indexes. `get`, `getMany`, `scan`, `count` and `watch` read them as in
+ * {@link Keys}. A write changes a record and its index entries in one transaction. It throws `duplicate` if a
+ * unique index has the value for another record; `invalid_value` if the codec or a `by` function rejects the
+ * record; and `conflict` if the stored collection has an index that `I` lacks.
  */
 export interface Collection<T, I = AnyIndexes<T>>
   extends Pick<Keys<T>, "get" | "getMany" | "scan" | "count" | "watch"> {
+  /** Creates or replaces a record. */
   put(key: string, value: T, options?: TxOptions): Promise<void>;
   /**
-   * `change` receives the record, or null if it is absent, and returns the new one, or null to delete it. It
-   * is called again if another write intervenes.
+   * Changes a record. `change` receives the record, or null if it is absent, and returns the new one, or null
+   * to delete it. It is called again if another write intervenes.
    * @returns what `change` has returned
    */
   update(key: string, change: Updater<T>, options?: TxOptions): Promise<T | null>;
-  /** Also deletes a record that the codec rejects. `deleted` says whether it existed. */
+  /** Deletes a record, even one that the codec rejects. `deleted` says whether it existed. */
   delete(key: string, options?: TxOptions): Promise<{ readonly deleted: boolean }>;
+  /** Returns a declared index. Only a unique one has `get`. */
   index<Name extends keyof I & string>(
     name: Name,
   ): Extract<I[Name], NotUnique> extends never
@@ -165,20 +174,28 @@ export interface BuildReport<V> {
   readonly invalid: readonly KvorumError[];
 }
 
+/** A value of a unique index that several records have. */
 export interface Duplicate<V> {
   readonly value: V;
   /** The keys of the records, in order. */
   readonly keys: readonly string[];
 }
 
+/** @inline */
 export type Updater<T> = (old: T | null) => T | null | Promise<T | null>;
 
+/** An index inside a transaction. */
 export interface TxIndex<T, V> {
   /** Fetches the whole range, up to `limit`, at once. The transaction commits only if that is unchanged. */
   scan(range: IndexRange<V>, options?: TxScanOptions): Listing<Entry<T>>;
 }
 
+/** A unique index inside a transaction. */
 export interface TxUniqueIndex<T, V> extends TxIndex<T, V> {
+  /**
+   * Reads the record with this value.
+   * @returns null if there is none
+   */
   get(value: V): Promise<Entry<T> | null>;
 }
 
@@ -188,9 +205,13 @@ export interface TxUniqueIndex<T, V> extends TxIndex<T, V> {
  * nothing, so the transaction may continue.
  */
 export interface TxCollection<T, I = AnyIndexes<T>> extends Pick<TxKeys<T>, "get" | "getMany" | "scan"> {
+  /** Creates or replaces a record. */
   put(key: string, value: T): Promise<void>;
+  /** Changes a record, as `Collection.update` does. */
   update(key: string, change: Updater<T>): Promise<T | null>;
+  /** Deletes a record. `deleted` says whether it existed. */
   delete(key: string): Promise<{ readonly deleted: boolean }>;
+  /** Returns a declared index. Only a unique one has `get`. */
   index<Name extends keyof I & string>(
     name: Name,
   ): Extract<I[Name], NotUnique> extends never

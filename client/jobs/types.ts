@@ -7,6 +7,7 @@ import type { Duration, Writable } from "../base/types.ts";
  */
 export type CronFunction = (expression: string, after: Date, timezone: string) => Date | null;
 
+/** Options of `queue`. */
 export interface QueueOptions {
   /**
    * The number of partitions, up to 64, over which this process spreads the jobs that it adds. Each can be in
@@ -21,6 +22,7 @@ export interface QueueOptions {
   readonly cron?: CronFunction | undefined;
 }
 
+/** Options of a job. */
 export interface AddOptions {
   /** The job starts no earlier than this much later. At most 3,650 days. */
   readonly delay?: Duration | undefined;
@@ -31,7 +33,7 @@ export interface AddOptions {
    * or not this one has run by then. `cancel` and `remove` free the id.
    */
   readonly id?: string | undefined;
-  /** Default: 24 hours. */
+  /** How long `id` stays taken after the job is due. Default: 24 hours. */
   readonly idTtl?: Duration | undefined;
   /** Of the jobs that are due, the higher priority starts first. An integer of up to 7 digits. Default: 0. */
   readonly priority?: number | undefined;

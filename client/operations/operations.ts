@@ -24,17 +24,20 @@ import { anyValue, type Codec, checkReplacement, contentTypeOf, encodeValue } fr
 import { countedOf, type Decoding, entryOf, type Item, storedOf } from "../values/entry.ts";
 
 /**
- * An operation of a batch or transaction, created with `op`. `R` is its result. Any change of its members,
- * even an optional one, would make a release's `Kvorum` type incompatible, through `BatchResults`.
+ * An operation of a batch or transaction, created with `op`. `R` is its result.
+ * @privateRemarks Any change of its members, even an optional one, would make a release's `Kvorum` type
+ * incompatible, through `BatchResults`.
  */
 export interface Operation<R> {
   readonly key: Key;
+  /** Whether the operation can change its key. */
   readonly writes: boolean;
   /**
    * Builds the JSON form for the request.
    * @param warn - receives warnings about the operation's arguments
    */
   readonly body: (warn?: Warn) => Promise<object>;
+  /** Converts the operation's part of the response to its result. */
   readonly read: (result: OperationResult) => R | Promise<R>;
 }
 
@@ -45,19 +48,29 @@ export interface OperationResult extends Item {
   readonly error?: Omit<Problem, "unavailable_shard" | "deleted_at_least">;
 }
 
+/** Options of `op.put`. */
 export interface PutOperationOptions<T> extends Attach, KeepTtl {
+  /** The key expires after this time. */
   readonly ttl?: Duration;
   /** Encodes the value. By default it is encoded as by `Kvorum.put`. */
   readonly codec?: Codec<T>;
 }
 
+/** The type of {@link op}. Each operation has the result of the method of {@link Keys} with its name. */
 export interface Operations {
+  /** Writes a key if the condition is met. */
   put<T = Value>(key: Key, value: T, options: PutOperationOptions<T> & If): Operation<Done | Refused>;
+  /** Writes a key. */
   put<T = Value>(key: Key, value: T, options?: PutOperationOptions<T>): Operation<Done>;
+  /** Reads a key. The result is null if it is absent. */
   get<T = Value>(key: Key, codec?: Codec<T>): Operation<Entry<T> | null>;
+  /** Deletes a key if it is at `ifRevision`. */
   delete(key: Key, options: { readonly ifRevision: number }): Operation<Done | Refused>;
+  /** Deletes a key. */
   delete(key: Key): Operation<{ readonly deleted: boolean }>;
+  /** Adds `by` (default 1) to a counter. An absent key counts as 0, and `ttl` applies only in that case. */
   increment(key: Key, by?: number, options?: { readonly ttl?: Duration }): Operation<Counted>;
+  /** Sets a new TTL, and keeps the value and the revision. */
   touch(key: Key, ttl: Duration): Operation<Done | Refused>;
 }
 
@@ -135,11 +148,15 @@ export interface Condition {
   readonly body: (warn?: Warn, isRepeatable?: boolean) => Promise<object>;
 }
 
+/** The type of {@link when}. */
 export interface Conditions {
   /** The key is at exactly this revision. */
   revision(key: Key, revision: number): Condition;
+  /** The stored bytes of the key equal the encoded `value`. */
   value<T = Value>(key: Key, value: T, codec?: Codec<T>): Condition;
+  /** The key exists. */
   exists(key: Key): Condition;
+  /** The key does not exist. */
   absent(key: Key): Condition;
   /** The lease has not ended. */
   lease(lease: Lease | string): Condition;

@@ -14,6 +14,7 @@ export interface Transaction<
   readonly if?: readonly Condition[];
   /** The operations, created with `op`. */
   readonly then?: Then;
+  /** The operations that run if a condition is not met. */
   readonly else?: Else;
 }
 

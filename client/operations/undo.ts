@@ -37,14 +37,20 @@ export type SkipReason =
   | "index"
   | "duplicate";
 
-/** The numbers of keys. A record of a collection stands for its list and its index entries. */
+/**
+ * The result of `undo`, in numbers of keys. A record of a collection stands for its list and its index
+ * entries.
+ */
 export interface Undone {
+  /** The keys that got their earlier value back. */
   readonly restored: number;
+  /** The keys that were deleted, because they did not exist before the changes. */
   readonly deleted: number;
   /** The keys that already had their earlier content. */
   readonly unchanged: number;
+  /** The keys that could not be reverted. */
   readonly skipped: number;
-  /** The first 1,000 of them. */
+  /** The first 1,000 skipped keys. */
   readonly skippedKeys: readonly { readonly key: string; readonly reason: SkipReason }[];
   /** Labels the undo's own writes, so that another undo can revert them. */
   readonly action: string;

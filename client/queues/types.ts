@@ -2,6 +2,7 @@ import type { Call, Duration, Keys, Listing, Value, Writable } from "../base/typ
 import type { AddOptions, TxQueue } from "../jobs/types.ts";
 import type { Tx, TxOptions } from "../transactions/types.ts";
 
+/** The result of `add`. */
 export interface Added {
   /** The given id, or else a generated one. */
   readonly id: string;
@@ -15,6 +16,7 @@ export interface Job<T> {
   readonly value: T;
   /** The number of this attempt, from 1 up to `attempts`. */
   readonly attempt: number;
+  /** How often the job may run before it is set aside as failed. */
   readonly attempts: number;
   readonly priority: number;
   /**
@@ -47,6 +49,7 @@ export interface Rate {
   readonly per: Duration;
 }
 
+/** Options of `work`. */
 export interface WorkOptions<T> {
   /** The most jobs that run at once, over all partitions. Default: 1. */
   readonly concurrency?: number | undefined;
@@ -74,6 +77,7 @@ export interface WorkOptions<T> {
   readonly onError?: ((error: unknown, job?: Job<T>) => void) | undefined;
 }
 
+/** The number of jobs in each state. */
 export interface QueueCounts {
   /** The jobs that are due, and not yet claimed. */
   readonly waiting: number;
@@ -81,6 +85,7 @@ export interface QueueCounts {
   readonly delayed: number;
   /** The jobs that a worker has claimed. */
   readonly active: number;
+  /** The jobs that were set aside. */
   readonly failed: number;
 }
 
@@ -98,6 +103,7 @@ export interface FailedJob<T> {
   readonly failedAt: Date;
 }
 
+/** The state of a job that is not completed: `waiting`, `delayed`, `active` or `failed`. */
 export type JobState = keyof QueueCounts;
 
 /** A job that is not completed, as `get` has found it. */
@@ -114,19 +120,20 @@ export type JobInfo<T> = {
   | ({ readonly state: "failed" } & Pick<FailedJob<T>, "error" | "stack" | "failedAt">)
 );
 
-/** When a schedule adds a job, and the options of that job. */
+/**
+ * When a schedule adds a job, and the options of that job. It has one of these:
+ * - `every`: the period, of at least 1 s. Periods count from 1970, so `"1d"` means each midnight in UTC.
+ * - `cron`: an expression for the queue's `cron` function, which also receives `timezone` (default `"UTC"`).
+ */
 export type ScheduleOptions = Pick<AddOptions, "priority" | "attempts"> &
   (
     | {
-        /** The period, of at least 1 s. Periods count from 1970, so `"1d"` means each midnight in UTC. */
         readonly every: Duration;
         readonly cron?: undefined;
         readonly timezone?: undefined;
       }
     | {
-        /** An expression for the queue's `cron` function. */
         readonly cron: string;
-        /** The time zone that is passed to the `cron` function. Default: `"UTC"`. */
         readonly timezone?: string | undefined;
         readonly every?: undefined;
       }
@@ -137,6 +144,7 @@ export interface Schedule<T> {
   readonly name: string;
   /** The job's value; undefined if the codec rejects the payload. */
   readonly value: T | undefined;
+  /** The period, in milliseconds. */
   readonly everyMs?: number;
   readonly cron?: string;
   readonly timezone?: string;
@@ -149,7 +157,7 @@ export interface Schedule<T> {
   readonly nextAt: Date | null;
 }
 
-/** A durable queue of jobs with values of type `T` (docs/guides/queues.md). */
+/** A durable queue of jobs with values of type `T`. */
 export interface Queue<T> {
   /** Adds a job of at most 1 MiB. */
   add<V>(value: Writable<T, V>, options?: AddOptions & Call): Promise<Added>;
@@ -179,7 +187,9 @@ export interface Queue<T> {
   unschedule(name: string, options?: Call): Promise<boolean>;
   /** Keeps all workers from claiming jobs, until `resume`. Running jobs finish, and jobs can be added. */
   pause(options?: Call): Promise<void>;
+  /** Lets the workers claim jobs again after `pause`. */
   resume(options?: Call): Promise<void>;
+  /** Returns whether the queue is paused. */
   isPaused(options?: Call): Promise<boolean>;
   /**
    * Runs `handler` for each job. A job is completed when the handler returns, and is retried if it throws.

@@ -25,20 +25,27 @@ import { boundsOf, isEmpty } from "../values/bounds.ts";
 import { toJson } from "../values/bytes.ts";
 import type { Codec } from "../values/codec.ts";
 
+/** Options of `snapshot`. */
 export interface SnapshotOptions extends Call {
   /** The keyspaces to cover. Default: the client's. */
   readonly keyspaces?: readonly string[];
   /** Covers only the keys with this prefix from `start` to `end`. Fewer shards may then take part. */
   readonly prefix?: Key;
+  /** Inclusive. */
   readonly start?: Key;
+  /** Exclusive. */
   readonly end?: Key;
   /** How long the snapshot stays open after it is dropped or this process ends. Default: 1 min. */
   readonly ttl?: Duration;
 }
 
+/** @inline */
 type SnapshotScanOptions = Omit<ScanOptions, "consistency" | "at">;
 
-/** Reads keys as they were at a snapshot. Each method throws `snapshot_gone` once it is closed or expired. */
+/**
+ * Reads keys as they were at a snapshot. Each method works like that of {@link Keys}, and throws
+ * `snapshot_gone` once the snapshot is closed or expired.
+ */
 export interface SnapshotKeys<T> {
   /** Like `Keys.at`. */
   at(prefix: string): SnapshotKeys<T>;
@@ -66,14 +73,14 @@ export interface SnapshotKeyspace extends SnapshotKeys<Value> {}
 
 /**
  * The state of all shards at one point in time. It renews itself until it is closed or the program drops it,
- * and does not keep the process alive.
+ * and does not keep the process alive. It reads keys with the methods of {@link SnapshotKeys}.
  */
 export interface Snapshot extends SnapshotKeyspace, AsyncDisposable {
   /** Any client can read the snapshot with `consistency: { snapshot: id }`. */
   readonly id: string;
   /** Reads another of the snapshot's `keyspaces`. */
   keyspace(name: string): SnapshotKeyspace;
-  /** Never throws: a snapshot that cannot be deleted expires. */
+  /** Deletes the snapshot. Never throws: a snapshot that cannot be deleted expires. */
   close(): Promise<void>;
 }
 

@@ -25,6 +25,7 @@ type Validated<Output> =
   | { readonly value: Output; readonly issues?: undefined }
   | { readonly issues: readonly Issue[] };
 
+/** The type of the values that a schema returns. */
 export type InferOutput<S extends StandardSchemaV1> = NonNullable<S["~standard"]["types"]>["output"];
 
 const textType = "text/plain; charset=utf-8";
@@ -64,6 +65,7 @@ export const bytes: Codec<Uint8Array> = {
   decode: (value) => value,
 };
 
+/** Options of `json(schema)`. */
 export interface JsonOptions<Stored = Record<string, unknown>> {
   /**
    * Converts a stored value to the form that the schema expects. It runs on every read, before the schema, so
@@ -109,8 +111,9 @@ const plainJson: Codec<unknown> = {
 
 /**
  * JSON values of type `T`, which nothing checks: `kv.at("users/", json<User>())`.
- * @param none - always empty. A test double that requires a schema would not fit a signature without it.
+ * @param none - always empty
  * @throws KvorumError `invalid_value` for what is not JSON
+ * @privateRemarks A test double that requires a schema would not fit a signature without `none`.
  */
 export function json<T = Json>(...none: never[]): Codec<T>;
 /**

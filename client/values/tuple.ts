@@ -10,7 +10,10 @@ import { classOf, ignore, mismatch } from "../arguments/check.ts";
 import { toHex } from "../base/hex.ts";
 import { isWellFormed } from "./bytes.ts";
 
-/** Types sort in this order, and the values of one type in their own. Strings sort by code point. */
+/**
+ * A part of a tuple. Types sort in the order null, boolean, date, bigint, number, string and bytes, and the
+ * values of one type in their own. Strings sort by code point.
+ */
 export type TuplePart = null | boolean | Date | bigint | number | string | Uint8Array;
 
 /** The offset that is added to a bigint, so that the stored form has no sign. */
