@@ -12,7 +12,10 @@ const captures = (text: string, pattern: RegExp): string[] =>
   [...text.matchAll(pattern)].map((match) => match[1] ?? "");
 
 const proseOf = (page: string): string => read(page).replaceAll(/^ *```.*?^ *```$/gms, "");
-const anchorsOf = (page: string): string[] => captures(proseOf(page), /^#+ (.+)$/gm).map(anchorOf);
+const anchorsOf = (page: string): string[] => [
+  ...captures(proseOf(page), /^#+ (.+)$/gm).map(anchorOf),
+  ...captures(proseOf(page), /<a id="(.+?)">/g),
+];
 
 /** The relative links of a page, with their paths resolved against the repository. */
 function linksOf(page: string): { path: string; anchor: string | undefined }[] {
@@ -34,8 +37,9 @@ const filesAndFolders = /`(\w[\w./-]*(?:\.(?:tsx?|mjs|md|json|txt|sh|ya?ml)|\/))
 it("every relative link and anchor in a Markdown file resolves", () => {
   const links = pages.flatMap((page) => linksOf(page).map((link) => ({ page, ...link })));
   expect(links.length).toBeGreaterThan(100);
+  const anchors = new Map(pages.map((page) => [page, anchorsOf(page)]));
   const broken = links.filter(
-    ({ path, anchor }) => !exists(path) || (anchor !== undefined && !anchorsOf(path).includes(anchor)),
+    ({ path, anchor }) => !exists(path) || (anchor !== undefined && !anchors.get(path)?.includes(anchor)),
   );
   expect(broken).toEqual([]);
 });
