@@ -27,7 +27,7 @@ export const settingMeanings = {
   max_inflight_bytes:
     "Limit of the request data that a node or router holds in memory. Further requests are rejected with `too_busy`.",
   max_clock_skew_ms:
-    "A node whose clock is further than this from the clocks of most live nodes gives up its leaderships and proposes no writes.",
+    "How far a system clock may differ from those of most hosts. Beyond it, a node or router uses their time, and a node is marked `clock_off`, gives up its leaderships and proposes no writes.",
   watch_keep_ms:
     "How long a shard retains changes for watches. A watch that resumes from an older position gets `compacted`.",
   watch_keep_bytes:

@@ -10,7 +10,8 @@ export const tokenSchemas = {
       expires: { description: "Null if it never expires", type: ["string", "null"], format: "date-time" },
       expired: { type: "boolean" },
       last_used: {
-        description: "Accurate to about 10 s. Null if it was never used",
+        description:
+          "Accurate to about 10 s, but up to 6 minutes too early after placement's leader has changed. A stream counts only at its start. Null if no use is recorded",
         type: ["string", "null"],
         format: "date-time",
       },
