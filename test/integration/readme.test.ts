@@ -40,9 +40,12 @@ function install(name: string, script: string): void {
   writeFileSync(join(folder, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
 }
 
-/** Runs a script that must succeed, with the test's address in place of the documented ones. */
+/** Runs a script that must succeed, with the test's addresses in place of the documented ones. */
 async function shell(script: string): Promise<{ out: string; err: string }> {
-  const here = script.replaceAll(/(localhost|127\.0\.0\.1):740\d\//g, `${dev.clients[0]!.url}/`);
+  const here = script.replaceAll(
+    /(?:localhost|127\.0\.0\.1):740(\d)\//g,
+    (_, node) => `${dev.clients[node - 1]!.url}/`,
+  );
   const result = await runCommand("sh", ["-ec", here], { folder, environment });
   expect(result.code, `${here}: ${result.err}`).toBe(0);
   return result;
@@ -93,6 +96,12 @@ it("a node joins, and a rebalance through the admin API gives it replicas", { sk
   await until("the new node has a replica", async () =>
     (await kv.admin.listShards()).some(({ replicas }) => replicas.some(({ node }) => node === "n2")),
   );
+});
+
+it("a key that is put through one node is read through another", { skip: !hasCurl }, async () => {
+  await kv.delete("a");
+  const { out } = await shell(find(readme, /^curl -X PUT .* -d hi .*\ncurl localhost:7402.*/m));
+  expect(out).toMatch(/^\{"revision":\d{16}\}\s*hi$/);
 });
 
 it("a new keyspace inherits the history, except that of kvorum bench", async () => {
