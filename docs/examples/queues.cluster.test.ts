@@ -20,12 +20,13 @@ it("the examples of the guide to queues work", async () => {
   const Mail = z.object({ to: z.string() });
   const mails = kv.queue("mails", json(Mail));
 
-  await mails.add({ to: "ada@example.com" }, { delay: "2s", attempts: 5, id: "welcome-ada" });
-
   await kv.transaction((tx) => {
     tx.put("users/bob", { name: "Bob" });
     mails.in(tx).add({ to: "bob@example.com" }, { priority: 5 });
   });
+
+  // A job that belongs to no other write needs no transaction.
+  await mails.add({ to: "ada@example.com" }, { delay: "2s", attempts: 5, id: "welcome-ada" });
 
   const { id } = await mails.add({ to: "eve@example.com" }, { delay: "7d" });
   const found = await mails.get(id); // { state: "delayed", value, attempt, attempts, priority, dueAt }
