@@ -3,6 +3,7 @@ import { join, posix } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { listFiles } from "../test/support/files.ts";
+import { linksOf, withoutCodeBlocks } from "../test/support/markdown.ts";
 import { anchorOf } from "./generate/markdown.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
@@ -11,21 +12,11 @@ const exists = (path: string): boolean => existsSync(join(root, path));
 const captures = (text: string, pattern: RegExp): string[] =>
   [...text.matchAll(pattern)].map((match) => match[1] ?? "");
 
-const proseOf = (page: string): string => read(page).replaceAll(/^ *```.*?^ *```$/gms, "");
+const proseOf = (page: string): string => withoutCodeBlocks(read(page));
 const anchorsOf = (page: string): string[] => [
   ...captures(proseOf(page), /^#+ (.+)$/gm).map(anchorOf),
   ...captures(proseOf(page), /<a id="(.+?)">/g),
 ];
-
-/** The relative links of a page, with their paths resolved against the repository. */
-function linksOf(page: string): { path: string; anchor: string | undefined }[] {
-  return captures(proseOf(page).replaceAll(/`[^`\n]*`/g, "code"), /\]\(([^)\s]+)\)/g)
-    .filter((target) => !/^[a-z]+:/.test(target))
-    .map((target) => {
-      const [path = "", anchor] = target.split("#");
-      return { path: path === "" ? page : posix.join(page, "..", path), anchor };
-    });
-}
 
 const files = listFiles(root);
 const pages = files.filter((file) => file.endsWith(".md"));
@@ -35,7 +26,7 @@ const sourceFiles = /`(\w[\w./-]*\.(?:tsx?|mjs|md))`/g;
 const filesAndFolders = /`(\w[\w./-]*(?:\.(?:tsx?|mjs|md|json|txt|sh|ya?ml)|\/))`/g;
 
 it("every relative link and anchor in a Markdown file resolves", () => {
-  const links = pages.flatMap((page) => linksOf(page).map((link) => ({ page, ...link })));
+  const links = pages.flatMap((page) => linksOf(root, page).map((link) => ({ page, ...link })));
   expect(links.length).toBeGreaterThan(100);
   const anchors = new Map(pages.map((page) => [page, anchorsOf(page)]));
   const broken = links.filter(
@@ -45,7 +36,9 @@ it("every relative link and anchor in a Markdown file resolves", () => {
 });
 
 it("the README or the ADR index links to every page of the manual", () => {
-  const linked = ["README.md", "docs/adr/README.md"].flatMap(linksOf).map(({ path }) => path);
+  const linked = ["README.md", "docs/adr/README.md"]
+    .flatMap((page) => linksOf(root, page))
+    .map(({ path }) => path);
   expect(manual.filter((page) => !linked.includes(page))).toEqual([]);
 });
 

@@ -18,6 +18,7 @@ import { runCommand } from "../support/launcher/command.ts";
 import { devPorts } from "../support/launcher/dev.ts";
 import { ManagedProcess } from "../support/launcher/processes.ts";
 import { root } from "../support/launcher/root.ts";
+import { linksOf } from "../support/markdown.ts";
 import { importsOf } from "../support/source.ts";
 import { until } from "../support/wait.ts";
 
@@ -64,11 +65,11 @@ interface Sbom {
   }[];
 }
 
-/** The package's own modules and declarations, without the bundles. */
+/** The package's own modules and declarations, without the bundles and the manual's recipes. */
 function filesOf(name: string): readonly string[] {
   const paths = readdirSync(join(app, "node_modules", name), { recursive: true, encoding: "utf8" });
-  const bundled = /^(node_modules\/|dist\/cjs\/sim\/kit\/mod\.js)/;
-  return paths.filter((path) => /\.[jt]s$/.test(path) && !bundled.test(path));
+  const others = /^(node_modules\/|docs\/examples\/recipes\/|dist\/cjs\/sim\/kit\/mod\.js)/;
+  return paths.filter((path) => /\.[jt]s$/.test(path) && !others.test(path));
 }
 
 /** The other packages that a package's code and types import. */
@@ -186,13 +187,21 @@ describe("the package as it is packed", () => {
     expect(filesOf("kvorum")).toContain("dist/sim/kit/mod.js");
   });
 
-  it("holds every page and image that its README and changelog link to", () => {
-    const text = ["README.md", "CHANGELOG.md"]
-      .map((page) => readFileSync(join(installed, page), "utf8"))
-      .join();
-    const targets = [...text.matchAll(/\]\((?![a-z]+:|#)([^)#]+)/g)].map(([, path]) => path ?? "");
-    expect(targets.length).toBeGreaterThan(70);
-    expect(targets.filter((path) => !existsSync(join(installed, path)))).toEqual([]);
+  it.each([
+    ["kvorum", ["README.md", "docs/guides/client.md", "docs/reference/client.md"]],
+    ["kvorum-client", ["README.md"]],
+  ])("%s holds every file that one of its pages links to", (name, expected) => {
+    const unpacked = join(app, "node_modules", name);
+    const pages = readdirSync(unpacked, { recursive: true, encoding: "utf8" }).filter(
+      (path) => path.endsWith(".md") && !path.startsWith("node_modules/"),
+    );
+    expect(pages).toEqual(expect.arrayContaining(expected));
+    const dead = pages.flatMap((page) =>
+      linksOf(unpacked, page)
+        .filter(({ path }) => path.startsWith("../") || !existsSync(join(unpacked, path)))
+        .map(({ path }) => `${page}: ${path}`),
+    );
+    expect(dead).toEqual([]);
   });
 
   it("has the program that the install.sh of each release runs", async () => {
