@@ -121,6 +121,8 @@ export const gates = {
   discovery: 10,
   /** Every node reports its CPU, and a job has a `trigger` (R124). */
   cpuLoad: 10,
+  /** A shard's row records that a split by load has made its boundary (R124). */
+  loadBoundaries: 10,
 } as const;
 
 export type Feature = keyof typeof gates;

@@ -11,7 +11,7 @@ export const settingMeanings = {
     "With `merge_enabled`, two adjacent shards are merged if together they are smaller than this and than half of `split_bytes`, and serve less than half of `split_qps`.",
   merge_enabled: "Whether small adjacent shards are merged automatically.",
   merge_empty:
-    "Whether adjacent shards that have become empty are merged, even without `merge_enabled`. A new cluster starts with `true`.",
+    "Whether adjacent shards are merged, even without `merge_enabled`, after they have become empty, or after the load for which they were split has been gone for ten minutes. A new cluster starts with `true`.",
   rebalance_enabled:
     "Whether the cluster is rebalanced in the background. Repairs and changes that an operator requests run regardless.",
   max_concurrent_moves:

@@ -60,6 +60,18 @@ it("R121: shards merge if the budget shortens both", () => {
   expect(decisionOf(pair([limited("budget", 8), limited("budget")]))).toBe("merge");
 });
 
+it.each<[string, Spec[], string]>([
+  ["keep their windows", [{}, {}], "merge"],
+  ["wait while the first is at its byte limit", [limited("shard_limit"), {}], "none"],
+  ["wait while the budget has shortened only the second", [{}, limited("budget")], "none"],
+])("R121: the quiet parts of a split by load %s", (_, specs, want) => {
+  const small = { keys: 1_000, bytes: size / 5, versionBytes: 1 };
+  const model = pair(specs.map((spec) => ({ ...small, ...spec })));
+  for (const id of [2, 3, 4]) Object.assign(model.nodes.get(id)!, { usable: false });
+  expect(decisionOf(model)).toBe("none");
+  expect(decisionOf({ ...model, quietParts: new Map([[2, 600_000]]) })).toBe(want);
+});
+
 it("R121: no shard with history merges without a budget", () => {
   expect(decisionOf(pair([{}, {}], "m/5", 0))).toBe("none");
 });

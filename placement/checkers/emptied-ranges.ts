@@ -91,7 +91,7 @@ function prepareInQueue(model: Model, side: Side, queueBound: Uint8Array): Prepa
 }
 
 /** A merged shard has the later start of the windows, and one byte limit for the writes of both (R121). */
-function wouldLosePast(model: Model, { shard, other }: Side): boolean {
+export function wouldLosePast(model: Model, { shard, other }: Pick<Side, "shard" | "other">): boolean {
   if (bytesOf(shard) === 0) return false;
   const own = shard.lead?.history;
   const { history, shape } = other.lead ?? {};

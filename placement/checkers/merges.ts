@@ -1,13 +1,13 @@
 /**
- * Chooses the automatic merges (ADRs 96 and 111).
+ * Chooses the automatic merges (ADRs 96, 111 and 118).
  * @module
  */
 import { equalBytes, type GroupId, keepsHistory, latin1Of, type NodeId } from "#proto";
 import { invariant } from "#runtime";
 import { triggerShare } from "../history/cutoffs.ts";
-import { coresOf, loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
+import { loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
 import { ageOf, bytesOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
-import { cpuOf, splitShareMin } from "../model/overloads.ts";
+import { shareOfSplitLoad } from "../model/quiet-parts.ts";
 import { automatic, beginMerge, beginSplit, splitAt } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import { isNearlyFull } from "../planner/disks.ts";
@@ -15,10 +15,12 @@ import type { Command, CommandOf } from "../state/commands.ts";
 import type { OperationRow } from "../state/records.ts";
 import { isMismatched } from "../state/scrubs.ts";
 import { tierOfShard } from "../state/tiers.ts";
-import { mayBeEmptied, type Preparation, prepareEmptied } from "./emptied-ranges.ts";
+import { mayBeEmptied, type Preparation, prepareEmptied, wouldLosePast } from "./emptied-ranges.ts";
 
 /** A shard is not merged for this long after a split or merge, because the load that caused it may return. */
 const cooldownMs = 600_000;
+/** A load that pauses for less than this keeps the boundaries that were made for it. */
+const quietMsMin = 600_000;
 /** The delay before a merge of empty shards is retried. */
 const retryMs = 10_000;
 /** Two shards merge automatically only if together they stay below this fraction of the split thresholds. */
@@ -64,33 +66,65 @@ const emptiedShards: Policy = {
   shardsMin: () => 1,
 };
 
+/** A boundary divides no load if one of its sides is quiet, so only the second shard's past counts. */
+const quietParts: Policy = {
+  adjective: "no longer busy after a split by load",
+  concurrentMax: emptyShards.concurrentMax,
+  accepts: (_, { lead, descriptor }) => lead?.descriptor.epoch.version === descriptor.epoch.version,
+  cooldownMs: emptiedShards.cooldownMs,
+  prepare(model, first, second) {
+    if (!isLongQuiet(model.quietParts?.get(second.id)) || !fitInOneShard(model, first, second))
+      return { kind: "blocked" };
+    const sides = [
+      { shard: first, other: second },
+      { shard: second, other: first },
+    ];
+    return readyIf(!hasHistory(first) || !sides.some((side) => wouldLosePast(model, side)));
+  },
+  shardsMin: usableNodes,
+};
+
 const smallShards: Policy = {
   adjective: "small",
   concurrentMax: 1,
   accepts: ({ settings }, shard) => bytesOf(shard) < settings.merge_bytes,
   cooldownMs: () => cooldownMs,
-  prepare({ settings }, first, second) {
-    const bytes = bytesOf(first) + bytesOf(second);
-    // The merged shard would have to drop versions that its two parts can keep.
-    if (first.keyspace !== undefined && keepsHistory(first.keyspace) && bytes > settings.history_keep_bytes)
-      return { kind: "blocked" };
-    return readyIf(bytes < Math.min(settings.merge_bytes, splitHeadroom * settings.split_bytes));
-  },
+  prepare: (model, first, second) =>
+    readyIf(
+      fitInOneShard(model, first, second) && bytesOf(first) + bytesOf(second) < model.settings.merge_bytes,
+    ),
   shardsMin: usableNodes,
 };
+
+function isLongQuiet(quietMs = 0): boolean {
+  return quietMs >= quietMsMin;
+}
+
+function hasHistory({ keyspace }: GroupModel): boolean {
+  return keyspace !== undefined && keepsHistory(keyspace);
+}
+
+/** Whether the merged shard would be far from a split, and could keep the versions of its two parts. */
+function fitInOneShard({ settings }: Model, first: GroupModel, second: GroupModel): boolean {
+  const bytes = bytesOf(first) + bytesOf(second);
+  if (hasHistory(first) && bytes > settings.history_keep_bytes) return false;
+  return bytes < splitHeadroom * settings.split_bytes;
+}
 
 function readyIf(isReady: boolean): Preparation {
   return { kind: isReady ? "ready" : "blocked" };
 }
 
 /**
- * Merges adjacent shards of one tier: empty ones under `merge_empty`, and small ones under `merge_enabled`. A
- * keyspace keeps its pinned boundaries.
+ * Merges adjacent shards of one tier. `merge_empty` merges empty ones and the quiet parts of splits by load,
+ * and `merge_enabled` small ones. A keyspace keeps its pinned boundaries.
  */
 export const checkMerges: Checker = (model) => {
   const { merge_empty, merge_enabled } = model.settings;
+  const hasQuietPart = [...(model.quietParts?.values() ?? [])].some(isLongQuiet);
   const policies = [
     ...(merge_empty ? [emptyShards, emptiedShards] : []),
+    ...(merge_empty && hasQuietPart ? [quietParts] : []),
     ...(merge_enabled ? [smallShards] : []),
   ];
   for (const policy of policies) {
@@ -231,21 +265,13 @@ function surplusShards(model: Model, policy: Policy): Map<number, number> {
 }
 
 function mayMerge(model: Model, first: GroupModel, second: GroupModel): boolean {
-  const { state, settings } = model;
+  const { state } = model;
   return (
     isFree(model, first) &&
     isFree(model, second) &&
     tierOfShard(state, first.id) === tierOfShard(state, second.id) &&
-    rateOf(model, first, second) < splitHeadroom * settings.split_qps &&
-    coresOf(model, first) + coresOf(model, second) <
-      splitHeadroom * splitShareMin * capacityOf(model, first, second)
+    shareOfSplitLoad(model, [first, second]) < splitHeadroom
   );
-}
-
-/** The lowest CPU capacity among the nodes of these shards, in cores. */
-function capacityOf({ nodes }: Model, ...shards: GroupModel[]): number {
-  const replicas = shards.flatMap(({ descriptor }) => descriptor.replicas);
-  return Math.min(...replicas.map(({ nodeId }) => cpuOf(nodes.get(nodeId))?.capacityCores ?? 1));
 }
 
 function rateOf(model: Model, first: GroupModel, second: GroupModel): number {

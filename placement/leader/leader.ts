@@ -262,7 +262,7 @@ export class Leader {
   }
 
   *#planAll(model: Model): Steps<readonly Command[]> {
-    return yield* plan(yield* this.#observer.withTemperatures(model), () => this.rebalances.isBusy);
+    return yield* plan(yield* this.#observer.forFullPass(model), () => this.rebalances.isBusy);
   }
 
   /**

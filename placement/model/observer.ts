@@ -9,6 +9,7 @@ import { GroupModels } from "./group-models.ts";
 import { HistoryBudgetTracker } from "./history-budgets.ts";
 import { type CopiesRead, type GroupModel, type Model, representatives } from "./model.ts";
 import { OverloadTracker } from "./overloads.ts";
+import { QuietPartTracker } from "./quiet-parts.ts";
 import { isClockSkewed, ReportStore } from "./reports.ts";
 import { RouterVersions } from "./routers.ts";
 import { complete, type Steps } from "./steps.ts";
@@ -45,6 +46,7 @@ export class Observer {
   readonly #ages = new AgeTracker();
   readonly #departures = new DepartureTracker();
   readonly #overloads = new OverloadTracker();
+  readonly #quietParts = new QuietPartTracker();
   readonly #historyBudgets = new HistoryBudgetTracker();
   readonly #timings = new TimingTracker();
   readonly #temperatures = new TemperatureTracker();
@@ -85,9 +87,13 @@ export class Observer {
     return this.#attempts > attemptsMax ? this.model() : this.#build(rebuildsMax);
   }
 
-  /** Updates `tierUnits`, which in a large model are those of the last call: each shard needs a visit. */
-  *withTemperatures(model: Model): Steps<Model> {
-    return isLarge(model) ? { ...model, tierUnits: yield* this.#temperatures.update(model) } : model;
+  /**
+   * Adds what needs a visit of each shard: `quietParts`, and the `tierUnits` of a large model, which
+   * otherwise are those of the last call.
+   */
+  *forFullPass(model: Model): Steps<Model> {
+    const tierUnits = isLarge(model) ? yield* this.#temperatures.update(model) : model.tierUnits;
+    return { ...model, tierUnits, quietParts: this.#quietParts.update(model) };
   }
 
   /**

@@ -175,6 +175,8 @@ const records = {
     quietMs: "uint?",
     /** The shard starts at a boundary that an operator has chosen. */
     isPinned: "flag",
+    /** The shard starts at the boundary of a split by load. */
+    isForLoad: "flag",
   },
 
   // In a command, a new replica has the negated id of its node as a placeholder. Apply assigns the real id.

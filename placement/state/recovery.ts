@@ -8,8 +8,8 @@ import {
   supportedClusterVersion,
 } from "#proto";
 import type { Batch, Engine } from "#storage";
+import { originOf } from "./apply/boundaries.ts";
 import { finish } from "./apply/operations.ts";
-import { pinOf } from "./apply/pins.ts";
 import { clusterAt, tierFieldsOf } from "./apply/tiers.ts";
 import { type Command, encodeCommand } from "./commands.ts";
 import { decodeEntry, encodeEntry } from "./machine.ts";
@@ -112,7 +112,7 @@ export function recoverPlacement(
     const row = state.shards.get(descriptor.id) ?? { descriptor };
     // An unchanged shard keeps `creation`, because a survivor may still lack its initial replica.
     const isUnchanged = isSameEpoch(row.descriptor.epoch, descriptor.epoch);
-    tables.putShard({ ...(isUnchanged ? row : tierFieldsOf(row)), ...pinOf(row), descriptor });
+    tables.putShard({ ...(isUnchanged ? row : tierFieldsOf(row)), ...originOf(row), descriptor });
   }
   for (const node of recovery.left) if (!state.nodes.has(node.id)) putNode(tables, node, wallMicros);
   const commands = [...recovery.lost.flatMap(deletionOf), ...recovery.manifest.map(manifestCommand)].map(

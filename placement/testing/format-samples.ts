@@ -347,6 +347,7 @@ export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
   "keyspace, auto": (t) => t.putKeyspace({ ...keyspace, tier: "auto" }),
   "shard, cold": (t) => t.putShard({ descriptor: shard, cold: true }),
   "shard, pinned": (t) => t.putShard({ descriptor: shard, isPinned: true }),
+  "shard, for load": (t) => t.putShard({ descriptor: shard, isForLoad: true }),
   "shard, quiet": (t) => t.putShard({ descriptor: shard, quietMs: 9 }),
   shard: (t) => t.putShard({ descriptor: shard }),
   "shard, new": (t) =>

@@ -223,6 +223,68 @@ describe("nothing moves for load (R124)", () => {
   });
 });
 
+describe("splits by load are merged after their load has gone (R124)", () => {
+  const hot: Load = { reads: 0, writes: 3_000, cost: 0.1 };
+  const minutes = (count: number) => count * 60_000;
+  const start = (settings: Partial<Settings> = {}) =>
+    new Fixture(3, inCopyset(3), { merge_empty: true, split_qps: 2_000, ...settings });
+  const idsOf = ({ cluster }: Fixture) => [...cluster.log.state.shards.keys()];
+
+  /** Loads only the shard that contains this first byte, and the parts into which it is split. */
+  function heat(fixture: Fixture, byte: number, forMs: number): void {
+    const starts = idsOf(fixture).map((id) => ({ id, start: fixture.cluster.group(id).descriptor.start }));
+    const before = starts.filter(({ start }) => Buffer.compare(start, Buffer.of(byte)) <= 0);
+    fixture.load(hot, before.sort((a, b) => Buffer.compare(b.start, a.start))[0]!.id);
+    fixture.cluster.run(forMs);
+    fixture.load(noLoad, ...[...fixture.cluster.groups.keys()].filter((id) => id !== 0));
+  }
+
+  it("a shifting hot range has a bounded number of shards, and leaves none", { tags: ["slow"] }, () => {
+    const fixture = start();
+    const counts: number[] = [];
+    for (let shift = 0; shift < 30; shift++) {
+      heat(fixture, (shift * 37) % 256, minutes(2));
+      counts.push(idsOf(fixture).length);
+    }
+    expect(fixture.cluster.log.state.retired.size).toBeGreaterThan(15);
+    expect(Math.max(...counts.slice(20))).toBeLessThanOrEqual(Math.max(...counts.slice(0, 20)));
+    fixture.cluster.run(minutes(25));
+    expect([...fixture.cluster.log.state.shards.values()].map(({ isPinned }) => isPinned)).toEqual([
+      true,
+      true,
+      true,
+    ]);
+    fixture.expectRest();
+  });
+
+  it("but not while the load returns every nine minutes", () => {
+    const fixture = start();
+    heat(fixture, 0, minutes(1));
+    const parts = [1, ...idsOf(fixture).filter((id) => id > 3)];
+    expect(parts).toHaveLength(3);
+    fixture.forget();
+    for (let period = 0; period < 3; period++) {
+      fixture.cluster.run(minutes(8));
+      fixture.load({ ...hot, writes: 1_000 }, ...parts);
+      fixture.cluster.run(minutes(1));
+      fixture.load(noLoad, ...parts);
+    }
+    expect(fixture.changes).not.toContain("merge");
+    fixture.cluster.run(minutes(12));
+    expect(idsOf(fixture)).toHaveLength(3);
+  });
+
+  it.each([
+    { when: "without merge_empty", settings: { merge_empty: false } },
+    { when: "if two parts exceed half of split_bytes", settings: { split_bytes: 2 ** 20 } },
+  ])("but not $when", ({ settings }) => {
+    const fixture = start(settings);
+    heat(fixture, 0, minutes(1));
+    fixture.cluster.run(minutes(15));
+    expect(idsOf(fixture)).toHaveLength(5);
+  });
+});
+
 describe("a plan tells the truth about load", () => {
   it("a requested rebalance relieves a saturated copyset, and forecasts each node's CPU", () => {
     const fixture = new Fixture(6, twoCopysets, { rebalance_enabled: false });

@@ -192,6 +192,29 @@ describe("a shard splits by load", () => {
   });
 });
 
+it("R121, R124: the parts of a split by load merge under a light load, and keep their keys and past", async () => {
+  await using fixture = await Fixture.start();
+  const { kv, cluster } = fixture;
+  await fixture.admin("PATCH", "keyspaces/r", { history_ms: 86_400_000 });
+  await cluster.advance("1s");
+  const keys = Array.from({ length: 100 }, (_, at) => padded(100 * at));
+  for (const key of keys) await kv.put(key, "first");
+  const { revision } = await kv.put("mark", "");
+  // A keyspace keeps a shard for each node, so the second hot range makes the surplus.
+  await fixture.load(9, (kv, random) => kv.put(padded(random.below(10_000)), "v"));
+  await fixture.load(40, (kv, random) => kv.put(padded(random.below(1_000)), "v"));
+  expect((await fixture.shards()).length).toBeGreaterThan(3);
+  const entries = await kv.scan({}).toArray();
+  for (let seconds = 0; (await fixture.shards()).length > 3; seconds += 5) {
+    expect(seconds).toBeLessThan(900);
+    await kv.get(keys[seconds % keys.length]!);
+    await cluster.advance("5s");
+  }
+  expect(await kv.scan({}).toArray()).toEqual(entries);
+  for (const key of keys) expect((await kv.get(key, { at: revision }))?.value).toBe("first");
+  await cluster.check();
+});
+
 /** Adds jobs for nine seconds, while a worker completes them. */
 async function useQueue(fixture: Fixture, partitions: number): Promise<void> {
   const queue = fixture.kv.queue("jobs", undefined, { partitions });

@@ -25,7 +25,7 @@ export interface BalanceResult {
   /** Calls per second in the layout that placement has made, and in the one by hand, in alternating turns. */
   readonly unattended: readonly number[];
   readonly byHand: readonly number[];
-  /** Of a `join`: the same for three equal shards on the first three nodes, through a client of only those. */
+  /** Of a `join`: the same for three equal shards on the first three nodes, which serve all their calls. */
   readonly onThree: readonly number[];
   /** The CPU time of the busiest node over the mean, in the turns of `unattended`. */
   readonly busiest: number;

@@ -344,6 +344,24 @@ describe("splits", () => {
       expect(r.one({ name: "shards.split", id: 2 })).toEqual({ ok: true, value: 2 });
     },
   );
+
+  it.each([
+    { version: 9, trigger: "load", isForLoad: undefined },
+    { version: 10, trigger: "load", isForLoad: true },
+    { version: 10, trigger: "size", isForLoad: undefined },
+  ] as const)("a split by $trigger at version $version stores isForLoad $isForLoad (R124)", (each) => {
+    const { version, trigger, isForLoad } = each;
+    const r = threeNodes();
+    for (const id of [1, 2, 3])
+      r.one({ name: "node.refresh", id, http: "h:1", version: "1", labels: {}, supports: version });
+    expect(r.one({ name: "cluster.raise", version })).toMatchObject({ ok: true });
+    r.one(keyspace([[1, 2, 3]]));
+    const steps = [{ kind: "suggest", by: trigger, ways: 2 }] as const;
+    r.one({ name: "operation.begin", kind: "split", group: 1, reason: "r", steps, trigger });
+    r.one({ name: "operation.split", id: 1, boundaries: [Uint8Array.of(5)] });
+    expect(r.one({ name: "shards.split", id: 1 })).toEqual({ ok: true, value: 1 });
+    expect([...r.machine.state.shards.values()].map((row) => row.isForLoad)).toEqual([undefined, isForLoad]);
+  });
 });
 
 describe("idempotency keys", () => {

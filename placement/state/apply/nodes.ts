@@ -3,8 +3,8 @@ import { plural } from "#runtime";
 import type { CommandOf } from "../commands.ts";
 import { findNode, groupsOn, nextNodeId } from "../state.ts";
 import type { Tables } from "../tables.ts";
+import { pinEarlierShards } from "./boundaries.ts";
 import { beginJob, cancelJobOf } from "./jobs.ts";
-import { pinEarlierShards } from "./pins.ts";
 import { type Applied, done, nameRule, rejected } from "./result.ts";
 import { clusterAt } from "./tiers.ts";
 

@@ -17,10 +17,10 @@ import type { CommandOf } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
 import { findKeyspace } from "../state.ts";
 import type { Tables } from "../tables.ts";
+import { newPin, originOf, originOfSplit } from "./boundaries.ts";
 import { beginJob } from "./jobs.ts";
 import { withHistory } from "./key-history.ts";
 import { finish } from "./operations.ts";
-import { newPin, pinOf } from "./pins.ts";
 import { type Applied, done, nameRule, rejected } from "./result.ts";
 import { mergeScrubs, splitScrub } from "./scrubs.ts";
 import { mergedRow, obeyTierLabels, tierFieldsOf, withTier } from "./tiers.ts";
@@ -176,7 +176,7 @@ export function markShardsCreated(tables: Tables, c: CommandOf<"shards.born">): 
   for (const id of c.ids) {
     const row = tables.state.shards.get(id);
     if (row?.creation !== undefined)
-      tables.putShard({ descriptor: row.descriptor, ...tierFieldsOf(row), ...pinOf(row) });
+      tables.putShard({ descriptor: row.descriptor, ...tierFieldsOf(row), ...originOf(row) });
   }
   return done();
 }
@@ -208,9 +208,9 @@ export function splitShard(tables: Tables, c: CommandOf<"shards.split">, stampMi
   const split = splitDescriptors(step, parent);
   tables.putShard({ ...row, descriptor: split.parent });
   const events: NewEvent[] = [];
-  const pin = operation.trigger === undefined ? newPin(state) : {};
+  const origin = originOfSplit(state, operation);
   for (const descriptor of split.children) {
-    tables.putShard({ descriptor, ...tierFieldsOf(row), ...pin });
+    tables.putShard({ descriptor, ...tierFieldsOf(row), ...origin });
     splitScrub(tables, parent.id, descriptor.id);
     const reason = `split from shard ${parent.id}: ${operation.reason}`;
     tables.recordDecision(descriptor.id, { atMicros: stampMicros, kind: "shard_created", reason });
@@ -236,9 +236,9 @@ export function mergeShards(tables: Tables, c: CommandOf<"shards.merge">, stampM
     { ...source.descriptor, epoch: step.source.epoch },
     { ...target.descriptor, epoch: { ...target.descriptor.epoch, version: step.expected.version } },
   );
-  const { isPinned: _, ...merged } = mergedRow(target, source);
+  const { isPinned: _, isForLoad: __, ...merged } = mergedRow(target, source);
   const first = compareBytes(source.descriptor.start, target.descriptor.start) < 0 ? source : target;
-  tables.putShard({ ...merged, ...pinOf(first), descriptor });
+  tables.putShard({ ...merged, ...originOf(first), descriptor });
   mergeScrubs(tables, row.group, descriptor.id);
   tables.retireShard(row.group, { group: descriptor.id, version: descriptor.epoch.version });
   const reason = `shard ${row.group} was merged into shard ${descriptor.id}: ${row.reason}`;

@@ -1,21 +1,29 @@
 /**
- * A *pinned* shard starts at a boundary that an operator has chosen, which no automatic merge removes.
+ * The origin of the boundary at which a shard starts, which decides whether automatic merges remove it. A
+ * *pinned* shard starts at one that an operator has chosen, and none does.
  * @module
  */
 import { hasFeature } from "#proto";
-import type { ShardRow } from "../records.ts";
+import type { OperationRow, ShardRow } from "../records.ts";
 import type { PlacementState } from "../state.ts";
 import type { Tables } from "../tables.ts";
 
-type Pin = Pick<ShardRow, "isPinned">;
+type Origin = Pick<ShardRow, "isPinned" | "isForLoad">;
 
 /** The pin of a new shard. Below its version there is none, because older members would not store it. */
-export function newPin({ cluster }: PlacementState): Pin {
+export function newPin({ cluster }: PlacementState): Origin {
   return hasFeature(cluster?.version, "emptyMerges") ? { isPinned: true } : {};
 }
 
-export function pinOf({ isPinned }: ShardRow): Pin {
-  return isPinned === undefined ? {} : { isPinned };
+export function originOfSplit(state: PlacementState, { trigger }: OperationRow): Origin {
+  if (trigger === undefined) return newPin(state);
+  return trigger === "load" && hasFeature(state.cluster?.version, "loadBoundaries")
+    ? { isForLoad: true }
+    : {};
+}
+
+export function originOf({ isPinned, isForLoad }: ShardRow): Origin {
+  return { ...(isPinned && { isPinned }), ...(isForLoad && { isForLoad }) };
 }
 
 /**
