@@ -7,7 +7,8 @@ const cellsOf = (headline: Omit<Headline, "title">): readonly string[] =>
     .slice(2, -1)
     .map((cell) => cell.trim());
 
-const verdictOf = (unit, turns, theirs) => cellsOf({ unit, turns, peer: { name: "etcd", turns: theirs } })[3];
+const verdictOf = (unit: Headline["unit"], turns: number[], theirs: number[]) =>
+  cellsOf({ unit, turns, peer: { name: "etcd", turns: theirs } })[3];
 
 it("shows the medians, and the ratios within pairs of turns", () => {
   const peer = { name: "etcd", turns: [1_000, 3_000, 500] };
@@ -29,7 +30,7 @@ it.each([
   const [better, worse] = isClear ? ["better", "worse"] : ["no clear difference", "no clear difference"];
   expect(verdictOf("a second", high, low)).toBe(better);
   expect(verdictOf("a second", low, high)).toBe(worse);
-  for (const unit of ["ms", "µs"]) {
+  for (const unit of ["ms", "µs"] as const) {
     expect(verdictOf(unit, high, low)).toBe(worse);
     expect(verdictOf(unit, low, high)).toBe(better);
   }
