@@ -70,11 +70,7 @@ export interface HostParts {
 export function makeParts(options: HostOptions): HostParts {
   const { clock } = options;
   const failStop = new FailStop(options.logger, options.onFatal, () => ticks.stop());
-  const scheduler = new Scheduler(
-    clock,
-    () => turns.schedule(),
-    () => turns.scheduleWrites(),
-  );
+  const scheduler = new Scheduler(clock, () => turns.schedule());
   const base = { ...options, failStop, scheduler, ...makeSharedParts(options, failStop) };
 
   const failover = new Failover(base);

@@ -14,13 +14,10 @@ export class Scheduler {
   #due: Group[] = [];
   /** Schedules a turn. */
   readonly schedule: () => void;
-  /** Schedules a turn that only has writes to process. It may be delayed briefly to batch more writes. */
-  readonly scheduleWrites: () => void;
 
-  constructor(clock: Clock, schedule: () => void, scheduleWrites: () => void) {
+  constructor(clock: Clock, schedule: () => void) {
     this.#clock = clock;
     this.schedule = schedule;
-    this.scheduleWrites = scheduleWrites;
   }
 
   get active(): ReadonlySet<Group> {
@@ -82,7 +79,7 @@ export class Scheduler {
     group.quiescence.noteWrite(nowMs);
     if (group.quiesced) this.#resume(group, nowMs, true);
     this.enqueue(group);
-    this.scheduleWrites();
+    this.schedule();
   }
 
   /** Unquiesces the group and resets its core's timers (R20). */

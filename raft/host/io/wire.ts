@@ -18,10 +18,6 @@ export interface GroupMessage {
 }
 
 /** Whether the message is an append or its response. */
-export function isWriteMessage({ kind }: Message): boolean {
-  return kind === "append" || kind === "appendResponse";
-}
-
 /** The position in this list is the wire code, so the order must never change. */
 const kinds: readonly MessageKind[] = [
   "append",

@@ -6,7 +6,7 @@ import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
 import type { Scheduler } from "../group/scheduler.ts";
 import type { Outbox } from "../io/outbox.ts";
-import { isWriteMessage, type QuiesceFlag } from "../io/wire.ts";
+import type { QuiesceFlag } from "../io/wire.ts";
 import { AdmissionWindow } from "./admission-window.ts";
 import type { Failover } from "./failover.ts";
 import type { Liveness } from "./liveness.ts";
@@ -250,7 +250,8 @@ export class Quiescing {
   /** Called before a message is stepped. Most messages wake the group. */
   wakeForMessage(group: Group, message: Message, flag: QuiesceFlag, nowMs: number): void {
     const isElection = electionKinds.has(message.kind);
-    if (isWriteMessage(message) || isElection) group.quiescence.noteWrite(nowMs);
+    const isWrite = message.kind === "append" || message.kind === "appendResponse";
+    if (isWrite || isElection) group.quiescence.noteWrite(nowMs);
     else if (!passiveKinds.has(message.kind)) group.quiescence.noteActivity(nowMs);
     if (!group.quiesced) return;
     if (message.kind === "vote" || message.kind === "preVote") this.#beforeVote(group, message);

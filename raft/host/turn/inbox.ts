@@ -6,7 +6,7 @@ import type { HostTiming } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { Scheduler } from "../group/scheduler.ts";
 import type { FailStop } from "../io/fail-stop.ts";
-import { isWriteMessage, type QuiesceFlag, readMessages } from "../io/wire.ts";
+import { type QuiesceFlag, readMessages } from "../io/wire.ts";
 import type { Writer } from "../io/writer.ts";
 import type { Failover } from "../liveness/failover.ts";
 import { decodeHeartbeat, type Liveness } from "../liveness/liveness.ts";
@@ -78,13 +78,9 @@ export class Inbox {
     transport.handle("raft", (sender, body) => {
       const node = nodeOf(sender.address);
       if (failStop.stopped || node === undefined) return;
-      let onlyWrites = true;
-      for (const { group, message, quiesce } of readMessages(body)) {
+      for (const { group, message, quiesce } of readMessages(body))
         this.#waiting.push({ sender, node, group, message, quiesce });
-        onlyWrites &&= isWriteMessage(message);
-      }
-      if (onlyWrites) scheduler.scheduleWrites();
-      else scheduler.schedule();
+      scheduler.schedule();
     });
     transport.handle("bulk", (sender, body) => {
       const node = nodeOf(sender.address);

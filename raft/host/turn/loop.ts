@@ -1,5 +1,5 @@
 import type { Message, Ready } from "#raft/core";
-import type { Cancel, Clock } from "#runtime";
+import type { Clock } from "#runtime";
 import type { Batch, Engine } from "#storage";
 import type { Transport } from "#transport";
 import type { SnapshotDelays } from "../catch-up/snapshot-delays.ts";
@@ -30,7 +30,6 @@ import type { Applier } from "./apply.ts";
 import type { Deferral } from "./deferral.ts";
 import type { Inbox } from "./inbox.ts";
 import type { Ticks } from "./ticks.ts";
-import { WriteDelay } from "./write-delay.ts";
 
 interface TurnParts {
   readonly clock: Clock;
@@ -97,13 +96,8 @@ export class TurnLoop {
   /** Batches that completed while a turn was running. */
   #written: Written[] = [];
 
-  readonly #writeDelay: WriteDelay;
-  /** The timer of a delayed, write-only turn. */
-  #cancelDelay: Cancel | undefined;
-
   constructor(parts: TurnParts) {
     this.#parts = parts;
-    this.#writeDelay = new WriteDelay(parts.clock);
   }
 
   /**
@@ -121,24 +115,9 @@ export class TurnLoop {
     });
   }
 
-  /** Like `schedule`, but delays the turn to batch more writes if the thread is saturated. */
-  scheduleWrites(): void {
-    const { clock, failStop } = this.#parts;
-    if (this.#scheduled || this.#cancelDelay !== undefined || failStop.stopped) return;
-    const { waitMs } = this.#writeDelay;
-    if (waitMs <= 0) return this.schedule();
-    this.#cancelDelay = clock.after(waitMs, () => {
-      this.#cancelDelay = undefined;
-      this.schedule();
-    });
-  }
-
   #turn(): void {
     const { failStop, engine, transport, stats, callbacks, outbox, applier, scheduler } = this.#parts;
     stats.turns += 1;
-    this.#cancelDelay?.();
-    this.#cancelDelay = undefined;
-    this.#writeDelay.onTurn();
     this.#working = true;
     const ticked = this.#takeInputs();
     const readys = this.#gather();
@@ -324,7 +303,7 @@ export class TurnLoop {
     for (const message of sendAfterSync) this.#post(group, message);
     if (appendAck !== undefined) group.core.step({ kind: "appended", ack: appendAck });
     if (group.core.hasReady()) scheduler.enqueue(group);
-    if (scheduler.anyDue) this.scheduleWrites();
+    if (scheduler.anyDue) this.schedule();
   }
 
   /** Resumes the group after its snapshot is installed. */

@@ -100,7 +100,7 @@ export class Prefetcher {
       this.#completed.set(group, prefetch);
       group.backlog.resume();
       scheduler.enqueue(group);
-      scheduler.scheduleWrites();
+      scheduler.schedule();
     });
   }
 }
