@@ -115,7 +115,7 @@ export interface MachinesPlan {
   readonly pollMicrosMax: number;
   /** The fraction of process starts whose event loop reports no idle time. */
   readonly busyShare: number;
-  /** The same for stateless routers, which then send their commit steps in waves. Default: 0. */
+  /** The same for stateless routers. Default: 0. */
   readonly busyRouterShare?: number;
   /** The clients have several principals, one of them with a rate. Default: they have one. */
   readonly hasTenants?: boolean;

@@ -93,7 +93,6 @@ function withStore(plan: Plan): Plan {
     store: isHealthy ? { ...store, lockMsMax: 3000 } : store,
     faultKinds,
     statelessRouters,
-    busyRouterShare: isCrowded ? 1 : 0.5,
     early: false,
     // Commit times are easily in order unless the shards' clocks differ by more than a transaction lasts.
     wallOffsetMsMax: Math.max(plan.wallOffsetMsMax, pick(random.fork("skew"), [0, 30, 200])),
@@ -102,7 +101,7 @@ function withStore(plan: Plan): Plan {
   };
 }
 
-/** Many transfers start together at a busy router, so that they form waves and meet reservations. */
+/** Many transfers start together at one router, so that they meet reservations. */
 function crowded(store: StorePlan): StorePlan {
   return {
     ...store,

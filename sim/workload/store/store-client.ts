@@ -195,7 +195,6 @@ export class StoreClient {
           if (reservation !== undefined) reservations.release(reservation);
           done(outcome);
         });
-        if (router.transactions.sender.heldSteps > 0) count("transactions that waited for a wave");
       };
       if (reservation === undefined) reservations.exclusions.pass(intent, execute);
       else execute(intent);

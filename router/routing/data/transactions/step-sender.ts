@@ -7,7 +7,6 @@ import { type Failure, failureOf, type TxnOutcome } from "../../core/outcome.ts"
 import { type Procedure, wait } from "../../core/procedure.ts";
 import type { WriteIdentity } from "../../core/write-identity.ts";
 import type { Target } from "./plan.ts";
-import { StepWaves } from "./step-waves.ts";
 
 /** The timeout of a step for which no caller waits. If it fails, the leader settles the transaction. */
 export const backgroundMs = 1_000;
@@ -35,13 +34,11 @@ export class StepSender {
   readonly #forgets = new Map<number | undefined, { readonly home: Target; readonly txnIds: string[] }>();
   /** The timers, with their callbacks. */
   readonly #timers = new Map<Cancel, () => void>();
-  readonly #waves: StepWaves;
   #inFlight = 0;
   #isClosed = false;
 
   constructor(context: Context) {
     this.#context = context;
-    this.#waves = new StepWaves(context.clock);
   }
 
   /** Sends a step under one sequence number, so that it is applied at most once (R49). */
@@ -56,13 +53,10 @@ export class StepSender {
     if (this.#isClosed) return done(this.shuttingDown());
     const operation = { kind: "step", body: encodeCommitStep(step), ...identity } as const;
     this.#inFlight += 1;
-    let leave = (): void => {};
     const end = (result: StepResult): void => {
       this.#inFlight -= 1;
-      leave();
       done(result);
     };
-    // The call is created at once, so that a wait counts against its timeout.
     const call = new WriteCall(
       context,
       keyspace,
@@ -74,10 +68,7 @@ export class StepSender {
       end,
     );
     call.isRebuild = isRebuild;
-    this.#waves.add((left) => {
-      leave = left;
-      call.advance();
-    });
+    call.advance();
   }
 
   /** `send` for a procedure. */
@@ -143,11 +134,6 @@ export class StepSender {
     poll();
   }
 
-  /** The number of steps that wait for the next wave. */
-  get heldSteps(): number {
-    return this.#waves.held;
-  }
-
   get isClosed(): boolean {
     return this.#isClosed;
   }
@@ -160,7 +146,6 @@ export class StepSender {
 
   close(): void {
     this.#isClosed = true;
-    this.#waves.flush();
     for (const [cancel, run] of this.#timers) {
       cancel();
       run();
