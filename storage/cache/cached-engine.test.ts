@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { seededRandom } from "#runtime";
 import { MemoryDisk } from "../testing/memory-disk.ts";
 import { openMemory } from "../testing/memory-engine.ts";
-import { CachedEngine, readsPerPeriod } from "./cached-engine.ts";
+import { CachedEngine, readsPerFit } from "./cached-engine.ts";
 
 it("returns the last written value, whether or not the row was cached (R18)", () => {
   const base = openMemory(new MemoryDisk());
@@ -35,23 +35,25 @@ it("returns the last written value, whether or not the row was cached (R18)", ()
   expect(baseReads).toBeLessThan(reads * 0.8);
 });
 
-it("counts hits and misses, and takes memory from a block cache that has no hits", () => {
+it("counts hits and misses, and divides what the indexes leave between both caches", () => {
   const block = { hits: 0, misses: 0, usedBytes: 8192, capacityBytes: 8192 };
+  let leftBytes = 2 * 8192;
   const blocks = {
     usage: () => block,
     resize: (bytes: number) => Object.assign(block, { capacityBytes: bytes }),
     indexMemory: () => ({ usedBytes: 0, limitBytes: 0 }),
     drop: (done: () => void) => done(),
-    fitBudget: () => 2 * 8192,
+    fitBudget: () => leftBytes,
   };
   const engine = new CachedEngine(openMemory(new MemoryDisk()), { bytes: 8192, rows: 64 }, blocks);
   const batch = engine.batch();
   for (let i = 0; i < 256; i++) batch.put("data", Buffer.of(i), Buffer.alloc(100));
   engine.write(batch, { sync: false }, () => {});
-  for (let i = 0; i < readsPerPeriod; i++) engine.get("data", Buffer.of((i >> 1) & 255));
-  const half = readsPerPeriod / 2;
-  expect(engine.caches.usage().row).toMatchObject({ hits: half, misses: half, capacityBytes: 9011 });
-  expect(block.capacityBytes).toBe(2 * 8192 - 9011);
+  leftBytes = 2 * 6000;
+  for (let i = 0; i < readsPerFit; i++) engine.get("data", Buffer.of((i >> 1) & 255));
+  const half = readsPerFit / 2;
+  expect(engine.caches.usage().row).toMatchObject({ hits: half, misses: half, capacityBytes: 6000 });
+  expect(block.capacityBytes).toBe(6000);
   engine.scan({ family: "data", start: Buffer.of() }, { limit: 1 });
   engine.get("raft", Buffer.of(1));
   expect(engine.caches.readMisses).toBe(half + 1);

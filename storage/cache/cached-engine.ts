@@ -2,7 +2,6 @@ import type {
   Batch,
   BlockCache,
   Caches,
-  CacheUsage,
   Done,
   Engine,
   Erased,
@@ -15,7 +14,6 @@ import type {
 } from "../contract/engine.ts";
 import { EngineWrapper } from "../contract/engine-wrapper.ts";
 import { changesOf } from "../rows/op-batch.ts";
-import { nextRowCapacity } from "./cache-balance.ts";
 import { RowCache } from "./row-cache.ts";
 
 export interface CacheSize {
@@ -25,9 +23,11 @@ export interface CacheSize {
   readonly rows: number;
 }
 
-/** The caches are balanced after this many reads. Unlike a timer, that costs an idle node nothing. */
-export const readsPerPeriod = 16_384;
-/** Writes add indexes, so the caches are also fitted to the budget after this many bytes. */
+/**
+ * The indexes of tables change with writes and with later compactions, so the caches are fitted to the budget
+ * after this many reads or written bytes. Unlike a timer, that costs an idle node nothing.
+ */
+export const readsPerFit = 16_384;
 const writtenBytesPerFit = 8 * 2 ** 20;
 
 /** The index takes at most a fifth of `bytes`, and at most 384 MiB because it is copied to grow. */
@@ -51,14 +51,10 @@ export class CachedEngine extends EngineWrapper {
   override readonly caches: Caches = this.#caches;
   #hits = 0;
   #misses = 0;
-  #readsInPeriod = 0;
+  #readsSinceFit = 0;
   #writtenBytesSinceFit = 0;
-  /** The row cache's share of the memory of both caches. */
-  #rowShare = 0.5;
-  /** The counters at the start of the period. */
-  #before = { row: { hits: 0, misses: 0 }, block: { hits: 0, misses: 0 } };
 
-  /** @param blocks - the cache of `engine`, with which the row cache shares its memory */
+  /** @param blocks - the cache of `engine`, which gets as much memory as the row cache */
   constructor(engine: Engine, { bytes, rows }: CacheSize, blocks?: BlockCache) {
     super(engine);
     this.#rows = new RowCache(bytes, rows);
@@ -128,24 +124,17 @@ export class CachedEngine extends EngineWrapper {
   }
 
   #countRead(): void {
-    this.#readsInPeriod += 1;
-    if (this.#readsInPeriod < readsPerPeriod) return;
-    this.#readsInPeriod = 0;
-    const { row, block } = this.#usage();
-    if (block === undefined) return;
-    const rowBytes = nextRowCapacity(since(this.#before.row, row), since(this.#before.block, block));
-    this.#before = { row, block };
-    this.#rowShare = rowBytes / (row.capacityBytes + block.capacityBytes);
-    this.#fit();
+    this.#readsSinceFit += 1;
+    if (this.#readsSinceFit >= readsPerFit) this.#fit();
   }
 
   #fit(): void {
+    this.#readsSinceFit = 0;
     this.#writtenBytesSinceFit = 0;
     if (this.#blocks === undefined) return;
-    const cacheBytes = this.#blocks.fitBudget();
-    const rowBytes = Math.round(this.#rowShare * cacheBytes);
-    this.#rows.resize(rowBytes);
-    this.#blocks.resize(cacheBytes - rowBytes);
+    const eachBytes = Math.floor(this.#blocks.fitBudget() / 2);
+    this.#rows.resize(eachBytes);
+    this.#blocks.resize(eachBytes);
   }
 
   #usage(): ReturnType<Caches["usage"]> {
@@ -153,8 +142,4 @@ export class CachedEngine extends EngineWrapper {
     const row = { hits: this.#hits, misses: this.#misses, usedBytes, capacityBytes };
     return this.#blocks === undefined ? { row } : { row, block: this.#blocks.usage() };
   }
-}
-
-function since(before: Pick<CacheUsage, "hits" | "misses">, now: CacheUsage): CacheUsage {
-  return { ...now, hits: now.hits - before.hits, misses: now.misses - before.misses };
 }

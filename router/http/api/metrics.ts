@@ -399,7 +399,7 @@ export const nodeMetrics = {
   kvorum_cache_used_bytes: { type: "gauge", help: "Memory that a cache occupies.", labels: ["cache"] },
   kvorum_cache_capacity_bytes: {
     type: "gauge",
-    help: "Memory that a cache may occupy. It shifts between the caches with their hits.",
+    help: "Memory that a cache may occupy. It shrinks as the indexes of tables grow.",
     labels: ["cache"],
   },
   kvorum_storage_disk_bytes: {
