@@ -59,7 +59,7 @@ describe("stored tokens", () => {
   const admin = (line: string, body?: unknown, headers?: Record<string, string>) =>
     cluster.send("root", line.replace(" ", ` ${tokens}`), body, headers);
 
-  /** Opens one connection of each kind that outlives a request, and a cached admission of the fast path. */
+  /** Opens one connection of each kind that outlives a request, and one on the fast path. */
   async function openAll(secret: string): Promise<{ lasting: Wire[]; fast: Wire }> {
     const [watch, events, fast] = [0, 1, 2].map(() => new Wire(cluster, ports.http)) as [Wire, Wire, Wire];
     const [blocking, redis] = [new Wire(cluster, ports.consul), new Wire(cluster, ports.redis)];

@@ -44,11 +44,6 @@ export class FastPathAcceptor {
     for (const connection of this.#connections) if (connection.isIdle) connection.destroy();
   }
 
-  /** Discards cached authentication results, after the tokens have changed. */
-  reauthenticate(): void {
-    for (const connection of this.#connections) connection.reauthenticate();
-  }
-
   /** Destroys all remaining connections. */
   closeAll(): void {
     for (const connection of this.#connections) connection.destroy();
@@ -95,8 +90,6 @@ export class FastPathAcceptor {
   }
 
   #sweep(): void {
-    // Only an authentication records a token's use.
-    this.reauthenticate();
     for (const connection of this.#connections) connection.sweep(keepAliveMs / sweepMs, requestMs / sweepMs);
   }
 }

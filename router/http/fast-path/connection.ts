@@ -49,10 +49,9 @@ export class FastConnection implements Receiver {
   readonly #service: FastPathService;
   readonly #onHandOver: (rest: Buffer) => void;
   readonly #head = new HeadParser();
+  /** Of the request in `#head`. */
   #admission: Admission = { permissions: fullPermissions, allowedOrigin: undefined };
   #address: string | undefined;
-  /** The headers for which `#admission` was computed. */
-  #admitted: ParsedFields | undefined;
   /** Requests whose responses have not been sent, in order. */
   readonly #pending: FastExchange[] = [];
   /** How many requests may be in flight. */
@@ -105,11 +104,6 @@ export class FastConnection implements Receiver {
       if (this.#quietSweeps > partialSweepsMax) this.#startHandOver(this.#join());
     } else if (!this.isIdle) this.#quietSweeps = 0;
     else if (this.#quietSweeps > idleSweepsMax) this.#socket.destroy();
-  }
-
-  /** Makes the next request authenticate again. */
-  reauthenticate(): void {
-    this.#admitted = undefined;
   }
 
   destroy(): void {
@@ -178,15 +172,12 @@ export class FastConnection implements Receiver {
     return this.#isAdmitted(fields) ? target : undefined;
   }
 
-  /** The checks depend only on the headers and the connection, so they are cached until those change. */
   #isAdmitted(fields: ParsedFields): boolean {
-    if (fields === this.#admitted) return true;
     try {
       this.#admission = this.#service.admit(fields, this.#socket);
     } catch {
       return false;
     }
-    this.#admitted = fields;
     return true;
   }
 

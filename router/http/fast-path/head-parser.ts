@@ -1,8 +1,7 @@
 import type { IncomingHttpHeaders } from "node:http";
 import type { RequestFields } from "../server/exchange.ts";
-import { FieldsCache } from "./fields-cache.ts";
 
-/** Each connection caches its last head, so these limits are small. */
+/** node:http parses the longer heads, which are rare. */
 const lineBytesMax = 16 * 1024;
 const fieldsBytesMax = 8 * 1024;
 
@@ -31,24 +30,19 @@ export class HeadParser {
   fields: ParsedFields = { headers: {}, contentType: undefined, contentLength: 0 };
   /** The offset just after the head. */
   end = 0;
-  #cache: FieldsCache<ParsedFields> | undefined;
 
   read(bytes: Buffer, at: number): ParseResult {
     const lineEnd = bytes.indexOf(carriageReturn, at);
     if (lineEnd < 0) return isStartOfLine(bytes, at) ? "partial" : "unsupported";
     if (lineEnd - at > lineBytesMax || !this.#readLine(bytes.toString("latin1", at, lineEnd)))
       return "unsupported";
-    let fields = this.#cache?.match(bytes, lineEnd);
-    if (this.#cache === undefined || fields === undefined) {
-      const blank = bytes.indexOf("\r\n\r\n", lineEnd, "latin1");
-      if ((blank < 0 ? bytes.length : blank) - lineEnd > fieldsBytesMax) return "unsupported";
-      if (blank < 0) return "partial";
-      fields = readFields(bytes.toString("latin1", lineEnd, blank));
-      if (fields === undefined) return "unsupported";
-      this.#cache = new FieldsCache(bytes.subarray(lineEnd, blank + 4), fields);
-    }
+    const blank = bytes.indexOf("\r\n\r\n", lineEnd, "latin1");
+    if ((blank < 0 ? bytes.length : blank) - lineEnd > fieldsBytesMax) return "unsupported";
+    if (blank < 0) return "partial";
+    const fields = readFields(bytes.toString("latin1", lineEnd, blank));
+    if (fields === undefined) return "unsupported";
     this.fields = fields;
-    this.end = lineEnd + this.#cache.length;
+    this.end = blank + 4;
     return "complete";
   }
 

@@ -141,9 +141,8 @@ export class HttpServer {
     this.#checkTokens();
   }
 
-  /** Discards cached admissions, and ends the streams of tokens that have lost a permission (R83). */
+  /** Ends the streams of tokens that have lost a permission (R83). */
   #checkTokens(): void {
-    this.#fastPath.reauthenticate();
     for (const stream of this.#shared.streams) stream.checkToken();
   }
 
