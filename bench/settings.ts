@@ -158,7 +158,7 @@ export function parseSettings(argv: readonly string[]): Settings {
     )
     .option("--only <PARTS>", `any of ${partNames.join(", ")}`, someOf(partNames), partNames)
     .option("--data <DIR>", "directory for the servers' data, which is removed afterwards", "data/bench")
-    .option("--part-minutes-max <N>", "stop a part that takes longer", positive, 45)
+    .option("--part-minutes-max <N>", "stop a part that takes longer", positive, 60)
     .option("--no-docs", "only print the results, as every flag below implies")
     .option("--load-max <N>", "start at or below this load average (default: cores / 4)", positive)
     .option("--repetitions <N>", "repetitions of each measurement", count, 5)
