@@ -101,7 +101,7 @@ async function configure({ admin }: Kvorum): Promise<void> {
 }
 
 /**
- * Moves a replica to the node whose growth is judged. Its first copy starts a thread and takes about 40 MiB,
+ * Moves a replica to the node whose growth is judged. Its first copy starts a thread and raises its memory,
  * which would look like growth if placement happened to choose the node only late in the run.
  */
 async function warmUpSteadyNode(cluster: SoakCluster): Promise<void> {
