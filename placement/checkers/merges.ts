@@ -7,7 +7,7 @@ import { invariant } from "#runtime";
 import { triggerShare } from "../history/cutoffs.ts";
 import { loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
 import { ageOf, bytesOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
-import { shareOfSplitLoad } from "../model/quiet-parts.ts";
+import { quietMsMin, quietSinceElectionMsMin, shareOfSplitLoad } from "../model/quiet-parts.ts";
 import { automatic, beginMerge, beginSplit, splitAt } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import { isNearlyFull } from "../planner/disks.ts";
@@ -19,8 +19,6 @@ import { mayBeEmptied, type Preparation, prepareEmptied, wouldLosePast } from ".
 
 /** A shard is not merged for this long after a split or merge, because the load that caused it may return. */
 const cooldownMs = 600_000;
-/** A load that pauses for less than this keeps the boundaries that were made for it. */
-const quietMsMin = 600_000;
 /** The delay before a merge of empty shards is retried. */
 const retryMs = 10_000;
 /** Two shards merge automatically only if together they stay below this fraction of the split thresholds. */
@@ -71,7 +69,8 @@ const quietParts: Policy = {
   adjective: "no longer busy after a split by load",
   concurrentMax: emptyShards.concurrentMax,
   accepts: (_, { lead, descriptor }) => lead?.descriptor.epoch.version === descriptor.epoch.version,
-  cooldownMs: emptiedShards.cooldownMs,
+  // An election also restarts the cooldown. The quiet time keeps a new boundary for longer.
+  cooldownMs: (operation) => Math.min(emptiedShards.cooldownMs(operation), quietSinceElectionMsMin),
   prepare(model, first, second) {
     if (!isLongQuiet(model.quietParts?.get(second.id)) || !fitInOneShard(model, first, second))
       return { kind: "blocked" };

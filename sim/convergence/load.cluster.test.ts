@@ -257,6 +257,63 @@ describe("splits by load are merged after their load has gone (R124)", () => {
     fixture.expectRest();
   });
 
+  function restartPlacementLeader({ cluster }: Fixture): void {
+    const before = cluster.leader!;
+    before.kill();
+    cluster.until("placement has another leader", () => ![undefined, before].includes(cluster.leader));
+    before.start();
+  }
+
+  it("also while placement has an election every three minutes", () => {
+    const fixture = start();
+    heat(fixture, 0, minutes(1));
+    expect(idsOf(fixture)).toHaveLength(5);
+    for (let term = 0; term < 5; term++) {
+      restartPlacementLeader(fixture);
+      fixture.cluster.run(minutes(3));
+    }
+    expect(idsOf(fixture)).toHaveLength(3);
+  });
+
+  it("but not in a short pause after an election, nor sooner once the new leader has seen the load", () => {
+    const fixture = start();
+    heat(fixture, 0, minutes(1));
+    const parts = [1, ...idsOf(fixture).filter((id) => id > 3)];
+    const loadParts = (forMs: number) => {
+      fixture.load({ ...hot, writes: 1_000 }, ...parts);
+      fixture.cluster.run(forMs);
+      fixture.load(noLoad, ...parts);
+    };
+    loadParts(minutes(11));
+    fixture.forget();
+    restartPlacementLeader(fixture);
+    fixture.cluster.run(minutes(1.5));
+    loadParts(minutes(1));
+    fixture.cluster.run(minutes(9));
+    expect(fixture.changes).not.toContain("merge");
+    fixture.cluster.run(minutes(3));
+    expect(idsOf(fixture)).toHaveLength(3);
+  });
+
+  it("but a part does not get the quiet time of a larger neighbour that merges with it", () => {
+    const fixture = start();
+    const { cluster } = fixture;
+    heat(fixture, 0, minutes(1));
+    const startOf = (id: number) => cluster.group(id).descriptor.start;
+    const [middle, last] = idsOf(fixture)
+      .filter((id) => id > 3)
+      .sort((a, b) => Buffer.compare(startOf(a), startOf(b)));
+    cluster.group(last).bytes = 4 * cluster.group(middle).bytes;
+    cluster.group(last).update();
+    fixture.load({ ...hot, writes: 1_000 }, middle);
+    cluster.run(minutes(8));
+    fixture.load(noLoad, middle);
+    cluster.run(minutes(5));
+    expect(idsOf(fixture)).toEqual([1, 2, 3, last]);
+    cluster.run(minutes(7));
+    expect(idsOf(fixture)).toHaveLength(3);
+  });
+
   it("but not while the load returns every nine minutes", () => {
     const fixture = start();
     heat(fixture, 0, minutes(1));
