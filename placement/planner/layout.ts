@@ -38,7 +38,7 @@ export interface LayoutShard {
   readonly receiver?: NodeId | undefined;
   /** The nodes that it has recently left. Balancing prefers other shards for them. */
   readonly left?: readonly NodeId[] | undefined;
-  /** The nodes that it has recently left for their load. Balancing does not return it there (R124). */
+  /** The node of each of its recent departures for load. Balancing does not return it there (R124). */
   readonly relieved?: readonly NodeId[] | undefined;
   /** The tier on which its replicas belong. Absent means warm. */
   readonly tier?: Tier;

@@ -149,7 +149,7 @@ class Search {
       const moves = wholes.length < targetsMax ? this.#movesInto(shard, home) : undefined;
       if (moves !== undefined) wholes.push(moves);
     }
-    return [...singles, ...wholes];
+    return [...singles, ...wholes].filter((moves) => moves.every(({ to }) => mayReturn(shard, to)));
   }
 
   /** Undefined if a replica has no place in `home`. No step adds a zone or host conflict (R60). */
@@ -204,6 +204,14 @@ class Search {
     }
     return gain;
   }
+}
+
+/**
+ * A shard may return once to a node that it has recently relieved, since the load may have shifted. If that
+ * node was overloaded again, the forecast is wrong, and further returns would not end (R124).
+ */
+function mayReturn({ relieved = [] }: LayoutShard, to: NodeId): boolean {
+  return relieved.filter((node) => node === to).length < 2;
 }
 
 /** The cores that each node gains by the moves, if `leader` leads afterwards. */

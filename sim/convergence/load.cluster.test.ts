@@ -383,3 +383,7 @@ describe("a plan tells the truth about load", () => {
 it("R124: balancing by count returns no replica to a node that a relief has nearly emptied", () => {
   expect(runConvergence(planLoad(1005)).violation).toBeUndefined();
 });
+
+it("R124: shards stop moving back and forth if their readers use one small node", () => {
+  expect(runConvergence(planLoad(556_841_292)).violation).toBeUndefined();
+});
