@@ -300,7 +300,7 @@ describe("splits by load are merged after their load has gone (R124)", () => {
     const { cluster } = fixture;
     heat(fixture, 0, minutes(1));
     const startOf = (id: number) => cluster.group(id).descriptor.start;
-    const [middle, last] = idsOf(fixture)
+    const [middle = 0, last = 0] = idsOf(fixture)
       .filter((id) => id > 3)
       .sort((a, b) => Buffer.compare(startOf(a), startOf(b)));
     cluster.group(last).bytes = 4 * cluster.group(middle).bytes;

@@ -13,7 +13,7 @@ import { joinDatabase } from "./shared-database.ts";
 it("frees its copy of a block once the rows are stored", async () => {
   const root = mkdtempSync(join(tmpdir(), "kvorum-ingest-"));
   const db = new RocksDatabase(root, 2 ** 25);
-  const setup = { role: "ingester", ...db.sharing, commitAttemptsMax, link: db.chain.ingestLink };
+  const setup = { role: "ingester", ...db.sharing, commitAttemptsMax, link: db.chain.ingestLink } as const;
   const { port1: main, port2: thread } = new MessageChannel();
   serveIngests(thread, joinDatabase(setup), setup);
   onTestFinished(async () => {
@@ -31,7 +31,7 @@ it("frees its copy of a block once the rows are stored", async () => {
   const [[request], [response]] = await Promise.all([once(thread, "message"), once(main, "message")]);
 
   expect(response).toEqual({ links: setup.link.number + 1 });
-  expect(value.equals(db.columns.data.get(key))).toBe(true);
+  expect(value.equals(db.columns.data.get(key)!)).toBe(true);
   expect(request.block.buffer.byteLength).toBe(0);
   expect(block.length).toBeGreaterThan(value.length);
 });
