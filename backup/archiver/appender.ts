@@ -168,21 +168,32 @@ export class Appender {
     retries.hasWorked ||= this.#health.safeMicros > 0 && round.resolvedMicros > 0;
     this.#matchFeeds(round.compacted);
     if (isLast) return true;
-    const feeds = [...this.#feeds.values()];
     this.#health.updateAhead(this.#endMicros);
-    this.#health.updateBehind(feeds, this.#backlogs.spans.length > 0);
+    this.#health.updateBehind([...this.#feeds.values()], this.#backlogs.spans.length > 0);
     this.#startBases();
-    const advancing = feeds.filter(({ isStalled }) => !isStalled);
-    this.#alignment.run(advancing, this.#writer.index, this.#endMicros).catch(this.#parts.fail);
+    this.#align(this.#endMicros);
     return true;
   }
 
-  /** Waits at most `limitMs` until the next round can archive all transactions that have been received. */
-  async settle(limitMs: number): Promise<void> {
-    const { clock } = this.#parts;
-    const micros = Math.max(0, ...[...this.#feeds.values()].map((feed) => feed.latestMicros));
+  /**
+   * Waits at most `limitMs` until the next round can archive every write acknowledged before the call.
+   * @returns the time that the archive must reach to have them; infinite if the cluster has not reported it
+   */
+  async settle(limitMs: number): Promise<number> {
+    const { clock, source, retries, fail } = this.#parts;
     const endMs = clock.nowMs() + limitMs;
-    while (this.#resolvedMicros < micros && clock.nowMs() < endMs) await sleep(clock, settlePollMs);
+    const keyspaces = liveSpans(this.#writer.index).map(({ keyspace }) => keyspace.name);
+    let neededMicros = Number.POSITIVE_INFINITY;
+    const requestTime = async (): Promise<void> => {
+      if (clock.nowMs() < endMs) neededMicros = await highestClock(source, keyspaces);
+    };
+    retries.run("the time of the last write", requestTime).catch(fail);
+    this.#hurry();
+    while (this.#resolvedMicros < neededMicros && clock.nowMs() < endMs) {
+      if (Number.isFinite(neededMicros)) this.#align(neededMicros);
+      await sleep(clock, settlePollMs);
+    }
+    return neededMicros;
   }
 
   close(): void {
@@ -423,6 +434,11 @@ export class Appender {
       this.#feeds.set(span.id, feed);
       feed.run().catch(this.#parts.fail);
     }
+  }
+
+  #align(untilMicros: number): void {
+    const advancing = [...this.#feeds.values()].filter(({ isStalled }) => !isStalled);
+    this.#alignment.run(advancing, this.#writer.index, untilMicros).catch(this.#parts.fail);
   }
 
   #hurry(except?: FeedBuffer): void {

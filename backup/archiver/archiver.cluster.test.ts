@@ -28,6 +28,47 @@ describe("an archiver (R80)", () => {
     expect(await stateAt(await fixture.check(), "latest")).toMatchObject({ default: { last: "final" } });
   });
 
+  /** Starts an archiver whose feeds deliver each event `delay.ms` late. */
+  async function startedWithDelay(): Promise<[Fixture, Process, { ms: number }]> {
+    const fixture = new Fixture();
+    const { cluster, clock } = fixture;
+    const feed = cluster.feed.bind(cluster);
+    const delay = { ms: 0 };
+    async function* delayed(events: AsyncIterable<readonly string[]>): AsyncIterable<readonly string[]> {
+      for await (const lines of events) {
+        if (delay.ms > 0) await sleep(clock, delay.ms);
+        yield lines;
+      }
+    }
+    cluster.feed = async (...args) => delayed(await feed(...args));
+    const process = fixture.start();
+    await fixture.load(2_000);
+    await fixture.run(1_000);
+    return [fixture, process, delay];
+  }
+
+  it("waits at a stop for a write that its feed delivers after more than an interval", async () => {
+    const [fixture, process, delay] = await startedWithDelay();
+    delay.ms = 700;
+    fixture.cluster.write([{ keyspace: "default", key: "last", value: "final" }]);
+    process.archiver.stop();
+    await fixture.run(5_000);
+    expect(process.end).toBe("stopped");
+    expect(await stateAt(await fixture.check(), "latest")).toMatchObject({ default: { last: "final" } });
+  });
+
+  it("fails at a stop if the last writes do not arrive, and names the end of the archive", async () => {
+    const [fixture, process, delay] = await startedWithDelay();
+    delay.ms = 60_000;
+    fixture.cluster.write([{ keyspace: "default", key: "last", value: "final" }]);
+    process.archiver.stop();
+    await fixture.run(5_000);
+    const { tail } = await fixture.check();
+    expect(process.end).toContain(`the writes after ${formatTime(tail!.head.untilMicros)} are not archived`);
+    // A waiting archiver takes over at once.
+    expect(tail?.head.pauseMs).toBe(0);
+  });
+
   it("writes few segments for an idle cluster, and reports little lag", async () => {
     const [fixture, { archiver }] = await started({ intervalMs: 2_000 });
     const before = fixture.writes;

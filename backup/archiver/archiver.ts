@@ -1,4 +1,4 @@
-import { archiveLimits } from "#proto";
+import { archiveLimits, progressEveryMs } from "#proto";
 import { formatTime } from "#proto/times";
 import { rangesOf, recordedCoverage } from "../archive/archive-index.ts";
 import type { Loss } from "../archive/losses.ts";
@@ -17,10 +17,10 @@ import { Supervision } from "./supervision.ts";
 
 /** A waiting archiver takes over when the other one's next segment is this much overdue. */
 const takeOverMs = 5_000;
-/** After a stop, the feeds get at most this long to deliver the last writes, and again to resolve them. */
-const lastWritesMs = 1_000;
-/** A stop gives up on the last segment after this long. */
-const stopMsMax = 5_000;
+/** After a stop, the feeds get their pace and this long to deliver the last writes. */
+const deliveryMsMax = 2_000;
+/** A stop gives up on the last segment this long after the limit of the last writes. */
+const lastSegmentMsMax = 2_500;
 /** No archiver pauses longer between two segments. */
 const pauseMsMax = 60_000;
 /** Above this lag, plus the interval between segments, the archiver is not ready. */
@@ -138,9 +138,13 @@ export class Archiver {
     return checkAgeMs > archiveLimits.checkAgeMsMax ? "the archive has no recent check" : undefined;
   }
 
+  get #lastWritesMsMax(): number {
+    return Math.min(this.#parts.intervalMs, progressEveryMs) + deliveryMsMax;
+  }
+
   /**
    * Resolves after `stop`.
-   * @throws BackupError if the archive or the cluster is the wrong one
+   * @throws BackupError if the archive or the cluster is the wrong one, or the last writes are not archived
    */
   run(): Promise<void> {
     return new Promise<void>((resolve, reject) => {
@@ -161,7 +165,7 @@ export class Archiver {
     if (this.#appender === undefined) this.#end.resolve();
     else {
       const what = `stopped without a last segment: ${this.#parts.retries.lastError || "it took too long"}`;
-      this.#cancelStopLimit = this.#parts.clock.after(stopMsMax, () =>
+      this.#cancelStopLimit = this.#parts.clock.after(this.#lastWritesMsMax + lastSegmentMsMax, () =>
         this.#end.reject(new BackupError("unavailable", what)),
       );
     }
@@ -240,10 +244,7 @@ export class Archiver {
     this.#supervision = supervision;
     for (;;) {
       const isLast = this.#isStopping;
-      if (isLast) {
-        await sleep(clock, Math.min(intervalMs, lastWritesMs));
-        await appender.settle(lastWritesMs);
-      }
+      const neededMicros = isLast ? await appender.settle(this.#lastWritesMsMax) : 0;
       const startMs = clock.nowMs();
       // Paced feeds start the next round, so the timer leaves them some time once they have started one.
       const endMs = startMs + intervalMs + (this.#isWoken ? paceJitterMs : 0);
@@ -252,6 +253,7 @@ export class Archiver {
       if (isLast) {
         this.#cancelStopLimit();
         await supervision.reportStop();
+        this.#checkLastWrites(appender.coverage.untilMicros, neededMicros);
         return true;
       }
       supervision.afterRound();
@@ -262,6 +264,14 @@ export class Archiver {
     this.#appender = undefined;
     this.#supervision = undefined;
     return this.#isStopping;
+  }
+
+  /** @throws BackupError if the archive ends before the writes that preceded the stop */
+  #checkLastWrites(untilMicros: number, neededMicros: number): void {
+    if (untilMicros >= neededMicros) return;
+    const writes = untilMicros === 0 ? "the writes" : `the writes after ${formatTime(untilMicros)}`;
+    const what = `stopped, but ${writes} are not archived for every keyspace: they did not arrive in time`;
+    throw new BackupError("unavailable", `${what}\n  start the archiver again to store them`);
   }
 
   async #awaitTakeover(archive: Archive): Promise<void> {

@@ -34,3 +34,21 @@ it("a follower resumes without a gap after kill -9, and archives the last write 
   const paths = ["", ...readdirSync(archive, { recursive: true, encoding: "utf8" })];
   expect(paths.filter((path) => (statSync(join(archive, path)).mode & 0o077) !== 0)).toEqual([]);
 });
+
+it("a follower with a long interval archives the last write at SIGTERM (R80)", async () => {
+  const scope = new Scope();
+  onTestFinished(() => scope.end());
+  const cluster = await FollowedCluster.start(scope);
+  const archive = join(scope.folder(), "archive");
+  for (const [value, logged] of [
+    ["1", /stored a base/],
+    ["2", /archiving to .*, after/],
+  ] as const) {
+    const follower = cluster.follow(archive, "--interval", "1m");
+    await follower.untilLogged(logged);
+    const last = await cluster.put("last", value);
+    await follower.stop();
+    expect(follower.exit, follower.logTail).toEqual({ code: 0, signal: null });
+    expect(await cluster.restored(archive, last)).toEqual({ last: value });
+  }
+});
