@@ -141,7 +141,7 @@ class Search {
     const on = layout.on(shard.id);
     const near = new Set(on.flatMap((node) => layout.copysetOf(node)));
     const singles = this.#targetsAmong([...near])
-      .filter((to) => layout.allowsMove(shard, from, to))
+      .filter((to) => layout.allowsMove(shard, from, to) && mayReturn(shard, to))
       .slice(0, targetsMax)
       .map((to) => [{ shard: shard.id, from, to, bytes: shard.bytes }]);
     const wholes: ReplicaMove[][] = [];
@@ -149,7 +149,7 @@ class Search {
       const moves = wholes.length < targetsMax ? this.#movesInto(shard, home) : undefined;
       if (moves !== undefined) wholes.push(moves);
     }
-    return [...singles, ...wholes].filter((moves) => moves.every(({ to }) => mayReturn(shard, to)));
+    return [...singles, ...wholes];
   }
 
   /** Undefined if a replica has no place in `home`. No step adds a zone or host conflict (R60). */
@@ -166,6 +166,7 @@ class Search {
         (node) =>
           !others.includes(node) &&
           layout.allowsMove(shard, from, node) &&
+          mayReturn(shard, node) &&
           layout.allowsHost(node, others) &&
           layout.conflicts([...others, node]) <= conflictsMax,
       );
