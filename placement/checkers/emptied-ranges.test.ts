@@ -69,7 +69,7 @@ it.each<[string, Spec[], string]>([
   const model = pair(specs.map((spec) => ({ ...small, ...spec })));
   for (const id of [2, 3, 4]) Object.assign(model.nodes.get(id)!, { usable: false });
   expect(decisionOf(model)).toBe("none");
-  expect(decisionOf({ ...model, quietParts: new Map([[2, 600_000]]) })).toBe(want);
+  expect(decisionOf({ ...model, quietParts: new Set([2]) })).toBe(want);
 });
 
 it("R121: no shard with history merges without a budget", () => {

@@ -2,12 +2,12 @@
  * Chooses the automatic merges (ADRs 96, 111 and 118).
  * @module
  */
-import { equalBytes, type GroupId, keepsHistory, latin1Of, type NodeId } from "#proto";
+import { equalBytes, type GroupId, keepsHistory, type NodeId } from "#proto";
 import { invariant } from "#runtime";
 import { triggerShare } from "../history/cutoffs.ts";
 import { loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
 import { ageOf, bytesOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
-import { quietMsMin, quietSinceElectionMsMin, shareOfSplitLoad } from "../model/quiet-parts.ts";
+import { boundaryOf, quietSinceElectionMsMin, shareOfSplitLoad } from "../model/quiet-parts.ts";
 import { automatic, beginMerge, beginSplit, splitAt } from "../operators/create.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import { isNearlyFull } from "../planner/disks.ts";
@@ -72,7 +72,7 @@ const quietParts: Policy = {
   // An election also restarts the cooldown. The quiet time keeps a new boundary for longer.
   cooldownMs: (operation) => Math.min(emptiedShards.cooldownMs(operation), quietSinceElectionMsMin),
   prepare(model, first, second) {
-    if (!isLongQuiet(model.quietParts?.get(second.id)) || !fitInOneShard(model, first, second))
+    if (model.quietParts?.has(second.id) !== true || !fitInOneShard(model, first, second))
       return { kind: "blocked" };
     const sides = [
       { shard: first, other: second },
@@ -95,10 +95,6 @@ const smallShards: Policy = {
   shardsMin: usableNodes,
 };
 
-function isLongQuiet(quietMs = 0): boolean {
-  return quietMs >= quietMsMin;
-}
-
 function hasHistory({ keyspace }: GroupModel): boolean {
   return keyspace !== undefined && keepsHistory(keyspace);
 }
@@ -120,7 +116,7 @@ function readyIf(isReady: boolean): Preparation {
  */
 export const checkMerges: Checker = (model) => {
   const { merge_empty, merge_enabled } = model.settings;
-  const hasQuietPart = [...(model.quietParts?.values() ?? [])].some(isLongQuiet);
+  const hasQuietPart = (model.quietParts?.size ?? 0) > 0;
   const policies = [
     ...(merge_empty ? [emptyShards, emptiedShards] : []),
     ...(merge_empty && hasQuietPart ? [quietParts] : []),
@@ -238,11 +234,9 @@ function adjacentPairs(
   );
   const keyspaces = new Set(seconds.map(({ descriptor }) => descriptor.keyspace));
   const firsts = shards.filter(({ descriptor }) => keyspaces.has(descriptor.keyspace));
-  const keyOf = ({ descriptor }: GroupModel, bound: "start" | "end"): string =>
-    `${descriptor.keyspace} ${latin1Of(descriptor[bound])}`;
-  const byEnd = new Map(firsts.map((shard) => [keyOf(shard, "end"), shard]));
+  const byEnd = new Map(firsts.map((shard) => [boundaryOf(shard, "end"), shard]));
   return seconds.flatMap((second) => {
-    const first = byEnd.get(keyOf(second, "start"));
+    const first = byEnd.get(boundaryOf(second, "start"));
     return first === undefined ? [] : [[first, second] as const];
   });
 }

@@ -148,8 +148,8 @@ export interface Model {
   readonly departures?: Departures;
   /** For each overloaded node, its excess summed over the seconds since it became overloaded. */
   readonly overloads?: ReadonlyMap<NodeId, number>;
-  /** How long each shard of a split by load has been quiet, in ms. Only a full pass has it. */
-  readonly quietParts?: ReadonlyMap<GroupId, number>;
+  /** The shards of splits by load that have been quiet for long enough to merge. Only a full pass has it. */
+  readonly quietParts?: ReadonlySet<GroupId>;
   /** The latest check of each group that has a voter in a damaged store (R117). */
   readonly copiesRead?: ReadonlyMap<GroupId, CopiesRead>;
 }

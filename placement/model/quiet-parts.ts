@@ -7,7 +7,7 @@ import { cpuOf, splitShareMin } from "./overloads.ts";
 /** Two quiet shards together have at most half of the load that causes a split. */
 const quietShare = 1 / 4;
 /** A load that pauses for less than this keeps the boundaries that were made for it. */
-export const quietMsMin = 600_000;
+const quietMsMin = 600_000;
 /**
  * The same for a part that has been quiet since the term began. The new leader does not know its past, and
  * frequent elections would otherwise prevent every merge.
@@ -28,25 +28,30 @@ export function shareOfSplitLoad(model: Model, shards: readonly GroupModel[]): n
   return Math.max(rate / model.settings.split_qps, cores / (splitShareMin * capacityCores));
 }
 
+/** Identifies a boundary. A shard's id does not, since a merge can give the shard an earlier start. */
+export function boundaryOf({ descriptor }: GroupModel, bound: "start" | "end"): string {
+  return `${descriptor.keyspace} ${latin1Of(descriptor[bound])}`;
+}
+
 /** Times the quiet shards that start at the boundary of a split by load, during one placement term. */
 export class QuietPartTracker {
-  /** By boundary, since a merge can give a shard an earlier start. Undefined before the first update. */
-  #sinceMs: Map<string, number> | undefined;
+  /** When each quiet boundary may be removed. Undefined before the first update. */
+  #dueMs: Map<string, number> | undefined;
 
-  /** @returns how long each has been quiet, in ms. A change of its leader does not interrupt that time. */
-  update(model: Model): ReadonlyMap<GroupId, number> {
-    const before = this.#sinceMs;
-    const assumedMs = before === undefined ? quietMsMin - quietSinceElectionMsMin : 0;
-    this.#sinceMs = new Map();
-    const quietMs = new Map<GroupId, number>();
+  /** @returns those that have been quiet for long enough. A change of leader does not interrupt that time. */
+  update(model: Model): ReadonlySet<GroupId> {
+    const before = this.#dueMs;
+    const waitMs = before === undefined ? quietSinceElectionMsMin : quietMsMin;
+    this.#dueMs = new Map();
+    const due = new Set<GroupId>();
     for (const [id, row] of model.state.shards) {
       const shard = row.isForLoad === true ? model.shards.get(id) : undefined;
       if (shard === undefined || shareOfSplitLoad(model, [shard]) >= quietShare) continue;
-      const boundary = `${shard.descriptor.keyspace} ${latin1Of(shard.descriptor.start)}`;
-      const sinceMs = before?.get(boundary) ?? model.nowMs - assumedMs;
-      this.#sinceMs.set(boundary, sinceMs);
-      quietMs.set(id, model.nowMs - sinceMs);
+      const boundary = boundaryOf(shard, "start");
+      const dueMs = before?.get(boundary) ?? model.nowMs + waitMs;
+      this.#dueMs.set(boundary, dueMs);
+      if (model.nowMs >= dueMs) due.add(id);
     }
-    return quietMs;
+    return due;
   }
 }

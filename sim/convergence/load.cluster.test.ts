@@ -239,6 +239,13 @@ describe("splits by load are merged after their load has gone (R124)", () => {
     fixture.load(noLoad, ...[...fixture.cluster.groups.keys()].filter((id) => id !== 0));
   }
 
+  /** Gives these shards a load that neither splits them nor counts as quiet. */
+  function loadFor(fixture: Fixture, shards: number[], forMs: number): void {
+    fixture.load({ ...hot, writes: 1_000 }, ...shards);
+    fixture.cluster.run(forMs);
+    fixture.load(noLoad, ...shards);
+  }
+
   it("a shifting hot range has a bounded number of shards, and leaves none", { tags: ["slow"] }, () => {
     const fixture = start();
     const counts: number[] = [];
@@ -279,16 +286,11 @@ describe("splits by load are merged after their load has gone (R124)", () => {
     const fixture = start();
     heat(fixture, 0, minutes(1));
     const parts = [1, ...idsOf(fixture).filter((id) => id > 3)];
-    const loadParts = (forMs: number) => {
-      fixture.load({ ...hot, writes: 1_000 }, ...parts);
-      fixture.cluster.run(forMs);
-      fixture.load(noLoad, ...parts);
-    };
-    loadParts(minutes(11));
+    loadFor(fixture, parts, minutes(11));
     fixture.forget();
     restartPlacementLeader(fixture);
     fixture.cluster.run(minutes(1.5));
-    loadParts(minutes(1));
+    loadFor(fixture, parts, minutes(1));
     fixture.cluster.run(minutes(9));
     expect(fixture.changes).not.toContain("merge");
     fixture.cluster.run(minutes(3));
@@ -305,9 +307,7 @@ describe("splits by load are merged after their load has gone (R124)", () => {
       .sort((a, b) => Buffer.compare(startOf(a), startOf(b)));
     cluster.group(last).bytes = 4 * cluster.group(middle).bytes;
     cluster.group(last).update();
-    fixture.load({ ...hot, writes: 1_000 }, middle);
-    cluster.run(minutes(8));
-    fixture.load(noLoad, middle);
+    loadFor(fixture, [middle], minutes(8));
     cluster.run(minutes(5));
     expect(idsOf(fixture)).toEqual([1, 2, 3, last]);
     cluster.run(minutes(7));
@@ -322,9 +322,7 @@ describe("splits by load are merged after their load has gone (R124)", () => {
     fixture.forget();
     for (let period = 0; period < 3; period++) {
       fixture.cluster.run(minutes(8));
-      fixture.load({ ...hot, writes: 1_000 }, ...parts);
-      fixture.cluster.run(minutes(1));
-      fixture.load(noLoad, ...parts);
+      loadFor(fixture, parts, minutes(1));
     }
     expect(fixture.changes).not.toContain("merge");
     fixture.cluster.run(minutes(12));
