@@ -40,13 +40,15 @@ const noBytes = Buffer.of();
 /** Responds to each request, in order. */
 export function serveIngests(port: MessagePort, database: SharedDatabase, setup: IngestSetup): void {
   const server = new IngestServer(database, setup);
+  const { port1: closedPort } = new MessageChannel();
+  closedPort.close();
   port.on("message", (request: IngestRequest) => {
     if (request.kind === "stop") {
       for (const column of Object.values(database.columns)) column.close();
       return port.close();
     }
     port.postMessage(server.respond(request));
-    if (request.kind === "put") free(request.block);
+    if (request.kind === "put") free(request.block, closedPort);
   });
 }
 
@@ -55,10 +57,8 @@ export function serveIngests(port: MessagePort, database: SharedDatabase, setup:
  * V8 would keep tens of MiB of stored blocks, and the allocator would keep that peak (ADR 34). A transfer
  * to a closed port takes the place of `ArrayBuffer.transfer`, which Node 20 lacks.
  */
-function free({ buffer }: Uint8Array): void {
-  const { port1: closed } = new MessageChannel();
-  closed.close();
-  closed.postMessage(undefined, [buffer as ArrayBuffer]);
+function free({ buffer }: Uint8Array, closedPort: MessagePort): void {
+  closedPort.postMessage(undefined, [buffer as ArrayBuffer]);
 }
 
 /**
