@@ -6,7 +6,7 @@ import { type Loss, recordLoss } from "../archive/losses.ts";
 import { asDamage, segmentNumberOf } from "../archive/objects.ts";
 import { segmentEnd, type TransactionPart } from "../archive/segments.ts";
 import type { SegmentContent, SegmentWriter } from "../archive/writer.ts";
-import { sleep, type Timers } from "../base/environment.ts";
+import type { Timers } from "../base/environment.ts";
 import { Alignment, highestClock } from "./alignment.ts";
 import { Backlogs } from "./backlogs.ts";
 import type { BaseEnvironment } from "./base-job.ts";
@@ -29,7 +29,6 @@ import { Sweeper } from "./sweep.ts";
 const idlePauseMsMax = 30_000;
 /** After a longer time without a segment, another archiver may have gone on and pruned the next number. */
 const absentMsMax = 2 * idlePauseMsMax;
-const settlePollMs = 50;
 /** How far the times and the arrivals of a paced feed's events may be from the multiples of the interval. */
 export const paceJitterMs = 100;
 
@@ -176,24 +175,18 @@ export class Appender {
   }
 
   /**
-   * Waits at most `limitMs` until the next round can archive every write acknowledged before the call.
-   * @returns the time that the archive must reach to have them; infinite if the cluster has not reported it
+   * A time that no acknowledged write of the known keyspaces exceeds.
+   * @throws BackupError
    */
-  async settle(limitMs: number): Promise<number> {
-    const { clock, source, retries, fail } = this.#parts;
-    const endMs = clock.nowMs() + limitMs;
+  latestWriteMicros(): Promise<number> {
     const keyspaces = liveSpans(this.#writer.index).map(({ keyspace }) => keyspace.name);
-    let neededMicros = Number.POSITIVE_INFINITY;
-    const requestTime = async (): Promise<void> => {
-      if (clock.nowMs() < endMs) neededMicros = await highestClock(source, keyspaces);
-    };
-    retries.run("the time of the last write", requestTime).catch(fail);
+    return highestClock(this.#parts.source, keyspaces);
+  }
+
+  /** Brings all feeds to this time soon, also those of idle keyspaces. */
+  advanceTo(micros: number): void {
     this.#hurry();
-    while (this.#resolvedMicros < neededMicros && clock.nowMs() < endMs) {
-      if (Number.isFinite(neededMicros)) this.#align(neededMicros);
-      await sleep(clock, settlePollMs);
-    }
-    return neededMicros;
+    this.#align(micros);
   }
 
   close(): void {

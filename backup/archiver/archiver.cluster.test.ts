@@ -57,6 +57,16 @@ describe("an archiver (R80)", () => {
     expect(await stateAt(await fixture.check(), "latest")).toMatchObject({ default: { last: "final" } });
   });
 
+  it("waits at a stop for the base of a keyspace that has just been created", async () => {
+    const [fixture, process] = await started();
+    fixture.cluster.create("new");
+    fixture.cluster.write([{ keyspace: "new", key: "last", value: "final" }]);
+    process.archiver.stop();
+    await fixture.run(5_000);
+    expect(process.end).toBe("stopped");
+    expect(await stateAt(await fixture.check(), "latest")).toMatchObject({ new: { last: "final" } });
+  });
+
   it("fails at a stop if the last writes do not arrive, and names the end of the archive", async () => {
     const [fixture, process, delay] = await startedWithDelay();
     delay.ms = 60_000;
@@ -64,7 +74,7 @@ describe("an archiver (R80)", () => {
     process.archiver.stop();
     await fixture.run(5_000);
     const { tail } = await fixture.check();
-    expect(process.end).toContain(`the writes after ${formatTime(tail!.head.untilMicros)} are not archived`);
+    expect(process.end).toContain(`no time after ${formatTime(tail!.head.untilMicros)} is restorable`);
     // A waiting archiver takes over at once.
     expect(tail?.head.pauseMs).toBe(0);
   });

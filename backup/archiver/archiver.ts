@@ -1,4 +1,4 @@
-import { archiveLimits, progressEveryMs } from "#proto";
+import { archiveLimits } from "#proto";
 import { formatTime } from "#proto/times";
 import { rangesOf, recordedCoverage } from "../archive/archive-index.ts";
 import type { Loss } from "../archive/losses.ts";
@@ -11,14 +11,13 @@ import { sleep } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
 import type { Store } from "../base/store.ts";
 import { Appender, type AppenderParts, type ArchiverOptions, paceJitterMs } from "./appender.ts";
+import { LastWrites, lastWritesMsMax } from "./last-writes.ts";
 import { findReplacedSegment, restoreMarker, tailAfterLostIndex } from "./lost-objects.ts";
 import { FatalError, Retries } from "./retries.ts";
 import { Supervision } from "./supervision.ts";
 
 /** A waiting archiver takes over when the other one's next segment is this much overdue. */
 const takeOverMs = 5_000;
-/** After a stop, the feeds get their pace and this long to deliver the last writes. */
-const deliveryMsMax = 2_000;
 /** A stop gives up on the last segment this long after the limit of the last writes. */
 const lastSegmentMsMax = 2_500;
 /** No archiver pauses longer between two segments. */
@@ -138,10 +137,6 @@ export class Archiver {
     return checkAgeMs > archiveLimits.checkAgeMsMax ? "the archive has no recent check" : undefined;
   }
 
-  get #lastWritesMsMax(): number {
-    return Math.min(this.#parts.intervalMs, progressEveryMs) + deliveryMsMax;
-  }
-
   /**
    * Resolves after `stop`.
    * @throws BackupError if the archive or the cluster is the wrong one, or the last writes are not archived
@@ -165,7 +160,7 @@ export class Archiver {
     if (this.#appender === undefined) this.#end.resolve();
     else {
       const what = `stopped without a last segment: ${this.#parts.retries.lastError || "it took too long"}`;
-      this.#cancelStopLimit = this.#parts.clock.after(this.#lastWritesMsMax + lastSegmentMsMax, () =>
+      this.#cancelStopLimit = this.#parts.clock.after(lastWritesMsMax(this.#parts) + lastSegmentMsMax, () =>
         this.#end.reject(new BackupError("unavailable", what)),
       );
     }
@@ -243,19 +238,19 @@ export class Archiver {
     this.#appender = appender;
     this.#supervision = supervision;
     for (;;) {
-      const isLast = this.#isStopping;
-      const neededMicros = isLast ? await appender.settle(this.#lastWritesMsMax) : 0;
       const startMs = clock.nowMs();
       // Paced feeds start the next round, so the timer leaves them some time once they have started one.
       const endMs = startMs + intervalMs + (this.#isWoken ? paceJitterMs : 0);
       this.#isWoken = false;
-      if (!(await appender.round(isLast))) break;
-      if (isLast) {
+      if (this.#isStopping) {
+        const lastWrites = new LastWrites(this.#parts, appender);
+        if (!(await lastWrites.archive())) break;
         this.#cancelStopLimit();
         await supervision.reportStop();
-        this.#checkLastWrites(appender.coverage.untilMicros, neededMicros);
+        lastWrites.check();
         return true;
       }
+      if (!(await appender.round(false))) break;
       supervision.afterRound();
       await this.#wait(endMs - clock.nowMs());
     }
@@ -264,14 +259,6 @@ export class Archiver {
     this.#appender = undefined;
     this.#supervision = undefined;
     return this.#isStopping;
-  }
-
-  /** @throws BackupError if the archive ends before the writes that preceded the stop */
-  #checkLastWrites(untilMicros: number, neededMicros: number): void {
-    if (untilMicros >= neededMicros) return;
-    const writes = untilMicros === 0 ? "the writes" : `the writes after ${formatTime(untilMicros)}`;
-    const what = `stopped, but ${writes} are not archived for every keyspace: they did not arrive in time`;
-    throw new BackupError("unavailable", `${what}\n  start the archiver again to store them`);
   }
 
   async #awaitTakeover(archive: Archive): Promise<void> {

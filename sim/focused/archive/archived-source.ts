@@ -40,7 +40,7 @@ export class ArchivedSource {
       name: "archiver",
       speed: options.speed,
       main: (process) => this.#archive(process, options),
-      mayFail: ({ message }) => message.startsWith("stopped without a last segment"),
+      mayFail: ({ message }) => message.startsWith("stopped without"),
     });
   }
 

@@ -303,7 +303,7 @@ export class Drill {
   }
 
   #mayArchiverFail({ message }: BackupError): boolean {
-    if (message.startsWith("stopped without a last segment")) return true;
+    if (message.startsWith("stopped without")) return true;
     if (!this.#hasLostObject || !message.includes("repair it from a copy")) return false;
     this.#run.count("archivers that left a loss to the operator");
     this.#needsRepair = true;
