@@ -1,9 +1,9 @@
 /** The rounds of an archiver after its stop. @module */
-import { progressEveryMs } from "#proto";
 import { formatTime } from "#proto/times";
 import { sleep } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
 import type { Appender, AppenderParts, ArchiverOptions } from "./appender.ts";
+import { paceMsOf } from "./source.ts";
 
 /** How long a feed may take beyond its pace to deliver a write. */
 const deliveryMsMax = 2_000;
@@ -11,7 +11,7 @@ const roundPauseMs = 100;
 
 /** How long a stop waits for the last writes. */
 export function lastWritesMsMax({ intervalMs }: ArchiverOptions): number {
-  return Math.min(intervalMs, progressEveryMs) + deliveryMsMax;
+  return paceMsOf(intervalMs) + deliveryMsMax;
 }
 
 /** Makes the writes restorable that were acknowledged before a stop, and reports if they are not (R80). */

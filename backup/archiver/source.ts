@@ -33,6 +33,11 @@ export interface Source {
   report(report: ApiType<"ArchiveReport">): Promise<ApiType<"ArchiveReceipt">>;
 }
 
+/** How often a paced feed advances, for this time between two segments. */
+export function paceMsOf(intervalMs: number): number {
+  return Math.min(intervalMs, progressEveryMs);
+}
+
 /** @param intervalMs - the time between two segments, at which the feeds report their resolved times */
 export function clusterSource(
   client: Cluster,
@@ -45,7 +50,7 @@ export function clusterSource(
   const open = (path: string, query: Query): Promise<Lines> =>
     client.open(streams++).lines({ method: "GET", path, query }, true);
   const list = (): Promise<readonly Received<"Keyspace">[]> => listKeyspaces(client.open());
-  const paceMs = Math.min(intervalMs, progressEveryMs);
+  const paceMs = paceMsOf(intervalMs);
   let isPaced = false;
   let known: Omit<Survey, "keyspaces"> | undefined;
   return {
