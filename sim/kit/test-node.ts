@@ -47,6 +47,8 @@ export class SimTestNode implements TestNode {
 
   kill({ loseUnsynced = false }: { readonly loseUnsynced?: boolean } = {}): Promise<void> {
     this.#options.node.kill({ keep: loseUnsynced ? "none" : "all" });
+    // The server would keep the memory of the process from being collected.
+    this.#server = undefined;
     return Promise.resolve();
   }
 

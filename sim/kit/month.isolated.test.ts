@@ -1,5 +1,6 @@
 // @module-tag slow
 /** A month of a typical application, with the settings of `npm start` and scaled sizes. */
+import { setImmediate } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { expect, it } from "vitest";
@@ -29,17 +30,32 @@ function sample(day: Day, name: string, value: number): void {
   day.set(name, [...(day.get(name) ?? []), value]);
 }
 
-function heapBytes(): number {
-  setFlagsFromString("--expose-gc");
-  runInNewContext("gc")();
-  const { heapUsed, arrayBuffers } = process.memoryUsage();
-  return heapUsed + arrayBuffers;
+setFlagsFromString("--expose-gc");
+// Discarded bytecode would count as freed memory.
+setFlagsFromString("--no-flush-bytecode");
+const collectGarbage = runInNewContext("gc");
+
+/**
+ * The size of the live objects. The simulator runs in microtasks, and the target of a `WeakRef` stays alive
+ * until the event loop turns. A finalizer can release further objects in each turn.
+ */
+async function heapBytes(): Promise<number> {
+  const samples = [];
+  for (let turn = 0; turn < 8; turn++) {
+    await setImmediate();
+    collectGarbage();
+    const { heapUsed, arrayBuffers } = process.memoryUsage();
+    samples.push(heapUsed + arrayBuffers);
+  }
+  return Math.min(...samples);
 }
 
 const mean = (values: readonly number[]): number =>
   values.reduce((sum, each) => sum + each, 0) / values.length;
 
-it("R119, R121: disk use, shards, memory and the calls of each operation level off", async () => {
+it("R119, R121: disk use, shards, memory and the calls of each operation level off", {
+  timeout: 600_000,
+}, async () => {
   const shape = { nodes: 3, shards: 1, partition: "range", diskBytes, limits } as const;
   const simulation = formCluster(1, shape, Date.UTC(2026, 0));
   await using cluster = new Cluster(1, simulation, false);
@@ -76,10 +92,13 @@ it("R119, R121: disk use, shards, memory and the calls of each operation level o
 
   /** The checkers' records grow with the run, so the memory of the nodes is what their end frees. */
   async function restartNodes(): Promise<number> {
-    const before = heapBytes();
+    const hosts = simulation.cluster.nodes.map(({ process }) => new WeakRef(process!.host));
+    const before = await heapBytes();
     for (const node of cluster.nodes) await node.kill();
-    await cluster.advance("1s");
-    const freedBytes = before - heapBytes();
+    // The virtual clock refers to a process until its last timer is due.
+    await cluster.advance("1h");
+    const freedBytes = before - (await heapBytes());
+    expect(hosts.filter((host) => host.deref() !== undefined).length, "processes still in memory").toBe(0);
     for (const node of cluster.nodes) await node.start();
     await cluster.advance("10s");
     return freedBytes;
@@ -98,8 +117,7 @@ it("R119, R121: disk use, shards, memory and the calls of each operation level o
   for (const name of early[0]!.keys()) {
     expect(meanOf(late, name) / meanOf(early, name), name).toBeLessThan(1.2);
   }
-  expect(earlyHeapBytes).toBeGreaterThan(100 * kibibyte);
-  expect(lateHeapBytes / earlyHeapBytes).toBeLessThan(1.3);
+  expect(lateHeapBytes / earlyHeapBytes).toBeLessThan(1.15);
   const [busy] = await kv.admin.listKeyspaces();
   expect(busy?.history_window_ms).toBeLessThan(0.75 * dayMs);
   await kv.keyspace("settings").undo({ prefix: "flag" }, { action: "mistake" });
