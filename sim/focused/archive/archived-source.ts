@@ -5,7 +5,7 @@ import type { FocusedRun } from "../run.ts";
 import { Audit } from "./audit.ts";
 import { ClientProcess } from "./client-process.ts";
 import { FaultyStore, storeOf } from "./faulty-store.ts";
-import { Service } from "./service.ts";
+import { isIncompleteStop, Service } from "./service.ts";
 import { Site } from "./site.ts";
 
 /** The time between two segments, in the world's time. */
@@ -40,7 +40,7 @@ export class ArchivedSource {
       name: "archiver",
       speed: options.speed,
       main: (process) => this.#archive(process, options),
-      mayFail: ({ message }) => message.startsWith("stopped without"),
+      mayFail: isIncompleteStop,
     });
   }
 

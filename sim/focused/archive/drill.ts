@@ -14,7 +14,7 @@ import type { ArchivePlan } from "./plan.ts";
 import { RebuildDrill } from "./rebuild.ts";
 import type { RequestFaults } from "./request-faults.ts";
 import { RestoreDrill } from "./restore.ts";
-import { Service } from "./service.ts";
+import { isIncompleteStop, Service } from "./service.ts";
 import { Site } from "./site.ts";
 
 /** An archiver's timers are made for weeks: a takeover needs 5 s, and a stalled feed 10 s. */
@@ -302,9 +302,9 @@ export class Drill {
     return new Replayer(environment, this.#store.openFor(process), options).run();
   }
 
-  #mayArchiverFail({ message }: BackupError): boolean {
-    if (message.startsWith("stopped without")) return true;
-    if (!this.#hasLostObject || !message.includes("repair it from a copy")) return false;
+  #mayArchiverFail(error: BackupError): boolean {
+    if (isIncompleteStop(error)) return true;
+    if (!this.#hasLostObject || !error.message.includes("repair it from a copy")) return false;
     this.#run.count("archivers that left a loss to the operator");
     this.#needsRepair = true;
     return true;

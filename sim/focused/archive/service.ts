@@ -17,6 +17,11 @@ export interface ServiceOptions {
   readonly mayFail: (error: BackupError) => boolean;
 }
 
+/** Whether an archiver reports that its stop left writes unarchived, which faults can cause (R80). */
+export function isIncompleteStop({ message }: BackupError): boolean {
+  return message.startsWith("stopped without");
+}
+
 /** The processes of one command. A supervisor starts another when none is left. */
 export class Service {
   readonly #run: FocusedRun;
