@@ -52,8 +52,10 @@ export const panels: readonly Panel[] = [
   {
     title: "Resident memory, MiB",
     series: [
-      steady(steadyName, resident, tolerances.resident),
+      // The kernel evicts and reloads up to 30 MiB of mapped code, which is more than the tolerance.
+      steady(`${steadyName} without code`, ({ anonymousBytes }) => mib(anonymousBytes), tolerances.resident),
       { name: "archiver", measure: ({ archiver }) => resident(archiver), tolerance: tolerances.archive },
+      { name: steadyName, measure: onHost(steadyHost, resident) },
       ...others(resident),
     ],
   },

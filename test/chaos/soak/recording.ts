@@ -8,6 +8,8 @@ export const steadyHost = 1;
 
 export interface ProcessSample {
   readonly residentBytes: number;
+  /** The resident memory without mapped files, such as the program's code. */
+  readonly anonymousBytes: number;
   readonly descriptors: number;
   readonly threads: number;
 }

@@ -66,7 +66,12 @@ async function sampleProcess({ pid }: ManagedProcess): Promise<ProcessSample> {
   const field = (name: string): number =>
     Number(new RegExp(`^${name}:\\s*(\\d+)`, "m").exec(status)?.[1] ?? 0);
   const descriptors = (await readdir(`/proc/${pid}/fd`)).length;
-  return { residentBytes: field("VmRSS") * 1_024, descriptors, threads: field("Threads") };
+  return {
+    residentBytes: field("VmRSS") * 1_024,
+    anonymousBytes: field("RssAnon") * 1_024,
+    descriptors,
+    threads: field("Threads"),
+  };
 }
 
 function latencyOf(durationsMs: readonly number[]): Latency | undefined {
