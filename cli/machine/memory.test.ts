@@ -26,7 +26,12 @@ it("--memory rejects a budget that storage cannot keep, and names the least", ()
   expect(() => memory.parse(["255MiB"])).toThrow(/at least 256MiB/);
 });
 
-it("a supervised node gets huge pages only if its budget has room for them", () => {
-  expect(allocatorEnvironment(memoryFlags(512 * mebibyte, 3))).toEqual({ MALLOC_ARENA_MAX: "2" });
-  expect(allocatorEnvironment(memoryFlags(1024 * mebibyte, 3))).toHaveProperty("GLIBC_TUNABLES");
+it.each([
+  ["returns large blocks to the system", 1023, "glibc.malloc.mmap_threshold=131072"],
+  ["gets huge pages", 1024, "glibc.malloc.hugetlb=1"],
+])("a supervised node %s with a budget of %i MiB", (_, budgetMib, tunables) => {
+  expect(allocatorEnvironment(memoryFlags(budgetMib * mebibyte, 3))).toEqual({
+    MALLOC_ARENA_MAX: "2",
+    GLIBC_TUNABLES: tunables,
+  });
 });

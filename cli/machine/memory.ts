@@ -44,13 +44,18 @@ export function memoryFlags(givenBytes: number | undefined, nodes: number): read
 
 /**
  * Configures glibc's allocator for the budget in a node's `flags`. glibc reads the variables only at process
- * start, so the systemd unit sets both itself, and the image the first. Other systems ignore them.
+ * start, so the systemd unit sets those of a large budget itself, and the image the first. Other systems
+ * ignore them.
  *
  * - Threads share two arenas. An arena keeps most of its peak size, so with one for each thread, resident
  *   memory rises to the sum of all threads' peaks.
  * - Huge pages save the faults of memory that is allocated and freed constantly, but add about 100 MiB.
+ * - A small budget fixes the size above which a block is mapped by itself, and is returned to the system when
+ *   freed. glibc would raise it from 128 KiB to the largest freed block, so that each copy of a replica could
+ *   enlarge the arenas permanently.
  */
 export function allocatorEnvironment(flags: readonly string[]): Readonly<Record<string, string>> {
   const isSmall = Number(flags[flags.indexOf("--memory") + 1]) < roomyBytes;
-  return { MALLOC_ARENA_MAX: "2", ...(isSmall ? {} : { GLIBC_TUNABLES: "glibc.malloc.hugetlb=1" }) };
+  const tunables = isSmall ? "glibc.malloc.mmap_threshold=131072" : "glibc.malloc.hugetlb=1";
+  return { MALLOC_ARENA_MAX: "2", GLIBC_TUNABLES: tunables };
 }

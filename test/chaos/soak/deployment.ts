@@ -43,14 +43,14 @@ export class Deployment {
     return join(this.#folder, `h${host}`, "etc");
   }
 
-  /** The variables of the node's systemd unit, without the huge pages that a small budget has no room for. */
+  /** The variables of the node's systemd unit, as the deployment guide changes them for a small budget. */
   environmentOf(host: number): Readonly<Record<string, string>> {
     const unit = readFileSync(join(this.filesOf(host), "kvorum.service"), "utf8");
     const variables = [...unit.matchAll(/^Environment=(\w+)=(.*)$/gm)].map(([, name, value]) => [
       name,
       value,
     ]);
-    return Object.fromEntries(variables.filter(([name]) => name !== "GLIBC_TUNABLES"));
+    return { ...Object.fromEntries(variables), GLIBC_TUNABLES: "glibc.malloc.mmap_threshold=131072" };
   }
 
   dataOf(host: number): string {
