@@ -117,6 +117,7 @@ it("R119, R121: disk use, shards, memory and the calls of each operation level o
   for (const name of early[0]!.keys()) {
     expect(meanOf(late, name) / meanOf(early, name), name).toBeLessThan(1.2);
   }
+  expect(earlyHeapBytes).toBeGreaterThan(100 * kibibyte);
   expect(lateHeapBytes / earlyHeapBytes).toBeLessThan(1.15);
   const [busy] = await kv.admin.listKeyspaces();
   expect(busy?.history_window_ms).toBeLessThan(0.75 * dayMs);
