@@ -84,7 +84,16 @@ it.each([
   expect([status, stdout.length]).toEqual([0, seconds]);
 });
 
+function variablesOf(unit: string) {
+  return Object.fromEntries(wordsOf(unit, "Environment").map((word) => word.split(/=(.*)/)));
+}
+
+const roomyAllocator = allocatorEnvironment(memoryFlags(2 ** 30, 1));
+
 it("a node's unit configures the allocator as a supervisor does", () => {
-  const variables = Object.fromEntries(wordsOf(units.node, "Environment").map((word) => word.split(/=(.*)/)));
-  expect(variables).toMatchObject(allocatorEnvironment(memoryFlags(2 ** 30, 1)));
+  expect(variablesOf(units.node)).toMatchObject(roomyAllocator);
+});
+
+it.each(Object.keys(roomyAllocator))("a supervisor's unit leaves %s to the supervisor", (name) => {
+  expect(variablesOf(units.host)).not.toHaveProperty(name);
 });

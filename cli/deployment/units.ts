@@ -52,7 +52,13 @@ ProtectSystem=strict
 WantedBy=multi-user.target
 `;
 
+/** `kvorum host` configures each node's allocator by its budget, which these variables would override. */
+const allocatorOfSingleNode = `Environment=MALLOC_ARENA_MAX=2
+Environment=GLIBC_TUNABLES=glibc.malloc.hugetlb=1
+`;
+
 export function nodeUnit({ nodes }: Host): string {
+  const isSupervised = nodes > 1;
   return `[Unit]
 Description=Kvorum node
 Wants=network-online.target time-sync.target kvorum-nats.service
@@ -64,12 +70,10 @@ StartLimitIntervalSec=0
 User=kvorum
 StateDirectory=kvorum
 StateDirectoryMode=0700
-Environment=MALLOC_ARENA_MAX=2
-Environment=GLIBC_TUNABLES=glibc.malloc.hugetlb=1
-# Revisions and expiries follow the clock. Wait until it is synchronised, or until ${clockWaitUptimeSecondsMax} s after the boot.
+${isSupervised ? "" : allocatorOfSingleNode}# Revisions and expiries follow the clock. Wait until it is synchronised, or until ${clockWaitUptimeSecondsMax} s after the boot.
 ExecStartPre=sh -c '${waitForClock}'
 TimeoutStartSec=${clockWaitUptimeSecondsMax + 60}
-ExecStart=/usr/local/bin/kvorum ${nodes > 1 ? "host" : "node"} --config /etc/kvorum/kvorum.json
+ExecStart=/usr/local/bin/kvorum ${isSupervised ? "host" : "node"} --config /etc/kvorum/kvorum.json
 KillMode=mixed
 TimeoutStopSec=30
 ExecReload=kill -HUP $MAINPID

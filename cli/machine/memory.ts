@@ -44,8 +44,8 @@ export function memoryFlags(givenBytes: number | undefined, nodes: number): read
 
 /**
  * Configures glibc's allocator for the budget in a node's `flags`. glibc reads the variables only at process
- * start, so the systemd unit sets those of a large budget itself, and the image the first. Other systems
- * ignore them.
+ * start, so the unit of a single node sets those of a large budget itself, and the image the first. Other
+ * systems ignore them.
  *
  * - Threads share two arenas. An arena keeps most of its peak size, so with one for each thread, resident
  *   memory rises to the sum of all threads' peaks.
