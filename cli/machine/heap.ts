@@ -1,12 +1,16 @@
 /** Sizes V8's heap in a running process. V8 reads these flags again at each collection. @module */
-import { PerformanceObserver } from "node:perf_hooks";
-import { getHeapSpaceStatistics, setFlagsFromString } from "node:v8";
+import { constants, type PerformanceEntry, PerformanceObserver } from "node:perf_hooks";
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from "node:v8";
 import { roomyBytes } from "./memory.ts";
 
 const mebibyte = 2 ** 20;
 /** The two semi-spaces of the young generation take at most a sixteenth of a node's budget (ADR 34). */
 const budgetPerSemiSpace = 32;
 const streamSemiSpaceBytes = 16 * mebibyte;
+/** On a small budget, the buffers may grow by this fraction of it between full collections (ADR 34). */
+const budgetPerBufferGrowth = 32;
+/** A stream's young buffers exceed that limit all the time, although they need no full collection. */
+const fullCollectionIntervalMsMin = 5_000;
 
 /**
  * Lets the old generation grow to four times its live size, V8's own maximum, before a full collection; or to
@@ -18,6 +22,7 @@ export function sizeHeapForServer(memoryBytes: number | undefined): void {
   const isRoomy = memoryBytes === undefined || memoryBytes >= roomyBytes;
   setFlagsFromString(`--heap-growing-percent=${isRoomy ? 300 : 100}`);
   if (memoryBytes !== undefined) limitSemiSpace(memoryBytes / budgetPerSemiSpace);
+  if (!isRoomy) limitBufferGrowth(memoryBytes / budgetPerBufferGrowth);
 }
 
 /**
@@ -50,4 +55,34 @@ function limitSemiSpace(bytesMax: number): void {
 function semiSpaceBytes(): number {
   const space = getHeapSpaceStatistics().find(({ space_name: name }) => name === "new_space");
   return space === undefined ? 0 : space.space_used_size + space.space_available_size;
+}
+
+/**
+ * A buffer that survives two scavenges is freed only by a full collection. V8 starts one after 64 MiB of them
+ * whatever the budget, and the allocator then keeps that peak. This function requests one after `bytesMax`.
+ * It lowers V8's trigger instead of calling `gc`, so that the marking stays incremental; the collection
+ * therefore also waits until the old generation has grown a little, as it does under any load.
+ */
+function limitBufferGrowth(bytesMax: number): void {
+  let last = { atMs: 0, bufferBytes: Number.POSITIVE_INFINITY };
+  let triggerPercent: 0 | 1 = 0;
+  new PerformanceObserver((list) => {
+    const nowMs = performance.now();
+    const bufferBytes = getHeapStatistics().external_memory;
+    if (list.getEntries().some(isFullCollection)) last = { atMs: nowMs, bufferBytes };
+    // V8 frees the buffers on another thread, after the collection has ended.
+    last.bufferBytes = Math.min(last.bufferBytes, bufferBytes);
+    const isDue =
+      bufferBytes - last.bufferBytes > bytesMax && nowMs - last.atMs > fullCollectionIntervalMsMin;
+    const wanted = isDue ? 1 : 0;
+    if (wanted === triggerPercent) return;
+    triggerPercent = wanted;
+    // The percentage of the old generation's headroom at which marking starts; 0 restores V8's own rule.
+    setFlagsFromString(`--incremental-marking-hard-trigger=${triggerPercent}`);
+  }).observe({ type: "gc" });
+}
+
+function isFullCollection(entry: PerformanceEntry): boolean {
+  const { detail } = entry as PerformanceEntry & { readonly detail: { readonly kind: number } };
+  return detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR;
 }

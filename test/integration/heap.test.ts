@@ -36,3 +36,40 @@ it("the young generation grows with a node's memory budget, and no further", asy
 it("the young generation of a long stream stays small", async () => {
   expect(await semiSpaceMibAfter("sizeHeapForStream()")).toBeLessThanOrEqual(16);
 });
+
+/**
+ * Allocates buffers that survive into the old generation. The limit's clock advances a second for each MiB.
+ * V8 paces its marking by the real clock, so each turn takes at least a millisecond.
+ * @returns the largest size of the uncollected buffers, in MiB
+ */
+async function buffersMibAfter(call: string) {
+  const code = `import { setTimeout } from "node:timers/promises";
+    import * as heap from "./dist/cli/machine/heap.js";
+    let allocatedMib = 0;
+    performance.now = () => 1_000 * allocatedMib;
+    heap.${call};
+    const state = Array.from({ length: 300_000 }, (_, n) => ({ n, text: "key " + n }));
+    const log = new Array(200);
+    let garbage, largest = 0;
+    for (let turn = 0; turn < 3_584; turn++) {
+      log[turn % log.length] = [Buffer.alloc(16_384), new Array(200).fill(turn)];
+      allocatedMib += 1 / 64;
+      for (let n = 0; n < 10; n++) garbage = new Array(3_000).fill(n);
+      largest = Math.max(largest, process.memoryUsage().arrayBuffers);
+      await setTimeout(1);
+    }
+    console.log(state.length > 0 && largest);`;
+  // The collector neither waits for helper threads on a busy machine, nor starts because time has passed.
+  const flags = ["--single-threaded-gc", "--no-memory-reducer", "--input-type=module"];
+  const { out, err } = await runCommand(process.execPath, [...flags, "-e", code], { folder: root });
+  expect(err).toBe("");
+  return Number(out) / mebibyte;
+}
+
+it("a small memory budget limits the buffers that await a full collection", async () => {
+  const [small, roomy] = await Promise.all(
+    [384, 4_096].map((mib) => buffersMibAfter(`sizeHeapForServer(${mib * mebibyte})`)),
+  );
+  expect(small).toBeLessThan(36);
+  expect(roomy).toBeGreaterThan(48);
+});
