@@ -154,7 +154,7 @@ function steady(name: string, measure: Measure<NodeSample>, tolerance: Tolerance
 
 function others(measure: Measure<NodeSample>): readonly Series[] {
   const faulty = hosts.filter((host) => host !== steadyHost);
-  return faulty.map((host) => ({ name: "other nodes", measure: onHost(host, measure) }));
+  return faulty.map((host) => ({ name: "others", measure: onHost(host, measure) }));
 }
 
 function latencyPanel(title: string, latencyOf: (sample: Sample) => Latency | undefined): Panel {
