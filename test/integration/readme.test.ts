@@ -86,11 +86,15 @@ it("a wrong delete is undone", async () => {
 });
 
 it("the client reads what the example of shards imports as text", async () => {
-  await shell(find(readme, /^seq .*/m).replace("30000", "3"));
-  expect(await storedValue("users/00003")).toBe("hi");
+  await shell(find(readme, /^seq .*/m).replace("30000", "300"));
+  expect(await storedValue("users/00300")).toBe("hi");
 });
 
 it("a node joins, and a rebalance through the admin API gives it replicas", { skip: !hasCurl }, async () => {
+  // A plan splits a shard by its reported keys, which lag behind the import.
+  await until("placement knows of the imported keys", async () =>
+    (await kv.admin.listShards()).some(({ keys }) => (keys ?? 0) > 100),
+  );
   const example = find(readme, /^kvorum dev add .*(\ncurl .*)+/m);
   await shell(example.replaceAll(/^curl /gm, "curl --fail "));
   await until("the new node has a replica", async () =>
