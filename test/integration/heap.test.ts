@@ -19,8 +19,8 @@ async function semiSpaceMibAfter(call: string) {
       await setImmediate();
     }
     console.log(largest);`;
-  // The flag gives every version the limit of Node 24.
-  const flags = ["--max-semi-space-size=64", "--input-type=module"];
+  // Every version gets the limit of Node 24. Pretenuring would move the load out of the young generation.
+  const flags = ["--max-semi-space-size=64", "--no-allocation-site-pretenuring", "--input-type=module"];
   const { out, err } = await runCommand(process.execPath, [...flags, "-e", code], { folder: root });
   expect(err).toBe("");
   return Number(out) / mebibyte;
