@@ -14,11 +14,17 @@ import { badAddress } from "./base/errors.ts";
 import type { Fetch, Seams } from "./base/seams.ts";
 import type { Tracer } from "./base/tracer.ts";
 import type { Duration } from "./base/types.ts";
-import { ObservedCaller } from "./callbacks/outside-writes.ts";
-import type { Caller } from "./calls/caller.ts";
-import { defaultFetch, defaultSeams, defaultUrls, defaultWarn, overFetch } from "./transport/defaults.ts";
-import { readVariable } from "./transport/environment.ts";
-import { cheapest } from "./transport/platform.ts";
+import type { Caller } from "./requests/caller.ts";
+import {
+  defaultFetch,
+  defaultSeams,
+  defaultUrls,
+  defaultWarn,
+  overFetch,
+} from "./requests/transport/defaults.ts";
+import { readVariable } from "./requests/transport/environment.ts";
+import { cheapest } from "./requests/transport/platform.ts";
+import { ObservedCaller } from "./transactions/outside-writes.ts";
 
 const timeoutMsDefault = 10_000;
 

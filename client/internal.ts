@@ -18,7 +18,6 @@ export {
   warnings,
 } from "./arguments/check.ts";
 export { throwAfterPart } from "./base/errors.ts";
-export { Caller, type CallerOptions, type Failure, type Query, type Request } from "./calls/caller.ts";
 export { clientOver, lockWithGrace } from "./kvorum.ts";
 export {
   checkIds,
@@ -28,5 +27,6 @@ export {
   QueueDirectory,
   type QueueStatus,
 } from "./queues/directory.ts";
-export { defaultFetch, defaultSeams, defaultWarn } from "./transport/defaults.ts";
+export { Caller, type CallerOptions, type Failure, type Query, type Request } from "./requests/caller.ts";
+export { defaultFetch, defaultSeams, defaultWarn } from "./requests/transport/defaults.ts";
 export { escapeKey, fromJson, isWellFormed, textOf, toJson, utf8Of } from "./values/bytes.ts";

@@ -16,31 +16,31 @@ import type {
 import { handlesOf } from "./base/handles.ts";
 import { clientMethods } from "./arguments/arguments.ts";
 import { addChecks, warnings } from "./arguments/check.ts";
-import { adminOf, type ClientAdmin } from "./admin.ts";
+import { adminOf, type ClientAdmin } from "./admin/admin.ts";
 import { anyValue, bytes, type Codec } from "./values/codec.ts";
 import { type Addresses, callerFor, type KvorumOptions, optionsOf } from "./client-options.ts";
-import type { Caller } from "./calls/caller.ts";
-import { addSpans, type Space, spaceOf } from "./calls/space.ts";
-import { inOrder } from "./ordered-writes.ts";
-import { TypedKeys, unorderedKeys } from "./typed-keys.ts";
-import { type BatchResults, runBatch } from "./operations/batch.ts";
-import { encodedNow, type Operation } from "./operations/operations.ts";
+import type { Caller } from "./requests/caller.ts";
+import { addSpans, type Space, spaceOf } from "./requests/space.ts";
+import { inOrder } from "./keys/ordered-writes.ts";
+import { TypedKeys, unorderedKeys } from "./keys/typed-keys.ts";
+import { type BatchResults, runBatch } from "./requests/batch.ts";
+import { encodedNow, type Operation } from "./requests/operations.ts";
 import {
   runTransaction,
   runWithoutResults,
   type Transaction,
   type TransactionResult,
   type WithoutResults,
-} from "./operations/transaction.ts";
-import { type Undone, type UndoOptions, undo } from "./operations/undo.ts";
-import { openSnapshot, type Snapshot, type SnapshotOptions } from "./reads/snapshot.ts";
-import { grantLease } from "./coordination/lease.ts";
-import { acquireLock } from "./coordination/lock.ts";
-import { runCallback } from "./transactions/run.ts";
-import type { Tx, TxOptions } from "./transactions/types.ts";
-import { queueMethods } from "./jobs/arguments.ts";
-import { QueueStore } from "./jobs/store.ts";
-import type { QueueOptions } from "./jobs/types.ts";
+} from "./transactions/txn.ts";
+import { type Undone, type UndoOptions, undo } from "./keys/undo.ts";
+import { openSnapshot, type Snapshot, type SnapshotOptions } from "./snapshots/snapshot.ts";
+import { grantLease } from "./locks/lease.ts";
+import { acquireLock } from "./locks/lock.ts";
+import { runCallback } from "./transactions/callback/run.ts";
+import type { Tx, TxOptions } from "./transactions/callback/types.ts";
+import { queueMethods } from "./queues/jobs/arguments.ts";
+import { QueueStore } from "./queues/jobs/store.ts";
+import type { QueueOptions } from "./queues/jobs/types.ts";
 import { JobQueue } from "./queues/queue.ts";
 import type { Queue } from "./queues/types.ts";
 import { collectionSignature } from "./collections/arguments.ts";

@@ -3,7 +3,7 @@
  * no dependencies. In Node and Bun it normally uses its own connections, and elsewhere `fetch`.
  * @module
  */
-export type { Admin, ClientAdmin, PlanOptions, ScrubAdmin } from "./admin.ts";
+export type { Admin, ClientAdmin, PlanOptions, ScrubAdmin } from "./admin/admin.ts";
 export {
   type Attempt,
   type Code,
@@ -80,21 +80,9 @@ export type {
   TxUniqueIndex,
   UniqueIndex,
 } from "./collections/types.ts";
-export type { AddOptions, CronFunction, QueueOptions, TxQueue } from "./jobs/types.ts";
+export type { SkipReason, Undone, UndoOptions } from "./keys/undo.ts";
 export { type Addresses, Kvorum, type KvorumOptions } from "./kvorum.ts";
-export type { BatchResults } from "./operations/batch.ts";
-export {
-  type Condition,
-  type Conditions,
-  inKeyspace,
-  type Operation,
-  type Operations,
-  op,
-  type PutOperationOptions,
-  when,
-} from "./operations/operations.ts";
-export type { Transaction, TransactionResult, WithoutResults } from "./operations/transaction.ts";
-export type { SkipReason, Undone, UndoOptions } from "./operations/undo.ts";
+export type { AddOptions, CronFunction, QueueOptions, TxQueue } from "./queues/jobs/types.ts";
 export type {
   Added,
   FailedJob,
@@ -108,8 +96,27 @@ export type {
   ScheduleOptions,
   WorkOptions,
 } from "./queues/types.ts";
-export type { Snapshot, SnapshotKeys, SnapshotKeyspace, SnapshotOptions } from "./reads/snapshot.ts";
-export type { Tx, TxKeys, TxOptions, TxPutOptions, TxScan, TxScanOptions } from "./transactions/types.ts";
+export type { BatchResults } from "./requests/batch.ts";
+export {
+  type Condition,
+  type Conditions,
+  inKeyspace,
+  type Operation,
+  type Operations,
+  op,
+  type PutOperationOptions,
+  when,
+} from "./requests/operations.ts";
+export type { Snapshot, SnapshotKeys, SnapshotKeyspace, SnapshotOptions } from "./snapshots/snapshot.ts";
+export type {
+  Tx,
+  TxKeys,
+  TxOptions,
+  TxPutOptions,
+  TxScan,
+  TxScanOptions,
+} from "./transactions/callback/types.ts";
+export type { Transaction, TransactionResult, WithoutResults } from "./transactions/txn.ts";
 export {
   bytes,
   type Codec,

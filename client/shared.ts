@@ -18,4 +18,4 @@ export {
   FrameReader,
   framesMax,
   multiplexType,
-} from "./transport/frames.ts";
+} from "./requests/transport/frames.ts";

@@ -18,7 +18,7 @@ const allFiles = [
   ...["client", "command-line", "data-api"].map((name) => `test/integration/${name}.test.ts`),
   // These depend on details of `node:http`, which differ between versions.
   "router/http/",
-  "client/transport/",
+  "client/requests/transport/",
   // This depends on how worker threads load a native library (R110).
   "test/integration/changed-installation.test.ts",
 ];

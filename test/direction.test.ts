@@ -109,7 +109,7 @@ const real: readonly RegExp[] = [
   /^storage\/(assembly\/salvage|offline\/(journal-rows|locks|read-file|shadow)|testing\/stopped-files)\.ts$/,
   /^storage\/(journal\/node-files|testing\/flip-bit)\.ts$/,
   /^adapters\/(unstorage|express-session|opentelemetry)\.ts$/,
-  /^client\/(base\/sharing|transport\/(defaults|environment|(deno|node|socket)-fetch|watch-channel|platform)|testing\/fixture)\.ts$/,
+  /^client\/(base\/sharing|requests\/transport\/(defaults|environment|(deno|node|socket)-fetch|watch-channel|platform)|testing\/fixture)\.ts$/,
   /^sim\/(main|cli)[^/]*\.ts$/,
   /^sim\/kit\/real-world\.ts$/,
   /^(web|test|bench)\//,

@@ -1,5 +1,5 @@
-import type { NodeResponse } from "#client/calls";
-import { type Reply, replyOf } from "#client/calls";
+import type { NodeResponse } from "#client/requests";
+import { type Reply, replyOf } from "#client/requests";
 import { type Api as CommonApi, linesOf } from "#proto/responses";
 import type { Context } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";

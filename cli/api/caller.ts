@@ -6,7 +6,7 @@ import {
   type NodeResponse,
   nodeFetch,
   type Reader,
-} from "#client/calls";
+} from "#client/requests";
 import { timeout, token, url } from "../args/flags.ts";
 import type { Context, Io } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";

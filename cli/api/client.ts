@@ -1,7 +1,7 @@
 import { type Code, type Kvorum, KvorumError } from "#client";
-import type { NodeResponse } from "#client/calls";
-import { Caller, type CallOptions, type Reader, type Reply, type Request, replyOf } from "#client/calls";
 import { clientOver } from "#client/internal";
+import type { NodeResponse } from "#client/requests";
+import { Caller, type CallOptions, type Reader, type Reply, type Request, replyOf } from "#client/requests";
 import { keyspace } from "../args/flags.ts";
 import { UsageError } from "../args/setting.ts";
 import type { Context } from "../command.ts";

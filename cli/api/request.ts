@@ -3,7 +3,7 @@ import {
   type Request as ClientRequest,
   type Failure,
   schemeAdvice,
-} from "#client/calls";
+} from "#client/requests";
 import { type Request as CommonRequest, errorCode, type Query } from "#proto/responses";
 import {
   CommandError,

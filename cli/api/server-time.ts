@@ -1,4 +1,4 @@
-import { defaultSeams } from "#client/calls";
+import { defaultSeams } from "#client/requests";
 import type { Api } from "./api.ts";
 
 /**

@@ -1,4 +1,4 @@
-import { defaultSeams } from "#client/calls";
+import { defaultSeams } from "#client/requests";
 import { timeout } from "../args/flags.ts";
 import type { Context } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";

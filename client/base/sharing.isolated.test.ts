@@ -1,8 +1,8 @@
 /** A request that workerd cancels looks like one whose responses and timers never come. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { WriteSession } from "../calls/session.ts";
-import { ServerClock } from "../jobs/clock.ts";
 import { Kvorum } from "../kvorum.ts";
+import { ServerClock } from "../queues/jobs/clock.ts";
+import { WriteSession } from "../requests/session.ts";
 import { ClientFixture, problem } from "../testing/fixture.ts";
 
 beforeEach(() => void vi.stubGlobal("WebSocketPair", class {}));

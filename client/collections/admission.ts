@@ -9,8 +9,8 @@ import { invariant } from "../base/invariant.ts";
 import { type OutageOption, onOutage } from "../base/outage.ts";
 import { sharedByCalls } from "../base/sharing.ts";
 import { timedOut, within } from "../base/within.ts";
-import { OutsideWrites } from "../callbacks/outside-writes.ts";
-import type { Tx, TxOptions } from "../transactions/types.ts";
+import type { Tx, TxOptions } from "../transactions/callback/types.ts";
+import { OutsideWrites } from "../transactions/outside-writes.ts";
 import type { Declared } from "./layout.ts";
 
 /** The writes in flight for one client. */

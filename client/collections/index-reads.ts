@@ -4,7 +4,7 @@
  */
 import { badParameter } from "../base/errors.ts";
 import type { Entry, Key, Listing, Range, Read, Scan, ScanOptions } from "../base/types.ts";
-import { Paged } from "../reads/scan.ts";
+import { Paged } from "../requests/scan.ts";
 import { type Bounds, boundsOf, compare, holds } from "../values/bounds.ts";
 import { textOf, toBytes } from "../values/bytes.ts";
 import { entriesOf, hasCodec } from "./index-values.ts";

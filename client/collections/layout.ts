@@ -6,10 +6,10 @@
 import { type Code, type ErrorFacts, KvorumError } from "../base/errors.ts";
 import { getOrCreate } from "../base/maps.ts";
 import type { Call, Keys, Value } from "../base/types.ts";
-import { idOf } from "../callbacks/commit-slots.ts";
-import type { Caller } from "../calls/caller.ts";
-import type { Tx, TxKeys, TxOptions } from "../transactions/types.ts";
-import { TxRoot } from "../transactions/view.ts";
+import type { Caller } from "../requests/caller.ts";
+import type { Tx, TxKeys, TxOptions } from "../transactions/callback/types.ts";
+import { TxRoot } from "../transactions/callback/view.ts";
+import { idOf } from "../transactions/commit-slots.ts";
 import { anyValue, type Codec, text } from "../values/codec.ts";
 import { tuple } from "../values/tuple.ts";
 import type { AnyIndexOptions } from "./types.ts";

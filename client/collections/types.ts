@@ -1,6 +1,6 @@
 import type { KvorumError } from "../base/errors.ts";
 import type { Call, Entry, Keys, Listing, Read, Scan, ScanOptions } from "../base/types.ts";
-import type { Tx, TxKeys, TxOptions, TxScanOptions } from "../transactions/types.ts";
+import type { Tx, TxKeys, TxOptions, TxScanOptions } from "../transactions/callback/types.ts";
 import type { Codec } from "../values/codec.ts";
 import type { TuplePart } from "../values/tuple.ts";
 

@@ -4,8 +4,8 @@
  */
 import { type OutageOption, onOutage } from "../base/outage.ts";
 import type { Call } from "../base/types.ts";
-import type { Tx, TxKeys } from "../transactions/types.ts";
-import { TxRoot } from "../transactions/view.ts";
+import type { Tx, TxKeys } from "../transactions/callback/types.ts";
+import { TxRoot } from "../transactions/callback/view.ts";
 import { toBytes } from "../values/bytes.ts";
 import { anyValue, bytes, checkReplacement, contentTypeOf, encodeValue } from "../values/codec.ts";
 import { checkRoundTrip, givenValues, type Wanted, wantedOf } from "./index-values.ts";

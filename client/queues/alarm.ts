@@ -1,7 +1,7 @@
 import type { Cancel } from "#runtime";
 import { ignore } from "../arguments/check.ts";
-import { parseName } from "../jobs/layout.ts";
 import type { Worker } from "./context.ts";
+import { parseName } from "./jobs/layout.ts";
 import type { Partition } from "./partition.ts";
 
 /** About the time that a claim takes. Idle workers spread their reactions over this much for each of them. */

@@ -15,7 +15,7 @@ import {
   shortText,
   span,
   textUpTo,
-} from "../jobs/arguments.ts";
+} from "./jobs/arguments.ts";
 import type { Rate, ScheduleOptions, WorkOptions } from "./types.ts";
 
 const periodMsMin = 1_000;

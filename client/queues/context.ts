@@ -1,4 +1,4 @@
-import type { QueueStore } from "../jobs/store.ts";
+import type { QueueStore } from "./jobs/store.ts";
 import type { Slots } from "./slots.ts";
 import type { Job, QueueClient, Rate } from "./types.ts";
 import type { Yielding } from "./yielding.ts";

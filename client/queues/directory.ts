@@ -6,12 +6,12 @@
 import { ignore } from "../arguments/check.ts";
 import { badParameter } from "../base/errors.ts";
 import type { Keys } from "../base/types.ts";
-import { shortText } from "../jobs/arguments.ts";
-import { parseError } from "../jobs/errors.ts";
-import { errorKey, idOf, parseName, partitionPrefix, partitionsIn, priorityOf } from "../jobs/layout.ts";
-import type { QueueOptions } from "../jobs/types.ts";
 import { escapeKey, textOf } from "../values/bytes.ts";
 import { bytes, type Codec } from "../values/codec.ts";
+import { shortText } from "./jobs/arguments.ts";
+import { parseError } from "./jobs/errors.ts";
+import { errorKey, idOf, parseName, partitionPrefix, partitionsIn, priorityOf } from "./jobs/layout.ts";
+import type { QueueOptions } from "./jobs/types.ts";
 import { recordPrefix } from "./schedules.ts";
 import type { FailedJob, JobInfo, Queue } from "./types.ts";
 

@@ -4,12 +4,12 @@
  */
 import { throwAfterPart } from "../base/errors.ts";
 import type { Call } from "../base/types.ts";
-import { parseError } from "../jobs/errors.ts";
-import { dateOf, errorKey, failedPrefix, idOf, nonceField, parseName, waitingKey } from "../jobs/layout.ts";
-import { op, when } from "../operations/operations.ts";
-import { sendTransaction } from "../operations/transaction.ts";
+import { op, when } from "../requests/operations.ts";
+import { sendTransaction } from "../transactions/txn.ts";
 import type { OpenQueue } from "./context.ts";
 import { decodeIfValid } from "./inspect.ts";
+import { parseError } from "./jobs/errors.ts";
+import { dateOf, errorKey, failedPrefix, idOf, nonceField, parseName, waitingKey } from "./jobs/layout.ts";
 import { type Partition, partitionsOf, type StoredJob } from "./partition.ts";
 import type { FailedJob } from "./types.ts";
 

@@ -1,8 +1,8 @@
 import type { Call } from "../base/types.ts";
-import { partitionsIn, pausedKey } from "../jobs/layout.ts";
 import type { Alarm } from "./alarm.ts";
 import type { Worker } from "./context.ts";
 import type { Holder } from "./holder.ts";
+import { partitionsIn, pausedKey } from "./jobs/layout.ts";
 import { loss } from "./outcomes.ts";
 import { batchJobsMax, batchLimit, type Partition } from "./partition.ts";
 import type { JobScheduler } from "./scheduler.ts";

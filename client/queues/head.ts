@@ -1,7 +1,7 @@
 import type { Call, Range } from "../base/types.ts";
-import type { ServerClock } from "../jobs/clock.ts";
-import { parseName, priorityOf, waitingKey } from "../jobs/layout.ts";
 import { dueMsOf } from "./alarm.ts";
+import type { ServerClock } from "./jobs/clock.ts";
+import { parseName, priorityOf, waitingKey } from "./jobs/layout.ts";
 import { batchJobsMax, batchLimit, type Partition, type StoredJob } from "./partition.ts";
 
 /** Behind a backlog of due jobs, one of a higher priority is overlooked for at most this long. */

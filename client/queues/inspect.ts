@@ -4,12 +4,12 @@
  */
 import { timeoutError } from "../base/errors.ts";
 import type { Call } from "../base/types.ts";
-import { Deadline } from "../callbacks/deadline.ts";
-import { parseError } from "../jobs/errors.ts";
-import { dateOf, errorKey, formatTime, parseName, priorityOf } from "../jobs/layout.ts";
-import { JobSearch, reportedMs } from "../jobs/search.ts";
+import { Deadline } from "../requests/deadline.ts";
 import { bytes, type Codec, text } from "../values/codec.ts";
 import type { OpenQueue } from "./context.ts";
+import { parseError } from "./jobs/errors.ts";
+import { dateOf, errorKey, formatTime, parseName, priorityOf } from "./jobs/layout.ts";
+import { JobSearch, reportedMs } from "./jobs/search.ts";
 import { partitionsOf, type StoredJob } from "./partition.ts";
 import type { JobInfo, QueueCounts } from "./types.ts";
 

@@ -4,7 +4,8 @@
  * @module
  */
 import { backoffMs } from "../base/backoff.ts";
-import { formatError, type JobError } from "../jobs/errors.ts";
+import type { Worker } from "./context.ts";
+import { formatError, type JobError } from "./jobs/errors.ts";
 import {
   delayedKey,
   failedPrefix,
@@ -14,8 +15,7 @@ import {
   type JobName,
   parseName,
   unhintedDelayMsMax,
-} from "../jobs/layout.ts";
-import type { Worker } from "./context.ts";
+} from "./jobs/layout.ts";
 import type { Move, StoredJob } from "./partition.ts";
 
 const backoffMsMax = 3_600_000;

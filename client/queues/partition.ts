@@ -1,13 +1,13 @@
 import type { Call, Entry, Keys, Range } from "../base/types.ts";
-import type { Space } from "../calls/space.ts";
-import { errorKey } from "../jobs/layout.ts";
-import { Readings } from "../jobs/readings.ts";
-import { partitionPrefixes } from "../jobs/search.ts";
-import { encoded, payloadBytesMax } from "../jobs/store.ts";
-import { type Condition, type Operation, op, when } from "../operations/operations.ts";
-import { sendTransaction } from "../operations/transaction.ts";
+import { type Condition, type Operation, op, when } from "../requests/operations.ts";
+import type { Space } from "../requests/space.ts";
+import { sendTransaction } from "../transactions/txn.ts";
 import { bytes } from "../values/codec.ts";
 import type { OpenQueue } from "./context.ts";
+import { errorKey } from "./jobs/layout.ts";
+import { Readings } from "./jobs/readings.ts";
+import { partitionPrefixes } from "./jobs/search.ts";
+import { encoded, payloadBytesMax } from "./jobs/store.ts";
 
 /** Limit of the jobs in one transaction. A move takes up to four of its 1,000 conditions and operations. */
 export const batchJobsMax = 240;

@@ -1,21 +1,21 @@
 import { addChecks } from "../arguments/check.ts";
 import type { Call, Listing } from "../base/types.ts";
-import { Deadline } from "../callbacks/deadline.ts";
-import { OutsideWrites } from "../callbacks/outside-writes.ts";
-import { addSpans, type Subject } from "../calls/space.ts";
-import { partitionsMax, pausedKey } from "../jobs/layout.ts";
-import type { QueueStore } from "../jobs/store.ts";
-import type { AddOptions, TxQueue } from "../jobs/types.ts";
-import { type Operation, op, when } from "../operations/operations.ts";
-import { sendTransaction } from "../operations/transaction.ts";
-import { arrayOf } from "../reads/scan.ts";
-import { txQueue } from "../transactions/jobs.ts";
-import type { Tx } from "../transactions/types.ts";
-import { TxRoot } from "../transactions/view.ts";
+import { Deadline } from "../requests/deadline.ts";
+import { type Operation, op, when } from "../requests/operations.ts";
+import { arrayOf } from "../requests/scan.ts";
+import { addSpans, type Subject } from "../requests/space.ts";
+import { txQueue } from "../transactions/callback/jobs.ts";
+import type { Tx } from "../transactions/callback/types.ts";
+import { TxRoot } from "../transactions/callback/view.ts";
+import { OutsideWrites } from "../transactions/outside-writes.ts";
+import { sendTransaction } from "../transactions/txn.ts";
 import { methods } from "./arguments.ts";
 import type { OpenQueue } from "./context.ts";
 import { listFailed, removeFailed, retryFailed } from "./failed.ts";
 import { countJobs, getJob } from "./inspect.ts";
+import { partitionsMax, pausedKey } from "./jobs/layout.ts";
+import type { QueueStore } from "./jobs/store.ts";
+import type { AddOptions, TxQueue } from "./jobs/types.ts";
 import { declareSchedule, deleteSchedule, listSchedules } from "./schedules.ts";
 import type {
   Added,

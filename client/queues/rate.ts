@@ -1,6 +1,6 @@
 import { msOf } from "../arguments/duration.ts";
 import type { Call, Entry } from "../base/types.ts";
-import { op, when } from "../operations/operations.ts";
+import { op, when } from "../requests/operations.ts";
 import { textOf } from "../values/bytes.ts";
 import { bytes } from "../values/codec.ts";
 import type { OpenQueue } from "./context.ts";

@@ -2,12 +2,12 @@ import type { Cancel } from "#runtime";
 import { ignore } from "../arguments/check.ts";
 import { KvorumError } from "../base/errors.ts";
 import type { Call, Entry } from "../base/types.ts";
-import { waitingKey } from "../jobs/layout.ts";
-import { encoded } from "../jobs/store.ts";
-import { op, when } from "../operations/operations.ts";
-import { sendTransaction } from "../operations/transaction.ts";
+import { op, when } from "../requests/operations.ts";
+import { sendTransaction } from "../transactions/txn.ts";
 import type { Alarm } from "./alarm.ts";
 import type { Worker } from "./context.ts";
+import { waitingKey } from "./jobs/layout.ts";
+import { encoded } from "./jobs/store.ts";
 import type { Partition } from "./partition.ts";
 import { nextTimeMs, parseRecord, recordPrefix, type ScheduleRecord, templatePrefix } from "./schedules.ts";
 

@@ -7,16 +7,16 @@ import { kindOf } from "../arguments/check.ts";
 import { msOf } from "../arguments/duration.ts";
 import { badParameter } from "../base/errors.ts";
 import type { Call, Entry, Value } from "../base/types.ts";
-import { Deadline } from "../callbacks/deadline.ts";
-import { attemptsDefault } from "../jobs/layout.ts";
-import type { CronFunction } from "../jobs/types.ts";
-import { op } from "../operations/operations.ts";
-import { sendTransaction } from "../operations/transaction.ts";
+import { Deadline } from "../requests/deadline.ts";
+import { op } from "../requests/operations.ts";
+import { sendTransaction } from "../transactions/txn.ts";
 import { compare } from "../values/bounds.ts";
 import { textOf, toBytes } from "../values/bytes.ts";
 import { bytes, type Codec } from "../values/codec.ts";
 import type { OpenQueue } from "./context.ts";
 import { decodeIfValid } from "./inspect.ts";
+import { attemptsDefault } from "./jobs/layout.ts";
+import type { CronFunction } from "./jobs/types.ts";
 import type { Schedule, ScheduleOptions } from "./types.ts";
 
 /** Limit of a queue's schedules. Every worker keeps all their records in memory, and receives each change. */

@@ -1,6 +1,6 @@
 import type { Call, Duration, Keys, Listing, Value, Writable } from "../base/types.ts";
-import type { AddOptions, TxQueue } from "../jobs/types.ts";
-import type { Tx, TxOptions } from "../transactions/types.ts";
+import type { Tx, TxOptions } from "../transactions/callback/types.ts";
+import type { AddOptions, TxQueue } from "./jobs/types.ts";
 
 /** The result of `add`. */
 export interface Added {

@@ -24,7 +24,7 @@ function withRejectedBy(release: Declarations): Declarations {
 
 /**
  * `kv.admin` may gain members, which would count against every type that mentions `Kvorum`. It is therefore
- * compared as an `Admin`. `client/admin.test.ts` checks that it is one.
+ * compared as an `Admin`. `client/admin/admin.test.ts` checks that it is one.
  */
 function withPlainAdmin(build: Declarations): Declarations {
   const path = "dist/client/kvorum.d.ts";

@@ -1,4 +1,4 @@
-import type { Reply } from "#client/calls";
+import type { Reply } from "#client/requests";
 import { openApi } from "../../api/api.ts";
 import { asDocument, print } from "../../api/documents.ts";
 import { durationOf, freshness, resourceOf } from "../../api/keys.ts";

@@ -1,5 +1,5 @@
 import type { Lock } from "#client";
-import { defaultSeams } from "#client/calls";
+import { defaultSeams } from "#client/requests";
 import { requestTimeoutMs } from "../../api/caller.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";

@@ -2,7 +2,7 @@
  * Checks the readiness of a dev cluster through its public HTTP API.
  * @module
  */
-import { nodeFetch } from "#client/calls";
+import { nodeFetch } from "#client/requests";
 import { asDocument, documentsOf } from "#proto/responses";
 import { plural } from "#runtime";
 

@@ -1,0 +1,394 @@
+import { keysMethods } from "../arguments/arguments.ts";
+import { addChecks, ignore } from "../arguments/check.ts";
+import { badParameter, type Code, KvorumError } from "../base/errors.ts";
+import type {
+  Attach,
+  Call,
+  CommonPrefix,
+  Counted,
+  Delimited,
+  Done,
+  Duration,
+  Entry,
+  HistoryOptions,
+  If,
+  KeepTtl,
+  Key,
+  Keys,
+  Labelled,
+  Level,
+  Listing,
+  Live,
+  LiveOptions,
+  OnInvalid,
+  Ordered,
+  OrderedChange,
+  Purge,
+  PutManyOptions,
+  Range,
+  Read,
+  Refused,
+  Scan,
+  ScanOptions,
+  Version,
+  Watch,
+  WatchOptions,
+  Writable,
+  Write,
+} from "../base/types.ts";
+import { getMany } from "../requests/batch.ts";
+import type { Query, Request } from "../requests/caller.ts";
+import { encodedNow, op, type PutOperationOptions } from "../requests/operations.ts";
+import { PagedListing, type ScannedItem } from "../requests/scan.ts";
+import {
+  addSpans,
+  callJson,
+  conditionHeaders,
+  expectedRevision,
+  freshness,
+  leaseIdOf,
+  type Space,
+  ttlOf,
+} from "../requests/space.ts";
+import { jsonOf } from "../requests/transport/http.ts";
+import { type JsonBytes, textOf } from "../values/bytes.ts";
+import {
+  anyValue,
+  type Codec,
+  checkReplacement,
+  contentTypeOf,
+  encodeValue,
+  schemaOf,
+} from "../values/codec.ts";
+import { bareEntry, countedOf, type Decoding, entryOf, type Item, storedOf } from "../values/entry.ts";
+import { KeyPrefix } from "../values/ranges.ts";
+import { openLive } from "../watches/live.ts";
+import { type AnyChange, KeyWatch } from "../watches/watch.ts";
+import { writeMany } from "./many.ts";
+import { inOrder, turnIn } from "./ordered-writes.ts";
+import { deletePages } from "./range-delete.ts";
+import { putOver, type UpdateTarget, update } from "./update.ts";
+
+interface Changed extends Item {
+  readonly deleted?: boolean;
+}
+
+/** Implements `Keys` for the keys under a prefix, with a codec for their values. */
+export class TypedKeys<T> implements Keys<T> {
+  readonly #space: Space;
+  readonly #codec: Codec<T>;
+  readonly #prefix: KeyPrefix;
+
+  static {
+    const spaceOf = (keys: TypedKeys<unknown>): Space => keys.#space;
+    const severalCalls = ["getMany", "putMany", "deleteMany", "count", "deleteRange"] as const;
+    addSpans(TypedKeys.prototype, spaceOf, "method", severalCalls);
+    addSpans(TypedKeys.prototype, spaceOf, "callback", ["update"]);
+    addChecks(TypedKeys.prototype, "", (keys) => keys.#space.caller.seams.warn, keysMethods);
+  }
+
+  constructor(space: Space, prefix: string, codec: Codec<T>) {
+    this.#space = space;
+    this.#codec = codec;
+    this.#prefix = new KeyPrefix(prefix);
+  }
+
+  at(prefix: string): Keys<T>;
+  at<U>(prefix: string, codec: Codec<U>): Keys<U>;
+  at(prefix: string, codec: Codec<T> = this.#codec): Keys<T> {
+    return new TypedKeys(this.#space, this.#prefix.text + prefix, codec);
+  }
+
+  async get(key: Key, options: Read = {}): Promise<Entry<T> | null> {
+    const query = freshness(options);
+    const request = { method: "GET", path: this.#pathOf(key), query, accepts: ["not_found"] } as const;
+    const { status, headers, body } = await this.#space.caller.call(request, options);
+    if (status === 404) return null;
+    return entryOf(key, this.#decoding({}), {
+      value: body,
+      revision: Number(headers.get("etag")?.replace(/\D/g, "")),
+      contentType: headers.get("content-type") ?? "",
+      expires: headers.get("kvorum-expires"),
+      lease: headers.get("kvorum-lease"),
+    });
+  }
+
+  async getMany<const K extends readonly Key[]>(
+    keys: K,
+    options: Read & OnInvalid = {},
+  ): Promise<{ [I in keyof K]: Entry<T> | null }> {
+    const named = keys.map((own) => ({ own, whole: this.#prefix.wholeKey(own) }));
+    const entries = await getMany(this.#space, named, this.#decoding(options), options);
+    return entries as { [I in keyof K]: Entry<T> | null };
+  }
+
+  put<V>(key: Key, value: Writable<T, V>, options: Write & KeepTtl & Attach & If): Promise<Done | Refused>;
+  put<V>(key: Key, value: Writable<T, V>, options?: Write & KeepTtl & Attach): Promise<Done>;
+  async put(
+    key: Key,
+    value: T,
+    options: Write & KeepTtl & Attach & Partial<If> = {},
+  ): Promise<Done | Refused> {
+    const ifRevision = expectedRevision(options);
+    if (ifRevision && schemaOf(this.#codec))
+      return this.#rewrite(key, (target) => putOver(target, value, { ...options, ifRevision }));
+    const { warn } = this.#space.caller.seams;
+    checkReplacement(this.#codec, this.#prefix.text, key, warn);
+    const contentType = contentTypeOf(this.#codec, value);
+    const whole = this.#prefix.wholeKey(key);
+    const request = {
+      method: "PUT",
+      path: this.#pathOf(key),
+      query: { ttl: ttlOf(options), keep_ttl: options.keepTtl || undefined, lease: leaseIdOf(options.lease) },
+      headers: { ...conditionHeaders(options), "content-type": contentType },
+    } as const;
+    // Encoding starts now, so that later changes of `value` do not count. A failure is thrown in the turn.
+    const encoding = encodeValue(this.#codec, value, warn, options.idempotencyKey !== undefined);
+    encoding.catch(ignore);
+    return await inOrder<Done | Refused, typeof options>(this.#space, options, {
+      keys: [{ key: whole }],
+      send: async (call) =>
+        this.#change({ ...request, body: await encoding }, call, ({ revision }) => ({ ok: true, revision })),
+      async offer() {
+        const encoded = await encoding;
+        const write = op.put(whole, encoded, { ...options, codec: { ...anyValue, contentType } } as object);
+        return { write, bytes: whole.length + encoded.length };
+      },
+    });
+  }
+
+  delete(key: Key, options: Write & Purge & { readonly ifRevision: number }): Promise<Done | Refused>;
+  delete(key: Key, options?: Write & Purge): Promise<{ readonly deleted: boolean }>;
+  delete(
+    key: Key,
+    options: Write & Purge & { readonly ifRevision?: number } = {},
+  ): Promise<Done | Refused | { readonly deleted: boolean }> {
+    const request = {
+      method: "DELETE",
+      path: this.#pathOf(key),
+      query: { purge: options.purge === true || undefined },
+      headers: conditionHeaders(options),
+    } as const;
+    const { ifRevision } = options;
+    const whole = this.#prefix.wholeKey(key);
+    return inOrder<Done | Refused | { readonly deleted: boolean }, typeof options>(this.#space, options, {
+      keys: [{ key: whole }],
+      send: (call) =>
+        this.#change<Done | { readonly deleted: boolean }>(request, call, ({ revision, deleted = false }) =>
+          ifRevision === undefined ? { deleted } : { ok: true, revision },
+        ),
+      offer: () => ({
+        write: ifRevision === undefined ? op.delete(whole) : op.delete(whole, { ifRevision }),
+        bytes: whole.length,
+      }),
+    });
+  }
+
+  async putMany(
+    entries: Iterable<readonly [Key, T]>,
+    { ttl, keepTtl, lease, ...call }: PutManyOptions = {},
+  ): Promise<void> {
+    const options = { ttl, keepTtl, lease, codec: this.#codec } as PutOperationOptions<T>;
+    const all = [...entries];
+    let puts = all.map(([key, value]) => op.put(this.#prefix.wholeKey(key), value, options));
+    await inOrder(this.#space, call, {
+      keys: puts,
+      onWait: () => {
+        puts = encodedNow(puts, this.#space.caller.seams.warn);
+      },
+      send: (own) => {
+        const writes = new Map(puts.map((put, i) => [textOf(all[i]?.[0] ?? ""), put]));
+        return writeMany(this.#space, "putMany", writes, own, lease !== undefined);
+      },
+    });
+  }
+
+  async deleteMany(
+    keys: Iterable<Key>,
+    options: Call & Labelled = {},
+  ): Promise<{ readonly deleted: number }> {
+    const deletes = [...keys].map((key) => [textOf(key), op.delete(this.#prefix.wholeKey(key))] as const);
+    const results = await inOrder(this.#space, options, {
+      keys: deletes.map(([, operation]) => operation),
+      send: (own) => writeMany(this.#space, "deleteMany", new Map(deletes), own),
+    });
+    return { deleted: results.filter(({ deleted }) => deleted).length };
+  }
+
+  async increment(key: Key, by = 1, options: Write = {}): Promise<Counted> {
+    const query = { increment: by, ttl: ttlOf(options) };
+    const request = { method: "POST", path: this.#pathOf(key), query, once: true } as const;
+    const whole = this.#prefix.wholeKey(key);
+    return await inOrder(this.#space, options, {
+      keys: [{ key: whole }],
+      kind: "increment",
+      send: async (call) => countedOf(await callJson(this.#space.caller, request, call)),
+      offer: () => ({ write: op.increment(whole, by, options as object), bytes: whole.length }),
+    });
+  }
+
+  touch(
+    key: Key,
+    ttl: Duration,
+    options: Omit<Write, "ttl"> & { readonly ifRevision?: number } = {},
+  ): Promise<Done | Refused> {
+    const request = {
+      method: "POST",
+      path: this.#pathOf(key),
+      query: { touch: true, ttl: ttlOf({ ttl }) },
+      headers: conditionHeaders(options),
+    } as const;
+    const whole = this.#prefix.wholeKey(key);
+    const offer = () => ({ write: op.touch(whole, ttl), bytes: whole.length });
+    return inOrder<Done | Refused, typeof options>(this.#space, options, {
+      keys: [{ key: whole }],
+      send: (call) => this.#change(request, call, ({ revision }) => ({ ok: true, revision }), ["not_found"]),
+      ...(expectedRevision(options) === undefined && { offer }),
+    });
+  }
+
+  update(
+    key: Key,
+    change: (old: T | null) => T | null | Promise<T | null>,
+    options: Write & KeepTtl & Attach = {},
+  ): Promise<Entry<T> | null> {
+    return this.#rewrite(key, (target) => update(target, change, options));
+  }
+
+  scan(
+    range: Range,
+    options: ScanOptions & { readonly keysOnly: true; readonly delimiter?: never },
+  ): Scan<undefined>;
+  scan(range: Range, options: ScanOptions & Delimited & { readonly keysOnly: true }): Level<undefined>;
+  scan(range: Range, options: ScanOptions & Delimited): Level<T>;
+  scan(range: Range, options?: ScanOptions): Scan<T>;
+  scan(range: Range, options: ScanOptions & Partial<Delimited> = {}): Level<T | undefined> {
+    const { caller, path } = this.#space;
+    const { reverse, keysOnly, delimiter } = options;
+    const query = { reverse, keys_only: keysOnly, ...freshness(options) };
+    const read = (item: ScannedItem | { readonly prefix: JsonBytes }) => {
+      if ("prefix" in item) return { prefix: textOf(this.#prefix.ownKey(item.prefix)) };
+      return keysOnly ? bareEntry(this.#prefix.ownKey(item.key), item) : this.#entryOf(item, options);
+    };
+    const target = `${path}/scan?${this.#prefix.scanQuery(range, delimiter)}`;
+    return new PagedListing<Entry<T | undefined> | CommonPrefix>(caller, target, query, options, read);
+  }
+
+  async count(range: Range, options: Read = {}): Promise<number> {
+    const { caller, path } = this.#space;
+    const target = `${path}/count?${this.#prefix.scanQuery(range)}`;
+    let count = 0;
+    try {
+      for (let cursor: string | undefined; ; ) {
+        const request = { method: "GET", path: target, query: { ...freshness(options), cursor } } as const;
+        const part = await callJson<{ count: number; cursor: string | null }>(caller, request, options);
+        count += part.count;
+        if (part.cursor === null) return count;
+        cursor = part.cursor;
+      }
+    } catch (error) {
+      if (!KvorumError.is(error, "no_such_route")) throw error;
+    }
+    // An older server cannot count, so the client counts the keys of a scan.
+    count = 0;
+    for await (const _ of this.scan(range, { ...options, keysOnly: true })) count += 1;
+    return count;
+  }
+
+  history(keys: Key | Range, options: HistoryOptions = {}): Listing<Version<T>> {
+    // The checks have made `keys` a range, and each `Date` a string.
+    const { caller, path } = this.#space;
+    const { since, until, by, action, type, order } = options;
+    const query = { since, until, by, action, type, order } as Query;
+    const target = `${path}/history?${this.#prefix.scanQuery(keys as Range)}`;
+    return new PagedListing(caller, target, query, options, async (item) => {
+      const { content_type: _, ...version } = item;
+      const entry =
+        "value" in item ? await this.#entryOf(item, options) : { key: textOf(this.#prefix.ownKey(item.key)) };
+      return entry && ({ ...version, ...entry } as object as Version<T>);
+    });
+  }
+
+  watch(range: Range | readonly Range[], options: WatchOptions & Ordered): Watch<T, OrderedChange<T>>;
+  watch(range: Range | readonly Range[], options?: WatchOptions): Watch<T>;
+  watch(range: Range | readonly Range[], options: WatchOptions = {}): Watch<T, AnyChange<T>> {
+    const { query, includes } = this.#prefix.watchQuery([range].flat());
+    return new KeyWatch(this.#space, query, options, {
+      includes,
+      key: (key) => this.#prefix.ownKey(key),
+      entry: (item) => this.#entryOf(item, options),
+    });
+  }
+
+  live(range: Range | readonly Range[], options: LiveOptions = {}): Promise<Live<T>> {
+    return openLive(this.#space.caller, this, range, options);
+  }
+
+  async deleteRange(
+    range: Range,
+    options: Call & Purge & Labelled = {},
+  ): Promise<{ readonly deleted: number }> {
+    const { caller, path } = this.#space;
+    const isAll = this.#deletesAll(range);
+    const selector = `${path}/scan?${this.#prefix.scanQuery(isAll ? {} : range)}`;
+    const all = (isAll && this.#prefix.text === "") || undefined;
+    const query = { all, purge: options.purge === true || undefined };
+    return await deletePages(caller, { method: "DELETE", path: selector, query, isRouted: true }, options);
+  }
+
+  /**
+   * Whether the range is every key of this view. Only `{ all: true }` says so plainly (R66). An empty prefix,
+   * and `{}` in a view with a prefix, are documented to mean the same, but may come from an empty variable.
+   * @throws KvorumError `bad_parameter`
+   */
+  #deletesAll(range: Range): boolean {
+    const { all, ...bounds }: { readonly all?: true } = range as object;
+    if ("key" in range || Object.values<Key>(bounds).some(({ length }) => length > 0)) return false;
+    if (all) return true;
+    const message = "deleteRange: range selects every key; pass { all: true } if that is intended";
+    if (this.#prefix.text === "" && !("prefix" in range)) throw badParameter(message);
+    this.#space.caller.seams.warn?.(message);
+    return true;
+  }
+
+  #entryOf(item: ScannedItem, options: OnInvalid): Promise<Entry<T> | null> {
+    return entryOf(this.#prefix.ownKey(item.key), this.#decoding(options), storedOf(item));
+  }
+
+  #decoding({ onInvalid }: OnInvalid): Decoding<T> {
+    return { codec: this.#codec, prefix: this.#prefix.text, onInvalid };
+  }
+
+  async #change<R>(
+    request: Request,
+    options: Write,
+    done: (result: Changed) => R,
+    absent: readonly Code[] = [],
+  ): Promise<R | Refused> {
+    const accepts: readonly Code[] = ["precondition_failed", ...absent];
+    const reply = await this.#space.caller.call({ ...request, once: true, accepts }, options);
+    const result = jsonOf<Changed>(reply);
+    return reply.status < 400 ? done(result) : { ok: false, current: result.revision ?? 0 };
+  }
+
+  /** Runs a read-modify-write, which has one turn for all its requests. */
+  async #rewrite<R>(key: Key, run: (target: UpdateTarget<T>) => Promise<R>): Promise<R> {
+    const space = this.#space;
+    const turn = turnIn(space, [{ key: this.#prefix.wholeKey(key) }]);
+    const keys = unorderedKeys(space, this.#prefix.text, this.#codec);
+    try {
+      return await run({ space, keys, codec: this.#codec, prefix: this.#prefix, key, turn });
+    } finally {
+      turn.leave();
+    }
+  }
+
+  #pathOf(key: Key): string {
+    return this.#space.path + this.#prefix.pathOf(key);
+  }
+}
+
+/** A view whose writes wait for no earlier ones (R122). */
+export function unorderedKeys<T>(space: Space, prefix: string, codec: Codec<T>): Keys<T> {
+  return new TypedKeys({ ...space, isUnordered: true }, prefix, codec);
+}

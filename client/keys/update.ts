@@ -1,0 +1,183 @@
+import { ignore } from "../arguments/check.ts";
+import { type Backoff, backoffMs } from "../base/backoff.ts";
+import { KvorumError, timeoutError } from "../base/errors.ts";
+import type { Attach, Done, Entry, KeepTtl, Key, Keys, Refused, Write } from "../base/types.ts";
+import { pause } from "../base/within.ts";
+import { Deadline } from "../requests/deadline.ts";
+import type { Space } from "../requests/space.ts";
+import { leaseIdOf } from "../requests/space.ts";
+import { CommitSlots, idOf } from "../transactions/commit-slots.ts";
+import { queuesOf } from "../transactions/key-queues.ts";
+import { OutsideWrites } from "../transactions/outside-writes.ts";
+import { Reservation } from "../transactions/reservation.ts";
+import { textOf } from "../values/bytes.ts";
+import { bytes, type Codec, encodeValue } from "../values/codec.ts";
+import { writtenEntry } from "../values/entry.ts";
+import { stringify } from "../values/json-text.ts";
+import { jsonCopyOf } from "../values/origin.ts";
+import type { KeyPrefix } from "../values/ranges.ts";
+import { Rewrite } from "../values/rewrite.ts";
+import type { Turn } from "./write-order.ts";
+
+/** Exponential backoff after a conflict. The cap is low, because a writer that waits long would never win. */
+const conflictBackoff: Backoff = { minMs: 10, maxMs: 100 };
+
+/** A function that takes longer loses its turn, because it may be waiting for a later write of the key. */
+const turnMsMax = 1_000;
+/** A reservation lasts for this many times the previous run, plus a margin. */
+const reservedRuns = 2;
+const reservedMarginMs = 250;
+
+/** One key of a view. */
+export interface UpdateTarget<T> {
+  readonly space: Space;
+  readonly keys: Keys<T>;
+  readonly codec: Codec<T>;
+  readonly prefix: KeyPrefix;
+  readonly key: Key;
+  /** The call's place among the client's writes to the key. The writes of `keys` take none of their own. */
+  readonly turn: Pick<Turn, "wait" | "leave">;
+}
+
+type Rewriting<T> = Pick<UpdateTarget<T>, "keys" | "codec">;
+
+/** The view and the codec for one read and one write, which keeps what the read has hidden (R98). */
+function rewriting<T>(target: UpdateTarget<T>, rewrite: Rewrite): Rewriting<T> {
+  const { space, keys, prefix, key } = target;
+  const own = rewrite.codecFor(target.codec, { keyspace: space.keyspace, prefix: prefix.text, key });
+  if (own === target.codec) return target;
+  // A later call may send the write again to learn its result, which needs the same bytes (R67).
+  let encoded: ReturnType<Codec<T>["encode"]> | undefined;
+  const encode = (value: T) => {
+    encoded ??= own.encode(value);
+    return encoded;
+  };
+  const codec = { ...own, encode };
+  return { keys: keys.at("", codec), codec };
+}
+
+/**
+ * A compare-and-swap loop: reads, changes and writes until no other write intervenes. The updates of one
+ * client take turns. After a conflict, it also queues with those of other clients, as a transaction does (ADR
+ * 59).
+ */
+export async function update<T>(
+  target: UpdateTarget<T>,
+  change: (old: T | null) => T | null | Promise<T | null>,
+  { keepTtl, ttl, lease, idempotencyKey, ...options }: Write & KeepTtl & Attach,
+): Promise<Entry<T> | null> {
+  const { space, prefix, key, turn } = target;
+  const { caller } = space;
+  const deadline = new Deadline(caller, options);
+  const slots = new CommitSlots(space, deadline, "update", idempotencyKey);
+  const own = { keyspace: space.keyspace, key: textOf(prefix.wholeKey(key)) };
+
+  /** @returns undefined after a conflict */
+  async function run(
+    { keys, codec }: Rewriting<T>,
+    outside: OutsideWrites,
+  ): Promise<Entry<T> | null | undefined> {
+    const old = await keys.get(key, deadline.call());
+    const cancel = caller.seams.after(turnMsMax, turn.leave);
+    const result = await outside
+      .during(() => deadline.run("update", () => change(old === null ? null : old.value)))
+      .finally(cancel);
+    if ("error" in result) {
+      await slots.checkUnused(result.error, () => [own]);
+      throw result.error;
+    }
+    const { value } = result;
+    if (value === null && old === null) return null;
+    // The server keeps the TTL. One computed from `old` would drift, and would undo a concurrent touch, which
+    // leaves the revision unchanged.
+    const keeps = keepTtl === true && old !== null;
+    const done = await slots.commit(
+      () => ({ keys: [own], home: "update" }),
+      () => value === null || encodeValue(codec, value),
+      async (sending) => {
+        const call = { ...sending, ifRevision: old?.revision ?? 0 };
+        const lifetime = keeps ? { keepTtl } : { ttl, lease };
+        const written = await (value === null
+          ? keys.delete(key, call)
+          : keys.put(key, value, { ...call, ...lifetime }));
+        return written.ok ? written : undefined;
+      },
+    );
+    if (done === undefined) return undefined;
+    if (value === null) return null;
+    const { expires, lease: id } = keeps
+      ? old
+      : { expires: caller.expiryOf({ ttl }), lease: leaseIdOf(lease) };
+    return writtenEntry(key, value, codec, done.revision, expires, id);
+  }
+
+  await turn.wait(deadline.leftMs, options);
+  const queues = queuesOf(caller);
+  const reservation = new Reservation(space, deadline, queues);
+  for (let conflicts = 0, runMs = 0; ; conflicts++) {
+    const rewrite = new Rewrite(caller.seams.warn);
+    const outside = new OutsideWrites(caller, () => ({ keys: [own], ranges: [] }));
+    try {
+      // The callback around a nested update may hold the reservation.
+      if (!outside.isNested && (conflicts > 0 || queues.isHot([idOf(own)])))
+        await reservation.acquire([own], reservedRuns * runMs + reservedMarginMs, deadline.leftMs / 2, false);
+      const startMs = caller.seams.nowMs();
+      const entry = await run(rewriting(target, rewrite), outside);
+      if (entry !== undefined) return entry;
+      runMs = caller.seams.nowMs() - startMs;
+    } finally {
+      rewrite.end();
+      reservation.release();
+    }
+    outside.checkRepeatable("update");
+    const pauseMs = backoffMs(conflictBackoff, conflicts);
+    if (pauseMs >= deadline.leftMs)
+      throw timeoutError("update: timed out, every attempt conflicted with another write", "not_applied");
+    await pause(caller.seams, caller.jittered(pauseMs), options.signal);
+  }
+}
+
+/**
+ * A `put` with `ifRevision` through a schema. It completes a read-modify-write whose read may have been in
+ * another process, so it reads the key again to find the stored data that the schema hides (R98).
+ */
+export async function putOver<T>(
+  target: UpdateTarget<T>,
+  value: T,
+  options: Write & KeepTtl & Attach & { readonly ifRevision: number; readonly ifAbsent?: boolean },
+): Promise<Done | Refused> {
+  const { space, keys, codec, key } = target;
+  const { ifRevision, ifAbsent: _, keepTtl, ttl, lease, idempotencyKey, ...call } = options;
+  const deadline = new Deadline(space.caller, call);
+  // The caller may change `value` during the read. `stringify` rejects what cannot be copied.
+  stringify(value);
+  const copy = jsonCopyOf(value) as T;
+  const plain = await codec.encode(copy);
+  await target.turn.wait(deadline.leftMs, call);
+  const old = await keys.at("", bytes).get(key, deadline.call()).catch(unreadable);
+  const put = (view: Keys<T>) => view.put(key, copy, { ...options, ...deadline.call() });
+  const merging = rewriting(target, new Rewrite(space.caller.seams.warn));
+  // A value that the schema rejects was not the source of the new one, and is replaced.
+  if (old) await Promise.resolve(merging.codec.decode(old.value, old.contentType)).catch(ignore);
+  if (old?.revision === ifRevision) return put(merging.keys);
+  // The condition fails, unless this call repeats one whose result the server has recorded. The server
+  // recognizes only the same bytes, and the earlier call has sent them either plain or merged.
+  for (const view of [keys.at("", { ...codec, encode: () => plain }), merging.keys]) {
+    try {
+      return await put(view);
+    } catch (error) {
+      if (!KvorumError.is(error, "idempotency_conflict")) throw error;
+    }
+  }
+  const message =
+    "put: an earlier call has used this idempotencyKey, so this call applied nothing. Either its value was " +
+    "different, or the stored fields that it kept have changed since";
+  throw new KvorumError("idempotency_conflict", message, { status: 422, outcome: "unknown" });
+}
+
+/** The put has not been sent when its read fails. Without access, the put reports that itself. */
+function unreadable(error: unknown): null {
+  if (KvorumError.is(error, "forbidden")) return null;
+  if (!KvorumError.is(error)) throw error;
+  throw new KvorumError(error.code, error.message, { ...error, cause: error.cause, outcome: "not_applied" });
+}

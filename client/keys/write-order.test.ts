@@ -1,0 +1,42 @@
+import { expect, it } from "vitest";
+import type { Caller } from "../requests/caller.ts";
+import { Turn } from "./write-order.ts";
+
+const newCaller = () => ({}) as Caller;
+const waiting = (turns: readonly Turn[]) => turns.map(({ mustWait }) => Number(mustWait)).join("");
+
+it("R122: a write waits for the earlier ones of all its keys, except those of its kind", () => {
+  const caller = newCaller();
+  const turns = [["a"], ["b"], ["a", "b"], ["a"], ["a"], ["c"]].map(
+    (ids, i) => new Turn(caller, ids, i === 3 || i === 4 ? "increment" : undefined),
+  );
+  const states = turns.slice(0, 3).map(({ leave }) => {
+    const before = waiting(turns);
+    leave();
+    return before;
+  });
+  expect([...states, waiting(turns)]).toEqual(["001110", "001110", "000110", "000000"]);
+});
+
+it("R122: a write that gives up lets no later one pass an earlier one", () => {
+  const caller = newCaller();
+  const [first, second, third] = [0, 1, 2].map(() => new Turn(caller, ["a"]));
+  second!.leave();
+  expect(third!.mustWait).toBe(true);
+  first!.leave();
+  third!.leave();
+  expect([third!.mustWait, new Turn(caller, ["a"]).mustWait]).toEqual([false, false]);
+});
+
+it("R122: a series ends at a write without an offer, and a later increment waits for all of it", () => {
+  const caller = newCaller();
+  const turns = [undefined, undefined, "increment"].map((kind) => new Turn<number>(caller, ["a"], kind));
+  for (const [write, turn] of turns.entries()) turn.offer = { write, bytes: 1 };
+  turns[0]!.leave();
+  const later = new Turn(caller, ["a"], "increment");
+  expect(turns[2]!.taken).toEqual({ series: { writes: [1, 2] }, index: 1 });
+  turns[2]!.leave();
+  expect(later.mustWait).toBe(true);
+  turns[1]!.leave();
+  expect([later.mustWait, later.taken]).toEqual([false, undefined]);
+});

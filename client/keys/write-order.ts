@@ -1,0 +1,158 @@
+/**
+ * Keeps the writes of one client to one key in the order of their calls (R122, ADR 112). Requests can
+ * overtake each other, so a write is sent only after the earlier ones of its key have ended.
+ * @module
+ */
+import { timeoutError } from "../base/errors.ts";
+import { sharedByCalls } from "../base/sharing.ts";
+import type { Call } from "../base/types.ts";
+import { timedOut, within } from "../base/within.ts";
+import type { Caller } from "../requests/caller.ts";
+
+/** A series is one group of a batch. Its size stays below what proxies accept. */
+const seriesWritesMax = 250;
+const seriesBytesMax = 256 * 1_024;
+
+/** Consecutive waiting writes of one key, which share one request. */
+export interface Series<Write> {
+  readonly writes: Write[];
+  /** The first of them to continue sends the request. */
+  results?: Promise<readonly unknown[] | undefined>;
+  /** After a rejection, they are sent one by one. This is the end of the latest. */
+  lastAlone?: Promise<void>;
+}
+
+/** Consecutive writes of one key that may be in flight together. */
+interface Group<Write> {
+  readonly id: string;
+  kind: string | undefined;
+  /** The turns that have not left. */
+  members: number;
+  /** Undefined once the group has started. */
+  waiting: Turn<Write>[] | undefined;
+  next: Group<Write> | undefined;
+}
+
+/** The groups of each key, oldest first. Only a key with an unfinished write has an entry. */
+type Queues<Write> = Map<string, { head: Group<Write>; tail: Group<Write> }>;
+
+const queuesOf = sharedByCalls((): Queues<unknown> => new Map());
+
+/** One call's place in the queues of its keys. It joins all at once, so no two calls wait for each other. */
+export class Turn<Write = unknown> {
+  /** The write in the form that a series needs. Set it before the turn comes. */
+  offer: { readonly write: Write; readonly bytes: number } | undefined;
+  /** The series that has taken the offer, and the write's position in it. */
+  taken: { readonly series: Series<Write>; readonly index: number } | undefined;
+  readonly #caller: Caller;
+  readonly #queues: Queues<Write>;
+  #groups: Group<Write>[] = [];
+  /** The groups that have not started. */
+  #awaited = 0;
+  #onReady: (() => void) | undefined;
+
+  /**
+   * @param ids - distinct keys, each with its keyspace
+   * @param kind - consecutive writes of one kind do not wait for each other
+   */
+  constructor(caller: Caller, ids: Iterable<string>, kind?: string) {
+    this.#caller = caller;
+    this.#queues = queuesOf(caller) as Queues<Write>;
+    for (const id of ids) {
+      const group = this.#join(id, kind);
+      this.#groups.push(group);
+      if (group.waiting === undefined) continue;
+      group.waiting.push(this);
+      this.#awaited += 1;
+    }
+  }
+
+  get mustWait(): boolean {
+    return this.#awaited > 0;
+  }
+
+  /**
+   * Resolves when the earlier writes have ended.
+   * @throws KvorumError `timeout` after `timeoutMs`, or the signal's reason
+   */
+  async wait(timeoutMs: number, { signal }: Call): Promise<void> {
+    if (!this.mustWait) return;
+    const ready = new Promise<void>((resolve) => {
+      this.#onReady = resolve;
+    });
+    try {
+      await within(this.#caller.seams, timeoutMs, signal, () => ready);
+    } catch (error) {
+      // A series may have taken the write just before the timeout.
+      if (error === timedOut && !this.mustWait) return;
+      this.offer = undefined;
+      if (error !== timedOut) throw error;
+      throw timeoutError("timed out behind this client's earlier writes to the key", "not_applied");
+    }
+  }
+
+  /** Lets the later writes start. A second call does nothing. */
+  readonly leave = (): void => {
+    const groups = this.#groups;
+    this.#groups = [];
+    this.offer = undefined;
+    for (const group of groups) {
+      group.members -= 1;
+      if (group.members === 0) this.#advance(group.id);
+    }
+  };
+
+  #join(id: string, kind: string | undefined): Group<Write> {
+    const queue = this.#queues.get(id);
+    if (kind !== undefined && queue?.tail.kind === kind) {
+      queue.tail.members += 1;
+      return queue.tail;
+    }
+    const group: Group<Write> = { id, kind, members: 1, waiting: queue && [], next: undefined };
+    if (queue === undefined) this.#queues.set(id, { head: group, tail: group });
+    else {
+      queue.tail.next = group;
+      queue.tail = group;
+    }
+    return group;
+  }
+
+  /** Drops the finished groups at the head of a key's queue, and starts the next. */
+  #advance(id: string): void {
+    const queue = this.#queues.get(id);
+    let head = queue?.head;
+    while (head?.members === 0) head = head.next;
+    if (queue === undefined || head === undefined) {
+      this.#queues.delete(id);
+      return;
+    }
+    queue.head = head;
+    for (const group of seriesFrom(head)) {
+      const { waiting = [] } = group;
+      group.waiting = undefined;
+      for (const turn of waiting) if (--turn.#awaited === 0) turn.#onReady?.();
+    }
+  }
+}
+
+/** @returns the groups that start together: `head`, and those that form a series with it */
+function seriesFrom<Write>(head: Group<Write>): Group<Write>[] {
+  const series: Series<Write> = { writes: [] };
+  const groups: Group<Write>[] = [];
+  const turns: Turn<Write>[] = [];
+  let bytes = 0;
+  for (let group: Group<Write> | undefined = head; group?.waiting !== undefined; group = group.next) {
+    const offers = group.waiting.flatMap(({ offer }) => offer ?? []);
+    for (const offer of offers) bytes += offer.bytes;
+    const fits = bytes <= seriesBytesMax && series.writes.length + offers.length <= seriesWritesMax;
+    if (!fits || offers.length < group.members) break;
+    groups.push(group);
+    series.writes.push(...offers.map(({ write }) => write));
+    turns.push(...group.waiting.filter(({ offer }) => offer !== undefined));
+  }
+  if (groups.length < 2) return [head];
+  // A later write must wait for the whole series, also if it is of the kind of its last one.
+  for (const group of groups) group.kind = undefined;
+  for (const [index, turn] of turns.entries()) turn.taken = { series, index };
+  return groups;
+}

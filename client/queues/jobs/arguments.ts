@@ -1,0 +1,72 @@
+/**
+ * What the parameters of queues accept (R66). An unknown option is an error.
+ * @module
+ */
+import * as a from "../../arguments/arguments.ts";
+import {
+  type Check,
+  fields,
+  is,
+  mismatch,
+  optional,
+  type Signature,
+  type Table,
+} from "../../arguments/check.ts";
+import { parseDuration } from "../../arguments/duration-grammar.ts";
+import type { Call } from "../../base/types.ts";
+import { isWellFormed } from "../../values/bytes.ts";
+import { partitionsMax, priorityMax, spanMsMax } from "./layout.ts";
+import type { AddOptions, QueueOptions } from "./types.ts";
+
+export function options(table: Readonly<Record<string, Check>>): Check {
+  return optional(fields(table, () => true));
+}
+
+/** A repeated `add` writes another key, so it cannot share an idempotency key; `id` serves that purpose. */
+export const call: Table<Call> = a.callOfMany;
+export const callOptions: Check = options(call);
+
+export function integerUpTo(max: number): Check {
+  return is(
+    `an integer from 1 to ${max}`,
+    (given) => Number.isInteger(given) && (given as number) >= 1 && (given as number) <= max,
+  );
+}
+
+export function textUpTo(max: number): Check {
+  return is(
+    `a string of 1 to ${max} characters`,
+    (given) => typeof given === "string" && given !== "" && given.length <= max && isWellFormed(given),
+  );
+}
+
+/** With these limits, the longest key of a job is within the limit of a key. */
+export const shortText: Check = textUpTo(128);
+
+const queueOptions: Table<QueueOptions> = {
+  partitions: integerUpTo(partitionsMax),
+  prefix: (given, own, warn) => (given === "" ? given : shortText(given, own, warn)),
+  cron: a.callback,
+};
+
+/** The method that both `Kvorum` and `Tx` have. */
+export const queueMethods: { readonly throwing: Record<string, Signature> } = {
+  throwing: { queue: { name: shortText, codec: a.codec, options: options(queueOptions) } },
+};
+
+export const span: Check = (given, own, warn) =>
+  parseDuration(`${a.duration(given, own, warn)}`) <= spanMsMax
+    ? given
+    : mismatch(own, "at most 3650d", given);
+
+export const adding: Table<AddOptions> = {
+  // A computed delay may be 0 or less.
+  delay: (given, own, warn) => (typeof given === "number" && given <= 0 ? undefined : span(given, own, warn)),
+  attempts: integerUpTo(1e6),
+  id: shortText,
+  idTtl: span,
+  priority: is(
+    `an integer from -${priorityMax} to ${priorityMax}`,
+    (given) => Number.isInteger(given) && Math.abs(given as number) <= priorityMax,
+  ),
+};

@@ -1,0 +1,143 @@
+import type { Result } from "../base/errors.ts";
+import { KvorumError } from "../base/errors.ts";
+import type { Entry, Key, Read, Write } from "../base/types.ts";
+import { textOf } from "../values/bytes.ts";
+import type { Decoding } from "../values/entry.ts";
+import type { Request } from "./caller.ts";
+import { errorOfProblem, type Problem, Unfinished } from "./failure.ts";
+import { bodiesOf, getOperation, type Operation, type OperationResult } from "./operations.ts";
+import { freshness, type Space } from "./space.ts";
+import { jsonOf, replyOf } from "./transport/http.ts";
+
+/** The server's limit for one batch or transaction. */
+export const operationsMax = 1_000;
+
+/** The result or error of each operation. A failed operation does not affect the others. */
+export type BatchResults<Ops extends readonly Operation<unknown>[]> = {
+  -readonly [I in keyof Ops]: Ops[I] extends Operation<infer R> ? Result<R> : never;
+};
+
+/** Runs independent operations in one request. */
+export async function runBatch<const Ops extends readonly Operation<unknown>[]>(
+  space: Space,
+  operations: Ops,
+  options: Omit<Write, "ttl"> & Read = {},
+  grouping: Pick<EncodedBatch, "groups" | "routingKey"> = {},
+): Promise<BatchResults<Ops>> {
+  const body = JSON.stringify({ ops: await bodiesOf(operations, space.caller.seams.warn) });
+  const items = await sendBatch(space, { ...grouping, operations, body }, options);
+  const results = items.map(async (item, i) => {
+    if (item.error !== undefined && !isCondition(item.error.code)) return errorOfProblem(item.error);
+    try {
+      return await operations[i]?.read(item);
+    } catch (error) {
+      // One invalid value must not hide the results of the other operations, which may be writes.
+      if (KvorumError.is(error, "invalid_value")) return error;
+      throw error;
+    }
+  });
+  return (await Promise.all(results)) as BatchResults<Ops>;
+}
+
+/** @param keys - `own` is the key without the prefix, as its entry has it; `whole` includes the prefix */
+export async function getMany<T>(
+  space: Space,
+  keys: readonly { readonly own: Key; readonly whole: Key }[],
+  decoding: Decoding<T>,
+  options: Read,
+): Promise<(Entry<T> | null)[]> {
+  const entries: (Entry<T> | null)[] = [];
+  for (let at = 0; at < keys.length; at += operationsMax) {
+    const part = keys.slice(at, at + operationsMax);
+    const gets = part.map(({ own, whole }) => getOperation(own, decoding, whole));
+    for (const result of await runBatch(space, gets, options)) {
+      if (result instanceof KvorumError) throw result;
+      entries.push(result);
+    }
+  }
+  return entries;
+}
+
+export interface EncodedBatch extends Pick<Request, "routingKey"> {
+  readonly operations: readonly Pick<Operation<unknown>, "key" | "writes">[];
+  readonly body: string;
+  /** The value of the parameter `groups` (ADR 88). */
+  readonly groups?: string | undefined;
+}
+
+/**
+ * If an operation fails with a retryable error, the whole batch is resent with the same idempotency key, so
+ * nothing is applied twice. A batch with several operations on one key is resent only if they are a group,
+ * because that could reorder them.
+ */
+export async function sendBatch(
+  space: Space,
+  { operations, body, groups, routingKey }: EncodedBatch,
+  options: Write & Read,
+): Promise<readonly OperationResult[]> {
+  const { caller, path } = space;
+  const hasDistinctKeys = (): boolean =>
+    new Set(operations.map(({ key }) => textOf(key))).size === operations.length;
+  const request: Request = {
+    method: "POST",
+    path: `${path}/batch`,
+    routingKey,
+    isRouted: Boolean(routingKey),
+    batchSize: operations.length,
+    query: { ...freshness(options), groups },
+    headers: { "content-type": "application/json" },
+    body,
+    accepts: groups === undefined ? [] : ["bad_parameter"],
+    once: operations.some(({ writes }) => writes),
+  };
+  let last: readonly OperationResult[] | undefined;
+  try {
+    const all = await caller.open(request, options, async (response, isInDoubt, replacesId) => {
+      const reply = await replyOf(response);
+      if (reply.status === 400) {
+        // The server is older, or an operation is invalid. Without its groups the batch has other records, so
+        // it must keep them if any attempt may have been applied (R22).
+        if (last === undefined && !isInDoubt()) return undefined;
+        throw new Unfinished({
+          ...jsonOf<Problem>(reply),
+          code: "unavailable",
+          status: 503,
+          retryable: true,
+        });
+      }
+      const received = jsonOf<{ results: readonly OperationResult[] }>(reply).results;
+      // Shards reject the idempotency key of a client with a wrong clock once for each operation. Another key
+      // would apply a write twice, so all must have failed (R24).
+      const errors = received.filter((_, i) => operations[i]?.writes).map(({ error }) => error);
+      const skewed = errors.find((error) => replacesId(error?.code));
+      if (skewed && errors.every((error) => error?.code === skewed.code || error?.outcome === "not_applied"))
+        throw new Unfinished(skewed);
+      const results = received.map((result, i) => merged(last?.[i], result));
+      last = results;
+      const failed = results.find(({ error }) => error?.retryable);
+      if (failed?.error && (groups !== undefined || hasDistinctKeys())) throw new Unfinished(failed.error);
+      return isInDoubt() ? results.map(inDoubt) : results;
+    });
+    return all ?? (await sendBatch(space, { operations, body }, options));
+  } catch (error) {
+    if (last === undefined || !KvorumError.is(error)) throw error;
+    // A later attempt may have applied the operations that failed in the last response.
+    return error.outcome === "unknown" ? last.map(inDoubt) : last;
+  }
+}
+
+/** A retryable error describes only its own attempt (R24). */
+function merged(earlier: OperationResult | undefined, later: OperationResult): OperationResult {
+  if (earlier === undefined || !later.error?.retryable) return later;
+  if (!earlier.error?.retryable) return earlier;
+  return earlier.error.outcome === "unknown" ? inDoubt(later) : later;
+}
+
+function inDoubt(result: OperationResult): OperationResult {
+  return result.error?.retryable ? { ...result, error: { ...result.error, outcome: "unknown" } } : result;
+}
+
+/** An unmet condition is a result, not an error. */
+function isCondition(code: string | undefined): boolean {
+  return code === "precondition_failed" || code === "not_found";
+}

@@ -1,0 +1,20 @@
+/**
+ * Requests with failover, for the commands that do not need the rest of the client, and start faster
+ * without it.
+ * @module
+ */
+
+export {
+  Caller,
+  type CallOptions,
+  type CallPolicy,
+  type Failure,
+  type Query,
+  type Reader,
+  type Reply,
+  type Request,
+  replyOf,
+} from "./caller.ts";
+export { defaultSeams } from "./transport/defaults.ts";
+export { type NodeResponse, nodeFetch } from "./transport/node-fetch.ts";
+export { schemeAdvice } from "./transport/platform.ts";

@@ -1,0 +1,262 @@
+import * as a from "../arguments/arguments.ts";
+import { checker, ignore, type Signature, type Warn } from "../arguments/check.ts";
+import type {
+  Attach,
+  Counted,
+  Done,
+  Duration,
+  Entry,
+  If,
+  KeepTtl,
+  Key,
+  Lease,
+  Range,
+  Refused,
+  Value,
+  Write,
+} from "../base/types.ts";
+import { boundsOf } from "../values/bounds.ts";
+import { toJson } from "../values/bytes.ts";
+import { anyValue, type Codec, checkReplacement, contentTypeOf, encodeValue } from "../values/codec.ts";
+import { countedOf, type Decoding, entryOf, type Item, storedOf } from "../values/entry.ts";
+import type { Problem } from "./failure.ts";
+import { expectedRevision, leaseIdOf, type Space, ttlOf } from "./space.ts";
+
+/**
+ * An operation of a batch or transaction, created with `op`. `R` is its result.
+ * @privateRemarks Any change of its members, even an optional one, would make a release's `Kvorum` type
+ * incompatible, through `BatchResults`.
+ */
+export interface Operation<R> {
+  readonly key: Key;
+  /** Whether the operation can change its key. */
+  readonly writes: boolean;
+  /**
+   * Builds the JSON form for the request.
+   * @param warn - receives warnings about the operation's arguments
+   */
+  readonly body: (warn?: Warn) => Promise<object>;
+  /** Converts the operation's part of the response to its result. */
+  readonly read: (result: OperationResult) => R | Promise<R>;
+}
+
+/** One operation's result in a response. */
+export interface OperationResult extends Item {
+  readonly deleted?: boolean;
+  /** A field that a release lacks would make its `Kvorum` type incompatible, through `BatchResults`. */
+  readonly error?: Omit<Problem, "unavailable_shard" | "deleted_at_least">;
+}
+
+/** Options of `op.put`. */
+export interface PutOperationOptions<T> extends Attach, KeepTtl {
+  /** The key expires after this time. */
+  readonly ttl?: Duration;
+  /** Encodes the value. By default it is encoded as by `Kvorum.put`. */
+  readonly codec?: Codec<T>;
+}
+
+/** The type of {@link op}. Each operation has the result of the method of {@link Keys} with its name. */
+export interface Operations {
+  /** Writes a key if the condition is met. */
+  put<T = Value>(key: Key, value: T, options: PutOperationOptions<T> & If): Operation<Done | Refused>;
+  /** Writes a key. */
+  put<T = Value>(key: Key, value: T, options?: PutOperationOptions<T>): Operation<Done>;
+  /** Reads a key. The result is null if it is absent. */
+  get<T = Value>(key: Key, codec?: Codec<T>): Operation<Entry<T> | null>;
+  /** Deletes a key if it is at `ifRevision`. */
+  delete(key: Key, options: { readonly ifRevision: number }): Operation<Done | Refused>;
+  /** Deletes a key. */
+  delete(key: Key): Operation<{ readonly deleted: boolean }>;
+  /** Adds `by` (default 1) to a counter. An absent key counts as 0, and `ttl` applies only in that case. */
+  increment(key: Key, by?: number, options?: { readonly ttl?: Duration }): Operation<Counted>;
+  /** Sets a new TTL, and keeps the value and the revision. */
+  touch(key: Key, ttl: Duration): Operation<Done | Refused>;
+}
+
+const uncheckedOp: Operations = {
+  put: <T>(key: Key, value: T, options: PutOperationOptions<T> & Partial<If> = {}): Operation<Done> => ({
+    key,
+    writes: true,
+    async body(warn, isRepeatable?: boolean) {
+      const codec = options.codec ?? (anyValue as unknown as Codec<T>);
+      checkReplacement(codec, "", key, warn);
+      const fields = {
+        content_type: contentTypeOf(codec, value),
+        value: toJson(await encodeValue(codec, value, warn, isRepeatable)),
+      };
+      return {
+        put: {
+          key: toJson(key),
+          ...fields,
+          ttl: ttlOf(options),
+          keep_ttl: options.keepTtl || undefined,
+          lease: leaseIdOf(options.lease),
+          if_revision: expectedRevision(options),
+        },
+      };
+    },
+    // A put without a condition is never `Refused`.
+    read: writtenOf as () => Done,
+  }),
+  get: <T>(key: Key, codec = anyValue as unknown as Codec<T>) => getOperation(key, { codec, prefix: "" }),
+  delete: ((key: Key, options?: { readonly ifRevision: number }) => ({
+    ...writing("delete", key, { if_revision: expectedRevision(options ?? {}) }),
+    read: options === undefined ? ({ deleted }: OperationResult) => ({ deleted }) : writtenOf,
+  })) as Operations["delete"],
+  increment: (key, by = 1, options = {}) => ({
+    ...writing("increment", key, { by, ttl: ttlOf(options) }),
+    read: countedOf,
+  }),
+  touch: (key, ttl) => ({ ...writing("touch", key, { ttl: ttlOf({ ttl }) }), read: writtenOf }),
+};
+
+/** Creates operations for `batch` and `txn`. Each method throws a `KvorumError` for an invalid argument. */
+export const op: Operations = checked("op.", uncheckedOp, {
+  put: {
+    key: a.key,
+    value: a.value,
+    options: a.writing({ ...a.lifetime, codec: a.codec, ...a.conditional }),
+  },
+  get: { key: a.key, codec: a.codec },
+  delete: { key: a.key, options: a.writing({ ...a.conditional, ...a.deleting }) },
+  increment: { key: a.key, by: a.by, options: a.incrementOptions },
+  touch: { key: a.key, ttl: a.duration, options: a.writing({}) },
+});
+
+/** @param whole - the key including its prefix, if the entry's key omits one */
+export function getOperation<T>(
+  key: Key,
+  decoding: Decoding<T>,
+  whole: Key = key,
+): Operation<Entry<T> | null> {
+  return {
+    key: whole,
+    writes: false,
+    body: () => Promise.resolve({ get: { key: toJson(whole) } }),
+    read: (item) => (item.value === null ? null : entryOf(key, decoding, storedOf(item))),
+  };
+}
+
+/** A condition of a transaction, created with `when`. */
+export interface Condition {
+  /**
+   * Builds the JSON form for the request.
+   * @param warn - receives warnings about the condition's arguments
+   * @param isRepeatable - the request has the caller's own idempotency key. The body of a put takes it too.
+   */
+  readonly body: (warn?: Warn, isRepeatable?: boolean) => Promise<object>;
+}
+
+/** The type of {@link when}. */
+export interface Conditions {
+  /** The key is at exactly this revision. */
+  revision(key: Key, revision: number): Condition;
+  /** The stored bytes of the key equal the encoded `value`. */
+  value<T = Value>(key: Key, value: T, codec?: Codec<T>): Condition;
+  /** The key exists. */
+  exists(key: Key): Condition;
+  /** The key does not exist. */
+  absent(key: Key): Condition;
+  /** The lease has not ended. */
+  lease(lease: Lease | string): Condition;
+  /** The range holds exactly `count` keys. */
+  count(range: Range, count: number): Condition;
+}
+
+const uncheckedWhen: Conditions = {
+  revision: (key, revision) => condition(key, { revision }),
+  value: <T>(key: Key, value: T, codec = anyValue as unknown as Codec<T>) => ({
+    body: async (warn) => ({ key: toJson(key), value: toJson(await encodeValue(codec, value, warn)) }),
+  }),
+  exists: (key) => condition(key, { exists: true }),
+  absent: (key) => condition(key, { exists: false }),
+  lease: (lease) => ({ body: () => Promise.resolve({ lease: leaseIdOf(lease) }) }),
+  count: (range, count) => ({
+    body() {
+      const { start, end } = boundsOf(range);
+      return Promise.resolve({ start: toJson(start), end: toJson(end), count });
+    },
+  }),
+};
+
+/** Creates conditions for `txn`. Each method throws a `KvorumError` for an invalid argument. */
+export const when: Conditions = checked("when.", uncheckedWhen, {
+  revision: { key: a.key, revision: a.revision },
+  value: { key: a.key, value: a.value, codec: a.codec },
+  exists: { key: a.key },
+  absent: { key: a.key },
+  lease: { lease: a.lease },
+  count: { range: a.range, count: a.count },
+});
+
+/** Returns a condition or operation of a `txn` for another keyspace than the client's. */
+export function inKeyspace<Part extends Condition | Operation<unknown>>(keyspace: string, part: Part): Part {
+  a.string(keyspace, "inKeyspace: keyspace", ignore);
+  a.part(part, "inKeyspace: part", ignore);
+  const inner: Condition = part;
+  const body = async (warn?: Warn, isRepeatable?: boolean): Promise<object> => {
+    const fields = await inner.body(warn, isRepeatable);
+    if (!("read" in part)) return { ...fields, keyspace };
+    return Object.fromEntries(Object.entries(fields).map(([kind, own]) => [kind, { ...own, keyspace }]));
+  };
+  return { ...part, keyspace, body };
+}
+
+/** Like `inKeyspace`, but names only another keyspace than the request's. */
+export function located<Part extends Condition>(space: Space, keyspace: string, part: Part): Part {
+  return keyspace === space.keyspace ? part : inKeyspace(keyspace, part);
+}
+
+export function bodiesOf(parts: readonly Condition[], warn?: Warn): Promise<object[]> {
+  return Promise.all(parts.map(({ body }) => body(warn)));
+}
+
+/** Starts to encode the parts, so that later changes of their values do not count. */
+export function encodedNow<Part extends Condition>(
+  parts: readonly Part[],
+  warn: Warn | undefined,
+  { idempotencyKey }: Pick<Write, "idempotencyKey"> = {},
+): Part[] {
+  return parts.map((part) => {
+    const body = part.body(warn, idempotencyKey !== undefined);
+    // The request reports a failure.
+    body.catch(ignore);
+    return { ...part, body: () => body };
+  });
+}
+
+/**
+ * Adds checks to the functions that create parts. A part has no client yet, so it keeps its warnings until it
+ * is sent.
+ */
+function checked<T extends object>(scope: string, create: T, signatures: Record<keyof T, Signature>): T {
+  const entries = Object.entries<Signature>(signatures).map(([name, signature]) => {
+    const check = checker(scope + name, signature);
+    const run = create[name as keyof T] as (...args: unknown[]) => Condition;
+    const method = (...args: unknown[]): Condition => {
+      const warnings: string[] = [];
+      check(args, (message) => warnings.push(message));
+      const part = run(...args);
+      if (warnings.length === 0) return part;
+      const body = (warn?: Warn, isRepeatable?: boolean): Promise<object> => {
+        for (const message of warnings) warn?.(message);
+        return part.body(warn, isRepeatable);
+      };
+      return { ...part, body };
+    };
+    return [name, method];
+  });
+  return Object.fromEntries(entries);
+}
+
+function condition(key: Key, holds: object): Condition {
+  return { body: () => Promise.resolve({ key: toJson(key), ...holds }) };
+}
+
+function writing(kind: string, key: Key, fields: object): Omit<Operation<unknown>, "read"> {
+  return { key, writes: true, body: () => Promise.resolve({ [kind]: { key: toJson(key), ...fields } }) };
+}
+
+function writtenOf({ error, revision }: OperationResult): Done | Refused {
+  return error === undefined ? { ok: true, revision } : { ok: false, current: error.revision ?? 0 };
+}

@@ -1,0 +1,62 @@
+import { toHex } from "../../base/hex.ts";
+import type { Fetch, Seams } from "../../base/seams.ts";
+import { readVariable } from "./environment.ts";
+import type { HttpFetch } from "./http.ts";
+import { soon } from "./platform.ts";
+
+/** The longest delay, 24.8 days. A timer with a longer delay would fire immediately. */
+const delayMsMax = 2 ** 31 - 1;
+
+/** Random digits are drawn in blocks, because each call of `getRandomValues` costs microseconds. */
+let digits = "";
+
+/** The real clock and randomness, in Node or a browser. */
+export const defaultSeams: Omit<Seams, "fetch"> = {
+  nowMs: () => performance.now(),
+  wallMs: () => Date.now(),
+  after(delayMs, run, _isAwaited, isWeak) {
+    // A deadline may have passed. Node 24 prints a warning about a negative delay.
+    const timer = setTimeout(run, Math.max(0, Math.min(delayMs, delayMsMax)));
+    // In a browser, a timer is a number.
+    if (isWeak) (timer as { unref?(): void }).unref?.();
+    return () => clearTimeout(timer);
+  },
+  soon,
+  hex(bytes) {
+    while (digits.length < 2 * bytes) {
+      const words = crypto.getRandomValues(new Uint32Array(256));
+      digits += Array.from(words, (word) => toHex(word, 8)).join("");
+    }
+    const drawn = digits.slice(0, 2 * bytes);
+    digits = digits.slice(2 * bytes);
+    return drawn;
+  },
+};
+
+export function defaultWarn(message: string): void {
+  const { process } = globalThis as Globals;
+  if (process?.emitWarning) process.emitWarning(message, "KvorumWarning");
+  // biome-ignore lint/suspicious/noConsole: a browser has no other channel for warnings
+  else console.warn(`KvorumWarning: ${message}`);
+}
+
+/** The transport over a program's `fetch`. */
+export function overFetch(fetch: Fetch): HttpFetch {
+  return (url, init) => fetch(url, { ...init, headers: new Headers(init.headers) } as RequestInit);
+}
+
+/** The transport over the global `fetch`, which a program may replace at any time. */
+export const defaultFetch: HttpFetch = overFetch((url, init) => globalThis.fetch(url, init));
+
+/** `KVORUM_URL`, which `kvorum dev -- CMD` sets; in a browser, the page's origin. */
+export function defaultUrls(): string {
+  const { location } = globalThis as Globals;
+  return readVariable("KVORUM_URL") ?? location?.origin ?? "http://127.0.0.1:7401";
+}
+
+interface Globals {
+  readonly location?: { readonly origin: string };
+  readonly process?: {
+    readonly emitWarning?: (message: string, type: string) => void;
+  };
+}

@@ -1,0 +1,237 @@
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import http from "node:http";
+import https from "node:https";
+import { type AddressInfo, createServer, type Socket } from "node:net";
+import tls from "node:tls";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { Kvorum } from "../../kvorum.ts";
+import { isObserved } from "./node-fetch.ts";
+import { closeIdleSockets, socketFetch } from "./socket-fetch.ts";
+
+/** A server that passes each request, of one packet, to `respond`. */
+async function serve(respond: (socket: Socket, request: string) => void) {
+  const sockets: Socket[] = [];
+  const server = createServer((socket) => {
+    sockets.push(socket.on("error", () => {}));
+    socket.on("data", (request) => respond(socket, request.toString("latin1")));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => {
+    server.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const send = (key: string, signal = new AbortController().signal) =>
+    socketFetch(`${origin}/v1/kv/${key}?`, { method: "GET", headers: {}, body: null, signal })!;
+  const get = async (key: string, signal?: AbortSignal) =>
+    Buffer.from(await (await send(key, signal)).arrayBuffer()).toString();
+  return { origin, sockets, send, get };
+}
+
+const response = (body: string, fields = "") =>
+  `HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\n${fields}Content-Length: ${body.length}\r\n\r\n${body}`;
+const keyOf = (request: string) => /kv\/(\w+)/.exec(request)![1]!;
+const echo = (socket: Socket, request: string) => socket.write(response(keyOf(request)));
+
+it("a key request is written as one piece, with the address's path and its body's length", async () => {
+  const requests: string[] = [];
+  const { origin } = await serve((socket, request) => {
+    requests.push(request);
+    socket.write(response('{"revision":1}'));
+  });
+  await new Kvorum({ url: `${origin}/kv`, token: "t" }).put("a b", "é");
+  expect(requests).toEqual([expect.stringMatching(/^PUT \/kv\/v1\/kv\/a%20b\?timeout=\d+ms HTTP\/1.1\r\n/)]);
+  expect(requests[0]).toContain(`\r\nhost: ${origin.slice(7)}\r\n`);
+  expect(requests[0]).toMatch(/authorization: Bearer t\r\ncontent-length: 2\r\n\r\n\xc3\xa9$/);
+});
+
+it("scans, counts and range deletes share the connection of key requests", async () => {
+  const body = '{"items":[],"count":0,"deleted":0,"cursor":null,"revision":1}';
+  const { origin, sockets } = await serve((socket) => socket.write(response(body)));
+  const kv = new Kvorum(origin);
+  await kv.put("a", "b");
+  await kv.scan({ prefix: "a" }).toArray();
+  await kv.count({ prefix: "a" });
+  await kv.deleteRange({ prefix: "a" });
+  expect(sockets).toHaveLength(1);
+});
+
+it("concurrent requests get their own responses, and later ones reuse the connections", async () => {
+  const value = (key: string) => key.repeat(40_000);
+  const { get, sockets } = await serve((socket, request) => socket.write(response(value(keyOf(request)))));
+  const keys = Array.from({ length: 8 }, (_, at) => `k${at}`);
+  for (let round = 0; round < 3; round++)
+    expect(await Promise.all(keys.map((key) => get(key)))).toEqual(keys.map(value));
+  expect(sockets).toHaveLength(8);
+});
+
+it.each([
+  ["has surplus bytes", `${response("a")}${response("b")}`],
+  ["closes it", response("a", "Connection: close\r\n")],
+  ["allows too short an idle time", response("a", "Keep-Alive: timeout=1\r\n")],
+])("a connection is not reused after a response that %s", async (_, text) => {
+  const { get, sockets } = await serve((socket) => socket.write(text));
+  expect([await get("a"), await get("a"), sockets.length]).toEqual(["a", "a", 2]);
+});
+
+it.each([
+  ["sends bytes on it", (socket: Socket) => socket.write(response("late"))],
+  ["closes it", (socket: Socket) => socket.end()],
+  ["is slow on another", (_: Socket, origin: string) => closeIdleSockets(origin)],
+])("an idle connection is closed if the server %s", async (_, act) => {
+  const { get, sockets, origin } = await serve(echo);
+  await get("a");
+  act(sockets[0]!, origin);
+  await once(sockets[0]!, "close");
+  expect([await get("b"), sockets.length]).toEqual(["b", 2]);
+});
+
+it("an abort closes the connection, so a late response reaches no other request", async () => {
+  const control = new AbortController();
+  const { get, sockets } = await serve((socket, request) =>
+    keyOf(request) === "slow" ? control.abort() : echo(socket, request),
+  );
+  await expect(get("slow", control.signal)).rejects.toMatchObject({ cause: { message: "aborted" } });
+  sockets[0]!.write(response("slow"));
+  expect(await get("b")).toBe("b");
+});
+
+it("an abort after the response leaves the connection's next request alone", async () => {
+  const control = new AbortController();
+  const { get, sockets } = await serve(echo);
+  await get("a", control.signal);
+  const next = get("b");
+  control.abort();
+  expect([await next, sockets.length]).toEqual(["b", 1]);
+});
+
+it("the parts of a body can be read before its end", async () => {
+  const { send, sockets } = await serve((socket) => socket.write(response("ab").slice(0, -1)));
+  const reader = (await send("a")).body!.getReader();
+  expect((await reader.read()).value).toEqual(Uint8Array.of(97));
+  sockets[0]!.end();
+  await expect(reader.read()).rejects.toThrow("terminated");
+});
+
+it.each([
+  ["no response", (socket: Socket) => socket.end()],
+  ["a malformed response", (socket: Socket) => socket.write("-ERR\r\n\r\n")],
+])("R24: %s leaves the outcome unknown", async (_, respond) => {
+  const { origin } = await serve(respond);
+  const put = new Kvorum({ url: origin, retry: false }).put("a", 1);
+  await expect(put).rejects.toMatchObject({ code: "unavailable", outcome: "unknown" });
+});
+
+it("an error names a TLS handshake that the server has cut short", async () => {
+  const { origin } = await serve((socket) => socket.end());
+  const kv = new Kvorum({ url: origin.replace("http", "https"), retry: false });
+  await expect(kv.get("a")).rejects.toThrow("before secure TLS connection was established");
+});
+
+it("a token with a line break inside is never sent", async () => {
+  const { origin, sockets } = await serve(echo);
+  await expect(new Kvorum({ url: origin, token: "a\r\nb: c", retry: false }).get("a")).rejects.toThrow(
+    "Invalid character",
+  );
+  expect(sockets).toEqual([]);
+});
+
+it.each(["/v1/routes", "/v1/ks/a/routes", "/readyz", "/kv/readyz"])(
+  "%s goes over a plain socket",
+  async (path) => {
+    const { origin } = await serve((socket, request) => socket.write(response(request.split(" ")[1]!)));
+    const { signal } = new AbortController();
+    const reply = await socketFetch(origin + path, { method: "GET", headers: {}, body: null, signal })!;
+    expect(Buffer.from(await reply.arrayBuffer()).toString()).toBe(path);
+  },
+);
+
+it("a program that intercepts or traces node:http sees the key requests", async () => {
+  const kv = new Kvorum((await serve(echo)).origin);
+  const traced = vi.fn();
+  subscribe("http.client.request.start", traced);
+  await kv.get("a").finally(() => unsubscribe("http.client.request.start", traced));
+  const intercepted = vi.spyOn(http, "request");
+  onTestFinished(() => intercepted.mockRestore());
+  await kv.get("a");
+  expect([traced.mock.calls.length, intercepted.mock.calls.length]).toEqual([1, 1]);
+});
+
+it.each([
+  ["http", http],
+  ["https", https],
+])("a wrapper of %s.request is noticed although it has the name and length of Node's", (protocol, module) => {
+  const original = module.request;
+  onTestFinished(() => void Object.assign(module, { request: original }));
+  function request(...args: Parameters<typeof original>): unknown {
+    return Reflect.apply(original, module, args);
+  }
+  expect(isObserved(`${protocol}://a`)).toBe(false);
+  Object.assign(module, { request: Object.defineProperty(request, "length", { value: original.length }) });
+  expect(isObserved(`${protocol}://a`)).toBe(true);
+});
+
+it("R41: a watch's socket is paused while its events are unread, and resumed when they are read", async () => {
+  const bytes = 2 ** 25;
+  const { origin, sockets } = await serve((socket) => {
+    socket.write("HTTP/1.1 200 OK\r\n\r\n");
+    socket.end(Buffer.alloc(bytes));
+  });
+  const { signal } = new AbortController();
+  const init = { method: "GET", headers: {}, body: null, signal };
+  const stream = await socketFetch(`${origin}/v1/watch?prefix=a`, init)!;
+  // An unpaused socket is read in every iteration of the event loop.
+  for (let iteration = 0; iteration < 1_000; iteration++) await new Promise(setImmediate);
+  expect(sockets[0]!.writableLength).toBeGreaterThan(0);
+  const reader = stream.body!.getReader();
+  let received = 0;
+  for (let part = await reader.read(); part.value; part = await reader.read()) received += part.value.length;
+  expect(received).toBe(bytes);
+});
+
+it("a TLS connection serves the next request after a watch has ended with its events unread", async () => {
+  const pem = (name: string) =>
+    readFileSync(new URL(`../../../transport/testing/${name}.pem`, import.meta.url));
+  const server = tls.createServer({ key: pem("key"), cert: pem("certificate") }, (socket) => {
+    onTestFinished(() => void socket.destroy());
+    socket.on("error", () => {}).on("data", () => socket.write(response("x".repeat(90_000))));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { connect } = tls;
+  const trusting = (options: unknown) => connect({ ...(options as object), ca: pem("authority") });
+  const spy = vi.spyOn(tls, "connect").mockImplementation(trusting);
+  onTestFinished(() => {
+    spy.mockRestore();
+    server.close();
+  });
+  const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}/v1/watch?prefix=a`;
+  const init = { method: "GET", headers: {}, body: null, signal: new AbortController().signal };
+  const first = await socketFetch(url, init)!;
+  // TLS delivers the records that it has already received, also after the socket was paused.
+  for (let iteration = 0; iteration < 1_000; iteration++) await new Promise(setImmediate);
+  await first.body!.getReader().cancel();
+  expect((await socketFetch(url, init)!).status).toBe(200);
+});
+
+it.each([
+  ["its own transport", {}],
+  ["fetch", { fetch }],
+])("the wrong scheme is reported with the URL to try, over %s", async (_, options) => {
+  const secure = https.createServer().listen(0, "127.0.0.1");
+  onTestFinished(() => void secure.close());
+  await once(secure, "listening");
+  const address = `127.0.0.1:${(secure.address() as AddressInfo).port}`;
+  const open = (url: string) => new Kvorum({ url, retry: false, timeout: "60s", ...options });
+  const advice = `if it uses TLS, try https://${address} `;
+  await expect(open(`http://${address}`).admin.getCluster()).rejects.toThrow(advice);
+  await expect(open(`http://${address}`).put("a", 1)).rejects.toMatchObject({
+    message: expect.stringContaining(advice),
+    outcome: "unknown",
+  });
+  const { origin } = await serve((socket) => socket.end(response("cut short").slice(0, -1)));
+  await expect(open(origin.replace("http", "https")).get("a")).rejects.toThrow(`not use TLS: try ${origin} `);
+  // A server that has begun a response speaks the right protocol.
+  await expect(open(origin).get("a")).rejects.toMatchObject({ message: expect.not.stringContaining("TLS") });
+});

@@ -1,0 +1,338 @@
+import { ignore } from "../../arguments/check.ts";
+import { type Code, KvorumError } from "../../base/errors.ts";
+import { getOrCreate } from "../../base/maps.ts";
+import type { Key, Lock } from "../../base/types.ts";
+import type { Caller } from "../../requests/caller.ts";
+import { type Condition, located, type Operation, when } from "../../requests/operations.ts";
+import type { Space } from "../../requests/space.ts";
+import { type Bounds, boundsOf, compare, holds, isEmpty } from "../../values/bounds.ts";
+import { textOf, toBytes, toJson } from "../../values/bytes.ts";
+import { counter } from "../../values/codec.ts";
+import type { Stored } from "../../values/entry.ts";
+import { Rewrite } from "../../values/rewrite.ts";
+import type { Located, Scope } from "../commit-slots.ts";
+import { idOf } from "../commit-slots.ts";
+import type { ReadSet } from "../outside-writes.ts";
+import type { KeyspaceRange } from "../written-ranges.ts";
+import { TxGate } from "./gate.ts";
+import type { Row, RunReads } from "./reads.ts";
+
+/** A loop may end at any entry, so its pages start small and grow. */
+const pageRowsMin = 32;
+const pageRowsMax = 1_000;
+const pageGrowth = 4;
+
+/** A write that waits for the commit. */
+export interface Buffered {
+  readonly operation: Operation<unknown>;
+  /** What a read of the key returns after this write. `before` is called only if the result depends on it. */
+  readonly after: (before: () => Promise<Stored | null>) => Promise<Stored | null>;
+}
+
+interface KeyState extends Located {
+  read?: Promise<Stored | null>;
+  /** A request that has started before the run knew whether it needs the key. */
+  early?: Promise<Stored | null>;
+  /** The revision that was read; 0 if the key was absent. */
+  revision?: number;
+  writes: readonly Buffered[];
+  /** The latest `update` of the key. */
+  lastUpdate?: Promise<unknown>;
+}
+
+/** A condition that another run cannot meet once it has failed. */
+export interface Guard {
+  readonly condition: Condition;
+  /** The code, status and message of the error after its failure. */
+  readonly loss: readonly [Code, number, string];
+}
+
+/** One pass over a range. */
+interface ScanState {
+  readonly range: KeyspaceRange;
+  /** The part of the range that has been fetched. */
+  fetched?: Bounds;
+  /** The part that the callback has seen, and the number of stored keys in it. */
+  consumed?: Bounds;
+  count: number;
+}
+
+/** The reads and writes of one run of a transaction's callback. Keys are complete, with any prefix. */
+export class TxBuffer {
+  readonly gate: TxGate = new TxGate();
+  readonly caller: Caller;
+  readonly rewrite: Rewrite;
+  /** The guards of the commit, by the lease's id, or the lock's key and fence. */
+  readonly guards: Map<string, Guard> = new Map();
+  /**
+   * The ids of keys that unrelated transactions all read, and that hardly ever change. They are validated
+   * like any other, but a queue, reservation or binding on them would serialize those transactions.
+   */
+  readonly shared: Set<string> = new Set();
+  readonly #space: Space;
+  /** Settles after the writes that the callback need not await, but that depend on a read. */
+  declare deferred: Promise<unknown> | undefined;
+  readonly #reads: RunReads;
+  readonly #keys = new Map<string, KeyState>();
+  readonly #scans: ScanState[] = [];
+  readonly #assumed: Condition[] = [];
+  /** Two reads saw one key at different revisions. */
+  #hasChanged = false;
+  #firstRead: Located | undefined;
+
+  /** @param space - where the commit is sent */
+  constructor(space: Space, reads: RunReads) {
+    this.caller = space.caller;
+    this.rewrite = new Rewrite(space.caller.seams.warn);
+    this.#space = space;
+    this.#reads = reads;
+  }
+
+  get(keyspace: string, key: Key): Promise<Stored | null> {
+    const state = this.#stateOf(keyspace, key);
+    return this.#after(state, state.writes);
+  }
+
+  /** Requests a key for a later `get`. Without that, the commit does not depend on the key. */
+  prefetch(keyspace: string, key: Key): void {
+    const state = this.#stateOf(keyspace, key);
+    state.early ??= this.#reads.get(state);
+    state.early.catch(ignore);
+  }
+
+  /** Makes the commit depend on a text that the run has not read. Another value counts as a conflict. */
+  assume(keyspace: string, key: Key, text: string): void {
+    this.#assumed.push(located(this.#space, keyspace, when.value(key, text)));
+  }
+
+  /** @param replaces - the write makes earlier ones of the key irrelevant */
+  write(keyspace: string, write: Buffered, replaces: boolean): void {
+    const state = this.#stateOf(keyspace, write.operation.key);
+    state.writes = replaces ? [write] : [...state.writes, write];
+  }
+
+  /** Runs the updates of a key one after another. Otherwise both would read the same value. */
+  serially<R>(keyspace: string, key: Key, update: () => Promise<R>): Promise<R> {
+    const state = this.#stateOf(keyspace, key);
+    const result = state.lastUpdate?.then(update, update) ?? update();
+    state.lastUpdate = result;
+    return result;
+  }
+
+  /** @param held - a lock, or the id of a lease */
+  guard(held: Lock | string): void {
+    this.gate.checkOpen();
+    if (typeof held === "string") {
+      this.guards.set(held, {
+        condition: when.lease(held),
+        loss: ["no_such_lease", 404, "the lease has ended"],
+      });
+    } else {
+      const condition = located(this.#space, held.keyspace, when.revision(held.key, held.fence));
+      this.guards.set(`${idOf(held)} ${held.fence}`, {
+        condition,
+        loss: ["conflict", 409, "the lock is no longer held"],
+      });
+    }
+  }
+
+  /**
+   * A scan sees the writes that were buffered before this call, so a loop never meets the keys that it adds.
+   * @returns a function that starts a pass; `isWhole` says that all its rows will be consumed
+   */
+  scan(range: KeyspaceRange, reverse: boolean, limit: number): (isWhole: boolean) => AsyncGenerator<Row> {
+    const written = [...this.#keys.values()]
+      .filter(
+        ({ keyspace, key, writes }) =>
+          keyspace === range.keyspace && writes.length > 0 && holds(range, toBytes(key)),
+      )
+      .map(({ key, writes }) => [textOf(key), writes] as const);
+    return (isWhole) =>
+      this.#pass(range, reverse, limit, new Map(written), isWhole ? pageRowsMax : pageRowsMin);
+  }
+
+  /** Each found key's revision and the number of keys together exclude any change of the part consumed. */
+  async *#pass(
+    range: KeyspaceRange,
+    reverse: boolean,
+    limit: number,
+    written: Map<string, readonly Buffered[]>,
+    firstRows: number,
+  ): AsyncGenerator<Row> {
+    this.gate.checkOpen();
+    if (limit <= 0 || isEmpty(range)) return;
+    const { keyspace, start } = range;
+    this.#firstRead ??= { keyspace, key: start.length > 0 ? start : "\0" };
+    const scan: ScanState = { range, count: 0 };
+    this.#scans.push(scan);
+    let cursor: string | undefined;
+    for (let left = limit, size = firstRows; ; size = Math.min(pageGrowth * size, pageRowsMax)) {
+      // Each buffered write may be a delete that hides one key.
+      const page = await this.#reads.page(range, {
+        reverse,
+        cursor,
+        limit: Math.min(size, left + written.size),
+      });
+      cursor = page.cursor;
+      const last = page.rows.at(-1);
+      if (cursor !== undefined && last === undefined) continue;
+      const fetched =
+        cursor === undefined || last === undefined ? range : boundsUpTo(range, last.key, reverse);
+      scan.fetched = fetched;
+      const found = new Map(page.rows.map(({ key, stored }) => [textOf(key), stored]));
+      const keys = [...new Set([...found.keys(), ...written.keys()])]
+        .map(toBytes)
+        .filter((key) => holds(fetched, key))
+        .sort((a, b) => (reverse ? -1 : 1) * compare(a, b));
+      for (const key of keys) {
+        const name = textOf(key);
+        const state = this.#stateOf(keyspace, name);
+        const before = found.get(name);
+        if (before !== undefined) {
+          this.#observe(state, before);
+          state.read ??= Promise.resolve(before);
+          scan.count += 1;
+        }
+        scan.consumed = boundsUpTo(range, key, reverse);
+        const stored = await this.#after(state, written.get(name) ?? []);
+        written.delete(name);
+        if (stored === null) continue;
+        yield { key, stored };
+        left -= 1;
+        if (left <= 0) return;
+      }
+      this.gate.checkOpen();
+      if (cursor !== undefined) continue;
+      scan.consumed = range;
+      return;
+    }
+  }
+
+  /** The conditions under which all reads are still current. */
+  conditions(): Condition[] {
+    const revisions = [...this.#keys.values()].flatMap(({ keyspace, key, revision }) =>
+      revision === undefined ? [] : located(this.#space, keyspace, when.revision(key, revision)),
+    );
+    const counts = this.#scans.flatMap(({ range, consumed, count }) =>
+      consumed === undefined
+        ? []
+        : located(
+            this.#space,
+            range.keyspace,
+            when.count({ start: consumed.start, end: consumed.end }, count),
+          ),
+    );
+    return [...revisions, ...this.#assumed, ...counts];
+  }
+
+  operations(): Operation<unknown>[] {
+    return [...this.#keys.values()].flatMap(({ keyspace, writes }) =>
+      writes.map(({ operation }) => located(this.#space, keyspace, operation)),
+    );
+  }
+
+  /** The run cannot commit, and its result or error means nothing. */
+  get isInconsistent(): boolean {
+    return this.#hasChanged || this.#reads.isSnapshotGone;
+  }
+
+  /**
+   * Whether the reads may have seen different states. One linearizable read cannot, nor can those of a fixed
+   * state.
+   */
+  get needsValidation(): boolean {
+    return !this.#reads.isFixed && (this.#scans.length > 0 || this.#reads.gets > 1);
+  }
+
+  /** Identifies the keys that were read, or written. */
+  ids(kind: "read" | "written"): string[] {
+    return this.#states(kind).map(idOf);
+  }
+
+  readSet(): ReadSet {
+    return { keys: this.#states("read"), ranges: this.#scans.map(({ range }) => range) };
+  }
+
+  /** The reads that have started, and that a write can therefore invalidate. */
+  startedReads(): ReadSet {
+    return {
+      keys: [...this.#keys.values()].filter(({ read }) => read),
+      ranges: this.#scans.map(({ range, fetched }) => ({ ...range, ...fetched })),
+    };
+  }
+
+  /**
+   * The scope of an idempotency key. The first read does not depend on the stored data, so a repeat has it on
+   * every branch. The lowest key does not depend on the order of the reads.
+   */
+  scope(): Scope {
+    const read = this.#states("read");
+    const written = this.#states("written");
+    const used = read.length > 0 ? read : written;
+    const lowest = used
+      .filter((one) => !this.shared.has(idOf(one)))
+      .sort((a, b) => (idOf(a) < idOf(b) ? -1 : 1))[0];
+    const keys = new Map<string, Located>();
+    for (const one of [this.#firstRead ?? written[0], lowest])
+      if (one) keys.set(idOf(one), { keyspace: one.keyspace, key: textOf(one.key) });
+    // The server derives the place of the record from the commit's keyspaces and the first key in each.
+    const firstKeys = new Map<string, string>();
+    const starts = this.#scans.flatMap(({ range, consumed }) =>
+      consumed === undefined ? [] : { keyspace: range.keyspace, key: consumed.start },
+    );
+    for (const { keyspace, key } of [...read, ...written, ...starts])
+      if (!firstKeys.has(keyspace)) firstKeys.set(keyspace, textOf(key));
+    return {
+      keys: [...keys.values()],
+      home: JSON.stringify([this.#space.keyspace, ...firstKeys, ...this.guards.keys()]),
+    };
+  }
+
+  #states(kind: "read" | "written"): KeyState[] {
+    return [...this.#keys.values()].filter(({ revision, writes }) =>
+      kind === "read" ? revision !== undefined : writes.length > 0,
+    );
+  }
+
+  /** The value of a key after `writes`. */
+  #after(state: KeyState, writes: readonly Buffered[]): Promise<Stored | null> {
+    const read = (): Promise<Stored | null> => {
+      this.#firstRead ??= state;
+      state.read ??= (state.early ?? this.#reads.get(state)).then((stored) => this.#observe(state, stored));
+      return state.read;
+    };
+    return writes.reduce((before, write) => () => write.after(before), read)();
+  }
+
+  #observe(state: KeyState, stored: Stored | null): Stored | null {
+    const revision = stored?.revision ?? 0;
+    state.revision ??= revision;
+    if (state.revision !== revision) this.#hasChanged = true;
+    return stored;
+  }
+
+  #stateOf(keyspace: string, key: Key): KeyState {
+    this.gate.checkOpen();
+    const id = idOf({ keyspace, key });
+    return getOrCreate(this.#keys, id, () => ({ keyspace, key, writes: [] }));
+  }
+}
+
+/**
+ * A counter after an increment.
+ * @throws KvorumError `not_a_number`
+ */
+export async function incremented(key: Key, before: Stored, by: number): Promise<Stored> {
+  let value: number;
+  try {
+    value = await counter.decode(before.value, before.contentType);
+  } catch (cause) {
+    const message = `key ${JSON.stringify(toJson(key))}: the value is not a decimal integer`;
+    throw new KvorumError("not_a_number", message, { outcome: "not_applied", cause });
+  }
+  return { ...before, value: toBytes(`${value + by}`), revision: 0 };
+}
+
+function boundsUpTo({ start, end }: Bounds, last: Uint8Array, reverse: boolean): Bounds {
+  return reverse ? { start: last, end } : { start, end: boundsOf({ key: last }).end };
+}

@@ -1,0 +1,191 @@
+import { callback } from "../arguments/arguments.ts";
+import { addChecks, type Warn } from "../arguments/check.ts";
+import { onAbort } from "../base/abort.ts";
+import { badParameter, KvorumError, timeoutError } from "../base/errors.ts";
+import { handlesOf } from "../base/handles.ts";
+import type { Entry, Keys, Live, LiveOptions, LiveStatus, OnInvalid, Range } from "../base/types.ts";
+import { timedOut, within } from "../base/within.ts";
+import type { Caller } from "../requests/caller.ts";
+import type { KeyWatch } from "./watch.ts";
+
+/** The watch must be established within this share of the timeout. The rest is left for loading the keys. */
+const connectShare = 0.9;
+
+type Listener<T> = Parameters<Live<T>["onChange"]>[0];
+
+/** @throws KvorumError, or the signal's reason */
+export async function openLive<T>(
+  caller: Caller,
+  keys: Keys<T>,
+  range: Range | readonly Range[],
+  { consistent, ...options }: LiveOptions,
+): Promise<Live<T>> {
+  const timeoutMs = caller.timeoutMs(options);
+  const map = new LiveMap<T>(options.signal, consistent);
+  if (!map.lost.aborted)
+    onAbort(
+      map.lost,
+      handlesOf(caller).others.add(() => map.close(badParameter("the client is closed"))),
+    );
+  const timeout = timeoutMs * connectShare;
+  const onInvalid = map.removingInvalid(options);
+  const order = consistent ? { order: "commit" } : {};
+  const watch = keys.watch(range, {
+    ...options,
+    ...order,
+    timeout,
+    initial: true,
+    signal: map.lost,
+    onInvalid,
+  }) as KeyWatch<T>;
+  try {
+    await within(caller.seams, timeoutMs, undefined, () => map.follow(watch, caller.seams.warn));
+    return map;
+  } catch (error) {
+    const reason = error === timedOut ? timeoutError("live: timed out loading the keys") : error;
+    map.close(reason);
+    throw reason;
+  }
+}
+
+class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
+  declare readonly lost: AbortSignal;
+  declare status: LiveStatus;
+  readonly #statusListeners = new Set<(status: LiveStatus) => void>();
+  readonly #control = new AbortController();
+  readonly #listeners = new Set<Listener<T>>();
+  readonly #isConsistent: boolean | undefined;
+  /**
+   * What the map does not show yet: the removal of the keys that a reset has not confirmed and, in a
+   * consistent map, all changes until a transaction or the initial state is complete.
+   */
+  readonly #staged = new Map<string, Entry<T> | undefined>();
+
+  static {
+    addChecks(LiveMap.prototype, "", () => undefined, {
+      throwing: { onChange: { listener: callback }, onStatus: { listener: callback } },
+    });
+  }
+
+  constructor(signal: AbortSignal | undefined, isConsistent: boolean | undefined) {
+    super();
+    this.#isConsistent = isConsistent;
+    this.lost = this.#control.signal;
+    // Not `AbortSignal.any`, which in Node leaves a reference in `signal` for each map, also after it is
+    // closed.
+    const stop = (): void => this.close(signal?.reason);
+    if (signal?.aborted) stop();
+    else this.lost.addEventListener("abort", onAbort(signal, stop));
+  }
+
+  onChange(listener: Listener<T>): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  onStatus(listener: (status: LiveStatus) => void): () => void {
+    this.#statusListeners.add(listener);
+    return () => this.#statusListeners.delete(listener);
+  }
+
+  close(reason?: unknown): void {
+    this.#control.abort(reason);
+    this.#setStatus("closed");
+  }
+
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
+  /** A skipped key leaves the map, which would otherwise keep a value that the store no longer has. */
+  removingInvalid({ onInvalid }: OnInvalid): OnInvalid["onInvalid"] {
+    if (onInvalid !== "skip" && typeof onInvalid !== "function") return onInvalid;
+    return (error) => {
+      this.#apply(error.key ?? "", undefined);
+      if (onInvalid !== "skip") onInvalid(error);
+    };
+  }
+
+  /** Resolves when the map holds all current keys, and keeps applying changes afterwards. */
+  follow(watch: KeyWatch<T>, warn: Warn | undefined): Promise<void> {
+    watch.onStatus = (status) => this.#setStatus(status);
+    return new Promise((resolve, reject) => {
+      let isLoaded = false;
+      const ready = (): void => {
+        isLoaded = true;
+        resolve();
+      };
+      this.#read(watch, ready).catch((thrown: unknown) => {
+        const error = withRemedy(thrown);
+        reject(error);
+        // No call is left to throw the error, and a program that ignores `lost` would read old values
+        // forever.
+        if (isLoaded && !this.lost.aborted) warn?.(`live: the map has stopped following changes: ${error}`);
+        this.close(error);
+      });
+    });
+  }
+
+  async #read(watch: KeyWatch<T>, ready: () => void): Promise<void> {
+    const staged = this.#staged;
+    let isReady = false;
+    for await (const event of watch) {
+      if (event.type === "reset") {
+        isReady = false;
+        staged.clear();
+        for (const key of this.keys()) staged.set(key, undefined);
+      } else if (event.type === "ready") isReady = true;
+      else
+        for (const change of event.type === "transaction" ? event.changes : [event]) {
+          if ("entry" in change) this.#apply(change.entry.key, change.entry);
+          else this.#apply(change.key, undefined);
+        }
+      if (!isReady) continue;
+      this.#publish([...staged]);
+      ready();
+    }
+  }
+
+  #setStatus(status: LiveStatus): void {
+    if (this.status === status || this.status === "closed") return;
+    this.status = status;
+    notify(this.#statusListeners, status);
+  }
+
+  #apply(key: string, entry: Entry<T> | undefined): void {
+    if (this.#isConsistent) this.#staged.set(key, entry);
+    else this.#publish([[key, entry]]);
+  }
+
+  /** Changes all keys before it calls any listener. */
+  #publish(changes: readonly (readonly [string, Entry<T> | undefined])[]): void {
+    // After a reset, unchanged keys are sent again.
+    const changed = changes.filter(([key, entry]) => {
+      this.#staged.delete(key);
+      return this.get(key)?.revision !== entry?.revision;
+    });
+    for (const [key, entry] of changed) {
+      if (entry === undefined) this.delete(key);
+      else this.set(key, entry);
+    }
+    for (const [key, entry] of changed) notify(this.#listeners, key, entry);
+  }
+}
+
+/** One invalid value ends the map, and fails every later `live` of its range. */
+function withRemedy(error: unknown): unknown {
+  if (!KvorumError.is(error, "invalid_value")) return error;
+  const message = `${error.message}. Correct or delete that key, or pass onInvalid to live to skip such values`;
+  return new KvorumError(error.code, message, { ...error, cause: error.cause });
+}
+
+function notify<Args extends unknown[]>(listeners: Iterable<(...args: Args) => void>, ...args: Args): void {
+  for (const listener of listeners) {
+    try {
+      listener(...args);
+    } catch (error) {
+      // Report a listener's error as an unhandled rejection. The map and the other listeners continue.
+      void Promise.reject(error);
+    }
+  }
+}
