@@ -5,7 +5,7 @@ import type { FieldReader } from "./codec/msgpack.ts";
  * or apply, such as a log command, increments it and gives the addition a row in `gates`. A
  * cluster's version is the minimum over its nodes and never decreases (R11).
  */
-export const supportedClusterVersion = 10;
+export const supportedClusterVersion = 11;
 
 /** Returns an error message if this build is too old for the cluster, and undefined otherwise. */
 export function buildTooOldError(supports: number, clusterVersion: number): string | undefined {

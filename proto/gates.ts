@@ -123,6 +123,9 @@ export const gates = {
   cpuLoad: 10,
   /** A shard's row records that a split by load has made its boundary (R124). */
   loadBoundaries: 10,
+
+  /** The record of a caller's idempotency key lasts for the whole retention (R69). */
+  lastingKeys: 11,
 } as const;
 
 export type Feature = keyof typeof gates;
