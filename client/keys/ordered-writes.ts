@@ -14,7 +14,7 @@ import type { Space } from "../requests/space.ts";
 import { idOf } from "../transactions/commit-slots.ts";
 import { OutsideWrites } from "../transactions/outside-writes.ts";
 import { escapeKey } from "../values/bytes.ts";
-import { Turn } from "./write-order.ts";
+import { QueueEntry } from "./write-order.ts";
 
 /** The options that an operation of a batch can have. Any other belongs to a request of its own. */
 const seriesOptions = new Set(["ttl", "keepTtl", "ifAbsent", "ifRevision"]);
@@ -52,14 +52,14 @@ export interface OrderedWrite<R, Options> {
 }
 
 /** A callback takes no turn for a key that it has read, because the `update` that runs it may have that. */
-export function turnIn(space: Space, keys: readonly WrittenKey[], kind?: string): Turn<Waiting> {
+export function enqueue(space: Space, keys: readonly WrittenKey[], kind?: string): QueueEntry<Waiting> {
   const { caller, isUnordered } = space;
   const ids = isUnordered ? [] : keys.map(({ keyspace = space.keyspace, key }) => idOf({ keyspace, key }));
   const read = OutsideWrites.keysReadBy(caller);
-  if (ids.length <= 1 && read.length === 0) return new Turn(caller, ids, kind);
+  if (ids.length <= 1 && read.length === 0) return new QueueEntry(caller, ids, kind);
   const distinct = new Set(ids);
   for (const key of read) distinct.delete(idOf(key));
-  return new Turn(caller, distinct, kind);
+  return new QueueEntry(caller, distinct, kind);
 }
 
 /** @throws KvorumError `timeout` if the earlier writes take the whole timeout; or what the write throws */
@@ -68,7 +68,7 @@ export async function inOrder<R, Options extends Call>(
   options: Options,
   { keys, kind, send, onWait, offer }: OrderedWrite<R, Options>,
 ): Promise<R> {
-  const turn = turnIn(space, keys, kind);
+  const turn = enqueue(space, keys, kind);
   try {
     if (!turn.mustWait) return await send(options);
     onWait?.();

@@ -65,7 +65,7 @@ import { KeyPrefix } from "../values/ranges.ts";
 import { openLive } from "../watches/live.ts";
 import { type AnyChange, KeyWatch } from "../watches/watch.ts";
 import { writeMany } from "./many.ts";
-import { inOrder, turnIn } from "./ordered-writes.ts";
+import { enqueue, inOrder } from "./ordered-writes.ts";
 import { deletePages } from "./range-delete.ts";
 import { putOver, type UpdateTarget, update } from "./update.ts";
 
@@ -374,7 +374,7 @@ export class TypedKeys<T> implements Keys<T> {
   /** Runs a read-modify-write, which has one turn for all its requests. */
   async #rewrite<R>(key: Key, run: (target: UpdateTarget<T>) => Promise<R>): Promise<R> {
     const space = this.#space;
-    const turn = turnIn(space, [{ key: this.#prefix.wholeKey(key) }]);
+    const turn = enqueue(space, [{ key: this.#prefix.wholeKey(key) }]);
     const keys = unorderedKeys(space, this.#prefix.text, this.#codec);
     try {
       return await run({ space, keys, codec: this.#codec, prefix: this.#prefix, key, turn });

@@ -17,7 +17,7 @@ import { stringify } from "../values/json-text.ts";
 import { jsonCopyOf } from "../values/origin.ts";
 import type { KeyPrefix } from "../values/ranges.ts";
 import { Rewrite } from "../values/rewrite.ts";
-import type { Turn } from "./write-order.ts";
+import type { QueueEntry } from "./write-order.ts";
 
 /** Exponential backoff after a conflict. The cap is low, because a writer that waits long would never win. */
 const conflictBackoff: Backoff = { minMs: 10, maxMs: 100 };
@@ -36,7 +36,7 @@ export interface UpdateTarget<T> {
   readonly prefix: KeyPrefix;
   readonly key: Key;
   /** The call's place among the client's writes to the key. The writes of `keys` take none of their own. */
-  readonly turn: Pick<Turn, "wait" | "leave">;
+  readonly turn: Pick<QueueEntry, "wait" | "leave">;
 }
 
 type Rewriting<T> = Pick<UpdateTarget<T>, "keys" | "codec">;

@@ -1,14 +1,14 @@
 import { expect, it } from "vitest";
 import type { Caller } from "../requests/caller.ts";
-import { Turn } from "./write-order.ts";
+import { QueueEntry } from "./write-order.ts";
 
 const newCaller = () => ({}) as Caller;
-const waiting = (turns: readonly Turn[]) => turns.map(({ mustWait }) => Number(mustWait)).join("");
+const waiting = (turns: readonly QueueEntry[]) => turns.map(({ mustWait }) => Number(mustWait)).join("");
 
 it("R122: a write waits for the earlier ones of all its keys, except those of its kind", () => {
   const caller = newCaller();
   const turns = [["a"], ["b"], ["a", "b"], ["a"], ["a"], ["c"]].map(
-    (ids, i) => new Turn(caller, ids, i === 3 || i === 4 ? "increment" : undefined),
+    (ids, i) => new QueueEntry(caller, ids, i === 3 || i === 4 ? "increment" : undefined),
   );
   const states = turns.slice(0, 3).map(({ leave }) => {
     const before = waiting(turns);
@@ -20,20 +20,22 @@ it("R122: a write waits for the earlier ones of all its keys, except those of it
 
 it("R122: a write that gives up lets no later one pass an earlier one", () => {
   const caller = newCaller();
-  const [first, second, third] = [0, 1, 2].map(() => new Turn(caller, ["a"]));
+  const [first, second, third] = [0, 1, 2].map(() => new QueueEntry(caller, ["a"]));
   second!.leave();
   expect(third!.mustWait).toBe(true);
   first!.leave();
   third!.leave();
-  expect([third!.mustWait, new Turn(caller, ["a"]).mustWait]).toEqual([false, false]);
+  expect([third!.mustWait, new QueueEntry(caller, ["a"]).mustWait]).toEqual([false, false]);
 });
 
 it("R122: a series ends at a write without an offer, and a later increment waits for all of it", () => {
   const caller = newCaller();
-  const turns = [undefined, undefined, "increment"].map((kind) => new Turn<number>(caller, ["a"], kind));
+  const turns = [undefined, undefined, "increment"].map(
+    (kind) => new QueueEntry<number>(caller, ["a"], kind),
+  );
   for (const [write, turn] of turns.entries()) turn.offer = { write, bytes: 1 };
   turns[0]!.leave();
-  const later = new Turn(caller, ["a"], "increment");
+  const later = new QueueEntry(caller, ["a"], "increment");
   expect(turns[2]!.taken).toEqual({ series: { writes: [1, 2] }, index: 1 });
   turns[2]!.leave();
   expect(later.mustWait).toBe(true);

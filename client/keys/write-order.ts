@@ -14,7 +14,7 @@ const seriesWritesMax = 250;
 const seriesBytesMax = 256 * 1_024;
 
 /** Consecutive waiting writes of one key, which share one request. */
-export interface Series<Write> {
+export interface WriteBatch<Write> {
   readonly writes: Write[];
   /** The first of them to continue sends the request. */
   results?: Promise<readonly unknown[] | undefined>;
@@ -29,7 +29,7 @@ interface Group<Write> {
   /** The turns that have not left. */
   members: number;
   /** Undefined once the group has started. */
-  waiting: Turn<Write>[] | undefined;
+  waiting: QueueEntry<Write>[] | undefined;
   next: Group<Write> | undefined;
 }
 
@@ -39,11 +39,11 @@ type Queues<Write> = Map<string, { head: Group<Write>; tail: Group<Write> }>;
 const queuesOf = sharedByCalls((): Queues<unknown> => new Map());
 
 /** One call's place in the queues of its keys. It joins all at once, so no two calls wait for each other. */
-export class Turn<Write = unknown> {
+export class QueueEntry<Write = unknown> {
   /** The write in the form that a series needs. Set it before the turn comes. */
   offer: { readonly write: Write; readonly bytes: number } | undefined;
   /** The series that has taken the offer, and the write's position in it. */
-  taken: { readonly series: Series<Write>; readonly index: number } | undefined;
+  taken: { readonly series: WriteBatch<Write>; readonly index: number } | undefined;
   readonly #caller: Caller;
   readonly #queues: Queues<Write>;
   #groups: Group<Write>[] = [];
@@ -137,9 +137,9 @@ export class Turn<Write = unknown> {
 
 /** @returns the groups that start together: `head`, and those that form a series with it */
 function seriesFrom<Write>(head: Group<Write>): Group<Write>[] {
-  const series: Series<Write> = { writes: [] };
+  const series: WriteBatch<Write> = { writes: [] };
   const groups: Group<Write>[] = [];
-  const turns: Turn<Write>[] = [];
+  const turns: QueueEntry<Write>[] = [];
   let bytes = 0;
   for (let group: Group<Write> | undefined = head; group?.waiting !== undefined; group = group.next) {
     const offers = group.waiting.flatMap(({ offer }) => offer ?? []);
