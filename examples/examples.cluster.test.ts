@@ -12,7 +12,7 @@ import { bookSales, openShop } from "./shop.ts";
 let cluster: TestCluster;
 
 beforeAll(async () => {
-  cluster = await startTestCluster({ nodes: 1, partition: "range" });
+  cluster = await startTestCluster({ nodes: 1 });
 });
 
 afterAll(async () => {

@@ -1,3 +1,4 @@
+import type { FirstHistory } from "#node/config";
 import type { KeyspaceTier, Partition } from "#proto";
 import { type Random, seededRandom } from "#runtime";
 import type { ColdReads } from "#storage/testing";
@@ -100,6 +101,10 @@ export interface MachinesPlan {
   /** The cluster is founded closed to clients (R95). */
   readonly isClosed?: true;
   readonly partition: Partition;
+  /** No option has named the layout (ADR 71). */
+  readonly prefersRange?: true;
+  /** The key history with which the cluster is founded. Default: none. */
+  readonly history?: FirstHistory;
   readonly statelessRouters: number;
   readonly timing: TimingPlan;
   readonly limits: LimitsPlan;

@@ -56,7 +56,7 @@ const partitions = ["hash", "range"] as const;
 const partitionNamed = {
   flag: "partition",
   value: "KIND",
-  help: "how keys are distributed over shards: hash or range (default hash)",
+  help: "how keys are distributed over shards: hash or range (default: range, or hash with --shards)",
 };
 
 // All commands
@@ -383,7 +383,7 @@ export const keyspace: Setting<string> = textSetting(
 export const keyspacePartition: Setting<Partition> = choiceSetting(
   {
     ...partitionNamed,
-    help: "how keys are distributed over shards: hash or range (default: that of the default keyspace; hash with --slots, and with --shards in a cluster of --prefer-range)",
+    help: "how keys are distributed over shards: hash or range (default: that of the default keyspace; hash with --slots, and with --shards unless the cluster was created with --partition range)",
   },
   partitions,
 );
@@ -413,7 +413,7 @@ export const keyspaceTier: Setting<"warm" | "cold" | "auto"> = choiceSetting(
   ["warm", "cold", "auto"],
 );
 export const keyspaceHistory: Setting<number> = historySetting(
-  "how long old versions of keys are kept, such as 24h, or off; shortening it needs --yes (default off; in a cluster of --prefer-history, that of the default keyspace)",
+  "how long old versions of keys are kept, such as 24h, or off; shortening it needs --yes (default: that of the default keyspace; off in a cluster of --no-prefer-history)",
 );
 export const keyspaceMaxBytes: Setting<number> = sizeLimitSetting({
   flag: "max-bytes",
@@ -632,7 +632,7 @@ export const shards: Setting<number> = integerSetting(
   {
     flag: "shards",
     value: "N",
-    help: "number of shards in the default keyspace of a new cluster (default 16)",
+    help: "first shards of the default keyspace of a new cluster, by hash unless --partition is range (default: one range shard; 16 with --partition)",
   },
   1,
   65_536,
@@ -642,16 +642,16 @@ export const replicas: Setting<number> = numberChoiceSetting(
   [1, 3, 5],
 );
 export const bootstrapHistory: Setting<number> = historySetting(
-  "how long the default keyspace of a new cluster keeps old versions of keys, such as 24h (default off)",
+  "how long the keyspaces of a new cluster keep old versions of keys, or off (default 24h)",
 );
 export const partition: Setting<Partition> = choiceSetting(partitionNamed, partitions);
 export const preferRange: Setting<boolean> = switchSetting({
   flag: "prefer-range",
-  help: "without --shards and --partition, give a new cluster a range keyspace of one shard, which splits as it grows",
+  help: "without --shards and --partition, give a new cluster one range shard, and not 16 hash shards (default)",
 });
 export const preferHistory: Setting<boolean> = switchSetting({
   flag: "prefer-history",
-  help: "give a new cluster 24h of key history, or that of --history, and let its new keyspaces inherit it",
+  help: "give a new cluster 24h of key history, or that of --history, and let its new keyspaces inherit it (default)",
 });
 export const startClosed: Setting<boolean> = switchSetting({
   flag: "start-closed",

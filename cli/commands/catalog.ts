@@ -48,7 +48,7 @@ export const commands: readonly Command[] = [
     summary: "Run a node",
     args: [],
     examples: [
-      "kvorum node --name n1 --cluster demo --nats nats://10.0.0.9:4222 --data /var/lib/kvorum --http 10.0.0.1:7401 \\\n    --token-file tokens --bootstrap-expect 3 --prefer-range --prefer-history",
+      "kvorum node --name n1 --cluster demo --nats nats://10.0.0.9:4222 --data /var/lib/kvorum --http 10.0.0.1:7401 \\\n    --token-file tokens --bootstrap-expect 3",
     ],
     passes: false,
     settings: [
@@ -79,7 +79,7 @@ export const commands: readonly Command[] = [
     summary: "Run a node on each core of this host, and restart those that fail",
     args: [],
     examples: [
-      "kvorum host --name a --cluster demo --nats nats://10.0.0.9:4222 --data /var/lib/kvorum --http 10.0.0.1:7401 \\\n    --token-file tokens --bootstrap-expect 3 --prefer-range --prefer-history",
+      "kvorum host --name a --cluster demo --nats nats://10.0.0.9:4222 --data /var/lib/kvorum --http 10.0.0.1:7401 \\\n    --token-file tokens --bootstrap-expect 3",
     ],
     passes: false,
     settings: [

@@ -114,7 +114,7 @@ export async function newClusterFiles(
       bootstrap_expect: hosts.length,
       ...(layout.prefersRange === true ? { prefer_range: true } : layout),
       ...(hosts.length < 3 ? { replicas: 1 } : {}),
-      ...(historyMs === 0 ? {} : { history: durationText(historyMs), prefer_history: true }),
+      ...(historyMs === 0 ? { history: "off" } : { history: durationText(historyMs), prefer_history: true }),
       ...(isClosed ? { start_closed: true } : {}),
       data: "/var/lib/kvorum",
       token_file: installedTokenFile,

@@ -5,10 +5,8 @@ import { startTestCluster } from "kvorum/testing";
 import { expect, it } from "vitest";
 
 it("the tutorial prints what its comments say", async () => {
-  await using cluster = await startTestCluster({ partition: "range" });
+  await using cluster = await startTestCluster();
   const kv = cluster.client();
-  // As in the cluster of `npm start`.
-  await kv.admin.changeKeyspace("default", { history_ms: 86_400_000 });
   const printed: string[] = [];
   const console = { log: (value: unknown) => printed.push(format(value)) };
 

@@ -1,6 +1,7 @@
 import type { Logger } from "#runtime";
 import type { NatsAccess } from "#transport";
 import type { CpuSource } from "../load/cpu-source.ts";
+import type { FirstHistory, Layout } from "./new-cluster.ts";
 
 /** The options that nodes and stateless routers share. */
 export interface ServerOptions {
@@ -41,21 +42,11 @@ export interface ServerOptions {
   readonly logger: Logger;
 }
 
-export type Partition = "hash" | "range";
-
 /** The default keyspace and the first state of a new cluster. */
-export interface BootstrapOptions {
-  readonly shards: number;
+export interface BootstrapOptions extends Layout, FirstHistory {
   readonly replicas: number;
-  readonly partition: Partition;
-  /** How long it keeps key history. Absent for none. */
-  readonly historyMs?: number;
   /** The cluster starts closed to clients (R95). */
   readonly isClosed?: true;
-  /** The layout is that of `--prefer-range`, which no flag has named (ADR 71). */
-  readonly prefersRange?: true;
-  /** New keyspaces inherit its key history (`--prefer-history`, ADR 71). */
-  readonly prefersHistory?: true;
 }
 
 export interface NodeOptions extends ServerOptions {

@@ -20,13 +20,10 @@ export function clusterIdOf(charter: Charter): ClusterId {
 
 export function describeTerms(terms: FoundingTerms): string {
   const { expect, shards, replicas, partition, version, supports, historyMs, isClosed } = terms;
-  const layout =
-    terms.prefersRange === true
-      ? `--prefer-range --replicas ${replicas}`
-      : `--shards ${shards} --replicas ${replicas} --partition ${partition}`;
-  const flags = `--bootstrap-expect ${expect} ${layout}`;
-  const history = historyMs === undefined ? "" : ` --history ${historyMs}ms`;
-  const inherited = terms.prefersHistory === true ? " --prefer-history" : "";
+  const layout = terms.prefersRange === true ? "" : ` --shards ${shards} --partition ${partition}`;
+  const flags = `--bootstrap-expect ${expect} --replicas ${replicas}${layout}`;
+  const history = ` --history ${historyMs === undefined ? "off" : `${historyMs}ms`}`;
+  const inherited = terms.prefersHistory === true ? "" : " --no-prefer-history";
   const closed = isClosed === true ? " --start-closed" : "";
   return `${flags}${history}${inherited}${closed} (build ${version}, cluster version ${supports})`;
 }

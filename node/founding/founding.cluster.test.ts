@@ -83,7 +83,7 @@ describe("R64: nodes with --bootstrap-expect", () => {
     [
       "the inheritance of history",
       { founding: { ...spec, prefersHistory: true as const, expect: 3 } },
-      /n4 has .* --prefer-history/,
+      /this node has .* --no-prefer-history/,
     ],
     ["the history", { founding: { ...spec, historyMs: 1_000, expect: 3 } }, /n4 has .* --history 1000ms/],
     ["the build", { version: "9.9.9" }, /n4 has .*build 9.9.9/],

@@ -93,7 +93,7 @@ export const requestSchemas = {
       tier: { type: "string", enum: ["warm", "cold", "auto"] },
       history_ms: {
         description:
-          "How long old versions are kept: 1 s to 365 days, or 0 for no key history. The default is 0, or in a cluster of `--prefer-history` the value of the keyspace `default`",
+          "How long old versions are kept: 1 s to 365 days, or 0 for no key history. The default is the value of the keyspace `default`, or 0 in a cluster of `--no-prefer-history`",
         type: "integer",
         minimum: 0,
       },

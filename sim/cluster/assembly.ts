@@ -1,3 +1,4 @@
+import type { BootstrapOptions } from "#node/config";
 import type { GroupId, KeyspaceDescriptor, NodeId, Settings, ShardDescriptor } from "#proto";
 import type { Core, CoreConfig } from "#raft/core";
 import type { GroupHost, StateMachine } from "#raft/host";
@@ -25,12 +26,7 @@ export interface ProcessParts {
 }
 
 export interface NodeParts extends ProcessParts {
-  readonly bootstrap?: {
-    readonly shards: number;
-    readonly replicas: number;
-    readonly partition: "hash" | "range";
-    readonly isClosed?: true;
-  };
+  readonly bootstrap?: BootstrapOptions;
   /** The cluster version of the build. Undefined for the current build. */
   readonly supports: number | undefined;
   readonly host: string;

@@ -1,4 +1,5 @@
 import { awaitRelease, readIdentity, readSequence } from "#node";
+import type { BootstrapOptions } from "#node/config";
 import { type GroupId, groupRow, metaTags, type NodeId, type ShardDescriptor } from "#proto";
 import { Core } from "#raft/core";
 import type { StateMachine } from "#raft/host";
@@ -12,6 +13,7 @@ import { Violation } from "../checker/violation.ts";
 import { CorruptibleEngine, type CorruptTable, corruption } from "../faults/corrupt-table.ts";
 import { damageJournal } from "../faults/journal-damage.ts";
 import type { MutantSite } from "../mutants/mutant.ts";
+import type { MachinesPlan } from "../plan.ts";
 import { CommitProbe } from "../probes/commit-probe.ts";
 import { probedCore } from "../probes/core-probe.ts";
 import { EngineProbe } from "../probes/engine-probe.ts";
@@ -160,7 +162,6 @@ export class SimNode implements Endpoint {
     const { world, bootstrap, copy } = this.#options;
     this.#starts += 1;
     const { plan, network, trace, monitor, mutant } = world;
-    const closed = plan.isClosed === undefined ? {} : { isClosed: plan.isClosed };
     const random = this.#random.fork(`start ${this.#starts}`);
     const site: MutantSite = { node: this.name, start: this.#starts, isCopy: copy !== undefined, random };
     const clock = new NodeClock(world.clock, random.fork("clock"), {
@@ -208,11 +209,7 @@ export class SimNode implements Endpoint {
         onBug: (violation) => monitor.report(violation),
       }),
       // A wiped machine must not bootstrap the cluster again, and an operator would not tell it to.
-      ...(bootstrap && this.#wipes === 0
-        ? {
-            bootstrap: { shards: plan.shards, replicas: plan.replicas, partition: plan.partition, ...closed },
-          }
-        : {}),
+      ...(bootstrap && this.#wipes === 0 ? { bootstrap: bootstrapOf(plan) } : {}),
       supports: this.supports,
       host: this.host,
       isCold: plan.tiers?.coldNodes.includes(copy?.of ?? this.name) === true,
@@ -588,3 +585,15 @@ function writeOffline(disk: MemoryDisk, fill: (batch: Batch) => void): void {
 }
 
 const none = new Uint8Array(0);
+
+function bootstrapOf(plan: MachinesPlan): BootstrapOptions {
+  const { shards, replicas, partition, prefersRange, history, isClosed } = plan;
+  return {
+    shards,
+    replicas,
+    partition,
+    ...(prefersRange === undefined ? {} : { prefersRange }),
+    ...history,
+    ...(isClosed === undefined ? {} : { isClosed }),
+  };
+}

@@ -90,7 +90,7 @@ async function disturb(cluster: TestCluster, random: Random): Promise<void> {
 it.each(seeds)(
   "a correct cluster passes check() under random operations and faults: SEED=%i",
   async (seed) => {
-    await using cluster = await startTestCluster({ seed });
+    await using cluster = await startTestCluster({ seed, shards: 4 });
     const random = seededRandom(`users/${seed}`);
     const busy = [1, 2, 3].map(async (name) => {
       const user = new User(cluster.client({ timeout: "2s" }), random.fork(`${name}`));

@@ -153,7 +153,7 @@ async function checkStored(kv: Kvorum): Promise<void> {
 }
 
 async function run(seed: number): Promise<void> {
-  await using cluster = await startTestCluster({ seed });
+  await using cluster = await startTestCluster({ seed, shards: 4 });
   const kv = cluster.client({ timeout: "30s" });
   for (let i = 0; i < records; i++) await oldUsersOf(kv).put(`u${i}`, { age: i, aliases: [], isKept: true });
   const workload = new Workload(cluster, seededRandom(seed));

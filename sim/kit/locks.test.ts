@@ -8,7 +8,7 @@ const turnsWanted = 12;
 it.each([2, 3].slice(0, Number(process.env["SEEDS"] ?? 1)))(
   "a lock has one holder at most, whatever happens to nodes and clocks: seed %i",
   async (seed) => {
-    await using cluster = await startTestCluster({ seed });
+    await using cluster = await startTestCluster({ seed, shards: 4 });
     // Each clock is close enough to the third for its node to lead.
     cluster.nodes[0]?.skewClock(450);
     cluster.nodes[1]?.skewClock(-450);

@@ -6,7 +6,7 @@ import { ClientProcess } from "./client-process.ts";
 import { startTestCluster } from "./mod.ts";
 import { empty, fail, forever, numbers, QueueFixture } from "./queue-fixture.ts";
 
-const cluster = await startTestCluster({ nodes: 1, startTime: new Date("2026-01-01") });
+const cluster = await startTestCluster({ nodes: 1, shards: 4, startTime: new Date("2026-01-01") });
 const { kv, spawn, killAll, until, take, addAll } = new QueueFixture(cluster);
 const slow = { tags: ["slow"] };
 

@@ -1,5 +1,6 @@
 // @module-tag slow
 import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { advisedHistoryDiskPercent } from "#proto";
 import { Violation } from "../checker/violation.ts";
 import { formCluster } from "./form-cluster.ts";
 import { startTestCluster, type TestCluster, type TestClusterOptions } from "./mod.ts";
@@ -29,11 +30,26 @@ const get = async (cluster: TestCluster, key: string): Promise<string | undefine
 
 describe("a test cluster", () => {
   it.each([
-    [{}, { partition: "hash", shards: 4 }],
+    [{}, { partition: "range", shards: 1, history_ms: 86_400_000 }],
+    [
+      { shards: 2, history: "1h" },
+      { partition: "hash", shards: 2, history_ms: 3_600_000 },
+    ],
+    [
+      { partition: "hash", history: "off" },
+      { partition: "hash", shards: 4, history_ms: 0 },
+    ],
     [{ partition: "range" }, { partition: "range", shards: 1 }],
   ] as const)("with %o has the keyspace %o", async (options, keyspace) => {
     const cluster = await start({ nodes: 1, ...options });
     expect(await cluster.client().admin.listKeyspaces()).toMatchObject([keyspace]);
+  });
+
+  it("has the history budget of a new cluster, and lets new keyspaces inherit its history", async () => {
+    const { admin } = (await start({ nodes: 1 })).client();
+    expect(await admin.getSettings()).toMatchObject({ history_disk_percent: advisedHistoryDiskPercent });
+    expect(await admin.createKeyspace({ name: "a" })).toMatchObject({ history_ms: 86_400_000 });
+    expect(await admin.createKeyspace({ name: "b", shards: 2 })).toMatchObject({ partition: "hash" });
   });
 
   it("rejects an unknown partition", async () => {
@@ -222,7 +238,7 @@ async function* linesOf(response: Response): AsyncGenerator<Record<string, unkno
   }
 }
 
-it.each([{ nodes: 0 }, { shards: 1.5 }, { startTime: new Date("2300-01-01") }])(
+it.each([{ nodes: 0 }, { shards: 1.5 }, { history: 10 }, { startTime: new Date("2300-01-01") }])(
   "the option %j is rejected by its name",
   (options) => expect(startTestCluster(options)).rejects.toThrow(`${Object.keys(options)[0]} must be a`),
 );

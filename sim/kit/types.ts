@@ -7,10 +7,12 @@ export interface TestClusterOptions {
    * one.
    */
   readonly nodes?: number;
-  /** How the default keyspace distributes its keys. Defaults to `hash`. */
+  /** How the default keyspace distributes its keys. Defaults to `range`, or with `shards` to `hash`. */
   readonly partition?: "hash" | "range";
-  /** The initial number of shards in the default keyspace. Defaults to 4, or for `range` to 1. */
+  /** The initial number of shards in the default keyspace. Defaults to 1, or for `hash` to 4. */
   readonly shards?: number;
+  /** How long the default keyspace, and the keyspaces created later, keep key history. Defaults to 24 hours. */
+  readonly history?: Duration | "off";
   /**
    * Seeds every random decision in the cluster. Defaults to the environment variable `KVORUM_TEST_SEED`, or
    * else 1.

@@ -116,6 +116,7 @@ async function run(scope: Scope): Promise<readonly string[]> {
     defer: (end) => scope.defer(end),
     shards: 1,
     partition: "range",
+    hasHistory: false,
     ...(values.main === undefined ? {} : { main: values.main }),
   });
   const settings =

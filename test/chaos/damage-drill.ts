@@ -64,7 +64,7 @@ export async function underBank(
     defer: (end) => scope.defer(end),
     shards: 4,
     // As in a cluster from `kvorum init`, each node is a founder and is bound to its id.
-    commonFlags: ["--bootstrap-expect", "3", "--shards", "4"],
+    commonFlags: ["--bootstrap-expect", "3", "--shards", "4", "--history", "off"],
     environmentOf: (name) => ({ environment: { ...environment, KVORUM_NODE_ID: name.slice(1) } }),
   });
   const kv = new Kvorum({ urls: cluster.clients.map(({ url }) => url), timeout: "30s" });

@@ -102,6 +102,7 @@ async function arrange(
     folder: scope.folder(),
     shards: 1,
     partition: "range",
+    hasHistory: false,
     defer,
   });
   const { admin } = new Kvorum(cluster.member("n1").client.url);

@@ -129,7 +129,7 @@ class Growth {
 
 await runDrill("growth", async (scope: Scope) => {
   const folder = scope.folder();
-  const flags = ["--prefer-range", "--no-restart", "--memory", "512MiB"];
+  const flags = ["--history", "off", "--no-restart", "--memory", "512MiB"];
   const dev = new Dev({ folder, ports: await devPorts(nodesMax), flags });
   scope.defer(() => dev.close());
   await dev.untilReady();

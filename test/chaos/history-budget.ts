@@ -160,7 +160,7 @@ await runDrill("history-budget", async (scope: Scope) => {
   const cluster = await Cluster.startHealthy({
     folder,
     shards: 1,
-    commonFlags: ["--bootstrap-expect", "3", "--prefer-range", "--prefer-history"],
+    commonFlags: ["--bootstrap-expect", "3"],
     defer,
   });
   return new SmallDisks(cluster, [...volumes.values()]).run();

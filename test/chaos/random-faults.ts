@@ -76,7 +76,14 @@ async function main(): Promise<number> {
       defer,
       disksLie: values["disks-lie"],
     });
-    const cluster = await Cluster.startHealthy({ ...places, nodes, shards, folder, defer });
+    const cluster = await Cluster.startHealthy({
+      ...places,
+      nodes,
+      shards,
+      hasHistory: false,
+      folder,
+      defer,
+    });
     await assertHistory(cluster.member("n1").client, false);
     const run = { cluster, faults, minutes, seed: values.seed };
     if (isHistory) failed = !(await runHistory(scope, { ...run, say }));

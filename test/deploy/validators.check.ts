@@ -68,7 +68,7 @@ it.each([
 ])("with %s, the nodes found a cluster with the history %s", async (values = "", history) => {
   const settings = dataOf(await render(values), "ConfigMap", "db-kvorum-settings");
   expect([settings["KVORUM_HISTORY"], settings["KVORUM_PREFER_HISTORY"]]).toEqual([
-    history,
+    history ?? "off",
     history && "true",
   ]);
 });

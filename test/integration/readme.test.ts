@@ -23,8 +23,7 @@ let environment: Record<string, string>;
 
 beforeAll(async () => {
   folder = scope.folder();
-  const flags = JSON.parse(read("package.json")).scripts.start.split(" dev ")[1].split(" ");
-  dev = new Dev({ folder, ports: await devPorts(2), flags: [...flags, "--nodes", "1"] });
+  dev = new Dev({ folder, ports: await devPorts(2), flags: ["--nodes", "1"] });
   scope.defer(() => {
     dev.close();
     return dev.process.stop();

@@ -8,7 +8,7 @@ import { median } from "../../report/statistics.ts";
 import type { Run } from "../../run.ts";
 import { Admin } from "../../servers/admin.ts";
 import { limitCpu } from "../../servers/cpu-quota.ts";
-import { defaultWindowMs, setWindow, shortWindowMs, untilPruned } from "../../servers/history.ts";
+import { setWindow, shortWindowMs, untilPruned } from "../../servers/history.ts";
 import { cpuUs } from "../../servers/proc.ts";
 import { urlOf } from "../../servers/served.ts";
 import { Application } from "../client/application.ts";
@@ -149,7 +149,6 @@ class Experiment {
     for (const member of members) member.start();
     await Promise.all(members.map((member) => member.untilReady()));
     await this.#cluster.untilCaughtUp();
-    await setWindow(this.#cluster, defaultWindowMs);
     await this.#operator.untilIdle();
     await this.#freeze();
     await fill(this.#kv, everyTenant, this.#run.valueBytes);

@@ -7,7 +7,6 @@ import { seededRandom } from "#runtime";
 import { Cluster } from "#test/support";
 import { type CoreUse, meterCores } from "../../report/cores.ts";
 import { formatNumber } from "../../report/table.ts";
-import { defaultWindowMs, setWindow } from "../../servers/history.ts";
 import { commandsOf, type HistoryOptions } from "./fixture.ts";
 
 const writesPerSecond = 50;
@@ -37,7 +36,6 @@ export async function measureLoss(options: HistoryOptions): Promise<readonly Mea
   const { shards, kills, valueBytes, seed, scope, log } = options;
   const folder = join(options.directory, "history-loss");
   const cluster = await Cluster.startHealthy({ folder, shards, defer: (end) => scope.defer(end) });
-  await setWindow(cluster, defaultWindowMs);
   const urls = cluster.clients.map(({ url }) => url);
   const commands = await commandsOf(options, folder, urls);
   const archive = join(folder, "archive");

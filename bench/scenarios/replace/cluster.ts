@@ -49,6 +49,8 @@ function startCluster({ scope, rowsMemoryMib }: Run, checkout: string, folder: s
     main: join(checkout, "dist/node/main.js"),
     partition: "range",
     shards: 1,
+    // The stores are filled without key history, and each measurement then switches it on.
+    hasHistory: false,
     environmentOf: () => ({ environment }),
     defer: (end) => scope.defer(end),
   });

@@ -1,12 +1,13 @@
 // @module-tag slow
+
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { DirectoryStore, openArchive, Restorer } from "#backup";
 import { ArchiveFixture, keyFileOf, newKey, oldKey, partLines, stateAt } from "#backup/testing";
+import type { FirstHistory } from "#node/config";
 import { ServedCluster } from "#node/served-cluster";
-import type { FirstHistory } from "../../args/first-history.ts";
 import { CliFixture, type Given, type Outcome } from "../../testing/fixture.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "kvorum-rebuild-"));

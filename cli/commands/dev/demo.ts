@@ -18,6 +18,7 @@ export const demo: Run = async ({ environment, io }) => {
       replicas: undefined,
       partition: undefined,
       layout: { partition: "hash", shards } as const,
+      history: {},
       httpPort,
       natsPort: httpPort + nodes,
     },

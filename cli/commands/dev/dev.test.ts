@@ -41,17 +41,14 @@ describe("the data directory", () => {
   });
 });
 
-describe("npm start", () => {
-  const start = { "prefer-range": "true", "prefer-history": "true" };
-
-  it("runs kvorum dev with both preferences", () => {
-    expect(JSON.parse(readFileSync("package.json", "utf8")).scripts.start).toMatch(
-      / dev --prefer-range --prefer-history$/,
-    );
+describe("kvorum dev", () => {
+  it("is what npm start runs, without a flag", () => {
+    expect(JSON.parse(readFileSync("package.json", "utf8")).scripts.start).toMatch(/ dev$/);
   });
 
   it.each([
     [{}, {}, "range", 1],
+    [{ "prefer-range": "true" }, {}, "range", 1],
     [{ shards: "4" }, {}, "hash", 4],
     [{}, { KVORUM_SHARDS: "4" }, "hash", 4],
     [{ partition: "hash" }, {}, "hash", 16],
@@ -60,7 +57,7 @@ describe("npm start", () => {
   ])(
     "with %o and the variables %o creates a %s keyspace of %i shards",
     (flags, environment, partition, shards) => {
-      const { spec } = options({ ...start, ...flags }, environment);
+      const { spec } = options(flags, environment);
       const plan = planDev(spec, undefined);
       expect(plan).toMatchObject({ partition, shards });
       expect(plan.prefersRange === true).toBe(shards === 1);
@@ -75,13 +72,13 @@ describe("npm start", () => {
     [{ "prefer-history": "false" }, {}, undefined, undefined],
     [{ "prefer-history": "false", history: "1h" }, {}, 3_600_000, undefined],
   ])("with %o and the variables %o keeps %s ms of history", (flags, environment, historyMs, isInherited) => {
-    const plan = planDev(options({ ...start, ...flags }, environment).spec, undefined);
+    const plan = planDev(options(flags, environment).spec, undefined);
     expect([plan.historyMs, plan.prefersHistory]).toEqual([historyMs, isInherited]);
   });
 
   it("starts an existing cluster as it is, without a note", () => {
     const existing = { nodes: 3, shards: 16, replicas: 3, partition: "hash" } as const;
-    expect(planDev(options(start).spec, existing)).toMatchObject({ ...existing, notes: [] });
+    expect(planDev(options({}).spec, existing)).toMatchObject({ ...existing, notes: [] });
   });
 });
 
@@ -92,7 +89,16 @@ it("passes server flags on to the nodes", () => {
     "log-pretty": "false",
     "log-level": "debug",
   }).nodeFlags;
-  expect(flags).toEqual(["--host", "a", "--host", "b", "--insecure", "--log-level", "debug"]);
+  expect(flags).toEqual([
+    "--host",
+    "a",
+    "--host",
+    "b",
+    "--insecure",
+    "--log-level",
+    "debug",
+    "--no-log-pretty",
+  ]);
 });
 
 describe("a token file", () => {

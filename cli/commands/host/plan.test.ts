@@ -41,19 +41,19 @@ describe("the nodes of a host", () => {
 
   it("R64: every node gets --bootstrap-expect, so that it can replace a lost disk", () => {
     const founding = { expect: 3, shards: 64, replicas: 3, partition: "hash" };
-    expect(plan("--bootstrap-expect 3 --shards 64").map((node) => node.founding)).toEqual([
+    expect(plan("--bootstrap-expect 3 --shards 64 --history off").map((node) => node.founding)).toEqual([
       founding,
       founding,
     ]);
   });
 
-  it("the nodes that create the cluster get --prefer-range", () => {
-    const range = { partition: "range", shards: 1 };
-    expect(plan("--bootstrap-expect 3 --prefer-range")).toMatchObject([
-      { founding: range },
-      { founding: range },
-    ]);
-    expect(plan("--bootstrap --prefer-range")[0]?.bootstrap).toMatchObject(range);
+  it.each([
+    ["", { partition: "range", shards: 1, prefersRange: true, historyMs: 86_400_000, prefersHistory: true }],
+    [" --no-prefer-range --no-prefer-history", { partition: "hash", shards: 16 }],
+  ])("the nodes that create the cluster get the preferences of %j", (flags, want) => {
+    const founding = { expect: 3, replicas: 3, ...want };
+    expect(plan(`--bootstrap-expect 3${flags}`).map((node) => node.founding)).toEqual([founding, founding]);
+    expect(plan(`--bootstrap${flags}`)[0]?.bootstrap).toEqual({ replicas: 3, ...want });
   });
 
   it("every node gets the threshold of slow requests", () => {

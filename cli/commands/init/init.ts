@@ -60,8 +60,8 @@ async function createCluster(context: Context, dir: string): Promise<string> {
   const source = values.get(initCredentialsFrom);
   const options = {
     dir: path,
-    layout: layoutOf(values, true),
-    historyMs: firstHistoryOf(values, true).historyMs ?? 0,
+    layout: layoutOf(values),
+    historyMs: firstHistoryOf(values).historyMs ?? 0,
     labels: values.get(initLabels, {}),
     archiveServices,
     isClosed,

@@ -43,28 +43,33 @@ describe("a node's options", () => {
     expect(() => node({ advertise: "a.example:7401" })).toThrow("without a port");
   });
 
-  it("a bootstrap has 16 shards of three replicas by default", () => {
-    expect(node({ bootstrap: "true" }).bootstrap).toEqual({ shards: 16, replicas: 3, partition: "hash" });
-  });
+  const range = { partition: "range", shards: 1, prefersRange: true };
+  const day = { historyMs: 24 * 3_600_000, prefersHistory: true };
 
-  it("--prefer-range gives a new cluster one range shard, unless a flag names another layout", () => {
-    const flags = { bootstrap: "true", "prefer-range": "true" };
-    expect(node(flags).bootstrap).toEqual({ shards: 1, replicas: 3, partition: "range", prefersRange: true });
-    expect(node({ ...flags, shards: "4" }).bootstrap).toEqual({ shards: 4, replicas: 3, partition: "hash" });
-    expect(() => node({ "prefer-range": "true" })).toThrow("--prefer-range needs --bootstrap");
+  it.each([
+    { flags: {}, want: { ...range, ...day } },
+    { flags: { "prefer-range": "true", "prefer-history": "true" }, want: { ...range, ...day } },
+    { flags: { shards: "4" }, want: { partition: "hash", shards: 4, ...day } },
+    { flags: { history: "off" }, want: range },
+    {
+      flags: { "prefer-range": "false", "prefer-history": "false" },
+      want: { partition: "hash", shards: 16 },
+    },
+  ])("a bootstrap with $flags", ({ flags, want }) => {
+    expect(node({ bootstrap: "true", ...flags }).bootstrap).toEqual({ replicas: 3, ...want });
   });
 
   it("--bootstrap-expect takes the first settings and any node id, and excludes --bootstrap", () => {
     const { founding } = node({ "bootstrap-expect": "3", shards: "4", "node-id": "7" });
-    expect(founding).toEqual({ expect: 3, shards: 4, replicas: 3, partition: "hash" });
+    expect(founding).toEqual({ expect: 3, shards: 4, replicas: 3, partition: "hash", ...day });
     expect(() => node({ "bootstrap-expect": "3", bootstrap: "true" })).toThrow("pass only one");
     expect(() => node({ "bootstrap-expect": "0" })).toThrow("--bootstrap-expect");
   });
 
-  it.each(["shards", "replicas", "partition"])(
+  it.each(["shards", "replicas", "partition", "prefer-range"])(
     "--%s without --bootstrap would be ignored, so it is refused",
     (flag) => {
-      const value = flag === "partition" ? "range" : "3";
+      const value = { partition: "range", "prefer-range": "true" }[flag] ?? "3";
       expect(() => node({ [flag]: value })).toThrow(`--${flag} needs --bootstrap`);
     },
   );

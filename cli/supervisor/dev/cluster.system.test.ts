@@ -102,6 +102,7 @@ function run({ spec, environment, ephemeral, ...given }: Given = {}): Promise<nu
       spec: {
         nodes: 2,
         layout: { partition: "hash", shards: 2 },
+        history: {},
         ...defaults,
         httpPort: ports.http,
         natsPort: ports.nats,
@@ -130,7 +131,6 @@ describe("a dev cluster", () => {
   it("prints ready with every URL, and stops its nodes before NATS (R35)", async () => {
     const code = run();
     await printed(new RegExp(`^ready {2}http://127.0.0.1:${ports.http} http://127.0.0.1:${ports.http + 1}$`));
-    await printed(/no undo; create the cluster with --prefer-history/);
     expect(marker()).toMatchObject({
       nodes: 2,
       shards: 2,

@@ -103,11 +103,12 @@ function bootstrapFlagsOf({
 }: DevPlan): string[] {
   return [
     "--bootstrap",
-    ...(prefersRange === true ? ["--prefer-range"] : ["--shards", `${shards}`, "--partition", partition]),
+    ...(prefersRange === true ? [] : ["--shards", `${shards}`, "--partition", partition]),
     "--replicas",
     `${replicas}`,
-    ...(historyMs === undefined ? [] : ["--history", `${historyMs}ms`]),
-    ...(prefersHistory === true ? ["--prefer-history"] : []),
+    "--history",
+    historyMs === undefined ? "off" : `${historyMs}ms`,
+    ...(prefersHistory === true ? [] : ["--no-prefer-history"]),
     ...(isClosed === true ? ["--start-closed"] : []),
   ];
 }
@@ -258,7 +259,6 @@ class DevCluster {
   #onReady(): void {
     if (this.#phase === "stopping") return;
     this.#phase = "ready";
-    const isNew = !this.#marker.bootstrapped;
     this.#record({ bootstrapped: true, httpPort: this.#plan.httpPort });
     this.#requestTimer = setInterval(() => this.#addRequestedNode(), requestPollMs);
     const urls = [...this.#urls.values()];
@@ -266,8 +266,6 @@ class DevCluster {
     this.#deps.print(`ready  ${urls.join(" ")}`);
     if (this.#plan.isClosed === true)
       this.#deps.print("  closed to clients until kvorum rebuild or kvorum open");
-    if (isNew && this.#plan.historyMs === undefined)
-      this.#deps.print("  no key history, so no undo; create the cluster with --prefer-history to keep 24 h");
     if (this.#options.command.length > 0) {
       this.#runProgram(urls);
       return;

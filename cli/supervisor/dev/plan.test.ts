@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { defaultLayout } from "../../args/layout.ts";
+import { firstHistory, firstLayout } from "#node/config";
 import { type DevSpec, defaultReplicas, type ExistingCluster, planDev } from "./plan.ts";
 
 const none: DevSpec = {
@@ -7,19 +7,20 @@ const none: DevSpec = {
   shards: undefined,
   replicas: undefined,
   partition: undefined,
-  layout: defaultLayout,
+  layout: firstLayout({}),
+  history: firstHistory({}),
   httpPort: 7401,
   natsPort: 7422,
 };
 const existing: ExistingCluster = { nodes: 3, shards: 16, replicas: 3, partition: "hash" };
 
 describe("a new cluster", () => {
-  it("has three nodes, 16 shards, three replicas by default", () => {
+  it("has three nodes, one range shard, three replicas by default", () => {
     expect(planDev(none, undefined)).toMatchObject({
       nodes: 3,
-      shards: 16,
+      shards: 1,
       replicas: 3,
-      partition: "hash",
+      partition: "range",
       notes: [],
     });
   });

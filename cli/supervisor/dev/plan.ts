@@ -1,7 +1,5 @@
-import type { Partition } from "#node/config";
+import type { FirstHistory, Layout, Partition } from "#node/config";
 import { plural } from "#runtime";
-import type { FirstHistory } from "../../args/first-history.ts";
-import type { Layout } from "../../args/layout.ts";
 import { UsageError } from "../../args/setting.ts";
 
 /** The flags of `kvorum dev`. Undefined selects the default. */
@@ -14,7 +12,7 @@ export interface DevSpec {
   readonly layout: Layout;
   readonly historyMs?: number | undefined;
   /** What a new cluster gets: `historyMs` with its default. */
-  readonly history?: FirstHistory;
+  readonly history: FirstHistory;
   readonly isClosed?: boolean;
   readonly httpPort: number;
   readonly natsPort: number;

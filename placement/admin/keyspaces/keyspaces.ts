@@ -42,7 +42,7 @@ interface LayoutRequest {
   readonly slots: number | undefined;
 }
 
-/** The layout of a bootstrap without flags. */
+/** Completes a layout that a request names in part, as the flags of a new cluster are completed. */
 const hashLayout: Layout = { partition: "hash", shards: 16 };
 
 /**

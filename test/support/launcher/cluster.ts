@@ -35,6 +35,8 @@ export interface ClusterOptions {
   readonly shards?: number;
   /** Of the keyspace `default`; `hash` by default. */
   readonly partition?: "hash" | "range";
+  /** False: the cluster has no key history. By default it has that of every new cluster. */
+  readonly hasHistory?: boolean;
   /** Of each shard; three by default. */
   readonly replicas?: number;
   /** The built command of another version. Defaults to this build. */
@@ -169,7 +171,15 @@ export class Cluster {
     const count = options.nodes ?? 3;
     const replicas = options.replicas === undefined ? [] : ["--replicas", `${options.replicas}`];
     const partition = options.partition === undefined ? [] : ["--partition", options.partition];
-    const bootstrap = ["--bootstrap", "--shards", `${this.initialShards}`, ...replicas, ...partition];
+    const history = options.hasHistory === false ? ["--history", "off"] : [];
+    const bootstrap = [
+      "--bootstrap",
+      "--shards",
+      `${this.initialShards}`,
+      ...replicas,
+      ...partition,
+      ...history,
+    ];
     this.members = Array.from({ length: count }, (_, i) =>
       this.node(`n${i + 1}`, options.commonFlags ?? (i === 0 ? bootstrap : [])),
     );

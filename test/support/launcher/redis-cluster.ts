@@ -7,7 +7,7 @@ export interface RedisCluster {
   readonly ports: readonly number[];
 }
 
-/** Starts three nodes that all serve the Redis protocol, with the key history of `npm start`. */
+/** Starts three nodes that all serve the Redis protocol. */
 export async function startRedisCluster(
   options: Pick<ClusterOptions, "folder" | "defer" | "main">,
   environment: Readonly<Record<string, string>> = {},
@@ -19,12 +19,6 @@ export async function startRedisCluster(
     shards: 4,
     environmentOf: (name) => ({ environment: { ...environment, KVORUM_REDIS: `127.0.0.1:${portOf(name)}` } }),
   });
-  const body = Buffer.from(JSON.stringify({ history_ms: 24 * 3_600_000 }));
-  const headers = { "content-type": "application/json" };
-  const { status } = await cluster
-    .member("n1")
-    .client.call("PATCH", "/v1/admin/keyspaces/default", { body, headers });
-  if (status >= 300) throw new Error(`the keyspace has rejected its history with status ${status}`);
   return { cluster, ports: cluster.members.map(({ name }) => portOf(name)) };
 }
 

@@ -27,6 +27,8 @@ data:
   {{- with include "kvorum.history" . }}
   KVORUM_HISTORY: {{ quote . }}
   KVORUM_PREFER_HISTORY: "true"
+  {{- else }}
+  KVORUM_HISTORY: "off"
   {{- end }}
   {{- if .Values.startClosed }}
   KVORUM_START_CLOSED: "true"
