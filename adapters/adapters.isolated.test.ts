@@ -6,7 +6,7 @@ import { rateLimit } from "express-rate-limit";
 import type { SessionData } from "express-session";
 import session from "express-session";
 import Keyv from "keyv";
-import { Kvorum, op } from "kvorum";
+import { Kvorum } from "kvorum";
 import { KvorumRateLimitStore } from "kvorum/express-rate-limit";
 import { KvorumSessionStore } from "kvorum/express-session";
 import { KeyvKvorum } from "kvorum/keyv";
@@ -132,17 +132,18 @@ describe("R66: arguments", () => {
     expect(await keysThere()).toEqual([]);
   });
 
-  it("a clear without a namespace stays inside the prefix, and one without a prefix warns too", async () => {
-    const { client, warnings } = warningClient();
-    await kv.batch([op.put("keyv/a:x", 1), op.put("other", 1)]);
-    await new Keyv({ store: new KeyvKvorum(client), namespace: "" }).clear();
+  it("an adapter with an empty prefix does not clear the keyspace", async () => {
+    await kv.put("other", 1);
+    const options = { client: kv, prefix: "" };
+    const sessions = new KvorumSessionStore(options);
+    const clears = [
+      () => new KeyvKvorum(options).clear(),
+      () => createStorage({ driver: kvorumDriver(options) }).clear(),
+      () => new KvorumRateLimitStore(options).resetAll(),
+      promisify(sessions.clear.bind(sessions)),
+    ];
+    for (const clear of clears) await expect(clear()).rejects.toMatchObject(rejected("{ all: true }"));
     expect(await keysThere()).toEqual(["other"]);
-    await new KvorumRateLimitStore({ client, prefix: "" }).resetAll();
-    expect(await keysThere()).toEqual([]);
-    expect(warnings).toEqual([
-      expect.stringContaining("all namespaces"),
-      expect.stringContaining("every key"),
-    ]);
   });
 });
 
@@ -164,6 +165,33 @@ describe("Keyv", () => {
     await Promise.all([a!.set("x", 1), b!.set("x", 2), kv.put("keyvault", 3)]);
     await a!.clear();
     expect(await keysThere()).toEqual(["keyv/b:x", "keyvault"]);
+  });
+
+  /** Keyv 6 needs Node 22. It reads `capabilities`, sets the namespace, and passes keys without it. */
+  function underKeyv6(namespace?: string): KeyvKvorum {
+    const store = new KeyvKvorum({ client: kv });
+    expect(store.capabilities).toBeUndefined();
+    return Object.assign(store, { namespace });
+  }
+
+  it("R66: a cache reads, lists and clears no item of another namespace, whatever its colons", async () => {
+    const [none, users, admins] = [underKeyv6(), underKeyv6("users"), underKeyv6("users:admins")];
+    await none.setMany(["plain", "page:1"].map((key) => ({ key, value: key })));
+    await Promise.all([users.set("1", "one"), users.set("users:1", "another"), admins.set("1", "admin")]);
+    await kv.putMany(Object.entries({ "keyv/unmarked": "", "keyv/users:unmarked": "" }));
+    expect([await none.get("users:1"), await users.has("admins:1")]).toEqual([undefined, false]);
+    const items: unknown[] = [];
+    for await (const item of users.iterator()) items.push(item);
+    expect(items).toEqual([
+      ["1", "one"],
+      ["unmarked", ""],
+      ["users:1", "another"],
+    ]);
+    await none.clear();
+    expect((await keysThere()).filter((key) => !key.startsWith("keyv/users:"))).toEqual([]);
+    expect(await users.getMany(["1", "unmarked"])).toEqual(["one", ""]);
+    await users.clear();
+    expect(await keysThere()).toEqual(["keyv/users:admins:1"]);
   });
 
   it("handles more items than fit in one request", async () => {
@@ -280,6 +308,7 @@ describe("unstorage", () => {
 describe("express-rate-limit", () => {
   const limited = (): Promise<Ask> => {
     const app = express();
+    const kv = cluster.client();
     app.use(rateLimit({ windowMs: 60_000, limit: 2, store: new KvorumRateLimitStore({ client: kv }) }));
     app.get("/", (_, answer) => void answer.send("welcome"));
     return serve(app);
@@ -294,6 +323,33 @@ describe("express-rate-limit", () => {
     expect(Number(refused.headers.get("retry-after"))).toBeGreaterThan(50);
     await cluster.advance("61s");
     expect((await one("/")).status).toBe(200);
+  });
+
+  it("R66: page views do not count as logins", async () => {
+    const app = express();
+    const limiter = (limit: number) => rateLimit({ limit, store: new KvorumRateLimitStore(kv) });
+    app.get("/", limiter(100), (_, response) => void response.end());
+    app.get("/login", limiter(1), (_, response) => void response.end());
+    const get = await serve(app);
+    const statuses: number[] = [];
+    for (const path of ["/", "/", "/login", "/login", "/"]) statuses.push((await get(path)).status);
+    expect(statuses).toEqual([200, 200, 200, 429, 200]);
+  });
+
+  it("R66: limiters that nothing tells apart share their counts only under an explicit prefix", async () => {
+    const client = cluster.client();
+    const settings = { windowMs: 60_000, limit: 5 };
+    const [first, second] = [new KvorumRateLimitStore(client), new KvorumRateLimitStore(client)];
+    first.init(settings);
+    expect(() => second.init(settings)).toThrow("its own prefix");
+    await expect(second.increment("::1")).rejects.toThrow("its own prefix");
+    expect(() => first.init({ ...settings, limit: 6 })).toThrow("a store for each");
+    for (const totalHits of [1, 2]) {
+      const store = new KvorumRateLimitStore({ client, prefix: "login/" });
+      store.init(settings);
+      expect(await store.increment("::1")).toMatchObject({ totalHits });
+    }
+    expect(await keysThere()).toEqual(["login/::1"]);
   });
 
   it("never counts below zero, however many hits are taken back at once", async () => {

@@ -1,5 +1,6 @@
 import { type Addresses, Kvorum, KvorumError, type Operation } from "#client";
 import {
+  badParameter,
   type Check,
   fields,
   ignore,
@@ -105,12 +106,15 @@ export function textOf(key: unknown, name: string, warn: Warn): string {
 }
 
 /**
- * Deletes an adapter's keys. Only `prefix: ""` in its options makes that every key of the keyspace, which is
- * documented but may come from an empty variable.
+ * The range of an adapter's keys, in order to delete them. An empty prefix may come from an empty variable.
+ * @throws KvorumError `bad_parameter`
  */
-export async function clearPrefix({ kv, warn }: Connection<unknown>, prefix: string): Promise<void> {
-  if (prefix === "") warn("the adapter's prefix is empty, so clearing it deletes every key of the keyspace");
-  await kv.deleteRange(prefix === "" ? { all: true } : { prefix });
+export function rangeToClear(prefix: string): { readonly prefix: string } {
+  if (prefix !== "") return { prefix };
+  throw badParameter(
+    "the adapter's prefix is empty, so clearing it would delete every key of the keyspace; give it a " +
+      "prefix, or call kv.deleteRange({ all: true })",
+  );
 }
 
 /** A positive time in ms as a TTL that servers accept. */

@@ -4,36 +4,70 @@
  */
 import type { ClientRateLimitInfo, Options, Store } from "express-rate-limit";
 import { type Kvorum, KvorumError, op, when } from "#client";
+import { badParameter } from "#client/internal";
 import {
   type AdapterArgument,
+  type AdapterOptions,
   boundedTtl,
   type Connection,
-  clearPrefix,
   connect,
+  rangeToClear,
   textOf,
 } from "./connection.ts";
 
 export type { AdapterOptions } from "./connection.ts";
 
+const defaultPrefix = "rate-limit/";
+
+/** The default prefixes that limiters have taken, for each client. Stores without a client share one set. */
+const taken = new WeakMap<object, Set<string>>();
+
 /**
- * Counts hits across all servers. Each hit counts once, even if it is retried after a lost response. Give
- * independent limiters different prefixes; the default `prefix` is `rate-limit/`.
+ * Counts hits across all servers. Each hit counts once, even if it is retried after a lost response. Limiters
+ * share their counts if they have the same `prefix`. The default is `rate-limit/WINDOW_MS/LIMIT/`, which is
+ * the same on each server, and separates limiters with different settings.
  */
 export class KvorumRateLimitStore implements Store {
   readonly localKeys = false;
-  readonly prefix: string;
+  prefix: string;
   readonly #kv: Kvorum;
-  readonly #connection: Connection<unknown>;
+  readonly #connection: Connection<AdapterOptions>;
   #windowMs = 60_000;
+  /** The window and the limit of the store's limiter, after `init`. */
+  #settings: string | undefined;
+  #conflict: KvorumError | undefined;
 
   constructor(argument: AdapterArgument = {}) {
-    this.#connection = connect("KvorumRateLimitStore", argument, "rate-limit/");
+    this.#connection = connect("KvorumRateLimitStore", argument, defaultPrefix);
     this.prefix = this.#connection.prefix;
     this.#kv = this.#connection.kv;
   }
 
-  init({ windowMs }: Pick<Options, "windowMs">): void {
+  /** @throws KvorumError `bad_parameter` if another limiter has the same counts by accident */
+  init({ windowMs, limit }: Pick<Options, "windowMs"> & Partial<Pick<Options, "limit">>): void {
+    const settings = `${windowMs}/${typeof limit === "number" ? limit : "any"}/`;
+    if ((this.#settings ?? settings) !== settings)
+      this.#reject("two limiters use one store; create a store for each");
+    this.#settings = settings;
     this.#windowMs = boundedTtl(windowMs);
+    const { prefix, client, urls, url, keyspace } = this.#connection.options;
+    if (prefix !== undefined && prefix !== null) return;
+    this.prefix = defaultPrefix + settings;
+    const owner = client ?? KvorumRateLimitStore;
+    const names = taken.get(owner) ?? new Set();
+    const name = JSON.stringify([urls ?? url, keyspace, settings]);
+    if (names.has(name))
+      this.#reject(
+        "two limiters with the same windowMs and limit would share their counts; give each store its own " +
+          "prefix, or the same prefix if they are one limiter",
+      );
+    taken.set(owner, names.add(name));
+  }
+
+  /** The library may only log an error of `init`, so each later call throws it too. */
+  #reject(problem: string): never {
+    this.#conflict = badParameter(`KvorumRateLimitStore: ${problem}`);
+    throw this.#conflict;
   }
 
   async get(key: string): Promise<ClientRateLimitInfo | undefined> {
@@ -66,11 +100,13 @@ export class KvorumRateLimitStore implements Store {
   }
 
   async resetAll(): Promise<void> {
-    await clearPrefix(this.#connection, this.prefix);
+    if (this.#conflict) throw this.#conflict;
+    await this.#kv.deleteRange(rangeToClear(this.prefix));
   }
 
   /** Requests without a key share one count, as in the library's own store. */
   #name(key: string | null | undefined): string {
+    if (this.#conflict) throw this.#conflict;
     const { warn } = this.#connection;
     const name = "KvorumRateLimitStore: key";
     if (key !== undefined && key !== null) return this.prefix + textOf(key, name, warn);

@@ -6,7 +6,7 @@
 import { type SessionData, Store } from "express-session";
 import { type Codec, type Keys, text } from "#client";
 import { isObject, mismatch } from "#client/internal";
-import { type AdapterArgument, boundedTtl, type Connection, clearPrefix, connect } from "./connection.ts";
+import { type AdapterArgument, boundedTtl, type Connection, connect, rangeToClear } from "./connection.ts";
 
 export type { AdapterOptions } from "./connection.ts";
 
@@ -83,7 +83,9 @@ export class KvorumSessionStore extends Store {
   }
 
   override clear(done?: Callback): void {
-    callBack(clearPrefix(this.#connection, this.#connection.prefix), done);
+    const { kv, prefix } = this.#connection;
+    const clear = async (): Promise<void> => void (await kv.deleteRange(rangeToClear(prefix)));
+    callBack(clear(), done);
   }
 
   async #unlessExpired(

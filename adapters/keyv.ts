@@ -5,14 +5,15 @@
  */
 import { EventEmitter } from "node:events";
 import type { KeyvStoreAdapter, StoredData } from "keyv";
-import { type Kvorum, op, type Value } from "#client";
+import { type Codec, type Entry, type Kvorum, op, type Value } from "#client";
+import { anyValue, contentTypeOf } from "#client/internal";
 import {
   type AdapterArgument,
   type Connection,
   cacheTtl,
-  clearPrefix,
   connect,
   doAll,
+  rangeToClear,
   textOf,
 } from "./connection.ts";
 
@@ -24,7 +25,13 @@ interface Item {
   readonly ttl?: number;
 }
 
-/** Stores each item under `prefix` (default `keyv/`), the namespace, `:`, and Keyv's key. */
+/** A parameter of an item's content type: the length of the namespace with which its key starts. */
+const parameter = "; namespace-length=";
+
+/**
+ * Stores each item under `prefix` (default `keyv/`), the namespace, `:`, and Keyv's key. Both may contain
+ * `:`, and the namespace may be absent, so the content type records where it ends.
+ */
 export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
   /** The namespace, which Keyv sets. */
   namespace: string | undefined;
@@ -43,8 +50,8 @@ export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
   }
 
   /**
-   * Keyv 6 reads this when it adopts a store, and Keyv 5 never does. The two expect different results of
-   * `deleteMany`.
+   * Keyv 6 reads this when it adopts a store, and Keyv 5 never does. Only Keyv 5 has the namespace in its
+   * keys, and the two expect different results of `deleteMany`.
    */
   get capabilities(): undefined {
     this.#isKeyv6 = true;
@@ -52,18 +59,17 @@ export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
   }
 
   async get<T>(key: string): Promise<StoredData<T> | undefined> {
-    const entry = await this.#kv.get(this.#name(key));
-    return entry?.value as StoredData<T> | undefined;
+    return this.#valueOf(await this.#kv.get(this.#name(key))) as StoredData<T> | undefined;
   }
 
   async getMany<T>(keys: string[]): Promise<StoredData<T | undefined>[]> {
     const entries = await this.#kv.getMany(keys.map((key) => this.#name(key)));
-    return entries.map((entry) => entry?.value as StoredData<T | undefined>);
+    return entries.map((entry) => this.#valueOf(entry) as StoredData<T | undefined>);
   }
 
   async set(key: string, value: Value, ttl?: number): Promise<boolean> {
     if (isExpired(ttl)) await this.delete(key);
-    else await this.#kv.put(this.#name(key), value, cacheTtl(ttl));
+    else await this.#kv.at("", this.#codecOf(value)).put(this.#name(key), value, cacheTtl(ttl));
     return true;
   }
 
@@ -73,7 +79,9 @@ export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
     await doAll<unknown>(
       this.#kv,
       items.map(({ key, value, ttl }) =>
-        isExpired(ttl) ? op.delete(this.#name(key)) : op.put(this.#name(key), value, cacheTtl(ttl)),
+        isExpired(ttl)
+          ? op.delete(this.#name(key))
+          : op.put(this.#name(key), value, { ...cacheTtl(ttl), codec: this.#codecOf(value) }),
       ),
     );
     return items.map(() => true);
@@ -95,30 +103,52 @@ export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
   }
 
   async has(key: string): Promise<boolean> {
-    return (await this.#kv.get(this.#name(key))) !== null;
+    return (await this.get(key)) !== undefined;
   }
 
-  /** Deletes all items, or only those of the namespace if there is one. */
+  /** Deletes the items of this namespace, or those that have none. It is not atomic. */
   async clear(): Promise<void> {
-    // Keyv 5 has a namespace unless it was given an empty or undefined one. Keyv 6 has none by default.
-    if (this.namespace === undefined && !this.#isKeyv6)
-      this.#connection.warn(
-        "KeyvKvorum: there is no namespace, so clear() deletes the items of all namespaces",
-      );
-    await clearPrefix(this.#connection, this.#name(""));
+    const scan = this.#kv.scan(rangeToClear(this.#name("")), { keysOnly: true });
+    for await (const { entries } of scan.pages())
+      await this.#kv.deleteMany(entries.filter((entry) => this.#owns(entry)).map(({ key }) => key));
   }
 
   async *iterator<T>(): AsyncGenerator<(string | Awaited<T> | undefined)[], void> {
-    for await (const { key, value } of this.#kv.scan({ prefix: this.#name("") })) {
-      yield [key.slice(this.#prefix.length), value as Awaited<T>];
-    }
+    const prefix = this.#name("");
+    const hidden = this.#isKeyv6 ? prefix : this.#prefix;
+    for await (const entry of this.#kv.scan({ prefix }))
+      if (this.#owns(entry)) yield [entry.key.slice(hidden.length), entry.value as Awaited<T>];
   }
 
-  /** Adds the namespace if it is missing. Keyv 5 adds it unless configured not to; Keyv 6 always does. */
+  /** Adds the namespace, unless Keyv 5 has done so. */
   #name(given: string): string {
     const key = textOf(given, "KeyvKvorum: key", this.#connection.warn);
     const space = this.namespace === undefined ? "" : `${this.namespace}:`;
-    return this.#prefix + (key.startsWith(space) ? key : space + key);
+    return this.#prefix + (!this.#isKeyv6 && key.startsWith(space) ? key : space + key);
+  }
+
+  #codecOf(value: Value): Codec<Value> {
+    return { ...anyValue, contentType: contentTypeOf(anyValue, value) + parameter + this.#namespaceLength };
+  }
+
+  get #namespaceLength(): string {
+    return `${this.namespace?.length ?? 0}`;
+  }
+
+  /** @param unmarked - the result for an item that does not record its namespace */
+  #hasNamespace({ contentType }: Entry<unknown>, unmarked: boolean): boolean {
+    const [, length] = contentType.split(parameter);
+    return length === undefined ? unmarked : length === this.#namespaceLength;
+  }
+
+  /** An item that may belong to another namespace is neither listed nor cleared. */
+  #owns(entry: Entry<unknown>): boolean {
+    const mayBeForeign = this.namespace === undefined && entry.key.includes(":", this.#prefix.length);
+    return this.#hasNamespace(entry, !mayBeForeign);
+  }
+
+  #valueOf(entry: Entry<Value> | null): Value | undefined {
+    return entry && this.#hasNamespace(entry, true) ? entry.value : undefined;
   }
 }
 

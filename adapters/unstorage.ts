@@ -4,13 +4,14 @@
  */
 import type { Driver, WatchCallback } from "unstorage";
 import { bytes, type Codec, type Kvorum, KvorumError, op, text, type Watch } from "#client";
+import type { Warn } from "#client/internal";
 import {
   type AdapterArgument,
   type AdapterOptions,
   cacheTtl,
-  clearPrefix,
   connect,
   doAll,
+  rangeToClear,
   textOf,
 } from "./connection.ts";
 
@@ -48,8 +49,7 @@ const ownOptions = { ttl: (ttl: unknown) => cacheTtl(ttl, 1_000), driver: () => 
 export function kvorumDriver(
   argument: AdapterArgument<KvorumDriverOptions> = {},
 ): Driver<KvorumDriverOptions, Kvorum> {
-  const connection = connect("kvorumDriver", argument, "unstorage/", ownOptions);
-  const { kv, prefix, options, warn } = connection;
+  const { kv, prefix, options, warn } = connect("kvorumDriver", argument, "unstorage/", ownOptions);
   const nameOf = (key: string): string => prefix + textOf(key, "kvorumDriver: key", warn);
   const texts = kv.at(prefix, itemCodec);
   const raw = kv.at(prefix, bytes);
@@ -89,7 +89,7 @@ export function kvorumDriver(
       return keys;
     },
     async clear(base = "") {
-      await clearPrefix(connection, nameOf(base));
+      await kv.deleteRange(rangeToClear(nameOf(base)));
     },
     async watch(callback) {
       const controller = new AbortController();
@@ -97,7 +97,7 @@ export function kvorumDriver(
       // Wait for `ready`, after which no change is missed.
       for await (const _ of watch) break;
       watches.add(controller);
-      void follow(watch, controller.signal, callback);
+      void follow(watch, controller.signal, callback, warn);
       return () => {
         watches.delete(controller);
         controller.abort();
@@ -112,16 +112,24 @@ export function kvorumDriver(
 // biome-ignore lint/style/noDefaultExport: Nitro and Nuxt take a driver by its module's name
 export default kvorumDriver;
 
-async function follow(watch: Watch<Uint8Array>, signal: AbortSignal, notify: WatchCallback): Promise<void> {
+/** unstorage has no event for an error or for missed changes, so each is a warning. */
+async function follow(
+  watch: Watch<Uint8Array>,
+  signal: AbortSignal,
+  notify: WatchCallback,
+  warn: Warn,
+): Promise<void> {
   while (!signal.aborted) {
     try {
       for await (const change of watch) {
         if (change.type === "put") notify("update", change.entry.key);
         else if (change.type === "delete" || change.type === "expire") notify("remove", change.key);
+        else if (change.type === "reset") warn("kvorumDriver: a watch may have missed removals", true);
       }
     } catch (error) {
       if (signal.aborted) return;
       if (!KvorumError.is(error)) throw error;
+      warn(`kvorumDriver: a watch reports no changes while it is rejected with ${error.code}`);
       await new Promise((resolve) => setTimeout(resolve, retryDelayMs));
     }
   }

@@ -17,7 +17,7 @@ export {
   type Warn,
   warnings,
 } from "./arguments/check.ts";
-export { throwAfterPart } from "./base/errors.ts";
+export { badParameter, throwAfterPart } from "./base/errors.ts";
 export { clientOver, lockWithGrace } from "./kvorum.ts";
 export {
   checkIds,
@@ -30,3 +30,4 @@ export {
 export { Caller, type CallerOptions, type Failure, type Query, type Request } from "./requests/caller.ts";
 export { defaultFetch, defaultSeams, defaultWarn } from "./requests/transport/defaults.ts";
 export { escapeKey, fromJson, isWellFormed, textOf, toJson, utf8Of } from "./values/bytes.ts";
+export { anyValue, contentTypeOf } from "./values/codec.ts";
