@@ -13,7 +13,7 @@ type Reply = [status: number, body: unknown];
 /** Resolves once all settings are loaded. Closing the server ends their updates. */
 export async function openSettings(kv: Kvorum, log: (line: string) => void): Promise<Server> {
   const stored = kv.at("settings/", json(Setting));
-  // Without `onInvalid`, one invalid value would stop the updates of all settings.
+  // Without `onInvalid`, one invalid value would fail the list of all settings.
   const live = await stored.live({}, { onInvalid: ({ key }) => log(`${JSON.stringify(key)} is invalid`) });
   live.onChange((name, entry) => log(`${JSON.stringify(name)} is ${JSON.stringify(entry?.value ?? null)}`));
   live.onStatus((status) => log(`status: ${status}`));

@@ -397,6 +397,8 @@ export interface LiveOptions extends Call, OnInvalid {
 /**
  * A map of the keys in a range that a watch keeps current. While no server is reachable, it keeps its last
  * state, and it catches up afterwards. Its connection keeps the process alive until the map is closed.
+ * Reading an invalid value throws. So does every read after an error that retries cannot fix, or after the
+ * map's `signal` has aborted.
  */
 export interface Live<T> extends ReadonlyMap<string, Entry<T>>, Disposable {
   /** Aborted when the map stops being updated: it was closed, or it met an error that retries cannot fix. */

@@ -72,8 +72,73 @@ it("a live map starts with all keys, and reports changes until it is lost", asyn
     ["a/2", "v3"],
     ["a/1", undefined],
   ]);
-  expect(contentOf(live)).toEqual(["a/2=v3"]);
   expect(fixture.warnings).toEqual([expect.stringMatching(/^live: the map has stopped.*forbidden/)]);
+});
+
+const reads: readonly ((live: Live<Value>) => unknown)[] = [
+  (live) => live.get("a/1"),
+  (live) => live.has("a/1"),
+  (live) => live.size,
+  (live) => live.keys(),
+  (live) => live.values(),
+  (live) => live.entries(),
+  (live) => live.forEach(() => {}),
+  (live) => [...live],
+];
+
+it("R66: every read of a map that has failed throws, in place of an old value", async () => {
+  const fixture = new ClientFixture();
+  const live = await open(fixture, { pieces: [begun, put("t1", "a/1", 1), ready] });
+  live.onStatus(() => live.size);
+  await fixture.settle(lostOf(live));
+  for (const read of reads) expect(() => read(live)).toThrow(expect.objectContaining({ code: "forbidden" }));
+  expect(live.status).toBe("closed");
+  await expect.poll(() => fixture.warnings).toEqual([expect.stringContaining("a listener could not read")]);
+});
+
+it("R66: a map whose signal has aborted throws its reason, and a closed one keeps its last state", async () => {
+  const fixture = new ClientFixture();
+  fixture.answer = () => ({ pieces: [begun, put("t1", "a/1", 1), ready], stays: true });
+  const stop = new AbortController();
+  const options = { signal: stop.signal };
+  const maps = await fixture.settle(
+    Promise.all([fixture.kv.live({}, options), fixture.kv.live({}, options)]),
+  );
+  if (maps instanceof Error) throw maps;
+  const [aborted, closed] = maps;
+  closed.close();
+  stop.abort(new Error("enough"));
+  for (const read of reads) expect(() => read(aborted)).toThrow("enough");
+  expect(contentOf(closed)).toEqual(["a/1=v1"]);
+});
+
+it("R66: an invalid value fails only the reads of its key, until it is repaired", async () => {
+  const invalid = (key: string, revision: number): string =>
+    line("put", "t6", { key, value: "{", revision, content_type: "application/json" });
+  const fixture = new ClientFixture();
+  const live = await open(
+    fixture,
+    { pieces: [begun, put("t1", "a/1", 1), put("t2", "a/2", 2), invalid("a/3", 3), ready] },
+    { pieces: [invalid("a/1", 4), put("t7", "a/3", 5), put("t8", "a/2", 6)], stays: true },
+  );
+  const rejected = (key: string) => expect.objectContaining({ code: "invalid_value", key });
+  expect(() => live.get("a/3")).toThrow(rejected("a/3"));
+  const seen: unknown[] = [];
+  live.onChange((key, entry) => seen.push([key, entry?.value]));
+  await fixture.settle(new Promise<void>((resolve) => live.onChange((key) => key === "a/2" && resolve())));
+  expect(seen).toEqual([
+    ["a/3", "v5"],
+    ["a/2", "v6"],
+  ]);
+  expect(() => live.get("a/1")).toThrow(rejected("a/1"));
+  expect(() => contentOf(live)).toThrow(rejected("a/1"));
+  expect([live.get("a/3")?.value, [...live.keys()], live.status]).toEqual([
+    "v5",
+    ["a/1", "a/2", "a/3"],
+    "connected",
+  ]);
+  expect(fixture.warnings).toEqual([expect.stringMatching(/a listener could not read.*"a\/1"/)]);
+  live.close();
 });
 
 it("after compaction, a live map recovers what it missed, and is never empty", async () => {

@@ -1,7 +1,7 @@
 import { callback } from "../arguments/arguments.ts";
 import { addChecks, type Warn } from "../arguments/check.ts";
 import { onAbort } from "../base/abort.ts";
-import { badParameter, KvorumError, timeoutError } from "../base/errors.ts";
+import { badParameter, timeoutError } from "../base/errors.ts";
 import { handlesOf } from "../base/handles.ts";
 import type { Entry, Keys, Live, LiveOptions, LiveStatus, OnInvalid, Range } from "../base/types.ts";
 import { timedOut, within } from "../base/within.ts";
@@ -21,7 +21,7 @@ export async function openLive<T>(
   { consistent, ...options }: LiveOptions,
 ): Promise<Live<T>> {
   const timeoutMs = caller.timeoutMs(options);
-  const map = new LiveMap<T>(options.signal, consistent);
+  const map = new LiveMap<T>(options.signal, consistent, caller.seams.warn);
   if (!map.lost.aborted)
     onAbort(
       map.lost,
@@ -38,8 +38,9 @@ export async function openLive<T>(
     signal: map.lost,
     onInvalid,
   }) as KeyWatch<T>;
+  if (typeof onInvalid !== "function") watch.onRejected = (entry, error) => map.unreadable(entry, error);
   try {
-    await within(caller.seams, timeoutMs, undefined, () => map.follow(watch, caller.seams.warn));
+    await within(caller.seams, timeoutMs, undefined, () => map.follow(watch));
     return map;
   } catch (error) {
     const reason = error === timedOut ? timeoutError("live: timed out loading the keys") : error;
@@ -55,6 +56,11 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
   readonly #control = new AbortController();
   readonly #listeners = new Set<Listener<T>>();
   readonly #isConsistent: boolean | undefined;
+  readonly #warn: Warn | undefined;
+  /** The errors of the map's invalid values, for as long as their entries are in use. */
+  readonly #valueErrors = new WeakSet<object>();
+  /** The map has stopped without a call of `close`, so its reader may take the old values for current ones. */
+  #hasFailed = false;
   /**
    * What the map does not show yet: the removal of the keys that a reset has not confirmed and, in a
    * consistent map, all changes until a transaction or the initial state is complete.
@@ -65,17 +71,38 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
     addChecks(LiveMap.prototype, "", () => undefined, {
       throwing: { onChange: { listener: callback }, onStatus: { listener: callback } },
     });
+    for (const name of ["has", "keys", "values", "entries", "forEach", Symbol.iterator] as const) {
+      function value(this: LiveMap<unknown>, ...args: unknown[]): unknown {
+        this.#checkFollowing();
+        return Reflect.apply(Map.prototype[name], this, args);
+      }
+      Object.defineProperty(LiveMap.prototype, name, { value, writable: true, configurable: true });
+    }
   }
 
-  constructor(signal: AbortSignal | undefined, isConsistent: boolean | undefined) {
+  constructor(signal: AbortSignal | undefined, isConsistent: boolean | undefined, warn: Warn | undefined) {
     super();
     this.#isConsistent = isConsistent;
+    this.#warn = warn;
     this.lost = this.#control.signal;
     // Not `AbortSignal.any`, which in Node leaves a reference in `signal` for each map, also after it is
     // closed.
-    const stop = (): void => this.close(signal?.reason);
+    const stop = (): void => this.#fail(signal?.reason);
     if (signal?.aborted) stop();
     else this.lost.addEventListener("abort", onAbort(signal, stop));
+  }
+
+  override get(key: string): Entry<T> | undefined {
+    this.#checkFollowing();
+    const entry = super.get(key);
+    // An invalid value throws here.
+    void entry?.value;
+    return entry;
+  }
+
+  override get size(): number {
+    this.#checkFollowing();
+    return super.size;
   }
 
   onChange(listener: Listener<T>): () => void {
@@ -106,24 +133,37 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
     };
   }
 
+  /** The entry of an invalid value. The key stays in the map, because the store has it. */
+  unreadable(entry: Entry<undefined>, error: unknown): Entry<T> {
+    this.#valueErrors.add(Object(error));
+    function get(): never {
+      throw error;
+    }
+    return Object.defineProperty(entry, "value", { get }) as Entry<T>;
+  }
+
   /** Resolves when the map holds all current keys, and keeps applying changes afterwards. */
-  follow(watch: KeyWatch<T>, warn: Warn | undefined): Promise<void> {
+  follow(watch: KeyWatch<T>): Promise<void> {
     watch.onStatus = (status) => this.#setStatus(status);
     return new Promise((resolve, reject) => {
-      let isLoaded = false;
-      const ready = (): void => {
-        isLoaded = true;
-        resolve();
-      };
-      this.#read(watch, ready).catch((thrown: unknown) => {
-        const error = withRemedy(thrown);
+      this.#read(watch, resolve).catch((error: unknown) => {
         reject(error);
-        // No call is left to throw the error, and a program that ignores `lost` would read old values
-        // forever.
-        if (isLoaded && !this.lost.aborted) warn?.(`live: the map has stopped following changes: ${error}`);
-        this.close(error);
+        // A program that only listens makes no read that could throw the error.
+        if (this.#listeners.size > 0 && !this.lost.aborted)
+          this.#warn?.(`live: the map has stopped following changes: ${error}`, true);
+        this.#fail(error);
       });
     });
+  }
+
+  #fail(reason: unknown): void {
+    if (this.lost.aborted) return;
+    this.#hasFailed = true;
+    this.close(reason);
+  }
+
+  #checkFollowing(): void {
+    if (this.#hasFailed) throw this.lost.reason;
   }
 
   async #read(watch: KeyWatch<T>, ready: () => void): Promise<void> {
@@ -133,7 +173,7 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
       if (event.type === "reset") {
         isReady = false;
         staged.clear();
-        for (const key of this.keys()) staged.set(key, undefined);
+        for (const key of super.keys()) staged.set(key, undefined);
       } else if (event.type === "ready") isReady = true;
       else
         for (const change of event.type === "transaction" ? event.changes : [event]) {
@@ -149,7 +189,7 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
   #setStatus(status: LiveStatus): void {
     if (this.status === status || this.status === "closed") return;
     this.status = status;
-    notify(this.#statusListeners, status);
+    this.#notify(this.#statusListeners, status);
   }
 
   #apply(key: string, entry: Entry<T> | undefined): void {
@@ -162,30 +202,23 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
     // After a reset, unchanged keys are sent again.
     const changed = changes.filter(([key, entry]) => {
       this.#staged.delete(key);
-      return this.get(key)?.revision !== entry?.revision;
+      return super.get(key)?.revision !== entry?.revision;
     });
     for (const [key, entry] of changed) {
       if (entry === undefined) this.delete(key);
       else this.set(key, entry);
     }
-    for (const [key, entry] of changed) notify(this.#listeners, key, entry);
+    for (const [key, entry] of changed) this.#notify(this.#listeners, key, entry);
   }
-}
 
-/** One invalid value ends the map, and fails every later `live` of its range. */
-function withRemedy(error: unknown): unknown {
-  if (!KvorumError.is(error, "invalid_value")) return error;
-  const message = `${error.message}. Correct or delete that key, or pass onInvalid to live to skip such values`;
-  return new KvorumError(error.code, message, { ...error, cause: error.cause });
-}
-
-function notify<Args extends unknown[]>(listeners: Iterable<(...args: Args) => void>, ...args: Args): void {
-  for (const listener of listeners) {
-    try {
-      listener(...args);
-    } catch (error) {
-      // Report a listener's error as an unhandled rejection. The map and the other listeners continue.
-      void Promise.reject(error);
-    }
+  #notify<Args extends unknown[]>(listeners: Iterable<(...args: Args) => unknown>, ...args: Args): void {
+    const report = (error: unknown): void => {
+      // One invalid value, or a revoked token, must not end every process whose listener reads the map.
+      const isOwn = this.#valueErrors.has(Object(error)) || (this.#hasFailed && error === this.lost.reason);
+      if (!isOwn) throw error;
+      this.#warn?.(`live: a listener could not read the map: ${error}`, true);
+    };
+    // Any other error is an unhandled rejection. The map and the other listeners continue.
+    for (const listener of listeners) void (async () => listener(...args))().catch(report);
   }
 }

@@ -20,6 +20,7 @@ import type { ScannedItem } from "../requests/scan.ts";
 import type { Space } from "../requests/space.ts";
 import type { HttpResponse } from "../requests/transport/http.ts";
 import { fromJson, type JsonBytes, textOf, toBytes } from "../values/bytes.ts";
+import { bareEntry } from "../values/entry.ts";
 
 /** Servers send an event at least every 5 s. A connection that is idle for this long is presumed dead. */
 const idleTimeoutMs = 12_000;
@@ -61,6 +62,8 @@ export class KeyWatch<T> implements Watch<T, AnyChange<T>> {
   declare token: string | undefined;
   /** For a live map: called for each event of a connection, and after the connection is lost. */
   declare onStatus?: (status: LiveStatus) => void;
+  /** For a live map: returns the entry that stands for a value which the codec rejects. */
+  declare onRejected?: (entry: Entry<undefined>, error: unknown) => Entry<T>;
   readonly #space: Space;
   readonly #selector: string;
   readonly #options: WatchOptions & Partial<Ordered>;
@@ -141,7 +144,13 @@ export class KeyWatch<T> implements Watch<T, AnyChange<T>> {
       const key = this.#reading.key(line.key);
       return { type, key: textOf(key), keyBytes: toBytes(key), revision };
     }
-    const entry = await this.#reading.entry(line);
+    let entry: Entry<T> | null;
+    try {
+      entry = await this.#reading.entry(line);
+    } catch (error) {
+      if (this.onRejected === undefined) throw error;
+      entry = this.onRejected(bareEntry(this.#reading.key(line.key), line), error);
+    }
     return entry && { type: type === "touch" ? type : "put", entry };
   }
 

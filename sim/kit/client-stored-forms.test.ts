@@ -304,11 +304,6 @@ it("a view and a queue can be typed without a schema", async () => {
   expect(() => json(undefined as never)).toThrow("schema");
 });
 
-it("live names the invalid key and onInvalid", async () => {
-  await kv.at("", { ...text, contentType: "application/json" }).put("settings/a", "{");
-  await expect(kv.live({ prefix: "settings/" })).rejects.toThrow(/"settings\/a".*onInvalid/);
-});
-
 it("a write warns of a unique index that is not built, and of a job outside its transaction", async () => {
   await kv.collection("users").put("a", { mail: "a" });
   const indexes = { mail: { by: (user: { mail: string }) => user.mail, unique: true } } as const;

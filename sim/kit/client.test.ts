@@ -93,7 +93,11 @@ describe("a value that the codec rejects", () => {
       () => users.update("b", (old) => old),
       () => all(users.scan({})),
       () => all(users.watch({}, { initial: true })),
-      () => users.live({}),
+      async () => {
+        using live = await users.live({});
+        expect(live.get("a")?.value).toEqual({ age: 1 });
+        return live.get("b");
+      },
     ];
     for (const read of reads) await expect(read()).rejects.toMatchObject({ ...named, issues: [{}] });
   });
