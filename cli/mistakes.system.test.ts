@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { checkAmbiguity } from "./args/ambiguity.ts";
 import { parseArguments } from "./args/parse.ts";
-import { resolve } from "./args/setting.ts";
+import { environmentName, resolve } from "./args/setting.ts";
 import type { Command } from "./command.ts";
 import { commands } from "./commands/catalog.ts";
 import { CliFixture, type Given } from "./testing/fixture.ts";
@@ -35,6 +35,14 @@ it("every command is classified, and those that change keys declare their target
   expect(commands.filter(({ targets }) => targets !== undefined).map(({ name }) => name)).toEqual(
     changingKeys,
   );
+});
+
+it("no command takes the empty variable of a target for unset", () => {
+  for (const command of commands)
+    for (const { flag } of command.targets ?? []) {
+      const environment = { [environmentName(flag)]: "" };
+      expect(() => checkAmbiguity(command, { flags: new Map(), environment }), flag).toThrow("is empty");
+    }
 });
 
 describe.each(commands.map((command) => [command.name, command] as const))("%s", (_, command) => {
@@ -90,11 +98,23 @@ describe("against a server", () => {
     ['del --all --prefix "" --yes', "not both"],
     ["del --all k --yes", "not both"],
     ["del --yes", "key"],
-    ["del --yes", "key", { environment: { KVORUM_PREFIX: "" } }],
+    ["del --yes", "KVORUM_PREFIX", { environment: { KVORUM_PREFIX: "" } }],
     ["del --yes", "command line", { environment: { KVORUM_ALL: "1" } }],
     ["del --yes --config c", "command line", { files: { c: '{"all":true}' } }],
     ["del --yes --config c", "--all", { files: { c: '{"prefix":""}' } }],
     ["del --all --yes", "KVORUM_KEYSPACE", { environment: { KVORUM_KEYSPACE: "" } }],
+    ["del --prefix a/ --yes", "KVORUM_KEYSPACE is empty", { environment: { KVORUM_KEYSPACE: "" } }],
+    ["export", "KVORUM_KEYSPACE is empty", { environment: { KVORUM_KEYSPACE: "" } }],
+    ["keyspaces rm a --yes", "KVORUM_URL is empty", { environment: { KVORUM_URL: "" } }],
+    ["put k v", "KVORUM_CONFIG is empty", { environment: { KVORUM_CONFIG: "" } }],
+    ["rebalance", "KVORUM_DRY_RUN is empty", { environment: { KVORUM_DRY_RUN: "" } }],
+    ["backup -", "KEY_FILE is empty", { environment: { KVORUM_ENCRYPTION_KEY_FILE: "" } }],
+    [
+      "del k --config c",
+      "KVORUM_TOKEN is empty",
+      { environment: { KVORUM_TOKEN: "" }, files: { c: '{"token":"admin"}' } },
+    ],
+    ["put k", "standard input is empty"],
     ['undo --prefix "" --since 1h --yes', "--all"],
     ['undo --start "" --end b --since 1h --yes', "is empty"],
     ["undo k --prefix a --since 1h --yes", "exactly one"],
@@ -135,11 +155,8 @@ describe("against a server", () => {
       "del k --token first --token second",
       "kvorum: warning: --token is given more than once; the last value counts\n",
     ],
-    [
-      "del k",
-      "kvorum: warning: KVORUM_KEYSPACE is empty, and counts as unset\n",
-      { environment: { KVORUM_KEYSPACE: "" } },
-    ],
+    ["del k --keyspace a", "", { environment: { KVORUM_KEYSPACE: "" } }],
+    ["del k", "", { environment: { KVORUM_TOKEN: "", KVORUM_TIMEOUT: "" } }],
   ])("%s is sent", async (line, err, given) => {
     expect(await kvorum(line, given)).toMatchObject({ code: 0, err });
     expect(fixture.requests).toHaveLength(1);

@@ -99,7 +99,7 @@ function find(setting: Setting<unknown>, sources: Sources): Given | undefined {
   if (flagged !== undefined) return { texts: flagged, source: "flag", name: `--${flag}` };
   const variable = environmentName(flag);
   const text = sources.environment[variable];
-  // An empty variable counts as unset, so `KVORUM_URL= kvorum …` overrides the shell's value.
+  // An empty variable counts as unset. `checkAmbiguity` rejects those that would select something else.
   if (text !== undefined && text !== "") {
     return { texts: setting.repeats ? commaList(text) : [text], source: "environment", name: variable };
   }

@@ -23,12 +23,16 @@ export function configurationPage(): string {
       ["source", "example"],
       [
         ["flag", "`--nats-token-file FILE`"],
-        ["environment variable; an empty one counts as unset", "`KVORUM_NATS_TOKEN_FILE=FILE`"],
+        ["environment variable", "`KVORUM_NATS_TOKEN_FILE=FILE`"],
         ["key in the JSON file of `--config`", '`"nats_token_file": "FILE"`'],
       ],
     ),
     "Separate the items of a list by commas, or use an array in the file. A file may contain the keys of " +
       "other commands, but an unknown key is an error.",
+    "An empty variable counts as unset, unless that would select something else. A command that calls a cluster " +
+      "rejects an empty variable for `--url`, `--config`, `--keyspace`, `--at`, `--snapshot`, `--dry-run`, `--plan` " +
+      "and `--encryption-key-file`, and for `--token` if the file has one. A command that changes keys also rejects " +
+      "it for its own flags. Remove a variable for one command with `env -u NAME`.",
     "If a flag that is not a list is repeated, its last value counts, with a warning. A command that changes keys " +
       "rejects different values for its own flags and for `--keyspace`. Only `--prefix`, `--start`, `--end`, " +
       "`--content-type`, `--labels` and `--token` may be empty, and `kvorum del` takes no empty prefix. " +

@@ -257,7 +257,7 @@ it("a release's encrypted archive feeds a standby, and rebuilds a release that h
   await untilRun(a, "kvorum put a kept --json");
   const archiver = running.get("a-kvorum-backup")!;
   await untilRun(archiver, "kvorum backup verify /backup/a");
-  const keyless = run(archiver, "kvorum backup verify /backup/a", { KVORUM_ENCRYPTION_KEY_FILE: "" });
+  const keyless = run(archiver, "env -u KVORUM_ENCRYPTION_KEY_FILE kvorum backup verify /backup/a");
   await expect(keyless).rejects.toThrow("encrypted");
 
   const mounts = { ...follower.spec.mounts, "/backup": backup.spec.mounts["/backup"]! };

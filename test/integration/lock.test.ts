@@ -225,7 +225,7 @@ it.runIf(process.platform === "linux").each(["timeout 600", "nohup timeout 600"]
 
 it("the key outlasts --ttl by --kill-after, so that the work ends before the lock is free", async () => {
   const startedMs = Date.now();
-  const { holder } = await startWithChild("grace", ["--ttl", "1h", "--kill-after", "30m"]);
+  const { holder } = await startWithChild("grace", ["--ttl", "30m", "--kill-after", "1h"]);
   expect(Number((await kv.get("grace"))?.expires)).toBeGreaterThan(startedMs + 89 * 60_000);
   await holder.kill();
 });

@@ -27,6 +27,14 @@ const request = ({ method, url, body }: MockRequest) => ({
   ...(body === "" ? {} : { body: JSON.parse(body) }),
 });
 
+it("nodes set does not give a node the labels of the one on whose host it runs", async () => {
+  fixture.respond = () => ok({});
+  await fixture.kvorum(["nodes", "set", "n2", "--weight", "2"], {
+    environment: { KVORUM_LABELS: "host=h1" },
+  });
+  expect(fixture.requests.map(({ body }) => JSON.parse(body))).toEqual([{ weight: 2 }]);
+});
+
 describe("actions become requests", () => {
   it.each<{ argv: string; want: object }>([
     { argv: "nodes drain n1", want: { method: "POST", url: "/v1/admin/nodes/n1/drain" } },

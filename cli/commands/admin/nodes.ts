@@ -113,8 +113,10 @@ const setNode: Action = {
   names: "node",
   flags: [set.labels, set.weight, set.wait],
   run: async (context, name) => {
-    const weight = context.values.get(set.weight);
-    const labels = context.values.get(set.labels);
+    const { values } = context;
+    const weight = values.get(set.weight);
+    // A variable or a file with this name describes the local node, and must not move another to its host.
+    const labels = values.source(set.labels) === "flag" ? values.get(set.labels) : undefined;
     if (weight === undefined && labels === undefined)
       throw new UsageError("nodes set: give --labels or --weight");
     const fields = { labels, weight: weight === undefined ? undefined : Number(weight) };

@@ -39,7 +39,13 @@ export async function readAll({ name, chunks }: Input): Promise<Uint8Array> {
 /** The value from the argument, `--file` or standard input. A value is bytes, so it is never decoded. */
 export async function readValue(context: Context, argument?: string): Promise<Uint8Array> {
   const path = context.values.get(file);
-  if (argument === undefined) return await readAll(openInput(context, path));
+  if (argument === undefined) {
+    const value = await readAll(openInput(context, path));
+    // An unset variable in place of the argument looks like this, and so does a pipeline that has failed.
+    if (value.length === 0 && path === undefined)
+      throw new UsageError('standard input is empty; to store an empty value, give "" as the argument');
+    return value;
+  }
   if (path !== undefined) throw new UsageError("give the value as an argument or with --file, not both");
   return new TextEncoder().encode(argument);
 }

@@ -1,12 +1,12 @@
-import { all, keyspace, prefix } from "../../args/flags.ts";
-import { environmentName, UsageError } from "../../args/setting.ts";
+import { all, prefix } from "../../args/flags.ts";
+import { UsageError } from "../../args/setting.ts";
 import type { Context } from "../../command.ts";
 
 /**
  * Only `--all` on the command line selects every key, so that no unset variable can.
  * @returns the selected prefix, which is empty for all keys; undefined without `--prefix` and `--all`
  */
-export function prefixOf({ values, environment }: Context, command: "del" | "undo"): string | undefined {
+export function prefixOf({ values }: Context, command: "del" | "undo"): string | undefined {
   const keyPrefix = values.get(prefix);
   if (!values.get(all, false)) {
     if (keyPrefix === "")
@@ -16,8 +16,5 @@ export function prefixOf({ values, environment }: Context, command: "del" | "und
   if (values.source(all) !== "flag")
     throw new UsageError(`${command}: --all is valid only on the command line`);
   if (keyPrefix !== undefined) throw new UsageError(`${command}: give --prefix or --all, not both`);
-  const variable = environmentName(keyspace.flag);
-  if (environment[variable] === "" && values.source(keyspace) !== "flag")
-    throw new UsageError(`${command} --all: ${variable} is empty; name the keyspace with --keyspace`);
   return "";
 }

@@ -8,6 +8,7 @@ import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
 import { resultText } from "../../output/values.ts";
+import { isJson, isJsonType } from "./declared-json.ts";
 import { readValue } from "./input.ts";
 
 /** `kvorum get KEY` */
@@ -32,10 +33,12 @@ export const get: Run = async (context) => {
 export const put: Run = async (context) => {
   const type = context.values.get(contentType);
   const body = await readValue(context, context.args[1]);
-  if (isBrokenJson(body, type))
-    context.io.err(
-      "Warning: the value is not valid JSON. It is stored, but a client that reads it as JSON fails.\n",
+  if (isJsonType(type) && !isJson(body))
+    throw new UsageError(
+      "put: the value is not valid JSON in UTF-8: correct it, or store it with --content-type text/plain",
     );
+  if (type === undefined && startsLikeJson(body) && !isJson(body))
+    context.io.err("kvorum: warning: the value starts like JSON, but is none; it is stored as bytes\n");
   return write(context, {
     method: "PUT",
     query: { lease: context.values.get(lease) },
@@ -44,16 +47,8 @@ export const put: Run = async (context) => {
   });
 };
 
-/** Whether a value is declared as JSON, or has no type and starts like an object or an array, and is none. */
-function isBrokenJson(value: Uint8Array, type: string | undefined): boolean {
-  const text = new TextDecoder().decode(value);
-  if (!(type === undefined ? /^\s*(\{|\[\s*[^a-z\s])/i.test(text) : /[/+]json\b/i.test(type))) return false;
-  try {
-    JSON.parse(text);
-    return false;
-  } catch {
-    return true;
-  }
+function startsLikeJson(value: Uint8Array): boolean {
+  return /^\s*(\{|\[\s*[^a-z\s])/i.test(new TextDecoder().decode(value));
 }
 
 /** `kvorum del KEY`. Deleting an absent key succeeds. */

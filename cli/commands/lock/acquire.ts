@@ -31,8 +31,8 @@ export async function acquire(context: Context, name: string): Promise<Lock> {
   if (isTaken && waitMs > 0 && io.errIsTerminal) io.err(`waiting for the lock ${plainText(name)}\n`);
   const client = openLastingClient(context);
   const value = `${hostname()}:${process.pid}`;
-  // The key must outlast the command that ignores SIGTERM. The limit keeps a crashed holder's lock short.
-  const graceMs = Math.min(values.get(killAfter, defaultKillAfterMs), Math.max(ttlMs, defaultKillAfterMs));
+  // The key must outlast a command that ignores SIGTERM.
+  const graceMs = values.get(killAfter, defaultKillAfterMs);
   for (let hasReported = false; ; hasReported = true) {
     try {
       const wait = Math.max(0, Math.ceil(endMs - io.nowMs()));

@@ -3,7 +3,7 @@ import { commandErrorOf, openClient } from "../../api/client.ts";
 import { print, printList } from "../../api/documents.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import { keyspace, yes } from "../../args/flags.ts";
-import { environmentName, UsageError } from "../../args/setting.ts";
+import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { shellWord } from "../../output/shell.ts";
@@ -138,7 +138,7 @@ function pausing(method: "pause" | "resume", done: string): Action {
 }
 
 /** Only `--all` on the command line selects every job, so that no unset variable can. */
-function checkSelection({ values, environment }: Context, action: string, ids: readonly string[]): void {
+function checkSelection({ values }: Context, action: string, ids: readonly string[]): void {
   const fail = (why: string): never => {
     throw new UsageError(`queues ${action}: ${why}`);
   };
@@ -149,11 +149,6 @@ function checkSelection({ values, environment }: Context, action: string, ids: r
     return ids.length > 0 ? undefined : fail("give the ids of failed jobs, or --all");
   if (values.source(all) !== "flag") fail("--all is valid only on the command line");
   if (ids.length > 0) fail("give ids or --all, not both");
-  for (const setting of [keyspace, prefix]) {
-    const variable = environmentName(setting.flag);
-    if (environment[variable] === "" && values.source(setting) !== "flag")
-      fail(`${variable} is empty; unset it, or give --${setting.flag}`);
-  }
 }
 
 /** @throws UsageError without a terminal, and CommandError unless the user agrees */
