@@ -128,3 +128,4 @@ export {
   text,
 } from "./values/codec.ts";
 export { parseTuple, type TuplePart, tuple } from "./values/tuple.ts";
+export type { View } from "./view.ts";

@@ -458,9 +458,12 @@ const undoOptions = fields({ ...callOfMany, ...undoFilters, dryRun }, isSet, (kn
   if (!("since" in known || "action" in known)) throw badParameter(`${own} needs since or action`);
 });
 
-/** The methods that `Kvorum` adds to `Keys`. */
-export const clientMethods: Methods = {
-  throwing: { keyspace },
+/** The method of a client or a snapshot that selects another keyspace. */
+export const keyspaceMethod: Methods["throwing"] = { keyspace };
+
+/** The methods that `View` adds to `Keys`, or replaces. */
+export const viewMethods: Methods = {
+  throwing: { at },
   rejecting: {
     batch: { operations, options: writing(read) },
     txn: { transaction, options: writing({ ...call, results: flag }) },

@@ -440,6 +440,8 @@ export interface LockOptions extends Call {
 /** A lock, held exclusively until `lost` is aborted. It keeps the process alive until it is released. */
 export interface Lock extends AsyncDisposable {
   readonly keyspace: string;
+  /** The prefix of the view that has acquired the lock, which `key` omits. */
+  readonly prefix?: string;
   readonly key: Key;
   /**
    * Fencing token, which increases with each holder. The protected resource should reject a token below the

@@ -34,11 +34,24 @@ const indexes: Check = (given, name, warn) =>
       )
     : mismatch(name, "an object", given);
 
-/** The parameters of `Kvorum.collection`. `!` ends the name in every key, so collections cannot overlap. */
+/** The parameters of `View.collection`. `!` ends the name in every key, so collections cannot overlap. */
 export const collectionSignature: Signature = {
   name: is('text without "!"', (given) => isText(given) && !given.includes("!")),
   options: optional(fields({ codec: a.codec, indexes }, isRisky)),
 };
+
+/**
+ * The name of a collection that is opened through a view. A tuple's prefix has `!`, so the whole name may.
+ * @throws KvorumError `bad_parameter` if its keys would be among those of another collection
+ */
+export function nameInView(viewPrefix: string, name: string): string {
+  const whole = viewPrefix + name;
+  if (/!(records|lists|index)\//.test(whole))
+    throw badParameter(
+      `collection: ${JSON.stringify(whole)} lies inside another collection; use another prefix`,
+    );
+  return whole;
+}
 
 /** Converts an index value to the start of the entries that have exactly this value. */
 const exactValue: Check = (value, name) => `${tupleOf(value, name)}!`;

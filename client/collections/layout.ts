@@ -31,6 +31,7 @@ export interface StoredIndex {
 
 export type Definition = readonly StoredIndex[];
 
+/** Keys are whole, but a transaction is one of the collection's view. */
 export interface Client extends Keys<Value> {
   transaction<R>(callback: (tx: Tx) => R | Promise<R>, options?: TxOptions): Promise<R>;
 }
@@ -62,6 +63,7 @@ export interface Declared<T> {
   readonly kv: Client;
   readonly caller: Caller;
   readonly keyspace: string;
+  /** With the prefix of the view that has opened the collection. */
   readonly name: string;
   readonly codec: Codec<T>;
   readonly indexes: ReadonlyMap<string, AnyIndexOptions<T>>;
@@ -77,11 +79,11 @@ export function viewsOf<T>(own: Declared<T>, source: object = own.kv): Views<T> 
   } as object as Views<T>;
 }
 
-/** @param tx - may be in another keyspace. It has the same `at` as a client. */
+/** @param tx - may be in another keyspace, or have a shorter prefix. It has the same `at` as a client. */
 export function txViewsOf<T>(own: Declared<T>, tx: Tx): TxViews<T> {
   const { keyspace, name } = own;
   TxRoot.bufferOf(tx).shared.add(idOf({ keyspace, key: `${name}!${definitionKey}` }));
-  return viewsOf(own, tx.keyspace(keyspace)) as object as TxViews<T>;
+  return viewsOf(own, TxRoot.unprefixed(tx, keyspace, `${name}!`)) as object as TxViews<T>;
 }
 
 /** The key of an index entry in the keyspace. */

@@ -6,7 +6,7 @@ import { afterPart, KvorumError } from "../base/errors.ts";
 import type { Call, Range, Time } from "../base/types.ts";
 import type { Query } from "../requests/caller.ts";
 import { callJson, type Space } from "../requests/space.ts";
-import { fromJson, type JsonBytes, textOf } from "../values/bytes.ts";
+import { type JsonBytes, textOf } from "../values/bytes.ts";
 import { KeyPrefix } from "../values/ranges.ts";
 
 const listedKeysMax = 1_000;
@@ -70,11 +70,15 @@ interface Page {
   readonly cursor: string | null;
 }
 
-/** @param options - the checked options, in which a `Date` has become a string */
+/**
+ * @param range - its keys, like those of the result, omit the scope of `space`
+ * @param options - the checked options, in which a `Date` has become a string
+ */
 export async function undo(space: Space, range: Range, options: UndoOptions): Promise<Undone> {
   const { action, since, until, by, type, dryRun, ...call } = options;
-  const { all, ...bounds }: { readonly all?: true } = range as object;
-  const path = `${space.path}/undo?${new KeyPrefix("").scanQuery(bounds)}`;
+  const { all: isAll, ...bounds }: { readonly all?: true } = range as object;
+  const path = `${space.path}/undo?${new KeyPrefix(space.scope).scanQuery(bounds)}`;
+  const all = space.scope === "" ? isAll : undefined;
   const selection = { all, action, since, until, by, type } as Query;
   const run = new UndoRun(space, path, call);
   if (dryRun) return run.finish({ ...selection, dry_run: true });
@@ -142,8 +146,9 @@ class UndoRun {
     for (const result of ["restored", "deleted", "unchanged"] as const) sums[result] += page.counts[result];
     sums.skipped += page.skipped.length;
     sums.earliest = Math.max(sums.earliest, page.earliest);
+    const prefix = new KeyPrefix(this.#space.scope);
     for (const { key, result } of page.skipped.slice(0, listedKeysMax - this.#skippedKeys.length))
-      this.#skippedKeys.push({ key: textOf(fromJson(key)), reason: result });
+      this.#skippedKeys.push({ key: textOf(prefix.ownKey(key)), reason: result });
   }
 
   #withProgress(cause: KvorumError, query: Query): KvorumError {

@@ -11,11 +11,12 @@ import { conflict, Renewal, renewableMs } from "./renewal.ts";
 const pollMs = 1_000;
 
 /**
+ * @param keys - the keys under the scope of the space
  * @param graceMs - the key outlasts `ttl` by this, so that work can end after the lock was reported lost
  * @throws KvorumError `conflict` if the lock is still held after `wait`
  */
 export async function acquireLock(
-  { caller, keyspace }: Space,
+  { caller, keyspace, scope }: Space,
   keys: Keys<Value>,
   key: Key,
   { ttl, wait, value = "", ...call }: LockOptions,
@@ -49,6 +50,7 @@ export async function acquireLock(
       );
       return {
         keyspace,
+        ...(scope !== "" && { prefix: scope }),
         key,
         fence,
         get lost() {

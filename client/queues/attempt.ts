@@ -8,6 +8,7 @@ import type { Span } from "../base/tracer.ts";
 import type { Call, Duration } from "../base/types.ts";
 import { timedOut, within } from "../base/within.ts";
 import type { Tx } from "../transactions/callback/types.ts";
+import { TxRoot } from "../transactions/callback/view.ts";
 import { bytes } from "../values/codec.ts";
 import type { Worker } from "./context.ts";
 import { type Holder, jobLost } from "./holder.ts";
@@ -182,8 +183,10 @@ export class JobAttempt<T> {
     const [callback, options] = args;
     if (this.#hasEnded) throw jobLost();
     const { key } = this.#stored;
-    return await this.#worker.client.transaction(async (tx) => {
-      const keys = tx.at(this.#holder.partition.prefix, bytes);
+    const { client, store } = this.#worker;
+    const { prefix } = this.#holder.partition;
+    return await client.transaction(async (tx) => {
+      const keys = TxRoot.unprefixed(tx, store.space.keyspace, prefix).at(prefix, bytes);
       // The read makes the commit conditional on the key, which a job leaves when it is completed or taken
       // from this worker (R92).
       if (this.#holder.lost.aborted || !(await keys.get(key))) throw jobLost();

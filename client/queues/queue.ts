@@ -83,9 +83,10 @@ export class JobQueue<T> implements Queue<T> {
     });
   }
 
-  in(tx: Tx): TxQueue<T> {
+  in<V>(tx: Tx<V>): TxQueue<T> {
     const { store } = this.#queue;
-    return txQueue(TxRoot.bufferOf(tx), tx.keyspace(store.space.keyspace), store);
+    const whole = TxRoot.unprefixed(tx, store.space.keyspace, store.prefixOf(0));
+    return txQueue(TxRoot.bufferOf(tx), whole, store);
   }
 
   get(id: string, call: Call = {}): Promise<JobInfo<T> | null> {

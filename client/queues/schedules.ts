@@ -9,6 +9,7 @@ import { badParameter } from "../base/errors.ts";
 import type { Call, Entry, Value } from "../base/types.ts";
 import { Deadline } from "../requests/deadline.ts";
 import { op } from "../requests/operations.ts";
+import { TxRoot } from "../transactions/callback/view.ts";
 import { sendTransaction } from "../transactions/txn.ts";
 import { compare } from "../values/bounds.ts";
 import { textOf, toBytes } from "../values/bytes.ts";
@@ -81,7 +82,8 @@ export async function declareSchedule<T>(
   const deadline = new Deadline(store.space.caller, call);
   const payload = await store.encode(value, "schedule");
   const prefix = store.prefixOf(0);
-  await client.transaction(async (tx) => {
+  await client.transaction(async (inView) => {
+    const tx = TxRoot.unprefixed(inView, store.space.keyspace, prefix);
     const entry = await tx.at(prefix, bytes).get(recordPrefix + name);
     if (!entry && (await client.count({ prefix: prefix + recordPrefix }, deadline.call())) >= schedulesMax)
       throw badParameter(`schedule: the queue has ${schedulesMax} schedules, the limit; unschedule one`);

@@ -162,7 +162,7 @@ export interface Queue<T> {
   /** Adds a job of at most 1 MiB. */
   add<V>(value: Writable<T, V>, options?: AddOptions & Call): Promise<Added>;
   /** Returns this queue inside a transaction, whose commit adds and cancels the jobs. */
-  in(tx: Tx): TxQueue<T>;
+  in<V>(tx: Tx<V>): TxQueue<T>;
   /**
    * Finds a job. For one that no longer waits where it was added, this reads the keys of the backlog.
    * @returns null if the job is completed, cancelled or unknown
@@ -217,7 +217,7 @@ export interface Queue<T> {
   remove(id: string, options?: Call): Promise<boolean>;
 }
 
-/** What a queue uses of its client. */
+/** What a queue uses of its client. Keys are whole, but a transaction is one of the queue's view. */
 export interface QueueClient extends Keys<Value> {
   transaction<R>(callback: (tx: Tx) => R | Promise<R>, options?: TxOptions): Promise<R>;
 }

@@ -97,8 +97,12 @@ const uncheckedOp: Operations = {
     },
     // A put without a condition is never `Refused`.
     read: writtenOf as () => Done,
+    ...retyped((codec: Codec<T>) => uncheckedOp.put(key, value, { codec, ...options })),
   }),
-  get: <T>(key: Key, codec = anyValue as unknown as Codec<T>) => getOperation(key, { codec, prefix: "" }),
+  get: <T>(key: Key, own?: Codec<T>): Operation<Entry<T> | null> => ({
+    ...getOperation(key, { codec: own ?? (anyValue as unknown as Codec<T>), prefix: "" }),
+    ...retyped((codec: Codec<T>) => uncheckedOp.get(key, own ?? codec)),
+  }),
   delete: ((key: Key, options?: { readonly ifRevision: number }) => ({
     ...writing("delete", key, { if_revision: expectedRevision(options ?? {}) }),
     read: options === undefined ? ({ deleted }: OperationResult) => ({ deleted }) : writtenOf,
@@ -165,8 +169,12 @@ export interface Conditions {
 
 const uncheckedWhen: Conditions = {
   revision: (key, revision) => condition(key, { revision }),
-  value: <T>(key: Key, value: T, codec = anyValue as unknown as Codec<T>) => ({
-    body: async (warn) => ({ key: toJson(key), value: toJson(await encodeValue(codec, value, warn)) }),
+  value: <T>(key: Key, value: T, own?: Codec<T>): Condition => ({
+    async body(warn) {
+      const codec = own ?? (anyValue as unknown as Codec<T>);
+      return { key: toJson(key), value: toJson(await encodeValue(codec, value, warn)) };
+    },
+    ...retyped((codec: Codec<T>) => uncheckedWhen.value(key, value, own ?? codec)),
   }),
   exists: (key) => condition(key, { exists: true }),
   absent: (key) => condition(key, { exists: false }),
@@ -193,13 +201,37 @@ export const when: Conditions = checked("when.", uncheckedWhen, {
 export function inKeyspace<Part extends Condition | Operation<unknown>>(keyspace: string, part: Part): Part {
   a.string(keyspace, "inKeyspace: keyspace", ignore);
   a.part(part, "inKeyspace: part", ignore);
-  const inner: Condition = part;
-  const body = async (warn?: Warn, isRepeatable?: boolean): Promise<object> => {
-    const fields = await inner.body(warn, isRepeatable);
-    if (!("read" in part)) return { ...fields, keyspace };
-    return Object.fromEntries(Object.entries(fields).map(([kind, own]) => [kind, { ...own, keyspace }]));
+  return {
+    ...withFields(part, () => ({ keyspace })),
+    keyspace,
+    ...retyped((codec) => inKeyspace(keyspace, withDefaultCodec(part, codec))),
   };
-  return { ...part, keyspace, body };
+}
+
+/** Returns the part with fields added to its JSON form, or replaced. */
+export function withFields<Part extends Condition>(part: Part, fieldsOf: (own: object) => object): Part {
+  const changed = (own: object): object => ({ ...own, ...fieldsOf(own) });
+  const body: Condition["body"] = async (...args) => {
+    const form = await part.body(...args);
+    // An operation has its fields under the name of its kind.
+    if (!("read" in part)) return changed(form);
+    return Object.fromEntries(Object.entries(form).map(([kind, own]) => [kind, changed(own)]));
+  };
+  return { ...part, body };
+}
+
+/** A part with a value can be created again for a view, whose codec replaces the default one. */
+interface Retyped<T> {
+  readonly withCodec?: (codec: Codec<T>) => Condition;
+}
+
+function retyped<T>(withCodec: (codec: Codec<T>) => Condition): Retyped<T> {
+  return { withCodec };
+}
+
+/** Returns the part with `codec`, unless it has its own or needs none. */
+export function withDefaultCodec<Part extends Condition, T>(part: Part & Retyped<T>, codec: Codec<T>): Part {
+  return (part.withCodec?.(codec) as Part | undefined) ?? part;
 }
 
 /** Like `inKeyspace`, but names only another keyspace than the request's. */

@@ -9,13 +9,15 @@ export interface Space {
   readonly keyspace: string;
   /** The path prefix of `/kv/…`. */
   readonly path: string;
+  /** The prefix of the view whose transaction or batch this is, and otherwise empty (R130). */
+  readonly scope: string;
   /** Its writes wait for no earlier ones of their keys (R122). */
   readonly isUnordered?: true;
 }
 
 export function spaceOf(caller: Caller, keyspace: string): Space {
   const path = keyspace === "default" ? "/v1" : `/v1/ks/${encodeURIComponent(keyspace)}`;
-  return { caller, keyspace, path };
+  return { caller, keyspace, path, scope: "" };
 }
 
 /** What a traced method works on. */

@@ -1,4 +1,4 @@
-import { snapshotMethods } from "../arguments/arguments.ts";
+import { keyspaceMethod, snapshotMethods } from "../arguments/arguments.ts";
 import { addChecks } from "../arguments/check.ts";
 import { msOf, spanOf } from "../arguments/duration.ts";
 import { KvorumError } from "../base/errors.ts";
@@ -24,6 +24,7 @@ import { callJson, jsonPost, type Space } from "../requests/space.ts";
 import { boundsOf, isEmpty } from "../values/bounds.ts";
 import { toJson } from "../values/bytes.ts";
 import type { Codec } from "../values/codec.ts";
+import { KeyPrefix } from "../values/ranges.ts";
 
 /** Options of `snapshot`. */
 export interface SnapshotOptions extends Call {
@@ -69,35 +70,36 @@ export interface SnapshotKeys<T> {
 }
 
 /** One keyspace at a snapshot. */
-export interface SnapshotKeyspace extends SnapshotKeys<Value> {}
+export interface SnapshotKeyspace<T = Value> extends SnapshotKeys<T> {}
 
 /**
  * The state of all shards at one point in time. It renews itself until it is closed or the program drops it,
  * and does not keep the process alive. It reads keys with the methods of {@link SnapshotKeys}.
  */
-export interface Snapshot extends SnapshotKeyspace, AsyncDisposable {
+export interface Snapshot<T = Value> extends SnapshotKeyspace<T>, AsyncDisposable {
   /** Any client can read the snapshot with `consistency: { snapshot: id }`. */
   readonly id: string;
   /** Reads another of the snapshot's `keyspaces`. */
-  keyspace(name: string): SnapshotKeyspace;
+  keyspace(name: string): SnapshotKeyspace<T>;
   /** Deletes the snapshot. Never throws: a snapshot that cannot be deleted expires. */
   close(): Promise<void>;
 }
 
-/** The part of `Kvorum` that a snapshot reads through. */
-interface Keyspace extends Keys<Value> {
-  keyspace(name: string): Keyspace;
-}
-
-/** @param handles - absent for the snapshot of a transaction, which closes it itself */
-export async function openSnapshot(
-  { caller, keyspace: name }: Space,
-  own: Keyspace,
+/**
+ * @param keysOf - returns the keys of a keyspace under the scope of the space
+ * @param handles - absent for the snapshot of a transaction, which closes it itself
+ */
+export async function openSnapshot<T>(
+  { caller, keyspace: name, scope }: Space,
+  keysOf: (keyspace: string) => Keys<T>,
   { keyspaces = [name], prefix, start, end, ttl = 60_000, ...call }: SnapshotOptions,
   handles?: Stage,
-): Promise<Snapshot> {
+): Promise<Snapshot<T>> {
   handles?.checkOpen();
-  const request = jsonPost("/v1/snapshots", { keyspaces, ...scopeOf(prefix, start, end), ttl: spanOf(ttl) });
+  const view = new KeyPrefix(scope);
+  const whole = (key: Key | undefined) => (key?.length ? view.wholeKey(key) : key);
+  const covered = scopeOf(scope === "" ? prefix : view.wholeKey(prefix ?? ""), whole(start), whole(end));
+  const request = jsonPost("/v1/snapshots", { keyspaces, ...covered, ttl: spanOf(ttl) });
   const { id } = await callJson<{ id: string }>(caller, request, call);
   // Every method and every scan refers to this object, so it is collected only after the program has dropped
   // them all.
@@ -109,8 +111,9 @@ export async function openSnapshot(
   const remove = handles?.add(closeById.bind(undefined, id, releaseMsMax));
   void caller.tracer.untraced(() => keepOpen(caller, id, weak, msOf(ttl), control.signal)).then(remove);
   const close = (): Promise<void> => closeById(held.snapshot);
-  const keyspace = (other: string): SnapshotKeyspace => keysAt(own.keyspace(other), held, caller);
-  return { ...keysAt(own, held, caller), id, keyspace, close, [Symbol.asyncDispose]: close };
+  const keyspace = (other: string): SnapshotKeyspace<T> => keysAt(keysOf(other), held, caller);
+  const snapshot = { ...keyspace(name), id, keyspace, close, [Symbol.asyncDispose]: close };
+  return addChecks(snapshot, "snapshot.", () => caller.seams.warn, { throwing: keyspaceMethod });
 }
 
 /**

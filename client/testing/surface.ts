@@ -174,6 +174,18 @@ const undo = {
   range: keys.deleteRange.range,
   options: { ...call, action: required("string", "a"), dryRun: flag },
 };
+const viewMethods = {
+  ...keys,
+  queue,
+  batch: { operations, options: { ...read, ...write } },
+  txn,
+  collection: { name: prefix, options: { codec, indexes: { n: { by: callback, unique: flag } } } },
+  transaction: { callback, options: call },
+  undo,
+  snapshot: { options: { ...call, keyspaces: [name], prefix: bound, start: bound, end: bound, ttl } },
+  lease: { options: { ...call, ttl: needsTtl } },
+  lock: { key, options: { ...call, ttl: needsTtl, wait: ttl, value: new Slot("value", "v") } },
+};
 const views = { keyspace: { name } };
 
 const part = required("part", 1);
@@ -293,21 +305,8 @@ export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces
         inKeyspace: { keyspace: prefix, part: operations[0] },
       },
     ),
-    Kvorum: of(kv, {
-      ...keys,
-      ...views,
-      queue,
-      batch: { operations, options: { ...read, ...write } },
-      txn,
-      collection: { name: prefix, options: { codec, indexes: { n: { by: callback, unique: flag } } } },
-      transaction: { callback, options: call },
-      undo,
-      snapshot: { options: { ...call, keyspaces: [name], prefix: bound, start: bound, end: bound, ttl } },
-      lease: { options: { ...call, ttl: needsTtl } },
-      close: {},
-      lock: { key, options: { ...call, ttl: needsTtl, wait: ttl, value: new Slot("value", "v") } },
-    }),
-    view: of(kv.at("p/"), keys),
+    Kvorum: of(kv, { ...viewMethods, ...views, close: {} }),
+    view: of(kv.at("p/"), viewMethods),
     ...collectionSurfaces(kv),
     ...queueSurfaces(kv),
     admin: of(kv.admin, adminMethods(kv.admin)),

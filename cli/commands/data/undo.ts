@@ -21,7 +21,7 @@ type Page = Received<"UndoPage">;
 type UndoneKey = Received<"UndoneKey">;
 type Result = NonNullable<UndoneKey["result"]>;
 
-const recordPattern = /^[^!]+!records\//;
+const recordPattern = /^.+!records\//s;
 const samplesMax = 5;
 const sampleCharactersMax = 60;
 const resultTexts: Readonly<Record<Result, string>> = {

@@ -6,6 +6,7 @@ import * as a from "../../arguments/arguments.ts";
 import {
   type Check,
   fields,
+  ignore,
   is,
   mismatch,
   optional,
@@ -43,13 +44,25 @@ export function textUpTo(max: number): Check {
 /** With these limits, the longest key of a job is within the limit of a key. */
 export const shortText: Check = textUpTo(128);
 
+const prefixText: Check = (given, own, warn) => (given === "" ? given : shortText(given, own, warn));
+
 const queueOptions: Table<QueueOptions> = {
   partitions: integerUpTo(partitionsMax),
-  prefix: (given, own, warn) => (given === "" ? given : shortText(given, own, warn)),
+  prefix: prefixText,
   cron: a.callback,
 };
 
-/** The method that both `Kvorum` and `Tx` have. */
+/**
+ * The options of a queue that is opened through a view.
+ * @throws KvorumError `bad_parameter` if the prefix is too long
+ */
+export function inView(viewPrefix: string, given: QueueOptions = {}): QueueOptions {
+  const prefix = viewPrefix + (given.prefix ?? "");
+  prefixText(prefix, "queue: the view's prefix, with options.prefix,", ignore);
+  return { ...given, prefix };
+}
+
+/** The method that both `View` and `Tx` have. */
 export const queueMethods: { readonly throwing: Record<string, Signature> } = {
   throwing: { queue: { name: shortText, codec: a.codec, options: options(queueOptions) } },
 };

@@ -14,9 +14,7 @@ export interface QueueOptions {
    * another shard. Workers serve the highest number that any process has used. Default: 1.
    */
   readonly partitions?: number | undefined;
-  /**
-   * Precedes the queue's keys, for a token that is limited to a prefix. It is part of the queue's identity.
-   */
+  /** Precedes the queue's keys: `kv.queue(name, codec, { prefix })` is `kv.at(prefix).queue(name, codec)`. */
   readonly prefix?: string | undefined;
   /** Evaluates cron expressions. Both the process that declares such a schedule and the workers need it. */
   readonly cron?: CronFunction | undefined;

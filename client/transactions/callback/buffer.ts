@@ -1,5 +1,5 @@
 import { ignore } from "../../arguments/check.ts";
-import { type Code, KvorumError } from "../../base/errors.ts";
+import { badParameter, type Code, KvorumError } from "../../base/errors.ts";
 import { getOrCreate } from "../../base/maps.ts";
 import type { Key, Lock } from "../../base/types.ts";
 import type { Caller } from "../../requests/caller.ts";
@@ -9,6 +9,7 @@ import { type Bounds, boundsOf, compare, holds, isEmpty } from "../../values/bou
 import { textOf, toBytes, toJson } from "../../values/bytes.ts";
 import { counter } from "../../values/codec.ts";
 import type { Stored } from "../../values/entry.ts";
+import { KeyPrefix } from "../../values/ranges.ts";
 import { Rewrite } from "../../values/rewrite.ts";
 import type { Located, Scope } from "../commit-slots.ts";
 import { idOf } from "../commit-slots.ts";
@@ -119,6 +120,20 @@ export class TxBuffer {
     return result;
   }
 
+  /**
+   * Rejects a queue, collection or lock that another view has opened outside this transaction's (R130).
+   * @param prefix - starts all its keys
+   * @throws KvorumError `bad_parameter`
+   */
+  checkInside(prefix: Key): void {
+    const { scope } = this.#space;
+    if (textOf(prefix).startsWith(scope)) return;
+    const [used, own] = [textOf(prefix), scope].map((text) => JSON.stringify(text));
+    throw badParameter(
+      `${used} is outside the transaction's view ${own}; run the transaction on a view that holds both`,
+    );
+  }
+
   /** @param held - a lock, or the id of a lease */
   guard(held: Lock | string): void {
     this.gate.checkOpen();
@@ -128,8 +143,11 @@ export class TxBuffer {
         loss: ["no_such_lease", 404, "the lease has ended"],
       });
     } else {
-      const condition = located(this.#space, held.keyspace, when.revision(held.key, held.fence));
-      this.guards.set(`${idOf(held)} ${held.fence}`, {
+      const { keyspace, prefix = "", fence } = held;
+      const key = new KeyPrefix(prefix).wholeKey(held.key);
+      this.checkInside(key);
+      const condition = located(this.#space, keyspace, when.revision(key, fence));
+      this.guards.set(`${idOf({ keyspace, key })} ${fence}`, {
         condition,
         loss: ["conflict", 409, "the lock is no longer held"],
       });

@@ -34,9 +34,10 @@ const snapshotsOf = sharedByCalls(() => new TxSnapshots());
 /** A client in one keyspace. */
 export interface TxClient {
   readonly space: Space;
-  /** Reads without a codec, so that views with different codecs share the reads. */
+  /** Reads whole keys without a codec, so that views with different codecs share the reads. */
   readonly keysOf: (keyspace: string) => Keys<Uint8Array>;
-  readonly snapshot: (options: SnapshotOptions) => Promise<Snapshot>;
+  /** Its options name whole keys. */
+  readonly snapshot: (options: SnapshotOptions) => Promise<Snapshot<Uint8Array>>;
 }
 
 export interface Row {
@@ -193,14 +194,15 @@ export class TxReads {
 
   /**
    * The first snapshot covers the common prefix of the reads, which may involve fewer shards. If a run reads
-   * beyond it, the next covers whole keyspaces, provided that the token allows this.
+   * beyond it, the next covers the whole view, provided that the token allows this.
    */
   async #openSnapshot(): Promise<FixedState | undefined> {
     const keys = [...this.#keys.values()];
     const keyspaces = [...new Set([...keys, ...this.#ranges].map(({ keyspace }) => keyspace))];
     const common = commonPrefix([...keys.map(({ key }) => boundsOf({ key })), ...this.#ranges]);
-    const whole =
-      this.#hadSnapshot && common.length > 0 ? await this.#join(keyspaces, toBytes("")) : undefined;
+    const scope = toBytes(this.#client.space.scope);
+    const isWider = this.#hadSnapshot && common.length > scope.length;
+    const whole = isWider ? await this.#join(keyspaces, scope) : undefined;
     return whole ?? this.#join(keyspaces, common);
   }
 

@@ -4,6 +4,7 @@ import type { Span } from "../../base/tracer.ts";
 import { atMost, pause } from "../../base/within.ts";
 import { Deadline, type Settled } from "../../requests/deadline.ts";
 import { bodiesOf, type Condition } from "../../requests/operations.ts";
+import type { Codec } from "../../values/codec.ts";
 import { CommitSlots, idOf } from "../commit-slots.ts";
 import { type KeyQueues, type Place, queuesOf } from "../key-queues.ts";
 import { OutsideWrites } from "../outside-writes.ts";
@@ -35,14 +36,16 @@ const holdMarginMs = 250;
  * conflict the callback runs again, and its new writes get a new idempotency key. A commit whose outcome is
  * unknown ends the transaction, because another run could apply it twice (R48).
  */
-export function runCallback<R>(
+export function runCallback<T, R>(
   client: TxClient,
-  callback: (tx: Tx) => R | Promise<R>,
+  codec: Codec<T>,
+  callback: (tx: Tx<T>) => R | Promise<R>,
   options: TxOptions,
 ): Promise<R> {
-  const { caller, keyspace } = client.space;
+  const { caller, keyspace, scope } = client.space;
+  const callWith = (buffer: TxBuffer) => callback(new TxRoot(buffer, keyspace, scope, codec));
   return caller.tracer.span({ kind: "callback", name: "transaction", keyspace }, (span) =>
-    new TxCall(client, callback, options).finish(span),
+    new TxCall(client, callWith, options).finish(span),
   );
 }
 
@@ -71,7 +74,7 @@ const conflicted: Verdict = { kind: "conflicted" };
 /** The state of one call of `kv.transaction` over its runs. */
 class TxCall<R> {
   readonly #client: TxClient;
-  readonly #callback: (tx: Tx) => R | Promise<R>;
+  readonly #callback: (buffer: TxBuffer) => R | Promise<R>;
   readonly #signal: AbortSignal | undefined;
   readonly #deadline: Deadline;
   readonly #reads: TxReads;
@@ -84,7 +87,7 @@ class TxCall<R> {
 
   constructor(
     client: TxClient,
-    callback: (tx: Tx) => R | Promise<R>,
+    callback: (buffer: TxBuffer) => R | Promise<R>,
     { idempotencyKey, ...call }: TxOptions,
   ) {
     const { caller } = client.space;
@@ -190,14 +193,14 @@ class TxCall<R> {
 
   async #run(): Promise<Run<R>> {
     const { space } = this.#client;
-    const { caller, keyspace } = space;
+    const { caller } = space;
     const buffer = new TxBuffer(space, this.#reads.begin());
     const { gate } = buffer;
     const outside = new OutsideWrites(caller, () => buffer.startedReads());
     const cancel = this.#place && caller.seams.after(this.#holdMs, () => this.#leave());
     const callback = async (): Promise<R> => {
       try {
-        const value = await this.#callback(new TxRoot(buffer, keyspace));
+        const value = await this.#callback(buffer);
         if (buffer.deferred !== undefined) await buffer.deferred;
         return value;
       } finally {

@@ -2,7 +2,7 @@ import type { Snapshot } from "../../snapshots/snapshot.ts";
 
 /** One transaction's use of a snapshot. */
 export interface SnapshotShare {
-  readonly opened: Promise<Snapshot>;
+  readonly opened: Promise<Snapshot<Uint8Array>>;
   /** The value of `TxSnapshots.requests` after the snapshot was requested. */
   readonly request: number;
   /** Closes the snapshot if no other transaction uses it. Never throws. */
@@ -19,14 +19,14 @@ export class TxSnapshots {
   requests = 0;
   readonly #latest = new Map<
     string,
-    { readonly opened: Promise<Snapshot>; readonly request: number; users: number }
+    { readonly opened: Promise<Snapshot<Uint8Array>>; readonly request: number; users: number }
   >();
 
   /**
    * @param scope - identifies what `open` covers
    * @param after - a value of `requests`; the snapshot must have been requested later
    */
-  join(scope: string, after: number, open: () => Promise<Snapshot>): SnapshotShare {
+  join(scope: string, after: number, open: () => Promise<Snapshot<Uint8Array>>): SnapshotShare {
     const latest = this.#latest.get(scope);
     const shared =
       latest !== undefined && latest.request > after

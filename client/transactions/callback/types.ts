@@ -88,18 +88,21 @@ export interface TxKeys<T> {
   increment(key: Key, by?: number, options?: { readonly ttl?: Duration }): void;
 }
 
-/** The argument of a `transaction` callback. It reads and writes keys with the methods of {@link TxKeys}. */
-export interface Tx extends TxKeys<Value> {
+/**
+ * The argument of a `transaction` callback. It reads and writes keys with the methods of {@link TxKeys}, and
+ * has the prefix and the codec of the view that runs the transaction.
+ */
+export interface Tx<T = Value> extends TxKeys<T> {
   /**
    * Lets the transaction commit only while the lease (or its id) or the lock is held. The server checks this
    * atomically with the writes. Otherwise nothing is applied, the callback does not run again, and the call
    * throws `no_such_lease`, or `conflict` for a lock.
    */
   guard(held: Lease | Lock | string): void;
-  /** Returns a queue whose jobs are added with the transaction's other writes; see `Kvorum.queue`. */
+  /** Returns a queue whose jobs are added with the transaction's other writes; see `View.queue`. */
   queue(name: string, codec?: undefined, options?: QueueOptions): TxQueue<Value>;
   /** Returns such a queue, whose jobs `codec` encodes. */
-  queue<T>(name: string, codec: Codec<T>, options?: QueueOptions): TxQueue<T>;
-  /** Returns the same transaction in another keyspace. */
-  keyspace(name: string): Tx;
+  queue<J>(name: string, codec: Codec<J>, options?: QueueOptions): TxQueue<J>;
+  /** Returns the same transaction in another keyspace, under the same prefix. */
+  keyspace(name: string): Tx<T>;
 }

@@ -1,7 +1,7 @@
 import { txMethods, txRootMethods } from "../../arguments/arguments.ts";
 import { addChecks, mismatch } from "../../arguments/check.ts";
 import type { Duration, Entry, Key, Lock, OnInvalid, Range, Value } from "../../base/types.ts";
-import { queueMethods } from "../../queues/jobs/arguments.ts";
+import { inView, queueMethods } from "../../queues/jobs/arguments.ts";
 import { QueueStore } from "../../queues/jobs/store.ts";
 import type { QueueOptions, TxQueue } from "../../queues/jobs/types.ts";
 import { op } from "../../requests/operations.ts";
@@ -151,9 +151,11 @@ class TxView<T> implements TxKeys<T> {
 }
 
 /** Implements `Tx`. */
-export class TxRoot extends TxView<Value> implements Tx {
+export class TxRoot<T = Value> extends TxView<T> implements Tx<T> {
   readonly #buffer: TxBuffer;
   readonly #keyspace: string;
+  readonly #prefix: string;
+  readonly #codec: Codec<T>;
 
   static {
     addChecks(TxRoot.prototype, "tx.", (tx) => tx.#buffer.caller.seams.warn, {
@@ -161,18 +163,31 @@ export class TxRoot extends TxView<Value> implements Tx {
     });
   }
 
-  constructor(buffer: TxBuffer, keyspace: string) {
-    super(buffer, keyspace, "", anyValue);
+  constructor(buffer: TxBuffer, keyspace: string, prefix: string, codec: Codec<T>) {
+    super(buffer, keyspace, prefix, codec);
     this.#buffer = buffer;
     this.#keyspace = keyspace;
+    this.#prefix = prefix;
+    this.#codec = codec;
   }
 
   /**
    * For the layers that work inside a caller's transaction.
    * @throws KvorumError `bad_parameter`
    */
-  static bufferOf(tx: Tx): TxBuffer {
+  static bufferOf<V>(tx: Tx<V>): TxBuffer {
     return tx instanceof TxRoot ? tx.#buffer : mismatch("tx", "the argument of a transaction's callback", tx);
+  }
+
+  /**
+   * Returns the transaction without its view's prefix, for a queue or collection, which names whole keys.
+   * @param prefix - starts all the keys that the caller uses
+   * @throws KvorumError `bad_parameter` if they lie outside the view
+   */
+  static unprefixed<V>(tx: Tx<V>, keyspace: string, prefix: string): Tx {
+    const buffer = TxRoot.bufferOf(tx);
+    buffer.checkInside(prefix);
+    return new TxRoot(buffer, keyspace, "", anyValue);
   }
 
   /** The check has replaced a lease with its id. */
@@ -181,13 +196,14 @@ export class TxRoot extends TxView<Value> implements Tx {
   }
 
   queue(name: string, codec?: undefined, options?: QueueOptions): TxQueue<Value>;
-  queue<T>(name: string, codec: Codec<T>, options?: QueueOptions): TxQueue<T>;
+  queue<J>(name: string, codec: Codec<J>, options?: QueueOptions): TxQueue<J>;
   queue(name: string, codec: Codec<Value> = anyValue, options?: QueueOptions): TxQueue<Value> {
-    const store = new QueueStore(spaceOf(this.#buffer.caller, this.#keyspace), name, codec, options);
-    return txQueue(this.#buffer, this, store);
+    const space = spaceOf(this.#buffer.caller, this.#keyspace);
+    const store = new QueueStore(space, name, codec, inView(this.#prefix, options));
+    return txQueue(this.#buffer, TxRoot.unprefixed(this, this.#keyspace, store.prefixOf(0)), store);
   }
 
-  keyspace(name: string): Tx {
-    return new TxRoot(this.#buffer, name);
+  keyspace(name: string): Tx<T> {
+    return new TxRoot(this.#buffer, name, this.#prefix, this.#codec);
   }
 }

@@ -26,7 +26,8 @@ export interface LiveIndex {
 const nameEnd = "!".charCodeAt(0);
 /** Ends the prefix of an index, and occurs nowhere else in it. */
 const prefixEndText = "!/";
-const keyPattern = /^([^!]+)!(definition$|records\/|lists\/|index\/)(.*)$/s;
+/** A name includes the prefix of its view, which may have `!`, but not before the name of a part. */
+const keyPattern = /^(.+?)!(definition$|records\/|lists\/|index\/)(.*)$/s;
 
 export function parseKey(key: Uint8Array): CollectionKey | undefined {
   if (!key.includes(nameEnd) || !isUtf8(key)) return undefined;
