@@ -126,6 +126,8 @@ export const gates = {
 
   /** The record of a caller's idempotency key lasts for the whole retention (R69). */
   lastingKeys: 11,
+  /** A stored token can have the role `backup` (R95). */
+  backupRole: 11,
 } as const;
 
 export type Feature = keyof typeof gates;

@@ -690,4 +690,5 @@ export {
   parseTokenLines,
   tokenComment,
   tokenNameRule,
+  whyNotRestrictable,
 } from "./token-file.ts";

@@ -22,6 +22,7 @@ it.each([
   ["secret ada: admin", "NAME:LEVEL"],
   ["secret admin:ada", "NAME:LEVEL"],
   ["secret a:b:admin", "NAME:LEVEL"],
+  ["secret backup@users", "backup takes no keyspace"],
   ["secret secret:admin", "must not be the token"],
 ])("rejects %s without printing the token", (line, message) => {
   expect(parseTokenLines(line)).toContain(message);

@@ -5,9 +5,17 @@
 import { isName } from "./ids.ts";
 import { attributionBytesMax } from "./log/provenance.ts";
 
-/** Each level includes the ones before it. `metrics` allows only `/metrics`. */
-export const accessLevels = ["metrics", "read", "write", "admin"] as const;
+/**
+ * `metrics` allows only `/metrics`. `backup` is `read`, and also reads the hashes of the stored tokens. Each
+ * level includes the ones before it, except that `write` does not include `backup`.
+ */
+export const accessLevels = ["metrics", "read", "backup", "write", "admin"] as const;
 export type AccessLevel = (typeof accessLevels)[number];
+
+/** @returns why a grant of this level cannot be restricted to keys; undefined if it can */
+export function whyNotRestrictable(level: AccessLevel): string | undefined {
+  return level === "metrics" || level === "backup" ? `${level} takes no keyspace and no prefix` : undefined;
+}
 
 /** Matches where a comment may start in a line. */
 export const tokenComment: RegExp = /(?:^|[ \t])#/;
@@ -29,8 +37,8 @@ export interface TokenLine {
 }
 
 /**
- * Parses lines of `TOKEN [NAME:]metrics|read|write|admin[@KEYSPACE] [PREFIX] [# comment]`. A prefix without a
- * keyspace belongs to the keyspace `default`.
+ * Parses lines of `TOKEN [NAME:]LEVEL[@KEYSPACE] [PREFIX] [# comment]`. A prefix without a keyspace belongs
+ * to the keyspace `default`.
  * @returns the tokens, or a message that names the bad line and never the token
  */
 export function parseTokenLines(text: string): TokenLine[] | string {
@@ -55,7 +63,7 @@ function parseLine(line: string): TokenLine | string {
   const [levelText, named, ...more] = access.slice(colon + 1).split("@");
   const level = accessLevels.find((candidate) => candidate === levelText);
   if (level === undefined)
-    return "the second word must be read, write or admin, or metrics, or NAME:LEVEL with no space";
+    return "the second word must be read, write or admin, or metrics or backup, or NAME:LEVEL with no space";
   if (name !== undefined && !isTokenName(name)) return tokenNameRule;
   if (name === token) return "the name must not be the token, because every reader of the history sees it";
   if (more.length > 0 || (named !== undefined && !isName(named)))
@@ -70,7 +78,8 @@ function parseLine(line: string): TokenLine | string {
     return "an invisible character or a no-break space is in the prefix: type the line again";
   const prefix = word?.replace(/^\\#/, "#");
   const keyspace = named ?? (prefix === undefined ? undefined : "default");
-  if (level === "metrics" && keyspace !== undefined) return "metrics takes no keyspace and no prefix";
+  const problem = keyspace === undefined ? undefined : whyNotRestrictable(level);
+  if (problem !== undefined) return problem;
   return {
     token,
     ...(name === undefined ? {} : { name }),

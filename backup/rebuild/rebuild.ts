@@ -12,7 +12,6 @@ import {
 import type { Environment } from "../base/environment.ts";
 import { BackupError, ClusterError, isTransient } from "../base/errors.ts";
 import { applyKeyspaceOptions, applySettings, applyTokens } from "../configuration/apply.ts";
-import { hashesPath } from "../configuration/reader.ts";
 import { type RestoreOperator, Restorer } from "../restore/restorer.ts";
 import { type Restored, totalOf } from "../restore/result.ts";
 import { RevisionFloor } from "../restore/revision-floor.ts";
@@ -125,7 +124,7 @@ export class Rebuild {
     if (standby === true)
       throw new BackupError("failed", `cluster ${name} is a standby: promote it, or rebuild another one`);
     // Without admin access, the next request would only find the cluster closed.
-    await fetchOne(this.#context.cluster, hashesPath);
+    await fetchOne(this.#context.cluster, "/v1/admin/tokens");
     if (earlier !== undefined) return status;
     const [occupied] = await occupiedKeyspaces((closed === true ? this.#closed : this.#context).cluster);
     if (occupied !== undefined) throw otherData(`cluster ${name} has keys in keyspace ${occupied}`);

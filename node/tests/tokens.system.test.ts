@@ -306,6 +306,7 @@ describe("stored tokens", () => {
     ["POST ", { grants: [{ role: "read", prefix: "a".repeat(2_042) }] }, 400, "limit is 2048"],
     ["POST ", { grants: [{ role: "read", keyspace: "_system" }] }, 400, "a name"],
     ["POST ", { grants: [{ role: "metrics", keyspace: "a" }] }, 400, "metrics takes no"],
+    ["POST ", { grants: [{ role: "backup", prefix: "a" }] }, 400, "backup takes no"],
     ["POST ", { name: "a".repeat(65) }, 400, "1 to 64"],
     ["POST ", { name: "ada" }, 409, "already exists"],
     ["POST ", { ttl: "0s" }, 400, "ttl"],
@@ -330,6 +331,24 @@ describe("stored tokens", () => {
     const secret = await cluster.create("wide", [...write, { role: "admin", keyspace: "default" }]);
     for (const path of [tokens, `${tokens}/ada`])
       expect(await cluster.send(secret, `GET ${path}`)).toMatchObject({ status: 403 });
+  });
+
+  it("R95: a backup token reads the hashes and the keys, and changes nothing", async () => {
+    const backup = await cluster.create("archiver", [{ role: "backup" }]);
+    const status = async (token: string, request: string) => (await cluster.send(token, request)).status;
+    for (const request of ["GET /v1/admin/hashes", "GET /v1/admin/cluster", "GET /v1/scan?prefix=a"])
+      expect(await status(backup, request), request).toBe(200);
+    for (const request of [
+      "PUT /v1/admin/hashes",
+      `GET ${tokens}`,
+      `DELETE ${tokens}/ada`,
+      "DELETE /v1/kv/a",
+    ])
+      expect(await status(backup, request), request).toBe(403);
+    for (const role of ["read", "write"] as const)
+      expect(await status(await cluster.create(`only-${role}`, [{ role }]), "GET /v1/admin/hashes")).toBe(
+        403,
+      );
   });
 
   it("R83: a revocation names a dead node, and without a quorum the known tokens keep working", async () => {

@@ -1,4 +1,4 @@
-import { gates, hasFeature, isVacancy, type Settings } from "#proto";
+import { gates, hasFeature, isVacancy, type Settings, type StoredToken } from "#proto";
 import type { Command } from "./commands.ts";
 
 /**
@@ -80,6 +80,10 @@ const settingsSince: ReadonlyMap<string, number> = new Map<keyof Settings, numbe
   ["history_disk_percent", gates.historyBudget],
 ]);
 
+function hasBackupRole({ grants }: StoredToken): boolean {
+  return grants.some(({ role }) => role === "backup");
+}
+
 /** Names what a command uses, each with the version that it needs. */
 function needsOf(command: Command): (readonly [string, number])[] {
   const own = [command.name, since[command.name]] as const;
@@ -88,6 +92,10 @@ function needsOf(command: Command): (readonly [string, number])[] {
       own,
       ...Object.keys(command.changes).map((name) => [name, settingsSince.get(name) ?? 1] as const),
     ];
+  if (command.name === "token.put" && hasBackupRole(command.token))
+    return [["the role backup", gates.backupRole]];
+  if (command.name === "tokens.import" && command.tokens.some(hasBackupRole))
+    return [["the role backup", gates.backupRole]];
   if (command.name === "job.begin" && command.job.trigger !== undefined)
     return [["a job for load", gates.cpuLoad]];
   if (command.name === "keyspace.create" && command.placements.flat().some(isVacancy))

@@ -6,7 +6,7 @@ export const monitorSchemas = {
     required: ["role"],
     additionalProperties: false,
     properties: {
-      role: { type: "string", enum: ["metrics", "read", "write", "admin"] },
+      role: { type: "string", enum: ["metrics", "read", "backup", "write", "admin"] },
       keyspace: { description: "The grant covers only keys of this keyspace", type: "string" },
       prefix: { description: "The grant covers only keys with this prefix", type: "string" },
     },
@@ -17,7 +17,7 @@ export const monitorSchemas = {
     type: "object",
     required: ["level", "token_required", "server", "version"],
     properties: {
-      level: { type: "string", enum: ["metrics", "read", "write", "admin"] },
+      level: { type: "string", enum: ["metrics", "read", "backup", "write", "admin"] },
       keyspace: { description: "The token covers only keys of this keyspace", type: "string" },
       prefix: { description: "The token covers only keys with this prefix", type: "string" },
       grants: { type: "array", items: { $ref: "#/components/schemas/Grant" } },

@@ -48,7 +48,7 @@ export const tokenSchemas = {
       required: ["role"],
       additionalProperties: false,
       properties: {
-        role: { type: "string", enum: ["metrics", "read", "write", "admin"] },
+        role: { type: "string", enum: ["metrics", "read", "backup", "write", "admin"] },
         keyspace: { $ref: "#/components/schemas/Name" },
         prefix: {
           description: "a string that is not empty; omit it to grant all keys",

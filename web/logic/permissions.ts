@@ -14,7 +14,12 @@ export interface Permissions {
   readonly changesCluster: boolean;
 }
 
-export const roles: readonly Grant["role"][] = ["metrics", "read", "write", "admin"];
+export const roles: readonly Grant["role"][] = ["metrics", "read", "backup", "write", "admin"];
+
+/** Whether a grant of this role may name a keyspace and a prefix. */
+export function isRestrictable(role: Grant["role"]): boolean {
+  return role !== "metrics" && role !== "backup";
+}
 
 type Granted = Pick<Access, "level" | "keyspace" | "prefix" | "grants">;
 
@@ -56,6 +61,6 @@ export function listableScope(access: Granted, wanted: Scope): Scope {
 
 /** Such as `write users: app/…`. */
 export function grantText({ role, keyspace, prefix }: Grant): string {
-  if (keyspace === undefined) return role === "metrics" ? role : `${role} everywhere`;
+  if (keyspace === undefined) return isRestrictable(role) ? `${role} everywhere` : role;
   return `${role} ${keyspace}${prefix === undefined ? "" : `: ${visible(prefix)}…`}`;
 }

@@ -3,6 +3,7 @@
  * @module
  */
 import type { Grant } from "../api/types.ts";
+import { isRestrictable } from "./permissions.ts";
 
 /** The text of the fields. An empty one is unlimited. */
 export type RateFields = Readonly<Record<"requests" | "bytes", string>>;
@@ -41,6 +42,6 @@ export function rateFieldsOf(token: { requests_per_s?: number; bytes_per_s?: num
  * Only an empty field widens a grant: the server rejects a keyspace of spaces, and a prefix is not trimmed.
  */
 export function grantOf({ role, keyspace, prefix }: GrantFields): Grant {
-  if (role === "metrics") return { role };
+  if (!isRestrictable(role)) return { role };
   return { role, ...(keyspace === "" ? {} : { keyspace }), ...(prefix === "" ? {} : { prefix }) };
 }

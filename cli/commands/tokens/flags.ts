@@ -12,18 +12,18 @@ function removable(setting: Setting<number>, word: string): Setting<number | nul
   return { ...setting, parse: (texts) => (texts.at(-1) === word ? null : setting.parse(texts)) };
 }
 
-const grantPattern = /^(metrics|read|write|admin)(?:@([a-z0-9_-]+)(?::(.+))?)?$/s;
+const grantPattern = /^(metrics|read|backup|write|admin)(?:@([a-z0-9_-]+)(?::(.+))?)?$/s;
 
 const grantText = textSetting(
   {
     flag: "grant",
     value: "GRANT",
-    help: "ROLE, ROLE@KEYSPACE or ROLE@KEYSPACE:PREFIX, where ROLE is metrics, read, write or admin; may repeat",
+    help: "ROLE, ROLE@KEYSPACE or ROLE@KEYSPACE:PREFIX, where ROLE is metrics, read, backup, write or admin; may repeat",
   },
   (text) =>
     grantPattern.test(text)
       ? undefined
-      : `expected metrics, read, write or admin, then optionally @KEYSPACE or @KEYSPACE:PREFIX, as in write@default:billing/, got ${JSON.stringify(text)}`,
+      : `expected metrics, read, backup, write or admin, then optionally @KEYSPACE or @KEYSPACE:PREFIX, as in write@default:billing/, got ${JSON.stringify(text)}`,
 );
 
 type Grant = Readonly<Record<"role" | "keyspace" | "prefix", string | undefined>>;

@@ -2,7 +2,14 @@
  * Reads the fields of a stored token from an admin request. Each function throws an `AdminError`.
  * @module
  */
-import { accessLevels, isName, type StoredToken, type TokenGrant, tokenLimits } from "#proto";
+import {
+  accessLevels,
+  isName,
+  type StoredToken,
+  type TokenGrant,
+  tokenLimits,
+  whyNotRestrictable,
+} from "#proto";
 import { AdminError, Parameters } from "../request/parameters.ts";
 
 export function takeDigest(parameters: Parameters): Uint8Array {
@@ -32,7 +39,8 @@ function readGrant(fields: Parameters, where: string): TokenGrant {
   fields.end();
   if (role === undefined) throw bad("the role is missing");
   if (keyspace === undefined) return { role };
-  if (role === "metrics") throw bad("metrics takes no keyspace and no prefix");
+  const problem = whyNotRestrictable(role);
+  if (problem !== undefined) throw bad(problem);
   if (!isName(keyspace)) throw bad("the keyspace is not a valid name");
   if (prefix === undefined) return { role, keyspace };
   if (prefix === "") throw bad("the prefix is empty; omit it to grant all keys");

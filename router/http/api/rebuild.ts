@@ -29,7 +29,7 @@ export const rebuildResources = {
     bodyBytesMax: 8_388_608,
     GET: {
       id: "exportHashes",
-      summary: "Get all stored tokens with the hashes of their secrets; needs admin access",
+      summary: "Get all stored tokens with the hashes of their secrets; needs backup or admin access",
       placementOperation: "tokens.export",
       responses: { 200: "TokenHashes" },
     },

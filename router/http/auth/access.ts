@@ -160,6 +160,7 @@ export function staleTokensProblem(): Problem {
 }
 
 function includes({ level }: Scope, wanted: AccessLevel): boolean {
+  if (wanted === "backup" && level === "write") return false;
   return accessLevels.indexOf(level) >= accessLevels.indexOf(wanted);
 }
 

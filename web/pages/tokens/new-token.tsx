@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { roles } from "../../logic/permissions.ts";
+import { isRestrictable, roles } from "../../logic/permissions.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { type GrantFields, grantOf, rateFieldsOf, ratesOf } from "../../logic/token-form.ts";
 import { useDashboard } from "../../state/dashboard.ts";
@@ -79,7 +79,7 @@ function GrantInputs({ label, grant, onChange, onRemove }: GrantInputsProps) {
         options={roles.map((role) => [role, role])}
         onChange={(role) => onChange({ ...grant, role })}
       />
-      {grant.role !== "metrics" && (
+      {isRestrictable(grant.role) && (
         <>
           <TextField
             label="Keyspace"

@@ -5,7 +5,7 @@ import { type Clock, Places } from "#runtime";
 import type { Operation } from "../../api/operation.ts";
 import type { QueryName } from "../../api/parameters.ts";
 import { Problem } from "../../api/problem.ts";
-import { authorise } from "../../auth/access.ts";
+import { type AccessLevel, authorise } from "../../auth/access.ts";
 import { requireType } from "../../request/accept.ts";
 import { checkKey } from "../../request/data-request.ts";
 import { decodeText } from "../../request/escapes.ts";
@@ -192,8 +192,7 @@ export function readAdminHead(exchange: Exchange): {
   readonly query: Query;
   readonly parameters: JsonObject;
 } {
-  const isChange = exchange.isWrite && !isArchiveReport(exchange);
-  authorise(exchange.permissions, isChange || isForTokens(exchange) ? "admin" : "read");
+  authorise(exchange.permissions, neededLevel(exchange));
   const query = exchange.query();
   requireType(exchange, "application/json");
   return {
@@ -205,9 +204,12 @@ export function readAdminHead(exchange: Exchange): {
   };
 }
 
-/** An archiver has only a read token, so that a leak of it cannot change the data (R94). */
-function isArchiveReport({ operation }: Exchange): boolean {
-  return operation?.placementOperation === "archives.report";
+/** An archiver needs no write access, so that a leak of its token cannot change the data (R94, R95). */
+function neededLevel(exchange: Exchange): AccessLevel {
+  const operation = exchange.operation?.placementOperation;
+  if (operation === "archives.report") return "read";
+  if (operation === "tokens.export") return "backup";
+  return exchange.isWrite || isForTokens(exchange) ? "admin" : "read";
 }
 
 function isForTokens({ operation }: Exchange): boolean {
@@ -220,7 +222,8 @@ function readRequest(exchange: Exchange, fromUrl: JsonObject, body: JsonObject):
   if (operation?.placementOperation === undefined)
     throw new Error("an admin operation must name its placement operation");
   const parameters: Record<string, unknown> = { ...fromUrl, ...bodyParameters(operation, body) };
-  if (isArchiveReport(exchange)) parameters["by"] = exchange.permissions.principal.name;
+  if (operation.placementOperation === "archives.report")
+    parameters["by"] = exchange.permissions.principal.name;
   const key = idempotencyKey(exchange);
   // A dry run changes nothing, so it needs no idempotency record.
   if (isWrite && key !== undefined && parameters["dry_run"] !== true) parameters["idempotency_key"] = key;
