@@ -81,7 +81,7 @@ describe("R66: arguments", () => {
     return { client: new Kvorum({ urls, fetch: cluster.fetch, seams }), warnings };
   }
 
-  it.each(Object.entries(creators))("%s rejects options that would address other keys", (_, create) => {
+  it.each(Object.entries(creators))("%s rejects unknown and invalid options", (_, create) => {
     const cases: [unknown, string][] = [
       [null, "urls"],
       [Promise.resolve(kv), "urls"],
@@ -91,12 +91,10 @@ describe("R66: arguments", () => {
       [{ client: kv, keySpace: "a" }, "keySpace"],
       [{ client: kv, keyspace: null }, "keyspace"],
       [{ uri: "http://kvorum.test" }, "uri"],
+      [{ client: kv, colour: "red" }, "colour"],
     ];
     for (const [argument, name] of cases)
       expect(() => create(argument as never)).toThrow(expect.objectContaining(rejected(name)));
-    const { client, warnings } = warningClient();
-    create({ client, colour: "red" } as never);
-    expect(warnings).toEqual([expect.stringContaining("options.colour is unknown and ignored")]);
   });
 
   it("a numeric prefix never becomes an empty one", async () => {

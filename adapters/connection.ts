@@ -5,7 +5,6 @@ import {
   fields,
   ignore,
   is,
-  isMisdirecting,
   isObject,
   mismatch,
   nullable,
@@ -89,7 +88,7 @@ export function connect<Options extends AdapterOptions>(
     prefix: nullable(checkText),
     ...own,
   };
-  const { prefix = defaultPrefix } = fields(table, isMisdirecting)(options, name, warn) as AdapterOptions;
+  const { prefix = defaultPrefix } = fields(table)(options, name, warn) as AdapterOptions;
   return { kv, prefix, options, warn };
 }
 

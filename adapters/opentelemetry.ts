@@ -41,7 +41,7 @@ const table: Table<OpenTelemetryOptions> = {
   separateJobTraces: toggle,
 };
 // A provider that is passed in place of the options has unknown fields, and must not be ignored.
-const checkOptions = fields(table, () => true);
+const checkOptions = fields(table);
 const warn = once(defaultWarn);
 
 /**

@@ -1,16 +1,7 @@
-import { boolean, callback, duration, isFunction, name, value as unchecked } from "./arguments/arguments.ts";
-import {
-  type Fields,
-  fields,
-  is,
-  isMisdirecting,
-  isObject,
-  nullable,
-  once,
-  type Table,
-} from "./arguments/check.ts";
+import { callback, duration, flag, isFunction, name, value as unchecked } from "./arguments/arguments.ts";
+import { type Fields, fields, is, isObject, nullable, once, type Table } from "./arguments/check.ts";
 import { msOf } from "./arguments/duration.ts";
-import { badAddress } from "./base/errors.ts";
+import { badAddress, badParameter } from "./base/errors.ts";
 import type { Fetch, Seams } from "./base/seams.ts";
 import type { Tracer } from "./base/tracer.ts";
 import type { Duration } from "./base/types.ts";
@@ -71,7 +62,7 @@ export interface KvorumOptions {
 }
 
 const hook = nullable(callback);
-const toggle = nullable(boolean((value) => value !== "false" && Boolean(value)));
+const toggle = nullable(flag);
 const seams: Table<Seams> = {
   fetch: hook,
   nowMs: hook,
@@ -83,7 +74,7 @@ const seams: Table<Seams> = {
   hex: hook,
   warn: hook,
 };
-const checkSeams = fields(seams, () => false);
+const checkSeams = fields(seams);
 
 function isTracer(value: unknown): boolean {
   return isObject(value) && isFunction(value["span"]) && isFunction(value["untraced"]);
@@ -113,8 +104,7 @@ const table: Table<KvorumOptions> = {
   }),
 };
 
-const checkOptions = fields(table, isMisdirecting);
-const checkSurplus = fields({}, (field) => /key.?space|prefix/i.test(field));
+const checkOptions = fields(table);
 
 /**
  * @param surplus - a second argument of the constructor, as other clients take their options after the
@@ -127,7 +117,8 @@ export function optionsOf(argument: Addresses | KvorumOptions, surplus: unknown)
   const given: Fields = isObject(argument) && !("href" in argument) ? argument : { urls: argument };
   const custom = (given["seams"] as Partial<Seams> | undefined)?.warn;
   const warn = once(typeof custom === "function" ? custom : defaultWarn);
-  if (isObject(surplus)) checkSurplus(surplus, "Kvorum: second argument", warn);
+  if (isObject(surplus) && Object.values(surplus).some((field) => field !== undefined))
+    throw badParameter("Kvorum: there is no second argument; pass one object, as in { urls, token }");
   const options = checkOptions(given, "Kvorum: options", warn) as KvorumOptions;
   return { ...options, seams: { ...options.seams, warn } };
 }

@@ -8,7 +8,6 @@ export {
   fields,
   ignore,
   is,
-  isMisdirecting,
   isObject,
   mismatch,
   nullable,

@@ -29,7 +29,7 @@ const wrong: Readonly<Record<Kind, readonly unknown[]>> = {
   string: [true, {}, () => "k", ...foreign],
   name: [null, "", "..", {}, ...notText],
   integer: [null, "", "x", 2 ** 53, {}, ...notText],
-  duration: ["", "0s", "5 minutes", true, {}, [500], new Date(5), ...foreign],
+  duration: ["", "3600", "0s", "5 minutes", true, {}, [500], new Date(5), ...foreign],
   flag: ["yes", 2, {}, [], ...foreign.filter((value) => !Number.isNaN(value))],
   function: [true, {}, [], ...foreign],
   object: ["k", 7, true, {}, [], () => {}, ...foreign],
@@ -77,7 +77,12 @@ function methodsOf(target: object): string[] {
     own = Object.getPrototypeOf(own)
   ) {
     for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(own)))
-      if (typeof value === "function" && name !== "constructor") names.add(name);
+      if (
+        typeof value === "function" &&
+        name !== "constructor" &&
+        !(target instanceof Map && name in Map.prototype)
+      )
+        names.add(name);
   }
   return [...names].sort();
 }

@@ -39,6 +39,11 @@ describe("R66: an argument that could do harm is rejected by name, and nothing i
     ["range.end", { prefix: "log/", end: "" }],
     ["range.all", { all: false }],
     ["range.all", { all: undefined }],
+    ["{ all: true }", {}],
+    ["{ all: true }", { prefix: "" }],
+    ["{ all: true }", { prefix: new Uint8Array() }],
+    ["{ all: true }", { prefix: "", start: "a" }],
+    ["{ all: true }", { start: "" }],
     ["range", "logs/"],
     ["range", []],
     ["range", undefined],
@@ -47,6 +52,7 @@ describe("R66: an argument that could do harm is rejected by name, and nothing i
     ...ranges.flatMap(([name, range]): [string, Use][] => [
       [name, (kv) => kv.deleteRange(any(range))],
       [name, (_, view) => view.deleteRange(any(range))],
+      [name, (kv) => kv.undo(any(range), { action: "a" })],
     ]),
     ["range.delimiter", (kv) => kv.scan(any({ prefix: "a/", delimiter: "/" }))],
     ["options.delimiter", (kv) => kv.count({}, any({ delimiter: "/" }))],
@@ -58,8 +64,23 @@ describe("R66: an argument that could do harm is rejected by name, and nothing i
         return users.index("name").scan({}, any({ delimiter: "/" }));
       },
     ],
-    ["{ all: true }", (kv) => kv.deleteRange({})],
-    ["{ all: true }", (kv) => kv.at("").deleteRange({ start: "" })],
+    ["{ all: true }", (kv) => kv.deleteRange({ prefix: "" }, { purge: true })],
+    ["options.ttl", (kv) => kv.put("k", 1, { ttl: any("3600") })],
+    ["touch: ttl", (kv) => kv.touch("k", any("3600"))],
+    ["options.delay", (kv) => kv.queue("q").add(1, { delay: any("3600") })],
+    ["options.wait", (kv) => kv.lock("k", { ttl: "5s", wait: any("30") })],
+    ["options.timeout", () => new Kvorum({ timeout: any("30") })],
+    ["options.merge", (kv) => kv.put("k", 1, any({ merge: true }))],
+    ["op.put: options.note", () => op.put("k", 1, any({ note: 1 }))],
+    ["options.ttl", (kv) => kv.get("k", any({ ttl: 5 }))],
+    ["options.ttl", (kv) => kv.delete("k", any({ ttl: 5 }))],
+    ["options.idempotencyKey", (kv) => kv.lock("k", any({ ttl: "5s", idempotencyKey: "a" }))],
+    ["options.onCompacted", (kv) => kv.watch({}, { onCompacted: any("fail") })],
+    ["range.limit", (kv) => kv.scan(any({ prefix: "a", limit: 1 }))],
+    ["scan: options", (kv) => kv.scan({}, any(10))],
+    ["transaction.if", (kv) => kv.txn({ if: absent, then: [op.put("k", 1)] })],
+    ["options.discovery", () => new Kvorum({ discovery: any("no") })],
+    ["options.password", () => new Kvorum(any({ url: "n1", password: "a" }))],
     ["options.end", (kv) => kv.deleteRange({ prefix: "a" }, any({ end: "a5" }))],
     ["options.limit", (kv) => kv.deleteRange({ prefix: "a" }, any({ limit: 5 }))],
     ["range.prefx", (kv) => kv.scan(any({ prefx: "a" }))],
@@ -94,7 +115,7 @@ describe("R66: an argument that could do harm is rejected by name, and nothing i
     ["options.dry_run", (kv) => kv.admin.rebalance({}, any({ dry_run: true }))],
     ["options.keySpace", () => new Kvorum(any({ keySpace: "a" }))],
     ["options.endpoints", () => new Kvorum(any({ endpoints: ["n1:7401"] }))],
-    ["second argument.keyspace", () => Reflect.construct(Kvorum, ["n1:7401", { keyspace: "a" }])],
+    ["second argument", () => Reflect.construct(Kvorum, ["n1:7401", { token: "a" }])],
   ];
   it.each(cases)("%s (%#)", async (name, use) => {
     const { fixture, error } = await run(use);
@@ -130,40 +151,30 @@ describe("R66: an argument that could do harm is rejected by name, and nothing i
 });
 
 describe("a harmless or documented argument keeps working", () => {
-  const query = { prefix: "a", reverse: true };
   it.each<[string, Use, string]>([
-    ["{ all: true }", (kv) => kv.deleteRange({ prefix: "" }), "DELETE /v1/scan?prefix=&all=true"],
-    ["{ all: true }", (_, view) => view.deleteRange({}), "DELETE /v1/scan?prefix=v%2F"],
-    ["range.limit", (kv) => kv.scan(any({ prefix: "a", limit: 1 })), "GET /v1/scan?prefix=a&limit=1000"],
     ["options.limit", (kv) => kv.scan({}, { limit: any("5") }), "GET /v1/scan?prefix=&limit=5"],
-    ["options.logger", (kv) => kv.put("k", 1, any({ ttl: 5, logger: {} })), "PUT /v1/kv/k?ttl=5ms"],
-    ["options.ttl", (kv) => kv.get("k", any({ ttl: 5 })), "GET /v1/kv/k"],
-    ["options.ttl", (kv) => kv.delete("k", { ttl: 5 }), "DELETE /v1/kv/k"],
-    ["options", (kv) => kv.get("k", any(0)), "GET /v1/kv/k"],
     ["options.ifRevision", (kv) => kv.put("k", 1, { ifRevision: any("3") }), "PUT /v1/kv/k"],
     ["options.ifAbsent", (kv) => kv.put("k", 1, { ifAbsent: absent }), "PUT /v1/kv/k"],
     ["minRevision", (kv) => kv.get("k", { consistency: { minRevision: absent } }), "GET /v1/kv/k"],
+    [
+      "op.put: options.ifRevision",
+      (kv) => kv.txn({ then: [op.put("k", 1, { ifRevision: any("3") })] }),
+      "POST /v1/txn",
+    ],
     ["by", (kv) => kv.increment("k", any("5")), "POST /v1/kv/k?increment=5"],
     ["name", (kv) => kv.keyspace(any(7)).get("k"), "GET /v1/ks/7/kv/k"],
     ["codec", (kv) => kv.at("", any({ decode: () => 1 })).get("k"), "GET /v1/kv/k"],
     ["a Date", (kv) => kv.put("k", any({ at: new Date(0) })), "PUT /v1/kv/k"],
     ["undefined", (kv) => kv.batch([op.put("k", [undefined])]), "POST /v1/batch"],
-    ["op.put: options.note", (kv) => kv.txn({ then: [op.put("k", 1, any({ note: 1 }))] }), "POST /v1/txn"],
     ["options.idempotencyKey", (kv) => kv.put("k", 1, { idempotencyKey: any(null) }), "PUT /v1/kv/k"],
     ["put: options", (kv) => kv.put("k", 1, any(false)), "PUT /v1/kv/k"],
     ["get: options", (kv) => kv.get("k", any(false)), "GET /v1/kv/k"],
-    ["transaction.if", (kv) => kv.txn({ if: absent, then: [op.put("k", 1)] }), "POST /v1/txn"],
     ["fields.dry_run", (kv) => kv.admin.rebalance({ dry_run: absent }), "POST /v1/admin/rebalance"],
   ])("with one warning about %s (%#)", async (name, use, request) => {
     const { fixture, error } = await run(use, 2);
     expect(error).toBeUndefined();
     expect(fixture.received.map(({ what }) => what)).toEqual([request, request]);
     expect(fixture.warnings).toEqual([expect.stringContaining(name)]);
-  });
-
-  it("one object may be both the range and the options of a scan", async () => {
-    const { fixture } = await run((kv) => kv.scan(query, query));
-    expect(fixture.trail).toEqual(["n1 GET /v1/scan?prefix=a&reverse=true&limit=1000"]);
   });
 
   class Options {
@@ -177,7 +188,7 @@ describe("a harmless or documented argument keeps working", () => {
     [(kv) => kv.scan({ start: absent, end: absent }), "GET /v1/scan?prefix=&limit=1000"],
     [(kv) => kv.put("k", 1, { ifRevision: absent, ifAbsent: true }), "PUT /v1/kv/k"],
     [
-      (kv) => kv.put("k", { a: undefined }, { ttl: absent, lease: absent, signal: any(null) }),
+      (kv) => kv.put("k", { a: undefined }, any({ ttl: absent, lease: absent, signal: null, merge: absent })),
       "PUT /v1/kv/k",
     ],
     [(kv) => kv.put("k", any({ url: new URL("http://a") }), new Options()), "PUT /v1/kv/k?ttl=5ms"],
@@ -194,13 +205,14 @@ describe("a harmless or documented argument keeps working", () => {
   it("the default warning goes to the process once, for any number of clients", () => {
     const emitted = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
     onTestFinished(() => emitted.mockRestore());
-    for (let i = 0; i < 3; i++) new Kvorum(any({ url: "n1", colour: "red" }));
-    expect(emitted.mock.calls).toEqual([[expect.stringContaining("options.colour"), "KvorumWarning"]]);
+    for (let i = 0; i < 3; i++) new Kvorum(any({ url: "n1", retry: "false" }));
+    expect(emitted.mock.calls).toEqual([[expect.stringContaining("options.retry"), "KvorumWarning"]]);
   });
 
   it("warnings are bounded", async () => {
     const { fixture } = await run((kv) => {
-      for (let i = 0; i < 1_000; i++) kv.scan({}, any({ [`option${i}`]: 1 }));
+      for (let i = 0; i < 1_000; i++)
+        kv.collection(`c${i}`, { indexes: { [`i${i}`]: { by: String, unique: any(1) } } });
     });
     expect(fixture.warnings).toHaveLength(100);
   });

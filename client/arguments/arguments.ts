@@ -31,6 +31,7 @@ import {
   mismatch,
   nullable,
   optional,
+  rangeFields,
   type Table,
   type Warn,
 } from "./check.ts";
@@ -53,7 +54,7 @@ function integer(expected: string, min = Number.NEGATIVE_INFINITY): Check {
 }
 
 /** @param convert - as for `is` */
-export function boolean(convert: (value: unknown) => boolean | undefined): Check {
+function boolean(convert: (value: unknown) => boolean | undefined): Check {
   return is("true or false", (given) => typeof given === "boolean", convert);
 }
 
@@ -68,17 +69,11 @@ export const key: Check = is(
 export const revision: Check = integer("a revision (0 for an absent key)", 0);
 export const count: Check = integer("a number of keys", 0);
 export const by: Check = optional(integer("a safe integer"));
-const anyDuration: Check = is(
-  'a duration above 0, such as 500 (ms) or "30s"',
-  (given) => (isString(given) || isNumeric(given)) && parseDuration(`${given}`) > 0,
+/** A string needs a unit: a variable of the environment is a string, and often counts seconds. */
+export const duration: Check = is(
+  'a duration above 0: a number of milliseconds, or a string with a unit, such as "30s"',
+  (given) => (isNumeric(given) || (isString(given) && /\D$/.test(given))) && parseDuration(`${given}`) > 0,
 );
-/** A variable of the environment is a string, and often counts seconds. */
-export const duration: Check = (given, own, warn) => {
-  anyDuration(given, own, warn);
-  if (isString(given) && /\d$/.test(given))
-    warn(`${own} is a string without a unit, so it counts milliseconds; add "s" for seconds, or "ms"`);
-  return given;
-};
 /** The client computes expiry times, and a `Date` ends at 8.64e15 ms. */
 export const ttl: Check = (given, own, warn) =>
   parseDuration(`${duration(given, own, warn)}`) < 8e15 ? given : mismatch(own, "at most 3650d", given);
@@ -104,7 +99,7 @@ export const schema: Check = is("a Standard Schema", (given) =>
 );
 
 const unknownFields = is('"keep" or "drop"', (given) => given === "keep" || given === "drop");
-const jsonFields = fields({ upgrade: callback, unknownFields }, () => true);
+const jsonFields = fields({ upgrade: callback, unknownFields });
 /** `schemas.map(json)` passes an index. */
 export const jsonOptions: Check = (given, own, warn) =>
   given === undefined || typeof given === "number" ? {} : jsonFields(given, own, warn);
@@ -119,48 +114,26 @@ export const codec: Check = optional((given, own, warn) => {
   return given;
 });
 
-/** Names that would select other keys, or another state of them. */
-const selecting = /^(key.?space|name.?space|prefix|start|end|snapshot|at)$/i;
-/**
- * Names that this or another store uses for a lifetime, a condition or the identity of a write, and their
- * misspellings.
- */
-const guarding =
-  /ttl|^t[tl]l?$|expir|^[ep]x(p|at)?$|max.?age|life|to.?live|seconds|duration|until|leas|^(if|only|unless|when|prev|keep)|^([nx]x|cas|rev)$|revis|^version|match|etag|exist|absent|overwrite|replace|^create(.?only)?$|condition|idem|dry|purge|codec/i;
-
-const isSet = (field: string, given: Fields): boolean => given[field] !== undefined;
-const selects = (field: string, given: Fields): boolean => isSet(field, given) && selecting.test(field);
-const guards = (field: string, given: Fields): boolean =>
-  selects(field, given) || (isSet(field, given) && guarding.test(field));
-/** A read that ignored a delimiter would return the keys of all levels. */
-const shapesRead = (field: string, given: Fields): boolean =>
-  selects(field, given) || (field === "delimiter" && isSet(field, given));
-
 const noOptions = lenient("an object", () => false);
 
 /** The options of a read. */
 function reading(table: Readonly<Record<string, Check>>): Check {
-  const check = fields(table, shapesRead);
-  const checkShared = fields(table, () => false);
-  return (given, own, warn, first) => {
-    if (given === undefined) return given;
-    // `keys.map(read)` passes an index.
-    if (given === null || given === false || typeof given === "number") return noOptions(given, own, warn);
-    // `scan(query, query)` uses one object as the range and as the options.
-    return (given === first ? checkShared : check)(given, own, warn);
-  };
+  const check = fields(table);
+  return optional((given, own, warn) =>
+    (given === null || given === false ? noOptions : check)(given, own, warn),
+  );
 }
 
 /** The options of a write. */
 export function writing(table: Readonly<Record<string, Check>>): Check {
-  const check = fields(table, guards, checkCondition);
+  const check = fields(table, checkCondition);
   // `isTemporary && { ttl }` gives false.
   return optional((given, own, warn) => (given === false ? noOptions : check)(given, own, warn));
 }
 
 /** Options that must have a `ttl`. */
 function withTtl(table: Readonly<Record<string, Check>>): Check {
-  return fields(table, guards, (known, _, own, warn) => duration(known["ttl"], `${own}.ttl`, warn));
+  return fields(table, (known, _, own, warn) => duration(known["ttl"], `${own}.ttl`, warn));
 }
 
 /** `{ ifRevision: entry?.revision }` must not become an unconditional write when the key is absent. */
@@ -174,9 +147,6 @@ function checkCondition({ ifRevision, ifAbsent }: Fields, given: Fields, own: st
 
 const ifAbsent = boolean((given) => (given ? undefined : false));
 
-/** An option of a related method that has no effect on this one. */
-const unused: Check = (_, own, warn) => void warn(`${own} has no effect here`);
-
 const selectors = { prefix: key, key, start: key, end: key, all: is("true", (given) => given === true) };
 
 type Selector = keyof typeof selectors;
@@ -186,24 +156,22 @@ function requireDefined(names: readonly Selector[], given: Fields, own: string, 
   for (const field of names) if (field in given) selectors[field](given[field], `${own}.${field}`, warn);
 }
 
-/** A range to read. An unknown field is harmless only beside a known one: `{ prefx }` selects every key. */
-export const range: Check = fields(
-  selectors,
-  (field, given) =>
-    shapesRead(field, given) || Object.keys(selectors).every((own) => given[own] === undefined),
-  (_, given, own, warn) => requireDefined(["prefix", "key"], given, own, warn),
+/** A range to read. */
+export const range: Check = rangeFields(selectors, (_, given, own, warn) =>
+  requireDefined(["prefix", "key"], given, own, warn),
 );
 
-/** A range to delete. Nothing in it is ignored, and a bound is never missing by accident. */
-const exactRange = fields(
-  selectors,
-  () => true,
-  ({ end }, given, own, warn) => {
-    requireDefined(["prefix", "key", "start", "end", "all"], given, own, warn);
-    if (fieldOf(end, "length") === 0)
-      throw badParameter(`${own}.end is empty; leave it out to delete up to the last key`);
-  },
-);
+/** A range to delete or revert. A bound is never missing by accident, as an empty variable would make it. */
+const exactRange = rangeFields(selectors, ({ all, ...bounds }, given, own, warn) => {
+  requireDefined(["prefix", "key", "start", "end", "all"], given, own, warn);
+  const isEmpty = (bound: unknown): boolean => fieldOf(bound, "length") === 0;
+  if (isEmpty(bounds["end"]))
+    throw badParameter(`${own}.end is empty; leave it out to go up to the last key`);
+  if (all || "key" in bounds) return;
+  const remedy = "to select every key, pass { all: true }";
+  if (isEmpty(bounds["prefix"])) throw badParameter(`${own}.prefix is empty; leave it out, or, ${remedy}`);
+  if (Object.values(bounds).every(isEmpty)) throw badParameter(`${own} has no bound; ${remedy}`);
+});
 
 const rangeList = listOf(range);
 const ranges: Check = (given, own, warn) => {
@@ -218,7 +186,6 @@ const level = is(
 );
 const bound = fields(
   { maxStaleness: duration, minRevision: revision, snapshot: string },
-  (_, given) => !(given["maxStaleness"] ?? given["minRevision"] ?? given["snapshot"]),
   (known, given, own, warn) => {
     if ("snapshot" in given) string(known["snapshot"], `${own}.snapshot`, warn);
     if (Object.keys(known).length > 0) return;
@@ -233,7 +200,7 @@ function limit(min?: number): Check {
   return (given, own, warn) => (given === Number.POSITIVE_INFINITY ? given : check(given, own, warn));
 }
 
-const onInvalid: Check = lenient(
+const onInvalid: Check = is(
   '"throw", "skip" or a function',
   (given) => given === "throw" || given === "skip" || isFunction(given),
 );
@@ -313,17 +280,19 @@ const watching: Table<WatchOptions & Ordered> = {
   from: string,
   initial: flag,
   order: optional(is('"commit"', (given) => given === "commit")),
-  onCompacted: lenient('"reset" or "throw"', (given) => given === "reset" || given === "throw"),
+  onCompacted: is('"reset" or "throw"', (given) => given === "reset" || given === "throw"),
   onBehind: optional(callback),
 };
 
 export const lifetime: Table<Pick<Write, "ttl"> & KeepTtl & Attach> = { ttl, keepTtl: flag, lease };
 export const conditional: Readonly<Record<string, Check>> = { ifRevision: revision, ifAbsent };
-/** A delete ends any lifetime. */
-export const deleting: typeof lifetime = { ttl: unused, keepTtl: unused, lease: unused };
+
+/** One idempotency key cannot cover several requests. */
+const { idempotencyKey: _, ...withoutKey } = call;
+export const callOfMany: Omit<typeof call, "idempotencyKey"> = withoutKey;
 
 /** A replay would return a lock or lease that has another holder, or whose TTL started before the call. */
-const holding = { ...call, idempotencyKey: unused, ttl: duration };
+const holding = { ...callOfMany, ttl: duration };
 
 const locking: Table<LockOptions> = {
   ...holding,
@@ -336,9 +305,7 @@ const locking: Table<LockOptions> = {
 
 export const callOptions: Check = writing(call);
 
-/** An increment keeps the TTL in any case. */
-const incrementing = { ttl, keepTtl: unused };
-export const incrementOptions: Check = writing(incrementing);
+export const incrementOptions: Check = writing({ ttl });
 
 export type Methods = { readonly [Kind in "throwing" | "rejecting"]: Record<string, Record<string, Check>> };
 
@@ -356,10 +323,6 @@ function iterableOf(check: Check): Check {
 const entry: Check = (given, own, warn) =>
   Array.isArray(given) ? [key(given[0], `${own}[0]`, warn), given[1]] : mismatch(own, "[key, value]", given);
 
-/** One idempotency key cannot cover several requests. */
-const { idempotencyKey: _, ...withoutKey } = call;
-export const callOfMany: Omit<typeof call, "idempotencyKey"> = withoutKey;
-
 const at = { prefix: string, codec };
 
 /** The methods of `Keys`. */
@@ -375,16 +338,16 @@ export const keysMethods: Methods = {
     getMany: { keys: listOf(key), options: reading({ ...read, onInvalid }) },
     count: { range, options: reading(read) },
     put: { key, value, options: writing({ ...call, ...lifetime, ...conditional }) },
-    delete: { key, options: writing({ ...call, ...deleting, ...conditional, purge: flag }) },
+    delete: { key, options: writing({ ...call, ...conditional, purge: flag }) },
     putMany: { entries: iterableOf(entry), options: writing({ ...callOfMany, ...lifetime }) },
     deleteMany: { keys: iterableOf(key), options: writing(callOfMany) },
-    increment: { key, by, options: writing({ ...call, ...incrementing }) },
-    touch: { key, ttl: duration, options: writing({ ...call, ...conditional, ttl: unused }) },
+    increment: { key, by, options: writing({ ...call, ttl }) },
+    touch: { key, ttl: duration, options: writing({ ...call, ...conditional }) },
     update: { key, change: callback, options: writing({ ...call, ...lifetime }) },
     live: { range: ranges, options: reading({ ...call, onInvalid, consistent: flag }) },
     deleteRange: {
       range: exactRange,
-      options: optional(fields({ ...call, ...deleting, purge: flag }, isSet)),
+      options: optional(fields({ ...call, purge: flag })),
     },
   },
 };
@@ -400,14 +363,10 @@ const conditions = listOf(
 );
 export const part: Check = is("a condition or an operation", (given) => isFunction(fieldOf(given, "body")));
 
-/** An unknown field that holds an object may be a misspelt list of conditions or operations. */
-const transaction = fields(
-  { if: conditions, then: operations, else: operations },
-  (field, given) => guards(field, given) || typeof given[field] === "object",
-  (known, given, own, warn) => {
-    if ("if" in given && !known["if"]) warn(`${own}.if is undefined, so the transaction is unconditional`);
-  },
-);
+/** An undefined `if` must not make the transaction unconditional. */
+const transaction = fields({ if: conditions, then: operations, else: operations }, (_, given, own, warn) => {
+  if ("if" in given && !given["if"]) conditions(given["if"], `${own}.if`, warn);
+});
 
 const keyspace = { name };
 
@@ -425,7 +384,7 @@ export const txMethods: Methods = {
     at,
     scan: { range, options: reading({ reverse: flag, limit: limit(), onInvalid }) },
     put: { key, value, options: writing(lifetime) },
-    delete: { key, options: writing(deleting) },
+    delete: { key, options: writing({}) },
     increment: { key, by, options: incrementOptions },
   },
   rejecting: {
@@ -450,8 +409,8 @@ const undoFilters = { since: time, until: time, action, by: string, type: string
 /** Unlike `flag`, it converts nothing. */
 export const dryRun: Check = is("a boolean", (given) => typeof given === "boolean");
 
-/** Nothing is ignored, and an undefined filter is rejected: either would revert more. */
-const undoOptions = fields({ ...callOfMany, ...undoFilters, dryRun }, isSet, (known, given, own) => {
+/** An undefined filter is rejected, because it would revert more. */
+const undoOptions = fields({ ...callOfMany, ...undoFilters, dryRun }, (known, given, own) => {
   const missing = Object.keys(undoFilters).find((field) => field in given && !(field in known));
   if (missing !== undefined)
     throw badParameter(`${own}.${missing} is undefined; leave it out to select more`);

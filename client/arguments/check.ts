@@ -13,11 +13,10 @@ export type Warn = (message: string, isEvent?: boolean) => void;
 
 /**
  * @param name - the method and the argument, for messages
- * @param first - for a later parameter, the first argument as it was given
  * @returns the value in the form that its type declares
  * @throws KvorumError `bad_parameter`
  */
-export type Check = (value: unknown, name: string, warn: Warn, first?: unknown) => unknown;
+export type Check = (value: unknown, name: string, warn: Warn) => unknown;
 
 export type Fields = Record<string | symbol, unknown>;
 
@@ -110,27 +109,19 @@ export function listOf(check: Check): Check {
       : mismatch(name, "an array", value);
 }
 
+type Rule = (known: Fields, given: Fields, name: string, warn: Warn) => void;
+
 /**
- * Checks an object. Its result is a copy with only the known fields that are not undefined.
- * @param isRisky - whether to ignore this unknown field could change what the call does, so that it is an
- *   error
+ * Checks an object. Its result is a copy with only the fields that are not undefined. An unknown field is an
+ * error, unless it is undefined.
  * @param rule - checks the fields together. `given` still has those that are undefined.
  */
-export function fields(
-  table: Readonly<Record<string, Check>>,
-  isRisky: (field: string, given: Fields) => boolean,
-  rule?: (known: Fields, given: Fields, name: string, warn: Warn) => void,
-): Check {
+export function fields(table: Readonly<Record<string, Check>>, rule?: Rule): Check {
   const checks = Object.entries(table);
   return (value, name, warn) => {
     if (!isObject(value)) return mismatch(name, "an object", value);
-    for (const field in value) {
-      if (Object.hasOwn(table, field)) continue;
-      const expected = checks.length > 0 ? `; expected one of ${Object.keys(table).join(", ")}` : "";
-      const unknown = `${name}.${field.slice(0, 64)} is unknown`;
-      if (isRisky(field, value)) throw badParameter(unknown + expected);
-      if (value[field] !== undefined) warn(`${unknown} and ignored${expected}`);
-    }
+    for (const field in value)
+      if (!Object.hasOwn(table, field) && value[field] !== undefined) rejectUnknown(table, name, field);
     const known: Fields = {};
     if (onOutage in value) known[onOutage] = value[onOutage];
     // The loop follows the table's names, because the getters of a class are not enumerable.
@@ -143,16 +134,18 @@ export function fields(
   };
 }
 
-/**
- * Whether to ignore an unknown option of a client or adapter would send calls to the default keyspace or the
- * default address.
- */
-export function isMisdirecting(field: string, given: Fields): boolean {
-  if (given[field] === undefined) return false;
-  const hasAddress = (given["urls"] ?? given["url"] ?? given["client"]) !== undefined;
-  return (
-    /key.?space|prefix/i.test(field) ||
-    (!hasAddress && /ur[li]|host|port|point|addr|node|server/i.test(field))
+/** Checks a range. An unknown field is an error even if it is undefined: `{ prefx }` selects every key. */
+export function rangeFields(table: Readonly<Record<string, Check>>, rule: Rule): Check {
+  return fields(table, (known, given, name, warn) => {
+    for (const field in given) if (!Object.hasOwn(table, field)) rejectUnknown(table, name, field);
+    rule(known, given, name, warn);
+  });
+}
+
+function rejectUnknown(table: object, name: string, field: string): never {
+  const known = Object.keys(table).join(", ");
+  throw badParameter(
+    `${name}.${field.slice(0, 64)} is unknown; remove it${known && `, or use one of ${known}`}`,
   );
 }
 
@@ -168,10 +161,9 @@ export function checker(method: string, signature: Signature): (args: unknown[],
     check,
   }));
   return (args, warn) => {
-    const first = args[0];
     let at = 0;
     for (const { name, check } of parameters) {
-      args[at] = check(args[at], name, warn, at > 0 ? first : undefined);
+      args[at] = check(args[at], name, warn);
       at += 1;
     }
   };

@@ -514,9 +514,12 @@ export interface Keys<T> {
   /** Deletes any number of keys, as `putMany` writes them. `deleted` counts those that existed. */
   deleteMany(keys: Iterable<Key>, options?: Call & Labelled): Promise<{ readonly deleted: number }>;
   /** Deletes a key if it is at `ifRevision`. */
-  delete(key: Key, options: Write & Purge & { readonly ifRevision: number }): Promise<Done | Refused>;
+  delete(
+    key: Key,
+    options: Omit<Write, "ttl"> & Purge & { readonly ifRevision: number },
+  ): Promise<Done | Refused>;
   /** Deletes a key. `deleted` says whether it existed. */
-  delete(key: Key, options?: Write & Purge): Promise<{ readonly deleted: boolean }>;
+  delete(key: Key, options?: Omit<Write, "ttl"> & Purge): Promise<{ readonly deleted: boolean }>;
   /**
    * Atomically adds `by` (default 1) to a counter. An absent key counts as 0, and `ttl` applies only in that
    * case.
@@ -568,8 +571,9 @@ export interface Keys<T> {
   /**
    * Deletes all keys in a range; `{ all: true }` deletes every key. This is not atomic: a key that is written
    * meanwhile may or may not survive.
-   * @throws KvorumError `bad_parameter` if the range has an unknown or undefined field, or an empty `end`. An
-   * error after a part of the work has the outcome `unknown`, and the fields `deleted` and `action`.
+   * @throws KvorumError `bad_parameter` if the range is empty, or has an undefined field or an empty `prefix`
+   * or `end`. An error after a part of the work has the outcome `unknown`, and the fields `deleted` and
+   * `action`.
    */
   deleteRange(range: Range, options?: Call & Purge & Labelled): Promise<{ readonly deleted: number }>;
   /** Watches whole transactions, in the order of their commit times across shards. */

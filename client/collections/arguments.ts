@@ -3,7 +3,16 @@
  * @module
  */
 import * as a from "../arguments/arguments.ts";
-import { type Check, fields, is, isObject, mismatch, optional, type Signature } from "../arguments/check.ts";
+import {
+  type Check,
+  fields,
+  is,
+  isObject,
+  mismatch,
+  optional,
+  rangeFields,
+  type Signature,
+} from "../arguments/check.ts";
 import { badParameter } from "../base/errors.ts";
 import { isWellFormed } from "../values/bytes.ts";
 import { tupleOf } from "../values/tuple.ts";
@@ -11,12 +20,9 @@ import { tupleOf } from "../values/tuple.ts";
 const isText = (given: unknown): given is string =>
   typeof given === "string" && given !== "" && isWellFormed(given);
 const key = is("text", isText);
-/** A misspelt `unique`, `indexes` or bound must not be ignored. */
-const isRisky = (): boolean => true;
 
 const index = fields(
-  { by: a.callback, each: a.callback, unique: a.flag },
-  isRisky,
+  { by: a.callback, each: a.callback, unique: a.flag, pending: a.flag },
   (known, _, name, warn) => {
     if (known["each"] === undefined) a.callback(known["by"], `${name}.by`, warn);
     else if (known["by"] !== undefined) throw badParameter(`${name} needs by or each, not both`);
@@ -37,7 +43,7 @@ const indexes: Check = (given, name, warn) =>
 /** The parameters of `View.collection`. `!` ends the name in every key, so collections cannot overlap. */
 export const collectionSignature: Signature = {
   name: is('text without "!"', (given) => isText(given) && !given.includes("!")),
-  options: optional(fields({ codec: a.codec, indexes }, isRisky)),
+  options: optional(fields({ codec: a.codec, indexes })),
 };
 
 /**
@@ -57,7 +63,7 @@ export function nameInView(viewPrefix: string, name: string): string {
 const exactValue: Check = (value, name) => `${tupleOf(value, name)}!`;
 
 /** Converts an `IndexRange` to a `Range` of entries, without the index's prefix. */
-const range = fields(
+const range = rangeFields(
   {
     key: exactValue,
     // Without its terminator, a string is the prefix of all that start with it.
@@ -65,7 +71,6 @@ const range = fields(
     start: tupleOf,
     end: tupleOf,
   },
-  isRisky,
   (known, given, name) => {
     const [field, surplus] = ["key", "prefix"].filter((one) => one in given);
     if (field === undefined) return;

@@ -17,6 +17,8 @@ export interface IndexOptions<T> {
   readonly by: (record: T) => Part | readonly [Part, ...Part[]];
   /** At most one record may have each value. `null` is a value. */
   readonly unique?: boolean | undefined;
+  /** Permits writes, and thus duplicates, while this unique index is not built. A built one is enforced. */
+  readonly pending?: boolean | undefined;
 }
 
 /** A multi-valued index. */
@@ -28,6 +30,8 @@ export interface MultiIndexOptions<T> {
   readonly each: (record: T) => readonly (Part | readonly [Part, ...Part[]])[] | null | undefined;
   /** At most one record may have each value. */
   readonly unique?: boolean | undefined;
+  /** Permits writes, and thus duplicates, while this unique index is not built. A built one is enforced. */
+  readonly pending?: boolean | undefined;
 }
 
 /** @inline */
@@ -112,7 +116,8 @@ export interface UniqueIndex<T, V> extends Index<T, V> {
  * Records of type `T` with indexes. `get`, `getMany`, `scan`, `count` and `watch` read them as in
  * {@link Keys}. A write changes a record and its index entries in one transaction. It throws `duplicate` if a
  * unique index has the value for another record; `invalid_value` if the codec or a `by` function rejects the
- * record; and `conflict` if the stored collection has an index that `I` lacks.
+ * record; and `conflict` if the stored collection has an index that `I` lacks, or a unique index of `I` is
+ * neither built nor `pending`.
  */
 export interface Collection<T, I = AnyIndexes<T>>
   extends Pick<Keys<T>, "get" | "getMany" | "scan" | "count" | "watch"> {
@@ -152,7 +157,7 @@ export interface Collection<T, I = AnyIndexes<T>>
   buildIndex(name: keyof I & string, options?: Call & { readonly dryRun?: false | undefined }): Promise<void>;
   /**
    * Removes an index from the stored collection, and deletes its entries. Writers that still declare it
-   * ignore it. Repeat the call if it fails.
+   * ignore it, unless it is unique and not `pending`. Repeat the call if it fails.
    * @throws KvorumError `not_found` if the collection never had the index
    */
   dropIndex(name: string, options?: Call): Promise<void>;

@@ -121,12 +121,16 @@ function prefetchUnique<T>(own: Declared<T>, tx: Tx, key: string, record: T): vo
   }
 }
 
-function warnOfUnenforced<T>(own: Declared<T>, definition: Definition): void {
-  for (const [name, { unique }] of own.indexes) {
-    if (!unique || definition.some((index) => index.name === name && index.state === "ready")) continue;
-    own.caller.seams.warn?.(
-      `the unique index "${name}" of "${own.name}" is not built, so duplicates are accepted; call buildIndex`,
-    );
+/**
+ * A unique index rejects every duplicate only after its build (R91).
+ * @throws KvorumError `conflict`
+ */
+function checkEnforced<T>(own: Declared<T>, definition: Definition): void {
+  for (const [name, { unique, pending }] of own.indexes) {
+    if (!unique || pending) continue;
+    if (definition.some((index) => index.name === name && index.state === "ready")) continue;
+    const remedy = "call buildIndex, or declare it with pending: true to accept duplicates until then";
+    throw indexError(own, name, "conflict", `is unique, but not built; ${remedy}`);
   }
 }
 
@@ -171,8 +175,8 @@ export async function preparePut<T>(
     if (trustsList) prefetchUnique(own, tx, key, record);
     const definition = await reading;
     lastDefinitions.set(own, definition);
-    warnOfUnenforced(own, definition);
     const wanted = wantedOf(own, definition, key, record);
+    checkEnforced(own, definition);
     checkRoundTrip(own, definition, key, given, record);
     await setEntries(own, tx, key, wanted, [], trustsList ? definition : []);
     records.at("", { ...anyValue, contentType }).put(key, encoded);

@@ -1,6 +1,6 @@
 import { keysMethods } from "../arguments/arguments.ts";
 import { addChecks, ignore } from "../arguments/check.ts";
-import { badParameter, type Code, KvorumError } from "../base/errors.ts";
+import { type Code, KvorumError } from "../base/errors.ts";
 import type {
   Attach,
   Call,
@@ -157,11 +157,14 @@ export class TypedKeys<T> implements Keys<T> {
     });
   }
 
-  delete(key: Key, options: Write & Purge & { readonly ifRevision: number }): Promise<Done | Refused>;
-  delete(key: Key, options?: Write & Purge): Promise<{ readonly deleted: boolean }>;
   delete(
     key: Key,
-    options: Write & Purge & { readonly ifRevision?: number } = {},
+    options: Omit<Write, "ttl"> & Purge & { readonly ifRevision: number },
+  ): Promise<Done | Refused>;
+  delete(key: Key, options?: Omit<Write, "ttl"> & Purge): Promise<{ readonly deleted: boolean }>;
+  delete(
+    key: Key,
+    options: Omit<Write, "ttl"> & Purge & { readonly ifRevision?: number } = {},
   ): Promise<Done | Refused | { readonly deleted: boolean }> {
     const request = {
       method: "DELETE",
@@ -329,26 +332,13 @@ export class TypedKeys<T> implements Keys<T> {
     options: Call & Purge & Labelled = {},
   ): Promise<{ readonly deleted: number }> {
     const { caller, path } = this.#space;
-    const isAll = this.#deletesAll(range);
+    // The check has rejected such a range without `all`.
+    const isAll =
+      !("key" in range) && Object.values(range).every((bound) => bound === true || bound.length === 0);
     const selector = `${path}/scan?${this.#prefix.scanQuery(isAll ? {} : range)}`;
     const all = (isAll && this.#prefix.text === "") || undefined;
     const query = { all, purge: options.purge === true || undefined };
     return await deletePages(caller, { method: "DELETE", path: selector, query, isRouted: true }, options);
-  }
-
-  /**
-   * Whether the range is every key of this view. Only `{ all: true }` says so plainly (R66). An empty prefix,
-   * and `{}` in a view with a prefix, are documented to mean the same, but may come from an empty variable.
-   * @throws KvorumError `bad_parameter`
-   */
-  #deletesAll(range: Range): boolean {
-    const { all, ...bounds }: { readonly all?: true } = range as object;
-    if ("key" in range || Object.values<Key>(bounds).some(({ length }) => length > 0)) return false;
-    if (all) return true;
-    const message = "deleteRange: range selects every key; pass { all: true } if that is intended";
-    if (this.#prefix.text === "" && !("prefix" in range)) throw badParameter(message);
-    this.#space.caller.seams.warn?.(message);
-    return true;
   }
 
   #entryOf(item: ScannedItem, options: OnInvalid): Promise<Entry<T> | null> {

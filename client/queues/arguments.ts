@@ -28,13 +28,9 @@ const working: Table<WorkOptions<unknown>> = {
   ttl: span,
   backoff: span,
   timeout: span,
-  rate: fields(
-    rating,
-    () => true,
-    ({ jobs, per }, _, own) => {
-      if (jobs === undefined || per === undefined) throw badParameter(`${own} needs both jobs and per`);
-    },
-  ),
+  rate: fields(rating, ({ jobs, per }, _, own) => {
+    if (jobs === undefined || per === undefined) throw badParameter(`${own} needs both jobs and per`);
+  }),
   onError: nullable(a.callback),
 };
 
@@ -47,15 +43,10 @@ const scheduling: Table<ScheduleOptions> = {
   attempts: adding.attempts,
 };
 
-const scheduleOptions: Check = fields(
-  { ...call, ...scheduling },
-  () => true,
-  ({ every, cron, timezone }, _, own) => {
-    if ((every === undefined) === (cron === undefined))
-      throw badParameter(`${own} needs either every or cron`);
-    if (every !== undefined && timezone !== undefined) throw badParameter(`${own}.timezone needs cron`);
-  },
-);
+const scheduleOptions: Check = fields({ ...call, ...scheduling }, ({ every, cron, timezone }, _, own) => {
+  if ((every === undefined) === (cron === undefined)) throw badParameter(`${own} needs either every or cron`);
+  if (every !== undefined && timezone !== undefined) throw badParameter(`${own}.timezone needs cron`);
+});
 
 /** Checks a schedule's name. Its limit leaves room for a time in the ids of the schedule's jobs. */
 const scheduleName = textUpTo(100);

@@ -122,7 +122,7 @@ export const op: Operations = checked("op.", uncheckedOp, {
     options: a.writing({ ...a.lifetime, codec: a.codec, ...a.conditional }),
   },
   get: { key: a.key, codec: a.codec },
-  delete: { key: a.key, options: a.writing({ ...a.conditional, ...a.deleting }) },
+  delete: { key: a.key, options: a.writing(a.conditional) },
   increment: { key: a.key, by: a.by, options: a.incrementOptions },
   touch: { key: a.key, ttl: a.duration, options: a.writing({}) },
 });

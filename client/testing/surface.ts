@@ -179,7 +179,10 @@ const viewMethods = {
   queue,
   batch: { operations, options: { ...read, ...write } },
   txn,
-  collection: { name: prefix, options: { codec, indexes: { n: { by: callback, unique: flag } } } },
+  collection: {
+    name: prefix,
+    options: { codec, indexes: { n: { by: callback, unique: flag, pending: flag } } },
+  },
   transaction: { callback, options: call },
   undo,
   snapshot: { options: { ...call, keyspaces: [name], prefix: bound, start: bound, end: bound, ttl } },
@@ -342,6 +345,7 @@ export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces
       close: {},
       follow: {},
       removingInvalid: {},
+      unreadable: {},
     }),
   };
   fixture.answer = () => problem(403, "forbidden");

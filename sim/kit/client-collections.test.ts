@@ -441,7 +441,7 @@ describe("R91: changing the indexes", () => {
     );
     const visited = new Set<number>();
     const by = (user: User): string | undefined => visited.add(user.age) && user.email;
-    const next = kv.collection("users", { codec, indexes: { email: { by, unique: true } } });
+    const next = kv.collection("users", { codec, indexes: { email: { by, unique: true, pending: true } } });
     await expect(next.buildIndex("email")).rejects.toMatchObject({ code: "duplicate", index: "email" });
     await expect(next.index("email").get("e1")).rejects.toMatchObject(conflict("email"));
     await expect(next.put("new", { email: "e1", age: 0 })).rejects.toMatchObject({ code: "duplicate" });
@@ -458,7 +458,8 @@ describe("R91: changing the indexes", () => {
     await without.dropIndex("email");
     await expect(both.index("email").get("x")).rejects.toMatchObject(conflict("email"));
     await without.put("b", { email: "y", age: 1 });
-    await both.put("c", { email: "z", age: 1 });
+    const pending = kv.collection("users", { codec, indexes: { email: { ...email, pending: true }, age } });
+    await pending.put("c", { email: "z", age: 1 });
     expect(await kv.count({ prefix: `users!index/${tuple("email")}` })).toBe(0);
     await both.buildIndex("email");
     expect([await keysOf(both.index("email").scan({})), await both.checkIndexes()]).toEqual(["a,b,c", []]);
@@ -538,4 +539,32 @@ describe("a put outside a transaction", () => {
     expect((await kv.get(entry!.key))?.value).toBe("bob");
     expect((await users.index("email").get("ada@b"))?.key).toBe("ada");
   });
+});
+
+it("R91: a unique index that is not built rejects writes, unless it is pending", async () => {
+  const open = (pending?: boolean) =>
+    kv.collection("unbuilt", { codec, indexes: { email: { ...email, pending } } });
+  const [strict, lenient] = [open(), open(true)];
+  const user = { email: "a@example.com", age: 1 };
+  const rejected = {
+    code: "conflict",
+    index: "email",
+    message: expect.stringMatching(/buildIndex.*pending/),
+  };
+  async function expectRejected(): Promise<void> {
+    await expect(strict.put("b", user)).rejects.toMatchObject({ ...rejected, outcome: "not_applied" });
+    await expect(strict.update("b", () => user)).rejects.toMatchObject(rejected);
+    await expect(kv.transaction((tx) => strict.in(tx).put("b", user))).rejects.toMatchObject(rejected);
+    expect(await strict.get("b")).toBeNull();
+  }
+  await kv.collection("unbuilt", { codec }).put("a", user);
+  await expectRejected();
+  await lenient.put("c", user);
+  await expect(strict.buildIndex("email")).rejects.toMatchObject({ code: "duplicate" });
+  await expectRejected();
+  await strict.delete("c");
+  await strict.buildIndex("email");
+  await expect(lenient.put("b", user)).rejects.toMatchObject({ code: "duplicate" });
+  await strict.dropIndex("email");
+  await expectRejected();
 });

@@ -61,7 +61,8 @@ it.each(["", "v/"].flatMap((view) => cases.map(([range, selected]) => ({ view, r
       }
       expect(await kv.txn({ if: [when.count(range, selected.length)] })).toMatchObject({ succeeded: true });
     }
-    expect(await own.deleteRange(range)).toEqual({ deleted: selected.length });
+    const confirmed = "prefix" in range && range.prefix === "" ? { ...range, all: true } : range;
+    expect(await own.deleteRange(confirmed)).toEqual({ deleted: selected.length });
     const left = keys.filter((key) => !selected.includes(key)).map((key) => view + key);
     expect(await keysIn(kv.scan({}))).toEqual(view === "" ? left : [...left, ...outside].sort());
   },

@@ -304,15 +304,11 @@ it("a view and a queue can be typed without a schema", async () => {
   expect(() => json(undefined as never)).toThrow("schema");
 });
 
-it("a write warns of a unique index that is not built, and of a job outside its transaction", async () => {
-  await kv.collection("users").put("a", { mail: "a" });
-  const indexes = { mail: { by: (user: { mail: string }) => user.mail, unique: true } } as const;
-  const users = kv.collection("users", { codec: json<{ mail: string }>(), indexes });
-  await users.put("b", { mail: "b" });
+it("a write warns of a job outside its transaction", async () => {
   const queue = kv.queue("jobs");
   await queue.add(1);
   await kv.transaction((tx) => queue.in(tx).add(2));
-  expect(warnings).toEqual([expect.stringMatching(/"mail" of "users" is not built.*buildIndex/)]);
+  expect(warnings).toEqual([]);
   await kv.transaction(() => queue.add(3));
-  expect(warnings[1]).toContain(".in(tx)");
+  expect(warnings[0]).toContain(".in(tx)");
 });

@@ -7,7 +7,8 @@ import { parseDuration } from "#client/shared";
  */
 export function msOf(duration: Duration): number {
   const ms = parseDuration(`${duration}`);
-  if (Number.isFinite(ms)) return ms;
+  // A string without a unit often counts seconds.
+  if (Number.isFinite(ms) && !(typeof duration === "string" && /\d$/.test(duration))) return ms;
   throw new RangeError(
     `invalid duration "${duration}": expected milliseconds (500) or a string such as "30s"`,
   );

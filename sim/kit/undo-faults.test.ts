@@ -16,8 +16,8 @@ const User = z.object({
 type User = z.infer<typeof User>;
 const codec = json(User);
 const indexes = {
-  email: { by: (user: User) => user.email, unique: true },
-  alias: { each: (user: User) => user.aliases, unique: true },
+  email: { by: (user: User) => user.email, unique: true, pending: true },
+  alias: { each: (user: User) => user.aliases, unique: true, pending: true },
   tag: { each: (user: User) => user.tags },
 } as const;
 const indexNames = ["email", "alias", "tag"] as const;

@@ -1,5 +1,5 @@
 /**
- * What the parameters of queues accept (R66). An unknown option is an error.
+ * What the parameters of queues accept (R66).
  * @module
  */
 import * as a from "../../arguments/arguments.ts";
@@ -20,7 +20,7 @@ import { partitionsMax, priorityMax, spanMsMax } from "./layout.ts";
 import type { AddOptions, QueueOptions } from "./types.ts";
 
 export function options(table: Readonly<Record<string, Check>>): Check {
-  return optional(fields(table, () => true));
+  return optional(fields(table));
 }
 
 /** A repeated `add` writes another key, so it cannot share an idempotency key; `id` serves that purpose. */

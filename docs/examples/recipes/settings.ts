@@ -11,7 +11,7 @@ const schema = z.object({ isOn: z.boolean(), share: z.number().min(0).max(1).def
 
 /** Returns a map of all valid features that stays up to date. */
 export async function openFeatures(kv: Kvorum, report: (error: unknown) => void): Promise<Live<Feature>> {
-  // Without `onInvalid`, one invalid value would stop the updates of all features.
+  // With `onInvalid`, an invalid feature is absent. Otherwise its read would throw.
   const features = await kv.at("features/", json(schema)).live({}, { onInvalid: report });
   features.onStatus((status) => {
     if (status === "reconnecting") report(new Error("the features may be outdated"));
