@@ -11,8 +11,13 @@ export interface Selection {
 export interface RestoreOptions extends Selection {
   /** The keyspace that receives the only selected one. */
   readonly into?: string | undefined;
-  /** Makes the selection equal to the source, instead of keeping later writes. */
+  /**
+   * Makes the selection equal to the source, whatever it holds. With neither this nor `merge`, a restore only
+   * adds keys, and only if that makes the selection equal to the source.
+   */
   readonly overwrite?: boolean;
+  /** Puts the keys that are missing or older in the cluster, and keeps all others. */
+  readonly merge?: boolean;
   readonly dryRun?: boolean;
 }
 

@@ -4,21 +4,22 @@
  */
 
 import { basePath, plainText, withAction } from "#proto/responses";
-import { type Api, listKeyspaces } from "../base/cluster.ts";
+import { plural } from "#runtime";
+import { type Api, keyspaceNamesOf } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
-import { BackupError } from "../base/errors.ts";
+import { BackupError, hasCode } from "../base/errors.ts";
 import { interruptible, type UntilInterrupted } from "../base/interruption.ts";
 import { Spool } from "../base/spool.ts";
 import { Batcher, checkValueSize, type Write } from "./bulk-put.ts";
 import { KeyspaceRestorer, type KeyspaceState } from "./keyspaces.ts";
 import type { RestoreOptions } from "./options.ts";
-import type { Restored, RestoredKeyspace } from "./result.ts";
+import { type Restored, type RestoredKeyspace, totalOf } from "./result.ts";
 import { RevisionFloor } from "./revision-floor.ts";
 import type { SourceKeyspace } from "./saved-keyspace.ts";
 import { batchesIn, type SavedRow, type SavedRows, type Section, type Sections } from "./section.ts";
 import { SortedRows } from "./sorted-rows.ts";
 import { StoredRows } from "./stored-rows.ts";
-import { Target } from "./target.ts";
+import { mixtureError, Target } from "./target.ts";
 
 const batchesInFlightMax = 4;
 /** One more batch may be in flight after each of this many keys, so that a failure at the start costs one. */
@@ -46,6 +47,16 @@ export interface RestoreOperator {
   confirm(plan: Restored): Promise<void>;
   /** The command that switches on a keyspace's history, for a warning. */
   readonly historyCommand: (name: string, ms: number) => string;
+}
+
+/** Whether the cluster has no key in the selection, so that nothing can conflict with a source. */
+export async function isSelectionEmpty(context: Environment, options: RestoreOptions): Promise<boolean> {
+  const only = options.into ?? options.keyspace;
+  for (const name of await keyspaceNamesOf(context.cluster)) {
+    const stored = new StoredRows(context, context.cluster.open(), basePath(name));
+    if ((only ?? name) === name && !(await stored.isEmpty(options.prefix))) return false;
+  }
+  return true;
 }
 
 /** One restore. Nothing is changed until a section has passed all checks (R81). */
@@ -139,7 +150,7 @@ export class Restorer {
   }
 
   async #restore(section: Section): Promise<void> {
-    const { prefix, into, overwrite, dryRun } = this.#options;
+    const { prefix, into, overwrite, merge, dryRun } = this.#options;
     this.#times =
       section.time === undefined ? { asOf: section.asOf } : { time: section.time, asOf: section.asOf };
     for (const { name } of section.keyspaces) this.#found.add(name);
@@ -157,7 +168,17 @@ export class Restorer {
       target.exactPrefix = section.isConsistent ? (prefix ?? "") : undefined;
     await this.#floor.check(section.lastRevision);
     const keys = keyspaces.reduce((sum, { rows }) => sum + rows.keys, 0);
-    if (overwrite === true) return this.#overwrite(section, keyspaces, keys);
+    if (overwrite === true) return this.#makeEqual(section, keyspaces, keys);
+    if (merge !== true) {
+      const [other] = await this.#otherKeyspaces();
+      if (other !== undefined)
+        throw mixtureError(
+          `keyspace ${other} has keys, but is not in the source`,
+          `delete that keyspace and pass --overwrite, or select another with --keyspace`,
+        );
+      const hasKeys = [...this.#targets.values()].some(({ target }) => !target.wasEmpty);
+      if (hasKeys) return this.#makeEqual(section, keyspaces, keys);
+    }
     await this.#prepare(keyspaces);
     this.#progress.start(dryRun === true ? "compared" : "processed", keys);
     await this.#runAll(this.#missingJobs(section));
@@ -197,35 +218,49 @@ export class Restorer {
   }
 
   async #finish(): Promise<void> {
+    const { prefix, overwrite, merge, dryRun } = this.#options;
     await this.#keyspaces.startHistory(this.#operator.historyCommand);
-    await this.#findOtherKeys();
+    if (overwrite !== true && merge !== true) {
+      const { raced } = totalOf(this.result());
+      if (raced === 0) return;
+      const what = `clients have written ${plural(raced, "key")} of the source during the restore, which kept their values`;
+      throw new BackupError("failed", `${what}\n  to replace those, stop the clients and pass --overwrite`);
+    }
+    for (const { target } of merge === true ? this.#targets.values() : [])
+      if (await target.hasOtherKeys(prefix, dryRun !== true)) this.#withOtherKeys.push(target.name);
+    this.#withOtherKeys.push(...(await this.#otherKeyspaces()));
   }
 
-  async #findOtherKeys(): Promise<void> {
-    const { keyspace, prefix, into, overwrite, dryRun } = this.#options;
-    for (const { target } of overwrite === true ? [] : this.#targets.values())
-      if (await target.hasOtherKeys(prefix, dryRun !== true)) this.#withOtherKeys.push(target.name);
-    if (!this.#isWholeCluster || (keyspace ?? prefix ?? into) !== undefined) return;
-    const api = this.#context.cluster.open();
-    for (const { name = "" } of await listKeyspaces(api)) {
-      const stored = new StoredRows(this.#context, api, basePath(name));
-      if (!this.#found.has(name) && (await stored.hasMoreThan(0))) this.#withOtherKeys.push(name);
+  /** The keyspaces with keys that a source lacks, although it and the selection are a whole cluster. */
+  async #otherKeyspaces(): Promise<readonly string[]> {
+    const { keyspace, prefix, into } = this.#options;
+    if (!this.#isWholeCluster || (keyspace ?? prefix ?? into) !== undefined) return [];
+    const { cluster } = this.#context;
+    const others: string[] = [];
+    for (const name of await keyspaceNamesOf(cluster)) {
+      const stored = new StoredRows(this.#context, cluster.open(), basePath(name));
+      if (!this.#found.has(name) && !(await stored.isEmpty())) others.push(name);
     }
+    return others;
   }
 
   async *#missingJobs(section: Section): AsyncIterable<Job> {
+    const merges = this.#options.merge === true;
     for await (const { keyspace, rows } of batchesIn(section, batchesInFlightMax)) {
       const target = this.#targets.get(keyspace)?.target;
       const run = async (): Promise<void> => {
         const writes = (await target?.planMissing(rows, !this.#floor.isNeeded)) ?? [];
-        if (this.#options.dryRun !== true) await target?.write(writes, false);
+        if (this.#options.dryRun !== true) await target?.write(writes, merges);
       };
       yield { keys: rows.length, run };
     }
   }
 
-  /** The plan is complete and stored before the first change, so the user confirms exactly what is done. */
-  async #overwrite(section: Section, keyspaces: readonly SourceKeyspace[], keys: number): Promise<void> {
+  /**
+   * The plan is complete and stored before the first change, so a refusal changes nothing, and the user
+   * confirms exactly what an overwrite does.
+   */
+  async #makeEqual(section: Section, keyspaces: readonly SourceKeyspace[], keys: number): Promise<void> {
     const plan = new Spool(this.#context.temporary, "");
     try {
       await this.#plan(section, keys, plan);
@@ -233,7 +268,7 @@ export class Restorer {
       // A full keyspace would accept the deletes and reject the puts.
       for (const { target } of this.#targets.values())
         if (target.counts.planned > target.counts.extra) this.#keyspaces.checkRoom(target.name);
-      await this.#confirm();
+      if (this.#options.overwrite === true) await this.#confirm();
       await this.#prepare(keyspaces);
       const targets = this.#targetsByName().map(([, target]) => target);
       this.#progress.start(
@@ -248,7 +283,7 @@ export class Restorer {
 
   /** Adds each write to `plan`, with the position of its keyspace in `#targetsByName` as its number. */
   async #plan(section: Section, keys: number, plan: Spool): Promise<void> {
-    const { prefix, dryRun } = this.#options;
+    const { prefix, overwrite = false, dryRun } = this.#options;
     const sorter = new SortedRows(this.#context.temporary);
     try {
       this.#progress.start("sorted", keys);
@@ -260,10 +295,15 @@ export class Restorer {
       this.#progress.start("compared", keys);
       const rowsOf = byKeyspace(section.isSorted ? section.rows() : sorter.rows(), this.#progress);
       for (const [number, [name, target]] of this.#targetsByName().entries()) {
-        for await (const writes of this.#untilInterrupted(target.planOverwrite(rowsOf(name), prefix)))
+        const planned = target.planEqual(rowsOf(name), prefix, overwrite);
+        for await (const writes of this.#untilInterrupted(planned))
           if (dryRun !== true)
             await plan.add(writes.map((write) => ({ number, text: JSON.stringify(write) })));
       }
+    } catch (error) {
+      if (overwrite || !hasCode(error, "forbidden")) throw error;
+      const what = "this token may not list the selected keys, so they cannot be compared with the source";
+      throw new BackupError("failed", `${what}: pass its --keyspace and --prefix, or --merge`);
     } finally {
       this.#progress.hide();
       await sorter.close();
@@ -335,7 +375,9 @@ async function* plannedJobs(plan: Spool, targets: readonly Target[]): AsyncItera
   const batcher = new Batcher<Write>();
   let target: Target | undefined;
   const jobs = (batch: readonly Write[] | undefined, to = target): readonly Job[] =>
-    batch === undefined || to === undefined ? [] : [{ keys: batch.length, run: () => to.write(batch, true) }];
+    batch === undefined || to === undefined
+      ? []
+      : [{ keys: batch.length, run: () => to.write(batch, false) }];
   for await (const lines of plan.lines()) {
     for (const { number, text } of lines) {
       if (targets[number] !== target) yield* jobs(batcher.take());

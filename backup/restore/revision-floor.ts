@@ -102,7 +102,8 @@ export class RevisionFloor {
         `warning: ${this.#behindText}, so its revisions were raised: correct the clocks of its hosts`,
       );
     const what = `${this.#behindText}, and its revisions cannot be raised: ${this.#obstacle}`;
-    const risk = "new revisions are below the source's, so a later restore of it may revert new writes";
+    const risk =
+      "new revisions are below the source's, so a later restore with --merge may revert new writes";
     const fix = "correct the clocks of its hosts, or use an admin token and a cluster of this release";
     log(`warning: ${what}\n  ${risk}\n  ${fix}`);
   }

@@ -44,6 +44,12 @@ export function isSameRow(row: Row, stored: StoredRow): boolean {
   return value === stored.value || Buffer.compare(bytesOf(value), bytesOf(stored.value)) === 0;
 }
 
+/** Whether a restore of `row` can have left this key. A write that was delayed ends its TTL later. */
+export function isCopyOf(row: Row, stored: StoredRow): boolean {
+  if (row.expiresMs === undefined || stored.expires === undefined) return isSameRow(row, stored);
+  return isSameRow({ ...row, expiresMs: Math.max(row.expiresMs, Date.parse(stored.expires)) }, stored);
+}
+
 /** The keys of one keyspace. Every method throws a BackupError if the cluster fails. */
 export class StoredRows {
   readonly #pacing: Pacing;

@@ -1,10 +1,18 @@
-import { basePath } from "#proto/responses";
+import { basePath, plainText } from "#proto/responses";
 import type { Api } from "../base/cluster.ts";
-import { isExpired } from "../format/rows.ts";
+import { BackupError } from "../base/errors.ts";
+import { isExpired, type Row } from "../format/rows.ts";
 import { type Pacing, putAll, type Write } from "./bulk-put.ts";
 import type { SavedRow } from "./section.ts";
 import { orderOf } from "./sorted-rows.ts";
-import { endsWithLease, isSameRow, type ScannedRow, type StoredRow, StoredRows } from "./stored-rows.ts";
+import {
+  endsWithLease,
+  isCopyOf,
+  isSameRow,
+  type ScannedRow,
+  type StoredRow,
+  StoredRows,
+} from "./stored-rows.ts";
 import { WrittenStructures } from "./structures.ts";
 
 /** The numbers of keys that a restore has planned, skipped and written. */
@@ -41,6 +49,22 @@ export class Counts {
 /** A write, with the revision that its row has in the source if it replaces only older rows. */
 type PlannedWrite = Write & { readonly revision?: number };
 
+/** One key in the source and in the cluster. At least one of them has it. */
+interface Pair {
+  readonly row: SavedRow | undefined;
+  readonly stored: ScannedRow | undefined;
+}
+
+/** The refusal of a restore whose result would be neither the source's state nor the cluster's. */
+export function mixtureError(what: string, toReplace = "pass --overwrite"): BackupError {
+  const lines = [
+    `${what}, so the result would mix two states`,
+    `to replace the cluster's keys with the source's, ${toReplace}`,
+    "to keep them, and put only the keys that are missing or older, pass --merge",
+  ];
+  return new BackupError("failed", lines.join("\n  "));
+}
+
 /**
  * A keyspace that a restore writes. Every write is conditional on a revision that the restore has seen, so it
  * never replaces a row that was not compared, and a retry can recognize its own write (R81).
@@ -63,6 +87,10 @@ export class Target {
     this.#context = context;
     this.#api = api;
     this.#stored = new StoredRows(context, api, basePath(name));
+  }
+
+  get wasEmpty(): boolean {
+    return this.#wasEmpty;
   }
 
   /** Checks whether the selection is empty. Call it first, if the keyspace exists. */
@@ -100,18 +128,29 @@ export class Target {
   }
 
   /**
-   * Joins the source's rows with a scan of the cluster.
    * @param sorted - all rows of the source with `prefix`, in key order
-   * @returns the writes that make the keys with `prefix` equal to them
+   * @param overwrites - false allows only the writes of missing keys
+   * @returns the writes that make the keys with `prefix` equal to those rows
+   * @throws BackupError if that takes a write that is not allowed
    */
-  async *planOverwrite(
+  async *planEqual(
     sorted: AsyncIterable<readonly SavedRow[]>,
     prefix: string | undefined,
+    overwrites: boolean,
   ): AsyncIterable<readonly Write[]> {
+    for await (const pairs of this.#join(sorted, prefix))
+      yield pairs.flatMap((pair) => (overwrites ? this.#overwrite(pair) : this.#complete(pair)));
+  }
+
+  /** Joins the source's rows with a scan of the cluster. */
+  async *#join(
+    sorted: AsyncIterable<readonly SavedRow[]>,
+    prefix: string | undefined,
+  ): AsyncIterable<readonly Pair[]> {
     const source = sorted[Symbol.asyncIterator]();
     let rows: readonly SavedRow[] = [];
     let next = 0;
-    let writes: Write[] = [];
+    const pairs: Pair[] = [];
     // The last element stands for the end of the scan, and follows every key.
     for await (const page of this.#pages(prefix)) {
       for (const stored of page) {
@@ -124,21 +163,18 @@ export class Target {
             if (more.done === true) break;
             rows = more.value;
             next = 0;
-            yield writes;
-            writes = [];
+            yield pairs.splice(0);
             continue;
           }
           const own = order === undefined ? "" : orderOf(row.key);
           if (order !== undefined && own > order) break;
           next += 1;
-          if (isExpired(row, this.#context.clock)) this.counts.expired += 1;
-          else if (own === order) match = row;
-          else writes.push(this.#put(row, undefined));
+          if (own === order) match = row;
+          else pairs.push({ row, stored: undefined });
         }
-        if (stored !== undefined) writes.push(...this.#overwrite(stored, match));
+        if (stored !== undefined) pairs.push({ row: match, stored });
       }
-      yield writes;
-      writes = [];
+      yield pairs.splice(0);
     }
   }
 
@@ -146,11 +182,12 @@ export class Target {
    * Writes a batch and counts the outcomes.
    * @throws BackupError
    */
-  async write(batch: readonly PlannedWrite[], overwrites: boolean): Promise<void> {
+  async write(batch: readonly PlannedWrite[], merges: boolean): Promise<void> {
     if (batch.length === 0) return;
     const { outcomes, error } = await putAll(this.#context, this.#api, basePath(this.name), batch);
     const { counts } = this;
     const again: PlannedWrite[] = [];
+    const raced: Row[] = [];
     const { exactPrefix } = this;
     // Keys that were there before may have writers.
     const isExact = (start: string): boolean =>
@@ -162,12 +199,22 @@ export class Target {
       else if (outcome?.kind === "unknown") counts.unknown += 1;
       else if (outcome?.kind !== "conflict") continue;
       else if (write.value === undefined) counts[outcome.revision === 0 ? "unchanged" : "raced"] += 1;
-      else if (stillApplies(write, outcome.revision, overwrites))
+      else if (stillApplies(write, outcome.revision, merges))
         again.push({ ...write, ifRevision: outcome.revision });
-      else counts.raced += 1;
+      else raced.push({ ...write, value: write.value });
     }
+    counts.raced += raced.length;
     if (error !== undefined) throw error;
-    await this.write(again, overwrites);
+    if (!merges) await this.#acceptCopies(raced);
+    await this.write(again, merges);
+  }
+
+  /** The writes of a run that was killed can arrive after its repetition has compared their keys. */
+  async #acceptCopies(raced: readonly Row[]): Promise<void> {
+    const found = await this.#stored.get(raced);
+    const copies = raced.filter((row, i) => found[i] !== undefined && isCopyOf(row, found[i])).length;
+    this.counts.raced -= copies;
+    this.counts.unchanged += copies;
   }
 
   async *#pages(prefix: string | undefined): AsyncIterable<readonly (ScannedRow | undefined)[]> {
@@ -175,15 +222,31 @@ export class Target {
     yield [undefined];
   }
 
-  #overwrite(stored: ScannedRow, row: SavedRow | undefined): readonly Write[] {
-    if (row === undefined) {
-      if (endsWithLease(stored)) return [];
-      this.counts.extra += 1;
-      return [{ key: stored.key, ifRevision: stored.revision }];
+  #overwrite({ row, stored }: Pair): readonly Write[] {
+    if (row !== undefined && !isExpired(row, this.#context.clock)) {
+      if (stored === undefined || !isSameRow(row, stored)) return [this.#put(row, stored)];
+      this.counts.unchanged += 1;
+      return [];
     }
-    if (!isSameRow(row, stored)) return [this.#put(row, stored)];
-    this.counts.unchanged += 1;
-    return [];
+    if (row !== undefined) this.counts.expired += 1;
+    if (stored === undefined || endsWithLease(stored)) return [];
+    this.counts.extra += 1;
+    return [{ key: stored.key, ifRevision: stored.revision }];
+  }
+
+  /** Accepts only the keys that an earlier run can have written, also if their TTL has just ended. */
+  #complete({ row, stored }: Pair): readonly Write[] {
+    if (stored === undefined) return this.#overwrite({ row, stored });
+    const hasExpired = row !== undefined && isExpired(row, this.#context.clock);
+    if (hasExpired) this.counts.expired += 1;
+    if (row !== undefined && isCopyOf(row, stored)) {
+      if (!hasExpired) this.counts.unchanged += 1;
+      return [];
+    }
+    const isLacking = row === undefined || hasExpired;
+    if (isLacking && endsWithLease(stored)) return [];
+    const how = isLacking ? "is not in the source" : "differs from the source's";
+    throw mixtureError(`the key ${plainText(stored.key)} in keyspace ${this.name} ${how}`);
   }
 
   #put(row: SavedRow, stored: StoredRow | undefined): PlannedWrite {
@@ -194,12 +257,8 @@ export class Target {
 }
 
 /** Whether a put that found its key at another revision is sent again. */
-function stillApplies(
-  { ifRevision, revision = 0 }: PlannedWrite,
-  found: number,
-  overwrites: boolean,
-): boolean {
+function stillApplies({ ifRevision, revision = 0 }: PlannedWrite, found: number, merges: boolean): boolean {
   // The row that was to be replaced may have expired.
-  if (overwrites) return found === 0;
+  if (!merges) return found === 0;
   return ifRevision === 0 && found > 0 && found < revision;
 }

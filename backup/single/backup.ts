@@ -1,14 +1,7 @@
 import { join } from "node:path";
 import { basePath } from "#proto/responses";
 import { plural } from "#runtime";
-import {
-  type Api,
-  getCluster,
-  listKeyspaces,
-  openSpread,
-  type Query,
-  snapshotKeyspacesMax,
-} from "../base/cluster.ts";
+import { type Api, fetchOne, openSpread, type Query } from "../base/cluster.ts";
 import { type Environment, wallMs } from "../base/environment.ts";
 import { BackupError, KeyError } from "../base/errors.ts";
 import type { Files } from "../base/files.ts";
@@ -27,13 +20,25 @@ import {
 import { completeName, partsIn } from "./part-files.ts";
 import { SelectedKeyspaces } from "./selected-keyspaces.ts";
 
+/** A backup lists the keyspaces again at most this often, because one was created before its instant. */
+const relistsMax = 5;
+
+interface Copy<Result> {
+  run(instant: Query): Promise<Result>;
+  /** Whether the copy can start over at another instant. */
+  canRestart(): boolean;
+}
+
 export interface BackupOptions {
   /** The only keyspace to back up; undefined for all. */
   readonly keyspace: string | undefined;
   /** Resolves the past time to back up, in µs since 1970; undefined for the present. */
   readonly pastMicros: () => Promise<number | undefined>;
-  /** All parts of the present are read from one snapshot. */
-  readonly isConsistent: boolean;
+  /**
+   * Runs a copy with the query that selects one instant of the present. Without it, each part shows its own
+   * time, and an unfinished backup resumes.
+   */
+  readonly atOneInstant: (<T>(keyspaces: readonly string[], copy: Copy<T>) => Promise<T>) | undefined;
   /** Encrypts the backup. */
   readonly keyring?: Keyring | undefined;
 }
@@ -49,6 +54,8 @@ interface Sink {
   readonly take: PartSink;
   /** Declares that the parts of a keyspace, which are the last ones taken, do not belong to the backup. */
   readonly withdraw: (keyspace: string) => Promise<void>;
+  /** Whether the parts that it has taken can be replaced. */
+  readonly canRestart: () => boolean;
 }
 
 /**
@@ -65,9 +72,9 @@ export async function backUpToFolder(
   if ((await files.kindOf(complete)) !== undefined)
     throw new BackupError("failed", `${folder} already holds a complete backup: use another directory`);
   // The parts of an omitted keyspace stay, as its only remains. A restore reads only the listed keyspaces.
-  const sink = { take: async () => {}, withdraw: async () => {} };
+  const sink = { take: async () => {}, withdraw: async () => {}, canRestart: () => true };
   const done = await backUp({ ...context, files }, options, folder, sink);
-  const last = completeLine(done, await readConfiguration(context, options));
+  const last = completeLine(done, done.configuration);
   await files.write(`${complete}.unfinished`, [last]);
   await files.rename(`${complete}.unfinished`, complete);
   return done;
@@ -86,14 +93,17 @@ export async function backUpToStream(
   const folder = await files.createTemporaryFolder();
   try {
     await writeEncrypted(options.keyring, output, async (write) => {
+      let isEmpty = true;
       const done = await backUp({ ...context, files }, options, folder, {
+        canRestart: () => isEmpty,
         take: async (path) => {
+          isEmpty = false;
           for await (const chunk of files.read(path)) await write(chunk);
           await files.remove(path);
         },
         withdraw: (keyspace) => write(Buffer.from(`${JSON.stringify({ withdrawn: keyspace })}\n`)),
       });
-      await write(Buffer.from(completeLine(done, await readConfiguration(context, options))));
+      await write(Buffer.from(completeLine(done, done.configuration)));
     });
   } finally {
     await files.remove(folder);
@@ -108,33 +118,37 @@ export function completeLine({ keyspaces, omitted }: Backup, configuration?: Con
   return `${JSON.stringify({ complete: true, parts, keyspaces, ...lacking, ...checked })}\n`;
 }
 
-/** Reads the cluster's configuration. A failure is only a warning, because the keys matter more. */
-async function readConfiguration(
-  { cluster, log }: Environment,
-  { keyspace }: BackupOptions,
-): Promise<Configuration | undefined> {
-  try {
-    const listed = await listKeyspaces(cluster.open());
-    const status = keyspace === undefined ? await getCluster(cluster) : {};
-    return limitedTo(keyspace, await new ConfigurationReader(cluster, log).read(status, listed));
-  } catch (error) {
-    if (!(error instanceof BackupError)) throw error;
-    log(`warning: the settings and the stored tokens are left out: ${error.message}`);
-    return undefined;
-  }
-}
-
+/** The configuration is read before the keys, so that its failure costs no copy. */
 async function backUp(
   context: BackupEnvironment,
   options: BackupOptions,
   folder: string,
   sink: Sink,
-): Promise<Backup> {
+): Promise<Backup & { readonly configuration: Configuration }> {
+  const { cluster, log } = context;
+  for (let relists = 0; relists <= relistsMax; relists++) {
+    const selected = await SelectedKeyspaces.list(context, options.keyspace);
+    for (const name of selected.listed) await checkKey(context.files, join(folder, name));
+    const status = options.keyspace === undefined ? selected.status : {};
+    const read = await new ConfigurationReader(cluster, log).read(status, selected.documents);
+    const done = await backUpSelected(context, options, selected, folder, sink);
+    if (done === "outdated") continue;
+    const keyspaces = read.keyspaces.filter(({ name }) => !done.omitted.includes(name));
+    return { ...done, configuration: limitedTo(options.keyspace, { ...read, keyspaces }) };
+  }
+  throw new BackupError("unavailable", "keyspaces are being created too often: repeat the command");
+}
+
+/** @returns "outdated", before it writes a part, if the instant may have a keyspace that is not selected */
+async function backUpSelected(
+  context: BackupEnvironment,
+  { pastMicros, atOneInstant }: BackupOptions,
+  selected: SelectedKeyspaces,
+  folder: string,
+  sink: Sink,
+): Promise<Backup | "outdated"> {
   const { cluster, clock } = context;
-  const api = cluster.open();
   const spread = openSpread(cluster, partsAtOnce);
-  const selected = await SelectedKeyspaces.list(context, options.keyspace);
-  for (const name of selected.listed) await checkKey(context.files, join(folder, name));
   const backUpAll = async (state: Query): Promise<Backup> => {
     const keyspaces: BackedUp[] = [];
     for (const name of selected.names) {
@@ -149,40 +163,44 @@ async function backUp(
     }
     return { keyspaces, omitted: selected.omitted };
   };
-  const backUpInstant = async (state: Query, ms: number): Promise<Backup> => {
+  const backUpInstant = async (state: Query): Promise<Backup> => {
+    const ms = state["at"] === undefined ? wallMs(clock) : Number(state["at"]) / 1_000;
     const at = new Date(ms).toISOString();
     for (const name of selected.names) await discardParts(context, join(folder, name));
     const { keyspaces, omitted } = await backUpAll(state);
     return { keyspaces: keyspaces.map((one) => ({ ...one, from: at, to: at, consistent: true })), omitted };
   };
-  const micros = await options.pastMicros();
+  const micros = await pastMicros();
   if (micros !== undefined) {
     for (const name of selected.names)
       await selected.unlessDeleted(
         () => [name],
-        () => checkReadable(api, name, micros),
+        () => checkReadable(cluster.open(), name, micros),
       );
-    return backUpInstant({ at: String(micros) }, micros / 1_000);
+    return backUpInstant({ at: String(micros) });
   }
-  if (!options.isConsistent) return backUpAll({});
-  if (selected.names.length > snapshotKeyspacesMax)
-    throw new BackupError(
-      "failed",
-      `--consistent covers at most ${snapshotKeyspacesMax} keyspaces, not ${selected.names.length}: use --at now, which needs key history in each, or --keyspace`,
-    );
+  if (atOneInstant === undefined) return backUpAll({});
   for (;;) {
-    // Only a snapshot that has not opened is tried again, because a stream cannot take its parts back.
-    let isOpen = false;
+    // Only a copy that has not started is tried again, because a stream cannot take its parts back.
+    let hasStarted = false;
+    const run = async (instant: Query): Promise<Backup | "outdated"> => {
+      hasStarted = true;
+      if (selected.status.standby === true) await checkWhole(context);
+      return (await selected.lacksKeyspace()) ? "outdated" : backUpInstant(instant);
+    };
     const done = await selected.unlessDeleted(
-      () => (isOpen ? [] : selected.names),
-      () =>
-        cluster.withSnapshot(selected.names, (snapshot) => {
-          isOpen = true;
-          return backUpInstant({ snapshot }, wallMs(clock));
-        }),
+      () => (hasStarted ? [] : selected.names),
+      () => atOneInstant(selected.names, { run, canRestart: sink.canRestart }),
     );
     if (done !== undefined) return done;
   }
+}
+
+/** @throws BackupError if the data of a standby is no state of its source (R82) */
+async function checkWhole({ cluster }: Environment): Promise<void> {
+  if ((await fetchOne<"Standby">(cluster, "/v1/admin/standby")).state !== "loading") return;
+  const advice = "repeat the command after the load, or pass --inconsistent";
+  throw new BackupError("failed", `the standby is loading, so its data is incomplete: ${advice}`);
 }
 
 /**

@@ -1,5 +1,5 @@
 import type { Received } from "#proto/responses";
-import { getCluster, listKeyspaces } from "../base/cluster.ts";
+import { getCluster, keyspaceNamesOf, listKeyspaces } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
 import { omissionText } from "../format/parts.ts";
@@ -10,21 +10,24 @@ export class SelectedKeyspaces {
   readonly omitted: string[] = [];
   /** All keyspaces of the cluster at the start. */
   readonly listed: readonly string[];
+  readonly documents: readonly Received<"Keyspace">[];
+  /** The cluster's status at the start. */
+  readonly status: Received<"Cluster">;
   readonly #context: Environment;
   readonly #serials: ReadonlyMap<string, number | undefined>;
   readonly #only: string | undefined;
-  readonly #clusterId: unknown;
 
   private constructor(
     context: Environment,
     all: readonly Received<"Keyspace">[],
     only: string | undefined,
-    clusterId: unknown,
+    status: Received<"Cluster">,
   ) {
     this.#context = context;
     this.#serials = serialsOf(all);
     this.#only = only;
-    this.#clusterId = clusterId;
+    this.documents = all;
+    this.status = status;
     this.listed = [...this.#serials.keys()];
   }
 
@@ -36,14 +39,19 @@ export class SelectedKeyspaces {
     const all = await listKeyspaces(context.cluster.open());
     if (only !== undefined && !all.some(({ name }) => name === only))
       throw new BackupError("notFound", `keyspace ${only} does not exist`);
-    const status = only === undefined ? await getCluster(context.cluster).catch(asUndefined) : undefined;
-    return new SelectedKeyspaces(context, all, only, status?.cluster_id);
+    return new SelectedKeyspaces(context, all, only, await getCluster(context.cluster));
   }
 
   get names(): readonly string[] {
     return this.#only === undefined
       ? this.listed.filter((name) => !this.omitted.includes(name))
       : [this.#only];
+  }
+
+  /** Whether a keyspace has been created since the start, which a backup of all keyspaces would lack. */
+  async lacksKeyspace(): Promise<boolean> {
+    if (this.#only !== undefined) return false;
+    return (await keyspaceNamesOf(this.#context.cluster)).some((name) => !this.#serials.has(name));
   }
 
   /**
@@ -70,7 +78,7 @@ export class SelectedKeyspaces {
     const { cluster } = this.#context;
     const serials = serialsOf(await listKeyspaces(cluster.open()));
     // A recovered or another cluster has other keyspaces, although none was deleted.
-    if ((await getCluster(cluster)).cluster_id !== this.#clusterId) return [];
+    if ((await getCluster(cluster)).cluster_id !== this.status.cluster_id) return [];
     return names.filter((name) => !serials.has(name) || serials.get(name) !== this.#serials.get(name));
   }
 }

@@ -1,5 +1,6 @@
 /**
- * Brings a standby to the end of its archive before a promotion, or says why it cannot (R94).
+ * Before a promotion, brings a standby to the end of its archive and waits until its primary has stopped
+ * writing, or says why it cannot (R94).
  * @module
  */
 import { standbyContactEveryMs, standbySilentMs } from "#proto";
@@ -15,20 +16,19 @@ const pollMs = 250;
 const contactAgeMsMax = 2.5 * standbyContactEveryMs;
 /** A promotion must remain possible if the store does not respond. */
 const readMsMax = 10_000;
-/** A source with a more recent write may still be in use. */
-const recentWriteMs = 15_000;
+/** A primary with a more recent write may still be in use. */
+const primaryQuietMs = 15_000;
+/** A primary that still writes after this wait is not about to stop. */
+const writingMsMax = 15_000;
+/** Between two looks at the archive, a busy archiver stores a segment. */
+const lookPauseMs = 1_000;
 
 export interface CatchUpOptions {
   /** Replaces the location that the replayer has reported. */
   readonly location: string | undefined;
   readonly openStore: (location: string) => Promise<Store>;
-  /** The operator knows of the source's writes up to this time. */
+  /** The primary has rejected writes since before this time, which the standby has reached. */
   readonly untilMicros: number | undefined;
-}
-
-export interface CaughtUp {
-  readonly status: Status;
-  readonly warnings: readonly string[];
 }
 
 /** The standby's position compared with the end of its archive. */
@@ -38,34 +38,75 @@ type Finding =
   | { readonly kind: "unknown"; readonly why: string };
 
 /**
- * Waits for a replayer that works. Without one, reads the archive itself.
+ * The age of the last write proves nothing while the archive lags, so two looks must also find the same one.
  * @param first - the status of a standby that is following
- * @throws BackupError if the archive is known to have writes that a replayer could still apply
+ * @throws BackupError if the primary keeps writing, or the archive may have writes that the standby lacks
  */
-export async function catchUp(
-  context: Environment,
-  first: Status,
-  options: CatchUpOptions,
-): Promise<CaughtUp> {
+export async function catchUp(given: Environment, first: Status, options: CatchUpOptions): Promise<Status> {
+  const context = { ...given, log: withoutRepeats(given.log) };
+  const { cluster, clock, sleep, log } = context;
+  let seen: { readonly writeMicros: number; readonly sinceMs: number } | undefined;
+  let endMs: number | undefined;
+  for (let before = first; ; before = await fetchStatus(cluster)) {
+    const lookMs = clock.nowMs();
+    const status = await reachEnd(context, before, options);
+    if (status.state !== "following") return status;
+    endMs ??= clock.nowMs() + writingMsMax;
+    const writeMicros = status.contact?.archive.last_write ?? 0;
+    const isSame = seen?.writeMicros === writeMicros;
+    if (seen === undefined || !isSame) seen = { writeMicros, sinceMs: clock.nowMs() };
+    // The primary's clock may be ahead of the standby's.
+    const ageMs = Math.max((status.time - writeMicros) / 1_000, lookMs - seen.sinceMs);
+    const isQuiet = ageMs >= primaryQuietMs || writeMicros <= (options.untilMicros ?? 0);
+    if (isSame && isQuiet) return status;
+    if (!isSame && lookMs >= endMs) {
+      const what = `the primary still accepts writes, the latest at ${formatTime(writeMicros)}`;
+      const advice =
+        "stop them with kvorum standby enter on the primary, or accept two writable clusters with --force";
+      throw new BackupError("failed", `${what}\n  ${advice}`);
+    }
+    if (!isQuiet) log(`waiting until the primary has not written for ${primaryQuietMs / 1_000} s`);
+    await sleep(lookPauseMs);
+  }
+}
+
+function withoutRepeats(log: Environment["log"]): Environment["log"] {
+  const logged = new Set<string>();
+  return (text) => {
+    if (!logged.has(text)) log(text);
+    logged.add(text);
+  };
+}
+
+/**
+ * Waits for a replayer that works. Without one, reads the archive itself.
+ * @throws BackupError if the archive may have writes that the standby lacks
+ */
+async function reachEnd(context: Environment, first: Status, options: CatchUpOptions): Promise<Status> {
   const { status, finding: replayed } = await awaitReplayer(context, first);
-  if (status.state !== "following") return { status, warnings: [] };
+  if (status.state !== "following") return status;
   const finding = replayed ?? (await readEnd(context, status, options));
   const position = formatTime(status.position?.time ?? 0);
+  const refusal = (what: string, remedy: string): BackupError =>
+    new BackupError("failed", `${what}\n  ${remedy}, or give up those writes with --force`);
   if (finding.kind === "behind") {
     const what = `the standby has the writes up to ${position}, but the archive has later ones, up to ${formatTime(finding.restorableMicros)}`;
-    const advice = "run kvorum restore --follow and repeat the command, or give up those writes with --force";
-    throw new BackupError("failed", `${what}\n  ${advice}`);
+    throw refusal(what, "run kvorum restore --follow and repeat the command");
   }
-  const warnings = writingWarnings(status, options.untilMicros);
-  if (finding.kind === "unknown")
-    warnings.push(`any writes that the archive has after ${position} will be lost: ${finding.why}`);
-  else if (finding.restorableMicros < finding.endMicros) {
+  if (options.untilMicros !== undefined) return status;
+  if (finding.kind === "unknown") {
+    const what = `the primary may have written after ${position}, and may still write: ${finding.why}`;
+    throw refusal(what, "repeat the command when the archive can be read");
+  }
+  if (finding.restorableMicros < finding.endMicros) {
     const gap = `the archive ends at ${formatTime(finding.endMicros)}, in a gap or with a keyspace behind`;
-    warnings.push(
-      `${gap}, so its writes after ${position} will be lost; kvorum backup verify shows the cause`,
+    throw refusal(
+      `${gap}, so the standby lacks its writes after ${position}`,
+      "find the cause with kvorum backup verify",
     );
-  } else if (replayed === undefined) context.log(`the archive has no writes after ${position}`);
-  return { status, warnings };
+  }
+  if (replayed === undefined) context.log(`the archive has no writes after ${position}`);
+  return status;
 }
 
 /**
@@ -142,12 +183,4 @@ async function compare(archive: Archive, { position }: Status): Promise<Finding>
   if (hasOtherSpans || time < index.startMicros) return behind;
   for await (const _ of archive.transactions(time, restorableMicros)) return behind;
   return { kind: "reached", endMicros, restorableMicros };
-}
-
-function writingWarnings({ contact, time }: Status, untilMicros = 0): string[] {
-  const writeMicros = contact?.archive.last_write ?? 0;
-  const ageMs = Math.max(0, time - writeMicros) / 1_000;
-  if (ageMs > recentWriteMs || writeMicros <= untilMicros) return [];
-  const what = `the primary committed a write ${(ageMs / 1_000).toFixed(1)} s ago, and may still accept writes`;
-  return [`${what}, which this cluster will not get; stop them with kvorum standby enter on the primary`];
 }

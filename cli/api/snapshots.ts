@@ -15,6 +15,11 @@ const renewEveryMs = 10_000;
  */
 const openPausesMs = [200, 1_000, 2_000, 5_000, 5_000, 10_000, 10_000, 15_000, 15_000];
 
+export interface SnapshotScope {
+  readonly keyspaces: readonly string[];
+  readonly prefix?: string | undefined;
+}
+
 /** A retry may open a second snapshot, which expires unused. */
 export async function openSnapshot(api: Api, scope: object): Promise<Document & { readonly id: string }> {
   const request = {
@@ -45,17 +50,19 @@ export async function deleteSnapshot(api: Api, id: string): Promise<Document> {
  */
 async function openForBackup(
   context: Pick<Context, "values" | "io">,
-  keyspaces: readonly string[],
+  scope: SnapshotScope,
+  shouldWait: () => Promise<boolean>,
 ): Promise<string> {
   const { io, values } = context;
   const endMs = io.nowMs() + values.get(timeout, Number.POSITIVE_INFINITY);
   const api = openApi(context);
   for (let tries = 0; ; tries++) {
     try {
-      return await openInAnyPlace(api, { keyspaces, ttl: `${keptTtlMs}ms` });
+      return await openInAnyPlace(api, { ...scope, ttl: `${keptTtlMs}ms` });
     } catch (error) {
       const pauseMs = openPausesMs[tries];
       if (pauseMs === undefined || !isTransient(error) || io.nowMs() + pauseMs >= endMs) throw error;
+      if (!(await shouldWait())) throw error;
       io.err(`kvorum: ${error.message}; retrying\n`);
       await io.sleep(pauseMs);
     }
@@ -85,13 +92,17 @@ function isTransient(error: unknown): error is RequestError {
   return exitCode === exitCodes.unavailable || exitCode === exitCodes.unknown || hasCode(error, "conflict");
 }
 
-/** Opens a snapshot of whole keyspaces for a backup, renews it while `use` runs, and then deletes it. */
+/**
+ * Opens a snapshot for a backup or an export, renews it while `use` runs, and then deletes it.
+ * @param shouldWait - decides whether to try again after a transient failure
+ */
 export async function withSnapshot<T>(
   context: Pick<Context, "values" | "io">,
-  keyspaces: readonly string[],
+  scope: SnapshotScope,
   use: (id: string) => Promise<T>,
+  shouldWait: () => Promise<boolean> = async () => true,
 ): Promise<T> {
-  const id = await openForBackup(context, keyspaces);
+  const id = await openForBackup(context, scope, shouldWait);
   // A failed renewal is repeated in time, and a snapshot that is gone fails the next read.
   const renewLater = (): (() => void) =>
     defaultSeams.after(renewEveryMs, () => {

@@ -229,7 +229,7 @@ export const snapshotTtl: Setting<number> = durationSetting({
 });
 export const consistent: Setting<boolean> = switchSetting({
   flag: "consistent",
-  help: "back up all shards and keyspaces at one point in time; such a backup starts over instead of resuming",
+  help: "back up all shards and keyspaces at one instant (the default)",
 });
 export const prefix: Setting<string> = textSetting({
   flag: "prefix",
@@ -376,7 +376,7 @@ export const keyspace: Setting<string> = textSetting(
   {
     flag: "keyspace",
     value: "NAME",
-    help: 'keyspace to use (default: "default"; shards, backup and restore cover all keyspaces)',
+    help: 'keyspace to use (default: "default"; shards covers all keyspaces, and so do backup and restore without the flag)',
   },
   nameProblem,
 );
@@ -439,7 +439,7 @@ export const into: Setting<string> = textSetting(
 );
 export const overwrite: Setting<boolean> = switchSetting({
   flag: "overwrite",
-  help: "also replace later writes, and delete the keys that the source lacks",
+  help: "replace the keys that differ from the source, and delete those that it lacks",
 });
 export const purge: Setting<boolean> = switchSetting({
   flag: "purge",

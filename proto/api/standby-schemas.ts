@@ -156,7 +156,17 @@ export const standbySchemas = {
   Promotion: {
     type: "object",
     additionalProperties: false,
-    properties: { force: { description: "true, to promote a standby that is loading", type: "boolean" } },
+    properties: {
+      force: {
+        description: "true, to promote a standby that is loading, or whose primary has just written",
+        type: "boolean",
+      },
+      until: {
+        description: "a commit time after which the primary has accepted no write",
+        type: "integer",
+        minimum: 0,
+      },
+    },
     examples: [{}],
   },
 } as const;

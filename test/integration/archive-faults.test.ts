@@ -110,6 +110,7 @@ it("R80: the other keyspaces are archived while a shard has no quorum, and all o
   lost.start();
   await commands.untilArchived("archive", revision);
   expect(await commands.json("backup", "verify", "archive")).toMatchObject({ gaps: [] });
+  await restored.admin.removeKeyspace("early");
   await target.json("restore", "archive", "--at", `${revision}`);
   expect([await valuesOf(restored, "dead"), await valuesOf(restored, "other")]).toEqual([
     { before: "1" },

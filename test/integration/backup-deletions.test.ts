@@ -66,11 +66,11 @@ async function startProxy(pattern: RegExp, act: () => Promise<unknown>): Promise
 }
 
 it.each([
-  ["is deleted before its turn", firstPart, ["backup"]],
+  ["is deleted before its turn", firstPart, ["backup", "--inconsistent"]],
   ["is deleted between its parts", laterPart, ["-"]],
-  ["is created again between its parts", laterPart, ["backup"]],
-  ["is deleted before the snapshot", /snapshots/, ["backup", "--consistent"]],
-  ["is created again after the snapshot", firstPart, ["-", "--consistent"]],
+  ["is created again between its parts", laterPart, ["backup", "--inconsistent"]],
+  ["is deleted before the snapshot", /snapshots/, ["backup"]],
+  ["is created again after the snapshot", firstPart, ["-"]],
 ])("R81: if a keyspace %s, a backup has the others and says so", async (event, pattern, args) => {
   await fill();
   const proxy = await startProxy(pattern, async () => {
@@ -90,6 +90,6 @@ it.each([
   expect(await names()).toEqual(["default", "later"]);
   expect(await kv.keyspace("later").scan({}).toArray()).toHaveLength(keys.length);
   if (args[0] !== "-" || pattern !== laterPart) return;
-  const streamed = await kvorum(folder, url, "restore", "backup", "--stream");
+  const streamed = await kvorum(folder, url, "restore", "backup", "--stream", "--merge");
   expect(streamed).toMatchObject({ code: 1, err: expect.stringContaining("only a part of doomed") });
 });

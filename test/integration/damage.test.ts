@@ -51,6 +51,7 @@ it("R105: the only node keeps its damaged store, and its readable keys can be sa
   await node.untilReady();
   expect(await kvorum(["import", "--url", node.client.url], folder, out)).toMatchObject({ code: 0 });
   expect((await new Kvorum(node.client.url).get("late"))?.value).toEqual({ n: 1 });
-  expect(await kvorum(["restore", "backup", "--url", node.client.url], folder)).toMatchObject({ code: 0 });
+  const restore = ["restore", "backup", "--merge", "--url", node.client.url];
+  expect(await kvorum(restore, folder)).toMatchObject({ code: 0 });
   expect(await new Kvorum(node.client.url).count({ prefix: "k" })).toBe(1_000);
 });

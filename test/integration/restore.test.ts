@@ -113,7 +113,7 @@ it("reads a snapshot with get, scan and export, and restores a consistent backup
     code: 1,
     err: expect.stringContaining("snapshot_gone"),
   });
-  const [backup] = await kvorum("backup consistent --consistent");
+  const [backup] = await kvorum("backup consistent");
   expect(backup?.["keyspaces"]).toContainEqual(
     expect.objectContaining({ keyspace: "default", consistent: true }),
   );

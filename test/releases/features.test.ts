@@ -215,13 +215,13 @@ describe.each(recorded)("release %s", (release) => {
     commandsOf(client).start("backup", ["backup", join(folder, "archive"), "--follow"]);
     // A follower exits at a gap.
     const follower = commandsOf(standby).start("follower", ["restore", join(folder, "archive"), "--follow"]);
-    await kv.put("docs/followed", "followed");
+    const { revision } = await kv.put("docs/followed", "followed");
     const states = await readStates(kv);
     await until("the standby has every key", async () => {
       return !follower.running || isDeepStrictEqual(await readStates(standbyKv), states);
     });
     follower.assertAlive();
-    await commandsOf(standby).json("promote", "--yes");
+    await commandsOf(standby).json("promote", "--until", `${revision}`, "--yes");
     await standbyKv.put("a", "a");
   });
 });

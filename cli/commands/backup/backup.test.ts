@@ -55,7 +55,10 @@ const second = partOf("default", ["62", ""], item("b", 7));
 const users = partOf("users", ["", ""]);
 
 /** A cluster of two keyspaces, the first with two shards. */
-function serving({ url }: MockRequest): MockResponse {
+function serving(request: MockRequest): MockResponse {
+  const url = request.url.replace(/[?&](snapshot=s1|at=\d+)$/, "");
+  if (url.startsWith("/v1/snapshots")) return { body: '{"id":"s1"}' };
+  if (/scan\?.*at=/.test(url)) return problem(410, "compacted");
   if (url === "/v1/admin/keyspaces") {
     const items = [{ name: "default" }, { name: "users" }];
     return { body: JSON.stringify({ items, cursor: null }) };
@@ -73,9 +76,11 @@ function serving({ url }: MockRequest): MockResponse {
 const urls = (): readonly string[] => fixture.requests.map(({ url }) => url);
 
 describe("kvorum backup", () => {
+  const resumable = (): string[] => ["backup", folder, "--keyspace", "default", "--inconsistent"];
+
   it("writes all parts of all keyspaces to a directory, and then marks it complete", async () => {
     fixture.respond = serving;
-    expect(await fixture.kvorum(["backup", folder])).toEqual({
+    expect(await fixture.kvorum(["backup", folder, "--inconsistent"])).toEqual({
       code: 0,
       out:
         "default: 3 keys in 2 parts, as of 2026-11-21T09:00:00.000Z to 2026-11-21T09:00:02.000Z\n" +
@@ -93,35 +98,34 @@ describe("kvorum backup", () => {
     const merged = partOf("default", ["", ""], item("a", 5), item("b", 7));
     const responses = [first.replace("of aa", "damaged"), merged];
     fixture.respond = (request) =>
-      request.url === "/v1/backup" ? { body: responses.shift() ?? "" } : serving(request);
+      request.url === "/v1/backup?snapshot=s1" ? { body: responses.shift() ?? "" } : serving(request);
     expect((await fixture.kvorum(["backup", folder])).out).toContain("default: 2 keys in 1 part");
-    expect(urls()).toContain("/v1/backup?part=62");
+    expect(urls()).toContain("/v1/backup?part=62&snapshot=s1");
     expect(readdirSync(join(folder, "default"))).toEqual(["000001.ndjson"]);
     expect(readFileSync(join(folder, "default", "000001.ndjson"), "utf8")).toBe(merged);
   });
 
-  it("--consistent reads every part from one snapshot, replaces earlier parts, and deletes the snapshot", async () => {
+  it("reads every part from one snapshot, replaces earlier parts, and deletes the snapshot", async () => {
     let isGone = true;
     fixture.respond = (request) => {
-      if (request.url.startsWith("/v1/snapshots")) return { body: '{"id":"s1"}' };
       if (isGone && request.url.includes("part=")) return problem(410, "snapshot_gone");
-      return serving({ ...request, url: request.url.replace(/[?&]snapshot=s1$/, "") });
+      return serving(request);
     };
-    const failed = await fixture.kvorum(["backup", folder, "--consistent"]);
-    expect(failed).toMatchObject({ code: 1, err: expect.stringMatching(/^kvorum.*snapshot_gone.*\n$/) });
-    expect(urls().at(-1)).toBe("/v1/snapshots/s1");
+    const failed = await fixture.kvorum(["backup", folder]);
+    expect(failed).toMatchObject({ code: 1, err: expect.stringMatching(/snapshot_gone.*--inconsistent/s) });
+    expect(urls()).toContain("/v1/snapshots/s1");
+    expect(readdirSync(folder)).not.toContain("backup.json");
     isGone = false;
     fixture.requests.length = 0;
     const done = await fixture.kvorum(["backup", folder, "--consistent"]);
     expect(done).toMatchObject({ code: 0, err: expect.stringContaining("replacing the 1 part") });
     expect(urls().slice(2)).toEqual([
       "/v1/snapshots",
+      "/v1/admin/keyspaces",
       "/v1/backup?snapshot=s1",
       "/v1/backup?part=62&snapshot=s1",
       "/v1/ks/users/backup?snapshot=s1",
       "/v1/snapshots/s1",
-      "/v1/admin/keyspaces",
-      "/v1/admin/cluster",
     ]);
   });
 
@@ -130,41 +134,98 @@ describe("kvorum backup", () => {
     fixture.respond = (request) => {
       if (request.url === "/v1/snapshots")
         return open(String(request.body).includes('"backup":true')) ?? { body: '{"id":"s1"}' };
-      return serving({ ...request, url: request.url.replace(/[?&]snapshot=s1$/, "") });
+      return serving(request);
     };
   }
 
-  it("--consistent tries again if it cannot open its snapshot", async () => {
+  it("tries again if it cannot open its snapshot", async () => {
     let failures = 3;
     opening(() =>
       failures-- > 0 ? problem(503, "unavailable", { retryable: true, retry_after_ms: 5_000 }) : undefined,
     );
-    const done = await fixture.kvorum(["backup", folder, "--consistent"]);
+    const done = await fixture.kvorum(["backup", folder]);
     expect([done.code, done.err.match(/retrying/g)?.length]).toEqual([0, 3]);
   });
 
-  it("--consistent takes a place for backups if no other is free", async () => {
+  it("takes a place for backups if no other is free", async () => {
     opening((isForBackup) => (isForBackup ? undefined : problem(409, "conflict")));
-    expect(await fixture.kvorum(["backup", folder, "--consistent"])).toMatchObject({ code: 0, err: "" });
+    expect(await fixture.kvorum(["backup", folder])).toMatchObject({ code: 0, err: "" });
   });
 
-  it("--consistent waits for a place at an older node, and reports the limit in the end", async () => {
+  it("waits for a place at an older node, and reports the limit in the end", async () => {
     opening((isForBackup) => (isForBackup ? problem(400, "bad_parameter") : problem(409, "conflict")));
-    const failed = await fixture.kvorum(["backup", folder, "--consistent"]);
-    expect(failed).toMatchObject({ code: 1, err: expect.stringMatching(/retrying\n.*conflict[^;]*\n$/) });
+    const failed = await fixture.kvorum(["backup", folder]);
+    expect(failed).toMatchObject({
+      code: 1,
+      err: expect.stringMatching(/retrying\n.*conflict[^;]*--inconsistent\n$/),
+    });
   });
 
-  it("--consistent names --at for more keyspaces than a snapshot covers", async () => {
-    const items = Array.from({ length: 257 }, (_, i) => ({ name: `k${i}` }));
+  /** A cluster with key history, whose snapshots fail as `fail` says. */
+  function withHistory(fail: (url: string) => MockResponse | undefined, leadMs = 0): void {
+    fixture.respond = (request) => {
+      const at = /scan\?.*at=(\d+)/.exec(request.url)?.[1];
+      if (at === undefined) return fail(request.url) ?? serving(request);
+      return Number(at) / 1_000 > Date.now() + 2_000 + leadMs ? problem(400, "bad_parameter") : {};
+    };
+  }
+  const noSnapshot = (url: string) => (url === "/v1/snapshots" ? problem(409, "conflict") : undefined);
+  const endsEarly = (url: string) =>
+    url.includes("part=62&snapshot") ? problem(410, "snapshot_gone") : undefined;
+
+  it.each([
+    ["cannot be opened", noSnapshot],
+    ["ends early", endsEarly],
+  ])("reads every part at one time of the history if its snapshot %s (R81)", async (_, fail) => {
+    withHistory(fail);
+    const { code, err } = await fixture.kvorum(["backup", folder]);
+    expect([code, err.includes("retrying")]).toEqual([0, false]);
+    const times = urls().flatMap((url) => /backup\?.*at=(\d+)/.exec(url)?.[1] ?? []);
+    expect(times).toEqual([times[0], times[0], times[0]]);
+  });
+
+  it("fails if the history at the present time lacks the writes of a clock that is ahead (R81)", async () => {
+    withHistory(endsEarly, 3_600_000);
+    expect((await fixture.kvorum(["backup", folder])).code).toBe(1);
+  });
+
+  it("does not continue a stream at another instant (R81)", async () => {
+    withHistory(endsEarly);
+    expect(await fixture.kvorum(["backup", "-"])).toMatchObject({ code: 1, out: first });
+  });
+
+  it("has a keyspace that was created before its snapshot opened (R81)", async () => {
     fixture.respond = (request) =>
-      request.url.startsWith("/v1/admin/keyspaces") ? { body: JSON.stringify({ items }) } : serving(request);
-    const failed = await fixture.kvorum(["backup", folder, "--consistent"]);
-    expect(failed).toMatchObject({ code: 1, err: expect.stringContaining("not 257: use --at now") });
+      fixture.requests.length === 1 ? { body: '{"items":[{"name":"default"}]}' } : serving(request);
+    expect((await fixture.kvorum(["backup", folder])).out).toContain("users: 0 keys");
   });
 
-  it("--consistent does not try again after a rejection", async () => {
+  it.each([
+    ["of a standby that is loading", '{"standby":true}', "is loading"],
+    ["whose stored tokens cannot be read", '{"version":10,"tokens_version":1}', "internal"],
+  ])("writes no backup %s", async (_, status, why) => {
+    const responses: Readonly<Record<string, MockResponse>> = {
+      "/v1/admin/cluster": { body: status },
+      "/v1/admin/standby": { body: '{"state":"loading"}' },
+      "/v1/admin/hashes": problem(500, "internal"),
+    };
+    fixture.respond = (request) => responses[request.url] ?? serving(request);
+    const { code, err } = await fixture.kvorum(["backup", folder]);
+    expect([code === 0, err, readdirSync(folder)]).toEqual([false, expect.stringContaining(why), []]);
+  });
+
+  it("is narrowed only by the flag, and not by the keyspace of other commands", async () => {
+    fixture.respond = serving;
+    const environment = { KVORUM_KEYSPACE: "users" };
+    expect(await fixture.kvorum(["backup", folder], { environment })).toMatchObject({
+      out: expect.stringMatching(/^default: 3 keys.*\nusers: /),
+      err: "",
+    });
+  });
+
+  it("does not try again after a rejection", async () => {
     opening(() => problem(403, "forbidden"));
-    expect((await fixture.kvorum(["backup", folder, "--consistent"])).code).toBe(1);
+    expect((await fixture.kvorum(["backup", folder])).code).toBe(1);
     expect(urls().filter((url) => !url.startsWith("/v1/admin"))).toEqual(["/v1/snapshots"]);
   });
 
@@ -178,15 +239,15 @@ describe("kvorum backup", () => {
     });
   });
 
-  it("resumes after the complete parts of an earlier run, and discards a truncated one", async () => {
+  it("--inconsistent resumes after the complete parts of an earlier run, and discards a truncated one", async () => {
     const cut = second.slice(0, second.indexOf("\n") + 1);
     fixture.respond = (request) => (request.url.includes("part=") ? { body: cut } : serving(request));
-    const broken = await fixture.kvorum(["backup", folder, "--keyspace", "default"]);
+    const broken = await fixture.kvorum(resumable());
     expect(broken).toMatchObject({ code: 1, err: expect.stringContaining("it is cut short") });
     fixture.requests.length = 0;
     fixture.respond = serving;
-    expect(await fixture.kvorum(["backup", folder, "--keyspace", "default"])).toMatchObject({ code: 0 });
-    expect(urls()).toEqual(["/v1/admin/keyspaces", "/v1/backup?part=62", "/v1/admin/keyspaces"]);
+    expect(await fixture.kvorum(resumable())).toMatchObject({ code: 0 });
+    expect(urls()).toEqual(["/v1/admin/keyspaces", "/v1/admin/cluster", "/v1/backup?part=62"]);
   });
 
   it.each([
@@ -203,7 +264,7 @@ describe("kvorum backup", () => {
     fixture.respond = (request) =>
       request.url in parts ? { body: parts[request.url] ?? "" } : serving(request);
     const err = code === 0 ? "" : expect.stringContaining("was recovered or re-created");
-    expect(await fixture.kvorum(["backup", folder, "--keyspace", "default"])).toMatchObject({ code, err });
+    expect(await fixture.kvorum(resumable())).toMatchObject({ code, err });
     expect(readdirSync(folder).includes("backup.json")).toBe(code === 0);
   });
 
@@ -267,9 +328,11 @@ describe("kvorum restore", () => {
   const whole = (...parts: readonly string[]): string =>
     parts.join("") + ndjson({ complete: true, parts: parts.length });
 
-  it("writes missing and older keys, and keeps newer ones", async () => {
+  it("--merge writes missing and older keys, and keeps newer ones", async () => {
     fixture.respond = holding({ aa: 4, b: 8 });
-    const restored = await fixture.kvorum(["restore", "-"], { input: whole(first, second, users) });
+    const restored = await fixture.kvorum(["restore", "-", "--merge"], {
+      input: whole(first, second, users),
+    });
     expect(restored).toEqual({
       code: 0,
       out: "restored 2 keys, kept 1 that are newer in the cluster\n",
@@ -420,7 +483,7 @@ describe("kvorum restore", () => {
         : holding({ a: 99, aa: 99 })(request);
     };
     const input = whole(partOf("default", ["", ""], item("a", 5), item("aa", 6)));
-    expect((await fixture.kvorum(["restore", "-"], { input })).out).toBe(
+    expect((await fixture.kvorum(["restore", "-", "--merge"], { input })).out).toBe(
       "restored 1 key, kept 1 that are newer in the cluster\n",
     );
   });

@@ -1,26 +1,32 @@
 import { type BackupOptions, backUpToFolder, backUpToStream, completeLine, realFiles } from "#backup";
 import { plural } from "#runtime";
 import { openApi } from "../../api/api.ts";
+import { atOneInstant } from "../../api/instant.ts";
 import { pastMicros } from "../../api/keys.ts";
-import { consistent, json, keyspace } from "../../args/flags.ts";
+import { at, json } from "../../args/flags.ts";
+import { UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
-import { environmentOf } from "./environment.ts";
-import { noteImplicitKeyspace } from "./scope.ts";
+import { environmentOf, rethrow } from "./environment.ts";
+import { isInconsistent } from "./flags.ts";
+import { flaggedKeyspace } from "./scope.ts";
 import { keyringOf } from "./store.ts";
 
 /** `kvorum backup DIR|-` */
 export const backup: Run = async (context) => {
   const { args, io, values } = context;
   const [target = ""] = args;
+  if (!["flag", "default"].includes(values.source(at)))
+    throw new UsageError("backup: --at is valid only on the command line");
   const environment = { ...environmentOf(context), files: realFiles };
   const options: BackupOptions = {
-    keyspace: values.get(keyspace),
+    keyspace: flaggedKeyspace(context),
     pastMicros: () => pastMicros(context, openApi(context)),
-    isConsistent: values.get(consistent, false),
+    atOneInstant: isInconsistent(values, "backup")
+      ? undefined
+      : (keyspaces, copy) => atOneInstant(context, { keyspaces }, copy).catch(rethrow),
     keyring: await keyringOf(context, target),
   };
-  noteImplicitKeyspace(context);
   if (target === "-") {
     const write = (chunk: Uint8Array): Promise<void> => {
       io.out(chunk);

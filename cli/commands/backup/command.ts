@@ -3,13 +3,10 @@ import { at, consistent } from "../../args/flags.ts";
 import { tooManyArguments } from "../../args/parse.ts";
 import { type Setting, UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
-import { follow, followSettings } from "./flags.ts";
+import { follow, followSettings, inconsistent } from "./flags.ts";
 import { runArchiveService } from "./permanent.ts";
 
-/**
- * `kvorum backup DEST [--follow]` and `kvorum backup verify DEST`. With one argument, `verify` is a
- * directory.
- */
+/** `kvorum backup DEST [--follow]` and `kvorum backup verify DEST` */
 export const backupCommand: Run = async (context) => {
   const { args, values } = context;
   const [target = "", verified] = args;
@@ -21,11 +18,16 @@ export const backupCommand: Run = async (context) => {
   };
   if (verified !== undefined) {
     if (target !== "verify") throw tooManyArguments("backup", [verified]);
-    reject([...followSettings, at, consistent], "does not apply to verify");
+    reject([...followSettings, at, consistent, inconsistent], "does not apply to verify");
     return (await import("./verify.ts")).verify(context, verified);
   }
+  // An unset variable in `backup verify $DEST` leads here, and a backup's success would pass for a check.
+  if (target === "verify")
+    throw new UsageError(
+      "backup verify: name the backup to check; to write one to this directory, name ./verify",
+    );
   if (values.get(follow, false)) {
-    reject([at, consistent], "does not apply to --follow");
+    reject([at, consistent, inconsistent], "does not apply to --follow");
     return runArchiveService((await import("./follow.ts")).followCluster, context);
   }
   reject(followSettings, "needs --follow");
@@ -35,10 +37,5 @@ export const backupCommand: Run = async (context) => {
     );
   if (isArchive(target))
     throw new UsageError(`backup: ${target} holds an archive: continue it with --follow`);
-  // An unset variable in `backup verify $DEST` leads here, and the success would pass for a check.
-  if (target === "verify")
-    context.io.err(
-      "kvorum: this checks nothing, and writes a backup to ./verify; to check one: kvorum backup verify DEST\n",
-    );
   return (await import("./backup.ts")).backup(context);
 };

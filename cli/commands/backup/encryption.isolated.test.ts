@@ -30,7 +30,9 @@ beforeEach(async () => {
   folder = mkdtempSync(join(tmpdir(), "kvorum-encryption-"));
   onSecondPart = () => undefined;
   cli.respond = (request) => {
-    const lines = parts[request.url];
+    if (request.url.startsWith("/v1/snapshots")) return { body: '{"id":"s1"}' };
+    if (request.url.includes("at=")) return problem(410, "compacted");
+    const lines = parts[request.url.replace(/[?&]snapshot=s1$/, "")];
     if (lines === undefined) return cluster.respond(request);
     return (request.url.includes("part=") && onSecondPart()) || { body: `${lines.join("\n")}\n` };
   };
@@ -38,6 +40,7 @@ beforeEach(async () => {
 
 afterEach(() => {
   vi.unstubAllEnvs();
+  vi.useRealTimers();
   cli.close();
   rmSync(folder, { recursive: true });
 });
@@ -105,7 +108,7 @@ describe("an encrypted directory (R96)", () => {
     expect((await kvorum(`backup ${folder}`, first)).code).toBe(1);
     onSecondPart = () => undefined;
     const before = stored();
-    for (const flag of ["", " --consistent"])
+    for (const flag of ["", " --inconsistent"])
       expect(await kvorum(`backup ${folder}${flag}`, second)).toMatchObject(outcome);
     expect(stored()).toEqual(before);
     expect((await kvorum(`backup ${folder}`, first && "both")).code).toBe(0);
@@ -131,6 +134,8 @@ describe("an encrypted stream (R96)", () => {
   }
 
   it.each(["restore -", "restore - --stream"])("is one age file of the plain stream: %s", async (line) => {
+    // The last line has the time of the snapshot.
+    vi.useFakeTimers({ toFake: ["Date"] });
     const { input } = await stream("old");
     expectEncrypted([input.toString("latin1")]);
     expect(String(await (await keyringOf(oldKey)).decrypt("f", input))).toBe((await stream()).out);

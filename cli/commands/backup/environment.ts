@@ -56,7 +56,7 @@ function clusterOf(context: Pick<Context, "values" | "io">): Cluster {
     },
     nowMicros: () => serverTimeMicros(openApi(context)).catch(rethrow),
     isRecoveryOf: async (cluster, earlier) => (await import("#node/recovery")).supersedes(cluster, earlier),
-    withSnapshot: (keyspaces, use) => withSnapshot(context, keyspaces, use).catch(rethrow),
+    withSnapshot: (keyspaces, use) => withSnapshot(context, { keyspaces }, use).catch(rethrow),
   };
 }
 
@@ -77,7 +77,7 @@ export function translated(api: Api): Api {
 }
 
 /** A UsageError, such as for an unreadable certificate, stays what it is, so that no job retries it. */
-function rethrow(error: unknown): never {
+export function rethrow(error: unknown): never {
   if (!(error instanceof CommandError)) throw error;
   const kind = failures.find((one) => exitCodes[one] === error.exitCode) ?? "failed";
   if (error instanceof RequestError) throw new ClusterError(kind, error.message, error.problem);

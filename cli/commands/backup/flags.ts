@@ -1,4 +1,5 @@
 import type { HostPort } from "#node/config";
+import { at, consistent, snapshot } from "../../args/flags.ts";
 import {
   addressSetting,
   choiceSetting,
@@ -8,7 +9,28 @@ import {
   type TimeArgument,
   textSetting,
   timeSetting,
+  UsageError,
+  type Values,
 } from "../../args/setting.ts";
+
+export const inconsistent: Setting<boolean> = switchSetting({
+  flag: "inconsistent",
+  help: "read each shard at its own time, which can split a transaction; such a backup resumes after a failure",
+});
+export const merge: Setting<boolean> = switchSetting({
+  flag: "merge",
+  help: "put the keys that are missing or older, and keep later writes; the result can mix two times",
+});
+
+/** @throws UsageError if `--inconsistent` comes from a variable or a file, or contradicts another flag */
+export function isInconsistent(values: Values, command: string): boolean {
+  if (!values.get(inconsistent, false)) return false;
+  if (values.source(inconsistent) !== "flag")
+    throw new UsageError(`${command}: --inconsistent is valid only on the command line`);
+  const other = [consistent, at, snapshot].find((setting) => values.get<unknown>(setting, false) !== false);
+  if (other === undefined) return true;
+  throw new UsageError(`${command}: --inconsistent excludes --${other.flag}`);
+}
 
 export const follow: Setting<boolean> = switchSetting({
   flag: "follow",

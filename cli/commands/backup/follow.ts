@@ -2,13 +2,12 @@ import type { AddressInfo } from "node:net";
 import { Archiver, type ArchiverOptions, clusterSource, gzipInThreadPool, serveMetrics } from "#backup";
 import { addressText } from "#node/config";
 import { errorCode } from "#proto/responses";
-import { keyspace } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { environmentOf } from "./environment.ts";
 import { baseEvery, interval, keep, metrics } from "./flags.ts";
-import { absoluteLocation, noteImplicitKeyspace } from "./scope.ts";
+import { absoluteLocation, flaggedKeyspace } from "./scope.ts";
 import { openArchiveStore } from "./store.ts";
 
 const dayMs = 86_400_000;
@@ -23,13 +22,12 @@ export const followCluster: Run = async (context) => {
     intervalMs: values.get(interval, 500),
     baseEveryMs: values.get(baseEvery, Math.min(dayMs, keepMs ?? dayMs)),
     keepMs,
-    keyspace: values.get(keyspace),
+    keyspace: flaggedKeyspace(context),
   };
   if (options.intervalMs < 200 || options.intervalMs > 60_000)
     throw new UsageError("--interval: expected a duration from 200ms to 1m");
   if (options.baseEveryMs < 1_000) throw new UsageError("--keep and --base-every: expected at least 1s");
   const { cluster, clock, random, log } = environmentOf(context);
-  noteImplicitKeyspace(context);
   const { store, keyring } = await openArchiveStore(context, args[0] ?? "", "archiver");
   if (keyring !== undefined) log(`encrypting with the key ${keyring.recipient}`);
   const archiver = new Archiver({

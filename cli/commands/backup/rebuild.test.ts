@@ -73,7 +73,8 @@ class Site {
   /** Runs a follower until a condition holds. */
   async follow(line: string, condition: () => Promise<void>): Promise<Outcome> {
     const cli = await CliFixture.open();
-    const running = this.#run(cli, line, {});
+    // Only a flag narrows an archive or a standby.
+    const running = this.#run(cli, line, { environment: { KVORUM_KEYSPACE: "default" } });
     const ended = running.then(({ err }) => Promise.reject(new Error(`the follower has exited: ${err}`)));
     await Promise.race([vi.waitFor(condition, { timeout: 30_000 }), ended]).finally(() => cli.stop());
     return running;
@@ -157,7 +158,7 @@ describe("a cluster's configuration (R95)", () => {
       }
       expect(archive.index.configuration?.tokens?.map(({ name }) => name)).toEqual(["app"]);
     });
-    await source.kvorum("backup DIR/backup --consistent");
+    await source.kvorum("backup DIR/backup");
   }, 60_000);
   afterAll(() => source.cluster.close());
 
@@ -172,7 +173,7 @@ describe("a cluster's configuration (R95)", () => {
 
   it("is hidden in an encrypted backup, and rebuilt from that only with its key (R96)", async () => {
     const given = { files: { right: keyFileOf(oldKey), wrong: keyFileOf(newKey) } };
-    await source.kvorum("backup DIR/encrypted --consistent --encryption-key-file right", given);
+    await source.kvorum("backup DIR/encrypted --encryption-key-file right", given);
     expect(readFileSync(join(folder, "encrypted", "backup.json"), "latin1")).not.toContain("max_value_bytes");
     const site = await Site.forTest("closed");
     const before = await site.admin("config");
@@ -225,7 +226,7 @@ describe("a cluster's configuration (R95)", () => {
     const { read } = DirectoryStore.prototype;
     const spy = vi.spyOn(DirectoryStore.prototype, "read").mockImplementation(async (name) => {
       if ((await site.admin("standby")).state === "following") {
-        await site.admin("promote", "POST", {});
+        await site.admin("promote", "POST", { force: true });
         await site.admin("config", "PATCH", { max_open_snapshots: 9 });
         await site.admin("keyspaces/users", "PATCH", { history_ms: 600_000 });
       }
@@ -242,7 +243,7 @@ describe("a cluster's configuration (R95)", () => {
     const hash = (await source.admin("hashes")).tokens[0].sha256;
     expect((await source.kvorum("backup DIR/printed --json")).out).not.toContain(hash);
     expect((await source.kvorum("backup - --keyspace users")).out).not.toContain(hash);
-    const { out, err } = await source.kvorum(`backup - --token ${app}`);
+    const { out, err } = await source.kvorum(`backup - --inconsistent --token ${app}`);
     expect([out.includes(hash), err]).toEqual([false, expect.stringContaining("stored tokens are left out")]);
     const site = await Site.forTest("closed");
     expect(await site.kvorum("backup verify -", { input: out })).toMatchObject(success("but not the stored"));
@@ -264,6 +265,7 @@ describe("a cluster's configuration (R95)", () => {
     const site = await Site.forTest("open");
     await site.admin("config", "PATCH", { max_value_bytes: 2_000_000 });
     await site.kvorum("restore -", backupOf({ dropped: { a: "1" } }));
+    expect(await site.kvorum("restore DIR/backup")).toMatchObject(failure("keyspace dropped has keys"));
     expect(await site.json("restore DIR/backup --overwrite --yes")).toMatchObject({ mixed: ["dropped"] });
   });
 });
@@ -385,6 +387,8 @@ describe("a rebuild (R95)", () => {
     await archive.segment(200);
     archive.keyspace("users");
     await archive.segment(300, [{ time: 250, changes: [{ key: "invoices", value: "125" }] }]);
+    const open = await Site.forTest("open");
+    expect(await open.kvorum("restore DIR/gap")).toMatchObject(failure("to restore without them, pass --at"));
     const { code, err } = await site.kvorum("rebuild DIR/gap");
     expect(code).toBe(1);
     expect(await site.admin("cluster")).not.toHaveProperty("rebuild_source");
@@ -491,10 +495,10 @@ describe("a restore (R95)", () => {
     const revision = site.cluster.clock.wallMicros() + hourMicros;
     const backup = backupOf({ default: { a: "old", b: "old" }, users: { a: "old" } }, revision);
     await site.kvorum("put b later");
-    expect(await site.kvorum("restore -", backup)).toMatchObject(success("restored 2 keys, kept 1"));
+    expect(await site.kvorum("restore - --merge", backup)).toMatchObject(success("restored 2 keys, kept 1"));
     for (const keyspace of ["default", "users"])
       expect((await site.json(`put a later --keyspace ${keyspace}`)).revision).toBeGreaterThan(revision);
-    expect(await site.kvorum("restore -", backup)).toMatchObject(success("restored 0 keys, kept 3"));
+    expect(await site.kvorum("restore - --merge", backup)).toMatchObject(success("restored 0 keys, kept 3"));
     expect(site.cluster.values("a", "b")).toEqual(["later", "later"]);
   });
 
@@ -504,7 +508,7 @@ describe("a restore (R95)", () => {
   ])("that cannot raise the revisions, %s, warns and keeps later writes", async (_, role, hours) => {
     const site = await Site.forTest("open");
     const backup = backupOf({ default: { a: "old" } }, site.cluster.clock.wallMicros() + hours * hourMicros);
-    const line = `restore - --token ${await site.secret("app", role)}`;
+    const line = `restore - --merge --token ${await site.secret("app", role)}`;
     expect(await site.kvorum(line, backup)).toMatchObject({
       ...success("restored 1 key"),
       err: expect.stringContaining("its revisions cannot be raised"),
@@ -525,14 +529,19 @@ describe("a restore (R95)", () => {
     }
   });
 
-  it("of the latest backup after an older one reports the mixture, also of deleted keys alone", async () => {
+  it("of the latest backup after an older one is refused, and a merge reports the mixture, also of deleted keys alone", async () => {
     const site = await Site.forTest("open");
     const older = backupOf({ default: { a: "1", deleted: "1" } });
     expect((await site.kvorum("restore -", older)).err).not.toContain("mixture");
     expect((await site.kvorum("restore -", older)).err).not.toContain("mixture");
     const latest = backupOf({ default: { a: "1", added: "1" } }, 200);
+    expect(await site.kvorum("restore -", latest)).toMatchObject(
+      failure("deleted in keyspace default is not"),
+    );
     for (const flags of [" --dry-run", ""])
-      expect((await site.kvorum(`restore -${flags}`, latest)).err).toContain("mixture: keyspace default");
+      expect((await site.kvorum(`restore - --merge${flags}`, latest)).err).toContain(
+        "mixture: keyspace default",
+      );
     expect((await site.kvorum("restore - --overwrite --yes", latest)).err).not.toContain("mixture");
   });
 });

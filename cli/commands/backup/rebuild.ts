@@ -1,4 +1,4 @@
-import { neverRestored, openCluster, Rebuild, type Rebuilt, type Sections, totalOf } from "#backup";
+import { neverRestored, openCluster, Rebuild, type Rebuilt, totalOf } from "#backup";
 import { plural } from "#runtime";
 import { openAdmin } from "../../api/admin.ts";
 import { print } from "../../api/documents.ts";
@@ -20,7 +20,7 @@ export const rebuild: Run = async (context) => {
   const sections = await sectionsOf(context, environment, {}, { command: "rebuild", at: rebuildAt });
   const options = { overwrite: values.get(replaceRebuild, false) };
   const job = new Rebuild(environment, options, { progress: new KeyProgress(io), historyCommand });
-  const result = await job.run(withoutUnaskedLoss(sections)).catch((error: unknown) => {
+  const result = await job.run(sections).catch((error: unknown) => {
     throw job.hasBegun
       ? withProgress(error, "the rebuild has not finished: repeat the command to resume it")
       : error;
@@ -28,21 +28,6 @@ export const rebuild: Run = async (context) => {
   const isEncrypted = values.get(encryptionKeyFile) !== undefined;
   return print(context, documentOf(result), () => textOf(result, isEncrypted));
 };
-
-/** Clients act on the state as soon as the cluster opens, so a warning would come too late (R95). */
-function withoutUnaskedLoss(sections: Sections): Sections {
-  return async function* (onKeys) {
-    for await (const section of sections(onKeys)) {
-      if (section.lacksLaterWrites === true) {
-        const what = "the archive has later writes than its latest whole state, so nothing was changed";
-        const advice = `to rebuild without them, pass --at ${section.asOf}`;
-        const later = "to add them afterwards, stop the clients first";
-        throw new CommandError(exitCodes.failed, `${what}\n  ${advice}; ${later}`);
-      }
-      yield section;
-    }
-  };
-}
 
 /** `kvorum open` */
 export const open: Run = async (context) => {

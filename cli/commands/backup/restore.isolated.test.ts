@@ -65,7 +65,7 @@ describe("R99: a restore names a collection that may be inconsistent", () => {
 
   it.each([
     { name: "a live one", stored: "new", flags: "--overwrite --yes", input: consistent },
-    { name: "a live one, without --overwrite", stored: "new", flags: "", input: consistent },
+    { name: "a live one, with --merge", stored: "new", flags: "--merge", input: consistent },
     { name: "a part", stored: undefined, flags: "--prefix users!records/", input: consistent },
     {
       name: "a source of several times",
@@ -166,7 +166,66 @@ describe("a key keeps the time at which it expires, although its write waits for
   });
 });
 
-describe("without --overwrite", () => {
+describe("without a flag, the result is the source's state, or nothing changes (R81)", () => {
+  const input = backupOf({ default: rowsOf({ open: "1", stock: "9" }), users: rowsOf({ u: "1" }) });
+
+  it.each([
+    ["a later value", "stock", {}, "stock in keyspace default differs"],
+    ["an earlier value", "stock", { revision: 99 }, "stock in keyspace default differs"],
+    ["a key that the source lacks", "shipped", {}, "shipped in keyspace default is not in the source"],
+  ])("refuses %s", async (_, key, more, why) => {
+    store.set(key, "8", more);
+    for (const flags of ["", "--dry-run", "--stream"]) {
+      const { code, err } = await restore(input, flags);
+      expect([code, err]).toEqual([1, expect.stringMatching(RegExp(`${why}.*--overwrite.*--merge`, "s"))]);
+    }
+    expect(writes()).toEqual([]);
+  });
+
+  it.each(["", "--stream"])("resumes after a failure: %s", async (flags) => {
+    const error = { status: 507, code: "storage_full", outcome: "not_applied" };
+    store.intercept = (_, key) => (key === "stock" ? { error } : undefined);
+    expect((await restore(input, flags)).code).toBe(5);
+    store.intercept = () => undefined;
+    store.set("lock", "1", { lease: "l" });
+    expect(await restore(input, flags)).toEqual({
+      code: 0,
+      out: "restored 2 keys, left 1 unchanged\n",
+      err: "",
+    });
+    expect(store.written).toEqual(["open", "stock", "u"]);
+  });
+
+  it("resumes beside its own keys whose TTLs a delay has extended", async () => {
+    const inSeconds = (seconds: number): string => new Date(Date.now() + seconds * 1_000).toJSON();
+    const rows = [-1, 600].map((seconds) => ({
+      key: `k${seconds}`,
+      value: "1",
+      expires: inSeconds(seconds),
+    }));
+    for (const { key } of rows) store.set(key, "1", { expires: inSeconds(660) });
+    expect((await restore(backupOf({ default: rows }))).out).toBe("restored 0 keys, left 1 unchanged\n");
+  });
+
+  it.each([
+    ["a client's value", "8", 1],
+    ["the delayed write of an earlier run", "9", 0],
+  ])("keeps %s that arrives meanwhile, and fails if it differs", async (_, value, code) => {
+    fixture.respond = (request) => {
+      if (isWrite(request)) store.set("stock", value, { revision: 99 });
+      return store.respond(request);
+    };
+    expect([(await restore(input)).code, store.values()["stock"]]).toEqual([code, value]);
+  });
+
+  it("names --merge if the token may not scan the keyspace", async () => {
+    fixture.respond = (request) =>
+      request.url.includes("/scan") ? problem(403, "forbidden") : store.respond(request);
+    expect([(await restore(input)).err, writes()]).toEqual([expect.stringContaining("--merge"), []]);
+  });
+});
+
+describe("--merge", () => {
   const input = backupOf({ default: rowsOf({ missing: "1", older: "1", newer: "1", same: "1" }) });
   beforeEach(() => {
     store.set("older", "0", { revision: 99 });
@@ -175,7 +234,7 @@ describe("without --overwrite", () => {
   });
 
   it("keeps later writes, and names the flag that replaces them", async () => {
-    expect(await restore(input)).toEqual({
+    expect(await restore(input, "--merge")).toEqual({
       code: 0,
       out: "restored 2 keys, kept 1 that are newer in the cluster, left 1 unchanged\n",
       err: expect.stringContaining("pass --overwrite"),
@@ -186,9 +245,9 @@ describe("without --overwrite", () => {
 
   it("--dry-run has the counts of the real run", async () => {
     const counts = { restored: 2, newer: 2, unchanged: 1, expired: 0, mixed: ["default"] };
-    expect(JSON.parse((await restore(input, "--dry-run --json")).out)).toMatchObject(counts);
+    expect(JSON.parse((await restore(input, "--merge --dry-run --json")).out)).toMatchObject(counts);
     expect(writes()).toEqual([]);
-    expect(JSON.parse((await restore(input, "--json")).out)).toEqual(counts);
+    expect(JSON.parse((await restore(input, "--merge --json")).out)).toEqual(counts);
   });
 
   it("reads values that do not fit one response", async () => {
@@ -199,7 +258,7 @@ describe("without --overwrite", () => {
       isFull &&= key !== "same";
       return tooLarge;
     };
-    expect((await restore(input)).out).toContain(
+    expect((await restore(input, "--merge")).out).toContain(
       "restored 2 keys, kept 1 that are newer in the cluster, left 1",
     );
   });
@@ -207,7 +266,7 @@ describe("without --overwrite", () => {
   it("works with a token that may not scan the keyspace", async () => {
     fixture.respond = (request) =>
       request.url.includes("/scan") ? problem(403, "forbidden") : store.respond(request);
-    expect((await restore(input)).out).toContain("restored 2 keys, kept 1 ");
+    expect((await restore(input, "--merge")).out).toContain("restored 2 keys, kept 1 ");
   });
 });
 
@@ -301,6 +360,8 @@ describe("--overwrite", () => {
       ["", 2, "KVORUM_PREFIX is empty", { environment: { KVORUM_PREFIX: "" } }],
       ["", 2, "KVORUM_KEYSPACE is empty", { environment: { KVORUM_KEYSPACE: "" } }],
       ["", 2, "only on the command line", { environment: { KVORUM_PREFIX: "a" } }],
+      ["", 2, "only on the command line", { environment: { KVORUM_KEYSPACE: "users" } }],
+      ["--merge", 2, "excludes --merge"],
       ["", 2, "--into is valid only", { environment: { KVORUM_INTO: "a" } }],
       ["--into copy", 2, "pass --keyspace with one of users, default"],
       ["--at 10m", 2, "--at needs an archive"],
@@ -327,11 +388,11 @@ describe("--overwrite", () => {
   });
 });
 
-it("ignores a prefix that is configured for other commands, but not the keyspace", async () => {
+it("ignores a prefix and a keyspace that are configured for other commands", async () => {
   const input = backupOf({ default: rowsOf({ a: "1" }), users: rowsOf({ u: "1", v: "1" }) });
   const environment = { KVORUM_PREFIX: "u", KVORUM_KEYSPACE: "users" };
   expect((await restore(input, "", { environment })).err).toContain("ignoring the prefix");
-  expect(store.written).toEqual(["u", "v"]);
+  expect(store.written).toEqual(["a", "u", "v"]);
 });
 
 it("draws a bar on a terminal, and prints a line every ten seconds otherwise", async () => {
@@ -359,7 +420,7 @@ describe("into a keyspace at its size limit (R85)", () => {
   });
 
   it.each([
-    ["", "keyspace_full", 1],
+    ["--merge", "keyspace_full", 1],
     ["--overwrite --yes", "kvorum keyspaces set default --max-bytes", 0],
   ])("a restore %s that adds data changes nothing", async (flags, cause, requests) => {
     const { code, err } = await restore(backupOf({ default: rowsOf({ a: "1", b: "1" }) }), flags);

@@ -3,6 +3,7 @@ import {
   backupSections,
   type Environment,
   isArchive,
+  isSelectionEmpty,
   openArchive,
   type Restored,
   type RestoreOptions,
@@ -38,8 +39,8 @@ import { savedBackupOf } from "./saved-backup.ts";
 import { openArchiveStore } from "./store.ts";
 
 /**
- * `kvorum restore SOURCE`: writes the keys that are missing or older than in a backup or an archive, and
- * keeps newer ones. With `--overwrite` it makes the selected keys equal to the source's.
+ * `kvorum restore SOURCE`: makes the selected keys equal to those of a backup or an archive, by adding the
+ * missing ones. If the cluster has others, `--overwrite` replaces them, and `--merge` keeps the newer ones.
  */
 export const restore: Run = async (context) => {
   const { io, values } = context;
@@ -93,7 +94,11 @@ export async function sectionsOf(
       throw new UsageError(
         `${command}: --at needs an archive, which kvorum backup --follow writes, and ${source} is none`,
       );
-    return backupSections(environment, await savedBackupOf(context, source), options);
+    const backup = await savedBackupOf(context, source);
+    // Only the whole backup shows whether the cluster's keys belong to it.
+    const isPartwise =
+      backup.isPartwise && (options.merge === true || (await isSelectionEmpty(environment, options)));
+    return backupSections(environment, { ...backup, isPartwise }, options);
   }
   if (values.source(stream) === "flag")
     throw new UsageError("restore: --stream does not apply to an archive");
@@ -103,7 +108,22 @@ export async function sectionsOf(
   // No archive reaches the present, so `now` can only mean its latest state.
   const isNow = given !== undefined && "agoMs" in given && given.agoMs === 0;
   const time = isNow ? undefined : await timeResolver(values, () => serverTimeMicros(openApi(context)))(at);
-  return archiveSections(environment, archive, time ?? "latest", options);
+  return withoutUnaskedLoss(archiveSections(environment, archive, time ?? "latest", options), command);
+}
+
+/** Clients act on the restored state at once, so a warning would come too late (R95). */
+function withoutUnaskedLoss(sections: Sections, command: string): Sections {
+  return async function* (onKeys) {
+    for await (const section of sections(onKeys)) {
+      if (section.lacksLaterWrites === true) {
+        const what = "the archive has later writes than its latest whole state, so nothing was changed";
+        const advice = `to ${command} without them, pass --at ${section.asOf}`;
+        const later = "to add them afterwards, stop the clients first";
+        throw new CommandError(exitCodes.failed, `${what}\n  ${advice}; ${later}`);
+      }
+      yield section;
+    }
+  };
 }
 
 async function confirmOverwrite({ io, values }: Context, plan: Restored): Promise<void> {

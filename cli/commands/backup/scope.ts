@@ -3,13 +3,9 @@ import { isUrl } from "#backup";
 import { keyspace } from "../../args/flags.ts";
 import type { Context } from "../../command.ts";
 
-/** A keyspace that was set for other commands limits a backup too, which is easy to overlook. */
-export function noteImplicitKeyspace({ values, io }: Context): void {
-  const name = values.get(keyspace);
-  const source = values.source(keyspace);
-  if (name === undefined || source === "flag") return;
-  const cause = source === "environment" ? "KVORUM_KEYSPACE is set" : "the configuration file names it";
-  io.err(`kvorum: warning: backing up only keyspace ${name}, because ${cause}\n`);
+/** Only the flag narrows a backup. A variable or a file names the keyspace of the other commands. */
+export function flaggedKeyspace({ values }: Context): string | undefined {
+  return values.source(keyspace) === "flag" ? values.get(keyspace) : undefined;
 }
 
 /** An archive's location for the cluster, whose users have other working directories. */

@@ -5,7 +5,7 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { DirectoryStore, segmentName } from "#backup";
 import { ArchiveFixture, partLines } from "#backup/testing";
-import { CliFixture, problem } from "../../testing/fixture.ts";
+import { CliFixture } from "../../testing/fixture.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "kvorum-verify-"));
 const archive = join(folder, "archive");
@@ -96,11 +96,6 @@ bases: 2, segments: 2, transactions: 2, damaged objects: 0
       err: `kvorum: ${file}: is compressed with gzip: decompress it first\n`,
     });
   });
-
-  it("is a backup into the directory verify if no other argument follows", async () => {
-    cli.respond = () => problem(403, "forbidden");
-    expect((await cli.kvorum(["backup", "verify"])).err).toMatch(/this checks nothing.*forbidden/s);
-  });
 });
 
 describe("kvorum backup", () => {
@@ -108,6 +103,10 @@ describe("kvorum backup", () => {
 
   it.each<[string, string, Record<string, string>?]>([
     ["a b", "too many arguments: b: see kvorum backup --help"],
+    ["verify", "name the backup to check"],
+    ["a --inconsistent --consistent", "excludes --consistent"],
+    ["a", "only on the command line", { KVORUM_INCONSISTENT: "1" }],
+    ["a", "only on the command line", { KVORUM_AT: "1h" }],
     ["a --keep 1d", "--keep needs --follow"],
     ["a --follow --consistent", "does not apply"],
     ["a --follow --interval 1ms", "from 200ms"],
@@ -158,15 +157,8 @@ it("a directory store re-creates a deleted directory for its marker (R94)", asyn
   for (const name of ["archive.json", "a/b/d"]) expect(await store.create(name, Buffer.of(1))).toBe(true);
 });
 
-it("verify and a backup say that they cover only one keyspace (R94)", async () => {
+it("verify says that an archive covers only one keyspace (R94)", async () => {
   const partial = join(folder, "partial");
   await ArchiveFixture.create(new DirectoryStore(partial), "users");
   expect((await cli.kvorum(["backup", "verify", partial])).out).toMatch(/^partial .* only keyspace users$/m);
-  cli.respond = () => problem(403, "forbidden");
-  for (const flags of [[], ["--follow"]]) {
-    const { err } = await cli.kvorum(["backup", join(folder, "none"), ...flags], {
-      environment: { KVORUM_KEYSPACE: "users" },
-    });
-    expect(err).toContain("only keyspace users, because KVORUM_KEYSPACE is set");
-  }
 });

@@ -1,7 +1,7 @@
 import * as set from "../../args/flags.ts";
 import type { Setting } from "../../args/setting.ts";
 import type { Command } from "../../command.ts";
-import { followSettings, storeSettings } from "../backup/flags.ts";
+import { followSettings, inconsistent, merge, storeSettings } from "../backup/flags.ts";
 import { importSettings } from "../import/flags.ts";
 import { lockSettings } from "../lock/flags.ts";
 import { followArchive, reload, withConfiguration } from "../standby/flags.ts";
@@ -234,14 +234,14 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "export",
-    summary: "Export keys with their values and metadata to stdout, as NDJSON",
+    summary: "Export keys with their values and metadata to stdout, as NDJSON of one instant",
     args: [],
     examples: [
       "kvorum export > backup.ndjson",
       "kvorum export --prefix users/ --keyspace app | gzip > users.gz",
     ],
     passes: false,
-    settings: [set.prefix, set.snapshot, set.at, ...set.dataSettings],
+    settings: [set.prefix, set.snapshot, set.at, inconsistent, ...set.dataSettings],
     load: async () => (await import("./scan.ts")).exportRows,
   },
   {
@@ -280,8 +280,7 @@ export const dataCommands: readonly Command[] = [
     summary: "Back up keyspaces once, or with --follow continuously; backup verify checks the result",
     args: ["<dir|s3://…|-|verify>", "[dest]"],
     examples: [
-      "kvorum backup /backups/2026-11-21      # after a failure, run it again to resume",
-      "kvorum backup /backups/2026-11-22 --consistent",
+      "kvorum backup /backups/2026-11-21      # all keyspaces, at one instant",
       "kvorum backup /backups/before-migration --at 2026-11-22T09:00:00Z",
       "kvorum backup - --keyspace users | gzip > users.gz",
       "kvorum backup s3://backups/prod --follow --keep 14d",
@@ -291,6 +290,7 @@ export const dataCommands: readonly Command[] = [
     passes: false,
     settings: [
       set.consistent,
+      inconsistent,
       set.at,
       ...followSettings,
       set.permanentExitCode,
@@ -301,7 +301,8 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "restore",
-    summary: "Restore keys from a backup or an archive; without --overwrite, newer keys are kept",
+    summary:
+      "Restore keys from a backup or an archive; other keys in the cluster need --overwrite or --merge",
     args: ["<dir|file|url|->"],
     examples: [
       "kvorum restore /backups/2026-11-21",
@@ -316,6 +317,7 @@ export const dataCommands: readonly Command[] = [
       set.prefix,
       set.into,
       set.overwrite,
+      merge,
       set.dryRun,
       set.yes,
       set.stream,

@@ -24,9 +24,37 @@ it("prints one key and value per line, or the rows with --json", async () => {
     out: "a\tv\nb\tx\\ty\\x1b[2J\nbase64:/w==\tv\n",
     err: "",
   });
-  expect((await fixture.kvorum(["export"])).out).toBe(body);
+  expect((await fixture.kvorum(["export", "--inconsistent"])).out).toBe(body);
   expect(urls()).toEqual(["/v1/scan?prefix=u%2F&reverse=true", "/v1/scan?prefix="]);
   expect(fixture.requests[0]?.headers.accept).toBe("application/x-ndjson");
+});
+
+describe("an export shows one instant (R81)", () => {
+  const opened = { body: '{"id":"s1"}' };
+  const gone = { error: { status: 410, code: "snapshot_gone", detail: "ended" } };
+
+  it("of a snapshot of its keys, which it then deletes", async () => {
+    respondWith(opened, { body: ndjson(row("u/1")) }, {});
+    expect(await fixture.kvorum(["export", "--prefix", "u/"])).toMatchObject({ code: 0, err: "" });
+    expect(urls()).toEqual(["/v1/snapshots", "/v1/scan?prefix=u%2F&snapshot=s1", "/v1/snapshots/s1"]);
+    expect(JSON.parse(fixture.requests[0]?.body ?? "")).toMatchObject({
+      keyspaces: ["default"],
+      prefix: "u/",
+    });
+  });
+
+  it.each([
+    ["of the history, if its snapshot ends before the first row", [], 0],
+    ["or fails, if it ends later", [row("a")], 1],
+  ])("%s", async (_, rows, code) => {
+    fixture.respond = ({ url }) => {
+      if (url.startsWith("/v1/snapshots")) return opened;
+      if (url.includes("snapshot=")) return { body: ndjson(...rows, gone) };
+      const isFuture = Number(/at=(\d+)/.exec(url)?.[1]) / 1_000 > Date.now() + 2_000;
+      return isFuture ? problem(400, "bad_parameter") : { body: ndjson(row("a")) };
+    };
+    expect(await fixture.kvorum(["export"])).toMatchObject({ code, out: ndjson(row("a")) });
+  });
 });
 
 it("stops at the limit, even if the server sends more", async () => {

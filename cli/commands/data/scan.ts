@@ -1,21 +1,42 @@
 import { openApi, parseResponse } from "../../api/api.ts";
 import { asDocument, type Document } from "../../api/documents.ts";
+import { atOneInstant } from "../../api/instant.ts";
 import { freshness, pathOf } from "../../api/keys.ts";
-import type { Query } from "../../api/request.ts";
-import { delimiter, end, json, keysOnly, limit, prefix, reverse, start } from "../../args/flags.ts";
+import { type Query, RequestError } from "../../api/request.ts";
+import { delimiter, end, json, keysOnly, keyspace, limit, prefix, reverse, start } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, describeProblem, exitCodeOf, exitCodes } from "../../exit-codes.ts";
 import { bytesOf, plainText } from "../../output/values.ts";
+import { isInconsistent } from "../backup/flags.ts";
 
 /** The highest `limit` that a server accepts. Without a limit it streams all rows. */
 const clusterLimitMax = 10_000;
 
 /** `kvorum scan`: prints rows as they arrive, so the result need not fit in memory. */
-export const scan: Run = (context) => print(context, context.values.get(json, false));
+export const scan: Run = async (context) => {
+  const state = await freshness(context, openApi(context));
+  const asJson = context.values.get(json, false);
+  return print(context, state, (row) => [asJson ? row : rowText(row)]);
+};
 
-/** `kvorum export` */
-export const exportRows: Run = (context) => print(context, true, withoutLease);
+/** `kvorum export`: prints the keys as they were at one instant, unless `--inconsistent` is given (R81). */
+export const exportRows: Run = async (context) => {
+  const { values } = context;
+  const isLive = isInconsistent(values, "export");
+  const given = await freshness(context, openApi(context));
+  if (isLive || (given["snapshot"] ?? given["at"]) !== undefined) return print(context, given, withoutLease);
+  let hasRows = false;
+  const convert = (row: string): readonly string[] => {
+    hasRows = true;
+    return withoutLease(row);
+  };
+  const scope = { keyspaces: [values.get(keyspace, "default")], prefix: values.get(prefix) || undefined };
+  return atOneInstant(context, scope, {
+    run: (instant) => print(context, instant, convert),
+    canRestart: () => !hasRows,
+  });
+};
 
 /** Leases cannot be imported. Like a backup, an export omits the keys that would end with their lease. */
 function withoutLease(row: string): readonly string[] {
@@ -26,14 +47,14 @@ function withoutLease(row: string): readonly string[] {
 
 async function print(
   context: Context,
-  asJson: boolean,
-  convert = (row: string): readonly string[] => [row],
+  state: Query,
+  convert: (row: string) => readonly string[],
 ): Promise<number> {
-  for await (const rows of rowsOf(context)) {
+  for await (const rows of rowsOf(context, state)) {
     context.io.out(
       rows
         .flatMap(convert)
-        .map((row) => `${asJson ? row : rowText(row)}\n`)
+        .map((row) => `${row}\n`)
         .join(""),
     );
     await context.io.flushed();
@@ -47,12 +68,11 @@ function rowText(row: string): string {
 }
 
 /** Streams the rows. If a response is cut short after some rows, the scan resumes after the last one. */
-async function* rowsOf(context: Context): AsyncIterable<readonly string[]> {
+async function* rowsOf(context: Context, state: Query): AsyncIterable<readonly string[]> {
   const { values } = context;
   const api = openApi(context);
   let range: Query | undefined = { ...rangeOf(context), delimiter: values.get(delimiter) };
   let remaining = values.get(limit, Number.POSITIVE_INFINITY);
-  const state = await freshness(context, api);
   while (range !== undefined) {
     let last: string | undefined;
     try {
@@ -96,7 +116,7 @@ function errorIn(line = "{}"): CommandError | undefined {
   const { error } = asDocument(parseResponse(line));
   if (error === undefined) return undefined;
   const problem = asDocument(error);
-  return new CommandError(exitCodeOf(problem, false), describeProblem(problem));
+  return new RequestError(exitCodeOf(problem, false), describeProblem(problem), problem);
 }
 
 /**

@@ -16,7 +16,7 @@ export const standbyCommands: readonly Command[] = [
   },
   {
     name: "promote",
-    summary: "Make a standby accept writes once it has reached the end of its archive",
+    summary: "Make a standby accept writes once its primary has stopped writing and it has the whole archive",
     args: [],
     examples: ["kvorum promote", "kvorum promote --until 2026-03-01T12:00:01.000000Z --yes"],
     passes: false,

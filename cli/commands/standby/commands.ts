@@ -1,6 +1,5 @@
 import {
   awaitPosition,
-  type CaughtUp,
   catchUp,
   describeStatus,
   type Environment,
@@ -8,6 +7,7 @@ import {
   fetchStatus,
   promoteStandby,
   raiseAbovePosition,
+  type Status,
 } from "#backup";
 import { openAdmin } from "../../api/admin.ts";
 import { print } from "../../api/documents.ts";
@@ -47,6 +47,8 @@ export const standby: Run = async (context) => {
   return print(context, { ...entered, until }, () => `${lines.join("\n")}\n`);
 };
 
+const forceWarning = "--force does not wait for the primary or its archive, whose later writes are lost";
+
 /** `kvorum promote` */
 export const promote: Run = async (context) => {
   const { values, io } = context;
@@ -54,8 +56,9 @@ export const promote: Run = async (context) => {
   if (force && values.source(whileLoading) !== "flag")
     throw new UsageError("promote: --force is valid only on the command line");
   const environment = environmentOf(context);
-  const { status, warnings } = await drain(context, environment, force);
+  const status = await drain(context, environment, force);
   const { state } = status;
+  const warning = force && state === "following" ? forceWarning : undefined;
   if (status.serial === 0) throw new CommandError(exitCodes.failed, "this cluster is not a standby");
   if (state === "loading" && !force) {
     const advice = "wait until the follower has finished, or accept the incomplete data with --force";
@@ -63,21 +66,21 @@ export const promote: Run = async (context) => {
   }
   if (state !== "primary" && state !== "promoting") {
     io.err(`standby: ${describeStatus(status)}\n`);
-    for (const warning of warnings) environment.log(`warning: ${warning}`);
+    if (warning !== undefined) environment.log(`warning: ${warning}`);
     if (!values.get(confirmed, false))
       await confirm(context, "promote", "makes the cluster accept writes, and it can follow no further");
   }
   if (state !== "primary") await raiseAbovePosition(environment, status);
-  const promoted = await promoteStandby(environment.cluster, force);
+  const promoted = await promoteStandby(environment.cluster, force, status.contact?.archive.last_write);
   const time = promoted.position?.time;
   const data = time === undefined ? "" : `; it has every transaction of its source up to ${formatTime(time)}`;
   const what = state === "primary" ? "the cluster was promoted already" : "the cluster accepts writes";
   // The command knows more of the archive than the cluster does.
-  return print(context, { ...promoted, warning: warnings.join("; ") || undefined }, () => `${what}${data}\n`);
+  return print(context, { ...promoted, warning }, () => `${what}${data}\n`);
 };
 
-/** Reads the status, after the standby has reached `--until` and, unless forced, the end of its archive. */
-async function drain(context: Context, environment: Environment, force: boolean): Promise<CaughtUp> {
+/** Reads the status, after the standby has reached `--until` and, unless forced, the primary's last write. */
+async function drain(context: Context, environment: Environment, force: boolean): Promise<Status> {
   const { values, io } = context;
   const first = await fetchStatus(environment.cluster);
   const untilMicros = await timeResolver(values, async () => first.time)(drainUntil);
@@ -85,12 +88,7 @@ async function drain(context: Context, environment: Environment, force: boolean)
     io.err(`waiting for ${formatTime(untilMicros ?? 0)}: ${describeStatus(first)}\n`);
   const status =
     untilMicros === undefined ? first : await awaitPosition(environment, first, untilMicros, onWait);
-  if (status.state !== "following") return { status, warnings: [] };
-  if (force)
-    return {
-      status,
-      warnings: ["--force does not wait for the end of the archive, whose later writes are lost"],
-    };
+  if (status.state !== "following" || force) return status;
   return catchUp(environment, status, {
     untilMicros,
     location: values.get(archiveSource),

@@ -25,7 +25,7 @@ export const confirmed: Setting<boolean> = switchSetting({
 });
 export const whileLoading: Setting<boolean> = switchSetting({
   flag: "force",
-  help: "promote at once, even if the standby is loading or the archive has later writes",
+  help: "promote at once, even if the primary still writes, or the standby is loading or may lack archived writes",
 });
 export const drainUntil: Setting<TimeArgument> = timeSetting({
   flag: "until",

@@ -3,7 +3,7 @@ import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { DirectoryStore, type Keyring } from "#backup";
+import { DirectoryStore, type Keyring, openArchive } from "#backup";
 import {
   ArchiveFixture,
   EncryptedStore,
@@ -426,6 +426,35 @@ describe("promote and the end of the archive (R94)", () => {
     expect(await fixture.kvorum("promote --yes")).toMatchObject(failure(1, "the archive has later ones"));
   });
 
+  it("over HTTP too, needs force after a recent write of the primary, unless until covers it", async () => {
+    const fixture = await Fixture.open();
+    const { cluster } = fixture;
+    const time = cluster.clock.wallMicros() + 3_600_000_000;
+    fixture.time = time;
+    await fixture.write({ key: "recent", value: "1" });
+    await fixture.follow();
+    const { position } = JSON.parse((await fixture.kvorum("standby --json")).out);
+    const { standby } = cluster.any.services;
+    const ends = { end: fixture.time, restorable_end: fixture.time, last_write: time + 1, read_age_ms: 0 };
+    const report = { follower: position.follower, archive: { location: join(fixture.folder, "a"), ...ends } };
+    cluster.wait("contact", (done) => standby.contact(report, 9_000, done));
+    for (const request of [{}, { until: time }])
+      expect(cluster.wait("promote", (done) => standby.promote(request, 9_000, done))).toMatchObject({
+        code: "conflict",
+      });
+    cluster.clock.advance(11_000);
+    expect(await fixture.kvorum("promote --yes")).toMatchObject(failure(0, "has not written for 15 s"));
+    expect(cluster.put("mine")).toMatchObject({ kind: "put" });
+  });
+
+  it("takes no delete for a write of the primary, because it may be an expiry", async () => {
+    const fixture = await Fixture.open();
+    await fixture.write({ key: "a" });
+    const archive = await openArchive(fixture.archive.store);
+    for await (const _ of archive.transactions(start, fixture.time));
+    expect(archive.lastWriteMicros).toBe(start + 1);
+  });
+
   it("needs no replayer if only the archive's time has advanced", async () => {
     const fixture = await abandoned();
     await fixture.segment();
@@ -434,7 +463,7 @@ describe("promote and the end of the archive (R94)", () => {
     expect(JSON.parse(out)).not.toHaveProperty("warning");
   });
 
-  it("warns if the store is gone too, and finds it where --archive says", async () => {
+  it("needs --force if the store is gone too, and finds it where --archive says", async () => {
     const fixture = await abandoned();
     await fixture.write({ key: "late", value: "1" });
     renameSync(join(fixture.folder, "a"), join(fixture.folder, "b"));
@@ -442,17 +471,14 @@ describe("promote and the end of the archive (R94)", () => {
     expect(await fixture.kvorum("promote --yes --archive DIR/c")).toMatchObject(
       failure(1, "holds no archive"),
     );
-    const { code, out } = await fixture.kvorum("promote --yes --json");
-    expect([code, JSON.parse(out).warning]).toEqual([
-      0,
-      expect.stringMatching(/will be lost: .* is unknown/),
-    ]);
+    expect(await fixture.kvorum("promote --yes")).toMatchObject(failure(1, "may still write"));
+    expect(fixture.cluster.put("mine")).toMatchObject({ code: "standby" });
   });
 
-  it("warns if the archive ends in a gap that no replayer can pass", async () => {
+  it("needs --force if the archive ends in a gap that no replayer can pass", async () => {
     const fixture = await abandoned();
     fixture.archive.keyspace("users");
     await fixture.write({ key: "late", value: "1" });
-    expect(await fixture.kvorum("promote --yes")).toMatchObject(failure(0, "in a gap"));
+    expect(await fixture.kvorum("promote --yes")).toMatchObject(failure(1, "in a gap"));
   });
 });

@@ -4,6 +4,8 @@ import { UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
 import { environmentOf } from "../backup/environment.ts";
+import { merge } from "../backup/flags.ts";
+import { selectorOf } from "../backup/restore-options.ts";
 import { absoluteLocation } from "../backup/scope.ts";
 import { openArchiveStore } from "../backup/store.ts";
 import { confirm } from "./confirm.ts";
@@ -17,7 +19,8 @@ export const restoreAndFollow: Run = async (context) => {
     if (!["flag", "default"].includes(values.source(setting)))
       throw new UsageError(`restore: --${setting.flag} is valid only on the command line`);
   }
-  for (const setting of [at, keyspace, prefix, into, dryRun, stream]) {
+  const selectors = [keyspace, prefix].filter((setting) => selectorOf(context, setting) !== undefined);
+  for (const setting of [at, ...selectors, into, merge, dryRun, stream]) {
     const given = values.source(setting);
     if (given === "default") continue;
     const what = `--${setting.flag}${given === "flag" ? "" : ` (set in the ${given})`}`;

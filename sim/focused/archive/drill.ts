@@ -258,7 +258,9 @@ export class Drill {
     this.#reload = undefined;
     this.#run.note("OPERATOR promote");
     try {
-      await promoteStandby(this.#standby.environmentFor(this.#operator).cluster, false);
+      // The operator wrongly declares that the primary has stopped, so that a promotion can meet any replay.
+      const { cluster } = this.#standby.environmentFor(this.#operator);
+      await promoteStandby(cluster, false, Number.MAX_SAFE_INTEGER);
     } catch (error) {
       if (error instanceof BackupError) return undefined;
       throw error;

@@ -59,6 +59,8 @@ export interface StandbyGauges {
 /** How often a standby's routers read the position for their metrics. */
 const sampleEveryMs = 2_000;
 const contactReadMsMax = 1_000;
+/** A primary with a more recent write may still be in use (R94). */
+const primaryQuietMs = 15_000;
 
 /**
  * The operations of a standby (R82, ADR 52). Placement holds whether the cluster is one. The position is a
@@ -128,8 +130,8 @@ export class Standby {
   }
 
   /** Shuts out the replayer, and waits until all live nodes and routers accept writes. Repeatable. */
-  promote({ force = false }: ApiType<"Promotion">, timeoutMs: number, done: Done<Status>): void {
-    run(this.#promote(new Calls(this.#options, timeoutMs), force), done);
+  promote(request: ApiType<"Promotion">, timeoutMs: number, done: Done<Status>): void {
+    run(this.#promote(new Calls(this.#options, timeoutMs), request), done);
   }
 
   *#status(calls: Calls): Procedure<Status> {
@@ -215,8 +217,8 @@ export class Standby {
     return { revision };
   }
 
-  *#promote(calls: Calls, force: boolean): Procedure<Status> {
-    const before = yield* this.#markPromoted(calls, force);
+  *#promote(calls: Calls, request: ApiType<"Promotion">): Procedure<Status> {
+    const before = yield* this.#markPromoted(calls, request);
     yield* afterChange(admin(calls, "standby.set", { on: false, serial: before.serial }));
     const status = yield* afterChange(this.#status(calls));
     const warning = before.warning ?? shortfallOf(status.position?.time, before.contact);
@@ -224,11 +226,14 @@ export class Standby {
   }
 
   /** Replaces the position, so that no transaction of the replayer can commit afterwards. */
-  *#markPromoted(calls: Calls, force: boolean): Procedure<Status> {
+  *#markPromoted(calls: Calls, { force = false, until = 0 }: ApiType<"Promotion">): Procedure<Status> {
     const status = yield* this.#status(calls);
     const { state, serial } = status;
     if (serial === 0) throw rejection("conflict", notStandbyText);
     if (state === "primary" || state === "promoting") return status;
+    const writeMicros = status.contact?.archive.last_write ?? 0;
+    const isInUse = writeMicros > until && status.time - writeMicros < primaryQuietMs * 1_000;
+    if (state === "following" && isInUse && !force) throw rejection("conflict", writingText);
     for (let { revision, position } = status; ; { revision, position } = yield* this.#readPosition(calls)) {
       if (position !== undefined && position.serial > serial) throw rejection("conflict", movedText);
       const current = position?.serial === serial ? position : undefined;
@@ -274,6 +279,7 @@ export class Standby {
 
 const notStandbyText = "this cluster is not a standby";
 const contactVersionText = `a replayer's contact needs cluster version ${gates.archives}: upgrade every node and router first`;
+const writingText = `the primary has written within the last ${primaryQuietMs / 1_000} s: stop its writes and wait, or accept two writable clusters with force`;
 const movedText = "the standby's position has changed";
 const loadingText =
   "the standby is loading, so its data is no state of the source: wait, or promote it anyway with force";
