@@ -1,10 +1,10 @@
-import { restart, wait } from "../args/flags.ts";
+import { preferHistory, preferRange, restart, wait } from "../args/flags.ts";
 import { environmentName, type Setting } from "../args/setting.ts";
 import type { Command } from "../command.ts";
 
 const columnsMax = 100;
 /** Switches whose `--no-` form the help must show. */
-const onByDefault: readonly unknown[] = [restart, wait];
+const onByDefault: readonly unknown[] = [preferRange, preferHistory, restart, wait];
 
 export function overview(commands: readonly Command[]): string {
   return `Usage: kvorum COMMAND [FLAGS]

@@ -30,7 +30,7 @@ beforeAll(async () => {
   writeFileSync(tokens, "root-secret ops:admin\nread-secret read\napp-secret write app/\n");
   const environmentOf = () => ({ environment: { KVORUM_TOKEN_FILE: tokens } });
   [cluster, browser] = await Promise.all([
-    Cluster.start({ folder, shards, environmentOf, defer: (end) => scope.defer(end) }),
+    Cluster.start({ folder, shards, hasHistory: false, environmentOf, defer: (end) => scope.defer(end) }),
     launchChromium(),
   ]);
   scope.defer(() => browser.close());

@@ -31,7 +31,7 @@ beforeAll(async () => {
   folder = scope.folder();
   ports = await devPorts();
   const startMs = performance.now();
-  dev = start({ flags: ["--memory", "1GiB"] });
+  dev = start({ flags: ["--shards", "16", "--memory", "1GiB"] });
   await dev.untilReady();
   printFigure(`ready after ${Math.round(performance.now() - startMs)} ms`);
   [n1, n2, n3] = dev.clients as [HttpClient, HttpClient, HttpClient];
@@ -90,6 +90,10 @@ it("dev from nothing: 16 shards of three voters, every node reads every node's w
     `leaders: ${[...leadersPerNode(shards)].map(([name, count]) => `${name} ${count}`).join(", ")}`,
   );
   expect([...leadersPerNode(shards).keys()].sort()).toEqual(["n1", "n2", "n3"]);
+  expect(await n3.json("/v1/admin/keyspaces")).toMatchObject({
+    items: [{ partition: "hash", history_ms: 86_400_000 }],
+  });
+  expect(await n3.json("/v1/admin/config")).toMatchObject({ history_disk_percent: 25 });
 });
 
 it("doctor gives a development cluster no advice for deployments", async () => {
@@ -131,6 +135,9 @@ it("a NATS client without dev's token can neither read nor publish, and a router
   const token = readFileSync(join(dev.data, "nats/token"), "utf8");
   for (const name of ["token", "nats-server.conf"]) {
     expect(statSync(join(dev.data, "nats", name)).mode & 0o077, name).toBe(0);
+  }
+  for (const name of [".", "logs", "n1", "n1/identity"]) {
+    expect(statSync(join(dev.data, name)).mode & 0o077, name).toBe(0);
   }
   expect(processesNaming(dev.data).filter(({ command }) => command.includes(token))).toEqual([]);
   for (const log of readdirSync(join(dev.data, "logs"))) {

@@ -64,6 +64,11 @@ function testRelease(release: string): void {
     expect(await client.json("/v1/admin/config")).toMatchObject(contents.settings);
   });
 
+  it.runIf(release === "cac09ed0")("the key history of a new cluster does not reach it", async () => {
+    const { items } = await client.json<{ items: { history_ms: number }[] }>("/v1/admin/keyspaces");
+    expect(new Set(items.map((keyspace) => keyspace.history_ms))).toEqual(new Set([0]));
+  });
+
   it.runIf(contents.idempotent.length > 0)(
     "R22: its idempotency records replay their responses",
     async () => {

@@ -78,7 +78,10 @@ describe("kvorum dev", () => {
 
   it("starts an existing cluster as it is, without a note", () => {
     const existing = { nodes: 3, shards: 16, replicas: 3, partition: "hash" } as const;
-    expect(planDev(options({}).spec, existing)).toMatchObject({ ...existing, notes: [] });
+    expect(planDev(options({}).spec, { ...existing, bootstrapped: true })).toMatchObject({
+      ...existing,
+      notes: [],
+    });
   });
 });
 
@@ -95,9 +98,9 @@ it("passes server flags on to the nodes", () => {
     "--host",
     "b",
     "--insecure",
+    "--no-log-pretty",
     "--log-level",
     "debug",
-    "--no-log-pretty",
   ]);
 });
 
