@@ -1,5 +1,6 @@
-import { readdirSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { availableParallelism } from "node:os";
+import { join } from "node:path";
 import { addressText } from "#node/config";
 import * as set from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
@@ -13,9 +14,12 @@ import { type HostNode, planHost } from "./plan.ts";
 
 /** `kvorum host` */
 export const host: Run = async ({ values, environment, io }) => {
+  const dataDir = values.get(set.hostData);
+  const entries = entriesOf(dataDir);
   const planned = planHost(values, {
     cores: availableParallelism(),
-    entries: entriesOf(values.get(set.hostData)),
+    entries,
+    hasMember: entries.some((entry) => existsSync(join(dataDir ?? "", entry, "identity"))),
   });
   const memory = memoryFlags(values.get(set.memory), planned.length);
   const nodes = planned.map((node) => ({ ...node, flags: [...node.flags, ...memory] }));

@@ -60,6 +60,12 @@ describe("the nodes of a host", () => {
     expect(plan("--slow-request 2s").map((node) => node.slowRequestMs)).toEqual([2_000, 2_000]);
   });
 
+  it("R30: none bootstraps if one belongs to a cluster, even if the first has lost its directory", () => {
+    const values = valuesOf(`${least} --bootstrap`.split(" "));
+    const nodes = planHost(values, { cores: 2, entries: ["node-2"], hasMember: true });
+    expect(nodes.map(({ bootstrapFlags }) => bootstrapFlags)).toEqual([[], []]);
+  });
+
   it("R30: only the first bootstraps", () => {
     const bootstraps = plan("--bootstrap --shards 64").map((node) => node.bootstrap?.shards);
     expect(bootstraps).toEqual([64, undefined]);

@@ -26,6 +26,8 @@ export interface Machine {
   readonly cores: number;
   /** The names in the data directory. */
   readonly entries: readonly string[];
+  /** One of the nodes' directories belongs to a cluster. */
+  readonly hasMember?: boolean;
 }
 
 /** @throws UsageError that names a missing or conflicting flag */
@@ -61,7 +63,8 @@ export function planHost(values: Values, machine: Machine): readonly HostNode[] 
       ...(nodeId === undefined ? {} : { "node-id": String(nodeId + at) }),
       ...Object.fromEntries(addresses.map(([flag, address]) => [flag, addressText(address)])),
     };
-    const bootstraps = at === 0 && bootstrap !== undefined;
+    // The first node starts alone, so its probes would not find the cluster of the others (R30).
+    const bootstraps = at === 0 && bootstrap !== undefined && machine.hasMember !== true;
     return {
       name: own.name,
       addresses,

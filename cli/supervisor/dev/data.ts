@@ -1,4 +1,13 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { UsageError } from "../../args/setting.ts";
 import { DevFailure } from "./failure.ts";
@@ -9,8 +18,6 @@ const markerName = "dev.json";
 /** The content of `dev.json`, next to the nodes' data directories. */
 export interface Marker extends ExistingCluster {
   readonly format: 1;
-  /** Node 1 has created the cluster and must never bootstrap again, even with an emptied directory (R30). */
-  readonly bootstrapped: boolean;
   /** The process ID of the running supervisor, or 0. */
   readonly pid: number;
   /** The port of node 1. It is recorded once the cluster is ready, and can take further nodes. */
@@ -109,9 +116,11 @@ export function writeSecret(path: string, secret: string): void {
   writeFileSync(path, secret, { mode: 0o600, flag: "wx" });
 }
 
-/** Keeps the previous run's log as `.1`, and discards the one before. */
+/** Keeps the previous run's log as `.1`, and discards the one before. Logs name keys, so they are private. */
 export function rotateLog(path: string): void {
-  mkdirSync(join(path, ".."), { recursive: true });
+  const folder = join(path, "..");
+  mkdirSync(folder, { recursive: true });
+  chmodSync(folder, 0o700);
   if (existsSync(path)) renameSync(path, `${path}.1`);
 }
 

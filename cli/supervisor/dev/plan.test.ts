@@ -12,9 +12,21 @@ const none: DevSpec = {
   httpPort: 7401,
   natsPort: 7422,
 };
-const existing: ExistingCluster = { nodes: 3, shards: 16, replicas: 3, partition: "hash" };
+const existing: ExistingCluster = {
+  nodes: 3,
+  shards: 16,
+  replicas: 3,
+  partition: "hash",
+  bootstrapped: true,
+};
 
 describe("a new cluster", () => {
+  it("R95: starts closed also after an interrupted first run", () => {
+    const closed = { ...none, isClosed: true };
+    expect(planDev(closed, { ...existing, bootstrapped: false }).isClosed).toBe(true);
+    expect(planDev(closed, existing).isClosed).toBeUndefined();
+  });
+
   it("has three nodes, one range shard, three replicas by default", () => {
     expect(planDev(none, undefined)).toMatchObject({
       nodes: 3,

@@ -24,6 +24,8 @@ export interface ExistingCluster {
   readonly shards: number;
   readonly replicas: number;
   readonly partition: Partition;
+  /** Node 1 has created the cluster and must never bootstrap again, even with an emptied directory (R30). */
+  readonly bootstrapped: boolean;
 }
 
 /** The cluster that will run. */
@@ -75,7 +77,7 @@ export function planDev(spec: DevSpec, existing: ExistingCluster | undefined): D
     partition,
     ...(spec.layout.prefersRange === true && isSameLayout ? { prefersRange: true } : {}),
     ...spec.history,
-    ...(spec.isClosed === true && existing === undefined ? { isClosed: true } : {}),
+    ...(spec.isClosed === true && existing?.bootstrapped !== true ? { isClosed: true } : {}),
     httpPort: spec.httpPort,
     natsPort: spec.natsPort,
     notes: existing === undefined ? [] : notesOn(spec, existing),
