@@ -722,7 +722,7 @@ export const consulHttp: Setting<HostPort> = addressSetting({
 });
 export const insecure: Setting<boolean> = switchSetting({
   flag: "insecure",
-  help: "allow a non-loopback address without authentication; anyone who can connect has full access",
+  help: "allow a non-loopback listener or NATS server without authentication; anyone who can connect has full access",
 });
 export const natsMaxPending: Setting<number> = bytesSetting(
   {

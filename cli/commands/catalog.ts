@@ -48,7 +48,7 @@ export const commands: readonly Command[] = [
     summary: "Run a node",
     args: [],
     examples: [
-      "kvorum node --name n1 --cluster demo --nats nats://10.0.0.9:4222 --data /var/lib/kvorum --http 10.0.0.1:7401 \\\n    --token-file tokens --bootstrap-expect 3",
+      "kvorum node --name n1 --cluster demo --nats nats://10.0.0.9:4222 --data /var/lib/kvorum --http 10.0.0.1:7401 \\\n    --nats-token-file nats.token --token-file tokens --bootstrap-expect 3",
     ],
     passes: false,
     settings: [
@@ -79,7 +79,7 @@ export const commands: readonly Command[] = [
     summary: "Run a node on each core of this host, and restart those that fail",
     args: [],
     examples: [
-      "kvorum host --name a --cluster demo --nats nats://10.0.0.9:4222 --data /var/lib/kvorum --http 10.0.0.1:7401 \\\n    --token-file tokens --bootstrap-expect 3",
+      "kvorum host --name a --cluster demo --nats nats://10.0.0.9:4222 --data /var/lib/kvorum --http 10.0.0.1:7401 \\\n    --nats-token-file nats.token --token-file tokens --bootstrap-expect 3",
     ],
     passes: false,
     settings: [
@@ -109,7 +109,9 @@ export const commands: readonly Command[] = [
     name: "router",
     summary: "Run a stateless router, which serves the HTTP API but stores no data",
     args: [],
-    examples: ["kvorum router --cluster demo --nats nats://10.0.0.9:4222 --http 127.0.0.1:7401"],
+    examples: [
+      "kvorum router --cluster demo --nats nats://10.0.0.9:4222 --nats-token-file nats.token --http 127.0.0.1:7401",
+    ],
     passes: false,
     settings: [
       set.routerName,

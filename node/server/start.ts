@@ -2,7 +2,6 @@
  * Starts a node or router with real dependencies: RocksDB, NATS, the clock and the listeners.
  * @module
  */
-import { mkdir } from "node:fs/promises";
 import { createServer } from "node:net";
 import { ConnectionLimit, serveWhileWaiting, type WaitingState } from "#router/http";
 import { type Clock, cryptoRandom, type Logger, realClock, setViolationHandler } from "#runtime";
@@ -50,6 +49,7 @@ import { copyIdentity, readCopiedIdentity } from "./identity-file.ts";
 import { Latch } from "./latch.ts";
 import { type Listeners, startListeners } from "./listeners.ts";
 import { type NatsConnections, openNats } from "./nats.ts";
+import { makePrivateDirectory } from "./private-directory.ts";
 
 // The server's bundle has its own copy of `#runtime`, so the command must set the handler through it.
 export { isDamage, readCredentials, setViolationHandler };
@@ -69,7 +69,7 @@ export async function startNode(requested: NodeOptions, onDamaged?: () => void):
   const options = { ...requested, http: await reservePort(requested) };
   const servedMax = connectionBudget("node", openFilesLimit(), logger);
   const connections = new ConnectionLimit({ clock: realClock(), logger, servedMax });
-  await mkdir(dataDir, { recursive: true });
+  await makePrivateDirectory(dataDir, logger);
   await checkFormat(dataDir).catch(throwStorageError);
   return await runAcrossDamage({
     dataDir,

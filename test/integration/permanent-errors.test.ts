@@ -1,5 +1,5 @@
 // @module-tag slow
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { startNatsServer } from "#transport";
@@ -27,4 +27,21 @@ it("servers exit with --permanent-exit-code only after an error that a restart w
   expect(await run("node --data newer")).toMatchObject(failure(78, "start a newer build"));
   for (const server of ["node --data one", "host --nodes 1 --data three"])
     expect(await run(server, port), server).toMatchObject(failure(1, "in use"));
+});
+
+it("a server with tokens rejects NATS that announces a public address and needs no login", async () => {
+  const folder = scope.folder();
+  const configuration = 'client_advertise: "nats.invalid:4222"';
+  const nats = await startNatsServer({ port: await freePorts(1), storeDir: folder, configuration });
+  scope.defer(() => nats.stop());
+  writeFileSync(join(folder, "tokens"), "secret admin\n");
+  const common = ["--name", "n", "--cluster", "c", "--nats", nats.url, "--http", "127.0.0.1:0"];
+  for (const server of [["node", "--data", "."], ["router"]]) {
+    expect(await kvorum([...server, ...common, "--token-file", "tokens"], folder)).toMatchObject({
+      code: 1,
+      err: expect.stringContaining("listens on nats.invalid without a login"),
+    });
+  }
+  // The node has created its store in a directory that it did not create itself.
+  for (const name of ["rocksdb", "journal"]) expect(statSync(join(folder, name)).mode & 0o077, name).toBe(0);
 });

@@ -37,6 +37,8 @@ export interface NatsAccess {
   readonly login?: NatsLogin;
   /** If omitted, TLS is still used when a server URL starts with `tls://` or the server requires it. */
   readonly tls?: NatsTls;
+  /** Describes why a server that announces this listening address must not be used. Default: any may be. */
+  readonly listenerProblem?: (host: string) => string | undefined;
 }
 
 /**

@@ -122,7 +122,7 @@ function transientFailureOf(error: unknown, { tls }: NatsAccess): string {
 /** Describes an error that a retry cannot fix. Returns undefined for a transient error. */
 function permanentFailureOf(error: unknown, { login, tls }: NatsAccess): string | undefined {
   if (!(error instanceof Error)) return undefined;
-  if (error instanceof PayloadLimitError) return error.message;
+  if (error instanceof UnusableServerError) return error.message;
   // An authentication timeout is also an `AuthorizationError`, but on a busy machine it is transient.
   // The NATS protocol has no error codes: its `-ERR` texts are the only way to distinguish the two.
   if (error instanceof errors.AuthorizationError && /violation/i.test(error.message)) {
@@ -138,7 +138,7 @@ function permanentFailureOf(error: unknown, { login, tls }: NatsAccess): string 
   return isPermanent ? `TLS: ${message}` : undefined;
 }
 
-class PayloadLimitError extends Error {}
+class UnusableServerError extends Error {}
 
 async function wireOf(connection: NatsConnection, options: NatsOptions): Promise<ServerWire> {
   // Restore the servers that the client removed because they did not respond to the first connect.
@@ -146,11 +146,13 @@ async function wireOf(connection: NatsConnection, options: NatsOptions): Promise
   // An account's limit follows the handshake, in a second INFO. A later loss of the connection is no error.
   await connection.flush().catch(() => undefined);
   const maxPayloadBytes = connection.info?.max_payload ?? 0;
-  if (maxPayloadBytes >= maxPayloadBytesMin) return new NatsWire(connection, options, maxPayloadBytes);
+  const problem =
+    maxPayloadBytes < maxPayloadBytesMin
+      ? `the NATS server's max_payload is ${maxPayloadBytes}; at least ${maxPayloadBytesMin} is required`
+      : options.listenerProblem?.(connection.info?.host ?? "");
+  if (problem === undefined) return new NatsWire(connection, options, maxPayloadBytes);
   await connection.close();
-  throw new PayloadLimitError(
-    `the NATS server's max_payload is ${maxPayloadBytes}; at least ${maxPayloadBytesMin} is required`,
-  );
+  throw new UnusableServerError(problem);
 }
 
 /**

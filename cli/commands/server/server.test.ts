@@ -100,6 +100,33 @@ describe("a non-loopback address", () => {
   });
 });
 
+describe("NATS beyond loopback", () => {
+  const nats = "nats://127.0.0.1:4222,tls://nats.invalid:4222";
+
+  it.each([{ "token-file": "t" }, { "token-file": "t", "nats-tls-ca": "/ca" }, {}])(
+    "is rejected without a login, with %j",
+    (flags) => {
+      const refusal = /^--nats tls:\/\/nats.invalid:4222: .*--nats-token-file.*--insecure/;
+      expect(() => node({ nats, ...flags })).toThrow(refusal);
+      expect(() => routerOptions(valuesOf("router", { ...least, nats, ...flags }))).toThrow(refusal);
+    },
+  );
+
+  it.each([
+    { "nats-token-file": "/t" },
+    { "nats-tls-cert": "/c", "nats-tls-key": "/k" },
+    { insecure: "true" },
+  ])("is accepted with %j", (flags) => {
+    expect(node({ nats, "token-file": "t", ...flags }).natsAccess.listenerProblem).toBeUndefined();
+  });
+
+  it("is rejected behind a loopback URL too, if it would bypass the tokens", () => {
+    const { listenerProblem } = node({ nats: "nats://[::1],nats://localhost", "token-file": "t" }).natsAccess;
+    expect(listenerProblem?.("0.0.0.0")).toMatch(/--addr 127.0.0.1.*--insecure/);
+    expect(listenerProblem?.("127.0.0.1")).toBeUndefined();
+  });
+});
+
 describe("a node's NATS login", () => {
   it.each([
     { flags: {}, want: {} },

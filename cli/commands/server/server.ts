@@ -40,6 +40,8 @@ const natsMaxPendingBytes = 64 * 2 ** 20;
 export const node: Run = (context) => {
   const options = nodeOptions(context.values);
   if (context.values.get(set.checkConfig, false)) return checkFiles(options);
+  // RocksDB creates its files itself, and an existing data directory may be open to other users.
+  process.umask(0o077);
   return serve(context, options, ({ startNode }, announce) => startNode(options, announce));
 };
 
@@ -95,9 +97,9 @@ function serverOptions(values: Values, logFields: object): ServerOptions {
   const insecure = values.get(set.insecure, false);
   const tokenFile = values.get(set.tokenFile);
   const tls = tlsFiles(values);
-  const isAllowed = tokenFile !== undefined || tls?.clientCaFile !== undefined || insecure;
+  const checksClients = tokenFile !== undefined || tls?.clientCaFile !== undefined;
   for (const [flag, address] of Object.entries({ http, "consul-http": consulHttp, redis })) {
-    if (address === undefined || isLoopback(address.host) || isAllowed) continue;
+    if (address === undefined || isLoopback(address.host) || checksClients || insecure) continue;
     throw new UsageError(
       `--${flag} ${address.host}: on a non-loopback address, anyone could read and write: pass --token-file or --insecure`,
     );
@@ -106,7 +108,7 @@ function serverOptions(values: Values, logFields: object): ServerOptions {
     cluster: required(values, set.cluster),
     natsUrls: required(values, set.nats),
     ...natsPreferences(values),
-    natsAccess: natsAccess(values),
+    natsAccess: natsAccess(values, checksClients),
     http,
     ...(redis === undefined ? {} : { redis }),
     ...(values.get(set.redisScripts) === "off" ? { rejectsScripts: true } : {}),

@@ -73,7 +73,7 @@ export async function runDev(options: DevOptions, deps: DevDependencies): Promis
       pid: process.pid,
       removed: options.fresh ? [] : (existing?.removed ?? []),
     };
-    mkdirSync(directory, { recursive: true });
+    mkdirSync(directory, { recursive: true, mode: 0o700 });
     writeMarker(directory, marker);
     return await new DevCluster(options, deps, plan, directory, marker).run();
   } finally {
