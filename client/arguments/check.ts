@@ -145,7 +145,7 @@ export function rangeFields(table: Readonly<Record<string, Check>>, rule: Rule):
 function rejectUnknown(table: object, name: string, field: string): never {
   const known = Object.keys(table).join(", ");
   throw badParameter(
-    `${name}.${field.slice(0, 64)} is unknown; remove it${known && `, or use one of ${known}`}`,
+    `${name}.${field.slice(0, 64)} is unknown; expected ${known ? `one of ${known}` : "no option"}`,
   );
 }
 
