@@ -73,7 +73,7 @@ it("etcd's keys arrive decoded, and its partial exports are rejected", async () 
     ${printBinary} | etcdctl put $'e/\\xff'
     etcdctl put e/lock me --lease $(etcdctl lease grant 600 | cut -d ' ' -f 2)
     etcdctl snapshot save etcd.db`);
-  const copy = (flags: string): string => `etcdctl get "" --prefix -w json ${flags} | kvorum import --json`;
+  const copy = (flags: string): string => `etcdctl get "" --prefix -w json ${flags} | kvorum import --json --skip leased`;
   for (const flags of ["", "--hex"]) {
     expect(JSON.parse(await run(copy(flags)))).toEqual({
       imported: 2,
@@ -107,7 +107,10 @@ it("Redis's strings and TTLs are readable through the Redis API, and the rest is
   ];
   project.write("commands", commands.join("\n"));
   await run(`redis-cli -u ${url} < commands; redis-cli -u ${url} --rdb copy.rdb`);
-  expect(JSON.parse(await run(`kvorum import ${url} --json`))).toEqual({
+  const skip = "--skip hash,hyperloglog,too_large";
+  expect(await errorOf(`kvorum import ${url}`)).toContain("end the URL with /0");
+  expect(await errorOf(`kvorum import ${url}/0`)).toContain(skip);
+  expect(JSON.parse(await run(`kvorum import ${url}/0 --json ${skip}`))).toEqual({
     imported: 3,
     expired: 0,
     replaced: 0,

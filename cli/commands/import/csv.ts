@@ -67,16 +67,15 @@ async function* rowsOf(
   // The iteration throws the error that the callback receives.
   const records: AsyncIterable<string[]> = pipeline(text, parser, () => {});
   const quotes =
-    values.get(quoting) === undefined ? new QuoteCheck(name, delimiter, skippedLines + 1, notes) : undefined;
+    values.get(quoting) === undefined ? new QuoteCheck(name, delimiter, skippedLines + 1) : undefined;
   const table = new Table(layout, position, notes);
   try {
     for await (const cells of records) {
-      quotes?.check(cells);
+      quotes?.check(cells, table.keyAt);
       const row = table.add(cells);
       if (row !== undefined) yield row;
       position.advance();
     }
-    quotes?.end();
   } catch (error) {
     if (!(error instanceof CsvError)) throw error;
     // The parser's own message quotes the cell, which may be a secret.

@@ -2,6 +2,9 @@ import { choiceSetting, integerSetting, listSetting, type Setting, textSetting }
 
 const formats = ["kvorum", "consul", "etcd", "csv", "tsv"] as const;
 export type Format = (typeof formats)[number];
+/** What stops an import, unless `--allow` names it. */
+const risks = ["repeats", "invalid_json", "merge", "long_ttl", "incomplete"] as const;
+export type Risk = (typeof risks)[number];
 /** Limit of the lines of a title, and of the rows of a footer, which wait in memory. */
 export const skippedMax = 100;
 
@@ -67,6 +70,27 @@ export const skipFooter: Setting<number> = integerSetting(
   0,
   skippedMax,
 );
+export const skip: Setting<readonly string[]> = listSetting({
+  flag: "skip",
+  value: "KINDS",
+  help: "leave out these kinds of keys, which cannot be imported, such as hash or leased",
+});
+export const skipFields: Setting<readonly string[]> = listSetting({
+  flag: "skip-fields",
+  value: "NAMES",
+  help: "ignore these unknown fields of JSON records",
+});
+export const allow: Setting<readonly string[]> = listSetting(
+  {
+    flag: "allow",
+    value: "RISKS",
+    help: `import in spite of ${risks.join(", ")}; with repeats, the last row of a key stays`,
+  },
+  (text) =>
+    risks.some((risk) => risk === text)
+      ? undefined
+      : `expected ${risks.join(", ")}; got ${JSON.stringify(text)}`,
+);
 export const redisTls: Readonly<Record<"ca" | "cert" | "key", Setting<string>>> = {
   ca: textSetting({ flag: "source-tls-ca", value: "FILE", help: "verify a rediss:// source with this CA" }),
   cert: textSetting({
@@ -91,6 +115,9 @@ export const importSettings: readonly Setting<unknown>[] = [
   contentType,
   format,
   encoding,
+  skip,
+  skipFields,
+  allow,
   ...tableSettings,
   ...redisTlsSettings,
 ];

@@ -17,6 +17,7 @@ const etcdValues = { "app/colour": "blue", "app/empty": "", "app/josé": "añil"
 const consulLine = '{"key":"app/colour","flags":0,"value":"Ymx1ZQ=="}\n';
 const etcdLines = ndjson(...JSON.parse(etcd).kvs);
 const pairs = "--key-column id --value-column name";
+const unleased = "--skip leased";
 const strayQuotes = 'id\tname\n7\t"Big screen\n8\tcable\n9\tmonitor 27"\n';
 const report = 'Users, "active"\r\n\r\nid;name\r\n1;5\r\nTotal;5\r\nPrinted today\r\n\r\n';
 const latin1 = (text: string): Buffer => Buffer.from(text, "latin1");
@@ -36,8 +37,8 @@ async function importing(input: NonNullable<Given["input"]>, flags = "", given: 
 
 describe.each([
   ["Consul", consul, "", consulValues],
-  ["Consul's HTTP API", recorded("consul-api"), "", unlocked],
-  ["etcd", etcd, "", etcdValues],
+  ["Consul's HTTP API", recorded("consul-api"), "--skip locked", unlocked],
+  ["etcd", etcd, unleased, etcdValues],
   ["CSV", 'id,name\n007,"a, ""b"""\njosé,\n', pairs, { "007": 'a, "b"', josé: "" }],
   ["NDJSON", ndjson({ key: "é", value: binary }), "", { é: binary }],
 ])("an export of %s", (_, text, flags, expected) => {
@@ -58,9 +59,9 @@ describe.each([
 
 it.each([
   ["Consul's lines", consulLine, "--format consul", { "app/colour": "blue" }],
-  ["etcd's lines", etcdLines, "--format etcd", etcdValues],
-  ["an indented response", JSON.stringify(JSON.parse(etcd), null, 2), "", etcdValues],
-  ["etcd's gateway, which quotes integers", etcd.replaceAll(/:(\d+)/g, ':"$1"'), "", etcdValues],
+  ["etcd's lines", etcdLines, `--format etcd ${unleased}`, etcdValues],
+  ["an indented response", JSON.stringify(JSON.parse(etcd), null, 2), unleased, etcdValues],
+  ["etcd's gateway, which quotes integers", etcd.replaceAll(/:(\d+)/g, ':"$1"'), unleased, etcdValues],
   [
     "an empty value before the first other",
     '{"kvs":[{"key":"YQ=="},{"key":"Yg==","value":"MQ=="}]}',
@@ -69,11 +70,16 @@ it.each([
   ],
   ["U+FEFF in a key", '[{"key":"a\ufeff","flags":0,"value":""}]', "", { "a\ufeff": "" }],
   ["an escaped U+FEFF", '[{"key":"\\ufeffa","flags":0,"value":""}]', "", { "\ufeffa": "" }],
-  ["lines that are declared as plain", consulLine, "--format kvorum", { "app/colour": "Ymx1ZQ==" }],
+  [
+    "lines that are declared as plain",
+    consulLine,
+    "--format kvorum --skip-fields flags",
+    { "app/colour": "Ymx1ZQ==" },
+  ],
   [
     "plain lines with a field flags",
     ndjson({ key: "a", flags: 0, value: "red" }, { key: "b", flags: 0, value: "blue" }),
-    "",
+    "--skip-fields flags",
     { a: "red", b: "blue" },
   ],
   [
@@ -98,6 +104,20 @@ it.each([
     `${pairs} --quoting rfc4180`,
     { 7: "Big screen\n8\tcable\n9\tmonitor 27" },
   ],
+  ["an address", 'id,name\na,"Main St, 4\nTown, State"', pairs, { a: "Main St, 4\nTown, State" }],
+  ["an address before its key", 'name,id\n"St, 4\nTown",a', pairs, { a: "St, 4\nTown" }],
+  ["a letter", 'id,name\na,"Dear Ann,\n\nThanks,\nBob"', pairs, { a: "Dear Ann,\n\nThanks,\nBob" }],
+  ["lines of JSON", 'id,name\na,"[\n1,\n2,\n3,\n4\n]"', pairs, { a: "[\n1,\n2,\n3,\n4\n]" }],
+  ["a line that starts with no numeric key", 'id,name\n1,"tags\nred,blue"', pairs, { 1: "tags\nred,blue" }],
+  ["the last of a key's rows", "id,name\n1,a\n1,b\n1,c", `${pairs} --allow repeats`, { 1: "c" }],
+  ["rows that differ in an unused column", "id,name,x\n1,a,2\n1,a,3", pairs, { 1: "a" }],
+  [
+    "a last key with a space, like an earlier one",
+    "id,name\nSan Jose,1\nNew York,",
+    pairs,
+    { "San Jose": "1", "New York": "" },
+  ],
+  ["an unknown field that is null", '{"key":"a","value":"1","expires_at":null}', "", { a: "1" }],
   ["a spreadsheet's TSV cell with a line break", 'id\tname\n1\t"a\nb"', pairs, { 1: "a\nb" }],
   ["a title below Excel's declaration", "sep=:\nUsers\nid:name\n1:a", `${pairs} --skip-lines 1`, { 1: "a" }],
   ["a confirmed key Total", "id,name\n1,5\nTotal,5", `${pairs} --skip-footer 0`, { 1: "5", Total: "5" }],
@@ -154,6 +174,29 @@ it.each([
   ["row 1502: has 3 cells", `${manyRows}x,y,z`, pairs],
   ["line 2: quotes join lines 2-4 into one row", strayQuotes, pairs],
   ["line 4: quotes join lines 4-5", 'id\tname\n1\t"a\nb"\n"7\ta\n8"\tb', pairs],
+  ["line 2: quotes join lines 2-4", strayQuotes.replaceAll("\t", ","), pairs],
+  ["line 4: quotes join lines 4-5", 'id,name\n1,"Main St\nTown, State"\n7,"Big\n8,27"', pairs],
+  ["line 2: quotes join lines 2-3", 'id,name,size\n7,"Big, x\n8,27", y', pairs],
+  ["line 2: quotes join lines 2-5", 'id,name\n7,"Big\n8,a\n9,b\nwide"', pairs],
+  ['row 3: the key "1" is also in row 2, with other contents', "id,name\n1,a\n1,b", pairs],
+  ["pass --allow repeats", ndjson({ key: { base64: "YQ==" }, value: "1" }, { key: "a", value: "2" }), ""],
+  ["also in line 1", ndjson({ key: "a", value: "1", ttl: "1h" }, { key: "a", value: "1" }), ""],
+  ["also in record 2", consul + consul.replace("Ymx1ZQ==", "cmVk"), ""],
+  ['1 key cannot be imported (leased: 1, first "', etcd, ""],
+  ["pass --skip leased", etcd, "--dry-run"],
+  ["pass --skip leased", etcd, "--stream"],
+  ["pass --skip leased,locked", recorded("consul-api"), unleased],
+  ["pass --skip-fields expires_at", ndjson({ key: "a", value: "1", expires_at: "2030-01-01T00:00:00Z" }), ""],
+  ['record 1: unknown field "ttl"', '[{"key":"a","flags":0,"value":"","ttl":"1h"}]', ""],
+  [
+    'line 1: the value of the key "a" is not valid JSON',
+    ndjson({ key: "a", value: "{", content_type: "application/json" }),
+    "",
+  ],
+  ["pass --allow invalid_json", "id,name\n1,[]\n2,a", `${pairs} --content-type application/json`],
+  ['row 3: "Subtotal" looks like a row of totals: remove it', "id,name\n1,5\nSubtotal,5\n2,1", pairs],
+  ['row 3: "total" looks like a row of totals', "id,name\n1,5\ntotal,5", pairs],
+  ['row 3: "Printed today" looks like a note', "id,name\n1,a\nPrinted today,", pairs],
   ["line 1: quotes join lines 1-2", 'id\t"name\n7\t27"\n8\ta', "--key-column id"],
   ["pass --quoting none", 'id\tname\n7\t"Big screen\n8\tcable', pairs],
   ["row 3 has one: if that is the header, pass --skip-lines 2", report, pairs],
@@ -164,7 +207,7 @@ it.each([
   ],
   [
     "row 6: has 1 cell, but the table has 2 columns; if this last row is not data, pass --skip-footer 1",
-    report,
+    report.replace("Total", "2"),
     `${pairs} --skip-lines 2`,
   ],
   ['row 3: "Total" looks like a row of totals: pass --skip-footer 1', "id,name\n1,5\nTotal,5\n,\n", pairs],
@@ -209,30 +252,15 @@ it("keeps all 64 bits of Consul's flags, and names the keyspace of its API", asy
 });
 
 it("counts what it leaves out", async () => {
-  const { out, err } = await importing(etcd, "--json");
+  const { out, err } = await importing(etcd, `--json ${unleased}`);
   expect(JSON.parse(out)).toEqual({ imported: 4, expired: 0, replaced: 0, left_out: { leased: 1 } });
   expect(err).toBe("kvorum: left out 1 key (leased: 1)\n");
 });
 
-it("warns of a key column that is not unique", async () => {
-  const { err, values } = await importing("id,name\n1,a\n1,b\n1,c", pairs);
-  expect(err).toMatch(/row 3: the key "1" is repeated.* 2 rows/);
-  expect(values).toEqual({ 1: "c" });
-});
-
 it.each([
-  [
-    'line 2: the key "a" is repeated',
-    ndjson({ key: { base64: "YQ==" }, value: "1" }, { key: "a", value: "2" }),
-    "",
-  ],
-  ['record 6: the key "app/" is repeated', consul + consul, ""],
-  ["line 2: quotes join lines 2-4", strayQuotes.replaceAll("\t", ","), pairs],
-  ["line 4: quotes join lines 4-5", 'id,name\n1,"Main St\nTown, State"\n7,"Big\n8,27"', pairs],
-  ["in all, quotes join 22 lines into 11 such rows", `id,name\n${'7,"Big\n8,27"\n'.repeat(11)}`, pairs],
+  ["5 records have the key of an earlier one", consul + consul, ""],
   ['row 3 looks like a row of totals, but becomes the key "total"', "id,name\na,1\ntotal,1", pairs],
   ['row 2 looks like a row of totals, but becomes the key "Subtotal"', "id,name\nSubtotal,1\na,1", pairs],
-  ["row 3 looks like a note", "id,name\n1,a\nPrinted today,", pairs],
   ["looks like UTF-8", "id,name\né,a", `${pairs} --encoding windows-1252`],
 ])("imports, and warns: %s", async (warning, input, flags) => {
   expect(await importing(input, flags)).toMatchObject({ code: 0, err: expect.stringContaining(warning) });
@@ -257,7 +285,9 @@ it.each(["127.0.0.1:6379", "localhost", "[::1]:6379/1", ":secret@cache:6379"])(
 );
 
 it("reads a file whose name looks like an address", async () => {
-  expect((await importing("", "etcd:2379", { files: { "etcd:2379": etcd } })).values).toEqual(etcdValues);
+  expect((await importing("", `etcd:2379 ${unleased}`, { files: { "etcd:2379": etcd } })).values).toEqual(
+    etcdValues,
+  );
 });
 
 it("warns of the white space that it stores", async () => {
@@ -267,14 +297,14 @@ it("warns of the white space that it stores", async () => {
 });
 
 it("a dry run shows decoded rows, writes none, and notices a missing keyspace", async () => {
-  const { out, values } = await importing("", "f --dry-run", { files: { f: etcd } });
+  const { out, values } = await importing("", `f --dry-run ${unleased}`, { files: { f: etcd } });
   expect(out).toContain("would import 4 keys, starting with\n  app/colour blue\n");
   expect(values).toEqual({});
-  expect((await importing(etcd, "--dry-run --keyspace other")).err).toContain("no_such_keyspace");
+  expect((await importing(etcd, `--dry-run --keyspace other ${unleased}`)).err).toContain("no_such_keyspace");
 });
 
 it("shows progress on a terminal, and erases it before other text", async () => {
-  const { err } = await importing(etcd, "", { terminal: true });
+  const { err } = await importing(etcd, unleased, { terminal: true });
   expect(err).toContain("checked 1 key");
   expect(err).toContain("\r\u001b[Kkvorum: left out");
 });
@@ -286,6 +316,7 @@ it.each([
   "--encoding ansi",
   "--content-type json",
   "--prefix=",
+  "--allow everything",
   "--key-column id --skip-footer 101",
   "redis://:secret@HOST --encoding latin1",
   "redis://:secret@HOST/1",

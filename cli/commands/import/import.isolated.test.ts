@@ -217,14 +217,12 @@ it.each([
   expect(puts()).toEqual([...rows, ...rows]);
 });
 
-it("applies ttl, and warns once of each unknown field", async () => {
+it("applies ttl, and ignores the fields that are named", async () => {
   const input = ndjson(
     { key: "a", value: "1", ttl: "30s", note: 1 },
     { key: "b", value: "2", ttl: null, note: 2 },
   );
-  const { code, err } = await importing(input);
-  expect(code).toBe(0);
-  expect(err).toMatch(/^kvorum: warning: standard input, line 1: ignoring the unknown field "note".*\n$/);
+  expect(await importing(input, "--skip-fields", "note")).toMatchObject({ code: 0, err: "" });
   expect(puts()).toEqual([
     { key: "a", value: "1", ttl: "30000ms" },
     { key: "b", value: "2" },

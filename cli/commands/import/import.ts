@@ -6,11 +6,12 @@ import type { Run } from "../../command.ts";
 import { environmentOf, withProgress } from "../backup/environment.ts";
 import { check, spooledRows, spoolRow } from "./check.ts";
 import { openSource } from "./open-source.ts";
-import { markRepeats } from "./repeats.ts";
+import { checkRepeats } from "./repeats.ts";
 import { Replacements } from "./replacements.ts";
 import { Report } from "./report.ts";
 import { rewriteOf, rewritten } from "./rewrite.ts";
 import { batchRowOf, type Source } from "./source.ts";
+import { withoutMerges } from "./structures.ts";
 import { Writer } from "./writer.ts";
 
 /** `kvorum import`: validates all rows, then writes them in order. A failure reports the rows written. */
@@ -18,6 +19,8 @@ export const importRows: Run = async (context) => {
   const { values, io } = context;
   const environment = environmentOf(context);
   const target = values.get(keyspace, "default");
+  const isDryRun = values.get(dryRun, false);
+  const isStream = values.get(stream, false);
   const report = new Report(context);
   const { progress } = report;
   const rewrite = rewriteOf(values, report);
@@ -27,13 +30,16 @@ export const importRows: Run = async (context) => {
   let source: Source | undefined;
   await io.limitHeapGrowth?.();
   try {
-    const opened = rewritten(await openSource(context, environment.clock, report), rewrite, report);
-    source = { ...opened, rows: markRepeats(opened, environment.clock, report) };
-    if (values.get(dryRun, false)) {
+    source = rewritten(await openSource(context, environment.clock, report), rewrite, report);
+    source = { ...source, rows: report.omissions.checked(source, isStream && !isDryRun) };
+    source = { ...source, rows: checkRepeats(source, environment, report) };
+    if (!report.allows("merge"))
+      source = { ...source, rows: withoutMerges(source, environment, basePath(target)) };
+    if (isDryRun) {
       const checked = await check(environment, source, progress, (row) => replacements.add(batchRowOf(row)));
       return report.printDryRun(source, checked, await replacements.flush());
     }
-    if (values.get(stream, false)) {
+    if (isStream) {
       progress.start("wrote");
       await writer.write(source.rows, progress);
     } else {

@@ -2,23 +2,21 @@ import { exceedsTtlLimit, type Input, InvalidRow, parseRow, rowFields, type Time
 import { decodeLines, parseSavedJson, TextError, type TextLine } from "#runtime";
 import { asDocument, type Document } from "../../api/documents.ts";
 import { withJsonValue } from "./json-value.ts";
-import { excerpt, missingField, type Notes, type NumberedRow, type Source } from "./source.ts";
+import { excerpt, missingField, type NumberedRow, type Source, unknownFields } from "./source.ts";
 import { decodeBase64, storeOf } from "./store-records.ts";
 
-/** Distinct unknown fields that get a warning. */
-const warningsMax = 20;
+interface LineOptions {
+  /** The user has named this format, so no line is taken for another store's. */
+  readonly isDeclared: boolean;
+  readonly skippedFields: readonly string[];
+}
 
-/**
- * Reads the lines of `kvorum export`.
- * @param isDeclared - the user has named this format, so no line is taken for another store's
- */
+/** Reads the lines of `kvorum export`. */
 export function ndjsonSource(
   { name, chunks }: Input,
-  isDeclared: boolean,
+  { isDeclared, skippedFields }: LineOptions,
   clock: Timers,
-  notes: Notes,
 ): Source {
-  const warned = new Set<string>();
   let isPlain = isDeclared;
 
   /** `jq -c` turns another store's export into lines that are valid here too, but mean other bytes. */
@@ -38,16 +36,6 @@ export function ndjsonSource(
     );
   }
 
-  function warnOfFields(item: Document, number: number): void {
-    for (const field of Object.keys(item)) {
-      if (rowFields.includes(field) || warned.has(field) || warned.size >= warningsMax) continue;
-      warned.add(field);
-      notes.warn(
-        `${name}, line ${number}: ignoring the unknown field "${excerpt(field)}" (known: ${rowFields.join(", ")})`,
-      );
-    }
-  }
-
   function parse({ number, text }: TextLine): NumberedRow {
     if (/^\s*[[{]\s*$/.test(text))
       throw new TextError(name, number, "expected one complete object per line: convert the file with jq -c");
@@ -57,7 +45,8 @@ export function ndjsonSource(
     if (row instanceof InvalidRow) throw new TextError(name, number, causeOf(row, asDocument(item)));
     if (exceedsTtlLimit(row, clock))
       throw new TextError(name, number, '"expires" is more than 3650 days ahead');
-    warnOfFields(asDocument(item), number);
+    const unknown = unknownFields(asDocument(item), rowFields, skippedFields);
+    if (unknown !== undefined) throw new TextError(name, number, unknown);
     return { number, row };
   }
 

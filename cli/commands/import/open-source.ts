@@ -5,7 +5,7 @@ import { file, keyspace } from "../../args/flags.ts";
 import { parseAddress, UsageError, type Values } from "../../args/setting.ts";
 import type { Context } from "../../command.ts";
 import { openInput } from "../data/input.ts";
-import { encoding, format, redisTlsSettings, tableSettings } from "./flags.ts";
+import { encoding, format, redisTlsSettings, skipFields, tableSettings } from "./flags.ts";
 import { ndjsonSource } from "./ndjson.ts";
 import { type Notes, rejectFlags, type Source, type TextInput } from "./source.ts";
 import { transcoded } from "./transcode.ts";
@@ -18,7 +18,7 @@ export async function openSource(context: Context, clock: Timers, notes: Notes):
     throw new UsageError("give the source as an argument or with --file, not both");
   const path = args[0] === "-" ? undefined : (args[0] ?? values.get(file));
   if (path?.includes("://")) {
-    rejectFlags(values, [format, encoding, ...tableSettings], "Redis");
+    rejectFlags(values, [format, encoding, skipFields, ...tableSettings], "Redis");
     return (await import("./redis.ts")).redisSource(context, path, clock, notes);
   }
   rejectFlags(values, redisTlsSettings, "a file");
@@ -33,9 +33,11 @@ export async function openSource(context: Context, clock: Timers, notes: Notes):
   const syntax = syntaxOf(values, text);
   if (syntax === "table") return (await import("./csv.ts")).csvSource(text, values, notes);
   rejectFlags(values, tableSettings, `--format ${given}`);
-  if (syntax === "lines") return ndjsonSource(input, given === "kvorum", clock, notes);
+  const skippedFields = values.get(skipFields, []);
+  if (syntax === "lines")
+    return ndjsonSource(input, { isDeclared: given === "kvorum", skippedFields }, clock);
   const hasKeyspace = values.get(keyspace) !== undefined;
-  return (await import("./json.ts")).jsonSource(text, { format: given, hasKeyspace }, notes);
+  return (await import("./json.ts")).jsonSource(text, { format: given, hasKeyspace, skippedFields }, notes);
 }
 
 async function openFile(context: Context, path: string | undefined): Promise<PeekedInput> {

@@ -1,57 +1,72 @@
 import { TextError } from "#runtime";
-import type { Notes } from "./source.ts";
 
 export const lineBreak: RegExp = /\r\n?|\n/;
-const namedRowsMax = 10;
+const digits = /^\s*\d+\s*$/;
 
 /**
- * Notices rows that have become part of one cell, because a cell starts with a stray quote and a later one
- * has another. The result is valid CSV, so only its shape shows the mistake: several of its lines have as
- * many cells as a row. In TSV that is an error, because its cells rarely contain tabs, and many programs do
- * not quote it. In CSV it is a warning, because an address with a comma and a line break has that shape too.
+ * Rejects rows that have become part of one cell, because a cell starts with a stray quote and a later one
+ * ends with another. The result is valid CSV, so only its shape shows the mistake: its lines look like rows.
+ * The lines of an address, a letter or indented JSON do not, although they contain commas.
  */
 export class QuoteCheck {
   readonly #name: string;
   readonly #delimiter: string;
-  readonly #notes: Notes;
   #line: number;
   /** The number of cells in the first row that is not empty. */
   #width: number | undefined;
-  /** The rows that look like several, and their lines. */
-  readonly #joined = { rows: 0, lines: 0 };
+  /** A cell has started with a space, so a space after a delimiter is no sign of prose. */
+  #isPadded = false;
+  /** All keys so far are numbers. */
+  #hasNumericKeys = true;
 
-  constructor(name: string, delimiter: string, firstLine: number, notes: Notes) {
+  constructor(name: string, delimiter: string, firstLine: number) {
     this.#name = name;
     this.#delimiter = delimiter;
     this.#line = firstLine;
-    this.#notes = notes;
   }
 
   /**
    * Must receive every row of the parser, in order.
+   * @param keyAt - the index of the key column; undefined up to and including the header
    * @throws TextError
    */
-  check(cells: readonly string[]): void {
+  check(cells: readonly string[], keyAt: number | undefined): void {
     const first = this.#line;
-    if (this.#width === undefined && cells.some((cell) => cell.trim() !== "")) this.#width = cells.length;
     const lines = cells.join(this.#delimiter).split(lineBreak);
     this.#line += lines.length;
-    if (lines.length === 1) return;
-    const rows = lines.filter((line) => line.split(this.#delimiter).length >= (this.#width ?? 0));
-    if (rows.length < 2) return;
-    const cause =
+    if (cells.every((cell) => cell.trim() === "")) return;
+    this.#width ??= cells.length;
+    this.#isPadded ||= cells.some((cell) => cell.startsWith(" "));
+    if (keyAt !== undefined) this.#hasNumericKeys &&= digits.test(cells[keyAt] ?? "");
+    if (lines.length === 1 || !this.#areRows(lines, this.#width, keyAt)) return;
+    throw new TextError(
+      this.#name,
+      first,
       `quotes join lines ${first}-${this.#line - 1} into one row, although they look like several: ` +
-      "pass --quoting none if quotes are text, or --quoting rfc4180 if they enclose cells";
-    if (this.#delimiter === "\t") throw new TextError(this.#name, first, cause);
-    this.#joined.rows += 1;
-    this.#joined.lines += lines.length;
-    if (this.#joined.rows <= namedRowsMax) this.#notes.warn(`${this.#name}, line ${first}: ${cause}`);
+        "pass --quoting none if quotes are text, or --quoting rfc4180 if they enclose cells",
+    );
   }
 
-  /** Reports the total, if the warnings have not named every row. */
-  end(): void {
-    const { rows, lines } = this.#joined;
-    if (rows > namedRowsMax)
-      this.#notes.warn(`${this.#name}: in all, quotes join ${lines} lines into ${rows} such rows`);
+  #areRows(lines: readonly string[], width: number, keyAt: number | undefined): boolean {
+    // A cell rarely contains a tab.
+    if (this.#delimiter === "\t") return lines.filter((line) => line.split("\t").length >= width).length > 1;
+    const rows = lines.map((line) => this.#cellsOf(line));
+    const isRow = (cells: readonly string[] = []): boolean =>
+      cells.length >= width &&
+      (keyAt === undefined || !this.#hasNumericKeys || digits.test(cells[keyAt] ?? ""));
+    if (isRow(rows[0]) && isRow(rows.at(-1))) return true;
+    // The first or the last row may be malformed too. A line that only ends with a comma is no evidence.
+    const filled = rows.filter((cells) => cells.filter((cell) => cell.trim() !== "").length > 1);
+    return filled.filter((cells) => cells.length === width).length > 2;
+  }
+
+  /** The cells of a line if quotes were text. In prose, a space follows a comma. */
+  #cellsOf(line: string): readonly string[] {
+    const cells: string[] = [];
+    for (const piece of line.split(this.#delimiter)) {
+      const isProse = cells.length > 0 && !this.#isPadded && piece.startsWith(" ");
+      cells.push(isProse ? cells.pop() + this.#delimiter + piece : piece);
+    }
+    return cells;
   }
 }

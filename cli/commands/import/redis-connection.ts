@@ -18,6 +18,8 @@ export interface RedisAddress {
 
 export interface RedisServer extends RedisAddress {
   readonly database: number;
+  /** The URL names the database, so the user does not expect the keys of the others. */
+  readonly isDatabaseChosen: boolean;
   readonly username: string;
   readonly password: string;
   readonly tls: ClientTls | undefined;
@@ -48,6 +50,7 @@ export async function redisServerOf(
     host: url.hostname.replace(/^\[|\]$/g, ""),
     port: Number(url.port || 6379),
     database: Number(url.pathname.slice(1)),
+    isDatabaseChosen: url.pathname.length > 1,
     // As for redis-cli, a single word before the @ is the password.
     ...(password ? { username: user, password } : { username: "", password: user }),
     tls: hasTls ? await tlsReader(values, io, redisTls)() : undefined,

@@ -28,7 +28,7 @@ const inCluster: Script = {
   "cluster NODES": (port) => bulk(myself(port)),
 };
 
-async function copy(changes: Script) {
+async function copy(changes: Script, flags: readonly string[] = [], path = "") {
   const script = { ...usual, ...changes };
   const server = createServer((socket) => {
     const lines: string[] = [];
@@ -51,26 +51,60 @@ async function copy(changes: Script) {
   });
   const store = new StoreFixture();
   fixture.respond = store.respond;
-  const outcome = await fixture.kvorum(["import", `redis://:secret@127.0.0.1:${port}`, "--json"]);
+  const outcome = await fixture.kvorum([
+    "import",
+    `redis://:secret@127.0.0.1:${port}${path}`,
+    "--json",
+    ...flags,
+  ]);
   return { ...outcome, keys: store.written };
 }
 
 it("counts the keys that expire or change their type during the copy", async () => {
-  const { out, keys } = await copy({
-    "scan 0": page("7", "deleted", "expired", "expiring", "retyped"),
-    "get deleted": "$-1",
-    "pttl expired": ":-2",
-    "pttl expiring": ":0",
-    "get retyped": "-WRONGTYPE",
-    "type retyped": "+list",
-  });
+  const { out, keys } = await copy(
+    {
+      "scan 0": page("7", "deleted", "expired", "expiring", "retyped"),
+      "get deleted": "$-1",
+      "pttl expired": ":-2",
+      "pttl expiring": ":0",
+      "get retyped": "-WRONGTYPE",
+      "type retyped": "+list",
+    },
+    ["--skip", "list"],
+  );
   expect(JSON.parse(out)).toEqual({ imported: 1, expired: 1, replaced: 0, left_out: { gone: 2, list: 1 } });
   expect(keys).toEqual(["a"]);
 });
 
 it("never requests a value that no cluster accepts", async () => {
   const { err } = await copy({ strlen: `:${2 ** 29}`, get: "hang up" });
-  expect(err).toMatch(/leaving out "a": .* 536870912 bytes\n.*too large: 1/);
+  expect(err).toMatch(/too_large: 1, first "a".*--skip too_large/);
+});
+
+it("writes nothing until --skip names every kind of key that it cannot copy", async () => {
+  const script = {
+    scan: page("0", "a", "h", "z"),
+    "strlen h": "-WRONGTYPE",
+    "type h": "+hash",
+    "strlen z": "-WRONGTYPE",
+    "type z": "+zset",
+  };
+  const rejected = { code: 1, keys: [], err: expect.stringContaining("pass --skip hash,zset") };
+  expect(await copy(script)).toMatchObject(rejected);
+  expect(await copy(script, ["--skip", "hash"])).toMatchObject(rejected);
+  expect(await copy(script, ["--skip", "hash,zset"])).toMatchObject({ code: 0, keys: ["a"] });
+});
+
+it("leaves other databases behind only if the URL names one", async () => {
+  const script = { info: bulk("db0:keys=1\ndb3:keys=2") };
+  expect(await copy(script)).toMatchObject({ code: 1, keys: [], err: expect.stringContaining("with /0") });
+  expect(JSON.parse((await copy(script, [], "/0")).out).left_out).toEqual({ database_3: 2 });
+});
+
+it("shortens a TTL only if that is allowed", async () => {
+  const script = { pttl: `:${4_000 * 86_400_000}` };
+  expect(await copy(script)).toMatchObject({ code: 1, keys: [] });
+  expect(await copy(script, ["--allow", "long_ttl"])).toMatchObject({ code: 0, keys: ["a"] });
 });
 
 it("writes nothing if the source dies", async () => {
@@ -117,41 +151,39 @@ it("scans a primary without slots, but no replica and no failed primary", async 
   expect(keys).toEqual(["k0", "k1"]);
 });
 
-it.each([
-  ["fails", 0, 1, 1],
-  ["only warns, because of writes,", 1, 0, 0],
-  ["only warns, because keys may have expired,", 0, 2, 0],
-])("%s if a node counts keys that its scan omits", async (_, step, expires, code) => {
+/** A node that counts two keys more than its scan returns. */
+function miscounting(writes: number, expires: number): Script {
   let replies = 0;
   const info = (): string =>
-    bulk(`cluster_enabled:1\nrdb_changes_since_last_save:${step * replies++}\ndb0:keys=3,expires=${expires}`);
-  expect(await copy({ ...inCluster, info })).toMatchObject({
-    code,
+    bulk(
+      `cluster_enabled:1\nrdb_changes_since_last_save:${writes * replies++}\ndb0:keys=3,expires=${expires}`,
+    );
+  return { ...inCluster, info };
+}
+
+/** A replica whose link is down for a part of the scan. */
+function flapping(): Script {
+  const links = ["up", "down", "up"];
+  return { info: () => bulk(`master_link_status:${links.shift()}`), "scan 0": page("7") };
+}
+
+it("fails if a node counts keys that its scan omits, without writes or TTLs to explain it", async () => {
+  expect(await copy(miscounting(0, 1), ["--allow", "incomplete"])).toMatchObject({
+    code: 1,
     err: expect.stringContaining("has 2 keys more than its scan returned"),
   });
 });
 
-it("says what it cannot know without CLUSTER NODES", async () => {
-  expect(await copy({ ...inCluster, "cluster NODES": "-NOPERM" })).toMatchObject({
-    err: expect.stringContaining("rejects CLUSTER NODES"),
-    keys: ["a"],
-  });
-});
-
-it("warns of a replica whose link is down for a part of the scan", async () => {
-  const links = ["up", "down", "up"];
-  const info = (): string => bulk(`master_link_status:${links.shift()}`);
-  expect(await copy({ info, "scan 0": page("7", "b") })).toMatchObject({
-    err: expect.stringContaining("lost the link to its primary"),
-    keys: ["b", "a"],
-  });
-});
-
-it("says what it cannot know without INFO", async () => {
-  expect(await copy({ info: "-NOPERM" })).toMatchObject({
-    err: expect.stringContaining("rejects INFO"),
-    keys: ["a"],
-  });
+it.each<[string, () => Script]>([
+  ["has 2 keys more than its scan returned", () => miscounting(1, 0)],
+  ["has 2 keys more than its scan returned", () => miscounting(0, 2)],
+  ["rejects CLUSTER NODES", () => ({ ...inCluster, "cluster NODES": "-NOPERM" })],
+  ["rejects INFO", () => ({ info: "-NOPERM" })],
+  ["lost the link to its primary", flapping],
+])("makes a copy that may lack keys only if that is allowed: %s", async (cause, scriptOf) => {
+  const err = expect.stringContaining(cause);
+  expect(await copy(scriptOf())).toMatchObject({ code: 1, err, keys: [] });
+  expect(await copy(scriptOf(), ["--allow", "incomplete"])).toMatchObject({ code: 0, err, keys: ["a"] });
 });
 
 it("prints no password that the server repeats", async () => {

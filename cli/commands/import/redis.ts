@@ -26,8 +26,6 @@ const hyperLogLog = /^HYLL.\0{3}/s;
 /** Replies of PTTL. */
 const noExpiry = -1;
 const noKey = -2;
-/** The keys that are named when they are left out for their size. */
-const namedKeysMax = 10;
 
 /** @throws UsageError */
 export async function redisSource(
@@ -51,9 +49,7 @@ class RedisReader {
   readonly #clock: Timers;
   readonly #notes: Notes;
   #count = 0;
-  #hasLongTtl = false;
   #hasLostLink = false;
-  #tooLarge = 0;
   /** The keys that all scans have returned. */
   #scanned = 0;
 
@@ -67,9 +63,15 @@ class RedisReader {
     const info = await this.#info(redis);
     if (/^cluster_enabled:1/m.test(info)) return yield* this.#scanCluster(redis);
     this.#checkLink(info);
-    for (const [, database, keys] of info.matchAll(/^db(\d+):keys=([1-9]\d*)/gm))
-      if (Number(database) !== this.#server.database)
-        this.#notes.leaveOut(`database_${database}`, Number(keys));
+    for (const [, database, keys] of info.matchAll(/^db(\d+):keys=([1-9]\d*)/gm)) {
+      if (Number(database) === this.#server.database) continue;
+      if (!this.#server.isDatabaseChosen)
+        throw new CommandError(
+          exitCodes.failed,
+          `database ${database} has keys too, and one run copies one database: end the URL with /0 to copy the first`,
+        );
+      this.#notes.leaveOut(`database_${database}`, Number(keys));
+    }
     // A replica can lose its link at any time, and regain it before the scan ends.
     yield* this.#scan(redis, async () => {
       if (info !== "" && !this.#hasLostLink) this.#checkLink(await redis.info("replication"));
@@ -79,9 +81,14 @@ class RedisReader {
   #checkLink(info: string): void {
     if (!/^master_link_status:down/m.test(info)) return;
     this.#hasLostLink = true;
-    this.#notes.warn(
-      "this replica has lost the link to its primary, so it may lack keys: import from the primary",
-    );
+    this.#mayMissKeys("this replica has lost the link to its primary", "import from the primary");
+  }
+
+  /** @throws CommandError unless the user has allowed an incomplete copy */
+  #mayMissKeys(cause: string, remedy: string): void {
+    const text = `${cause}, so the copy may lack keys`;
+    if (this.#notes.allows("incomplete")) this.#notes.warn(text);
+    else throw new CommandError(exitCodes.failed, `${text}: ${remedy}, or pass --allow incomplete`);
   }
 
   async #info(redis: Redis): Promise<string> {
@@ -89,9 +96,7 @@ class RedisReader {
       return await redis.info();
     } catch (error) {
       if (!isForbidden(error)) throw error;
-      this.#notes.warn(
-        "Redis rejects INFO, so the keys of other databases and cluster nodes are neither copied nor counted",
-      );
+      this.#mayMissKeys("Redis rejects INFO, which shows other databases and cluster nodes", "permit it");
       return "";
     }
   }
@@ -99,9 +104,7 @@ class RedisReader {
   async *#scanCluster(seed: Redis): AsyncIterable<NumberedRow> {
     const { primaries, owners, openSlots } = await topologyOf(seed, this.#server.host);
     if (openSlots === undefined)
-      this.#notes.warn(
-        "Redis rejects CLUSTER NODES, so the keys of a slot that is being moved may be missed",
-      );
+      this.#mayMissKeys("Redis rejects CLUSTER NODES, which shows the slots that are moving", "permit it");
     for (const primary of primaries)
       yield* overConnection(this.#server, primary, (redis) =>
         this.#scanPrimary(redis, redisName(primary), owners),
@@ -144,8 +147,9 @@ class RedisReader {
         exitCodes.failed,
         `${cause}, as after an aborted move of a slot: start that move again, and finish it`,
       );
-    this.#notes.warn(
+    this.#mayMissKeys(
       `${cause}, because of expired keys, writes during the copy or an aborted move of a slot`,
+      "stop the writers and repeat the import",
     );
   }
 
@@ -183,16 +187,11 @@ class RedisReader {
 
   /** @returns undefined if the key is left out */
   async #sizeOf(redis: Redis, key: Buffer): Promise<number | undefined> {
-    if (key.length === 0) return this.#leaveOut("empty_key");
+    if (key.length === 0) return this.#cannotImport("empty_key", key);
     const bytes = await redis.strlen(key).catch((error) => this.#leaveOutOtherType(redis, key, error));
     if (bytes === undefined) return undefined;
     if (key.length <= keyBytesMax && bytes <= valueBytesMax) return bytes;
-    this.#tooLarge += 1;
-    if (this.#tooLarge <= namedKeysMax)
-      this.#notes.warn(
-        `leaving out "${excerpt(jsonBytesOf(key))}": no cluster accepts a ${bytes > valueBytesMax ? `value of ${bytes}` : `key of ${key.length}`} bytes`,
-      );
-    return this.#leaveOut("too_large");
+    return this.#cannotImport("too_large", key);
   }
 
   /** @returns undefined if the key is left out */
@@ -204,14 +203,13 @@ class RedisReader {
       redis.pttl(key),
     ]);
     if (value === undefined) return undefined;
-    if (value === null || ttlMs === noKey) return this.#leaveOut("gone");
-    if (hyperLogLog.test(value.toString("latin1", 0, 8))) return this.#leaveOut("hyperloglog");
-    if (ttlMs > ttlMsMax && !this.#hasLongTtl) {
-      this.#hasLongTtl = true;
-      this.#notes.warn(
-        `TTLs are shortened to the limit of 3650 days, first that of "${excerpt(jsonBytesOf(key))}"`,
+    if (value === null || ttlMs === noKey) return this.#leaveOutGone();
+    if (hyperLogLog.test(value.toString("latin1", 0, 8))) return this.#cannotImport("hyperloglog", key);
+    if (ttlMs > ttlMsMax && !this.#notes.allows("long_ttl"))
+      throw new CommandError(
+        exitCodes.failed,
+        `the TTL of "${excerpt(jsonBytesOf(key))}" exceeds the limit of 3650 days: remove it with PERSIST, or pass --allow long_ttl to shorten it`,
       );
-    }
     return {
       key: jsonBytesOf(key),
       value: jsonBytesOf(value),
@@ -224,11 +222,17 @@ class RedisReader {
     if (!isRejection(error) || !error.message.startsWith("WRONGTYPE")) throw error;
     const type = await redis.type(key);
     // The key may have been deleted or replaced once more.
-    return this.#leaveOut(type === "none" || type === "string" ? "gone" : excerpt(type));
+    return type === "none" || type === "string"
+      ? this.#leaveOutGone()
+      : this.#cannotImport(excerpt(type), key);
   }
 
-  #leaveOut(reason: string): undefined {
-    this.#notes.leaveOut(reason);
+  #leaveOutGone(): undefined {
+    this.#notes.leaveOut("gone");
+  }
+
+  #cannotImport(kind: string, key: Buffer): undefined {
+    this.#notes.cannotImport(kind, jsonBytesOf(key));
   }
 }
 

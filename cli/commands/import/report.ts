@@ -1,9 +1,11 @@
-import { BackupError } from "#backup";
+import { BackupError, type JsonBytes } from "#backup";
 import { plural } from "#runtime";
 import { print } from "../../api/documents.ts";
 import type { Context } from "../../command.ts";
 import { KeyProgress } from "../../output/key-progress.ts";
 import type { Checked } from "./check.ts";
+import { allow, type Risk, skip } from "./flags.ts";
+import { Omissions } from "./omissions.ts";
 import type { Replaced } from "./replacements.ts";
 import { excerpt, type Notes, type Source } from "./source.ts";
 
@@ -15,12 +17,14 @@ interface Counts {
 /** The output of an import: the result on stdout, and progress, warnings and omissions on stderr. */
 export class Report implements Notes {
   readonly progress: KeyProgress;
+  readonly omissions: Omissions;
   readonly #context: Context;
   readonly #leftOut = new Map<string, number>();
 
   constructor(context: Context) {
     this.#context = context;
     this.progress = new KeyProgress(context.io);
+    this.omissions = new Omissions(context.values.get(skip, []));
   }
 
   log(text: string): void {
@@ -34,6 +38,15 @@ export class Report implements Notes {
 
   leaveOut(reason: string, count = 1): void {
     this.#leftOut.set(reason, (this.#leftOut.get(reason) ?? 0) + count);
+  }
+
+  cannotImport(kind: string, key: JsonBytes | undefined, count = 1): void {
+    this.leaveOut(kind, count);
+    this.omissions.add(kind, count, key === undefined ? undefined : excerpt(key));
+  }
+
+  allows(risk: Risk): boolean {
+    return this.#context.values.get(allow, []).includes(risk);
   }
 
   /**

@@ -1,9 +1,10 @@
-/** Applies `--prefix` and `--content-type` to the rows of any source. @module */
+/** Applies `--prefix` and `--content-type` to the rows of any source, and checks their JSON. @module */
 import { byteLength, type JsonBytes, jsonBytesOf, type Row } from "#backup";
 import { contentTypeBytesMax, keyBytesMax } from "#proto";
 import { plural, TextError } from "#runtime";
 import { type Setting, UsageError, type Values } from "../../args/setting.ts";
 import { bytesOf } from "../../output/values.ts";
+import { isJson, isJsonType } from "../data/declared-json.ts";
 import { contentType, keyPrefix } from "./flags.ts";
 import { excerpt, type Notes, type NumberedRow, placeOf, type Source } from "./source.ts";
 
@@ -30,7 +31,10 @@ export function rewriteOf(values: Values, notes: Notes): Rewrite {
 
 export function rewritten(source: Source, { prefix, type }: Rewrite, notes: Notes): Source {
   const prefixed = prefix === undefined ? source : { ...source, rows: withPrefix(source, prefix) };
-  return type === undefined ? prefixed : { ...source, rows: withType(prefixed, type, notes) };
+  const checked = notes.allows("invalid_json")
+    ? prefixed
+    : { ...source, rows: withValidJson(prefixed, type) };
+  return type === undefined ? checked : { ...source, rows: withType(checked, type, notes) };
 }
 
 /**
@@ -58,6 +62,22 @@ async function* withPrefix(source: Source, prefix: string): AsyncIterable<Number
         `with --prefix, the key "${excerpt(row.key)}" has ${bytes} bytes, but the limit is ${keyBytesMax}`,
       );
     yield { number, row: { ...row, key } };
+  }
+}
+
+/** @throws TextError for a value that its own type or `--content-type` declares as JSON, and that is none */
+async function* withValidJson(source: Source, type: string | undefined): AsyncIterable<NumberedRow> {
+  for await (const numbered of source.rows) {
+    const { key, value, contentType: own = "" } = numbered.row;
+    const takesType = type !== undefined && (source.hasDefaultTypes === true || untyped.test(own));
+    const isFolder = value === "" && typeof key === "string" && key.endsWith("/");
+    if (isJsonType(takesType ? type : own) && !(takesType && isFolder) && !isJson(value))
+      throw new TextError(
+        placeOf(source, numbered.number),
+        undefined,
+        `the value of the key "${excerpt(key)}" is not valid JSON: correct it, or pass --allow invalid_json to store it as it is`,
+      );
+    yield numbered;
   }
 }
 
@@ -92,18 +112,9 @@ async function* withType(source: Source, type: string, notes: Notes): AsyncItera
 
 /** The types are distinguished as by the client's default codec. */
 function checkOf(type: string): (value: JsonBytes) => boolean {
-  if (/[/+]json\b/.test(type)) return isJson;
+  if (isJsonType(type)) return isJson;
   const isUtf8 = type.startsWith("text/") && !/charset=(?!"?utf-?8)/i.test(type);
   return (value) => !isUtf8 || textOf(value) !== undefined;
-}
-
-function isJson(value: JsonBytes): boolean {
-  try {
-    JSON.parse(textOf(value) ?? "");
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 /** @returns undefined if the bytes are not UTF-8 */

@@ -1,11 +1,16 @@
 /** What the readers of all formats share. @module */
-import { InvalidRow, parseRow, type Row } from "#backup";
+import { InvalidRow, type JsonBytes, parseRow, type Row } from "#backup";
 import { TextError } from "#runtime";
+import type { Document } from "../../api/documents.ts";
 import { type Setting, UsageError, type Values } from "../../args/setting.ts";
+import { shellWord } from "../../output/shell.ts";
 import { plainText } from "../../output/values.ts";
+import type { Risk } from "./flags.ts";
 
 /** Limit of a JSON record or a CSV row, in characters. The largest value has 11 Mi of them in base64. */
 const recordLengthMax = 24 * 2 ** 20;
+/** The names of columns or fields in one message. */
+const listedMax = 20;
 
 export interface NumberedRow {
   /** The position in the source, counted from 1 in the source's `unit`. */
@@ -33,11 +38,21 @@ export interface Source {
   readonly rows: AsyncIterable<NumberedRow>;
 }
 
-/** Receives what the user must know besides the rows. */
+/** Receives what the user must know besides the rows, and knows what the user has accepted. */
 export interface Notes {
+  log(text: string): void;
   warn(text: string): void;
-  /** @param reason - a field of `left_out` in the JSON output, so it must not change */
+  /**
+   * Counts what is no data, or what the user has excluded.
+   * @param reason - a field of `left_out` in the JSON output, so it must not change
+   */
   leaveOut(reason: string, count?: number): void;
+  /**
+   * Counts keys that cannot be imported. The import fails unless `--skip` names their kind.
+   * @param kind - a `reason` of `leaveOut`
+   */
+  cannotImport(kind: string, key: JsonBytes | undefined, count?: number): void;
+  allows(risk: Risk): boolean;
 }
 
 /** The decoded text of a file. */
@@ -105,7 +120,6 @@ export function placeOf({ name, unit }: Source, number: number): string {
 
 /** Lists the first names of columns or fields for a message. */
 export function listNames(names: readonly string[]): string {
-  const listedMax = 20;
   return names
     .slice(0, listedMax)
     .map((name) => `"${excerpt(name)}"`)
@@ -121,6 +135,24 @@ export function missingField(name: "key" | "value", record: object, filter = "")
   const found = fields.length === 0 ? "" : ` among ${listNames(fields)}`;
   const id = name === "key" ? "id" : "key";
   return `"${name}" is missing${found}: to store each whole record under its "${id}", convert the file with jq -c '${filter}{key: (.${id} | tostring), value: .}'`;
+}
+
+/**
+ * The cause for a JSON record with fields that the import would drop, such as an expiry under another name.
+ * @param skipped - the fields of `--skip-fields`
+ * @returns undefined if it has none, or only null in them
+ */
+export function unknownFields(
+  record: Document,
+  known: readonly string[],
+  skipped: readonly string[],
+): string | undefined {
+  const names = Object.keys(record).filter(
+    (name) => !known.includes(name) && !skipped.includes(name) && record[name] !== null,
+  );
+  if (names.length === 0) return undefined;
+  const flag = `--skip-fields ${[...skipped, ...names.slice(0, listedMax).map(excerpt)].map(shellWord).join(",")}`;
+  return `unknown field ${listNames(names)} (known: ${known.join(", ")}): rename it, or pass ${flag} to import without it`;
 }
 
 /** Formats a key, a value or a name from the source for one line of a message. */

@@ -3,10 +3,19 @@ import { type JsonBytes, jsonBytesOf } from "#backup";
 import { consulContentType, consulFlagsMax, consulKeyspace } from "#proto";
 import type { Document } from "../../api/documents.ts";
 import type { Format } from "./flags.ts";
-import { missingField, type Notes, type NumberedRow, type Position } from "./source.ts";
+import { missingField, type Notes, type NumberedRow, type Position, unknownFields } from "./source.ts";
 
 /** The keys without a value that an export of etcd may start with. */
 const valuelessMax = 10_000;
+
+const consulFields = "Key Value Flags Session Namespace Partition LockIndex CreateIndex ModifyIndex".split(
+  " ",
+);
+/** The fields that each store prints. Consul's command spells them in lower case, unlike its API. */
+const storeFields = {
+  consul: [...consulFields, "key", "value", "flags", "session", "namespace", "partition"],
+  etcd: ["key", "value", "lease", "version", "create_revision", "mod_revision"],
+};
 
 /** The store whose metadata a record has. */
 export function storeOf(record: Document): "consul" | "etcd" | undefined {
@@ -42,10 +51,11 @@ export interface RecordOptions {
   readonly format: Format | undefined;
   /** Whether the user has chosen a keyspace. */
   readonly hasKeyspace: boolean;
+  readonly skippedFields: readonly string[];
 }
 
 /**
- * Turns records into rows. A key that belongs to a lease or a session is left out: its owner cannot renew or
+ * Turns records into rows. A key that belongs to a lease or a session cannot be imported: its owner cannot renew or
  * end it here, so a lock or a registration would stay forever. Every method throws TextError.
  */
 export class RecordDecoder {
@@ -72,11 +82,15 @@ export class RecordDecoder {
    */
   decode(record: Document, isListed: boolean): readonly NumberedRow[] {
     const shown = storeOf(record);
-    const store = this.#options.format ?? shown;
+    const { format, skippedFields } = this.#options;
+    const store = format ?? shown;
     if (store === undefined) throw this.#position.error(causeOfUnknown(record, isListed));
     if (shown !== undefined && shown !== store)
       throw this.#position.error(`has the fields of --format ${shown}, not of --format ${store}`);
-    return store === "consul" ? this.#consul(record) : this.#etcd(record);
+    const rows = store === "consul" ? this.#consul(record) : this.#etcd(record);
+    const unknown = unknownFields(record, storeFields[store === "consul" ? store : "etcd"], skippedFields);
+    if (unknown !== undefined) throw this.#position.error(unknown);
+    return rows;
   }
 
   /** Checks the end of the file. */
@@ -96,7 +110,7 @@ export class RecordDecoder {
     if (!isInteger || flags < 0 || flags > consulFlagsMax)
       throw this.#position.error(`"flags" must be an integer from 0 to ${consulFlagsMax}`);
     if (field("Session")) {
-      this.#notes.leaveOut("locked");
+      this.#notes.cannotImport("locked", String(field("Key")));
       return [];
     }
     const encoded = field("Value");
@@ -123,7 +137,7 @@ export class RecordDecoder {
     });
     // The HTTP gateway quotes its integers.
     const isLeased = lease !== 0 && lease !== "0" && lease !== null;
-    if (isLeased) this.#notes.leaveOut("leased");
+    if (isLeased) this.#notes.cannotImport("leased", row.row.key);
     const rows = isLeased ? [] : [row];
     const waiting = this.#valueless;
     if (waiting === undefined) return rows;

@@ -44,6 +44,8 @@ export class Table {
   readonly #held: Cells[] = [];
   #hasSuspectRow = false;
   #hasPadding = false;
+  /** What all keys so far have in common. Undefined before the first. */
+  #keys: { readonly haveDigits: boolean; readonly areWords: boolean } | undefined;
 
   /** @throws TextError if the given names lack a chosen column */
   constructor(layout: Layout, position: Position, notes: Notes) {
@@ -51,6 +53,11 @@ export class Table {
     this.#position = position;
     this.#notes = notes;
     if (layout.names !== undefined) this.#setHeader(layout.names);
+  }
+
+  /** The index of the key column, once the header is known. */
+  get keyAt(): number | undefined {
+    return this.#header?.keyAt;
   }
 
   /**
@@ -110,17 +117,24 @@ export class Table {
   /** Totals and notes have as many cells as data, so only their contents show what they are. */
   #checkFooter({ number, cells }: Cells, key: string, isLast: boolean): void {
     const totals = totalsIn(cells);
-    if (isLast && totals === "likely")
+    const hasDigit = /\d/.test(key);
+    const isWord = !/\S \S/.test(key);
+    const earlier = this.#keys;
+    const { haveDigits = true, areWords = true } = earlier ?? {};
+    this.#keys = { haveDigits: haveDigits && hasDigit, areWords: areWords && isWord };
+    const isNote = isLast && cells.length > 1 && !isWord && cells.join("") === key;
+    if (!isNote && totals !== "likely" && !(isLast && totals === "possible")) return;
+    const what = isNote ? "a note" : "a row of totals";
+    const isUnlikeKeys = earlier !== undefined && ((haveDigits && !hasDigit) || (areWords && isNote));
+    if (isUnlikeKeys || (isLast && totals === "likely"))
       throw this.#position.error(
-        `"${excerpt(key)}" looks like a row of totals: pass --skip-footer 1 to leave it out, or --skip-footer 0 to import it`,
+        `"${excerpt(key)}" looks like ${what}: ${isLast ? "pass --skip-footer 1 to leave it out, or" : "remove it, or pass --skip-footer N to leave out the last N rows, or"} --skip-footer 0 to import it`,
         number,
       );
-    const isNote = isLast && cells.length > 1 && /\S \S/.test(key) && cells.join("") === key;
-    const isSuspect = isNote || totals === "likely" || (isLast && totals === "possible");
-    if (!isSuspect || this.#hasSuspectRow) return;
+    if (this.#hasSuspectRow) return;
     this.#hasSuspectRow = true;
     this.#notes.warn(
-      `${this.#position.describe(number)} looks like ${isNote ? "a note" : "a row of totals"}, but becomes the key "${excerpt(key)}"; --skip-footer N leaves out the last N rows`,
+      `${this.#position.describe(number)} looks like ${what}, but becomes the key "${excerpt(key)}"; --skip-footer N leaves out the last N rows`,
     );
   }
 

@@ -28,7 +28,7 @@ const types = (): readonly (string | undefined)[] =>
 
 const binary = { base64: "/wAB" };
 const users = "id,name\n7,Ada\n8,Bob";
-const orders = "id,item\n6,ink\n7,pen\n7,pad";
+const orders = "id,item\n6,ink\n7,pen\n7,pen";
 
 describe("existing keys", () => {
   it.each(["", "--stream"])("are counted once each by a run %s", async (flag) => {
@@ -56,6 +56,18 @@ describe("existing keys", () => {
     expect(err).toContain("cannot tell how many keys were replaced");
   });
 });
+
+it.each(["users!records/", "app/queues/{mail/0}/waiting/"])(
+  "R99: mixes no keys with the existing ones of %s, unless that is allowed",
+  async (start) => {
+    expect(await importing(ndjson({ key: `${start}1`, value: "" }))).toMatchObject({ code: 0 });
+    const input = ndjson({ key: "a", value: "" }, { key: `${start}2`, value: "" });
+    expect(await importing(input)).toMatchObject({ code: 1, err: expect.stringContaining("--allow merge") });
+    expect(store.written).toHaveLength(1);
+    expect(await importing(input, "--allow merge")).toMatchObject({ code: 0 });
+    expect((await importing(input, "--keyspace other")).err).toContain("no_such_keyspace");
+  },
+);
 
 it("--prefix keeps two sources apart, and precedes binary keys too", async () => {
   await importing(users, "--key-column id --value-column name --prefix users/");
@@ -85,13 +97,18 @@ describe("--content-type", () => {
     expect(err).toContain('does not apply to 1 value that is not UTF-8, first that of "e"');
   });
 
+  it("takes a folder of Consul for no invalid JSON", async () => {
+    await importing('[{"key":"a/","flags":0,"value":""}]', "--content-type application/json");
+    expect(store.values()).toEqual({ "a/": "" });
+  });
+
   it("keeps Consul's flags", async () => {
     await importing('[{"key":"a","flags":5,"value":"aGk="}]', "--content-type text/plain");
     expect(types()).toEqual(["text/plain; flags=5"]);
   });
 
   it("declares only valid cells as JSON", async () => {
-    const flags = "--key-column id --value-column v --content-type application/json";
+    const flags = "--key-column id --value-column v --content-type application/json --allow invalid_json";
     const { err } = await importing("id,v\n1,[]\n2,a\n3,", flags);
     expect(types()).toEqual(["application/json", "text/plain; charset=utf-8", "text/plain; charset=utf-8"]);
     expect(err).toContain('2 values that are not JSON, first that of "2"');
