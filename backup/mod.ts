@@ -20,7 +20,7 @@ export { Spool } from "./base/spool.ts";
 export type { Store } from "./base/store.ts";
 export { parseKeyFile } from "./encryption/key-file.ts";
 export type { Keyring } from "./encryption/keyring.ts";
-export { configurationLine } from "./format/configuration.ts";
+export { configurationLine, lacksTokens } from "./format/configuration.ts";
 export {
   byteLength,
   exceedsTtlLimit,

@@ -27,6 +27,10 @@ export const archiverMetrics = {
     help: "1 from the loss of an object that the latest state needs until a new base is complete.",
   },
   kvorum_backup_partial: { type: "gauge", help: "1 if the archive holds only one keyspace." },
+  kvorum_backup_lacks_tokens: {
+    type: "gauge",
+    help: "1 if the archiver cannot save the stored tokens, and has no --without-tokens.",
+  },
   kvorum_backup_last_check_timestamp_seconds: {
     type: "gauge",
     help: "When this follower last looked for every object that the latest state needs; 0 if it has not.",

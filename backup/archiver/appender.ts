@@ -39,6 +39,8 @@ export interface ArchiverOptions {
   /** How long past times stay restorable. If it is undefined, nothing is pruned. */
   readonly keepMs: number | undefined;
   readonly keyspace: string | undefined;
+  /** The operator has chosen an archive without the stored tokens. */
+  readonly omitsTokens?: boolean;
 }
 
 export interface AppenderParts extends ArchiverOptions, BaseEnvironment {

@@ -10,6 +10,7 @@ import { ensureArchive, SegmentWriter } from "../archive/writer.ts";
 import { sleep } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
 import type { Store } from "../base/store.ts";
+import { lackingTokensText, lacksTokens } from "../format/configuration.ts";
 import { Appender, type AppenderParts, type ArchiverOptions, paceJitterMs } from "./appender.ts";
 import { LastWrites, lastWritesMsMax } from "./last-writes.ts";
 import { findReplacedSegment, restoreMarker, tailAfterLostIndex } from "./lost-objects.ts";
@@ -46,6 +47,7 @@ export interface ArchiverStatus {
   readonly problem: string | undefined;
   readonly isDamaged: boolean;
   readonly isPartial: boolean;
+  readonly lacksTokens: boolean;
   /** The start of the last complete check, and the last recorded report, in µs since 1970; 0 without one. */
   readonly checkedMicros: number;
   readonly reportedMicros: number;
@@ -97,6 +99,7 @@ export class Archiver {
       problem: this.#problem,
       isDamaged: this.#appender?.health.isDamaged ?? false,
       isPartial: keyspace !== undefined,
+      lacksTokens: this.#supervision?.lacksTokens ?? false,
       checkedMicros: checkAgeMs === undefined ? 0 : clock.wallMicros() - checkAgeMs * 1_000,
       reportedMicros: this.#supervision?.reportedMicros ?? 0,
     };
@@ -210,14 +213,16 @@ export class Archiver {
    * behind.
    */
   async #open(): Promise<Archive> {
-    const { store, source, retries, keyspace, random } = this.#parts;
+    const { store, source, retries, keyspace, random, omitsTokens = false } = this.#parts;
     const names = await retries.run("the archive", () => store.list(""));
     if (names.includes("segments") && !names.includes(markerName))
       await retries.run("the archive", () => restoreMarker(store, keyspace));
     if (names.length === 0) {
-      const { keyspaces } = await retries.run("the list of keyspaces", () => source.survey());
+      const { keyspaces, configuration } = await retries.run("the list of keyspaces", () => source.survey());
       if (keyspace !== undefined && !keyspaces.some(({ name }) => name === keyspace))
         throw new BackupError("notFound", `keyspace ${keyspace} does not exist`);
+      if (keyspace === undefined && !omitsTokens && lacksTokens(configuration))
+        throw new FatalError("failed", lackingTokensText);
     }
     return retries.run("the archive", async () => {
       const marker = await ensureArchive(store, { id: random.hex(16), keyspace }).catch((error: unknown) => {

@@ -44,6 +44,7 @@ function metricsText(status: ArchiverStatus): string {
     kvorum_backup_stored_objects_total: [` ${objects}`],
     kvorum_backup_damaged: [` ${Number(status.isDamaged)}`],
     kvorum_backup_partial: [` ${Number(status.isPartial)}`],
+    kvorum_backup_lacks_tokens: [` ${Number(status.lacksTokens)}`],
     kvorum_backup_last_check_timestamp_seconds: [` ${status.checkedMicros / 1e6}`],
     kvorum_backup_last_report_timestamp_seconds: [` ${status.reportedMicros / 1e6}`],
   };

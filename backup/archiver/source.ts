@@ -39,12 +39,8 @@ export function paceMsOf(intervalMs: number): number {
 }
 
 /** @param intervalMs - the time between two segments, at which the feeds report their resolved times */
-export function clusterSource(
-  client: Cluster,
-  intervalMs: number,
-  log: (text: string) => void = () => {},
-): Source {
-  const configurations = new ConfigurationReader(client, log);
+export function clusterSource(client: Cluster, intervalMs: number, omitsTokens = false): Source {
+  const configurations = new ConfigurationReader(client, omitsTokens);
   let streams = 0;
   // Each stream starts at another node, so that a node that is cut off cannot hold every retry.
   const open = (path: string, query: Query): Promise<Lines> =>

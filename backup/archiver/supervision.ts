@@ -2,6 +2,7 @@ import { reportText } from "#proto";
 import type { Marker } from "../archive/objects.ts";
 import { behindText } from "../archive/warnings.ts";
 import { sleep } from "../base/environment.ts";
+import { lackingTokensText, lacksTokens } from "../format/configuration.ts";
 import type { Appender, AppenderParts } from "./appender.ts";
 import { Checker } from "./checker.ts";
 import { type Report, Reporter, timesOf } from "./reporter.ts";
@@ -26,6 +27,8 @@ export class Supervision {
   readonly #reporter: Reporter;
   /** Summarises what the cluster should learn without delay; undefined before the first round. */
   #summary: string | undefined;
+  /** Whether the archive lacks the stored tokens against the operator's will. Its keys continue (R95). */
+  lacksTokens = false;
 
   constructor(parts: SupervisionParts, appender: Appender) {
     this.#parts = parts;
@@ -58,9 +61,12 @@ export class Supervision {
    */
   afterRound(): void {
     if (this.#summary === undefined) this.#checker.run().catch(this.#parts.fail);
-    const { health, servedRequest } = this.#appender;
+    const { health, servedRequest, coverage } = this.#appender;
     const { isDamaged, isRestorable, behind } = health;
-    const summary = `${isDamaged} ${isRestorable} ${servedRequest} ${behind} ${this.checkAgeMs === undefined}`;
+    const isLacking = this.#parts.omitsTokens !== true && lacksTokens(coverage.index.configuration);
+    if (isLacking && !this.lacksTokens) this.#parts.log(`warning: ${lackingTokensText}`);
+    this.lacksTokens = isLacking;
+    const summary = `${isDamaged} ${isRestorable} ${servedRequest} ${behind} ${this.checkAgeMs === undefined} ${isLacking}`;
     if (summary !== this.#summary) this.#reporter.hurry();
     this.#summary = summary;
   }
@@ -81,7 +87,11 @@ export class Supervision {
     const { checkAgeMs } = this;
     const lagMs = Math.round(this.#parts.lagMs());
     const failure = retries.lastingError ?? (lagMs > explainedLagMs ? retries.lastError : "");
-    const error = [behind.length === 0 ? "" : behindText(behind), failure]
+    const error = [
+      behind.length === 0 ? "" : behindText(behind),
+      failure,
+      this.lacksTokens ? lackingTokensText : "",
+    ]
       .filter((text) => text !== "")
       .join("; ");
     return {

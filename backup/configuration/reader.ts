@@ -14,35 +14,50 @@ export function optionsOf(keyspace: Received<"Keyspace">): KeyspaceOptions {
 /** Reads a cluster's configuration. It fetches the stored tokens again only after they have changed. */
 export class ConfigurationReader {
   readonly #cluster: Cluster;
-  readonly #log: (text: string) => void;
-  #known: { readonly version: string; readonly tokens: Configuration["tokens"] } | undefined;
+  readonly #omitsTokens: boolean;
+  #known: { readonly version: string; readonly tokens: Configuration["tokens"] | "forbidden" } | undefined;
 
-  constructor(cluster: Cluster, log: (text: string) => void) {
+  constructor(cluster: Cluster, omitsTokens: boolean) {
     this.#cluster = cluster;
-    this.#log = log;
+    this.#omitsTokens = omitsTokens;
   }
 
-  /** @throws BackupError */
+  /**
+   * The result has no tokens if the caller may not read them; see `lacksTokens`.
+   * @throws BackupError
+   */
   async read(status: Received<"Cluster">, listed: readonly Received<"Keyspace">[]): Promise<Configuration> {
     const version = `${status.cluster_id} ${status.version} ${status.tokens_version}`;
-    if (this.#known?.version !== version) this.#known = { version, tokens: await this.#tokens(status) };
+    if (this.#known?.version !== version || (this.#known.tokens === "forbidden" && (await this.#hasRole())))
+      this.#known = { version, tokens: await this.#tokens(status) };
     const { tokens } = this.#known;
     return {
       keyspaces: listed.map(optionsOf),
       ...(status.config === undefined ? {} : { settings: status.config }),
-      ...(tokens === undefined ? {} : { tokens }),
+      ...(tokens === undefined || tokens === "forbidden" ? {} : { tokens }),
     };
   }
 
-  async #tokens({ version, tokens_version }: Received<"Cluster">): Promise<Configuration["tokens"]> {
-    if (tokens_version === 0) return [];
-    if (!hasFeature(version, "rebuild")) return undefined;
+  async #tokens({
+    version,
+    tokens_version,
+  }: Received<"Cluster">): Promise<Configuration["tokens"] | "forbidden"> {
+    // A cluster below version 6 reports no version of its tokens, and can have none.
+    if ((tokens_version ?? 0) === 0) return [];
+    if (this.#omitsTokens || !hasFeature(version, "rebuild")) return undefined;
     try {
       return (await fetchOne<"TokenHashes">(this.#cluster, hashesPath)).tokens as Configuration["tokens"];
     } catch (error) {
       if (!hasCode(error, "forbidden")) throw error;
-      this.#log("warning: the stored tokens are left out, because only an admin token may read their hashes");
-      return undefined;
+      return "forbidden";
     }
+  }
+
+  /** A token file can give the role at any time. Unlike a rejected request, this one leaves no audit record. */
+  async #hasRole(): Promise<boolean> {
+    const { grants = [] } = await fetchOne<"Access">(this.#cluster, "/v1/access");
+    return grants.some(
+      ({ role, keyspace }) => (role === "backup" || role === "admin") && keyspace === undefined,
+    );
   }
 }

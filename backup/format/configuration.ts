@@ -32,12 +32,20 @@ export function limitedTo(only: string | undefined, configuration: Configuration
   return { keyspaces: configuration.keyspaces.filter(({ name }) => name === only), only };
 }
 
+/** Whether a copy of a whole cluster has its settings, but not its stored tokens (R95). */
+export function lacksTokens(configuration: Configuration | undefined): boolean {
+  return configuration?.settings !== undefined && configuration.tokens === undefined;
+}
+
+export const lackingTokensText =
+  "the stored tokens cannot be saved, so a rebuilt cluster would reject them: use a token with the role backup or admin, or pass --without-tokens";
+
 /** What a rebuild would restore apart from the keys, as a line. Empty for a source of an earlier release. */
 export function configurationLine(configuration: Configuration | undefined): string {
   if (configuration?.settings === undefined) return "";
   const { tokens } = configuration;
   return tokens === undefined
-    ? "has the settings, but not the stored tokens: they need an admin token and cluster version 7\n"
+    ? "has the settings, but not the stored tokens, which need the role backup or admin\n"
     : `has the settings, and ${plural(tokens.length, "stored token")}\n`;
 }
 

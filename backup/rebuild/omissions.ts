@@ -28,7 +28,7 @@ function configurationOmissions({ configuration }: Section): readonly string[] {
       `other keyspaces, settings and stored tokens: the source has only keyspace ${configuration.only}`,
     ];
   if (configuration.tokens !== undefined) return [];
-  return ["stored tokens: the source was written without an admin token, or below cluster version 7"];
+  return ["stored tokens: the source was written without them, so create them again"];
 }
 
 /** A keyspace that exists keeps its shape. That is always so for `default`, which the founders create. */

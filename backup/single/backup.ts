@@ -8,7 +8,7 @@ import type { Files } from "../base/files.ts";
 import { ConfigurationReader } from "../configuration/reader.ts";
 import { encryptedFiles, writeEncrypted } from "../encryption/encrypted-files.ts";
 import type { Keyring } from "../encryption/keyring.ts";
-import { type Configuration, limitedTo } from "../format/configuration.ts";
+import { type Configuration, lackingTokensText, lacksTokens, limitedTo } from "../format/configuration.ts";
 import { checksumOf } from "../format/parts.ts";
 import {
   type BackedUp,
@@ -39,6 +39,8 @@ export interface BackupOptions {
    * time, and an unfinished backup resumes.
    */
   readonly atOneInstant: (<T>(keyspaces: readonly string[], copy: Copy<T>) => Promise<T>) | undefined;
+  /** The operator has chosen a backup without the stored tokens. */
+  readonly omitsTokens: boolean;
   /** Encrypts the backup. */
   readonly keyring?: Keyring | undefined;
 }
@@ -125,12 +127,13 @@ async function backUp(
   folder: string,
   sink: Sink,
 ): Promise<Backup & { readonly configuration: Configuration }> {
-  const { cluster, log } = context;
+  const { cluster } = context;
   for (let relists = 0; relists <= relistsMax; relists++) {
     const selected = await SelectedKeyspaces.list(context, options.keyspace);
     for (const name of selected.listed) await checkKey(context.files, join(folder, name));
     const status = options.keyspace === undefined ? selected.status : {};
-    const read = await new ConfigurationReader(cluster, log).read(status, selected.documents);
+    const read = await new ConfigurationReader(cluster, options.omitsTokens).read(status, selected.documents);
+    if (lacksTokens(read) && !options.omitsTokens) throw new BackupError("failed", lackingTokensText);
     const done = await backUpSelected(context, options, selected, folder, sink);
     if (done === "outdated") continue;
     const keyspaces = read.keyspaces.filter(({ name }) => !done.omitted.includes(name));

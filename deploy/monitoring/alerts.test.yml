@@ -662,6 +662,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: kvorum_backup_lacks_tokens{job="kvorum-backup", instance="a"}
+        values: 0x4 1x20
+    alert_rule_test:
+      - { alertname: KvorumBackupLacksTokens, eval_time: 10m }
+      - alertname: KvorumBackupLacksTokens
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum-backup, instance: a }
+            exp_annotations:
+              summary: The archive of a lacks the stored tokens.
+              runbook: docs/guides/monitoring.md#kvorumbackuplackstokens
+
+  - interval: 1m
+    input_series:
       - series: kvorum_archive_contact_age_seconds{job="kvorum", instance="a", archive="x"}
         values: 5x10 65 125 stale
       - series: kvorum_archive_contact_age_seconds{job="kvorum", instance="b", archive="x"}

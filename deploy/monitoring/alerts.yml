@@ -327,6 +327,13 @@ groups:
         annotations:
           summary: "The continuous backup cannot be scraped."
           runbook: docs/guides/monitoring.md#kvorumbackupmissing
+      - alert: KvorumBackupLacksTokens
+        expr: kvorum_backup_lacks_tokens{job=~".*kvorum.*"} == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The archive of {{ $labels.instance }} lacks the stored tokens."
+          runbook: docs/guides/monitoring.md#kvorumbackuplackstokens
       - alert: KvorumArchiverSilent
         expr: max by (job, namespace, archive) (kvorum_archive_contact_age_seconds{job=~".*kvorum.*"}) > 60
         for: 2m

@@ -8,7 +8,7 @@ import { UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
 import { environmentOf, rethrow } from "./environment.ts";
-import { isInconsistent } from "./flags.ts";
+import { isInconsistent, withoutTokens } from "./flags.ts";
 import { flaggedKeyspace } from "./scope.ts";
 import { keyringOf } from "./store.ts";
 
@@ -25,6 +25,7 @@ export const backup: Run = async (context) => {
     atOneInstant: isInconsistent(values, "backup")
       ? undefined
       : (keyspaces, copy) => atOneInstant(context, { keyspaces }, copy).catch(rethrow),
+    omitsTokens: values.get(withoutTokens, false),
     keyring: await keyringOf(context, target),
   };
   if (target === "-") {

@@ -32,6 +32,11 @@ export function isInconsistent(values: Values, command: string): boolean {
   throw new UsageError(`${command}: --inconsistent excludes --${other.flag}`);
 }
 
+export const withoutTokens: Setting<boolean> = switchSetting({
+  flag: "without-tokens",
+  help: "omit the stored tokens, which need the role backup or admin; with verify, accept an archive that lacks them",
+});
+
 export const follow: Setting<boolean> = switchSetting({
   flag: "follow",
   help: "keep running, and archive every change, so that any time can be restored",

@@ -6,7 +6,7 @@ import { UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { environmentOf } from "./environment.ts";
-import { baseEvery, interval, keep, metrics } from "./flags.ts";
+import { baseEvery, interval, keep, metrics, withoutTokens } from "./flags.ts";
 import { absoluteLocation, flaggedKeyspace } from "./scope.ts";
 import { openArchiveStore } from "./store.ts";
 
@@ -23,6 +23,7 @@ export const followCluster: Run = async (context) => {
     baseEveryMs: values.get(baseEvery, Math.min(dayMs, keepMs ?? dayMs)),
     keepMs,
     keyspace: flaggedKeyspace(context),
+    omitsTokens: values.get(withoutTokens, false),
   };
   if (options.intervalMs < 200 || options.intervalMs > 60_000)
     throw new UsageError("--interval: expected a duration from 200ms to 1m");
@@ -34,7 +35,7 @@ export const followCluster: Run = async (context) => {
     ...options,
     store,
     location: absoluteLocation(args[0] ?? ""),
-    source: clusterSource(cluster, options.intervalMs, log),
+    source: clusterSource(cluster, options.intervalMs, options.omitsTokens),
     clock,
     log,
     random,

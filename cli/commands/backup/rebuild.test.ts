@@ -1,6 +1,6 @@
 // @module-tag slow
 
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
@@ -239,17 +239,44 @@ describe("a cluster's configuration (R95)", () => {
     expect((await site.admin("keyspaces")).items[1]).toMatchObject({ history_ms: 600_000 });
   });
 
-  it("has the tokens only for an administrator's whole backup, and the rebuild lists the rest", async () => {
+  it("lacks the tokens only on request, or in an archive that reports it", async () => {
+    const line = `backup DIR/lacking --follow --interval 200ms --token ${app}`;
+    for (const rejected of [`backup DIR/none --token ${app}`, line])
+      expect(await source.kvorum(rejected)).toMatchObject(failure("or pass --without-tokens"));
+    expect(["none", "lacking"].filter((name) => existsSync(join(folder, name)))).toEqual([]);
+    const isRestorable = async () => expect((await archived("lacking")).restorableRanges()).not.toEqual([]);
+    expect((await source.follow(`${line} --without-tokens`, isRestorable)).err).not.toContain(
+      "stored tokens",
+    );
+    const isReported = async () =>
+      expect(JSON.stringify(await source.admin("archives"))).toContain("the stored tokens cannot be saved");
+    expect((await source.follow(line, isReported)).err).toContain("warning: the stored tokens");
+    expect(await source.kvorum("backup verify DIR/lacking")).toMatchObject(
+      failure("lacks the stored tokens"),
+    );
+    expect(await source.json("backup verify DIR/lacking --without-tokens")).toMatchObject({
+      lacks_tokens: true,
+    });
+
+    const token = await source.secret("archiver", "backup");
+    await source.follow(line.replace(app, token), async () =>
+      expect((await archived("lacking")).index.configuration?.tokens).toHaveLength(2),
+    );
+    expect(await source.kvorum("backup verify DIR/lacking")).toMatchObject(success("2 stored tokens"));
+    await source.admin("tokens/archiver", "DELETE");
+  });
+
+  it("has the tokens only in a whole backup, and the rebuild lists the rest", async () => {
     const hash = (await source.admin("hashes")).tokens[0].sha256;
     expect((await source.kvorum("backup DIR/printed --json")).out).not.toContain(hash);
     expect((await source.kvorum("backup - --keyspace users")).out).not.toContain(hash);
-    const { out, err } = await source.kvorum(`backup - --inconsistent --token ${app}`);
-    expect([out.includes(hash), err]).toEqual([false, expect.stringContaining("stored tokens are left out")]);
+    const { out } = await source.kvorum("backup - --inconsistent --without-tokens");
+    expect(out).not.toContain(hash);
     const site = await Site.forTest("closed");
     expect(await site.kvorum("backup verify -", { input: out })).toMatchObject(success("but not the stored"));
     await site.admin("config", "PATCH", { placement_replicas: 1 });
     const rebuilt = await site.kvorum("rebuild -", { input: out });
-    expect(rebuilt).toMatchObject(success("stored tokens: the source was written without an admin token"));
+    expect(rebuilt).toMatchObject(success("stored tokens: the source was written without them"));
     expect(rebuilt.out).toContain("placement_replicas=3: this cluster keeps its 1");
     expect(rebuilt.out).toContain("a transaction may be incomplete");
   });

@@ -32,3 +32,22 @@ it("R80: a survey lists the keyspaces again only if one was created since the la
   created = 2;
   expect(await survey()).toEqual([2, 3]);
 });
+
+it("R95: a survey reads the stored tokens as soon as a token file has given it the role", async () => {
+  const fixture = await CliFixture.open();
+  onTestFinished(() => fixture.close());
+  let role = "read";
+  fixture.respond = ({ url: path }) => {
+    if (path === "/v1/admin/hashes" && role === "read")
+      return { status: 403, body: JSON.stringify({ code: "forbidden", status: 403 }) };
+    const cluster = { cluster_id: "c", version: 10, keyspaces_created: 0, tokens_version: 1 };
+    return { body: JSON.stringify({ ...cluster, items: [], tokens: [], grants: [{ role }] }) };
+  };
+  const values = resolve([url], { flags: new Map([["url", [fixture.url]]]), environment: {} }, []);
+  const source = clusterSource(environmentOf({ values, io: { nowMs: () => 0 } } as Context).cluster, 250);
+  const tokens = async () => (await source.survey()).configuration?.tokens;
+  expect([await tokens(), await tokens()]).toEqual([undefined, undefined]);
+  expect(fixture.requests.filter((request) => request.url === "/v1/admin/hashes")).toHaveLength(1);
+  role = "backup";
+  expect(await tokens()).toEqual([]);
+});

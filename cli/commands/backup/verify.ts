@@ -5,6 +5,7 @@ import {
   checkArchive,
   configurationLine,
   isArchive,
+  lacksTokens,
   openArchive,
   rangeText,
   type TimeRange,
@@ -14,6 +15,7 @@ import { print } from "../../api/documents.ts";
 import type { Context } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
 import { environmentOf } from "./environment.ts";
+import { withoutTokens } from "./flags.ts";
 import { savedBackupOf } from "./saved-backup.ts";
 import { openArchiveStore } from "./store.ts";
 
@@ -34,6 +36,7 @@ export async function verify(context: Context, source: string): Promise<number> 
   const { clock, log } = environmentOf(context);
   const ahead = aheadWarning(archive, clock.wallMicros());
   if (ahead !== undefined) log(`warning: ${ahead}`);
+  const isLacking = lacksTokens(archive.index.configuration);
   const times = ({ fromMicros, toMicros }: TimeRange): object => ({ from: fromMicros, to: toMicros });
   const document = {
     ranges: ranges.map(times),
@@ -43,6 +46,7 @@ export async function verify(context: Context, source: string): Promise<number> 
     encryption_keys: used,
     lost: checked.lost || undefined,
     partial: checked.keyspace,
+    lacks_tokens: isLacking || undefined,
     ahead: ahead === undefined ? undefined : true,
   };
   print(
@@ -50,6 +54,10 @@ export async function verify(context: Context, source: string): Promise<number> 
     document,
     () => textOf(checked) + configurationLine(archive.index.configuration) + keyLines(used),
   );
+  if (isLacking && !context.values.get(withoutTokens, false)) {
+    log("the archive lacks the stored tokens: give its archiver the role backup, or pass --without-tokens");
+    return exitCodes.failed;
+  }
   return damaged > 0 || ranges.length === 0 ? exitCodes.failed : exitCodes.ok;
 }
 
@@ -97,10 +105,12 @@ async function verifyBackup(context: Context, source: string): Promise<number> {
   const backup = await savedBackupOf(context, source);
   const sections = backupSections(environmentOf(context), backup, {});
   let contents = "";
+  let isLacking = false;
   let omitted: readonly string[] | undefined;
   for await (const { keyspaces, asOf, configuration, omitted: lacking = [] } of sections(count)) {
     if (lacking.length > 0) omitted = lacking;
     contents = configurationLine(configuration);
+    isLacking = lacksTokens(configuration);
     found.keyspaces.push(...keyspaces.map(({ name }) => name));
     found.as_of = asOf;
   }
@@ -109,7 +119,7 @@ async function verifyBackup(context: Context, source: string): Promise<number> {
   const summary = `intact: ${plural(keys, "key")} of ${keyspaces.join(", ")}, as of ${asOf}\n`;
   return print(
     context,
-    { ...found, omitted, encryption_keys: used },
+    { ...found, omitted, lacks_tokens: isLacking || undefined, encryption_keys: used },
     () => summary + contents + keyLines(used),
   );
 }

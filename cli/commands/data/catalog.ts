@@ -1,7 +1,7 @@
 import * as set from "../../args/flags.ts";
 import type { Setting } from "../../args/setting.ts";
 import type { Command } from "../../command.ts";
-import { followSettings, inconsistent, merge, storeSettings } from "../backup/flags.ts";
+import { followSettings, inconsistent, merge, storeSettings, withoutTokens } from "../backup/flags.ts";
 import { importSettings } from "../import/flags.ts";
 import { lockSettings } from "../lock/flags.ts";
 import { followArchive, reload, withConfiguration } from "../standby/flags.ts";
@@ -292,6 +292,7 @@ export const dataCommands: readonly Command[] = [
       set.consistent,
       inconsistent,
       set.at,
+      withoutTokens,
       ...followSettings,
       set.permanentExitCode,
       ...storeSettings,
