@@ -34,11 +34,9 @@ x-environment: &environment
   KVORUM_CLUSTER: compose
   KVORUM_BOOTSTRAP_EXPECT: "3"
   # These apply when the cluster is created, and not to existing volumes.
-  KVORUM_PREFER_RANGE: "true"
   KVORUM_PARTITION: ${KVORUM_PARTITION:-}
   KVORUM_SHARDS: ${KVORUM_SHARDS:-}
-  KVORUM_PREFER_HISTORY: "true"
-  KVORUM_HISTORY: ${KVORUM_HISTORY:-24h}
+  KVORUM_HISTORY: ${KVORUM_HISTORY:-}
   KVORUM_NATS: nats://nats:4222
   KVORUM_NATS_MAX_PENDING: 256MiB
   KVORUM_NATS_TOKEN_FILE: /nats-token

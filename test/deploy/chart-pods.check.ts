@@ -211,7 +211,7 @@ it(
         "-s",
         "templates/prepare.yaml",
         "--set",
-        `image.repository=kvorum,${values}`,
+        `image.repository=kvorum,tls.enabled=true,${values}`,
       );
       const manifests = parseManifests(text);
       for (const manifest of manifests) await plane.apply(manifest);

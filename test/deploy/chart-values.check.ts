@@ -105,6 +105,47 @@ it("all options are accepted under the restricted Pod Security Standard, and sca
   expect(await plane.helm("get", "values", "db", "--all")).not.toContain("_secrets");
 });
 
+it("a new release has TLS, and every kind of upgrade keeps what a release has", async () => {
+  const hasTls = async (): Promise<boolean[]> =>
+    (await plane.list<Manifest>("statefulsets")).map(({ spec }) =>
+      JSON.stringify(spec).includes("db-kvorum-tls"),
+    );
+  const reset = () => plane.helm("upgrade", "db", charts.current, "--set", "image.repository=kvorum");
+  expect(await install("shards=4")).toContain("Clients use https://");
+  await reset();
+  expect(await hasTls()).toEqual([true, true]);
+  await plane.helm("uninstall", "db");
+  await plane.call("DELETE", "secrets");
+
+  await install("shards=4", charts.released);
+  await upgrade("image.tag=next");
+  await reset();
+  await upgrade("image.tag=last");
+  expect(await hasTls()).toEqual([false, false]);
+  await plane.call("DELETE", "statefulsets/db-kvorum");
+  await reset();
+  expect(await hasTls()).toEqual([false, false]);
+  await plane.call("DELETE", "statefulsets");
+  await expect(reset()).rejects.toThrow("cannot look up whether this release runs with TLS");
+});
+
+it("the backup of an upgraded release gets its token once every node knows the role", async () => {
+  const setVersion = (version: string) =>
+    plane.call("PATCH", "statefulsets/db-kvorum", {
+      metadata: { annotations: { "kvorum/cluster-version": version } },
+    });
+  await install("shards=4", charts.released);
+  await setVersion("10");
+  const backup = "backup.destination=s3://backups,backup.existingSecret=s3,backup.role=read";
+  expect(await upgrade(backup)).toContain("cannot save stored tokens yet");
+  await expect(upgrade("auth.backupToken=true")).rejects.toThrow("upgrade the image first");
+  expect(grantsOf(await plane.files())).not.toContain("backup");
+  await setVersion("11");
+  expect(await upgrade("image.tag=next")).not.toContain("stored tokens");
+  expect(grantsOf(await plane.files())).toContain("backup:backup");
+  expect(JSON.stringify(await templates())).toContain('"key":"backup-token"');
+});
+
 it("a certificate lasts 825 days, and is renewed under the same authority", async () => {
   await install("tls.enabled=true");
   const first = await secret("tls");
@@ -188,7 +229,7 @@ it("an unsafe change is rejected with the reason, and the volumes grow by the gu
     "persistence.storageClass=fast": "cannot change it",
     "persistence.size=10Gi": "cannot shrink",
     "persistence.size=0.5Ti": "--cascade=orphan",
-    "tls.enabled=true": "set acceptDowntime=true",
+    "tls.enabled=false": "set acceptDowntime=true",
     "auth.existingSecret=other": "another nats-token",
     "extraEnv[0].name=KVORUM_DATA,extraEnv[0].value=/var/lib/kvorum/new": "KVORUM_DATA cannot change",
     "extraEnv[0].name=KVORUM_CLUSTER,extraEnv[0].value=new": "KVORUM_CLUSTER cannot change",
@@ -219,7 +260,7 @@ it("the output of helm template makes the API server reject an unprepared scale-
         "db",
         charts.current,
         "--set",
-        `image.repository=kvorum,replicaCount=${count}`,
+        `image.repository=kvorum,tls.enabled=true,replicaCount=${count}`,
       ),
     );
   for (const manifest of await render(5)) await plane.apply(manifest);

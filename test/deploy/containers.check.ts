@@ -205,6 +205,10 @@ it.each([{ tls: true }, { tls: false }])(
       expect(await untilHealthy(client)).toBe(id);
     }
 
+    // The monitor of a NATS server can show its token.
+    const monitor = `curl -sS ${pods.find(({ spec }) => spec.name.endsWith("nats-0"))!.dnsName}:8222/healthz`;
+    await expect(run(client, monitor)).rejects.toThrow("Failed to connect");
+
     // The nodes go on through the other NATS servers.
     await running.get(pods.find(({ spec }) => spec.name.endsWith("nats-0"))!)!.stop();
     expect(await run(running.get(second)!, "kvorum get a --timeout 1m")).toContain("kept");
@@ -225,7 +229,7 @@ it.each([{ tls: true }, { tls: false }])(
 it("a release's encrypted archive feeds a standby, and rebuilds a release that has started closed", async () => {
   const keys = { kind: "Secret", metadata: { name: "age" }, data: { "backup.key": btoa(keyFileOf(oldKey)) } };
   const render = async (release: string, values: string): Promise<Manifest[]> => {
-    const all = `image.repository=kvorum,replicaCount=1,nats.replicaCount=1,${values}`;
+    const all = `image.repository=kvorum,tls.enabled=false,replicaCount=1,nats.replicaCount=1,${values}`;
     const text = await tool(["helm", "template", release, "deploy/helm/kvorum", "-n", "ns", "--set", all]);
     return [...parseManifests(text), keys as unknown as Manifest];
   };

@@ -24,22 +24,15 @@ it.each([
   expect(flags.filter((flag) => !new RegExp(`^\\| \`--${flag}[ \`]`, "m").test(reference))).toEqual([]);
 });
 
-it("the Compose file and the chart leave a new cluster's layout to --prefer-range", () => {
+it("the Compose file and the chart leave a new cluster's layout and history to the nodes", () => {
+  const unset = expect.stringMatching(/:-}$/);
   expect(parse(read("deploy/compose.yaml"))["x-environment"]).toMatchObject({
-    KVORUM_PREFER_RANGE: "true",
-    KVORUM_PARTITION: expect.stringMatching(/:-}$/),
-    KVORUM_SHARDS: expect.stringMatching(/:-}$/),
+    KVORUM_PARTITION: unset,
+    KVORUM_SHARDS: unset,
+    KVORUM_HISTORY: unset,
   });
-  expect(read("deploy/helm/kvorum/templates/nodes.yaml")).toContain('KVORUM_PREFER_RANGE: "true"');
-  const { partition, shards } = parse(read("deploy/helm/kvorum/values.yaml"));
-  expect([partition, shards]).toEqual([undefined, undefined]);
-});
-
-it("the Compose file and the chart let the keyspaces of a new cluster inherit its history", () => {
-  expect(parse(read("deploy/compose.yaml"))["x-environment"]).toMatchObject({
-    KVORUM_PREFER_HISTORY: "true",
-  });
-  expect(read("deploy/helm/kvorum/templates/nodes.yaml")).toContain('KVORUM_PREFER_HISTORY: "true"');
+  const { partition, shards, history } = parse(read("deploy/helm/kvorum/values.yaml"));
+  expect([partition, shards, history]).toEqual([undefined, undefined, undefined]);
 });
 
 it("the chart and the guides' commands name the package's version", () => {

@@ -8,9 +8,9 @@ import { parseAllDocuments } from "yaml";
 import type { Scope } from "../support/launcher/scope.ts";
 import type { ContainerSpec } from "./container.ts";
 
-interface Probe {
-  readonly httpGet: { readonly path: string; readonly port: string; readonly scheme?: string };
-}
+type Probe =
+  | { readonly httpGet: { readonly path: string; readonly port: string; readonly scheme?: string } }
+  | { readonly exec: { readonly command: string[] } };
 
 export interface PodContainer {
   readonly image: string;
@@ -208,8 +208,10 @@ export function containerOf(
   };
 }
 
-/** The kubelet's request: to the pod's address, without a token and without checking the certificate. */
-export function probeCommand({ ports }: PodContainer, { httpGet }: Probe, address: string): string[] {
+/** The kubelet's request goes to the pod's address, without a token and without checking the certificate. */
+export function probeCommand({ ports }: PodContainer, probe: Probe, address: string): string[] {
+  if ("exec" in probe) return probe.exec.command;
+  const { httpGet } = probe;
   const port = ports.find(({ name }) => name === httpGet.port)?.containerPort;
   return ["curl", "-sSfk", `${(httpGet.scheme ?? "HTTP").toLowerCase()}://${address}:${port}${httpGet.path}`];
 }

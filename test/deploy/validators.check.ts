@@ -9,7 +9,7 @@ import { requireTools, tool } from "./tools.ts";
 
 const scope = testScope();
 const chart = "deploy/helm/kvorum";
-const image = ["--set", "image.repository=kvorum"];
+const image = ["--set", "image.repository=kvorum,tls.enabled=true"];
 
 const toS3 = "backup.destination=s3://backups/db,backup.existingSecret=s3";
 const toClaim = "backup.destination=/backup/archive,backup.existingClaim=archive";
@@ -51,7 +51,7 @@ it("the chart passes helm lint, rejects bad values, and limits the alerts to its
   const all = [...image, "--set", "tls.enabled=true,serviceMonitor.enabled=true,prometheusRule.enabled=true"];
   await tool(["helm", "lint", "--strict", chart, ...all]);
   const template = ["helm", "template", "db", chart, "-n", "ns"];
-  await expect(tool(template)).rejects.toThrow("set image.repository");
+  await expect(tool([...template, "--set", "tls.enabled=true"])).rejects.toThrow("set image.repository");
   for (const bad of ["replicaCount=0", "drainFor=1m;id", "replicas=3"])
     await expect(tool([...template, ...image, "--set", bad]), bad).rejects.toThrow("schema");
   const { spec } = find(parseManifests(await tool([...template, ...all])), "PrometheusRule", "db-kvorum");
@@ -60,34 +60,31 @@ it("the chart passes helm lint, rejects bad values, and limits the alerts to its
   expect(JSON.stringify(spec)).not.toContain(".*kvorum.*");
 });
 
-it.each([
-  ["shards=16", "24h"],
+it.each<(string | undefined)[]>([
+  ["shards=16", undefined],
+  ["history=null", undefined],
   ["history=365d", "365d"],
   ["history=1d08h", "115200s"],
-  ...["off", "false", "0", "null"].map((value) => [`history=${value}`, undefined]),
+  ...["off", "false", "0"].map((value) => [`history=${value}`, "off"]),
 ])("with %s, the nodes found a cluster with the history %s", async (values = "", history) => {
   const settings = dataOf(await render(values), "ConfigMap", "db-kvorum-settings");
-  expect([settings["KVORUM_HISTORY"], settings["KVORUM_PREFER_HISTORY"]]).toEqual([
-    history ?? "off",
-    history && "true",
-  ]);
+  expect(settings["KVORUM_HISTORY"]).toBe(history);
 });
 
 it.each([
   ["history=24h", {}],
   ["shards=8", { KVORUM_SHARDS: "8" }],
   ["partition=hash", { KVORUM_PARTITION: "hash" }],
-])("with %s, the nodes prefer a range keyspace, and have the layout %o", async (values, layout) => {
+])("with %s, the nodes have the layout %o", async (values, layout) => {
   const settings = dataOf(await render(values), "ConfigMap", "db-kvorum-settings");
-  const { KVORUM_PREFER_RANGE, KVORUM_SHARDS, KVORUM_PARTITION } = settings;
-  expect({ KVORUM_PREFER_RANGE, KVORUM_SHARDS, KVORUM_PARTITION }).toEqual({
-    KVORUM_PREFER_RANGE: "true",
-    ...layout,
-  });
+  const { KVORUM_SHARDS, KVORUM_PARTITION } = settings;
+  expect({ KVORUM_SHARDS, KVORUM_PARTITION }).toEqual(layout);
 });
 
 it("an upgrade that generates tokens gives them no names, which an older image could not parse", async () => {
-  expect(grantsOf(await render("shards=16"))).toBe("admin:admin write:write read:read metrics:metrics");
+  expect(grantsOf(await render("shards=16"))).toBe(
+    "admin:admin write:write read:read metrics:metrics backup:backup",
+  );
   expect(grantsOf(await render("shards=16", "--is-upgrade"))).toBe("admin write read");
   expect(grantsOf(await render("auth.namedTokens=false"))).toBe("admin write read");
 });
@@ -105,6 +102,20 @@ it("Prometheus gets the token with the role metrics wherever there is one", asyn
   expect(await keyOf("shards=16", "--is-upgrade")).toBe("read-token");
   expect(await keyOf("auth.existingSecret=a")).toBe("read-token");
   expect(await keyOf("auth.existingSecret=a,auth.metricsToken=true")).toBe("metrics-token");
+});
+
+it("the backup gets the token with the role backup wherever there is one", async () => {
+  const tokenOf = async (values: string, ...flags: string[]): Promise<unknown[]> => {
+    const pod = variablesOf(
+      find(await render(`${toS3},${values}`, ...flags), "Deployment", "db-kvorum-backup"),
+    );
+    return [/\w+-token/.exec(JSON.stringify(pod["KVORUM_TOKEN"]))?.[0], pod["KVORUM_WITHOUT_TOKENS"]];
+  };
+  expect(await tokenOf("backup.role=read")).toEqual(["backup-token", undefined]);
+  expect(await tokenOf("shards=16", "--is-upgrade")).toEqual(["read-token", undefined]);
+  expect(await tokenOf("auth.backupToken=false")).toEqual(["read-token", "true"]);
+  expect(await tokenOf("auth.existingSecret=a")).toEqual(["read-token", undefined]);
+  expect(await tokenOf("auth.existingSecret=a,auth.backupToken=true")).toEqual(["backup-token", undefined]);
 });
 
 it("every pod gets the priority class and the user, which the platform may also choose", async () => {
@@ -145,11 +156,11 @@ it("the network policies admit only the release's pods to NATS, and the named cl
 
 it("the chart's shell scripts pass shellcheck", async () => {
   requireTools("shellcheck");
-  const scripts = ["node", "stop", "nats"].map((name) => `${chart}/files/scripts/${name}.sh`);
+  const scripts = ["node", "stop", "nats", "nats-health"].map((name) => `${chart}/files/scripts/${name}.sh`);
   expect(await tool(["shellcheck", ...scripts])).toBe("");
 });
 
-it("the backup has a read token, its credentials and no private key, and is scraped and alerted on", async () => {
+it("the backup has a backup token, its credentials and no private key, and is scraped and alerted on", async () => {
   const manifests = await render(
     `${toS3},tls.enabled=true,serviceMonitor.enabled=true,prometheusRule.enabled=true`,
   );
@@ -162,7 +173,7 @@ it("the backup has a read token, its credentials and no private key, and is scra
   });
   expect(variablesOf(backup)).toMatchObject({
     KVORUM_URL: "https://db-kvorum.ns.svc.cluster.local:7401",
-    KVORUM_TOKEN: { secretKeyRef: { key: "read-token" } },
+    KVORUM_TOKEN: { secretKeyRef: { key: "backup-token" } },
     KVORUM_KEEP: "14d",
   });
   expect(volumes.flatMap(({ secret }) => secret ?? [])).toMatchObject([{ items: [{ key: "ca.crt" }] }]);
@@ -222,6 +233,8 @@ it("durations of several units reach the pods as one, which an older image can p
 });
 
 it.each([
+  ["tls.enabled=auto", "set it to true for a new release"],
+  ["tls.enabled=null", "set it to true for a new release"],
   ["drainFor=30s1m", "expected a duration"],
   ["drainFor=0s", "expected a duration"],
   ["backup.encryptionSecret=age", "need backup.destination"],

@@ -22,7 +22,7 @@ admissionPolicy: auto
 # shards: 16
 # How long the keyspace `default` of a new cluster keeps old versions of keys: 1s to 365d, or off. Its new keyspaces
 # inherit that. An existing cluster ignores it; use `kvorum keyspaces set default --history`.
-history: 24h
+# history: 24h
 # Whether a new cluster rejects its clients until `kvorum rebuild` or `kvorum open`. An existing cluster ignores it.
 startClosed: false
 clusterDomain: cluster.local
@@ -91,10 +91,15 @@ auth:
   # Whether the ServiceMonitor uses `metrics-token`, which reads no data, in the place of `read-token`. Default: yes if the
   # Secret has it. The chart generates it along with names, or at an upgrade of a cluster that has version 6.
   # metricsToken: true
+  # Whether the backup uses `backup-token`, which can save the stored tokens, in the place of `read-token`. Default: yes if
+  # the Secret has it. The chart generates it at an install, or at an upgrade of a cluster that has version 11. An image of
+  # 0.10.0 or older cannot start with it. `false` leaves the stored tokens out of the archive.
+  # backupToken: true
 
 tls:
-  # Encrypts HTTP and NATS.
-  enabled: false
+  # Encrypts HTTP and NATS. With `auto`, a new release has TLS, and a running one keeps what it has. `helm template` cannot
+  # look that up, and needs true or false.
+  enabled: auto
   # A Secret with `tls.crt`, `tls.key` and `ca.crt`. Default: the chart generates one for 825 days, and renews it at the
   # first upgrade after a year.
   existingSecret: ""
@@ -116,8 +121,8 @@ backup:
   destination: ""
   # How far back a restore can go, or forever.
   keep: 14d
-  # The role of its token. With `admin`, the archive also has the stored tokens, which a rebuild restores.
-  role: read
+  # The role of its token: `backup`, which changes nothing and which `read` also selects, or `admin`.
+  role: backup
   # For S3: a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. It may have other AWS_ variables.
   existingSecret: ""
   # For S3, in place of that Secret: an existing service account that has a role for the bucket, or `default` for the

@@ -54,7 +54,7 @@ spec:
         - { name: RELEASE, value: {{ quote $root.Release.Name }} }
         - { name: NAMESPACE, value: {{ quote $root.Release.Namespace }} }
         - name: NODE_URL
-          value: "{{ $root.Values.tls.enabled | ternary "https" "http" }}://{{ $name }}-*.{{ $name }}-nodes.{{ include "kvorum.domain" $root }}:7401"
+          value: "{{ include "kvorum.hasTls" $root | eq "true" | ternary "https" "http" }}://{{ $name }}-*.{{ $name }}-nodes.{{ include "kvorum.domain" $root }}:7401"
         {{- range $variable, $value := .env }}
         - { name: {{ $variable }}, value: {{ quote $value }} }
         {{- end }}

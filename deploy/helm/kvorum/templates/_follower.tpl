@@ -83,10 +83,10 @@ spec:
           {{- end }}
           env:
             - name: KVORUM_URL
-              value: {{ $root.Values.tls.enabled | ternary "https" "http" }}://{{ $cluster }}.{{ include "kvorum.domain" $root }}:7401
+              value: {{ include "kvorum.hasTls" $root | eq "true" | ternary "https" "http" }}://{{ $cluster }}.{{ include "kvorum.domain" $root }}:7401
             - name: KVORUM_TOKEN
               valueFrom: { secretKeyRef: { name: {{ include "kvorum.authSecret" $root | quote }}, key: {{ .token }} } }
-            {{- if $root.Values.tls.enabled }}
+            {{- if include "kvorum.hasTls" $root }}
             - { name: KVORUM_TLS_CA, value: /etc/kvorum/tls/ca.crt }
             {{- end }}
             {{- range $variable, $value := $env }}
@@ -117,7 +117,7 @@ spec:
             {{- if $values.existingClaim }}
             - { name: archive, mountPath: /backup{{ if .isReader }}, readOnly: true{{ end }} }
             {{- end }}
-            {{- if $root.Values.tls.enabled }}
+            {{- if include "kvorum.hasTls" $root }}
             - { name: tls, mountPath: /etc/kvorum/tls, readOnly: true }
             {{- end }}
             {{- if $keyFile }}
@@ -132,7 +132,7 @@ spec:
         - name: archive
           persistentVolumeClaim: { claimName: {{ quote $values.existingClaim }}{{ if .isReader }}, readOnly: true{{ end }} }
         {{- end }}
-        {{- if $root.Values.tls.enabled }}
+        {{- if include "kvorum.hasTls" $root }}
         # The pod does not get the nodes' key.
         - name: tls
           secret:

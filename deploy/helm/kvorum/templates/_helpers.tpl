@@ -30,6 +30,28 @@ empty list.
 {{ lookup "apps/v1" "StatefulSet" .Release.Namespace (include "kvorum.name" .) | toJson }}
 {{- end -}}
 
+{{/*
+"true" if the release has TLS. Without a value, a new release has it, and a running one keeps what it has, because a
+change would cut off its clients and part its pods. The NATS servers' StatefulSet shows that while the nodes' is deleted
+to grow the volumes. The first call stores the result in the values, to save lookups.
+*/}}
+{{- define "kvorum.hasTls" -}}
+{{- if not (hasKey .Values "_hasTls") -}}
+{{- $hasTls := dig "tls" "enabled" "auto" .Values.AsMap -}}
+{{- if not (kindIs "bool" $hasTls) -}}
+{{- $nats := printf "%s-nats" (include "kvorum.name" .) -}}
+{{- $live := include "kvorum.live" . | fromJson | default (lookup "apps/v1" "StatefulSet" .Release.Namespace $nats) -}}
+{{- if and (not $live) (or .Release.IsUpgrade (not (include "kvorum.isOnline" .))) -}}
+{{- fail "tls.enabled: the chart cannot look up whether this release runs with TLS: set it to true for a new release, and to false for a running one without TLS" -}}
+{{- end -}}
+{{- $hasTls = not $live -}}
+{{- range dig "spec" "template" "spec" "volumes" list $live }}{{ $hasTls = or $hasTls (eq .name "tls") }}{{ end -}}
+{{- end -}}
+{{- $_ := set .Values "_hasTls" $hasTls -}}
+{{- end -}}
+{{- if .Values._hasTls }}true{{ end -}}
+{{- end -}}
+
 {{/* One more than the highest ordinal that has a volume. */}}
 {{- define "kvorum.volumeCount" -}}
 {{- $count := 0 -}}
@@ -57,7 +79,7 @@ empty list.
 
 {{/* Lets the controller see that the StatefulSets have its values. Scaling leaves it unchanged. */}}
 {{- define "kvorum.checksum" -}}
-{{ list (omit .Values.AsMap "replicaCount" "acceptDowntime" "_secrets") .Chart.Version (.Files.Glob "files/scripts/*").AsConfig | toJson | sha256sum }}
+{{ list (omit .Values.AsMap "replicaCount" "acceptDowntime" "_secrets" "_hasTls") .Chart.Version (.Files.Glob "files/scripts/*").AsConfig | toJson | sha256sum }}
 {{- end -}}
 
 {{/*
@@ -198,12 +220,14 @@ securityContext:
 {{- end -}}
 
 {{/*
-The value of --history; empty for none. YAML reads a bare `off` as false, and an upgrade with --reuse-values may have no
-value. The bounds are checked here, because a node with a bad value would not start.
+The value of --history; empty for the node's default. YAML reads a bare `off` as false. The bounds are checked here,
+because a node with a bad value would not start.
 */}}
 {{- define "kvorum.history" -}}
-{{- $text := .Values.history | default "off" | toString -}}
-{{- if not (has $text (list "off" "0")) -}}
+{{- $text := .Values.history | toString -}}
+{{- if has $text (list "off" "false" "0" "") -}}
+off
+{{- else if not (kindIs "invalid" .Values.history) -}}
 {{- $seconds := include "kvorum.seconds" $text | int -}}
 {{- if or (eq $seconds 0) (gt $seconds 31536000) -}}
 {{- fail (printf "history: expected a duration from 1s to 365d, such as 24h, or off, got %q" $text) -}}

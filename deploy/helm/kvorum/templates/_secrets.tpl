@@ -7,7 +7,7 @@ stores them in the values, which all templates share.
 {{- if not (hasKey .Values "_secrets") -}}
 {{- $secrets := dict -}}
 {{- if not .Values.auth.existingSecret }}{{ $_ := set $secrets "auth" (include "kvorum.authData" . | fromJson) }}{{ end -}}
-{{- if and .Values.tls.enabled (not .Values.tls.existingSecret) }}{{ $secrets = merge $secrets (include "kvorum.tlsData" . | fromJson) }}{{ end -}}
+{{- if and (include "kvorum.hasTls" .) (not .Values.tls.existingSecret) }}{{ $secrets = merge $secrets (include "kvorum.tlsData" . | fromJson) }}{{ end -}}
 {{- $_ := set .Values "_secrets" $secrets -}}
 {{- end -}}
 {{- toJson .Values._secrets -}}
@@ -16,9 +16,10 @@ stores them in the values, which all templates share.
 {{- define "kvorum.authData" -}}
 {{- $auth := .Values.auth -}}
 {{- $data := (lookup "v1" "Secret" .Release.Namespace (include "kvorum.authSecret" .)).data -}}
-{{- /* During an upgrade, a pod with the older image may restart, and could parse neither a name nor the role metrics. */ -}}
+{{- /* During an upgrade, a pod with the older image may restart, and could parse neither a name nor a newer role. */ -}}
 {{- $isNamed := dig "namedTokens" (and .Release.IsInstall (not $data)) $auth -}}
 {{- $roles := list "admin" "write" "read" -}}
+{{- $isNew := and .Release.IsInstall (not $data) -}}
 {{- $file := "" -}}
 {{- if $data -}}
 {{- $file = b64dec $data.tokens -}}
@@ -38,24 +39,39 @@ stores them in the values, which all templates share.
 {{- $file = $isNamed | ternary (replace $plain $named $file) (replace $named $plain $file) -}}
 {{- end -}}
 {{- end -}}
-{{- $has := hasKey $data "metrics-token" -}}
 {{- $version := include "kvorum.live" . | fromJson | dig "metadata" "annotations" "kvorum/cluster-version" "0" | int -}}
-{{- $wants := dig "metricsToken" (dig "namedTokens" (or $isNamed $has (ge $version 6)) $auth) $auth -}}
-{{- if and $wants (not $has) -}}
+{{- $wantsMetrics := dig "metricsToken" (dig "namedTokens" (or $isNamed (hasKey $data "metrics-token") (ge $version 6)) $auth) $auth -}}
+{{- $wantsBackup := dig "backupToken" (or (and $isNew $isNamed) (hasKey $data "backup-token") (ge $version 11)) $auth -}}
+{{- if and $wantsBackup (not (hasKey $data "backup-token")) (gt $version 0) (lt $version 11) -}}
+{{- fail (printf "auth.backupToken: a node of cluster version %d could not start with the role backup: upgrade the image first" $version) -}}
+{{- end -}}
+{{- range $role := list "metrics" "backup" -}}
+{{- $key := printf "%s-token" $role -}}
+{{- $wants := eq $role "metrics" | ternary $wantsMetrics $wantsBackup -}}
+{{- if and $wants (not (hasKey $data $key)) -}}
 {{- $token := randAlphaNum 43 -}}
-{{- $_ := set $data "metrics-token" (b64enc $token) -}}
-{{- $file = printf "%s\n%s metrics:metrics\n" (trimSuffix "\n" $file) $token -}}
-{{- else if and $has (not $wants) -}}
-{{- $file = regexReplaceAll (printf "(?m)^%s\\s.*\n?" (get $data "metrics-token" | b64dec | regexQuoteMeta)) $file "" -}}
-{{- $_ := unset $data "metrics-token" -}}
+{{- $_ := set $data $key (b64enc $token) -}}
+{{- $file = printf "%s\n%s %s:%s\n" (trimSuffix "\n" $file) $token $role $role -}}
+{{- else if and (hasKey $data $key) (not $wants) -}}
+{{- $file = regexReplaceAll (printf "(?m)^%s\\s.*\n?" (get $data $key | b64dec | regexQuoteMeta)) $file "" -}}
+{{- $_ := unset $data $key -}}
+{{- end -}}
 {{- end -}}
 {{- set $data "tokens" (b64enc $file) | toJson -}}
 {{- end -}}
 
-{{- define "kvorum.hasMetricsToken" -}}
-{{- $data := (include "kvorum.secrets" . | fromJson).auth -}}
-{{- if not $data }}{{ $data = (lookup "v1" "Secret" .Release.Namespace (include "kvorum.authSecret" .)).data | default dict }}{{ end -}}
-{{- if dig "metricsToken" (hasKey $data "metrics-token") .Values.auth }}true{{ end -}}
+{{/* Takes (list ROOT ROLE). Returns the key of that role's token in the auth Secret, or else that of the read token. */}}
+{{- define "kvorum.tokenKey" -}}
+{{- $root := first . -}}
+{{- $key := printf "%s-token" (last .) -}}
+{{- $data := (include "kvorum.secrets" $root | fromJson).auth -}}
+{{- if not $data }}{{ $data = (lookup "v1" "Secret" $root.Release.Namespace (include "kvorum.authSecret" $root)).data | default dict }}{{ end -}}
+{{- dig (printf "%sToken" (last .)) (hasKey $data $key) $root.Values.auth | ternary $key "read-token" -}}
+{{- end -}}
+
+{{/* An upgrade with --reuse-values inherits the role `read` from the defaults of earlier charts, so it counts as `backup`. */}}
+{{- define "kvorum.backupTokenKey" -}}
+{{- eq ((.Values.backup).role | default "") "admin" | ternary "admin-token" (include "kvorum.tokenKey" (list . "backup")) -}}
 {{- end -}}
 
 {{/*

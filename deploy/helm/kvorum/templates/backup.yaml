@@ -12,7 +12,8 @@
 {{- $name := printf "%s-backup" (include "kvorum.name" .) }}
 {{- $backup := list . "backup" }}
 {{- $args := list "backup" $values.destination "--follow" }}
-{{- $token := printf "%s-token" ($values.role | default "read") }}
+{{- $token := include "kvorum.backupTokenKey" . }}
+{{- if and (eq $token "read-token") (hasKey .Values.auth "backupToken") }}{{ $_ := set $env "KVORUM_WITHOUT_TOKENS" "true" }}{{ end }}
 {{ include "kvorum.follower" (merge (dict "args" $args "token" $token "env" $env) $follower) }}
 ---
 # A follower that lags is not ready, and must still be scraped.

@@ -63,7 +63,7 @@
 {{- $mounted := dict }}
 {{- range $pod.volumes }}{{ if .secret }}{{ $_ := set $mounted .name .secret.secretName }}{{ end }}{{ end }}
 {{- if not .Values.acceptDowntime }}
-{{- if ne (hasKey $mounted "tls") (not (not .Values.tls.enabled)) }}
+{{- if ne (hasKey $mounted "tls") (include "kvorum.hasTls" . | eq "true") }}
 {{- fail "a change of tls.enabled stops the cluster until all pods restart: set acceptDowntime=true, and then delete all pods" }}
 {{- end }}
 {{- $old := (lookup "v1" "Secret" .Release.Namespace $mounted.auth).data }}

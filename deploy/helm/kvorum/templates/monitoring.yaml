@@ -17,8 +17,8 @@ spec:
     - port: http
       interval: {{ quote .Values.serviceMonitor.interval }}
       authorization:
-        credentials: { name: {{ include "kvorum.authSecret" . | quote }}, key: {{ if include "kvorum.hasMetricsToken" . }}metrics{{ else }}read{{ end }}-token }
-      {{- if .Values.tls.enabled }}
+        credentials: { name: {{ include "kvorum.authSecret" . | quote }}, key: {{ include "kvorum.tokenKey" (list . "metrics") }} }
+      {{- if include "kvorum.hasTls" . }}
       scheme: https
       tlsConfig:
         serverName: {{ $name }}.{{ include "kvorum.domain" . }}

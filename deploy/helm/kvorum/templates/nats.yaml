@@ -1,12 +1,13 @@
 {{- define "kvorum.natsTls" -}}
-{{- if .Values.tls.enabled -}}
+{{- if include "kvorum.hasTls" . -}}
 tls { cert_file: "/etc/kvorum/tls/tls.crt", key_file: "/etc/kvorum/tls/tls.key", ca_file: "/etc/kvorum/tls/ca.crt" }
 {{- end -}}
 {{- end -}}
 
 {{- define "kvorum.natsConfig" -}}
 port: 4222
-http_port: 8222
+# The monitor has no login, and some versions of nats-server show the clients' token there.
+http: "127.0.0.1:8222"
 max_pending: 256MB
 ping_interval: "1s"
 ping_max: 2
@@ -87,13 +88,12 @@ spec:
           ports:
             - { name: client, containerPort: 4222 }
             - { name: route, containerPort: 6222 }
-            - { name: monitor, containerPort: 8222 }
           livenessProbe:
-            httpGet: { path: /healthz, port: monitor }
+            exec: { command: [bash, /etc/kvorum/scripts/nats-health.sh] }
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /healthz, port: monitor }
+            exec: { command: [bash, /etc/kvorum/scripts/nats-health.sh] }
             periodSeconds: 3
             timeoutSeconds: 3
           resources: {{ toJson .Values.nats.resources }}
@@ -102,7 +102,7 @@ spec:
             - { name: scripts, mountPath: /etc/kvorum/scripts, readOnly: true }
             - { name: auth, mountPath: /etc/kvorum/auth, readOnly: true }
             - { name: tmp, mountPath: /tmp }
-            {{- if .Values.tls.enabled }}
+            {{- if include "kvorum.hasTls" . }}
             - { name: tls, mountPath: /etc/kvorum/tls, readOnly: true }
             {{- end }}
       volumes:
@@ -115,7 +115,7 @@ spec:
             secretName: {{ include "kvorum.authSecret" . | quote }}
             items: [{ key: nats-token, path: nats-token }]
             defaultMode: 288
-        {{- if .Values.tls.enabled }}
+        {{- if include "kvorum.hasTls" . }}
         - name: tls
           secret: { secretName: {{ include "kvorum.tlsSecret" . | quote }}, defaultMode: 288 } # 0440
         {{- end }}

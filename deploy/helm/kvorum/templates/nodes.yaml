@@ -1,12 +1,12 @@
 {{- $name := include "kvorum.name" . }}
 {{- $node := list . "node" }}
-{{- $scheme := .Values.tls.enabled | ternary "HTTPS" "HTTP" }}
+{{- $scheme := include "kvorum.hasTls" . | eq "true" | ternary "HTTPS" "HTTP" }}
 {{- /* An upgrade with --reuse-values does not see the default. */}}
 {{- $stopWait := .Values.safeToStopWaitSeconds | default 120 | int }}
 {{- $drainFor := include "kvorum.duration" .Values.drainFor | required "drainFor: expected a duration such as 10m or 1h30m" }}
 {{- $nats := list }}
 {{- range splitList "," (include "kvorum.natsHosts" .) }}
-{{- $nats = append $nats (printf "%s://%s:4222" ($.Values.tls.enabled | ternary "tls" "nats") .) }}
+{{- $nats = append $nats (printf "%s://%s:4222" (include "kvorum.hasTls" $ | eq "true" | ternary "tls" "nats") .) }}
 {{- end }}
 # The values that only a new node reads. In the pod's template, a change of them would restart every pod.
 apiVersion: v1
@@ -16,7 +16,6 @@ metadata:
   labels: {{- include "kvorum.labels" $node | nindent 4 }}
 data:
   KVORUM_BOOTSTRAP_EXPECT: {{ quote .Values.replicaCount }}
-  KVORUM_PREFER_RANGE: "true"
   {{- with .Values.partition }}
   KVORUM_PARTITION: {{ quote . }}
   {{- end }}
@@ -26,9 +25,6 @@ data:
   KVORUM_REPLICAS: {{ ge (int .Values.replicaCount) 3 | ternary 3 1 | quote }}
   {{- with include "kvorum.history" . }}
   KVORUM_HISTORY: {{ quote . }}
-  KVORUM_PREFER_HISTORY: "true"
-  {{- else }}
-  KVORUM_HISTORY: "off"
   {{- end }}
   {{- if .Values.startClosed }}
   KVORUM_START_CLOSED: "true"
@@ -97,7 +93,7 @@ spec:
             - { name: KVORUM_NATS, value: {{ join "," $nats | quote }} }
             - { name: KVORUM_NATS_MAX_PENDING, value: 256MiB }
             - { name: KVORUM_NATS_TOKEN_FILE, value: /etc/kvorum/auth/nats-token }
-            {{- if .Values.tls.enabled }}
+            {{- if include "kvorum.hasTls" . }}
             - { name: KVORUM_TLS_CERT, value: /etc/kvorum/tls/tls.crt }
             - { name: KVORUM_TLS_KEY, value: /etc/kvorum/tls/tls.key }
             - { name: KVORUM_TLS_CA, value: /etc/kvorum/tls/ca.crt }
@@ -136,7 +132,7 @@ spec:
             - { name: data, mountPath: /var/lib/kvorum }
             - { name: tmp, mountPath: /tmp }
             - { name: auth, mountPath: /etc/kvorum/auth, readOnly: true }
-            {{- if .Values.tls.enabled }}
+            {{- if include "kvorum.hasTls" . }}
             - { name: tls, mountPath: /etc/kvorum/tls, readOnly: true }
             {{- end }}
             - { name: scripts, mountPath: /etc/kvorum/scripts, readOnly: true }
@@ -154,7 +150,7 @@ spec:
         - { name: tmp, emptyDir: {} }
         - name: auth
           secret: { secretName: {{ include "kvorum.authSecret" . | quote }}, defaultMode: 288 } # 0440
-        {{- if .Values.tls.enabled }}
+        {{- if include "kvorum.hasTls" . }}
         - name: tls
           secret: { secretName: {{ include "kvorum.tlsSecret" . | quote }}, defaultMode: 288 }
         {{- end }}

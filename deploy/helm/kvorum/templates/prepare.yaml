@@ -24,7 +24,7 @@ release's are not updated yet.
 {{- $secrets := include "kvorum.secrets" . | fromJson }}
 {{- $digests := dict }}
 {{- with $secrets.auth }}{{ $_ := set $digests "/etc/kvorum/auth/nats-token" (get . "nats-token" | b64dec | sha256sum) }}{{ end }}
-{{- $wanted := dict "replicaCount" $count "tls" (not (not .Values.tls.enabled)) "acceptDowntime" (not (not .Values.acceptDowntime)) "digests" $digests "identity" (include "kvorum.wantedIdentity" . | fromJson) }}
+{{- $wanted := dict "replicaCount" $count "tls" (include "kvorum.hasTls" . | eq "true") "acceptDowntime" (not (not .Values.acceptDowntime)) "digests" $digests "identity" (include "kvorum.wantedIdentity" . | fromJson) }}
 {{- with $secrets.tls }}{{ $_ := set $wanted "authoritySerial" (include "kvorum.serial" (get . "ca.crt")) }}{{ end }}
 {{- $pod := include "kvorum.scriptPod" (dict "root" . "component" "prepare" "scripts" $name "env" (dict "WANTED" (toJson $wanted | replace "$" "$$"))) }}
 {{ include "kvorum.account" (dict "root" . "component" "prepare" "rules" (include "kvorum.prepareRules" .) "annotations" $early) }}
