@@ -50,6 +50,7 @@ export type Code =
   | "unavailable"
   | "timeout"
   | "storage_full"
+  | "too_many_idempotency_keys"
   | "keyspace_full";
 
 /** Every error code with its HTTP status. A test checks that the documentation has a section for each. */
@@ -93,6 +94,11 @@ export const errorCodes: Readonly<Record<Code, CodePolicy>> = {
   timeout: { status: 504, title: "The request timed out", retryable: true },
   storage_full: { status: 507, title: "The disk is nearly full", retryable: true },
   keyspace_full: { status: 507, title: "The keyspace has reached its size limit", retryable: false },
+  too_many_idempotency_keys: {
+    status: 507,
+    title: "The shard remembers too many idempotency keys",
+    retryable: false,
+  },
 };
 
 /** The details of an error. `detail` is for people; the other fields are for programs. */

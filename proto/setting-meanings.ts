@@ -20,9 +20,11 @@ export const settingMeanings = {
   suspect_after_ms: "A node that has not reported for this long is considered suspect.",
   down_after_ms:
     "A node that has not reported for this long is considered down, and its replicas are rebuilt on other nodes. Must be at least `suspect_after_ms`.",
-  idempotency_keep_ms: "How long a shard retains the result of a write with an `Idempotency-Key`.",
+  idempotency_keep_ms: "How long a shard remembers the `Idempotency-Key` of a write.",
   idempotency_keep_per_shard:
-    "Maximum number of such results per shard, for each kind of key: those that the client generates, other UUIDv7s, and all others. The oldest are dropped first, even before `idempotency_keep_ms` has passed.",
+    "Maximum number of results of such writes per shard, for each kind of key: those that the client generates, other UUIDv7s, and all others. A retry of an older write gets `idempotency_expired`, and is not applied again.",
+  max_idempotency_keys_per_shard:
+    "Maximum number of idempotency keys other than UUIDv7s that a shard remembers. Beyond it, a write with a new one is rejected with `too_many_idempotency_keys`.",
   max_value_bytes: "Maximum size of a value.",
   max_inflight_bytes:
     "Limit of the request data that a node or router holds in memory. Further requests are rejected with `too_busy`.",

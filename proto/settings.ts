@@ -20,6 +20,7 @@ export interface Settings {
   readonly down_after_ms: number;
   readonly idempotency_keep_ms: number;
   readonly idempotency_keep_per_shard: number;
+  readonly max_idempotency_keys_per_shard: number;
   readonly max_value_bytes: number;
   readonly max_inflight_bytes: number;
   readonly max_clock_skew_ms: number;
@@ -109,6 +110,8 @@ const rules: Readonly<Record<SettingName, Rule>> = {
   down_after_ms: integer(300_000, 1_000, 30 * 86_400_000),
   idempotency_keep_ms: integer(initialIdempotencyLimits.keepMs, 1_000, 365 * 86_400_000),
   idempotency_keep_per_shard: integer(initialIdempotencyLimits.keepPerShard, 1, 10_000_000),
+  // 100 calls a second for a day. A call of `update` or `transaction` takes two keys of a shard.
+  max_idempotency_keys_per_shard: integer(20_000_000, 1, 1_000_000_000),
   max_value_bytes: integer(mib, 1, valueBytesMax),
   max_inflight_bytes: integer(64 * mib, mib, 2 ** 40),
   max_clock_skew_ms: integer(500, 10, 60_000),

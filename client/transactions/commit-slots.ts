@@ -5,7 +5,7 @@ import type { Caller, CallOptions } from "../requests/caller.ts";
 import type { Deadline } from "../requests/deadline.ts";
 import { bodiesOf, type Condition, located, op, when } from "../requests/operations.ts";
 import { jsonPost, type Space } from "../requests/space.ts";
-import { textOf } from "../values/bytes.ts";
+import { escapeKey, textOf } from "../values/bytes.ts";
 
 export interface Located {
   readonly keyspace: string;
@@ -16,7 +16,20 @@ export function idOf({ keyspace, key }: Located): string {
   return `${keyspace}/${textOf(key)}`;
 }
 
-/** How the repeats of a call find its commit. */
+export interface CommitOf {
+  /** The idempotency key of the transaction whose commit the request is. */
+  readonly commitOf?: string | undefined;
+}
+
+/** The headers by which a server finds a transaction's idempotency key, whatever keys it uses (R70). */
+export function ownerHeaders({ scope }: Space, { commitOf }: CommitOf): Readonly<Record<string, string>> {
+  return {
+    ...(scope && { "kvorum-idempotency-scope": escapeKey(scope) }),
+    ...(commitOf && { "kvorum-commit-of": commitOf }),
+  };
+}
+
+/** Where a call claims its slots. */
 export interface Scope {
   /** At least one key. Two calls with the same idempotency key exclude each other if they share a key. */
   readonly keys: readonly Located[];
@@ -28,7 +41,7 @@ export interface Scope {
  * Sends a commit.
  * @returns undefined if its conditions failed
  */
-type Send<T> = (options: CallOptions) => Promise<T | undefined>;
+type Send<T> = (options: CallOptions & CommitOf) => Promise<T | undefined>;
 
 /** A commit whose call ended before it knew the result, or before it had released the slot. */
 interface Unreleased {
@@ -50,6 +63,9 @@ const unreleasedByCaller = new WeakMap<Caller, readonly Unreleased[]>();
  * on to the next slot only if the current one has certainly failed. It leaves two kinds of records, which
  * change no key: a *binding* on the keys of the scope before the commit, and a *release* after a commit that
  * failed.
+ *
+ * Slots exclude only calls that share a key. The commits of a transaction therefore also name the user's
+ * idempotency key, under which the server lets only one of them succeed (ADR 119).
  */
 export class CommitSlots {
   readonly #space: Space;
@@ -57,14 +73,21 @@ export class CommitSlots {
   readonly #method: string;
   /** The call's idempotency key; empty if it has none. */
   readonly #id: string;
+  /** The key of an `update` is the scope of its idempotency key, as that of a put is. */
+  readonly #commitOf: string | undefined;
   #next = 0;
 
-  /** @param method - names the call in the error */
-  constructor(space: Space, deadline: Deadline, method: string, idempotencyKey: string | undefined) {
+  constructor(
+    space: Space,
+    deadline: Deadline,
+    method: "transaction" | "update",
+    idempotencyKey: string | undefined,
+  ) {
     this.#space = space;
     this.#deadline = deadline;
     this.#method = method;
     this.#id = idempotencyKey ?? "";
+    this.#commitOf = method === "transaction" ? idempotencyKey : undefined;
   }
 
   /**
@@ -81,7 +104,8 @@ export class CommitSlots {
       await this.checkUnused(error, () => keys);
       throw error;
     }
-    const binding = JSON.stringify([keys, home]);
+    // A server may not record the failure of a commit with `commitOf`, so none without it may share its slot.
+    const binding = JSON.stringify([keys, home]) + (this.#commitOf ?? "");
     for (;;) {
       const slot = this.#next++;
       const idempotencyKey = slot === 0 ? this.#id : derived(this.#id, `commit${slot}`);
@@ -93,7 +117,7 @@ export class CommitSlots {
         continue;
       }
       try {
-        const result = await send({ ...this.#deadline.call(), idempotencyKey });
+        const result = await send(this.#optionsOf(idempotencyKey));
         if (result === undefined) await this.#release(keys, slot, own);
         return result;
       } catch (error) {
@@ -118,6 +142,12 @@ export class CommitSlots {
     if (this.#id === "" || (KvorumError.is(error) && error.retryable)) return;
     const keys = keysOf();
     try {
+      // The server rejects this commit, which cannot succeed, if another one has.
+      if (
+        this.#commitOf &&
+        (await this.#record(keys.slice(0, 1), "probe", "", this.#commitOf)).taken.length > 0
+      )
+        throw this.#conflict();
       for (let slot = this.#next; ; slot++) {
         const { taken, areNew } = await this.#record(keys, `claim${slot}`, skipped);
         if (areNew) return;
@@ -138,9 +168,16 @@ export class CommitSlots {
   /** A record cannot be read. It shows only by rejecting a different request. */
   async #checkReleased(keys: readonly Located[], slot: number): Promise<void> {
     const { taken } = await this.#record(keys, `release${slot}`, "probe");
-    if (taken.length === keys.length) return;
+    if (taken.length < keys.length) throw this.#conflict();
+  }
+
+  #optionsOf(idempotencyKey: string): CallOptions & CommitOf {
+    return { ...this.#deadline.call(), idempotencyKey, commitOf: this.#commitOf };
+  }
+
+  #conflict(): KvorumError {
     const message = `${this.#method}: an earlier call with this idempotencyKey has reached its commit, so this call applied nothing. The earlier one was applied, unless it was interrupted there`;
-    throw new KvorumError("idempotency_conflict", message, { status: 422, outcome: "unknown" });
+    return new KvorumError("idempotency_conflict", message, { status: 422, outcome: "unknown" });
   }
 
   #remember(commit: Unreleased): void {
@@ -153,7 +190,7 @@ export class CommitSlots {
     for (const earlier of unreleasedByCaller.get(this.#space.caller) ?? []) {
       if (earlier.slot !== slot) continue;
       try {
-        return (await earlier.send({ ...this.#deadline.call(), idempotencyKey })) === undefined;
+        return (await earlier.send(this.#optionsOf(idempotencyKey))) === undefined;
       } catch (error) {
         if (!KvorumError.is(error)) throw error;
         // A later repeat may still learn the result.
@@ -169,6 +206,7 @@ export class CommitSlots {
     keys: readonly Located[],
     name: string,
     content: string,
+    commitOf?: string,
   ): Promise<{ readonly taken: readonly Located[]; readonly areNew: boolean }> {
     const { caller, path } = this.#space;
     const options = { ...this.#deadline.call(), idempotencyKey: derived(this.#id, name) };
@@ -182,7 +220,8 @@ export class CommitSlots {
           if: await bodies(when.value(key, content), when.absent(key)),
           then: await bodies(op.increment(key, 0)),
         });
-        return caller.call({ ...request, accepts: ["idempotency_conflict"] }, options);
+        const headers = { ...request.headers, ...ownerHeaders(this.#space, { commitOf }) };
+        return caller.call({ ...request, headers, accepts: ["idempotency_conflict"] }, options);
       }),
     );
     return {

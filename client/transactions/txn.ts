@@ -4,6 +4,7 @@ import type { Query } from "../requests/caller.ts";
 import { bodiesOf, type Condition, type Operation, type OperationResult } from "../requests/operations.ts";
 import { callJson, type Space } from "../requests/space.ts";
 import { escapeKey } from "../values/bytes.ts";
+import { type CommitOf, ownerHeaders } from "./commit-slots.ts";
 
 /** A transaction over any keys. It is fastest if they are in one shard, as keys with the same `{tag}` are. */
 export interface Transaction<
@@ -84,19 +85,24 @@ const sessionResultsMax = 10;
  *   decide (R87).
  */
 export async function sendTransaction(
-  { caller, path }: Space,
+  space: Space,
   { if: conditions = [], then: onTrue = [], else: onFalse = [] }: Transaction<Operations, Operations>,
   once: boolean,
-  options?: Omit<Write, "ttl">,
+  options?: Omit<Write, "ttl"> & CommitOf,
   commit?: Query,
 ): Promise<{ readonly succeeded: boolean; readonly results: readonly OperationResult[] }> {
+  const { caller, path } = space;
   const compared: readonly { readonly key?: unknown }[] = await bodiesOf(conditions, caller.seams.warn);
   const body = JSON.stringify({
     if: compared,
     then: await bodiesOf(onTrue, caller.seams.warn),
     else: await bodiesOf(onFalse, caller.seams.warn),
   });
-  const headers = { "content-type": "application/json", ...(commit && { "kvorum-results": "none" }) };
+  const headers = {
+    "content-type": "application/json",
+    ...(commit && { "kvorum-results": "none" }),
+    ...(options?.idempotencyKey && ownerHeaders(space, options)),
+  };
   // The first key is the transaction's home, and conditions come first. A binary one is not worth decoding.
   const first = compared.find(({ key }) => key !== undefined)?.key;
   const routingKey = escapeKey(typeof first === "string" ? first : (onTrue[0]?.key ?? ""));

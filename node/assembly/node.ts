@@ -665,6 +665,7 @@ function shardSettings(settings: Settings): ShardSettings {
     requestLimits: {
       keepMs: settings.idempotency_keep_ms,
       keepPerShard: settings.idempotency_keep_per_shard,
+      keysMax: settings.max_idempotency_keys_per_shard,
     },
   };
 }

@@ -1,8 +1,9 @@
 // @module-tag slow
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { batchIdempotencyKey, type ClientWrite, emptyTxn, idempotencyKeyOf, slotBytes } from "#proto";
 import {
   executeOps,
+  type KeyOwner,
   leaseCondition,
   type OpOutcome,
   type TxnOutcome,
@@ -10,8 +11,9 @@ import {
 } from "#router/routing";
 import type { AssembledNode } from "../mod.ts";
 import { applied, hourMs, LeaseCluster, noSuchLease, type Op, put, timeoutMs } from "../testing/leases.ts";
+import { TokenCluster } from "../testing/token-cluster.ts";
 
-type Identity = { readonly id: string } | { readonly client: ClientWrite };
+type Identity = { readonly id: string; readonly owner?: KeyOwner } | { readonly client: ClientWrite };
 
 const conflict = { kind: "failed", code: "idempotency_conflict", outcome: "not_applied" };
 const fresh = { ...applied, replayed: false };
@@ -244,6 +246,79 @@ describe("R70: the scope of an idempotency key is the first data key", () => {
     expect(sendAll()).toMatchObject(first.map(({ kind }) => ({ kind, replayed: true })));
     expect([send("one", b, 0), send("two", b, 0)]).toMatchObject([conflict, conflict]);
     expect(cluster.get("one")).toMatchObject({ stored: { lease: b } });
+  });
+});
+
+describe("R70: a transaction's idempotency key does not depend on its keys", () => {
+  const keyed = (id: string, commitOf?: string): Identity => ({
+    id,
+    owner: { name: commitOf ?? id, commitOf },
+  });
+
+  it("R11: a retry applies once across the upgrade, also through a router that does not know of it", () => {
+    const cluster = new Cluster({ supports: 10 });
+    cluster.admin("keyspaces.create", { name: "left", shards: 1 });
+    const lease = cluster.grant(hourMs);
+    const shapes = (key: string): Partial<TxnRequest>[] => [
+      { then: [increment(`${key}0`)] },
+      { then: [increment(`${key}1`, "left"), put("worker")] },
+      { then: [increment(`${key}2`), put("worker", { lease })] },
+    ];
+    const send = (key: string, name: string): TxnOutcome[] =>
+      shapes(key).map((txn, i) => cluster.request(txn, keyed(key + i), cluster.node(name)));
+    expect(send("old", "n1")).toMatchObject([fresh, fresh, fresh]);
+    for (const name of ["n1", "n2", "n3"]) {
+      cluster.stop(name);
+      cluster.start(name);
+      cluster.until("healthy", () => cluster.isHealthy);
+    }
+    cluster.until("version 11", () =>
+      [...cluster.nodes.values()].every((node) => node.clusterVersion() >= 11),
+    );
+    expect(send("old", "n2")).toMatchObject([replayed, replayed, replayed]);
+    expect(send("new", "n2")).toMatchObject([fresh, fresh, fresh]);
+    expect(cluster.request({ then: [increment("other", "left")] }, keyed("new0"))).toMatchObject(conflict);
+
+    Object.assign(cluster.node("n1").router.context, { clusterVersion: () => 10 });
+    expect(send("new", "n1")).toMatchObject([replayed, replayed, replayed]);
+    expect(send("late", "n1")).toMatchObject([fresh, fresh, fresh]);
+    expect(send("late", "n2")).toMatchObject([replayed, replayed, replayed]);
+  });
+
+  it("of the commits of one key, one is applied, and a failed one leaves the key unused", () => {
+    const cluster = new Cluster();
+    const never = { kind: "exists", key: Buffer.from("absent"), exists: true } as const;
+    const failing = { if: [never], then: [increment("a")] };
+    expect(cluster.request(failing, keyed("first", "order"))).toMatchObject({ succeeded: false });
+    expect(cluster.request({ then: [increment("b")] }, keyed("second", "order"))).toMatchObject(fresh);
+    expect(cluster.request({ then: [increment("c")] }, keyed("third", "order"))).toMatchObject(conflict);
+    expect(cluster.request(failing, keyed("first", "order"))).toMatchObject(conflict);
+  });
+
+  it("tenants and scopes have their own keys, and a replaced token finds its records", async () => {
+    const cluster = new TokenCluster("range", 1);
+    onTestFinished(() => cluster.close());
+    await cluster.listenAll();
+    const tenant = (name: string, prefix: string) =>
+      cluster.create(name, [
+        { role: "write", prefix },
+        { role: "read", prefix: "shared" },
+      ]);
+    const [a, successor, b] = [await tenant("a", "a/"), await tenant("a2", "a/"), await tenant("b", "b/")];
+    const pay = async (token: string, key: string, headers = {}): Promise<number> => {
+      const txn = { if: [{ key: "shared", exists: false }], then: [{ increment: { key, by: 1 } }] };
+      return (await cluster.send(token, "POST /v1/txn", txn, { "idempotency-key": "order-1", ...headers }))
+        .status;
+    };
+    expect([await pay(a, "a/1"), await pay(a, "a/2"), await pay(successor, "a/2")]).toEqual([200, 422, 422]);
+    expect([await pay(b, "b/1"), await pay("root", "a/1"), await pay("root", "c/1")]).toEqual([
+      200, 200, 200,
+    ]);
+    const scope = { "kvorum-idempotency-scope": "d/" };
+    expect([await pay("root", "d/1"), await pay("root", "d/1", scope)]).toEqual([422, 200]);
+    const counts = [];
+    for (const key of ["a/1", "a/2", "b/1"]) counts.push(await cluster.send("root", `GET /v1/kv/${key}`));
+    expect(counts).toMatchObject([{ text: "1" }, { status: 404 }, { text: "1" }]);
   });
 });
 

@@ -78,6 +78,7 @@ const settingsSince: ReadonlyMap<string, number> = new Map<keyof Settings, numbe
   ["scrub_interval_ms", gates.scrub],
   ["merge_empty", gates.emptyMerges],
   ["history_disk_percent", gates.historyBudget],
+  ["max_idempotency_keys_per_shard", gates.lastingKeys],
 ]);
 
 function hasBackupRole({ grants }: StoredToken): boolean {

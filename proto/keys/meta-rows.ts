@@ -23,6 +23,7 @@ export const metaTags = {
   shardExpiry: 0x13,
   shardUndo: 0x14,
   shardVersions: 0x15,
+  shardUsedKeys: 0x16,
   placement: 0x20,
 } as const;
 

@@ -92,6 +92,8 @@ export type CommitResponse =
   | { readonly kind: "finished"; readonly receipt?: Receipt }
   | ({ readonly kind: "resolved" } & Resolution)
   | { readonly kind: "forgotten" }
+  /** No purge has erased the value of a `CheckPurge`. */
+  | { readonly kind: "not_purged" }
   | Sliced
   | OverLimit;
 
@@ -106,6 +108,7 @@ const tags = {
   forgotten: 22,
   sliced: 23,
   over_limit: 24,
+  not_purged: 25,
 } as const;
 
 export function encodeCommitResponse(response: CommitResponse): Uint8Array {
@@ -145,6 +148,7 @@ export function encodeCommitResponse(response: CommitResponse): Uint8Array {
       return encode([tags.over_limit, response.limit]);
     case "read_limit":
     case "forgotten":
+    case "not_purged":
       return encode([tags[response.kind]]);
     default:
       return encodeTxnResponse(response);
@@ -190,6 +194,8 @@ export function decodeCommitResponse(bytes: Uint8Array): CommitResponse {
       return { kind: "over_limit", limit: f.choice(applyLimits) };
     case tags.read_limit:
       return { kind: "read_limit" };
+    case tags.not_purged:
+      return { kind: "not_purged" };
     default:
       return { kind: "forgotten" };
   }

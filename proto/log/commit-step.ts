@@ -110,6 +110,8 @@ export interface Decide extends TxnTry {
   readonly fingerprint: Fingerprint;
   /** With `provenance`: the highest clock of a shard that has voted. The commit time is above it (R75). */
   readonly votedMicros?: number | undefined;
+  /** With `provenance`: an abort leaves the idempotency key unused (R70). Needs `gates.lastingKeys`. */
+  readonly recordsOnlyCommit?: true | undefined;
 }
 
 /** The branch that every part executes, or `abort`. */
@@ -145,9 +147,18 @@ export interface Forget {
   readonly txnIds: readonly string[];
 }
 
-export type CommitStep = Prepare | Decide | Finish | Resolve | Forget;
+/**
+ * Precedes the replay of a result that holds the value of the command's key at `revision`. It is rejected as
+ * `expired` if a purge may have erased that value (R120). Needs `gates.lastingKeys`.
+ */
+export interface CheckPurge {
+  readonly kind: "check_purge";
+  readonly revision: number;
+}
 
-const tags = { prepare: 1, decide: 2, finish: 3, resolve: 4, forget: 5 } as const;
+export type CommitStep = Prepare | Decide | Finish | Resolve | Forget | CheckPurge;
+
+const tags = { prepare: 1, decide: 2, finish: 3, resolve: 4, forget: 5, check_purge: 6 } as const;
 const tagValues = Object.values(tags);
 
 export function encodeCommitStep(step: CommitStep): Uint8Array {
@@ -159,6 +170,8 @@ export function encodeCommitStep(step: CommitStep): Uint8Array {
  * (R11).
  */
 export function stepMinClusterVersion(step: CommitStep): number {
+  if (step.kind === "check_purge" || (step.kind === "decide" && step.recordsOnlyCommit === true))
+    return gates.lastingKeys;
   const hasOption =
     "part" in step
       ? step.provenance !== undefined || step.part.ranges.some((range) => range.countsSlots === true)
@@ -176,11 +189,9 @@ function stepFields(step: CommitStep): readonly unknown[] {
     }
     case "decide": {
       const { length, checksum } = step.fingerprint;
-      const { votes, parts, provenance, votedMicros = 0, isUnlimited } = step;
-      const timed =
-        provenance === undefined
-          ? []
-          : [provenanceFields(provenance), votedMicros, ...optionFields(isUnlimited)];
+      const { votes, parts, provenance, votedMicros = 0, isUnlimited, recordsOnlyCommit } = step;
+      const options = recordsOnlyCommit ? [isUnlimited === true, true] : optionFields(isUnlimited);
+      const timed = provenance === undefined ? [] : [provenanceFields(provenance), votedMicros, ...options];
       return [...tryFields(step), voteFields(votes), parts.map(addressFields), length, checksum, ...timed];
     }
     case "finish": {
@@ -191,6 +202,8 @@ function stepFields(step: CommitStep): readonly unknown[] {
     }
     case "resolve":
       return [step.txnId, step.ticket];
+    case "check_purge":
+      return [step.revision];
     default:
       return [step.txnIds];
   }
@@ -232,6 +245,7 @@ export function decodeCommitStep(bytes: Uint8Array): CommitStep {
       const provenance = f.optional((r) => readProvenance(r.any()));
       const votedMicros = provenance && readTimeMicros(f);
       const isUnlimited = readOption(f) || undefined;
+      const recordsOnlyCommit = readOption(f) || undefined;
       return {
         kind: "decide",
         txnId,
@@ -245,6 +259,7 @@ export function decodeCommitStep(bytes: Uint8Array): CommitStep {
         provenance,
         votedMicros,
         isUnlimited,
+        recordsOnlyCommit,
       };
     }
     case tags.finish: {
@@ -255,6 +270,8 @@ export function decodeCommitStep(bytes: Uint8Array): CommitStep {
     }
     case tags.resolve:
       return { kind: "resolve", txnId: readTxnId(f.any()), ticket: f.integer(1) };
+    case tags.check_purge:
+      return { kind: "check_purge", revision: f.integer() };
     default:
       return { kind: "forget", txnIds: atMost(f.list(readTxnId), txnOpsMax, "transaction ids") };
   }

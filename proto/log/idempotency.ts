@@ -67,7 +67,7 @@ export const idempotencyLimitsTag = 71;
 
 /**
  * How long a shard retains idempotency records, and how many. A record is dropped when either limit is
- * reached.
+ * reached; see `keysMax` for what remains of it.
  */
 export interface IdempotencyLimits {
   readonly keepMs: number;
@@ -79,6 +79,11 @@ export interface IdempotencyLimits {
   readonly separatesResults?: boolean;
   /** Each kind of key has `keepPerShard` records (R69). It needs `separatesResults`, and is never undone. */
   readonly separatesKeys?: boolean;
+  /**
+   * The shard remembers each key without a time for `keepMs`, and rejects a new one while it has this many
+   * (R69). It needs `separatesKeys`. A later command without it leaves it unchanged.
+   */
+  readonly keysMax?: number | undefined;
 }
 
 /**
@@ -88,7 +93,8 @@ export interface IdempotencyLimits {
 export const initialIdempotencyLimits: IdempotencyLimits = { keepMs: 86_400_000, keepPerShard: 100_000 };
 
 export function encodeIdempotencyLimits(limits: IdempotencyLimits): Uint8Array {
-  const { keepMs, keepPerShard, separatesResults, separatesKeys } = limits;
+  const { keepMs, keepPerShard, separatesResults, separatesKeys, keysMax } = limits;
+  if (keysMax !== undefined) return encode([idempotencyLimitsTag, keepMs, keepPerShard, true, true, keysMax]);
   const flags = separatesKeys === true ? [true, true] : separatesResults === true ? [true] : [];
   return encode([idempotencyLimitsTag, keepMs, keepPerShard, ...flags]);
 }
@@ -100,5 +106,7 @@ export function decodeIdempotencyLimits(bytes: Uint8Array): IdempotencyLimits {
   const limits = { keepMs: f.integer(1), keepPerShard: f.integer(1) };
   if (f.optional((r) => r.boolean()) !== true) return limits;
   const separatesKeys = f.optional((r) => r.boolean()) === true;
-  return { ...limits, separatesResults: true, ...(separatesKeys && { separatesKeys }) };
+  if (!separatesKeys) return { ...limits, separatesResults: true };
+  const keysMax = f.optional((r) => r.integer(1));
+  return { ...limits, separatesResults: true, separatesKeys, ...(keysMax !== undefined && { keysMax }) };
 }

@@ -14,6 +14,8 @@ export interface Purge {
 export interface PurgeCommand extends Purge {
   /** The values also leave the open snapshots and the change log (R120). Needs `gates.purgedCopies`. */
   readonly erasesCopies?: boolean;
+  /** With `erasesCopies`: no retry is replayed the values either (R120). Needs `gates.lastingKeys`. */
+  readonly erasesResults?: boolean;
 }
 
 export function purgeFields({ span, inSlots }: Purge): readonly unknown[] {
@@ -28,12 +30,14 @@ export function readPurge(f: FieldReader): Purge {
 
 export function encodePurge(purge: PurgeCommand): Uint8Array {
   const absentSlots = purge.inSlots === undefined ? [null] : [];
-  return encode([purgeTag, ...purgeFields(purge), ...(purge.erasesCopies ? [...absentSlots, true] : [])]);
+  const flags = purge.erasesResults ? [true, true] : [true];
+  return encode([purgeTag, ...purgeFields(purge), ...(purge.erasesCopies ? [...absentSlots, ...flags] : [])]);
 }
 
 /** @throws ProtocolError; the keys are views */
 export function decodePurge(bytes: Uint8Array): PurgeCommand {
   const f = FieldReader.of(bytes, "purge");
   f.choice([purgeTag]);
-  return { ...readPurge(f), erasesCopies: f.optional((r) => r.boolean()) === true };
+  const purge = { ...readPurge(f), erasesCopies: f.optional((r) => r.boolean()) === true };
+  return f.optional((r) => r.boolean()) === true ? { ...purge, erasesResults: true } : purge;
 }

@@ -66,9 +66,10 @@ export type TxnResponse =
  * - `conflict`: the idempotency key belongs to a different request.
  * - `expired`: its record is no longer retained.
  * - `ahead`: its timestamp is in the future.
+ * - `full`: it is new, and the shard has reached its limit of keys. Needs `gates.lastingKeys`.
  */
 export type IdempotencyRejection = (typeof idempotencyRejections)[number];
-const idempotencyRejections = ["conflict", "expired", "ahead"] as const;
+const idempotencyRejections = ["conflict", "expired", "ahead", "full"] as const;
 
 /** `nonAtomic` is an applied `then` in either of the other modes. It has no field for `succeeded`. */
 const responseTags = { applied: 1, aborted: 2, cross_shard: 3, id_rejected: 4, nonAtomic: 5 } as const;

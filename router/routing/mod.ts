@@ -41,7 +41,13 @@ export { RouteCache } from "./core/routes/route-cache.ts";
 export { encodedIn, type KeyRange } from "./core/routes/route-map.ts";
 export { staleRoutesText } from "./core/routes/staleness.ts";
 export { type KeyInterval, KeyTraffic } from "./core/traffic/key-traffic.ts";
-export { type PlainWrite, plainWriteOf, type SessionWrite, type TxnIntent } from "./core/txn.ts";
+export {
+  type KeyOwner,
+  type PlainWrite,
+  plainWriteOf,
+  type SessionWrite,
+  type TxnIntent,
+} from "./core/txn.ts";
 export type { InKeyspace, RangeCount, TxnRequest } from "./core/txn-request.ts";
 export { commandOpsMax } from "./data/bulk-writes.ts";
 export type { VersionsIntent, VersionsOutcome, VersionsPage } from "./data/past/listing.ts";

@@ -176,7 +176,8 @@ export const logCommands: readonly LogCommand[] = [
     tag: idempotencyLimitsTag,
     name: "idempotency limits",
     since: gates.txns,
-    sinceOf: ({ separatesResults, separatesKeys }: IdempotencyLimits) => {
+    sinceOf: ({ separatesResults, separatesKeys, keysMax }: IdempotencyLimits) => {
+      if (keysMax !== undefined) return gates.lastingKeys;
       if (separatesKeys === true) return gates.separateKeys;
       return separatesResults === true ? gates.separateResults : gates.txns;
     },
@@ -236,7 +237,10 @@ export const logCommands: readonly LogCommand[] = [
     tag: purgeTag,
     name: "purge",
     since: gates.commitTimes,
-    sinceOf: ({ erasesCopies }: PurgeCommand) => (erasesCopies ? gates.purgedCopies : gates.commitTimes),
+    sinceOf: ({ erasesCopies, erasesResults }: PurgeCommand) => {
+      if (erasesResults) return gates.lastingKeys;
+      return erasesCopies ? gates.purgedCopies : gates.commitTimes;
+    },
     read: decodePurge,
     prefetch: prefetchPurge,
     apply: applyPurge,

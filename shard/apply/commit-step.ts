@@ -39,6 +39,11 @@ export function evaluateStep(
       return txnEffect(shard, finish(shard, step, key, tx), false);
     case "resolve":
       return effectOf(shard, { kind: "resolved", ...resolve(shard, step.txnId, step.ticket, tx) });
+    case "check_purge": {
+      const { purgedKeys, limits } = shard.idempotency;
+      const isPurged = purgedKeys.mayInclude(key, step.revision, shard.clockMicros, limits.keepMs);
+      return effectOf(shard, isPurged ? { kind: "id_rejected", reason: "expired" } : { kind: "not_purged" });
+    }
     default:
       for (const txnId of step.txnIds) shard.transactions.forget(txnId, tx);
       return effectOf(shard, { kind: "forgotten" });
@@ -74,7 +79,8 @@ function decideOnce(
   const response = decide(shard, write, step, tx, wallMicros);
   const effect = effectOf(shard, response);
   const isDecided = response !== "locked" && response.kind === "decided";
-  if (isDecided && identity !== undefined) addRecord(shard, identity, tx, wallMicros, effect);
+  const isRecorded = isDecided && (response.verdict !== "abort" || step.recordsOnlyCommit !== true);
+  if (isRecorded && identity !== undefined) addRecord(shard, identity, tx, wallMicros, effect);
   return effect;
 }
 

@@ -1,4 +1,5 @@
 // @module-tag slow
+import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
@@ -10,6 +11,7 @@ import {
   encodeIdempotencyLimits,
   encodeSplit,
   encodeTxn,
+  escapeKey,
   idempotencyKeyOf,
   type KvCommand,
   type SplitCommand,
@@ -17,7 +19,7 @@ import {
   type TxnResponse,
   txnKeys,
 } from "#proto";
-import { idempotencyRange } from "../store/owned-rows.ts";
+import { idempotencyRange, usedKeysRange } from "../store/owned-rows.ts";
 import { allRows } from "../store/ranges.ts";
 import { ReplicaFixture, testCommand, testDescriptor, writeRows } from "../testing/replica-fixture.ts";
 
@@ -234,6 +236,84 @@ const atJ: SplitCommand = {
     { id: 20, replicas: testDescriptor.replicas.map((r, i) => ({ parent: r.replicaId, child: 201 + i })) },
   ],
 };
+
+describe("R69: keys without a time", () => {
+  const now = 1_700_000_000 * second;
+  const before = { keepMs: 3_600_000, keepPerShard: 10, separatesResults: true, separatesKeys: true };
+  const lasting = encodeIdempotencyLimits({ ...before, keysMax: 1_000 });
+  const pay = (replica: ReplicaFixture, micros: number, i: number): Reply =>
+    ask(replica, micros, request(`payment-${i}`, increment(k)));
+  const hashesIn = ({ engine }: ReplicaFixture) => [...allRows(engine, usedKeysRange(testDescriptor))];
+
+  /** Its first five records are those of cluster version 10. */
+  function filled(keys: number, reloads = false): ReplicaFixture {
+    const replica = new ReplicaFixture();
+    replica.apply(now, encodeIdempotencyLimits(before));
+    for (let i = 0; i < keys; i++) {
+      if (i === 5) replica.apply(now + 10 * i - 5, lasting, encodeIdempotencyLimits(before));
+      expect(pay(replica, now + 10 * i, i)).toMatchObject(fresh);
+      if (reloads && i % 37 === 0) replica.reload();
+    }
+    return replica;
+  }
+
+  it("outlast their records as hashes, up to a limit that rejects new keys", () => {
+    const replica = filled(1_000, true);
+    expect(recordsIn(replica)).toBeLessThan(100);
+    const later = now + 3_599 * second;
+    for (let i = 0; i < 990; i++) expect(pay(replica, later, i)).toEqual(rejected("expired"));
+    expect(pay(replica, later, 999).replayed).toBe(true);
+    expect(pay(replica, later, 1_000)).toEqual(rejected("full"));
+    expect(ask(replica, later, request(uuid7(later / 1_000), increment(l)))).toMatchObject(fresh);
+    expect(countAt(replica, k)).toBe(1_000);
+
+    expect(pay(replica, now + 3_601 * second, 0)).toMatchObject(fresh);
+    // The newest hashes may share a bucket of the histogram with that later key.
+    expect(hashesIn(replica).length).toBeLessThan(1_000 / 32);
+    pay(replica, now + 7_300 * second, 1);
+    expect(hashesIn(replica).length).toBe(0);
+  });
+
+  it("R38: are stored identically on every replica", () => {
+    const first = sequence;
+    const replica = filled(300);
+    sequence = first;
+    expect(filled(300, true).machine.stateHash()).toBe(replica.machine.stateHash());
+  });
+
+  it("stay used after a split and a merge, which do not multiply their count", () => {
+    const replica = filled(800);
+    replica.apply(now + second, encodeSplit(atJ));
+    const [init] = replica.machine.takeChildren();
+    const child = new ReplicaFixture(
+      { ...testDescriptor, id: 20, start: Buffer.from("j"), epoch },
+      replica.engine,
+    );
+    writeRows(replica.engine, init!.rows);
+    child.reload();
+    const send = (id: string) => ask(child, now + 2 * second, { ...request(id, increment(k)), version: 4 });
+    expect(send("payment-7")).toEqual(rejected("expired"));
+    child.machine.idempotency.absorb(replica.machine.idempotency);
+    expect(send("payment-7")).toEqual(rejected("expired"));
+    let added = 0;
+    while (send(`new-${added}`).response.kind === "applied") added += 1;
+    // Each of the 64 buckets may be rounded up.
+    expect(added).toBeGreaterThanOrEqual(200 - 64);
+    expect(added).toBeLessThanOrEqual(200);
+  });
+
+  it("R11: keep their bytes, and need cluster version 11", () => {
+    const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");
+    const replica = filled(100);
+    expect(hex(lasting)).toBe("9647ce0036ee800ac3c3cd03e8");
+    const hash = createHash("sha256").update("payment-5").digest("hex").slice(0, 24);
+    const rows = hashesIn(replica).map(
+      ([row, value]) => `${hex(row)} ${Buffer.from(value).readBigUInt64LE()}`,
+    );
+    expect(rows).toContain(`1600000001${hex(escapeKey(k))}${hash} ${now + 50}`);
+    expect(replica.machine.checkClusterVersion(lasting, 10)).toContain("needs cluster version 11");
+  });
+});
 
 describe("idempotency records expire", () => {
   const now = 1_700_000_000 * second;

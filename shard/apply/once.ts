@@ -161,13 +161,15 @@ export function hasRecord(
   );
 }
 
-/** The idempotency row that `evaluateOnce` may read. */
-export function recordRowOf(shard: ShardState, decoded: DecodedWrite): Uint8Array | undefined {
+/** The rows that `evaluateOnce` may read; undefined if there is none. */
+export function recordRowsOf(shard: ShardState, decoded: DecodedWrite): readonly Uint8Array[] | undefined {
   const write = commandClientWrite(decoded.command);
   if (write !== undefined)
-    return shard.clients.mayHaveRow(write) ? overflowOf(decoded, write).row : undefined;
+    return shard.clients.mayHaveRow(write) ? [overflowOf(decoded, write).row] : undefined;
   const id = commandId(decoded.command);
-  return id.length === 0 ? undefined : idempotencyRowOf(decoded.command, id);
+  return id.length === 0
+    ? undefined
+    : shard.idempotency.rowsOf({ row: idempotencyRowOf(decoded.command, id), id });
 }
 
 function requestOf(decoded: DecodedWrite, id: Uint8Array): IdempotentRequest {

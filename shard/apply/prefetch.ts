@@ -33,7 +33,7 @@ import { hasEntryBetween } from "../store/ttl-index.ts";
 import { isStored } from "../store/user-rows.ts";
 import { receiptRequest } from "../transactions/receipts.ts";
 import { isBlindCompact, readsEveryKey } from "./cost.ts";
-import { recordRowOf } from "./once.ts";
+import { recordRowsOf } from "./once.ts";
 import type { ShardState } from "./shard-state.ts";
 
 export function prefetchCompact(shard: ShardState, write: DecodedWrite, rows: NeededRows): void {
@@ -91,9 +91,9 @@ export function prefetchCut(shard: ShardState, command: CutCommand, rows: Needed
 }
 
 function needRecord(shard: ShardState, write: DecodedWrite, rows: NeededRows): void {
-  const row = recordRowOf(shard, write);
-  if (row === undefined) return;
-  rows.need("meta", row);
+  const needed = recordRowsOf(shard, write);
+  if (needed === undefined) return;
+  for (const row of needed) rows.need("meta", row);
   rows.records += 1;
 }
 
@@ -108,8 +108,10 @@ function needFinish(shard: ShardState, { txnId, verdict }: Finish, key: Uint8Arr
   if (verdict === "abort") return;
   rows.records += 1;
   const part = shard.transactions.part(txnId, key);
-  if (part === undefined) rows.need("meta", receiptRequest(shard.currentDescriptor.keyspace, key, txnId).row);
-  else readEach(part.prepare.part.txn[verdict], (op) => needOp(shard, op, rows));
+  if (part !== undefined) readEach(part.prepare.part.txn[verdict], (op) => needOp(shard, op, rows));
+  else
+    for (const row of shard.idempotency.rowsOf(receiptRequest(shard.currentDescriptor.keyspace, key, txnId)))
+      rows.need("meta", row);
 }
 
 function needTxn(shard: ShardState, txn: Txn, rows: NeededRows): void {

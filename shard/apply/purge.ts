@@ -29,6 +29,7 @@ export function applyPurge(shard: ShardState, purge: PurgeCommand, at: ApplyCont
     const beforeRevision = Math.min(shard.clockMicros, live.firstRevision);
     shard.changeLog.recordPurge({ ...endingAt(purge, rest), beforeRevision }, shard.clockMicros, at.tx);
   }
+  if (purge.erasesResults === true) shard.idempotency.purgedKeys.add(purge, shard.clockMicros);
   return { clockMicros: shard.clockMicros, purged: { rest } };
 }
 

@@ -86,10 +86,12 @@ function split(
   if (reason !== undefined) return { kind: "void", reason, current };
   const { parent, children } = splitDescriptors(command, current);
   const changeLog = shard.split(parent, children, tx);
+  shard.idempotency.divide(children.length + 1);
   const copies = [
     shard.routerSessions.copy(),
     shard.clients.copy(),
     shard.idempotency.copy(),
+    shard.idempotency.purgedKeys.copy(),
     shard.cuts.split(),
     shard.versions.split(),
   ];

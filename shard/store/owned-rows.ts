@@ -68,7 +68,21 @@ const versions: KeyedRows = {
   key: escapeKey,
 };
 
-const keyed: readonly KeyedRows[] = [legacySessions, idempotencyRecords, ttlIndex, undo, versions, data];
+const usedKeys: KeyedRows = {
+  family: "meta",
+  prefix: (keyspace) => keyspaceRow(metaTags.shardUsedKeys, keyspace, noBytes),
+  key: escapeKey,
+};
+
+const keyed: readonly KeyedRows[] = [
+  legacySessions,
+  idempotencyRecords,
+  ttlIndex,
+  undo,
+  versions,
+  usedKeys,
+  data,
+];
 /** Rows keyed by the shard's id. */
 const named: readonly ((group: GroupId) => Range)[] = [stateRange, historyRange];
 
@@ -125,6 +139,10 @@ export function versionsRange(keys: KeyRange): Range {
 
 export function idempotencyRange(shard: ShardDescriptor): Range {
   return rangeOf(idempotencyRecords, shard);
+}
+
+export function usedKeysRange(shard: ShardDescriptor): Range {
+  return rangeOf(usedKeys, shard);
 }
 
 export function legacySessionsRange(shard: ShardDescriptor): Range {

@@ -34,6 +34,7 @@ export const stateParts = {
   cuts: 15,
   versions: 16,
   openVersionBucket: 17,
+  purgedKeys: 18,
 } as const;
 
 export const stateFormat = 1;
@@ -133,7 +134,7 @@ export function loadWatermark(engine: Engine, group: GroupId): number {
  * Returns a reader after the format field, or undefined if the part is absent.
  * @throws ProtocolError
  */
-export function loadPart(engine: Engine, group: GroupId, part: number): FieldReader | undefined {
+export function loadPart(engine: Pick<Engine, "get">, group: GroupId, part: number): FieldReader | undefined {
   const bytes = engine.get("meta", stateRow(group, part));
   if (bytes === undefined) return undefined;
   const fields = FieldReader.of(bytes, `shard state, part ${part}`);

@@ -349,9 +349,43 @@ describe("a repeat with the same idempotencyKey is not applied, and is not repor
     expect(await numberAt("n")).toBe(0);
   });
 
-  it("an identical repeat succeeds, and other keys are another scope", async () => {
+  it("an identical repeat succeeds", async () => {
     const once = fresh();
-    for (const key of "aab") await kv.transaction((tx) => tx.increment(key), once);
-    expect([await numberAt("a"), await numberAt("b")]).toEqual([1, 1]);
+    for (const key of "aa") await kv.transaction((tx) => tx.increment(key), once);
+    expect(await numberAt("a")).toBe(1);
+  });
+
+  it("R70: although it puts a random key, adds a job, or throws after another read", async () => {
+    const once = fresh();
+    const pay = (id: number) => cluster.client().transaction((tx) => tx.put(`payments/${id}`, 1), once);
+    const results = await Promise.allSettled([1, 2, 3].map(pay));
+    expect(results.flatMap((one) => (one.status === "rejected" ? one.reason : []))).toMatchObject([
+      repeated,
+      repeated,
+    ]);
+    const soldOut = (tx: Tx) => tx.get("other").then(() => Promise.reject(new Error("sold out")));
+    await expect(kv.transaction(soldOut, once)).rejects.toMatchObject(repeated);
+    await expect(kv.txn({ then: [op.put("payments/4", 1)] }, once)).rejects.toMatchObject({
+      code: repeated.code,
+    });
+    expect(await kv.count({ prefix: "payments/" })).toBe(1);
+
+    const mail = fresh();
+    const send = () => kv.transaction(async (tx) => void (await tx.queue("mails").add("hello")), mail);
+    await send();
+    await expect(send()).rejects.toMatchObject(repeated);
+  });
+
+  it("R70: a call with other keys commits if the earlier one only conflicted", async () => {
+    const once = fresh();
+    let runs = 0;
+    const failing = kv.transaction(async (tx) => {
+      await add(tx, "n");
+      await (++runs === 1 ? rival.increment("n") : Promise.reject(new Error("gave up")));
+    }, once);
+    await expect(failing).rejects.toThrow("gave up");
+    await kv.transaction((tx) => tx.increment("m"), once);
+    await expect(kv.transaction((tx) => add(tx, "n"), once)).rejects.toMatchObject(repeated);
+    expect([await numberAt("n"), await numberAt("m")]).toEqual([1, 1]);
   });
 });

@@ -61,6 +61,29 @@ async function reshape(cluster: TestCluster, kv: Kvorum, kind: "split" | "merge"
 }
 
 describe.each(["hash", "range"] as const)("R120: in a %s keyspace", (partition) => {
+  it("a retry gets idempotency_expired in place of a purged value, also from another shard", async () => {
+    const [cluster, kv] = await start(partition);
+    await using _ = cluster;
+    await kv.putMany([
+      ["db/1", "secret"],
+      ["kept", "public"],
+    ]);
+    const read = (key: string) => kv.txn({ then: [op.increment("a"), op.get(key)] }, { idempotencyKey: key });
+    const batch = () => kv.batch([op.put("b", "1"), op.get("db/1")], { idempotencyKey: "batch" });
+    const count = () => kv.increment("db/count", 7, { idempotencyKey: "count" });
+    const [, kept] = [await read("db/1"), await read("kept"), await batch(), await count()];
+    if (partition === "range") await reshape(cluster, kv, "split");
+    await kv.deleteRange({ prefix: "db/" }, { purge: true });
+    const expired = { code: "idempotency_expired", outcome: "unknown" };
+    await expect(read("db/1")).rejects.toMatchObject(expired);
+    await expect(count()).rejects.toMatchObject(expired);
+    expect(JSON.stringify(await batch().catch(String))).not.toContain("secret");
+    if (partition === "range") await reshape(cluster, kv, "merge");
+    await expect(read("db/1")).rejects.toMatchObject(expired);
+    expect(await read("kept")).toEqual(kept);
+    expect((await kv.get("a"))?.value).toBe("2");
+  });
+
   it("a watch from an earlier time gets deletes in place of the purged values, and all others", async () => {
     const [cluster, kv] = await start(partition);
     await using _ = cluster;

@@ -162,12 +162,30 @@ export const txnMutants: readonly Mutant[] = [
   },
   {
     name: "large-result-evicts-records",
-    about: "R69: a large result counts as many records, and another request's retry is applied again",
+    about: "R69: a large result counts as many records, and evicts another request's",
     plan: withLargeResults,
     machine: patching(({ idempotency }) => {
       const setLimits = idempotency.setLimits.bind(idempotency);
       idempotency.setLimits = (limits, now) => setLimits({ ...limits, separatesResults: false }, now);
     }),
+  },
+  {
+    name: "evicted-key-forgotten",
+    about: "R69: a key is forgotten with its evicted record, and a retry is applied again",
+    plan: withLargeResults,
+    machine: patching(({ idempotency }) => {
+      const setLimits = idempotency.setLimits.bind(idempotency);
+      idempotency.setLimits = (limits, now) => setLimits({ ...limits, keysMax: undefined }, now);
+    }),
+  },
+  {
+    name: "id-recorded-at-first-key",
+    about: "R70: two transactions with one idempotency key and different keys both commit",
+    plan: withLargeResults,
+    node: ({ router }) => {
+      const execute = router.execute.bind(router);
+      router.execute = (intent, done) => execute({ ...intent, owner: undefined }, done);
+    },
   },
   {
     name: "id-looked-up-after-conditions",

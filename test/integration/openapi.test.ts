@@ -229,6 +229,7 @@ const unprovoked = [
   "storage_full",
   "timeout",
   "too_busy",
+  "too_many_idempotency_keys",
   "too_many_leases",
   "too_slow",
   "unavailable",

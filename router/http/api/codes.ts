@@ -36,6 +36,7 @@ export function codesOf(
     if (body !== undefined) add("request_too_large", "unsupported_media_type");
   }
   if (headers.includes("Idempotency-Key")) add("idempotency_conflict", "idempotency_expired");
+  if (headers.includes("Idempotency-Key") && kind !== "admin") add("too_many_idempotency_keys");
   if (codes.includes("storage_full") || (method === "DELETE" && kind !== "admin")) add("contention");
   const changesKeys =
     (kind === "key" || kind === "data") && !/^\/v1\/(admin|snapshots)|\/reservations$/.test(path);

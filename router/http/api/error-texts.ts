@@ -27,7 +27,7 @@ export const errorTexts: Readonly<Record<Code, string>> = {
   not_a_number: "The value cannot be incremented because it is not a decimal integer.",
   out_of_range: "The result of the increment would exceed ±(2^53 − 1).",
   idempotency_expired:
-    "The record of this `Idempotency-Key` is no longer retained, so it is unknown whether the original request was applied. No request with this key will be applied again.",
+    "The result of this `Idempotency-Key` is no longer retained, or holds a purged value. The original request may have been applied. The retry was not, and no other will be within `idempotency_keep_ms`.",
   conflict:
     "The request conflicts with the current state of the cluster; `detail` says how. If a plan no longer fits the cluster, create a new one.",
   blocked:
@@ -67,6 +67,8 @@ export const errorTexts: Readonly<Record<Code, string>> = {
     "No response arrived before the deadline (`?timeout=`). A write may have been applied, or may still be applied. A data write or cluster change that had an `Idempotency-Key` is safe to repeat with the same key. Otherwise read the key first, or make the write conditional.",
   storage_full:
     "Too few replicas of the shard have free disk space to form a quorum. Writes that add data are rejected, including deletes and renewals that key history or an open snapshot would copy. Reads still work. Add space or a node, delete keys with `kvorum del --prefix PREFIX --purge`, or shorten the history.",
+  too_many_idempotency_keys:
+    "The `Idempotency-Key` is new, and the shard already remembers `max_idempotency_keys_per_shard` keys. Nothing was applied, and retries under earlier keys still work. Raise that setting, lower `idempotency_keep_ms`, or use UUIDv7s, which do not count.",
   keyspace_full:
     "The keyspace has reached its `max_bytes`. Writes that add data are rejected; reads and deletes still work. Locks, and transactions that also delete a key, work until a reserve above the limit is used up. Delete keys, or raise the limit with `kvorum keyspaces set NAME --max-bytes SIZE`.",
 };

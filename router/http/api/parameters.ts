@@ -297,6 +297,10 @@ export const requestHeaders = {
     "Labels the changes in key history, so that one undo can select them: 1 to 64 visible ASCII characters",
   "Kvorum-Bulk":
     "`1` lets the writes of one shard share a command, which is faster, but one locked key then delays them all. It applies to a batch of puts and deletes of different keys, without leases or an Idempotency-Key",
+  "Kvorum-Commit-Of":
+    "For client libraries, with an Idempotency-Key for each attempt: the idempotency key of a read-modify-write that this transaction attempts to commit. At most one attempt commits, and one that fails is not recorded",
+  "Kvorum-Idempotency-Scope":
+    "Any text. Transactions with one Idempotency-Key and different scopes are independent, unless they have the same first key and content",
   "Kvorum-Results":
     "`none` leaves `results` empty, so that a transaction over several shards responds one consensus round sooner. Retries must send it too",
   "Kvorum-Routed":

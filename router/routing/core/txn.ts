@@ -33,6 +33,17 @@ export function sessionSince({ coversAnyKeys }: SessionWrite): number {
   return coversAnyKeys === true ? gates.anyKeySessions : gates.clientSessions;
 }
 
+/** Whose idempotency key a transaction has. */
+export interface KeyOwner {
+  /** The key together with its owner. Of the transactions with one name and keyspace, at most one is applied. */
+  readonly name: string;
+  /**
+   * The transaction is one of several attempts to commit under this key, with different contents. Only the
+   * one that commits is recorded.
+   */
+  readonly commitOf?: string | undefined;
+}
+
 /** The argument of `Router.execute`. Keys are user keys, not encoded ones. */
 export interface TxnIntent extends Requested {
   /** The keyspace of the conditions and operations that name none. */
@@ -40,9 +51,11 @@ export interface TxnIntent extends Requested {
   readonly txn: TxnRequest;
   /**
    * Idempotency key: the transaction is applied at most once, however often and through whichever routers it
-   * is sent. The record is stored with the transaction's first key.
+   * is sent. The record is stored with the transaction's first key, unless it has an `owner`.
    */
   readonly id?: string | undefined;
+  /** With `id`, for an atomic transaction: the record does not depend on the transaction's keys (R70). */
+  readonly owner?: KeyOwner | undefined;
   /** In place of `id`: the write belongs to a client session (R59). Needs cluster version 5. */
   readonly client?: SessionWrite | undefined;
   /** Recorded with the changes, in keyspaces that keep history. */
@@ -101,6 +114,12 @@ export const idRejections: Readonly<Record<IdempotencyRejection, TxnRejection>> 
   ahead: {
     code: "bad_parameter",
     detail: "the time in this Idempotency-Key (a UUIDv7) or Kvorum-Session is more than 60 s in the future",
+    outcome: "not_applied",
+  },
+  full: {
+    code: "too_many_idempotency_keys",
+    detail:
+      "the shard remembers as many idempotency keys as max_idempotency_keys_per_shard allows: raise that setting, lower idempotency_keep_ms, or use UUIDv7s as keys",
     outcome: "not_applied",
   },
 };

@@ -64,6 +64,11 @@ export class KeyWindows {
     return mark;
   }
 
+  /** That of the keys without a time. */
+  get plain(): KeyWindow {
+    return this.#byKind?.plain ?? this.first;
+  }
+
   of(id: Uint8Array): KeyWindow {
     return this.#byKind?.[kindOfId(id)] ?? this.first;
   }

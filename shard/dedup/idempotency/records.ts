@@ -19,7 +19,10 @@ import { type RowsCopy, type RowWriter, stateParts, stateRow } from "../../store
 import { aheadMsMax, type EntryTime } from "../time-watermark.ts";
 import { KeyWindows } from "./key-windows.ts";
 import { countedBytes, LargeResults } from "./large-results.ts";
-import { decodeRecord, encodeRecord, idOfRow } from "./record-row.ts";
+import { PurgedKeys } from "./purged-keys.ts";
+import { decodeRecord, encodeRecord, type IdempotencyRecord, idOfRow } from "./record-row.ts";
+import { rowsPerMinute, rowsPerRecord, sliceBytes, sliceRowsMax, sliceRowsMin } from "./sweep-limits.ts";
+import { UsedKeys, usedKeyRow } from "./used-keys.ts";
 import type { RecordWindow } from "./window.ts";
 
 /** A request with an idempotency key, `id`. */
@@ -41,25 +44,21 @@ export type KnownKey =
   | { readonly kind: "rejected"; readonly reason: IdempotencyRejection };
 
 const format = 1;
-/** Rows swept for each new record. More than one, so that expired rows do not accumulate. */
-const rowsPerRecord = 4;
-/** Rows swept for each minute of the shard's clock, even without new records. */
-const rowsPerMinute = 4_096;
-/** Limits of the sweep for one entry (R13). */
-const sliceRowsMin = 256;
-const sliceRowsMax = 1_024;
-const sliceBytes = 2 ** 20;
 
 /**
  * A shard's idempotency records (ADR 9). The records themselves are rows. This class tracks which of them
  * have expired, sweeps those, and keeps a low watermark: an id up to that time may have had a record that is
- * now deleted, so it is rejected. The state depends only on the applied entries (R38).
+ * now deleted, so it is rejected. An id without a time is remembered in `UsedKeys` instead. The state depends
+ * only on the applied entries (R38).
  */
 export class IdempotencyRecords {
+  readonly purgedKeys: PurgedKeys;
   readonly #row: Uint8Array;
   readonly #windows: KeyWindows = new KeyWindows();
   readonly #large: LargeResults = new LargeResults();
   #limits: IdempotencyLimits = initialIdempotencyLimits;
+  /** Set once the limits have a `keysMax`. */
+  #used: UsedKeys | undefined;
   /** The time of the entry that is being applied. */
   #time: EntryTime | undefined;
   /** The mark of the cutoffs whose rows are deleted, except those whose ids carry a later time. */
@@ -76,6 +75,7 @@ export class IdempotencyRecords {
 
   constructor(group: GroupId) {
     this.#row = stateRow(group, stateParts.idempotency);
+    this.purgedKeys = new PurgedKeys(group);
   }
 
   get limits(): IdempotencyLimits {
@@ -84,6 +84,7 @@ export class IdempotencyRecords {
 
   /** How far back the records of callers' own keys are complete at this time, in µs. */
   retainedMicros(nowMicros: number): number {
+    if (this.#used !== undefined) return this.#limits.keepMs * 1_000;
     const cutoffMicros = Math.max(...this.#windows.chosen.map(({ window }) => window.cutoffMicros));
     return Math.min(this.#limits.keepMs * 1_000, nowMicros - cutoffMicros);
   }
@@ -104,8 +105,8 @@ export class IdempotencyRecords {
     const value = tx.get("meta", row);
     const record = value && decodeRecord(value);
     const { window, lowWatermark } = this.#windows.of(id);
-    const expiredMicros = Math.max(window.cutoffMicros, this.#agedMicros(now.clockMicros));
-    if (record !== undefined && record.atMicros > expiredMicros) {
+    const agedMicros = this.#agedMicros(now.clockMicros);
+    if (record !== undefined && record.atMicros > Math.max(window.cutoffMicros, agedMicros)) {
       const isSame =
         record.fingerprint.length === fingerprint.length &&
         record.fingerprint.checksum === fingerprint.checksum;
@@ -114,7 +115,10 @@ export class IdempotencyRecords {
       return { kind: "done", response: record.response };
     }
     const createdMs = timeOfId(id);
-    if (createdMs === undefined) return undefined;
+    if (createdMs === undefined) {
+      const reason = this.#checkPlainKey(tx, { row, id, fingerprint }, record, agedMicros);
+      return reason && { kind: "rejected", reason };
+    }
     const time = this.#time;
     if (createdMs * 1_000 > (time?.wallMicros ?? now.clockMicros) + aheadMsMax * 1_000) {
       // `ahead` tells the caller that no attempt was applied.
@@ -129,6 +133,30 @@ export class IdempotencyRecords {
       : undefined;
   }
 
+  /**
+   * Returns the reason why a key without a time and without a retained record must not be used, if any.
+   * @param evicted - its record, if that awaits the sweep
+   */
+  #checkPlainKey(
+    tx: Pick<OverlayBatch, "get">,
+    { row, id, fingerprint }: IdempotentRequest,
+    evicted: IdempotencyRecord | undefined,
+    agedMicros: number,
+  ): IdempotencyRejection | undefined {
+    const used = this.#used;
+    const { keysMax } = this.#limits;
+    if (used === undefined || keysMax === undefined) return undefined;
+    const awaitsHash =
+      evicted !== undefined && evicted.atMicros > agedMicros && isLasting(id, evicted.fingerprint);
+    if (awaitsHash || used.has(tx, usedKeyRow(row, id), agedMicros)) return "expired";
+    return isLasting(id, fingerprint) && used.isFull(keysMax, agedMicros) ? "full" : undefined;
+  }
+
+  /** The rows that `find` may read (R101). An entry may start to remember keys before it looks one up. */
+  rowsOf({ row, id }: Pick<IdempotentRequest, "row" | "id">): readonly Uint8Array[] {
+    return timeOfId(id) === undefined ? [row, usedKeyRow(row, id)] : [row];
+  }
+
   record(
     tx: RowWriter,
     { row, id, fingerprint }: IdempotentRequest,
@@ -140,6 +168,7 @@ export class IdempotencyRecords {
     const apart = this.#limits.separatesResults === true ? units : 0;
     this.#windows.of(id).window.add(clockMicros, 1 + units - apart);
     if (apart > 0) this.#large.window.add(clockMicros, apart);
+    if (isLasting(id, fingerprint)) this.#used?.add(clockMicros);
     const dueRows = rowsPerRecord * (1 + apart);
     this.#dueRows += dueRows;
     this.#recentRowsPerRecord = Math.max(dueRows, this.#recentRowsPerRecord - 1);
@@ -148,14 +177,22 @@ export class IdempotencyRecords {
 
   setLimits(limits: IdempotencyLimits, clockMicros: number): void {
     if (limits.separatesKeys === true) this.#windows.separate();
+    if (limits.keysMax !== undefined) this.#used = this.#usedKeys();
     this.#keepSeparations(limits, this.#limits);
     this.#shrink(clockMicros);
   }
 
+  /** A shard that has not remembered keys so far starts with those whose records it has. */
+  #usedKeys(): UsedKeys {
+    return this.#used ?? UsedKeys.of(this.#windows.plain.window);
+  }
+
   /** Sets the limits. A separation is never undone. */
   #keepSeparations(limits: IdempotencyLimits, other: IdempotencyLimits): void {
+    const keysMax = limits.keysMax ?? other.keysMax;
     this.#limits = {
       ...limits,
+      ...(keysMax !== undefined && { keysMax }),
       ...(other.separatesResults === true && { separatesResults: true }),
       ...(this.#windows.isSeparated && { separatesKeys: true }),
     };
@@ -163,13 +200,15 @@ export class IdempotencyRecords {
 
   /** Called about once a minute of the shard's clock, so that records expire even if no new ones arrive. */
   age(clockMicros: number): void {
-    if (!this.#hasRecords && !this.#hasExpiredRows) return;
+    if (!this.#hasRecords && !this.#hasExpiredRows && this.#used?.isIdle !== false) return;
+    this.#used?.addDueRows(rowsPerMinute);
     this.#dueRows += rowsPerMinute;
     this.#shrink(clockMicros);
   }
 
   /** Deletes a slice of the expired rows, if one is due. Called for each entry. */
   sweep(tx: OverlayBatch, shard: ShardDescriptor): void {
+    if (this.#used?.sweep(tx, shard) === true) this.#isDirty = true;
     if (this.#dueRows < sliceRowsMin) return;
     this.#isDirty = true;
     if (!this.#hasExpiredRows) {
@@ -194,12 +233,14 @@ export class IdempotencyRecords {
     shard: ShardDescriptor,
     entry: { readonly records: number; readonly micros: number; readonly ages: boolean },
   ): void {
-    const dueRows =
-      this.#dueRows + entry.records * this.#recentRowsPerRecord + (entry.ages ? rowsPerMinute : 0);
-    if (dueRows < sliceRowsMin) return;
     const { keepMs, keepPerShard } = this.#limits;
+    const agedMicros = entry.micros - keepMs * 1_000;
+    const ageRows = entry.ages ? rowsPerMinute : 0;
+    this.#used?.prefetchSweep(rows, shard, entry.records * rowsPerRecord + ageRows, agedMicros);
+    const dueRows = this.#dueRows + entry.records * this.#recentRowsPerRecord + ageRows;
+    if (dueRows < sliceRowsMin) return;
     const mayShrink = this.#windows.all.some(({ window }) =>
-      window.mayShrink(entry.micros - keepMs * 1_000, keepPerShard - entry.records),
+      window.mayShrink(agedMicros, keepPerShard - entry.records),
     );
     if (this.#hasExpiredRows || mayShrink) this.#readSlice(rows, shard, Math.min(dueRows, sliceRowsMax));
   }
@@ -237,6 +278,7 @@ export class IdempotencyRecords {
     const record = decodeRecord(value);
     if (record.atMicros <= window.cutoffMicros && createdMs * 1_000 <= this.#deletableMicros(window)) {
       tx.delete("meta", row);
+      if (isLasting(id, record.fingerprint)) this.#used?.keep(tx, usedKeyRow(row, id), record.atMicros);
       lowWatermark.raise(createdMs);
       invariant(createdMs <= lowWatermark.ms, "the low watermark covers the id of a deleted record");
     } else if (record.response.length > 0 && this.#large.hasExpired(record))
@@ -265,13 +307,19 @@ export class IdempotencyRecords {
     for (const { window } of windows.all) window.shrink(agedMicros, keepPerShard);
     const endMicros = windows.isSeparated ? agedMicros : windows.first.window.cutoffMicros;
     this.#large.window.shrink(endMicros, keepPerShard);
+    this.#used?.expire(agedMicros);
     this.#isDirty = true;
   }
 
   /** Merges another shard's state; its rows are in place. What has expired in either has in both. */
   absorb(other: IdempotencyRecords): void {
+    if (this.#used !== undefined || other.#used !== undefined) {
+      this.#used = this.#usedKeys();
+      this.#used.absorb(other.#usedKeys());
+    }
     this.#windows.absorb(other.#windows, this.#time);
     this.#large.absorb(other.#large);
+    this.purgedKeys.absorb(other.purgedKeys);
     this.#keepSeparations(this.#limits, other.#limits);
     this.#sweptMark = Math.min(this.#sweptMark, other.#sweptMark);
     this.#sweepRow = noBytes;
@@ -280,9 +328,17 @@ export class IdempotencyRecords {
 
   /** Writes the state if it has changed. */
   checkpoint(tx: RowWriter): void {
+    this.purgedKeys.checkpoint(tx);
     if (!this.#isDirty) return;
     this.#isDirty = false;
     tx.put("meta", this.#row, this.#encode(this.#sweepRow));
+  }
+
+  /** Precedes `copy`, for a split into this many shards. */
+  divide(shards: number): void {
+    if (this.#used === undefined) return;
+    this.#used.divide(shards);
+    this.#isDirty = true;
   }
 
   /** Copies the state for a split's child. The child counts all the parent's records until they expire. */
@@ -293,10 +349,16 @@ export class IdempotencyRecords {
   }
 
   #encode(sweepRow: Uint8Array): Uint8Array {
-    const { keepMs, keepPerShard, separatesResults } = this.#limits;
+    const { keepMs, keepPerShard, separatesResults, keysMax } = this.#limits;
     const { window, lowWatermark } = this.#windows.first;
     const large = separatesResults === true ? this.#large.fields() : undefined;
-    const optional = [large, lowWatermark.suspension(), this.#windows.fields()];
+    const optional = [
+      large,
+      lowWatermark.suspension(),
+      this.#windows.fields(),
+      keysMax,
+      this.#used?.fields(),
+    ];
     // All builds must write the same row (R38), so it ends with the last field that is set.
     while (optional.length > 0 && optional.at(-1) === undefined) optional.pop();
     return encode([
@@ -316,6 +378,7 @@ export class IdempotencyRecords {
 
   /** @throws ProtocolError */
   load(engine: Pick<Engine, "get">): void {
+    this.purgedKeys.load(engine);
     const value = engine.get("meta", this.#row);
     const f = value === undefined ? undefined : FieldReader.of(value, "idempotency state");
     f?.choice([format]);
@@ -334,7 +397,17 @@ export class IdempotencyRecords {
     this.#large.load(large);
     lowWatermark.load(lowWatermarkMs, f);
     this.#windows.load(f?.optional((r) => r.any()));
-    this.#keepSeparations(this.#limits, this.#limits);
+    const keysMax = f?.optional((r) => r.integer(1));
+    this.#used = f?.optional((r) => UsedKeys.from(r.any()));
+    this.#keepSeparations(this.#limits, { ...this.#limits, keysMax });
     this.#isDirty = false;
   }
+}
+
+/**
+ * Whether a hash replaces the record when it is evicted (R69). A UUIDv7 needs none. Neither does a record
+ * without a fingerprint, which is a receipt or a pointer: another record keeps its request from repeating.
+ */
+function isLasting(id: Uint8Array, { length }: Fingerprint): boolean {
+  return length > 0 && timeOfId(id) === undefined;
 }

@@ -24,6 +24,21 @@ export class RecordWindow {
     return this.#buckets;
   }
 
+  /** The records of the buckets that end after this time. */
+  countAfter(endMicros: number): number {
+    const buckets = this.#buckets;
+    let count = this.#count;
+    for (let at = 0; at < buckets.length && (buckets[at] as number) <= endMicros; at += 2)
+      count -= buckets[at + 1] as number;
+    return count;
+  }
+
+  /** Keeps one of `shares` equal parts of each count, rounded up. */
+  divide(shares: number): void {
+    const divided = this.#buckets.map((n, at) => (at % 2 === 0 ? n : Math.ceil(n / shares)));
+    this.load(divided, this.#cutoffMicros);
+  }
+
   /** `untilMicros` must be later than every earlier bucket. */
   add(untilMicros: number, count: number): void {
     this.#buckets.push(untilMicros, count);

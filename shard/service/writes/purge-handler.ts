@@ -66,7 +66,12 @@ export class PurgeHandler {
     if (current !== undefined) return reject({ kind: "epoch_mismatch", current });
     const proposal: Proposal<PurgeApplied> = {
       resultIfVoid: () => undefined,
-      encode: (version) => encodePurge({ ...request, erasesCopies: hasFeature(version, "purgedCopies") }),
+      encode: (version) =>
+        encodePurge({
+          ...request,
+          erasesCopies: hasFeature(version, "purgedCopies"),
+          erasesResults: hasFeature(version, "lastingKeys"),
+        }),
       resultOf: (applied) => applied as PurgeApplied,
     };
     const onApplied = (applied: PurgeApplied | undefined): void => {

@@ -229,15 +229,24 @@ export class WriteHandler {
 
   /** Replicas must retain the same records, so changed limits go through the log, ahead of the write. */
   #proposeLimits({ group, idempotency: { limits } }: ShardStateMachine): void {
-    const { keepMs, keepPerShard } = this.#gate.settings().requestLimits ?? limits;
+    const wanted = this.#gate.settings().requestLimits ?? limits;
+    const { keepMs, keepPerShard } = wanted;
     const version = this.#gate.clusterVersion();
     const separatesResults = hasFeature(version, "separateResults");
     const separatesKeys = hasFeature(version, "separateKeys");
-    const isSame = keepMs === limits.keepMs && keepPerShard === limits.keepPerShard;
+    const keysMax = (hasFeature(version, "lastingKeys") ? wanted.keysMax : undefined) ?? limits.keysMax;
+    const isSame =
+      keepMs === limits.keepMs && keepPerShard === limits.keepPerShard && keysMax === limits.keysMax;
     const isBehind =
       (separatesResults && !limits.separatesResults) || (separatesKeys && !limits.separatesKeys);
     if (isSame && !isBehind) return;
-    const command = encodeIdempotencyLimits({ keepMs, keepPerShard, separatesResults, separatesKeys });
+    const command = encodeIdempotencyLimits({
+      keepMs,
+      keepPerShard,
+      separatesResults,
+      separatesKeys,
+      keysMax,
+    });
     this.#host.propose(group, command, () => {});
   }
 

@@ -1,6 +1,6 @@
-/** The check that large results and reads evict no idempotency record (R69). @module */
+/** The checks that nothing makes a shard forget an idempotency key early (R69), or miss it (R70). @module */
 import { emptyTxn, hasFeature, type TxnOp } from "#proto";
-import { type Procedure, sleep, type TxnOutcome, wait } from "#router/routing";
+import { type KeyOwner, type Procedure, sleep, type TxnOutcome, wait } from "#router/routing";
 import type { VirtualClock } from "#runtime";
 import { Violation } from "../../checker/violation.ts";
 import type { Endpoint } from "../../cluster/endpoint.ts";
@@ -9,7 +9,7 @@ import { keyOf } from "../router-calls.ts";
 const keepPerShard = 8;
 const key = keyOf("retained");
 /** Each result of this value alone would count as more records than a shard retains. */
-const put: TxnOp = { kind: "put", key, value: new Uint8Array(keepPerShard * 1024), contentType: "" };
+const put = { kind: "put", key, value: new Uint8Array(keepPerShard * 1024), contentType: "" } as const;
 const get: TxnOp = { kind: "get", key };
 /** Covers several reports to placement, whose responses carry the settings and the cluster version. */
 const settingsMs = 1500;
@@ -30,19 +30,39 @@ export function* checkRecordRetention(clock: VirtualClock, endpoint: Endpoint): 
         done,
       ),
     );
-  const execute = (id: string, ...ops: TxnOp[]): Procedure<TxnOutcome | undefined> => {
-    const intent = { keyspace: "range", txn: { ...emptyTxn, then: ops }, id, timeoutMs: 5000 };
+  const execute = (id: string, ops: TxnOp[], owner?: KeyOwner): Procedure<TxnOutcome | undefined> => {
+    const intent = { keyspace: "range", txn: { ...emptyTxn, then: ops }, id, owner, timeoutMs: 5000 };
     return wait((done) => endpoint.request(({ router }, respond) => router.execute(intent, respond), done));
   };
   while ((yield* configure()) !== true) yield* sleep(clock, settingsMs);
+  const hasLastingKeys = yield* wait<boolean | undefined>((done) =>
+    endpoint.request(
+      ({ router }, respond) => respond(hasFeature(router.clusterVersion(), "lastingKeys")),
+      done,
+    ),
+  );
   yield* sleep(clock, settingsMs);
-  while ((yield* execute("first", put))?.kind !== "applied") yield* sleep(clock, 100);
-  for (let i = 0; i < 2; i++) yield* execute(`large-${i}`, put, get);
-  for (let i = 0; i < keepPerShard; i++) yield* execute(`read-${i}`, get);
-  const retry = yield* execute("first", put);
-  if (retry?.kind === "applied" && !retry.replayed)
-    throw new Violation(
-      "one effect per idempotency key",
-      "large results or reads have evicted a record (R69)",
-    );
+  while ((yield* execute("first", [put]))?.kind !== "applied") yield* sleep(clock, 100);
+  for (let i = 0; i < 2; i++) yield* execute(`large-${i}`, [put, get]);
+  for (let i = 0; i < keepPerShard; i++) yield* execute(`read-${i}`, [get]);
+  const retry = yield* execute("first", [put]);
+  if (isFresh(retry) || (retry?.kind === "failed" && retry.code === "idempotency_expired"))
+    throw violation("large results or reads have evicted a record (R69)");
+  if (!hasLastingKeys) return;
+
+  const small: TxnOp = { ...put, value: new Uint8Array(1) };
+  for (let i = 0; i <= keepPerShard; i++) yield* execute(`other-${i}`, [small]);
+  if (isFresh(yield* execute("first", [put]))) throw violation("other keys have displaced a key (R69)");
+
+  const pay = (to: string) => execute("payment", [{ ...small, key: keyOf(to) }], { name: "payment" });
+  const payments = [yield* pay("retained-a"), yield* pay("retained-b")];
+  if (payments.every(isFresh)) throw violation("transactions with different keys have both committed (R70)");
+}
+
+function isFresh(outcome: TxnOutcome | undefined): boolean {
+  return outcome?.kind === "applied" && !outcome.replayed;
+}
+
+function violation(detail: string): Violation {
+  return new Violation("one effect per idempotency key", detail);
 }

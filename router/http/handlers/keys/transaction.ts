@@ -3,6 +3,7 @@ import { opFailureTexts, type TxnIntent, type TxnOutcome } from "#router/routing
 import { Problem } from "../../api/problem.ts";
 import { readAttribution } from "../../request/attribution.ts";
 import type { Format } from "../../request/formats.ts";
+import { readKeyOwner } from "../../request/key-owner.ts";
 import { readOperationsRequest } from "../../request/operations.ts";
 import { readReservationId } from "../../request/reservation.ts";
 import { readTransaction } from "../../request/transaction.ts";
@@ -56,6 +57,7 @@ export class TransactionHandler {
       isRebuild,
       requester: exchange,
       id: identity.id,
+      owner: readKeyOwner(exchange, keyspace, identity.id),
       client: identity.client,
     };
     const execute = (passed: TxnIntent): void =>

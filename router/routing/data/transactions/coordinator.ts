@@ -63,6 +63,9 @@ export interface CoordinatorSpec extends Requested {
   readonly provenance: Provenance | undefined;
   readonly isRebuild?: boolean | undefined;
   readonly mayDecide?: MayDecide | undefined;
+  /** Default: `homeOf` the transaction. */
+  readonly home?: Target;
+  readonly recordsOnlyCommit?: true | undefined;
 }
 
 /**
@@ -87,7 +90,7 @@ export class Coordinator {
     this.#context = context;
     this.#sender = sender;
     this.#spec = spec;
-    this.#home = homeOf(spec.txn);
+    this.#home = spec.home ?? homeOf(spec.txn);
     this.#fingerprint = spec.identity === undefined ? noFingerprint : fingerprintOfRequest(spec.txn);
     this.#priority = context.clock.wallMicros();
   }
@@ -157,6 +160,7 @@ export class Coordinator {
       hasOptions,
       provenance,
       isUnlimited: isUnlimitedTxn(txn.request) || undefined,
+      recordsOnlyCommit: this.#spec.recordsOnlyCommit,
       leftMs: this.#leftMs,
       mayDecide,
       isRebuild,

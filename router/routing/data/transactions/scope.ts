@@ -19,13 +19,13 @@ import { failedVote } from "./tally.ts";
 import { emptyPart, type MayDecide } from "./try.ts";
 
 /** The fields that distinguish the decides without a part. */
-type Purpose = Pick<Decide, "txnId" | "votes">;
+export type Purpose = Pick<Decide, "txnId" | "votes">;
 
 /** A decide with these votes and no part changes no key, and is recorded under its idempotency key. */
-const bindingVote = failedVote;
+export const bindingVote: Vote = failedVote;
 /** A decide with these votes replays a record if there is one, and is otherwise rejected unrecorded. */
 const lookUpVote: Vote = { ...failedVote, holds: true, then: { readBytes: txnReadBytesMax + 1 } };
-const lookUp: Purpose = { txnId: "look-up", votes: lookUpVote };
+export const lookUp: Purpose = { txnId: "look-up", votes: lookUpVote };
 /**
  * The `txnId` in a binding's record says which idempotency key the attempts start with at the home. Both
  * texts are stored, and never change.
@@ -65,7 +65,7 @@ export function* replayRecord(
 }
 
 /** A decide that changes no key. */
-function emptyDecide(purpose: Purpose, fingerprint: Fingerprint): Decide {
+export function emptyDecide(purpose: Purpose, fingerprint: Fingerprint): Decide {
   return {
     kind: "decide",
     ticket: 1,
@@ -78,7 +78,7 @@ function emptyDecide(purpose: Purpose, fingerprint: Fingerprint): Decide {
   };
 }
 
-function isSame(a: Target, b: Target): boolean {
+export function isSame(a: Target, b: Target): boolean {
   return a.keyspace === b.keyspace && equalBytes(a.key, b.key);
 }
 

@@ -14,16 +14,18 @@ import type { Context } from "../../core/calls/call.ts";
 import type { InFlightPermit } from "../../core/calls/in-flight.ts";
 import { type Responded, WriteCall } from "../../core/calls/write-call.ts";
 import { type Failure, failureOf, type TxnOutcome, unexpectedResponse } from "../../core/outcome.ts";
-import { type Procedure, run, wait } from "../../core/procedure.ts";
+import { type Procedure, ProcedureFailure, run, wait } from "../../core/procedure.ts";
 import type { KeyspaceLookup } from "../../core/routes/keyspace-lookup.ts";
 import { encodedIn, type KeyspaceRoutes } from "../../core/routes/route-map.ts";
-import { crossShardDetail, overLimitDetails, type TxnIntent } from "../../core/txn.ts";
+import { crossShardDetail, type KeyOwner, overLimitDetails, type TxnIntent } from "../../core/txn.ts";
 import { isReadOnly, provenanceOf } from "../../core/txn-request.ts";
 import { attributionIn, entryIdentityOf, identityOf } from "../../core/write-identity.ts";
 import { Completion } from "./completion.ts";
 import type { CoordinatorSpec } from "./coordinator.ts";
-import { neutralKeyspace } from "./plan.ts";
-import { coordinate, replayRecord } from "./scope.ts";
+import { isClaim, type KeyedRequest, KeyedTransaction } from "./keyed-transaction.ts";
+import { neutralKeyspace, type Resolved } from "./plan.ts";
+import { withoutPurged } from "./purged-results.ts";
+import { type Coordination, coordinate, replayRecord } from "./scope.ts";
 import { continueSlices } from "./slices.ts";
 import { StepSender } from "./step-sender.ts";
 import { ValidatedReads } from "./validated-reads.ts";
@@ -46,7 +48,7 @@ export interface Admitted {
 
 /**
  * Runs a transaction as one entry if it has one shard and no range, and otherwise by two-phase commit. One
- * that only reads is first tried without the log.
+ * that only reads is first tried without the log. One under a caller's idempotency key has an internal home.
  */
 export class Transactions {
   readonly sender: StepSender;
@@ -54,6 +56,7 @@ export class Transactions {
   readonly #context: Context;
   readonly #clusterVersion: () => number;
   readonly #keyspaces: KeyspaceLookup;
+  readonly #through: Coordination;
 
   constructor(context: Context, clusterVersion: () => number, keyspaces: KeyspaceLookup) {
     this.sender = new StepSender(context);
@@ -61,6 +64,7 @@ export class Transactions {
     this.#context = context;
     this.#clusterVersion = clusterVersion;
     this.#keyspaces = keyspaces;
+    this.#through = { context, sender: this.sender, clusterVersion };
   }
 
   run(given: Admitted): void {
@@ -93,6 +97,9 @@ export class Transactions {
   /** Runs a transaction in the log, with further commands if its shard runs only a slice of it (R115). */
   #runAll(admitted: Admitted): void {
     const { intent, timeoutMs, permit, done } = admitted;
+    const { id, owner } = intent;
+    if (id !== undefined && owner !== undefined && this.#needsKeyedHome(admitted, owner))
+      return this.#runKeyed(admitted, id, owner);
     const { mode, then: ops } = intent.txn;
     if (mode !== "independent" || ops.length === 1) return this.#runInLog(admitted);
     const { clock, inFlight } = this.#context;
@@ -115,8 +122,13 @@ export class Transactions {
     this.#runInLog({ ...admitted, done: onFirst });
   }
 
+  #needsKeyedHome(admitted: Admitted, { commitOf }: KeyOwner): boolean {
+    const hasSteps = this.#canSpan(admitted) && hasFeature(this.#clusterVersion(), "stepOptions");
+    return hasSteps && (commitOf !== undefined || !isClaim(admitted.intent.txn));
+  }
+
   #runInLog(admitted: Admitted): void {
-    const { intent, keyspace, timeoutMs, permit, done } = admitted;
+    const { intent, keyspace, timeoutMs, permit } = admitted;
     const context = this.#context;
     const deadlineMs = context.clock.nowMs() + timeoutMs;
     const { txn } = intent;
@@ -144,6 +156,7 @@ export class Transactions {
       ...entryIdentityOf(intent, keyspace),
     } as const;
     const onResponse = (responded: Responded): void => this.#onResponse(admitted, key, deadlineMs, responded);
+    const done = (outcome: TxnOutcome): void => this.#deliver(admitted, deadlineMs, outcome);
     const call = new WriteCall(context, keyspace, key, operation, timeoutMs, permit, done, onResponse);
     call.isRebuild = intent.isRebuild === true;
     call.advance();
@@ -163,7 +176,8 @@ export class Transactions {
       const home = { keyspace, key };
       const { txn: request, omitsResults } = intent;
       const decision = { request, home, decided: response, served, deadlineMs, omitsResults };
-      new Completion(this.#context, this.sender, decision, done).start();
+      const deliver = (outcome: TxnOutcome): void => this.#deliver(admitted, deadlineMs, outcome);
+      new Completion(this.#context, this.sender, decision, deliver).start();
     } else if (response.kind === "over_limit") {
       const detail = overLimitDetails[response.limit];
       done({ ...failureOf(stats, "request_too_large", detail, served), outcome: "not_applied" });
@@ -181,28 +195,84 @@ export class Transactions {
   #coordinate(admitted: Admitted, deadlineMs: number): void {
     run(this.#runTwoPhase(admitted, deadlineMs), (outcome) => {
       admitted.permit.release();
-      admitted.done(outcome);
+      this.#deliver(admitted, deadlineMs, outcome);
     });
   }
 
-  *#runTwoPhase(admitted: Admitted, deadlineMs: number): Procedure<TxnOutcome> {
-    const { intent, names } = admitted;
-    const { stats } = this.#context;
-    const rejected = (code: Code, detail: string): Failure => ({
-      ...failureOf(stats, code, detail, { attempts: 0 }),
-      outcome: "not_applied",
+  /** Runs a transaction under a caller's idempotency key (R70). */
+  #runKeyed(admitted: Admitted, id: string, owner: KeyOwner): void {
+    const { intent, permit } = admitted;
+    const { clock, inFlight } = this.#context;
+    const deadlineMs = clock.nowMs() + admitted.timeoutMs;
+    const runAtFirstKey = (): Procedure<TxnOutcome> =>
+      wait((done) =>
+        this.#runInLog({
+          ...admitted,
+          timeoutMs: Math.max(1, deadlineMs - clock.nowMs()),
+          permit: inFlight.join(0, intent.requester),
+          done,
+        }),
+      );
+    const request = { keyspace: intent.keyspace, id, owner, keyspaces: this.#keyspaces, runAtFirstKey };
+    run(this.#runKeyedSteps(admitted, deadlineMs, request), (outcome) => {
+      permit.release();
+      this.#deliver(admitted, deadlineMs, outcome);
     });
+  }
+
+  *#runKeyedSteps(
+    admitted: Admitted,
+    deadlineMs: number,
+    request: Omit<KeyedRequest, "spec">,
+  ): Procedure<TxnOutcome> {
+    const { intent } = admitted;
+    const txn = yield* this.#resolve(admitted, deadlineMs);
+    const spec = specOf(
+      admitted,
+      txn,
+      deadlineMs,
+      provenanceOf(intent.txn, intent.keyspace, intent.attribution),
+    );
+    return yield* new KeyedTransaction(this.#through, { ...request, spec }).run();
+  }
+
+  /** Ends a request. A replayed outcome first passes the check for purged values. */
+  #deliver({ intent, done }: Admitted, deadlineMs: number, outcome: TxnOutcome): void {
+    if (outcome.kind === "applied" && outcome.replayed && hasFeature(this.#clusterVersion(), "lastingKeys"))
+      run(withoutPurged(this.#context, this.sender, intent, outcome, deadlineMs), done);
+    else done(outcome);
+  }
+
+  *#runTwoPhase(admitted: Admitted, deadlineMs: number): Procedure<TxnOutcome> {
+    const { intent } = admitted;
     if (!this.#canSpan(admitted)) {
       const needed = `cluster version ${gates.commitSteps}: upgrade every node and router`;
-      return rejected("cross_shard", `a transaction over ranges or several keyspaces needs ${needed}`);
+      return this.#rejected("cross_shard", `a transaction over ranges or several keyspaces needs ${needed}`);
     }
-    stats.crossShardTxns++;
+    this.#context.stats.crossShardTxns++;
+    const txn = yield* this.#resolve(admitted, deadlineMs);
+    if (!hasFeature(this.#clusterVersion(), "stepOptions")) {
+      const outcome = yield* coordinate(this.#through, specOf(admitted, txn, deadlineMs, undefined));
+      // A shard that keeps history shows that the version has risen, which this router has yet to learn.
+      // Only the text identifies that rejection, because the shard may be of release 406752c1.
+      const isOutdated = outcome.kind === "failed" && outcome.detail === untimedStepDetail;
+      if (!isOutdated || outcome.outcome !== "not_applied") return outcome;
+    }
+    const provenance = provenanceOf(intent.txn, intent.keyspace, intent.attribution);
+    return yield* coordinate(this.#through, specOf(admitted, txn, deadlineMs, provenance));
+  }
+
+  /**
+   * Looks up the keyspaces of a transaction, and that of its home.
+   * @throws ProcedureFailure
+   */
+  *#resolve({ intent, names }: Admitted, deadlineMs: number): Procedure<Resolved> {
     const needsNeutral =
       names.length > 1 && !names.includes(systemKeyspace) && !names.includes(neutralKeyspace);
     const found = new Map<string, KeyspaceRoutes>();
     for (const name of needsNeutral ? [...names, neutralKeyspace] : names) {
       const routes = yield* this.#keyspaces.find(name, deadlineMs);
-      if ("code" in routes) return rejected(routes.code, routes.detail);
+      if ("code" in routes) throw new ProcedureFailure(this.#rejected(routes.code, routes.detail));
       found.set(name, routes);
     }
     const routesOf = (name = intent.keyspace): KeyspaceRoutes => {
@@ -210,30 +280,24 @@ export class Transactions {
       invariant(routes !== undefined, "all keyspaces have been looked up");
       return routes;
     };
-    const txn = { request: intent.txn, names, routesOf };
-    const through = { context: this.#context, sender: this.sender, clusterVersion: this.#clusterVersion };
-    const identity = identityOf(intent);
-    const { omitsResults, isRebuild } = intent;
-    const specOf = (provenance: Provenance | undefined): CoordinatorSpec => ({
-      txn,
-      identity,
-      deadlineMs,
-      omitsResults,
-      isRebuild,
-      requester: admitted.permit,
-      hasOptions: provenance !== undefined,
-      provenance,
-    });
-    if (!hasFeature(this.#clusterVersion(), "stepOptions")) {
-      const outcome = yield* coordinate(through, specOf(undefined));
-      // A shard that keeps history shows that the version has risen, which this router has yet to learn.
-      // Only the text identifies that rejection, because the shard may be of release 406752c1.
-      const isOutdated = outcome.kind === "failed" && outcome.detail === untimedStepDetail;
-      if (!isOutdated || outcome.outcome !== "not_applied") return outcome;
-    }
-    const provenance = provenanceOf(intent.txn, intent.keyspace, intent.attribution);
-    return yield* coordinate(through, specOf(provenance));
+    return { request: intent.txn, names, routesOf };
   }
+
+  #rejected(code: Code, detail: string): Failure {
+    return { ...failureOf(this.#context.stats, code, detail, { attempts: 0 }), outcome: "not_applied" };
+  }
+}
+
+function specOf(
+  { intent, permit }: Admitted,
+  txn: Resolved,
+  deadlineMs: number,
+  provenance: Provenance | undefined,
+): CoordinatorSpec {
+  const { omitsResults, isRebuild } = intent;
+  const identity = identityOf(intent);
+  const hasOptions = provenance !== undefined;
+  return { txn, identity, deadlineMs, omitsResults, isRebuild, requester: permit, hasOptions, provenance };
 }
 
 /** Repeating a read is harmless, and a record of it would only shorten the retention of others (R69). */

@@ -34,6 +34,7 @@ export interface TrySpec extends Pick<TxnTry, "txnId" | "ticket" | "priority">, 
   readonly hasOptions: boolean;
   readonly provenance: Provenance | undefined;
   readonly isUnlimited: true | undefined;
+  readonly recordsOnlyCommit: true | undefined;
   readonly leftMs: () => number;
   readonly isRebuild: boolean | undefined;
   readonly mayDecide: MayDecide | undefined;
@@ -180,6 +181,7 @@ export class Try {
       parts,
       fingerprint,
       votedMicros: this.#votedMicros,
+      recordsOnlyCommit: this.#spec.recordsOnlyCommit,
     };
     const result = yield* this.#sender.call(this.#targetOf(plan.home), step, leftMs(), identity);
     this.attempts += result.attempts;

@@ -1,0 +1,115 @@
+import { createHash } from "node:crypto";
+import { equalBytes, type Fingerprint, hasFeature, systemKeyspace } from "#proto";
+import { isIdempotencyConflict, type TxnOutcome } from "../../core/outcome.ts";
+import { type Procedure, ProcedureFailure, rejection } from "../../core/procedure.ts";
+import type { KeyspaceLookup } from "../../core/routes/keyspace-lookup.ts";
+import { encodedIn } from "../../core/routes/route-map.ts";
+import type { KeyOwner } from "../../core/txn.ts";
+import type { TxnRequest } from "../../core/txn-request.ts";
+import { Coordinator, type CoordinatorSpec, undecided } from "./coordinator.ts";
+import { fingerprintOfRequest, homeOf, scopeOf, type Target } from "./plan.ts";
+import { bindingVote, type Coordination, emptyDecide, isSame, lookUp, type Purpose } from "./scope.ts";
+import type { StepResult } from "./step-sender.ts";
+
+/** A pointer matches every request, so only the home tells two requests apart. */
+const anyRequest: Fingerprint = { length: 0, checksum: 0 };
+
+export interface KeyedRequest {
+  readonly spec: CoordinatorSpec;
+  /** The keyspace that the request names as its own. */
+  readonly keyspace: string;
+  readonly id: string;
+  readonly owner: KeyOwner;
+  readonly keyspaces: KeyspaceLookup;
+  /** Runs the transaction with its record at its first key, as below cluster version 11. */
+  readonly runAtFirstKey: () => Procedure<TxnOutcome>;
+}
+
+/**
+ * A transaction under a caller's idempotency key. Its home is an internal key that derives from that
+ * idempotency key and its owner alone, so two requests meet there whatever keys they use (R70, ADR 119).
+ *
+ * The row in which cluster version 10 records the request gets a *pointer* to that home first. A row holds
+ * either a record or a pointer, so all attempts of a request take the same path, at any version.
+ */
+export class KeyedTransaction {
+  readonly #through: Coordination;
+  readonly #request: KeyedRequest;
+  /** The rows of cluster version 10: at the former home, and last at the first data key. */
+  readonly #rows: readonly Target[];
+
+  constructor(through: Coordination, request: KeyedRequest) {
+    this.#through = through;
+    this.#request = request;
+    const home = homeOf(request.spec.txn);
+    const scope = scopeOf(request.spec.txn) ?? home;
+    this.#rows = isSame(home, scope) ? [home] : [home, scope];
+  }
+
+  /** A pointer shows that the cluster version has risen, even if this router has yet to learn that. */
+  *run(): Procedure<TxnOutcome> {
+    const { id, owner, runAtFirstKey } = this.#request;
+    if (hasFeature(this.#through.context.clusterVersion(), "lastingKeys")) return yield* this.#pointAndRun();
+    const { commitOf = id } = owner;
+    if (commitOf !== id && (yield* this.#hasPointer(commitOf))) return yield* this.#pointAndRun();
+    const outcome = yield* runAtFirstKey();
+    const hasMetPointer = isIdempotencyConflict(outcome) && (yield* this.#hasPointer(id));
+    return hasMetPointer ? yield* this.#pointAndRun() : outcome;
+  }
+
+  *#pointAndRun(): Procedure<TxnOutcome> {
+    const { spec, id, owner, keyspaces, runAtFirstKey } = this.#request;
+    const system = yield* keyspaces.find(systemKeyspace, spec.deadlineMs);
+    if ("code" in system) throw rejection(system.code, system.detail);
+    // A pointer's `txnId` is stored, and never changes: the request's checksum, and the name of its home.
+    const start = `${fingerprintOfRequest(spec.txn).checksum}/`;
+    let name = yield* this.#nameOfHome();
+    for (const row of this.#rows) {
+      const result = yield* this.#decideNothing(row, id, { txnId: start + name, votes: bindingVote });
+      if (isIdempotencyConflict(result)) return yield* runAtFirstKey();
+      // A retry follows the pointer of its first attempt, whose token may have had other prefixes.
+      const pointer =
+        result.kind === "responded" && result.response.kind === "decided" && result.response.txnId;
+      if (pointer !== false && pointer.startsWith(start)) name = pointer.slice(start.length);
+    }
+    const { context, sender } = this.#through;
+    const home = { keyspace: system, key: encodedIn(system, Buffer.from(`once/${name}`)) };
+    const identity = { id: owner.commitOf ?? id };
+    const recordsOnlyCommit = owner.commitOf !== undefined || undefined;
+    return yield* new Coordinator(context, sender, { ...spec, home, identity, recordsOnlyCommit }).run();
+  }
+
+  /** It includes the keyspace's id, so a keyspace that is created again starts without used keys. */
+  *#nameOfHome(): Procedure<string> {
+    const { spec, keyspace, owner, keyspaces } = this.#request;
+    const found = yield* keyspaces.find(keyspace, spec.deadlineMs);
+    if ("code" in found && found.code !== "no_such_keyspace") throw rejection(found.code, found.detail);
+    const keyspaceId = "code" in found ? 0 : found.descriptor.id;
+    return createHash("sha256").update(`${keyspaceId} ${owner.name}`).digest("hex").slice(0, 32);
+  }
+
+  *#hasPointer(id: string): Procedure<boolean> {
+    const result = yield* this.#decideNothing(this.#rows.at(-1) as Target, id, lookUp);
+    return result.kind !== "failed" && result.replayed === true;
+  }
+
+  /** @throws ProcedureFailure for any failure but a conflict */
+  *#decideNothing(target: Target, id: string, purpose: Purpose): Procedure<StepResult> {
+    const { context, sender } = this.#through;
+    const { deadlineMs, requester } = this.#request.spec;
+    const step = emptyDecide(purpose, anyRequest);
+    const leftMs = deadlineMs - context.clock.nowMs();
+    const result = yield* sender.call({ ...target, requester }, step, leftMs, { id });
+    if (result.kind !== "failed" || isIdempotencyConflict(result)) return result;
+    throw new ProcedureFailure(result.code === "idempotency_expired" ? result : undecided(result));
+  }
+}
+
+/**
+ * Whether a key must both have a value and be absent for the transaction to write. Clients send such requests
+ * to leave a record at one key (ADR 39), so that record stays there.
+ */
+export function isClaim({ if: [first, second], else: otherwise }: TxnRequest): boolean {
+  if (first?.kind !== "value" || second?.kind !== "exists" || otherwise.length > 0) return false;
+  return !second.exists && first.keyspace === second.keyspace && equalBytes(first.key, second.key);
+}
