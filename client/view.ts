@@ -89,7 +89,7 @@ export class View<T = Value> extends TypedKeys<T> {
     // The check has converted `indexes` to a map.
     const { caller, keyspace, scope } = this.#space;
     return openCollection({
-      kv: this.#wholeKeys(),
+      kv: wholeKeysOf(this.#space),
       caller,
       keyspace,
       name: nameInView(scope, name),
@@ -190,7 +190,7 @@ export class View<T = Value> extends TypedKeys<T> {
   queue<J>(name: string, codec: Codec<J>, options?: QueueOptions): Queue<J>;
   queue(name: string, codec: Codec<Value> = anyValue, options?: QueueOptions): Queue<Value> {
     const store = new QueueStore(this.#space, name, codec, inView(this.#space.scope, options));
-    return new JobQueue(this.#wholeKeys(), store);
+    return new JobQueue(wholeKeysOf(this.#space), store);
   }
 
   /**
@@ -226,13 +226,6 @@ export class View<T = Value> extends TypedKeys<T> {
     return new TypedKeys(spaceOf(this.#space.caller, keyspace), prefix, codec);
   }
 
-  /** A queue or collection names whole keys, and passes the transactions of this view to its callers. */
-  #wholeKeys(): QueueClient {
-    const view = new View(this.#space, anyValue);
-    const keys = this.#keysOf(this.#space.keyspace, "", anyValue);
-    return Object.assign(keys, { transaction: view.transaction.bind(view) });
-  }
-
   /** Adds the view's prefix and codec to the parts, and starts to encode them. */
   #encoded<Part extends Condition>(parts: readonly Part[] = [], options?: Write): Part[] {
     const { caller, scope } = this.#space;
@@ -240,6 +233,13 @@ export class View<T = Value> extends TypedKeys<T> {
     const own = isPlain ? parts : parts.map((part) => prefixed(part, new KeyPrefix(scope), this.#codec));
     return encodedNow(own, caller.seams.warn, options);
   }
+}
+
+/** A queue or collection names whole keys, and passes the transactions of its view to its callers. */
+function wholeKeysOf(space: Space): QueueClient {
+  const view = new View(space, anyValue);
+  const keys = new TypedKeys({ ...space, scope: "" }, "", anyValue);
+  return Object.assign(keys, { transaction: view.transaction.bind(view) });
 }
 
 /** @param graceMs - the key outlasts `ttl` by this */
