@@ -336,20 +336,6 @@ tests:
 
   - interval: 1m
     input_series:
-      - series: kvorum_idempotency_shortened_shards{job="kvorum", instance="a"}
-        values: 0x5 2x20
-    alert_rule_test:
-      - { alertname: KvorumIdempotencyShortened, eval_time: 15m }
-      - alertname: KvorumIdempotencyShortened
-        eval_time: 25m
-        exp_alerts:
-          - exp_labels: { severity: warning, job: kvorum }
-            exp_annotations:
-              summary: Shards drop the records of idempotency keys before idempotency_keep_ms has passed.
-              runbook: docs/guides/monitoring.md#kvorumidempotencyshortened
-
-  - interval: 1m
-    input_series:
       - series: kvorum_router_unavailable_total{job="kvorum", instance="a"}
         values: 0+1x40
       - series: kvorum_router_timeouts_total{job="kvorum", instance="a"}

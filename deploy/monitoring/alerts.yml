@@ -170,13 +170,6 @@ groups:
         annotations:
           summary: "At this rate of writes, the key history of {{ $labels.keyspace }} will not fit."
           runbook: docs/guides/monitoring.md#kvorumhistorywillnotfit
-      - alert: KvorumIdempotencyShortened
-        expr: sum by (job, namespace) (kvorum_idempotency_shortened_shards{job=~".*kvorum.*"}) > 0
-        for: 15m
-        labels: { severity: warning }
-        annotations:
-          summary: "Shards drop the records of idempotency keys before idempotency_keep_ms has passed."
-          runbook: docs/guides/monitoring.md#kvorumidempotencyshortened
   - name: kvorum-requests
     rules:
       - alert: KvorumRequestsFailing

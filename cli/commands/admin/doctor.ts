@@ -13,7 +13,6 @@ import { type Archive, archiveText } from "./archives.ts";
 import { certificateFindings } from "./doctor-certificates.ts";
 import { shardClockFindings } from "./doctor-clocks.ts";
 import { historyFindings } from "./doctor-history.ts";
-import { idempotencyFindings } from "./doctor-idempotency.ts";
 import { scrapeServers } from "./doctor-metrics.ts";
 import {
   emptyNodeFindings,
@@ -100,7 +99,6 @@ async function cluster(context: Context): Promise<ClusterFindings> {
       ...(await historyFindings(admin, found)),
       ...scrubHealth(found),
       ...shardClockFindings(found),
-      ...idempotencyFindings(found),
       ...closure(found),
       ...(found.standby === true ? [await standbyHealth(context)] : []),
       ...(isDevelopment ? [] : missingArchive(found)),

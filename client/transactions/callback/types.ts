@@ -18,8 +18,7 @@ import type { Codec } from "../../values/codec.ts";
 
 /**
  * Options of a transaction. With an `idempotencyKey`, a repeat of a transaction that has committed applies
- * nothing, and usually throws `idempotency_conflict` with the outcome `unknown`. The repeat must have the
- * same first read, or the same keys.
+ * nothing, and usually throws `idempotency_conflict` with the outcome `unknown`.
  */
 export type TxOptions = Omit<Write, "ttl">;
 
