@@ -20,6 +20,7 @@ import { findColumn, type Layout, Table } from "./table.ts";
 const delimiters = [",", ";", "\t", "|"];
 /** The first line with which Excel is told a file's delimiter. */
 const declaration = /^sep=([^\r\n"])[\r\n]/;
+const filled = /[^\s,;|]/;
 
 /** What the user or the file has said about the syntax. */
 interface Syntax {
@@ -52,22 +53,25 @@ async function* rowsOf(
     delimiters: given === undefined ? delimiters : [given],
     hasQuotes: values.get(quoting) !== "none",
   };
-  const titleLines = values.get(skipLines, 0);
   const declarationLines = declared === undefined ? 0 : 1;
+  const headLines = head.split(lineBreak).slice(declarationLines);
+  const hasHeader = layout.names === undefined;
+  const titleLines = values.get(skipLines) ?? (hasHeader ? titleLinesOf(headLines, syntax, layout.key) : 0);
   const skippedLines = declarationLines + titleLines;
-  const headLines = head.split(lineBreak);
   const position = new Position(name, "row", titleLines + 1);
-  const tableLines = headLines.slice(skippedLines);
-  if (layout.names === undefined) rejectTitle(tableLines, syntax, layout.key, position);
-  for (const line of headLines.slice(declarationLines, skippedLines))
-    if (/[^\s,;|]/.test(line)) notes.leaveOut("title");
+  const tableLines = headLines.slice(titleLines);
+  if (hasHeader) rejectTitle(tableLines, syntax, layout.key, position);
+  for (const line of headLines.slice(0, titleLines)) if (filled.test(line)) notes.leaveOut("title");
   const delimiter = detectDelimiter(tableLines.join("\n"), syntax, layout, position);
-  const parser = parse(dialect(delimiter, syntax));
+  const isPadded = hasHeader && hasPadding(tableLines.find((line) => filled.test(line)) ?? "", delimiter);
+  const parser = parse({ ...dialect(delimiter, syntax), trim: isPadded });
   const text = position.limit(withoutLines(chunks, skippedLines));
   // The iteration throws the error that the callback receives.
   const records: AsyncIterable<string[]> = pipeline(text, parser, () => {});
   const quotes =
-    values.get(quoting) === undefined ? new QuoteCheck(name, delimiter, skippedLines + 1) : undefined;
+    values.get(quoting) === undefined
+      ? new QuoteCheck(name, delimiter, isPadded, skippedLines + 1)
+      : undefined;
   const table = new Table(layout, position, notes);
   try {
     for await (const cells of records) {
@@ -100,6 +104,15 @@ function dialect(delimiter: string, { hasQuotes }: Syntax): Options {
   };
 }
 
+/** Whether a space follows each delimiter, as in `id, name`. The spaces around its cells are then layout. */
+function hasPadding(header: string, delimiter: string): boolean {
+  const cells = header
+    .split(delimiter)
+    .slice(1)
+    .filter((cell) => cell !== "");
+  return delimiter !== "\t" && cells.length > 0 && cells.every((cell) => cell.startsWith(" "));
+}
+
 /** Drops the first lines before the parser reads them, because a title need not be valid CSV. */
 async function* withoutLines(chunks: AsyncIterable<string>, count: number): AsyncIterable<string> {
   let left = count;
@@ -117,17 +130,39 @@ async function* withoutLines(chunks: AsyncIterable<string>, count: number): Asyn
   }
 }
 
+/** @returns the first line that has the key column; undefined if none has, or the first row is the header */
+function findHeader(
+  lines: readonly string[],
+  syntax: Syntax,
+  key: string,
+): { readonly at: number; readonly delimiter: string } | undefined {
+  const delimiterOf = (text: string): string | undefined =>
+    syntax.delimiters.find((delimiter) => findColumn(firstRow(text, delimiter, syntax), key) >= 0);
+  if (delimiterOf(lines.join("\n")) !== undefined) return undefined;
+  for (const [at, line] of lines.slice(0, skippedMax + 1).entries()) {
+    const delimiter = delimiterOf(line);
+    if (delimiter !== undefined) return { at, delimiter };
+  }
+  return undefined;
+}
+
+/** The number of lines above the header, if each fills at most half of its columns, unlike a row; or else 0. */
+function titleLinesOf(lines: readonly string[], syntax: Syntax, key: string): number {
+  const header = findHeader(lines, syntax, key);
+  if (header === undefined) return 0;
+  const { at, delimiter } = header;
+  const cellsIn = (line = ""): number => line.split(delimiter).filter((cell) => cell.trim() !== "").length;
+  return lines.slice(0, at).every((line) => 2 * cellsIn(line) <= cellsIn(lines[at])) ? at : 0;
+}
+
 /**
- * The rows above a header are never skipped unasked, because the "header" may be a row of data that contains
- * the name of the key column.
+ * Fuller rows above a header are never skipped unasked, because the "header" may be a row of data that
+ * contains the name of the key column.
  * @throws TextError if the first row lacks the key column, and a later line has it
  */
 function rejectTitle(lines: readonly string[], syntax: Syntax, key: string, position: Position): void {
-  const isHeader = (text: string): boolean =>
-    syntax.delimiters.some((delimiter) => findColumn(firstRow(text, delimiter, syntax), key) >= 0);
-  if (isHeader(lines.join("\n"))) return;
-  const at = lines.slice(0, skippedMax + 2 - position.number).findIndex(isHeader);
-  if (at <= 0) return;
+  const { at = 0 } = findHeader(lines.slice(0, skippedMax + 2 - position.number), syntax, key) ?? {};
+  if (at === 0) return;
   const header = position.number + at;
   throw position.error(
     `no column "${key}", but row ${header} has one: if that is the header, pass --skip-lines ${header - 1}`,
@@ -153,7 +188,8 @@ function detectDelimiter(head: string, syntax: Syntax, { key, names }: Layout, p
 
 /** @returns no cells if the row is invalid with this delimiter */
 function firstRow(head: string, delimiter: string, syntax: Syntax): readonly string[] {
-  const options = { ...dialect(delimiter, syntax), skip_records_with_empty_values: true, to: 1 };
+  const trim = delimiter !== "\t";
+  const options = { ...dialect(delimiter, syntax), trim, skip_records_with_empty_values: true, to: 1 };
   try {
     return parseAll(head, options)[0] ?? [];
   } catch (error) {

@@ -3,7 +3,7 @@ import { choiceSetting, integerSetting, listSetting, type Setting, textSetting }
 const formats = ["kvorum", "consul", "etcd", "csv", "tsv"] as const;
 export type Format = (typeof formats)[number];
 /** What stops an import, unless `--allow` names it. */
-const risks = ["repeats", "invalid_json", "merge", "long_ttl", "incomplete"] as const;
+const risks = ["repeats", "invalid_json", "padded_keys", "empty", "merge", "long_ttl", "incomplete"] as const;
 export type Risk = (typeof risks)[number];
 /** Limit of the lines of a title, and of the rows of a footer, which wait in memory. */
 export const skippedMax = 100;
@@ -57,7 +57,7 @@ export const quoting: Setting<"rfc4180" | "none"> = choiceSetting(
   ["rfc4180", "none"],
 );
 export const skipLines: Setting<number> = integerSetting(
-  { flag: "skip-lines", value: "N", help: "skip N lines above a table, such as a title" },
+  { flag: "skip-lines", value: "N", help: "skip N lines above a table (default: those of a title)" },
   0,
   skippedMax,
 );

@@ -134,6 +134,21 @@ it.each([
     `${pairs} --encoding windows-1252`,
     { é: "a" },
   ],
+  ["a title, which fills few columns", "# Users\nDetails,,,Sizes\nid,name,x,y\n1,a,2,3", pairs, { 1: "a" }],
+  ["a space after each delimiter", '"name", "id"\n"a, b ", 1\nc , "2"', pairs, { 1: "a, b ", 2: "c" }],
+  [
+    "an array of plain records",
+    '[{"key":"a","value":"blue"},\n {"key":"b", "value": {"2": 1.10, "1": [12345678901234567890123, "\\"", null]}}]',
+    "",
+    { a: "blue", b: '{"2":1.10,"1":[12345678901234567890123,"\\"",null]}' },
+  ],
+  [
+    "indented plain records",
+    '{\n"key":"a","value":true}\n{\n"key":"b","value":2}',
+    "",
+    { a: "true", b: "2" },
+  ],
+  ["an array that is declared as plain", '[{"key":"a","value":"blue"}]', "--format kvorum", { a: "blue" }],
   ["a table without a header", "1|a", `${pairs} --columns id,name`, { 1: "a" }],
 ])("reads %s", async (_, input, flags, expected) => {
   expect((await importing(input, flags)).values).toEqual(expected);
@@ -199,7 +214,7 @@ it.each([
   ['row 3: "Printed today" looks like a note', "id,name\n1,a\nPrinted today,", pairs],
   ["line 1: quotes join lines 1-2", 'id\t"name\n7\t27"\n8\ta', "--key-column id"],
   ["pass --quoting none", 'id\tname\n7\t"Big screen\n8\tcable', pairs],
-  ["row 3 has one: if that is the header, pass --skip-lines 2", report, pairs],
+  ["row 3 has one: if that is the header, pass --skip-lines 2", report.replace(",", ";"), pairs],
   [
     "row 3 has one: if that is the header, pass --skip-lines 2",
     `A${report.replace("\r\n\r", "\r\nb\r")}`,
@@ -221,7 +236,10 @@ it.each([
     "",
   ],
   ['"value" is missing among "key", "name"', '[{"key":"a","name":"Ada"}]', ""],
-  ["not an export of Consul or etcd: convert it with jq -c '.[]'", '[{"key":"a","value":{}}]', ""],
+  ["record 2: only some records", '[{"key":"a","value":"x"},{"key":"b","flags":0,"value":""}]', ""],
+  ["pass --skip-fields expires_at", '[{"key":"a","value":"x","expires_at":1}]', ""],
+  ['row 2: the key "1 " has white space', "id,name\n1 ,a", pairs],
+  ["line 2: quotes join lines 2-3", 'id, name\n7, "Big\n8, 27"', pairs],
   ["has 4097 bytes, but the limit is 4096", ndjson({ key: "k".repeat(4_095), value: "" }), "--prefix a/"],
   ["longer than the limit of 128 characters", consul, `--content-type text/${"x".repeat(120)}`],
   ["row 2: a quote is never closed", 'id,name\n1,"a\n2,b', pairs],
@@ -291,7 +309,7 @@ it("reads a file whose name looks like an address", async () => {
 });
 
 it("warns of the white space that it stores", async () => {
-  const { err, values } = await importing("id, name\n1, a", pairs);
+  const { err, values } = await importing("id,name\n1, a", pairs);
   expect(err).toContain("row 2: white space");
   expect(values).toEqual({ 1: " a" });
 });
@@ -310,8 +328,8 @@ it("shows progress on a terminal, and erases it before other text", async () => 
 });
 
 it.each([
-  "--format csv",
-  "--format etcd --key-column id",
+  "--format csv --allow empty",
+  "--format etcd --key-column id --allow empty",
   "a --file b",
   "--encoding ansi",
   "--content-type json",

@@ -252,8 +252,9 @@ it("buffers a large input in a temporary file, and names TMPDIR if that fails", 
   expect(ndjson(...puts()) === input).toBe(true);
 });
 
-it("warns of an empty input", async () => {
-  expect(await importing("\n")).toMatchObject({
+it("takes an empty input for a failed export, unless it is allowed", async () => {
+  expect(await importing("\n")).toMatchObject({ code: 1, err: expect.stringContaining("--allow empty") });
+  expect(await importing("\n", "--allow", "empty")).toMatchObject({
     code: 0,
     err: "kvorum: warning: standard input has no rows\n",
   });

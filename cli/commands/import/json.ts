@@ -1,4 +1,5 @@
 import { Tokenizer, TokenizerError, TokenParser, TokenParserError, TokenType } from "@streamparser/json";
+import type { Timers } from "#backup";
 import { TextError } from "#runtime";
 import { asDocument } from "../../api/documents.ts";
 import { type Notes, type NumberedRow, Position, type Source, type TextInput } from "./source.ts";
@@ -9,6 +10,9 @@ const depthMax = 32;
 
 /** Keeps strings exact, and integers of 64 bits, such as the flags that mark a key of `consul lock`. */
 class ExactTokenizer extends Tokenizer {
+  /** The latest number, as it is written. */
+  numberText = "";
+
   constructor() {
     super();
     // Its own decoder drops U+FEFF from strings, which would merge keys, and no option prevents that.
@@ -16,6 +20,7 @@ class ExactTokenizer extends Tokenizer {
   }
 
   protected override parseNumber(text: string): number {
+    this.numberText = text;
     // The parser only passes the result on, so it may have any type.
     return /^\d{16,20}$/.test(text) ? (BigInt(text) as unknown as number) : Number(text);
   }
@@ -25,26 +30,36 @@ class ExactTokenizer extends Tokenizer {
  * Reads a sequence of JSON documents, each of which is an array of records, a response of etcd, or one
  * record. Memory holds only the records of one chunk, however the file is divided into lines.
  */
-export function jsonSource(input: TextInput, options: RecordOptions, notes: Notes): Source {
-  return { name: input.name, unit: "record", rows: rowsOf(input, options, notes) };
+export function jsonSource(input: TextInput, options: RecordOptions, clock: Timers, notes: Notes): Source {
+  return { name: input.name, unit: "record", rows: rowsOf(input, options, clock, notes) };
 }
 
 async function* rowsOf(
   { name, chunks }: TextInput,
   options: RecordOptions,
+  clock: Timers,
   notes: Notes,
 ): AsyncIterable<NumberedRow> {
   const position = new Position(name, "record");
-  const decoder = new RecordDecoder(position, options, notes);
+  const decoder = new RecordDecoder(position, options, clock, notes);
   const ready: NumberedRow[] = [];
+  /** The current record without its white space. Parsing alone would round its numbers. */
+  let text = "";
   const parser = recordParser(name, (record, isListed) => {
-    ready.push(...decoder.decode(asDocument(record), isListed));
+    ready.push(...decoder.decode(asDocument(record), text, isListed));
     position.advance();
   });
   const tokenizer = new ExactTokenizer();
   let depth = 0;
+  let recordDepth = 0;
   tokenizer.onToken = (info) => {
-    const { token } = info;
+    const { token, value } = info;
+    if (depth === 0) recordDepth = token === TokenType.LEFT_BRACKET ? 1 : 0;
+    if (depth === recordDepth) text = "";
+    if (decoder.needsText) {
+      if (token === TokenType.NUMBER) text += tokenizer.numberText;
+      else text += token === TokenType.STRING ? JSON.stringify(value) : String(value);
+    }
     if (token === TokenType.LEFT_BRACE || token === TokenType.LEFT_BRACKET) depth += 1;
     if (token === TokenType.RIGHT_BRACE || token === TokenType.RIGHT_BRACKET) depth -= 1;
     if (depth > depthMax) throw position.error(`nested deeper than the limit of ${depthMax} levels`);

@@ -1,8 +1,8 @@
-import { exceedsTtlLimit, type Input, InvalidRow, parseRow, rowFields, type Timers } from "#backup";
+import type { Input, Timers } from "#backup";
 import { decodeLines, parseSavedJson, TextError, type TextLine } from "#runtime";
 import { asDocument, type Document } from "../../api/documents.ts";
-import { withJsonValue } from "./json-value.ts";
-import { excerpt, missingField, type NumberedRow, type Source, unknownFields } from "./source.ts";
+import { plainRowOf } from "./plain-record.ts";
+import type { NumberedRow, Source } from "./source.ts";
 import { decodeBase64, storeOf } from "./store-records.ts";
 
 interface LineOptions {
@@ -41,12 +41,8 @@ export function ndjsonSource(
       throw new TextError(name, number, "expected one complete object per line: convert the file with jq -c");
     const item = parseSavedJson(name, text, number);
     if (!isPlain) rejectAmbiguous(asDocument(item), number);
-    const row = parseRow(withJsonValue(asDocument(item), text) ?? item);
-    if (row instanceof InvalidRow) throw new TextError(name, number, causeOf(row, asDocument(item)));
-    if (exceedsTtlLimit(row, clock))
-      throw new TextError(name, number, '"expires" is more than 3650 days ahead');
-    const unknown = unknownFields(asDocument(item), rowFields, skippedFields);
-    if (unknown !== undefined) throw new TextError(name, number, unknown);
+    const row = plainRowOf(item, text, skippedFields, clock);
+    if (typeof row === "string") throw new TextError(name, number, row);
     return { number, row };
   }
 
@@ -54,11 +50,4 @@ export function ndjsonSource(
     for await (const lines of decodeLines(name, chunks)) for (const line of lines) yield parse(line);
   }
   return { name, unit: "line", rows: rows() };
-}
-
-/** The cause of an invalid line, with a remedy if it has no key or no value. */
-function causeOf({ missing, message }: InvalidRow, item: Document): string {
-  if (missing !== undefined) return missingField(missing, item);
-  if (item["value"] !== null) return message;
-  return `"value" of the key "${excerpt(item["key"])}" is null: remove the line, or write "value":"null","content_type":"application/json"`;
 }

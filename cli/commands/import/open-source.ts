@@ -9,7 +9,7 @@ import { encoding, format, redisTlsSettings, skipFields, tableSettings } from ".
 import { ndjsonSource } from "./ndjson.ts";
 import { type Notes, rejectFlags, type Source, type TextInput } from "./source.ts";
 import { transcoded } from "./transcode.ts";
-import { type PeekedInput, unpack } from "./unpack.ts";
+import { headBytes, type PeekedInput, unpack } from "./unpack.ts";
 
 /** @throws UsageError, TextError */
 export async function openSource(context: Context, clock: Timers, notes: Notes): Promise<Source> {
@@ -29,6 +29,12 @@ export async function openSource(context: Context, clock: Timers, notes: Notes):
   const detected = encodingOf(name, input.head);
   const head = new TextDecoder(detected).decode(input.head);
   const text = { name, head, chunks: decodeChunks(name, input.chunks, detected) };
+  if (input.head.length < headBytes && head.trim() === "" && !notes.allows("empty"))
+    throw new TextError(
+      name,
+      undefined,
+      "is empty, as after a failed export: if that is right, pass --allow empty",
+    );
   const given = values.get(format);
   const syntax = syntaxOf(values, text);
   if (syntax === "table") return (await import("./csv.ts")).csvSource(text, values, notes);
@@ -37,7 +43,12 @@ export async function openSource(context: Context, clock: Timers, notes: Notes):
   if (syntax === "lines")
     return ndjsonSource(input, { isDeclared: given === "kvorum", skippedFields }, clock);
   const hasKeyspace = values.get(keyspace) !== undefined;
-  return (await import("./json.ts")).jsonSource(text, { format: given, hasKeyspace, skippedFields }, notes);
+  return (await import("./json.ts")).jsonSource(
+    text,
+    { format: given, hasKeyspace, skippedFields },
+    clock,
+    notes,
+  );
 }
 
 async function openFile(context: Context, path: string | undefined): Promise<PeekedInput> {
@@ -57,7 +68,9 @@ async function openFile(context: Context, path: string | undefined): Promise<Pee
 
 function syntaxOf(values: Values, { name, head }: TextInput): "lines" | "documents" | "table" {
   const given = values.get(format);
-  if (given === "kvorum") return "lines";
+  const [line = ""] = head.trimStart().split(/[\r\n]/, 1);
+  const isDocument = line.startsWith("[") || line.trim() === "{";
+  if (given === "kvorum") return isDocument ? "documents" : "lines";
   if (given === "consul" || given === "etcd") return "documents";
   if (given !== undefined) return "table";
   if (tableSettings.some((setting) => values.get(setting) !== undefined)) {
@@ -68,10 +81,9 @@ function syntaxOf(values: Values, { name, head }: TextInput): "lines" | "documen
       "the file is JSON, but --key-column and the other options of tables read CSV or TSV: convert each object with jq -c '{key: (.id | tostring), value: .}'",
     );
   }
-  const [line = ""] = head.trimStart().split(/[\r\n]/, 1);
   const [beforeKey = ""] = line.split('"key"', 1);
   const isEtcdResponse = /"kvs"\s*:\s*\[|"header"\s*:\s*\{\s*"cluster_id"/.test(beforeKey);
-  if (isEtcdResponse || line.startsWith("[") || line.trim() === "{") return "documents";
+  if (isEtcdResponse || isDocument) return "documents";
   if (line === "" || line.startsWith("{")) return "lines";
   if (/^(?:#|\/[/*]|```).*[\r\n]\s*[[{]/.test(head))
     throw new TextError(name, 1, "JSON has no comments or code fences: remove this line");

@@ -15,13 +15,14 @@ export class QuoteCheck {
   /** The number of cells in the first row that is not empty. */
   #width: number | undefined;
   /** A cell has started with a space, so a space after a delimiter is no sign of prose. */
-  #isPadded = false;
+  #isPadded: boolean;
   /** All keys so far are numbers. */
   #hasNumericKeys = true;
 
-  constructor(name: string, delimiter: string, firstLine: number) {
+  constructor(name: string, delimiter: string, isPadded: boolean, firstLine: number) {
     this.#name = name;
     this.#delimiter = delimiter;
+    this.#isPadded = isPadded;
     this.#line = firstLine;
   }
 

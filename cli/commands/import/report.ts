@@ -77,7 +77,6 @@ export class Report implements Notes {
     const { imported, expired } = result;
     const reasons = [...this.#leftOut].sort();
     const leftOut = reasons.reduce((sum, [, count]) => sum + count, 0);
-    // A failed export in a pipeline looks like this.
     if (imported + expired + leftOut === 0) this.warn(`${name} has no rows`);
     if (expired > 0) this.log(`skipped ${plural(expired, "key")} that had expired`);
     if (leftOut === 0) return print(this.#context, result, () => text);

@@ -1,12 +1,15 @@
-/** Decodes the records that the commands and the HTTP APIs of Consul and etcd print. @module */
-import { type JsonBytes, jsonBytesOf } from "#backup";
+/** Decodes the records that the commands and the HTTP APIs of Consul and etcd print, or plain ones. @module */
+import { type JsonBytes, jsonBytesOf, type Timers } from "#backup";
 import { consulContentType, consulFlagsMax, consulKeyspace } from "#proto";
 import type { Document } from "../../api/documents.ts";
 import type { Format } from "./flags.ts";
+import { plainRowOf } from "./plain-record.ts";
 import { missingField, type Notes, type NumberedRow, type Position, unknownFields } from "./source.ts";
 
 /** The keys without a value that an export of etcd may start with. */
 const valuelessMax = 10_000;
+/** The plain records at the start of a file whose values may all be valid base64. */
+const undecidedMax = 20;
 
 const consulFields = "Key Value Flags Session Namespace Partition LockIndex CreateIndex ModifyIndex".split(
   " ",
@@ -31,21 +34,6 @@ export function decodeBase64(text: unknown): Buffer | undefined {
   return bytes.toString("base64") === text ? bytes : undefined;
 }
 
-/**
- * Why a record without the metadata of a store cannot be read.
- * @param isListed - the record is an item of an array
- */
-function causeOfUnknown(record: Document, isListed: boolean): string {
-  const filter = isListed ? ".[] | " : "";
-  const value = "Value" in record ? record["Value"] : record["value"];
-  if (!("key" in record || "Key" in record)) return missingField("key", record, filter);
-  if (value === undefined) return missingField("value", record, filter);
-  const convert = `convert it with jq -c '${isListed ? ".[]" : "."}' to one object per line`;
-  return decodeBase64(value) === undefined
-    ? `this JSON is not an export of Consul or etcd: ${convert}`
-    : `cannot tell whether this JSON is in base64: for an export of Consul or etcd, pass --format consul or --format etcd; otherwise ${convert}`;
-}
-
 export interface RecordOptions {
   /** Undefined: each record shows its store. */
   readonly format: Format | undefined;
@@ -62,6 +50,14 @@ export class RecordDecoder {
   readonly #position: Position;
   readonly #options: RecordOptions;
   readonly #notes: Notes;
+  readonly #clock: Timers;
+  /** Whether the file has plain records, which its first record shows. */
+  #isPlain: boolean | undefined;
+  /**
+   * A filter may have removed a store's metadata from its export. Plain rows wait here until a value that is
+   * not base64 rules that out. Undefined from then on.
+   */
+  #undecided: NumberedRow[] | undefined;
   /** The partition and the namespace of the first Consul record. */
   #namespace: string | undefined;
   /**
@@ -70,21 +66,35 @@ export class RecordDecoder {
    */
   #valueless: NumberedRow[] | undefined = [];
 
-  constructor(position: Position, options: RecordOptions, notes: Notes) {
+  constructor(position: Position, options: RecordOptions, clock: Timers, notes: Notes) {
+    this.#clock = clock;
+    this.#undecided = options.format === "kvorum" ? undefined : [];
     this.#position = position;
     this.#options = options;
     this.#notes = notes;
   }
 
+  /** Whether `decode` may need the text of the next record. */
+  get needsText(): boolean {
+    return this.#isPlain !== false;
+  }
+
   /**
+   * @param text - the record's JSON
    * @param isListed - the record is an item of an array
    * @returns the rows that can be written now
    */
-  decode(record: Document, isListed: boolean): readonly NumberedRow[] {
+  decode(record: Document, text: string, isListed: boolean): readonly NumberedRow[] {
     const shown = storeOf(record);
     const { format, skippedFields } = this.#options;
     const store = format ?? shown;
-    if (store === undefined) throw this.#position.error(causeOfUnknown(record, isListed));
+    this.#isPlain ??= store === undefined || store === "kvorum";
+    if (this.#isPlain && (store === undefined || store === "kvorum"))
+      return this.#plain(record, text, isListed);
+    if (this.#isPlain || store === undefined)
+      throw this.#position.error(
+        "only some records have the fields of Consul or etcd: pass --format consul, etcd or kvorum",
+      );
     if (shown !== undefined && shown !== store)
       throw this.#position.error(`has the fields of --format ${shown}, not of --format ${store}`);
     const rows = store === "consul" ? this.#consul(record) : this.#etcd(record);
@@ -96,6 +106,28 @@ export class RecordDecoder {
   /** Checks the end of the file. */
   end(): void {
     if (this.#valueless?.length) throw this.#keysOnly();
+    if (this.#undecided?.length) throw this.#ambiguous();
+  }
+
+  #plain(record: Document, text: string, isListed: boolean): readonly NumberedRow[] {
+    for (const name of ["key", "value"] as const)
+      if (record[name] === undefined)
+        throw this.#position.error(missingField(name, record, isListed ? ".[] | " : ""));
+    const row = plainRowOf(record, text, this.#options.skippedFields, this.#clock);
+    if (typeof row === "string") throw this.#position.error(row);
+    const rows = this.#undecided ?? [];
+    rows.push({ number: this.#position.number, row });
+    if (decodeBase64(record["value"]) === undefined) this.#undecided = undefined;
+    if (this.#undecided === undefined) return rows;
+    if (rows.length >= undecidedMax) throw this.#ambiguous();
+    return [];
+  }
+
+  #ambiguous(): Error {
+    return this.#position.error(
+      "cannot tell whether this JSON is in base64: pass --format consul or --format etcd to decode it, or --format kvorum to store the text as it is",
+      1,
+    );
   }
 
   #consul(record: Document): readonly NumberedRow[] {

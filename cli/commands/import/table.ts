@@ -104,8 +104,13 @@ export class Table {
     const key = cells[keyAt] ?? "";
     if (key === "")
       throw this.#position.error(`the key column "${this.#layout.key}" is empty${advice}`, number);
+    if (key !== key.trim() && !this.#notes.allows("padded_keys"))
+      throw this.#position.error(
+        `the key "${excerpt(key)}" has white space around it: remove that, or pass --allow padded_keys to store it`,
+        number,
+      );
     if (this.#layout.footerRows !== 0) this.#checkFooter(row, key, isLast);
-    this.#checkPadding(valueAt === undefined ? cells : [key, cells[valueAt] ?? ""], number);
+    this.#checkPadding(valueAt === undefined ? cells : [cells[valueAt] ?? ""], number);
     return this.#position.row(
       valueAt === undefined
         ? { key, value: this.#objectOf(names, row), content_type: "application/json" }

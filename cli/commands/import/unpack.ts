@@ -6,7 +6,7 @@ import { TextError } from "#runtime";
 import { UsageError } from "../../args/setting.ts";
 
 /** The bytes from which a format is detected. */
-const headBytes = 16 * 2 ** 10;
+export const headBytes: number = 16 * 2 ** 10;
 
 const viaRedis = "start redis-server on a copy of it, and run kvorum import redis://HOST:PORT";
 const compressed = (program: string): string =>
