@@ -15,9 +15,8 @@ const here = join(root, "test/releases");
 const read = (...path: string[]): string => readFileSync(join(here, ...path), "utf8");
 
 it("has the recordings", () => {
-  expect(releases).toEqual(
-    expect.arrayContaining(["2427d1a", "c9b19ee", "8f93904", "406752c1", "98d3d571", "814d362c", "e2a3143e"]),
-  );
+  const recorded = "2427d1a c9b19ee 8f93904 406752c1 98d3d571 814d362c e2a3143e cac09ed0".split(" ");
+  expect(releases).toEqual(expect.arrayContaining(recorded));
 });
 
 it("the comparison of surfaces passes additions and reports removals", () => {
