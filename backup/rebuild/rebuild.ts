@@ -199,7 +199,7 @@ export class Rebuild {
     const lastRevision = Math.max(section.lastRevision, this.#floor.revision);
     const restorer = new Restorer(
       this.#closed,
-      { overwrite, merge: !overwrite },
+      { overwrite, merge: !overwrite, omitsHistory: true },
       { ...this.#operator, confirm: async () => {} },
     );
     await restorer.restoreOne({ ...section, lastRevision });

@@ -3,6 +3,7 @@ import { asDocument, type Received } from "#proto/responses";
 import { fetchOne, listKeyspaces, sendOnce } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError } from "../base/errors.ts";
+import type { RestoreOptions } from "./options.ts";
 import type { Shape, SourceKeyspace } from "./saved-keyspace.ts";
 
 const path = "/v1/admin/keyspaces";
@@ -23,21 +24,20 @@ export interface KeyspaceState {
 export class KeyspaceRestorer {
   readonly #context: Environment;
   readonly #into: string | undefined;
+  readonly #omitsHistory: boolean;
   /** The state of each keyspace, by its name in the cluster. */
   readonly #states = new Map<string, KeyspaceState>();
   /** Range keyspaces that were created with one shard and get their boundaries by splits. */
   readonly #toSplit = new Set<string>();
-  /** The created keyspaces that get a history, with its length. */
-  readonly #histories = new Map<string, number>();
   /** The keyspaces that had reached their size limit when they were inspected. */
   readonly #full = new Set<string>();
   /** The cluster runs a release from before key history, which rejects the field `history_ms`. */
   #predatesHistory = false;
 
-  /** @param into - replaces the name of the source's keyspace */
-  constructor(context: Environment, into: string | undefined) {
+  constructor(context: Environment, { into, omitsHistory = false }: RestoreOptions) {
     this.#context = context;
     this.#into = into;
+    this.#omitsHistory = omitsHistory;
   }
 
   stateOf(name: string): KeyspaceState {
@@ -103,27 +103,6 @@ export class KeyspaceRestorer {
     }
   }
 
-  /**
-   * Enables key history in the created keyspaces. Call it after the last write, so that the load saves no
-   * versions. A failure is a warning.
-   */
-  async startHistory(historyCommand: (name: string, ms: number) => string): Promise<void> {
-    for (const [name, ms] of this.#histories) {
-      try {
-        await sendOnce(this.#context.cluster, {
-          method: "PATCH",
-          path: `${path}/${name}`,
-          body: { history_ms: ms },
-        });
-      } catch (error) {
-        if (!(error instanceof BackupError)) throw error;
-        this.#warn(
-          `keyspace ${name} has no key history: ${error.message}\n  to switch it on: ${historyCommand(name, ms)}`,
-        );
-      }
-    }
-  }
-
   #compare(name: string, { shape }: SourceKeyspace, found: Received<"Keyspace">): void {
     const fields = (["partition", "slots", "shards", "replicas", "tier"] as const).filter(
       (field) => shape[field] !== undefined && found[field] !== undefined && shape[field] !== found[field],
@@ -136,8 +115,8 @@ export class KeyspaceRestorer {
   async #createOne(name: string, saved: SourceKeyspace): Promise<void> {
     const { shape } = saved;
     const needsSplits = shape.partition === "range" && !saved.isEvenlySplit;
-    // The keyspace must not inherit a history. It gets that of its source from `startHistory`.
-    const history = this.#predatesHistory ? {} : { history_ms: 0 };
+    // The history starts with the keyspace, because a repeated restore changes no keyspace that it finds.
+    const history = this.#predatesHistory ? {} : { history_ms: this.#omitsHistory ? 0 : saved.historyMs };
     try {
       await sendOnce(this.#context.cluster, {
         method: "POST",
@@ -150,7 +129,6 @@ export class KeyspaceRestorer {
       throw new BackupError(error.kind, `cannot create keyspace ${name}: ${error.message}\n  ${fix}`);
     }
     this.#states.set(name, { state: "created", hasHistory: false });
-    if (saved.historyMs > 0) this.#histories.set(name, saved.historyMs);
     if (needsSplits) this.#toSplit.add(name);
   }
 

@@ -18,6 +18,8 @@ export interface RestoreOptions extends Selection {
   readonly overwrite?: boolean;
   /** Puts the keys that are missing or older in the cluster, and keeps all others. */
   readonly merge?: boolean;
+  /** Creates keyspaces without key history, for a caller that switches it on after the load. */
+  readonly omitsHistory?: boolean;
   readonly dryRun?: boolean;
 }
 

@@ -45,8 +45,6 @@ export interface RestoreOperator {
   readonly progress: RestoreProgress;
   /** Shows the plan of an overwrite, and rejects unless the operator accepts it. */
   confirm(plan: Restored): Promise<void>;
-  /** The command that switches on a keyspace's history, for a warning. */
-  readonly historyCommand: (name: string, ms: number) => string;
 }
 
 /** Whether the cluster has no key in the selection, so that nothing can conflict with a source. */
@@ -84,7 +82,7 @@ export class Restorer {
     this.#action = `restore-${context.random.hex(6)}`;
     this.#context = context;
     this.#options = options;
-    this.#keyspaces = new KeyspaceRestorer(context, options.into);
+    this.#keyspaces = new KeyspaceRestorer(context, options);
     this.#floor = new RevisionFloor(context);
     this.#progress = operator.progress;
     this.#untilInterrupted = interruptible(context);
@@ -219,7 +217,6 @@ export class Restorer {
 
   async #finish(): Promise<void> {
     const { prefix, overwrite, merge, dryRun } = this.#options;
-    await this.#keyspaces.startHistory(this.#operator.historyCommand);
     if (overwrite !== true && merge !== true) {
       const { raced } = totalOf(this.result());
       if (raced === 0) return;

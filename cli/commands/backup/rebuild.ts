@@ -9,7 +9,6 @@ import { KeyProgress } from "../../output/key-progress.ts";
 import { environmentOf, withProgress } from "./environment.ts";
 import { encryptionKeyFile, rebuildAt, replaceRebuild, whileUnfinished } from "./flags.ts";
 import { sectionsOf } from "./restore.ts";
-import { historyCommand } from "./restore-report.ts";
 
 /** `kvorum rebuild SOURCE` */
 export const rebuild: Run = async (context) => {
@@ -19,7 +18,7 @@ export const rebuild: Run = async (context) => {
   const environment = environmentOf(context);
   const sections = await sectionsOf(context, environment, {}, { command: "rebuild", at: rebuildAt });
   const options = { overwrite: values.get(replaceRebuild, false) };
-  const job = new Rebuild(environment, options, { progress: new KeyProgress(io), historyCommand });
+  const job = new Rebuild(environment, options, { progress: new KeyProgress(io) });
   const result = await job.run(sections).catch((error: unknown) => {
     throw job.hasBegun
       ? withProgress(error, "the rebuild has not finished: repeat the command to resume it")

@@ -6,7 +6,6 @@ import { type Restored, totalOf } from "#backup";
 import { plural } from "#runtime";
 import type { Context } from "../../command.ts";
 import { plainText } from "../../output/values.ts";
-import { historyText } from "../admin/keyspaces.ts";
 import { undoLine } from "../data/undo-line.ts";
 
 /** The writes that are planned, as lines. */
@@ -80,12 +79,9 @@ export function failureText(context: Context, result: Restored): string {
     restored + deleted + unknown === 0
       ? `no key was restored${names}`
       : `${summaryText(result)}${inDoubt}${names}; they stay, and a repeated restore skips them`;
-  const histories = created
-    .filter(({ source }) => source.historyMs > 0)
-    .map(({ name, source }) => `after it, switch on key history: ${historyCommand(name, source.historyMs)}`);
   const isStarted = restored + deleted + unknown > 0 && result.time !== undefined;
   const time = isStarted ? [`to continue with the same state, pass --at ${result.asOf}`] : [];
-  return [done, ...time, ...histories, ...structureLines(result), ...undoLines(context, result)].join("\n  ");
+  return [done, ...time, ...structureLines(result), ...undoLines(context, result)].join("\n  ");
 }
 
 /** For each keyspace with history that an overwrite has changed, the command that reverts this. */
@@ -127,8 +123,4 @@ export function resultDocument(context: Context, result: Restored): object {
 
 function clause(count: number, text: string): readonly string[] {
   return count === 0 ? [] : [text];
-}
-
-export function historyCommand(name: string, ms: number): string {
-  return `kvorum keyspaces set ${name} --history ${historyText(ms)}`;
 }

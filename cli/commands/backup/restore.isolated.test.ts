@@ -475,19 +475,22 @@ describe("from an archive", () => {
     expect([store.values(), store.values("users")]).toEqual([values, { u, v: "0" }]);
   });
 
-  it("creates the target of --into in the source's shape, with history only after the load", async () => {
+  it("creates the target of --into in the source's shape", async () => {
     const { out } = await fromArchive("--keyspace users --prefix u --into copy");
     expect(out).toBe(`restored 1 key, as of ${formatTime(second(30))}\n`);
     expect(writes().map(({ method, url, body }) => [method, url, JSON.parse(body)])).toEqual([
       ["POST", "/v1/admin/keyspaces", { name: "copy", partition: "hash", slots: 8, shards: 1 }],
       ["POST", "/v1/ks/copy/batch", { ops: [{ put: { key: "u", value: "2", if_revision: 0 } }] }],
-      ["PATCH", "/v1/admin/keyspaces/copy", { history_ms: 3_600_000 }],
     ]);
   });
 
-  it("names the history that a failed load has not switched on", async () => {
+  it("leaves a created keyspace with its history, although the load has failed and is repeated", async () => {
+    store.keyspaces.set("default", { name: "default", history_ms: 0 });
     store.intercept = () => ({ error: { status: 507, code: "storage_full", outcome: "not_applied" } });
-    expect((await fromArchive("--keyspace users")).err).toContain("kvorum keyspaces set users --history 1h");
+    expect((await fromArchive("--keyspace users")).code).toBe(5);
+    store.intercept = () => undefined;
+    expect((await fromArchive("--keyspace users")).code).toBe(0);
+    expect(store.keyspaces.get("users")).toMatchObject({ history_ms: 3_600_000 });
   });
 
   it("rejects a time outside its range, and a missing segment, before any request (R81)", async () => {

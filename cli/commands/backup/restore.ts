@@ -27,7 +27,6 @@ import { runArchiveService } from "./permanent.ts";
 import { restoreOptionsOf } from "./restore-options.ts";
 import {
   failureText,
-  historyCommand,
   mixtureLines,
   planText,
   resultDocument,
@@ -55,7 +54,6 @@ export const restore: Run = async (context) => {
   const restorer = new Restorer(environment, options, {
     progress: new KeyProgress(io),
     confirm: (plan) => confirmOverwrite(context, plan),
-    historyCommand,
   });
   try {
     await restorer.restoreAll(sections);

@@ -26,7 +26,6 @@ export const expiryErrorMs = 5_000;
 export const silentOperator: RestoreOperator = {
   progress: { start() {}, advance() {}, hide() {} },
   confirm: () => Promise.resolve(),
-  historyCommand: () => "",
 };
 
 /** Overwrites a cluster with a random time of an archive, of which one object may be damaged. */
