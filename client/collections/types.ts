@@ -138,7 +138,7 @@ export interface Collection<T, I = AnyIndexes<T>>
     ? UniqueIndex<T, IndexValue<I[Name]>>
     : Index<T, IndexValue<I[Name]>>;
   /** Returns the collection inside a transaction of the same cluster. Its writes must be awaited. */
-  in<V>(tx: Tx<V>): TxCollection<T, I>;
+  in(tx: Tx<unknown>): TxCollection<T, I>;
   /**
    * Lists all records at which a build would stop. It writes nothing, and rejects no writer. Records that
    * change meanwhile may be missed or reported in vain. The timeout applies to each step.

@@ -162,7 +162,7 @@ export interface Queue<T> {
   /** Adds a job of at most 1 MiB. */
   add<V>(value: Writable<T, V>, options?: AddOptions & Call): Promise<Added>;
   /** Returns this queue inside a transaction, whose commit adds and cancels the jobs. */
-  in<V>(tx: Tx<V>): TxQueue<T>;
+  in(tx: Tx<unknown>): TxQueue<T>;
   /**
    * Finds a job. For one that no longer waits where it was added, this reads the keys of the backlog.
    * @returns null if the job is completed, cancelled or unknown
