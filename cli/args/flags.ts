@@ -720,6 +720,14 @@ export const consulHttp: Setting<HostPort> = addressSetting({
   value: "HOST:PORT",
   help: 'address to serve the Consul KV API on, backed by the keyspace "consul" (in kvorum dev: on n1)',
 });
+export const consulDatacenter: Setting<string> = textSetting(
+  {
+    flag: "consul-datacenter",
+    value: "NAME",
+    help: "name of this cluster in the Consul API, which rejects requests for other data centres (default dc1)",
+  },
+  (name) => (/^[\w-]{1,64}$/.test(name) ? undefined : "expected 1 to 64 letters, digits, - or _"),
+);
 export const insecure: Setting<boolean> = switchSetting({
   flag: "insecure",
   help: "allow a non-loopback listener or NATS server without authentication; anyone who can connect has full access",
@@ -861,6 +869,7 @@ export const serverSettings: readonly Setting<unknown>[] = [
   watchCredentials,
   insecure,
   compat,
+  consulDatacenter,
   redisScripts,
   slowRequest,
   logPretty,

@@ -33,6 +33,8 @@ export interface ServerOptions {
   readonly hasStrictForms: boolean;
   /** The address of the Consul listener, if any. */
   readonly consulHttp?: { readonly host: string; readonly port: number };
+  /** The name by which Consul's clients may select this cluster. Default: `dc1`. */
+  readonly consulDatacenter?: string | undefined;
   /** Allows a non-loopback address without authentication. */
   readonly insecure: boolean;
   /** The NATS server's max_pending. Flow control keeps each receive window below half of it (R28). */

@@ -62,7 +62,7 @@ export async function startListeners(
   backend: Backend,
   connections: ConnectionLimit,
 ): Promise<Listeners> {
-  const { http, consulHttp, logger, corsOrigins, hosts } = options;
+  const { http, consulHttp, consulDatacenter: datacenter, logger, corsOrigins, hosts } = options;
   const assembled = backend.kind === "node" ? backend.node : backend.router;
   const { router, services, clusterVersion, clock } = assembled;
   const ownView = () => ownViewOf(backend);
@@ -105,7 +105,7 @@ export async function startListeners(
   let redis: RedisServer | undefined;
   try {
     await listenAt("consul-http", consulHttp, (address) =>
-      server.listenFor((shared) => new ConsulService(shared), address.host, address.port),
+      server.listenFor((shared) => new ConsulService(shared, { datacenter }), address.host, address.port),
     );
     if (options.redis !== undefined) {
       const scriptRunner = options.rejectsScripts === true ? undefined : new ScriptThread(luaFolder, logger);

@@ -40,7 +40,7 @@ export class TenantCluster extends ServedCluster {
     });
     this.url = `http://127.0.0.1:${(await http.listen("127.0.0.1", 0)).port}`;
     const consul = await http.listenFor(
-      (shared) => new ConsulService(shared, undefined, placesMax),
+      (shared) => new ConsulService(shared, { waitsMax: placesMax }),
       "127.0.0.1",
       0,
     );

@@ -163,14 +163,14 @@ describe("R73: a transaction over a tree is serializable", () => {
     }
   });
 
-  it("deletes a tree of 1,000 keys or of more bytes than a count may read, and rejects a larger one whole", {
+  it("deletes a tree of 999 keys or of more bytes than a count may read, and rejects a larger one whole", {
     tags: ["slow"],
   }, async () => {
     const f = await new Fixture().listen();
-    await f.settle(f.commit(numbers(1_000).map((i) => put(`many/${i}`))));
+    await f.settle(f.commit(numbers(999).map((i) => put(`many/${i}`))));
     await f.settle(f.commit([put("many/last")]));
     expect(await f.settle(f.txn([op("delete-tree", "many/")]))).toMatchObject({ status: 413 });
-    expect(await f.keys("many/")).toHaveLength(1_001);
+    expect(await f.keys("many/")).toHaveLength(1_000);
     await f.settle(f.commit([remove("many/0")]));
     expect(await f.settle(f.txn([op("delete-tree", "many/")]))).toMatchObject({ status: 200 });
     for (const i of numbers(6)) await f.settle(f.commit([put(`large/${i}`, Buffer.alloc(900_000))]));
@@ -179,16 +179,14 @@ describe("R73: a transaction over a tree is serializable", () => {
     expect(await f.keys("")).toEqual([]);
   });
 
-  it("replacements of a tree that leaves no room for its counts commit, one after the other", {
+  it("rejects a tree that leaves no room for its counts, which could miss a new key", {
     tags: ["slow"],
   }, async () => {
     const f = await new Fixture().listen();
     for (const part of numbers(2))
       await f.settle(f.commit(numbers(480).map((i) => put(`t/${part}-${i}`, Buffer.alloc(3_500)))));
-    const replace = (node: number) => f.txn([op("delete-tree", "t/"), set(`t/own-${node}`)], node);
-    const replies = await f.settle(Promise.all([replace(0), replace(1)]));
-    expect(replies.map(({ status }) => status)).toEqual([200, 200]);
-    expect(await f.keys("t/")).toHaveLength(1);
+    expect(await f.settle(f.txn([op("delete-tree", "t/"), set("t/own")]))).toMatchObject({ status: 413 });
+    expect(await f.keys("t/")).toHaveLength(960);
   });
 
   it("a transaction that has conflicted delays writes to its keys, and not to the keys between them", {
@@ -224,7 +222,7 @@ describe("R73: a transaction over a tree is serializable", () => {
     ).toEqual(["z 0", "z 1"]);
   });
 
-  it("DELETE ?recurse keeps time for its batches if slow commits conflict", { tags: ["slow"] }, async () => {
+  it("DELETE ?recurse deletes nothing if it keeps conflicting", { tags: ["slow"] }, async () => {
     const f = await new Fixture().listen();
     await f.settle(f.commit([put("t/old")]));
     for (const disk of f.disks.values()) disk.faults.syncDelayMs = () => 200;
@@ -233,11 +231,9 @@ describe("R73: a transaction over a tree is serializable", () => {
       f.beforeCommit = conflict(round + 1);
     };
     f.beforeCommit = conflict(0);
-    expect(await f.settle(f.send("DELETE", "kv/t/?recurse&timeout=5s"))).toEqual({
-      status: 200,
-      text: "true",
-    });
-    expect(await f.keys("t/old")).toEqual([]);
+    expect(await f.settle(f.send("DELETE", "kv/t/?recurse&timeout=5s"))).toMatchObject({ status: 500 });
+    f.beforeCommit = undefined;
+    expect(await f.keys("t/old")).toEqual(["t/old"]);
   });
 
   it.each([
@@ -266,7 +262,7 @@ describe("R73: a transaction over a tree is serializable", () => {
     },
   );
 
-  it("DELETE ?recurse is one transaction if the tree fits one, and deletes a larger tree too", {
+  it("DELETE ?recurse is one transaction if the tree fits one, and rejects a larger tree whole", {
     tags: ["slow"],
   }, async () => {
     const f = await new Fixture().listen();
@@ -279,8 +275,11 @@ describe("R73: a transaction over a tree is serializable", () => {
     await f.settle(f.commit([put("other"), put("t".repeat(4_096), Buffer.alloc(1))]));
     const longest = [set("t".repeat(4_096)), op("delete-tree", "tt"), op("delete-tree", "o".repeat(5_000))];
     expect(await f.settle(f.txn(longest))).toMatchObject({ status: 200 });
-    expect(await f.settle(f.send("DELETE", "kv/t/?recurse"))).toEqual({ status: 200, text: "true" });
-    expect(await f.keys("")).toEqual(["other"]);
+    expect(await f.settle(f.send("DELETE", "kv/t/?recurse"))).toEqual({
+      status: 413,
+      text: expect.stringContaining("kvorum del --keyspace consul --prefix"),
+    });
+    expect(await f.keys("")).toHaveLength(1_201);
   });
 });
 

@@ -120,6 +120,7 @@ function serverOptions(values: Values, logFields: object): ServerOptions {
     insecure,
     hasStrictForms: values.get(set.compat) === "seeds-strict",
     ...(consulHttp === undefined ? {} : { consulHttp }),
+    consulDatacenter: values.get(set.consulDatacenter),
     natsMaxPendingBytes: values.get(set.natsMaxPending, natsMaxPendingBytes),
     slowRequestMs: values.get(set.slowRequest, 500),
     logger: stderrLogger({

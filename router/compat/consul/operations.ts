@@ -1,6 +1,7 @@
 import { consulFlagsMax } from "#proto";
 import { badParameter, bufferOf, bytesIn, checkKey, Problem, parseJson } from "#router/http";
 import type { Parameters } from "../parameters.ts";
+import { checkScopeFields } from "./scope.ts";
 import type { ConsulOperation } from "./txn-builder.ts";
 
 /** Consul's limit. */
@@ -21,10 +22,20 @@ const verbs = [
   "check-session",
 ] as const satisfies readonly ConsulOperation["verb"][];
 
-/** Consul's Go client sends the first two. An operation that is made from an entry has the others. */
-const ignoredFields = ["namespace", "partition", "lockindex", "createindex", "modifyindex"];
+/** An operation that is made from an entry has these. */
+const ignoredFields = ["lockindex", "createindex", "modifyindex"];
 /** The fields of a KV operation, in lower case. */
-const kvFields = ["verb", "key", "value", "flags", "index", "session", ...ignoredFields];
+const kvFields = [
+  "verb",
+  "key",
+  "value",
+  "flags",
+  "index",
+  "session",
+  "namespace",
+  "partition",
+  ...ignoredFields,
+];
 
 /**
  * Parses the body of `/v1/txn`.
@@ -69,6 +80,7 @@ function readOperation(
   const verb = verbs.find((known) => known === fields.get("verb"));
   if (verb === undefined)
     return fail(`must be {"KV":{"Verb":…,"Key":…}}, where Verb is one of ${verbs.join(", ")}`);
+  checkScopeFields(fields);
   const text = fields.get("key");
   if (typeof text !== "string") return fail("Key must be a string");
   const key = Buffer.from(text);

@@ -108,7 +108,10 @@ async function readIfChanged(
   known: number,
   read: (consistency: Consistency) => Promise<State>,
 ): Promise<QueryResult | number> {
-  const state = await read(request.parameters.has("stale") ? "stale" : "linearizable");
+  const { parameters } = request;
+  // A linearizable read meets any bound on staleness.
+  const isStale = parameters.has("stale") && !parameters.has("consistent") && !parameters.has("max_stale");
+  const state = await read(isStale ? "stale" : "linearizable");
   const index = indexOf(state, selection);
   if (known === 0 || hasNewerItem(state, known)) return { state, index };
   if (known !== index && mayBeLost(request, state, known)) return { state, index };

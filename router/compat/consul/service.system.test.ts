@@ -26,10 +26,11 @@ interface TestResponse {
 async function serve(
   options: ConstructorParameters<typeof HttpFixture>[0] = {},
   requestsMax?: number,
+  datacenter?: string,
 ): Promise<{ fixture: HttpFixture; send: Send }> {
   const fixture = make(options);
   const { port } = await fixture.server.listenFor(
-    (backend) => new ConsulService(backend, requestsMax),
+    (backend) => new ConsulService(backend, { requestsMax, datacenter }),
     "127.0.0.1",
     0,
   );
@@ -64,6 +65,15 @@ it("creates its keyspace with one range-partitioned shard", async () => {
   ]);
 });
 
+it("serves the data centre that the operator has named, and the default namespace", async () => {
+  const { fixture, send } = await serve({}, undefined, "eu-west");
+  scanning(fixture, item("a"));
+  expect((await send("GET", "kv/a?dc=EU-west&ns=default&partition=")).status).toBe(200);
+  expect((await send("GET", "kv/a?dc=dc1")).status).toBe(400);
+  expect((await send("GET", "kv/a", undefined, { "x-consul-namespace": "team" })).status).toBe(400);
+  expect(JSON.parse((await send("GET", "agent/self")).text).Config.Datacenter).toBe("eu-west");
+});
+
 describe("rejected requests", () => {
   const operations = (count: number): string =>
     JSON.stringify(Array.from({ length: count }, () => ({ KV: { Verb: "get", Key: "a" } })));
@@ -92,6 +102,14 @@ describe("rejected requests", () => {
     ["PUT", "txn", '[{"KV":{"Verb":"set","Key":"a","Flags":18446744073709551616}}]', 400, "flags"],
     ["PUT", "txn", '[{"KV":{"Verb":"set","Key":"a","Flags":"18446744073709551615"}}]', 400, "flags"],
     ["PUT", "txn", '[{"KV":{"Verb":"set","Key":"a","Flags":-1}}]', 400, "flags"],
+    ["PUT", "kv/a?dc=staging", "x", 400, "--consul-datacenter"],
+    ["GET", "kv/a?datacenter=staging", undefined, 400, "staging"],
+    ["PUT", "session/create?dc=staging", "", 400, "staging"],
+    ["DELETE", "kv/a?recurse&ns=team", undefined, 400, "parameter ns"],
+    ["PUT", "kv/a?partition=team", "x", 400, "parameter partition"],
+    ["GET", "kv/a?peer=east", undefined, 400, "parameter peer"],
+    ["PUT", "txn", '[{"KV":{"Verb":"set","Key":"a","Namespace":"team"}}]', 400, "Namespace"],
+    ["PUT", "session/create", '{"Partition":"team"}', 400, "Partition"],
     ["POST", "kv/a", "x", 405, "POST"],
     ["PUT", "txn", "{}", 400, "KV"],
     ["PUT", "txn", '[{"KV":{"Verb":"lock","Key":"a"}}]', 400, "operation 0: Session"],

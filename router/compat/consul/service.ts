@@ -9,9 +9,9 @@ import { BlockingQueries } from "./blocking-queries.ts";
 import { entryJson } from "./entry.ts";
 import { indexParameter, readOperations, uint64Parameter } from "./operations.ts";
 import { query } from "./queries.ts";
+import { checkScope, defaultDatacenter } from "./scope.ts";
 import { consulAgent, sessionRoutes } from "./sessions.ts";
 import { SharedSnapshots } from "./shared-snapshots.ts";
-import { prefixSelection } from "./state.ts";
 import { type Coordination, transact } from "./transaction.ts";
 import type { ConsulOperation, Result } from "./txn-builder.ts";
 import { WriteQueue } from "./write-queue.ts";
@@ -20,8 +20,14 @@ const createTimeoutMs = 10_000;
 const createRetryMs = 500;
 /** Limit of requests in flight, except blocked queries. Each holds memory even after a disconnect (R41). */
 const defaultRequestsMax = 2_000;
-/** After this many conflicts, `DELETE ?recurse` deletes in batches, which no writer can delay. */
-const treeDeleteTriesMax = 16;
+
+export interface ConsulOptions {
+  /** The name by which requests may select this cluster. */
+  readonly datacenter?: string | undefined;
+  readonly requestsMax?: number | undefined;
+  /** The limit of blocked queries. */
+  readonly waitsMax?: number | undefined;
+}
 
 /** Consul's key-value and session APIs over the keyspace `consul`. */
 export class ConsulService extends CompatService {
@@ -29,12 +35,14 @@ export class ConsulService extends CompatService {
   readonly notFoundText =
     "this port serves only /v1/kv, /v1/txn, /v1/session, /v1/status and /v1/agent/self of the Consul API";
   readonly #backend: Backend;
+  readonly #datacenter: string;
   readonly #blocking: BlockingQueries;
   #isClosed = false;
   #isCreating = false;
   readonly #requests: Places;
 
-  constructor(backend: Backend, requestsMax: number = defaultRequestsMax, waitsMax?: number) {
+  constructor(backend: Backend, options: ConsulOptions = {}) {
+    const { datacenter = defaultDatacenter, requestsMax = defaultRequestsMax, waitsMax } = options;
     const requests = new Places(requestsMax, "Consul requests are in flight");
     const blocking = new BlockingQueries(requests, waitsMax);
     const shared = { snapshots: new SharedSnapshots(backend), writeQueue: new WriteQueue(backend) };
@@ -48,7 +56,9 @@ export class ConsulService extends CompatService {
       paths: ["/v1/txn"],
       PUT: (request) => serveTransaction(request, shared),
     };
-    super({ consulKv, consulTxn, consulStatus, consulAgent, ...sessionRoutes(blocking) }, backend);
+    const routes = { consulKv, consulTxn, consulStatus, consulAgent: consulAgent(datacenter) };
+    super({ ...routes, ...sessionRoutes(blocking) }, backend);
+    this.#datacenter = datacenter;
     this.#blocking = blocking;
     this.#requests = requests;
     this.#backend = backend;
@@ -57,6 +67,7 @@ export class ConsulService extends CompatService {
 
   /** @throws Problem */
   protected override async serve(exchange: ServerExchange, handle: () => Promise<void>): Promise<void> {
+    checkScope(exchange, this.#datacenter);
     const { name } = exchange.permissions.principal;
     requirePlace(this.#requests, name, { rejectedBy: "consul_requests", close: true });
     exchange.freePlace = this.#requests.take(name);
@@ -157,24 +168,22 @@ async function remove(request: CompatRequest, shared: Coordination): Promise<voi
   );
 }
 
-/** Deletes a tree atomically if one transaction can, and otherwise in batches. */
+/** Deletes a tree atomically, as Consul does, or not at all (R73). */
 async function removeTree(request: CompatRequest, shared: Coordination): Promise<void> {
   // `/v1/kv$PREFIX` with an unset variable. Consul deletes nothing for this path either.
   if (splitUrl(request.exchange.request.url ?? "").path === "/v1/kv")
     throw new Problem("key_empty", "Missing key name: to delete every key, use the path /v1/kv/");
   const key = request.captured("key");
-  const { calls, parameters } = request;
-  // Slow commits must leave time for the batches.
-  const mayRetry = (conflicts: number): boolean =>
-    conflicts < treeDeleteTriesMax && calls.leftMs > parameters.timeoutMs / 2;
   try {
-    await transact(request, [{ verb: "delete-tree", key }], shared, mayRetry);
+    await transact(request, [{ verb: "delete-tree", key }], shared);
   } catch (error) {
-    const mayBatch =
-      error instanceof Problem && ["request_too_large", "too_busy", "contention"].includes(error.code);
-    if (!mayBatch || error.more.outcome === "unknown") throw error;
-    request.exchange.release();
-    await request.deleteRange(keyspace, prefixSelection(key).range);
+    if (!(error instanceof Problem) || error.code !== "request_too_large") throw error;
+    const remedy = `Delete its subtrees, or use kvorum del --keyspace ${keyspace} --prefix, which is not atomic`;
+    throw new Problem(
+      error.code,
+      `the tree cannot be deleted atomically: ${error.message}. ${remedy}`,
+      error.more,
+    );
   }
 }
 

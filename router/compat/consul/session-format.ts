@@ -2,6 +2,7 @@ import { Problem, parseJson } from "#router/http";
 import type { GrantIntent, Lease } from "#router/routing";
 import { parseGoDurationMs } from "./duration.ts";
 import { fieldsOf } from "./operations.ts";
+import { checkScopeFields } from "./scope.ts";
 
 /** The attributes of a Consul session, with its names. They are stored with its lease, as JSON. */
 export interface ConsulSession {
@@ -33,6 +34,7 @@ export function readSession(body: Uint8Array, ownNode: string): Omit<GrantIntent
   const value = body.length === 0 ? null : parseJson(body);
   if (typeof value !== "object" || Array.isArray(value)) fail("the body must be a JSON object");
   const fields = fieldsOf(value);
+  checkScopeFields(fields);
   const text = (name: string): string => {
     const field = fields.get(name.toLowerCase()) ?? "";
     if (typeof field === "string" && field.length <= textLengthMax) return field;

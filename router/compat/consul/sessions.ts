@@ -165,16 +165,16 @@ function idOf(request: CompatRequest): string {
 }
 
 /** `GET /v1/agent/self`. Lock clients read the node's name from it. */
-export const consulAgent: CompatRoute = {
+export const consulAgent = (datacenter: string): CompatRoute => ({
   paths: ["/v1/agent/self"],
   GET: (request) => {
     authoriseSession(request, "read");
     const { name } = request.backend;
-    const Config = { Datacenter: "dc1", NodeName: name, Server: true };
+    const Config = { Datacenter: datacenter, NodeName: name, Server: true };
     request.exchange.json(200, "", {
       Config,
-      Member: { Name: name, Status: 1, Tags: { dc: "dc1" } },
+      Member: { Name: name, Status: 1, Tags: { dc: datacenter } },
       Meta: {},
     });
   },
-};
+});

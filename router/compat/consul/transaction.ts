@@ -32,14 +32,12 @@ export interface Coordination {
  * their keys, evaluates them locally, and commits on condition that the keys and trees they depend on are
  * unchanged. On a conflict, which means that another writer made progress, it retries until the deadline.
  * Operations that only read do not retry, but read one instant, if the cluster has snapshots.
- * @param mayRetry - called with the number of conflicts so far; false gives up before the deadline
  * @throws Problem; `contention` if it gives up
  */
 export async function transact(
   request: CompatRequest,
   operations: readonly ConsulOperation[],
   { snapshots, writeQueue }: Coordination,
-  mayRetry: (conflicts: number) => boolean = () => true,
 ): Promise<Outcome> {
   const checkAll = (): void => {
     for (const operation of operations) check(request, operation);
@@ -61,11 +59,11 @@ export async function transact(
   const ranges = operations.map((operation) => selectionOf(operation).range);
   let position: QueuePosition | undefined;
   try {
-    for (let tries = 1; ; tries++) {
+    for (;;) {
       await writeQueue.wait(ranges, position, calls.leftMs);
       const outcome = await attempt(request, operations);
       if (outcome !== undefined) return outcome;
-      if (!mayRetry(tries) || calls.leftMs <= 1) throw conflicted();
+      if (calls.leftMs <= 1) throw conflicted();
       // The next try reserves memory for its own results.
       exchange.release();
       position?.conflicted();

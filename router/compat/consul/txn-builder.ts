@@ -135,8 +135,7 @@ export class TxnBuilder {
   }
 
   /**
-   * The counts of the trees take only the room that the keys leave, so that they never make a transaction too
-   * large. A part of a tree without its count is the keys that were read (R73).
+   * The counts of the trees detect a key that is added after they were read (R73).
    * @param hasCounts - whether the cluster's version has range conditions. Without, a tree is the keys that
    *   were read.
    * @throws Problem request_too_large
@@ -147,11 +146,10 @@ export class TxnBuilder {
     const holders =
       ops.length === 0 && this.#trees.length === 0 ? [] : [...this.#holders].map(leaseCondition);
     const conditions = [...this.#lockConditions, ...holders, ...this.#conditions.values()];
-    const room = txnOpsMax - conditions.length - ops.length;
-    if (room < 0) throw tooManyKeys();
     const isRequired = (key: Uint8Array): boolean =>
       this.#conditions.has(latin1Of(key)) || this.#required.has(latin1Of(key));
-    const counts = hasCounts ? treeCounts(this.#trees, this.#present, isRequired).slice(0, room) : [];
+    const counts = hasCounts ? treeCounts(this.#trees, this.#present, isRequired) : [];
+    if (conditions.length + ops.length + counts.length > txnOpsMax) throw tooManyKeys();
     return { ...emptyTxn, if: conditions, then: ops, ...(counts.length === 0 ? {} : { counts }) };
   }
 
@@ -314,7 +312,7 @@ export class TxnBuilder {
 }
 
 export function tooManyKeys(): Problem {
-  const detail = `a transaction that writes may read and write at most ${txnOpsMax} keys, those of its trees included`;
+  const detail = `a transaction that writes may read and write at most ${txnOpsMax} keys, counting each tree and its keys`;
   return new Problem("request_too_large", detail);
 }
 

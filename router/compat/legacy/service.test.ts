@@ -49,9 +49,9 @@ describe("/key", () => {
 
   it.each([
     ["stale", "stale"],
-    ["default", "leader"],
+    ["default", "linearizable"],
     ["consistent", "linearizable"],
-    ["nonsense", "leader"],
+    ["nonsense", "linearizable"],
   ])("level=%s reads %s", async (level, consistency) => {
     const fixture = setUp();
     await send(fixture, "GET", `/key/foo?level=${level}`);

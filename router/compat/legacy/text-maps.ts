@@ -11,7 +11,6 @@ const keyspace = "default";
 const contentType = "text/plain; charset=utf-8";
 /** Maximum number of keys per request. */
 const keysMax = 1_000;
-const levels: Readonly<Record<string, Consistency>> = { stale: "stale", consistent: "linearizable" };
 
 /** @param isStrict - report an absent key as `{"foo":""}` instead of 404 */
 export function keyRoute(isStrict: boolean): CompatRoute {
@@ -20,8 +19,8 @@ export function keyRoute(isStrict: boolean): CompatRoute {
     GET: async (request) => {
       const key = request.key();
       if (redirects(request, key)) return;
-      const level = request.parameters.text("level")?.trim().toLowerCase() ?? "";
-      const value = await textOf(request, key, levels[level] ?? "leader", isStrict);
+      const level = request.parameters.text("level")?.trim().toLowerCase();
+      const value = await textOf(request, key, level === "stale" ? "stale" : "linearizable", isStrict);
       request.exchange.json(200, value.head, { [Buffer.from(key).toString()]: value.text });
     },
     POST: async (request) => {
