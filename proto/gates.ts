@@ -128,6 +128,8 @@ export const gates = {
   lastingKeys: 11,
   /** A stored token can have the role `backup` (R95). */
   backupRole: 11,
+  /** Writes of one key that share a command have separate commit times, and so a version each (R77). */
+  separateWrites: 11,
 } as const;
 
 export type Feature = keyof typeof gates;

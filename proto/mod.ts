@@ -345,6 +345,7 @@ export {
   lifetimeOf,
   markKeepMs,
   type PutOp,
+  repeatsWrite,
   type TouchOp,
   type Txn,
   type TxnCompare,

@@ -1,5 +1,5 @@
 import { invariant } from "#runtime";
-import { noBytes } from "../codec/bytes.ts";
+import { latin1Of, noBytes } from "../codec/bytes.ts";
 import { decode, encodeTransient, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 import { gates } from "../gates.ts";
 import { encodedKeyBytesMax } from "../keys/keys.ts";
@@ -20,6 +20,12 @@ export interface Txn {
   readonly then: readonly TxnOp[];
   readonly else: readonly TxnOp[];
   readonly mode: TxnMode;
+  /**
+   * Divides `then` into consecutive transactions of these sizes, which share the conditions and have separate
+   * commit times. Only in best-effort mode, within one shard, and without a get, so none of them can abort.
+   * Needs `gates.separateWrites`.
+   */
+  readonly commitSizes?: readonly number[] | undefined;
 }
 
 /**
@@ -191,6 +197,7 @@ export function encodeTxn(txn: Txn, keyOf: (key: Uint8Array) => Uint8Array): Uin
     txn.then.map(fieldsOf),
     txn.else.map(fieldsOf),
     ...modeFields[txn.mode],
+    ...(txn.commitSizes === undefined ? [] : [txn.commitSizes]),
   ]);
 }
 
@@ -208,6 +215,7 @@ export function hasBasicEncoding(op: PutOp | TouchOp): boolean {
 
 /** The lowest cluster version at which a transaction may be proposed. Older builds cannot read it (R11). */
 export function txnMinClusterVersion(txn: Txn): number {
+  if (txn.commitSizes !== undefined) return gates.separateWrites;
   const items = txnItems(txn);
   if (items.some((item) => "condition" in item && item.condition?.latestChangeMicros !== undefined))
     return gates.commitTimes;
@@ -234,7 +242,18 @@ export function decodeTxn(bytes: Uint8Array): Txn {
   const length = txn.if.length + txn.then.length + txn.else.length;
   if (length === 0 || length > txnOpsMax)
     throw new ProtocolError(`transaction: invalid number of operations: ${length}`);
-  return txn;
+  const commitSizes = f.optional((r) =>
+    r.list((size) => new FieldReader([size], "size of a commit").integer(1)),
+  );
+  return commitSizes === undefined ? txn : { ...txn, commitSizes: checkedSizes(txn, commitSizes) };
+}
+
+/** @throws ProtocolError */
+function checkedSizes({ then: ops, mode }: Txn, sizes: readonly number[]): readonly number[] {
+  const canAbort = mode !== "best_effort" || ops.some(({ kind }) => kind === "get");
+  if (canAbort || sizes.reduce((sum, size) => sum + size, 0) !== ops.length)
+    throw new ProtocolError("transaction: invalid sizes of commits");
+  return sizes;
 }
 
 /** @throws ProtocolError */
@@ -255,6 +274,13 @@ export function txnItems<Compare, Op>(
 /** The keys of `txnItems`. */
 export function txnKeys(txn: Txn): readonly Uint8Array[] {
   return txnItems(txn).map(({ key }) => key);
+}
+
+/** Whether two of the operations may change the same key. */
+export function repeatsWrite(ops: readonly TxnOp[]): boolean {
+  if (ops.length < 2) return false;
+  const writes = ops.filter(({ kind }) => kind !== "get" && kind !== "mark");
+  return writes.length > 1 && new Set(writes.map(({ key }) => latin1Of(key))).size < writes.length;
 }
 
 function opFields(op: TxnOp, key: Uint8Array): readonly unknown[] {

@@ -23,7 +23,7 @@ export { Authenticator, type TokenSources } from "./auth/authenticator.ts";
 export { deletableBy, leaseOwnerOf } from "./handlers/coordination/leases.ts";
 export { type NodeName, nodeNames, problemOf, servedHead } from "./handlers/failures.ts";
 export { sandboxHead } from "./handlers/keys/key.ts";
-export { KeyScheduler, readsMaxOf, type Task } from "./handlers/keys/sequence.ts";
+export { readsMaxOf } from "./handlers/keys/sequence.ts";
 export type { ActivityQuery, ClusterMonitor } from "./handlers/pages/dashboard.ts";
 export type { ClusterTop, HotKey } from "./handlers/pages/top.ts";
 export { headFields } from "./handlers/results.ts";

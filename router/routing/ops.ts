@@ -14,7 +14,7 @@ import type { Router } from "./router.ts";
 export type OpOutcome = (Served & TxnOpResult) | Failure;
 
 export interface OpsRequest extends Omit<TxnIntent, "txn"> {
-  /** All on the same key. */
+  /** All in one shard, or else the outcome is `cross_shard`. If all are gets, they have the same key. */
   readonly ops: readonly TxnOp[];
   /** Applies if all operations are gets. Linearizable by default. */
   readonly freshness?: ReadSpec;
@@ -24,8 +24,8 @@ const linearizable: ReadSpec = { consistency: "linearizable" };
 const none = [] as const;
 
 /**
- * Runs independent operations on one key, in order, as one request to the key's shard. If all are gets, they
- * share one read and bypass the log.
+ * Runs independent operations in order, as one request to their shard. If all are gets, they share one read
+ * and bypass the log.
  * @param done - called once for each operation
  */
 export function executeOps(

@@ -1,6 +1,7 @@
 import {
   type AdminRequest,
   type Code,
+  type GroupId,
   hasFeature,
   keyAfter,
   type NodeId,
@@ -54,6 +55,7 @@ import { KeyTraffic } from "./core/traffic/key-traffic.ts";
 import { attachesKeys, plainWriteOf, sessionSince, type TxnIntent, txnBytes } from "./core/txn.ts";
 import { keyspacesOf } from "./core/txn-request.ts";
 import { compactOperation } from "./core/write-identity.ts";
+import { shardOf } from "./data/bulk-writes.ts";
 import { type FloorIntent, type FloorOutcome, raiseFloor } from "./data/past/floor.ts";
 import { Listing, type VersionsIntent, type VersionsOutcome } from "./data/past/listing.ts";
 import { type PurgeIntent, type PurgeOutcome, purge } from "./data/past/purge.ts";
@@ -231,6 +233,11 @@ export class Router {
     if (!attachesKeys(intent.txn)) return this.#execute(intent, true, executed);
     invariant(this.#attach !== undefined, "a key gets a lease only through the service of leases (R61)");
     this.#attach(intent, executed);
+  }
+
+  /** The shard that holds a user's key, according to the route cache, which may be outdated. */
+  shardOf(keyspace: string, key: Uint8Array): GroupId | undefined {
+    return shardOf(this.context.cache, keyspace, key);
   }
 
   /** Executes a transaction of a service: it does not pass the attacher, and is not sampled as traffic. */

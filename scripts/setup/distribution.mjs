@@ -72,7 +72,7 @@ function entriesOf({ exports, browser }) {
 
 /** @returns {Promise<string[]>} the files of the thread that runs Redis scripts */
 async function assembleLua() {
-  const thread = `${luaFolder}/thread.cjs`;
+  const thread = `${luaFolder}/thread-2.cjs`;
   write(thread, await luaThread());
   const source = `node_modules/${luaPackage}`;
   const notices = read(`${source}/THIRD_PARTY_NOTICES.md`);

@@ -220,6 +220,6 @@ describe("R115: an entry", () => {
         clock: replica.clock,
         clusterVersion: () => version,
       }).encodeEntry([])[0];
-    expect([formatAt(8), formatAt(9)]).toEqual([2, 3]);
+    expect([8, 9, 10, 11].map(formatAt)).toEqual([2, 3, 4, 5]);
   });
 });

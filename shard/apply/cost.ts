@@ -50,6 +50,7 @@ export function isBlindCompact(shard: ShardState, command: Uint8Array): boolean 
 export function chargeTxn(shard: ShardState, txn: Txn, tx: OverlayBatch): Allowance {
   if (!shard.budget.isBounded) return undefined;
   const cost = new Cost(shard, tx, false);
+  cost.savesEachWrite = txn.mode === "independent" ? shard.separatesWrites : txn.commitSizes !== undefined;
   const allowance = txn.mode === "independent" ? cost.addSlice(txn.then) : cost.addTxn(txn);
   shard.budget.charge(cost.bytes);
   return typeof allowance === "string" && isUnlimitedTxn(txn) ? undefined : allowance;
@@ -100,6 +101,8 @@ export function chargeDeletions<Item extends { readonly key: Uint8Array }>(
  * more each for key history and for open snapshots.
  */
 class Cost {
+  /** A further write of a key saves another version. */
+  savesEachWrite = false;
   readonly #shard: ShardState;
   readonly #tx: OverlayBatch;
   /** Every key is loaded before the first operation runs. */
@@ -176,6 +179,7 @@ class Cost {
     const key = this.#load(op);
     if (op.kind === "get" || op.kind === "mark") return key;
     if (!key.isWritten) this.#rewrittenBytes += this.#savedCopies * key.bytes;
+    else if (this.savesEachWrite && this.#shard.versions.isActive) this.#rewrittenBytes += key.bytes;
     key.isWritten = true;
     if (!key.isRewritten && (op.kind === "touch" || op.kind === "append" || op.kind === "members")) {
       this.#rewrittenBytes += key.bytes;

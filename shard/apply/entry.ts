@@ -11,6 +11,11 @@ export interface ShardEntry {
   readonly isBounded?: boolean;
   /** An increment keeps a JSON content type. Only a bounded entry has it. Needs `gates.jsonCounters`. */
   readonly keepsJson?: boolean;
+  /**
+   * Independent writes of one key have separate commit times (R77). Only an entry with `keepsJson` has it.
+   * Needs `gates.separateWrites`.
+   */
+  readonly separatesWrites?: boolean;
 }
 
 /** `u8 format | u64 timestamp`, then for each command `u32 length | bytes`; little-endian. */
@@ -19,6 +24,8 @@ const format = 2;
 const boundedFormat = 3;
 /** The same layout, with `keepsJson`. */
 const jsonCountersFormat = 4;
+/** The same layout, with `keepsJson` and `separatesWrites`. */
+const separateWritesFormat = 5;
 const headerBytes = 9;
 const boundedHeaderBytes = 13;
 const lengthBytes = 4;
@@ -26,9 +33,10 @@ const lengthBytes = 4;
 const writer = new ByteWriter();
 
 export function encodeEntry(entry: ShardEntry): Uint8Array {
-  const { stampMicros, commands, isBounded, keepsJson, steppedS = 0 } = entry;
+  const { stampMicros, commands, isBounded, keepsJson, separatesWrites, steppedS = 0 } = entry;
   if (isBounded !== true) writer.u8(format);
-  else writer.u8(keepsJson === true ? jsonCountersFormat : boundedFormat);
+  else if (keepsJson !== true) writer.u8(boundedFormat);
+  else writer.u8(separatesWrites === true ? separateWritesFormat : jsonCountersFormat);
   // Even a broken clock's timestamp must decode on every replica; apply then rejects the commands.
   writer.u64(Math.min(Math.max(0, Math.floor(stampMicros)), Number.MAX_SAFE_INTEGER));
   if (isBounded === true) writer.u32(Math.min(steppedS, 2 ** 32 - 1));
@@ -46,7 +54,8 @@ export function encodeEntry(entry: ShardEntry): Uint8Array {
 export function decodeEntry(data: Uint8Array): ShardEntry {
   if (data[0] === legacyFormat) return decodeLegacyEntry(data);
   const stampMicros = readU64(data, 1);
-  const keepsJson = data[0] === jsonCountersFormat;
+  const separatesWrites = data[0] === separateWritesFormat;
+  const keepsJson = separatesWrites || data[0] === jsonCountersFormat;
   const isBounded = keepsJson || data[0] === boundedFormat;
   const commandsAt = isBounded ? boundedHeaderBytes : headerBytes;
   if ((data[0] !== format && !isBounded) || data.length < commandsAt || !Number.isSafeInteger(stampMicros))
@@ -65,5 +74,6 @@ export function decodeEntry(data: Uint8Array): ShardEntry {
     isBounded,
     steppedS: readU32(data, headerBytes),
     ...(keepsJson && { keepsJson }),
+    ...(separatesWrites && { separatesWrites }),
   };
 }

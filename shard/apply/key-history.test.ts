@@ -45,6 +45,8 @@ const hourMs = 3_600_000;
 
 /** One node's replicas. Its batch stays open until `flush`, or until an entry needs the stored rows. */
 class Replicas {
+  /** Whether entries have the format of cluster version 11. */
+  separatesWrites = false;
   readonly engine = openMemory(new MemoryDisk());
   readonly shards = new Map<GroupId, ShardStateMachine>();
   #tx = new OverlayBatch(this.engine);
@@ -70,7 +72,8 @@ class Replicas {
 
   apply(group: GroupId, stampMicros: number, command: Uint8Array): CommandResult | undefined {
     const machine = this.shards.get(group)!;
-    const data = encodeEntry({ stampMicros, commands: [command] });
+    const format = this.separatesWrites ? { isBounded: true, keepsJson: true, separatesWrites: true } : {};
+    const data = encodeEntry({ stampMicros, commands: [command], ...format });
     const entry = { index: ++this.#index, term: 1, kind: "normal", data } as const;
     const [result] = machine.apply(entry, this.#tx, () => {});
     for (const source of machine.takenOver()) this.shards.delete(source);
@@ -428,7 +431,32 @@ describe("key history in a shard (R77)", () => {
     ]);
   });
 
-  it("describes the last change of a key that a batch writes twice", () => {
+  it("R77: has a version for each write of a batch, and for each commit of a transaction", () => {
+    const f = new Fixture();
+    for (const node of [f.node, f.other]) node.separatesWrites = true;
+    f.setLimits(hourMs);
+    const touch: TxnOp = { kind: "touch", key: bytes("b"), lifetime: { kind: "for", ms: hourMs } };
+    f.run("b", [putOp("b", "1"), touch, putOp("b", "2"), deleteOp("b"), putOp("b", "3")], "independent");
+    const ops = [putOp("b", "4"), putOp("c", "4"), putOp("b", "5")];
+    const body = encodeTxn(
+      { ...emptyTxn, mode: "best_effort", then: ops, commitSizes: [2, 1] },
+      (key) => key,
+    );
+    expect(hexOf(body.subarray(-5))).toBe("9002920201");
+    f.write("b", { kind: "txn", body });
+    const versions = f.versions();
+    expect(versions.map(({ key, kind }) => `${kind} ${key}`).join()).toBe(
+      "put b,touch b,put b,delete b,put b,put b,put b,put c",
+    );
+    expect(versions[7]?.micros).toBe(versions[5]?.micros);
+    const puts = versions.filter(({ key, kind }) => key === "b" && kind === "put");
+    // The last byte of a row is that of its value.
+    const values = puts.map(({ revision }) => f.rowAt("b", revision)?.slice(-2));
+    expect(values).toEqual(["31", "32", "33", "34", "35"]);
+    f.expectSameReplicas();
+  });
+
+  it("describes the last change of a key that a batch writes twice, below cluster version 11", () => {
     const f = new Fixture();
     f.put("b");
     f.setLimits(hourMs);

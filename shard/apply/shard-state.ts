@@ -78,6 +78,8 @@ export class ShardState {
   readonly budget: EntryBudget = new EntryBudget();
   /** Of the entry that is being applied: an increment keeps a JSON content type. */
   keepsJson = false;
+  /** Of the entry that is being applied: independent writes of one key have separate commit times. */
+  separatesWrites = false;
   readonly #engine: Engine;
   readonly #locate: Locate;
   readonly #clockRow: Uint8Array;

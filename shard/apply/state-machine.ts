@@ -42,6 +42,7 @@ interface DecodedEntry {
   readonly stampMicros: number;
   readonly isBounded: boolean;
   readonly keepsJson: boolean;
+  readonly separatesWrites: boolean;
   readonly time: EntryTime | undefined;
   readonly commands: readonly DecodedCommand[];
 }
@@ -132,15 +133,17 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     const version = this.#clusterVersion();
     const isBounded = hasFeature(version, "boundedEntries");
     const keepsJson = hasFeature(version, "jsonCounters");
+    const separatesWrites = hasFeature(version, "separateWrites");
     const stampMicros = this.#clock.wallMicros();
-    return encodeEntry({ stampMicros, commands, isBounded, keepsJson, steppedS: this.#steppedS?.() });
+    const steppedS = this.#steppedS?.();
+    return encodeEntry({ stampMicros, commands, isBounded, keepsJson, separatesWrites, steppedS });
   }
 
   /** @throws InvariantError if the entry does not decode; skipping it would make replicas diverge (R11) */
   apply(entry: Entry, tx: OverlayBatch, takeOver?: TakeOver): readonly CommandResult[] {
     this.#appliedBytes += entry.data.length;
     try {
-      const { stampMicros, time, commands, isBounded, keepsJson } =
+      const { stampMicros, time, commands, isBounded, keepsJson, separatesWrites } =
         this.#takeUnapplied(entry.data) ?? this.#decodeEntry(entry.data);
       if (stampMicros > timeMicrosMax) return commands.map(() => this.#rejectForClock());
       this.#observer?.applying?.(commands.length, entry.data.length);
@@ -157,6 +160,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
       };
       this.budget.begin(isBounded);
       this.keepsJson = keepsJson;
+      this.separatesWrites = separatesWrites;
       const results = commands.map(({ command, content }) => {
         this.nextTimestamp(stampMicros);
         return command.apply(this, content, at);
@@ -249,11 +253,13 @@ export class ShardStateMachine extends ShardState implements StateMachine {
 
   /** @throws ProtocolError */
   #decodeEntry(data: Uint8Array): DecodedEntry {
-    const { stampMicros, steppedS, commands, isBounded = false, keepsJson = false } = decodeEntry(data);
+    const entry = decodeEntry(data);
+    const { stampMicros, steppedS, commands } = entry;
+    const { isBounded = false, keepsJson = false, separatesWrites = false } = entry;
     const steadyMicros = stampMicros - (steppedS ?? 0) * 1_000_000;
     const time = steppedS === undefined ? undefined : { wallMicros: stampMicros, steadyMicros };
     const decoded = commands.map((bytes) => this.#decodeCommand(bytes));
-    return { data, stampMicros, time, isBounded, keepsJson, commands: decoded };
+    return { data, stampMicros, time, isBounded, keepsJson, separatesWrites, commands: decoded };
   }
 
   #decodeCommand(bytes: Uint8Array): DecodedCommand {

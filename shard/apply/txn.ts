@@ -16,6 +16,7 @@ import {
   type OverLimit,
   operationTags,
   type PutOp,
+  repeatsWrite,
   type StoredValue,
   type TouchOp,
   type Txn,
@@ -51,13 +52,14 @@ type Outcome = TxnOpResult | TxnOpFailure;
 /**
  * Evaluates every change of user keys: transactions, compact puts and deletes, and expiry. It runs in log
  * order, and its callers check the locks (R44). An instance evaluates one command, and writes through one
- * `WriteSet`.
+ * `WriteSet` for each commit time.
  */
 export class TxnEvaluator {
   readonly #shard: ShardState;
   readonly #keyspace: number;
   readonly #batch: OverlayBatch;
-  readonly #writes: WriteSet;
+  readonly #origin: Origin;
+  #writes: WriteSet;
   readonly #nowMs: number;
   /** The value bytes read so far. They are limited, because the response is stored for retries. */
   #readBytes = 0;
@@ -73,6 +75,7 @@ export class TxnEvaluator {
     this.#shard = shard;
     this.#keyspace = keyspace;
     this.#batch = batch;
+    this.#origin = origin;
     this.#writes = new WriteSet(shard, keyspace, batch, origin);
     this.#nowMs = Math.floor(wallMicros / 1000);
   }
@@ -81,9 +84,9 @@ export class TxnEvaluator {
   run(txn: Txn, allowance: Allowance): TxnResponse | OverLimit {
     if (!txnKeys(txn).every((key) => this.#shard.holds(this.#keyspace, key))) return { kind: "cross_shard" };
     if (typeof allowance === "string") return { kind: "over_limit", limit: allowance };
-    if (txn.mode === "independent")
-      return this.#runIndependent(allowance === undefined ? txn.then : txn.then.slice(0, allowance));
+    if (txn.mode === "independent") return this.#runIndependent(txn.then, allowance);
     const succeeded = this.holds(txn.if);
+    if (succeeded && txn.commitSizes !== undefined) return this.#runCommits(txn.then, txn.commitSizes);
     const isBestEffort = succeeded && txn.mode === "best_effort";
     const { results, rejection } = this.stage(succeeded ? txn.then : txn.else, isBestEffort, 0);
     if (rejection !== undefined) return { kind: "aborted", succeeded, index: results.length, rejection };
@@ -178,14 +181,37 @@ export class TxnEvaluator {
     this.#writes.commit();
   }
 
-  /** Each op commits or fails on its own. */
-  #runIndependent(ops: readonly TxnOp[]): TxnResponse {
-    const results = ops.map((op) => {
+  /**
+   * Each op commits or fails on its own. A key has one version for each commit time, so if the command writes
+   * a key twice, each of its ops takes a new time (R77).
+   * @param count - how many of the ops run; default: all
+   */
+  #runIndependent(ops: readonly TxnOp[], count: number | undefined): TxnResponse {
+    const areSeparate = this.#shard.separatesWrites && repeatsWrite(ops);
+    const results = (count === undefined ? ops : ops.slice(0, count)).map((op, at) => {
+      if (areSeparate && at > 0) this.#takeNewCommitTime();
       const result = this.#runOp(op);
       if (result.kind !== "rejected") this.#writes.commit();
       return result;
     });
     return { kind: "applied", succeeded: true, results };
+  }
+
+  /** Commits the ops in consecutive groups, each under a commit time of its own. A failing op is skipped. */
+  #runCommits(ops: readonly TxnOp[], sizes: readonly number[]): TxnResponse {
+    const results: TxnOpResult[] = [];
+    for (const size of sizes) {
+      const start = results.length;
+      if (start > 0) this.#takeNewCommitTime();
+      for (const op of ops.slice(start, start + size)) results.push(this.#runOp(op));
+      this.commit();
+    }
+    return { kind: "applied", succeeded: true, results };
+  }
+
+  #takeNewCommitTime(): void {
+    this.#shard.nextTimestamp(0);
+    this.#writes = new WriteSet(this.#shard, this.#keyspace, this.#batch, this.#origin);
   }
 
   #compare(compare: TxnCompare): boolean {

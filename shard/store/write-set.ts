@@ -113,7 +113,7 @@ export class WriteSet {
   #firstNewRevision: number;
   #hasIssuedRevision = false;
   readonly #origin: Origin;
-  /** All commits of a write set share it, because one log command applies them. */
+  /** All commits of a write set share it. */
   readonly #commitMicros: number;
   /** The changes of the last commit that saved versions, and the keys of the commits before it. */
   #lastSaved: readonly StagedChange[] | undefined;
@@ -293,6 +293,7 @@ export class WriteSet {
 
   /**
    * The first version under a commit time has the row that earlier times need, so a later change amends it.
+   * Only a log entry below `gates.separateWrites` has such a change.
    * @returns false if the key has no such version
    */
   #amendVersion(change: StagedChange, row: Uint8Array, micros: number): boolean {

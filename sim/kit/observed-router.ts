@@ -76,6 +76,7 @@ function observeRouter(router: Router, observers: Observers): ObservedFront["rou
     },
     clusterVersion: router.clusterVersion,
     raiseFloor: router.raiseFloor.bind(router),
+    shardOf: router.shardOf.bind(router),
     largeReads: router.largeReads,
     load: router.load,
     // A read of the past does not take effect during its request, so the checker must not see it.

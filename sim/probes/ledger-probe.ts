@@ -70,7 +70,7 @@ export class LedgerProbe extends MachineWrapper {
   ): void {
     const { group, currentDescriptor, clockMicros, frozen } = this.#shard;
     const isSteady = frozen === undefined && currentDescriptor.epoch.version === before.version;
-    const { stampMicros, commands } = decodeEntry(entry.data);
+    const { stampMicros, commands, separatesWrites } = decodeEntry(entry.data);
     recorder.ledger.clockMicros = Math.max(recorder.ledger.clockMicros, clockMicros);
     for (const [i, command] of commands.entries()) {
       const fromMicros = results[i - 1]?.clockMicros ?? before.micros;
@@ -81,6 +81,7 @@ export class LedgerProbe extends MachineWrapper {
         shard: isSteady ? currentDescriptor : undefined,
         micros: Math.max(stampMicros, fromMicros + 1),
         command,
+        separatesWrites,
         result,
         writes: writes.filter((write) => fromMicros < write.clockMicros && write.clockMicros <= toMicros),
       });

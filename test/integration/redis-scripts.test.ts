@@ -40,6 +40,30 @@ describe("R127: scripts are serializable", () => {
     expect(sorted(counts)).toEqual(upTo(1280));
   });
 
+  it.each([
+    { name: "one key", keys: ["each"], others: [] },
+    { name: "keys of one shard", keys: ["{t}a", "{t}b", "{t}c"], others: [] },
+    { name: "keys of several shards", keys: ["wide"], others: upTo(8).map((i) => `other${i}`) },
+  ])("R77: a watch gets the write of each script of a pipeline on $name", async ({ keys, others }) => {
+    await using kv = new Kvorum(servers.cluster.member("n1").client.url);
+    const changes = kv.watch({ key: keys[0]! })[Symbol.asyncIterator]();
+    await changes.next();
+    const pipeline = client().pipeline();
+    for (const _ of upTo(20)) for (const key of keys) pipeline.eval(count, 1 + others.length, key, ...others);
+    expect((await pipeline.exec())?.map(([, n]) => n)).toEqual(upTo(20).flatMap((n) => keys.map(() => n)));
+    for (const n of upTo(20)) expect(`${Buffer.from((await changes.next()).value.entry.value)}`).toBe(`${n}`);
+    await changes.return?.();
+  });
+
+  it("pipelined scripts whose values exceed the limit only together all run", async () => {
+    const redis = client();
+    const keys = upTo(6).map((i) => `{large}${i}`);
+    for (const key of keys) await redis.set(key, Buffer.alloc(900_000));
+    const pipeline = redis.pipeline();
+    for (const key of keys) pipeline.eval("return redis.call('APPEND', KEYS[1], 'x')", 1, key);
+    expect(await pipeline.exec()).toEqual(keys.map(() => [null, 900_001]));
+  });
+
   it("a script commits while plain writes to its key continue", async () => {
     let isRunning = true;
     const counts: unknown[] = [];

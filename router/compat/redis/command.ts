@@ -1,5 +1,5 @@
 import { latin1Of, type TxnCompare, type TxnOp, type TxnOpResult } from "#proto";
-import type { Failure, Requested } from "#router/routing";
+import type { Failure, Reading, Requested } from "#router/routing";
 import { type Reply, ReplyError } from "./reply.ts";
 
 /** The command name, then its arguments. Their number has been checked against the arity. */
@@ -21,7 +21,7 @@ export interface Responder extends Requested {
 export const replyBytesMax: number = 64 * 1024 * 1024;
 
 /** The result of an operation, or the failure of the request that carried it. */
-export type OpResult = TxnOpResult | Failure;
+export type OpResult = (TxnOpResult & Pick<Reading, "shard" | "clockMicros">) | Failure;
 
 /** The operations of a command, and the function that builds its reply from their results. */
 export interface KeyWork {
@@ -30,6 +30,8 @@ export interface KeyWork {
   readonly isAtomic?: true;
   /** For an atomic command: unless these hold, nothing executes and the reply is 0. */
   readonly conditions?: readonly TxnCompare[];
+  /** The reply depends on a key's TTL, which can change without its revision. */
+  readonly readsExpiry?: true;
   reply(outcomes: readonly OpResult[]): Reply;
 }
 

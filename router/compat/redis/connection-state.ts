@@ -104,8 +104,8 @@ const workOfCommand = new Map<string, Work>([
 const patienceMs = (): number => timeoutMs;
 
 /**
- * Dispatches the commands of one client. Key commands run concurrently through the `Pipeline`. A command on
- * an entire database, or one that changes the connection's settings, waits for all earlier commands.
+ * Dispatches the commands of one client. Key commands run in order through the `Pipeline`. A command on an
+ * entire database, or one that changes the connection's settings, waits for all earlier commands.
  */
 export class RedisConnectionState {
   /** The client has sent `QUIT`. */
@@ -168,7 +168,7 @@ export class RedisConnectionState {
     const name = nameOf(args[0]);
     if (barrierCommands.includes(name)) return false;
     if (this.#isInMulti) return name !== "EXEC" || this.#transaction?.hasScripts !== true;
-    return !(name in databaseCommands) && !declaresNoKeys(name, args);
+    return !(name in databaseCommands);
   }
 
   /**
@@ -329,13 +329,10 @@ export class RedisConnectionState {
     const keys = declaredKeys(step).map(bytesOfText);
     const caller = this.#callerOf(responder);
     this.#countOperations(keys.length);
-    if (declaresNoKeys(name, args)) this.#isExclusive = true;
-    this.#pipeline.addScript(keys, caller.permissions, (finished) =>
-      scripts.run(caller, step, (reply) => {
-        responder.respond(reply);
-        finished();
-      }),
-    );
+    this.#pipeline.addScript(keys, caller.permissions, {
+      run: (sharedKeys, done) => scripts.run(caller, step, sharedKeys, done),
+      respond: responder.respond,
+    });
   }
 
   /** @throws ReplyError */
@@ -477,7 +474,7 @@ export class RedisConnectionState {
     this.#countOperations(ops.length);
     this.#transaction ??= new Transaction();
     const reply = this.#transaction.watch(keys);
-    this.#pipeline.add({ ops, reply }, responder);
+    this.#pipeline.addWatch({ ops, reply }, responder);
   }
 
   /** @throws ReplyError, Problem */
@@ -532,7 +529,7 @@ export class RedisConnectionState {
       this.#isExclusive = true;
       this.#scripts().exec(this.#callerOf(responder), transaction, respond);
     } else if (keys.length === 0) respond(works.map((work) => replyOf(work, [])));
-    else this.#pipeline.transact(works, { keys, conditions: () => transaction.conditions }, respond);
+    else this.#pipeline.transact(works, () => transaction.conditions, respond);
   }
 }
 
@@ -568,11 +565,6 @@ function logSlow(
     command: allCommands.has(name) ? name : "unknown",
     code: reply instanceof ReplyError ? reply.message.split(" ", 1)[0] : undefined,
   }));
-}
-
-/** A script without declared keys may use any, so it is ordered with all other commands. */
-function declaresNoKeys(name: string, [, , keyCount]: Arguments): boolean {
-  return (name === "EVAL" || name === "EVALSHA") && nameOf(keyCount) === "0";
 }
 
 function unknownCommand([name = noValue, ...args]: Arguments): ReplyError {

@@ -1,4 +1,4 @@
-import type { Attribution, Txn, TxnOp } from "#proto";
+import type { Attribution, GroupId, Txn, TxnOp } from "#proto";
 import {
   executeOps,
   type Failure,
@@ -19,12 +19,12 @@ export const timeoutMs = 5_000;
 /** Timeout for creating a keyspace, which accepts requests only once its shards have their replicas. */
 const createTimeoutMs = 30_000;
 
-export type DatabaseRouter = Pick<Router, "read" | "execute" | "scan" | "deleteRange" | "admin">;
+export type DatabaseRouter = Pick<Router, "read" | "execute" | "scan" | "deleteRange" | "admin" | "shardOf">;
 export interface DatabaseServices extends Pick<Services, "audit" | "accounts"> {
   readonly reservations: ReservationApi;
 }
 
-type KeyRequest = Omit<OpsRequest, "keyspace" | "timeoutMs">;
+export type KeyRequest = Omit<OpsRequest, "keyspace" | "timeoutMs">;
 type OpDone = (outcome: OpResult, index: number) => void;
 
 interface Writer {
@@ -50,8 +50,13 @@ export class Databases {
     this.#services = services;
   }
 
+  /** The shard of a key, according to the route cache. */
+  shardOf(database: number, key: Uint8Array): GroupId | undefined {
+    return this.#router.shardOf(keyspaceOf(database), key);
+  }
+
   /**
-   * Executes operations on one key independently of each other.
+   * Executes operations of one shard in order, and independently of each other. Gets alone must have one key.
    * @param done - called once per operation
    */
   perform(database: number, request: KeyRequest, done: OpDone): void {
@@ -86,7 +91,7 @@ export class Databases {
   /** Executes operations as one best-effort transaction, if all conditions hold. */
   transact(
     { database, attribution, isReserved }: Writer,
-    branches: Pick<Txn, "if" | "then"> & { readonly else?: readonly TxnOp[] },
+    branches: Pick<Txn, "if" | "then" | "commitSizes"> & { readonly else?: readonly TxnOp[] },
     done: (outcome: TxnOutcome) => void,
   ): void {
     const keyspace = keyspaceOf(database);

@@ -31,6 +31,11 @@ export function errorOf(cause: Failure | TxnOpRejection): ReplyError {
   return new ReplyError(texts[code] ?? `CLUSTERDOWN ${detail}`);
 }
 
+/** Whether the cluster has failed the command, rather than the command itself. */
+export function isClusterFailure(reply: Reply | undefined): boolean {
+  return reply instanceof ReplyError && /^(?:CLUSTERDOWN|TRYAGAIN) /.test(reply.message);
+}
+
 function detailOf(cause: Failure | TxnOpRejection): string {
   return cause.kind === "failed" ? cause.detail : opFailureTexts[cause.reason];
 }

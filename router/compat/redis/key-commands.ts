@@ -73,11 +73,12 @@ function count(outcomes: readonly OpResult[], counts: (outcome: OpResult) => boo
  * @param format - converts it to the command's unit
  */
 function expiryQuery(format: (expiresMs: number, nowMs: number) => number): KeyCommand {
-  return reading(oneKey, 2, ([value], { wallMs }): Reply => {
+  const command = reading(oneKey, 2, ([value], { wallMs }): Reply => {
     if (value?.kind !== "found") return -2;
     const { expiresMs } = value.stored;
     return expiresMs === undefined ? -1 : format(expiresMs, wallMs());
   });
+  return { ...command, work: (args, context) => ({ ...command.work(args, context), readsExpiry: true }) };
 }
 
 function expiring(unit: TimeUnit): KeyCommand {

@@ -1,44 +1,25 @@
 import {
   type Attribution,
-  carriedBytes,
+  type GroupId,
   hasFeature,
+  latin1Of,
+  reservationLimits,
   type TxnCompare,
   type TxnOp,
-  txnOpsMax,
-  txnReadBytesMax,
 } from "#proto";
-import {
-  countedBytesMin,
-  firstReadWindow,
-  type HttpLimits,
-  KeyScheduler,
-  nextReadWindow,
-  type Permissions,
-  readsMaxOf,
-  type Task,
-  tooMuchUnreadText,
-  type UnreadResponses,
-} from "#router/http";
-import { confirmReads, type Failure, type ReadSpec, type Requester, type TxnOutcome } from "#router/routing";
-import type { Clock } from "#runtime";
-import { type KeyWork, type OpResult, type Responder, replyBytesMax } from "./command.ts";
-import { type Databases, timeoutMs } from "./databases.ts";
-import { errorOf, replyOf } from "./errors.ts";
-import { fitsTransaction, readingOf, readingsOf } from "./multi-key.ts";
-import { nullArray, type Reply, ReplyError } from "./reply.ts";
+import type { Permissions } from "#router/http";
+import type { Failure, ReadSpec, TxnOutcome } from "#router/routing";
+import type { KeyWork, OpResult, Responder } from "./command.ts";
+import { CommandQueue, type CommandQueueOptions, type Exclusive } from "./command-queue.ts";
+import type { Databases } from "./databases.ts";
+import { errorOf, isClusterFailure, replyOf } from "./errors.ts";
+import { confirmGets, fitsTransaction, tooLargeToBeAtomic } from "./multi-key.ts";
+import { PendingCommand } from "./pending-command.ts";
+import { nullArray, type Reply } from "./reply.ts";
 
-/** The most that a batch of writes should carry. */
-const batchBytesMax = 256 * 1024;
-/** Each task of scripts holds the values of its keys, whose size is not known in advance (R41). */
-const scriptTasksMax = 32;
-
-export interface PipelineOptions {
+export interface PipelineOptions extends Pick<CommandQueueOptions, "clock" | "limits" | "unread"> {
   readonly databases: Databases;
-  readonly clock: Clock;
   readonly clusterVersion: () => number;
-  readonly limits: () => HttpLimits;
-  /** Accounts for the memory held for clients: incomplete commands, commands in flight and unread replies. */
-  readonly unread: UnreadResponses;
   /** The client's settings. They do not change while commands are in flight. */
   readonly choice: () => {
     readonly database: number;
@@ -49,102 +30,122 @@ export interface PipelineOptions {
   };
 }
 
-/** A command whose operations are in flight. */
-interface Pending {
-  readonly work: KeyWork;
-  readonly outcomes: OpResult[];
-  open: number;
-  /** Total size of the values read so far. */
-  bytes: number;
-  /** Bytes that the connection has accounted for this reply so far. */
-  reservedBytes: number;
-  /** Memory for the reply has been reserved. */
-  isAdmitted: boolean;
-  readonly responder: Responder;
-}
-
-/** The destination of an operation's outcome, or a transaction that needs exclusive use of its keys. */
-type Place =
-  | { readonly pending: Pending; readonly index: number }
-  | { readonly run: Run; readonly scripts?: Scripts };
-type Run = (finished: () => void) => void;
-/** Scripts that start together. They keep their order only with the same permissions. */
-type Scripts = { readonly permissions: Permissions; readonly runs: Run[] };
-
 /** Returns the conditions of a transaction, or undefined if they are unknown and it must abort. */
 export type Conditions = () => readonly TxnCompare[] | undefined;
 
-/**
- * Executes the key commands of one client: concurrently across keys, and in command order on each key.
- * Consecutive operations on one key are batched into one request.
- */
+export interface QueuedScript {
+  /** @param keys - those of all the scripts that start with it */
+  run(keys: readonly string[], done: (reply: Reply) => void): void;
+  respond(reply: Reply): void;
+}
+
+/** Consecutive scripts that start together. One queue of scripts runs them in order. */
+interface ScriptGroup extends Exclusive {
+  readonly permissions: Permissions;
+  readonly keys: Set<string>;
+  /** Undefined unless it holds all of the keys. */
+  readonly shard: GroupId | undefined;
+  readonly scripts: QueuedScript[];
+}
+
+/** Turns the key commands of one client into the steps of its `CommandQueue`, and keeps each one atomic. */
 export class Pipeline {
   readonly #options: PipelineOptions;
-  readonly #readsMax: number;
-  readonly #sequence: KeyScheduler<Place>;
-  /** How many reads may be in flight. */
-  #window = firstReadWindow;
-  #scriptTasks = 0;
+  readonly #queue: CommandQueue;
+  #lastScripts: ScriptGroup | undefined;
 
   constructor(options: PipelineOptions) {
     this.#options = options;
-    this.#readsMax = readsMaxOf(options.limits());
-    this.#sequence = new KeyScheduler({
-      readsMax: this.#window,
-      joins: (task, op) => this.#joins(task, op),
-      begin: (task) => this.#begin(task),
+    const { databases, choice, clock, limits, unread } = options;
+    this.#queue = new CommandQueue({
+      clock,
+      limits,
+      unread,
+      shardOf: this.#shardOf,
+      perform: (request, done) => {
+        const { database, freshness, attribution, isAuthenticated } = choice();
+        if (isAuthenticated) databases.perform(database, { ...request, freshness, attribution }, done);
+        else for (const index of request.ops.keys()) done(tokenEnded, index);
+      },
     });
   }
 
+  readonly #shardOf = (key: Uint8Array): GroupId | undefined =>
+    this.#options.databases.shardOf(this.#options.choice().database, key);
+
   /** Further commands should stay unparsed, which costs far less memory than their queued work (R41). */
   get isReadWindowFull(): boolean {
-    return this.#sequence.pendingReads >= this.#window || this.#scriptTasks >= scriptTasksMax;
-  }
-
-  /** Queues a command until the next `dispatch`. */
-  add(work: KeyWork, responder: Responder): void {
-    const { ops, isAtomic, conditions = [] } = work;
-    const { clusterVersion, choice } = this.#options;
-    if (isAtomic === true) {
-      this.transact([work], { keys: keysOf(work), conditions: () => conditions }, (reply) =>
-        responder.respond(Array.isArray(reply) ? (reply[0] as Reply) : reply === nullArray ? 0 : reply),
-      );
-    } else if (!fitsTransaction(ops) || !hasFeature(clusterVersion(), "commitSteps"))
-      this.#addByKey(work, responder);
-    else if (ops.every(({ kind }) => kind === "put" || kind === "delete")) this.#addWrites(work, responder);
-    else if (ops.every(({ kind }) => kind === "get") && choice().freshness.consistency !== "stale")
-      this.#addReads(work, responder);
-    else this.#addByKey(work, responder);
+    return this.#queue.isReadWindowFull;
   }
 
   /**
-   * Queues a script. Consecutive scripts on the same keys start together, and in order, so that they can
-   * share a commit.
+   * Queues a command until the next `dispatch`.
+   * @throws ReplyError if it has more keys or bytes than one transaction
    */
-  addScript(keys: readonly Uint8Array[], permissions: Permissions, script: Run): void {
-    const waiting = this.#sequence.lastWaiting(keys);
-    if (waiting !== undefined && "scripts" in waiting && waiting.scripts.permissions === permissions) {
-      waiting.scripts.runs.push(script);
-      return;
-    }
-    const runs = [script];
-    const run: Run = (finished) => {
-      let open = runs.length;
-      for (const one of runs)
-        one(() => {
-          open -= 1;
-          if (open > 0) return;
-          this.#scriptTasks -= 1;
-          finished();
-        });
-    };
-    this.#scriptTasks += 1;
-    this.#sequence.addExclusive(keys, { run, scripts: { permissions, runs } });
+  add(work: KeyWork, responder: Responder): void {
+    const { ops, isAtomic } = work;
+    const { clusterVersion, choice } = this.#options;
+    const isRead = ops.every(({ kind }) => kind === "get");
+    if (isAtomic === true) this.#addAtomic(work, responder);
+    else if (isRead && choice().freshness.consistency === "stale") this.#addByKey(work, responder, true);
+    else if (ops.length === 1 || !hasFeature(clusterVersion(), "commitSteps"))
+      this.#addByKey(work, responder);
+    else if (!fitsTransaction(ops)) throw tooLargeToBeAtomic;
+    else if (isRead) this.#addReads(work, responder);
+    else this.#addAtomic(work, responder);
   }
 
-  #addWrites(work: KeyWork, responder: Responder): void {
-    const run = (finished: () => void): void => this.#runTogether(work, responder, finished);
-    this.#sequence.addExclusive(keysOf(work), { run });
+  #addAtomic(work: KeyWork, { respond }: Responder): void {
+    const conditions = (): readonly TxnCompare[] => work.conditions ?? [];
+    this.transact([work], conditions, (replies) => respond(onlyReplyOf(replies)));
+  }
+
+  /** Queues the marks of a `WATCH`. They need no order among themselves, so each shard gets one batch. */
+  addWatch(work: KeyWork, responder: Responder): void {
+    const command = new PendingCommand(work, responder);
+    const marks = work.ops.map((op, index) => ({ op, index, shard: this.#shardOf(op.key) ?? 0 }));
+    for (const { op, index } of marks.sort((a, b) => a.shard - b.shard))
+      this.#queue.add({ op, command, index, isUnordered: false });
+  }
+
+  /**
+   * Queues a script. It starts with the scripts directly before it, so that they share their requests, if it
+   * has the same keys or all have few keys of one shard.
+   */
+  addScript(keys: readonly Uint8Array[], permissions: Permissions, script: QueuedScript): void {
+    const names = new Set(keys.map(latin1Of));
+    const shards = new Set(keys.map(this.#shardOf));
+    const [shard] = shards.size === 1 ? shards : [];
+    const last = this.#lastScripts;
+    if (last !== undefined && last === this.#queue.last && last.permissions === permissions) {
+      const added = [...names].filter((name) => !last.keys.has(name));
+      const hasSameKeys = added.length === 0 && names.size === last.keys.size;
+      const isInShard = shard !== undefined && shard === last.shard;
+      if (hasSameKeys || (isInShard && last.keys.size + added.length <= reservationLimits.keysMax)) {
+        for (const name of added) last.keys.add(name);
+        last.scripts.push(script);
+        return;
+      }
+    }
+    const scripts = [script];
+    const end = (): void => {
+      if (this.#lastScripts?.scripts === scripts) this.#lastScripts = undefined;
+    };
+    this.#lastScripts = {
+      permissions,
+      keys: names,
+      shard,
+      scripts,
+      run(finished) {
+        end();
+        runScripts(scripts, [...names], finished);
+      },
+      cancel(reply) {
+        end();
+        for (const { respond } of scripts) respond(reply);
+      },
+    };
+    this.#queue.add(this.#lastScripts);
   }
 
   /**
@@ -152,7 +153,7 @@ export class Pipeline {
    * passes the read window, because the size of up to a thousand values is not known yet (R41).
    */
   #addReads(work: KeyWork, responder: Responder): void {
-    const { databases, choice } = this.#options;
+    const { databases, choice, limits } = this.#options;
     let first: readonly OpResult[] = [];
     let firstReply: Reply = null;
     const reply = (outcomes: readonly OpResult[]): Reply => {
@@ -162,91 +163,56 @@ export class Pipeline {
     const respond = (given: Reply): void => {
       firstReply = given;
     };
-    this.#addByKey({ ...work, reply }, { ...responder, respond });
+    this.#addByKey({ ...work, reply }, { ...responder, respond }, true);
     const run = (finished: () => void): void => {
-      const end = (areCurrent: boolean): void => {
-        if (!areCurrent) return this.#runTogether(work, responder, finished);
-        responder.respond(firstReply);
+      const end = (given: Reply): void => {
+        responder.respond(given);
         finished();
       };
-      if (first.length === 0 || !fitsTransaction(work.ops, first)) return end(true);
+      if (first.length === 0) return end(firstReply);
       const { database, freshness } = choice();
-      confirmReads(
-        readingsOf(work.ops, first),
-        (get, done) =>
-          databases.perform(database, { ops: [get], freshness }, (outcome) => done(readingOf(outcome))),
-        end,
-      );
+      const read = (get: TxnOp, done: (outcome: OpResult) => void): void =>
+        databases.perform(database, { ops: [get], freshness }, done);
+      confirmGets({ gets: work.ops, first, read, valueBytesMax: limits().maxValueBytes }, (areCurrent) => {
+        if (areCurrent) end(firstReply);
+        else if (!fitsTransaction(work.ops, first)) end(tooLargeToBeAtomic);
+        else this.#transact([work], [], (replies) => end(onlyReplyOf(replies)));
+      });
     };
-    this.#sequence.addExclusive(keysOf(work), { run });
+    this.#queue.add({ run });
   }
 
-  /** Runs a command that holds its keys as one transaction, or key by key if it exceeds a limit. */
-  #runTogether(work: KeyWork, responder: Responder, finished: () => void): void {
-    const respond = (reply: Reply): void => {
-      responder.respond(reply);
-      finished();
-    };
-    this.#transact([], work.ops, (outcome) => {
-      if (outcome.kind === "applied") respond(replyOf(work, outcome.results));
-      else if (outcome.kind === "failed" && outcome.code !== "request_too_large") respond(errorOf(outcome));
-      else {
-        const byKey = new Pipeline(this.#options);
-        byKey.#addByKey(work, { ...responder, respond });
-        byKey.dispatch(true);
-      }
-    });
-  }
-
-  #addByKey(work: KeyWork, responder: Responder): void {
-    const { ops } = work;
-    const pending: Pending = {
-      work,
-      outcomes: new Array(ops.length),
-      open: ops.length,
-      bytes: 0,
-      reservedBytes: 0,
-      isAdmitted: false,
-      responder,
-    };
-    for (const [index, op] of ops.entries()) this.#sequence.add(op, { pending, index });
+  #addByKey(work: KeyWork, responder: Responder, isUnordered = false): void {
+    const command = new PendingCommand(work, responder);
+    for (const [index, op] of work.ops.entries()) this.#queue.add({ op, command, index, isUnordered });
   }
 
   /**
-   * Queues commands as one atomic transaction. It starts after `dispatch`, once all earlier work on its keys
-   * has finished.
+   * Queues commands as one atomic transaction.
    * @param done - receives the replies, or `nullArray` if a condition failed
    */
-  transact(
-    works: readonly KeyWork[],
-    { keys, conditions }: { readonly keys: readonly Uint8Array[]; readonly conditions: Conditions },
-    done: (reply: Reply) => void,
-  ): void {
-    const run = (finished: () => void): void => {
+  transact(works: readonly KeyWork[], conditions: Conditions, done: (reply: Reply) => void): void {
+    const run: Exclusive["run"] = (finished) => {
       const end = (reply: Reply): void => {
         done(reply);
-        finished();
+        finished(reply);
       };
       const compares = conditions();
-      if (compares === undefined) return end(nullArray);
-      const ops = works.flatMap((work) => work.ops);
-      this.#transact(compares, ops, (outcome) => {
-        if (outcome.kind === "applied")
-          end(outcome.succeeded ? repliesOf(works, outcome.results) : nullArray);
-        else end(errorOf(outcome.kind === "failed" ? outcome : outcome.rejection));
-      });
+      if (compares === undefined) end(nullArray);
+      else this.#transact(works, compares, end);
     };
-    this.#sequence.addExclusive(keys, { run });
+    this.#queue.add({ run, cancel: done });
   }
 
-  #transact(
-    compares: readonly TxnCompare[],
-    ops: readonly TxnOp[],
-    done: (outcome: TxnOutcome) => void,
-  ): void {
+  #transact(works: readonly KeyWork[], compares: readonly TxnCompare[], done: (reply: Reply) => void): void {
+    const end = (outcome: TxnOutcome): void => {
+      if (outcome.kind === "applied") done(outcome.succeeded ? repliesOf(works, outcome.results) : nullArray);
+      else done(errorOf(outcome.kind === "failed" ? outcome : outcome.rejection));
+    };
     const choice = this.#options.choice();
-    if (choice.isAuthenticated) this.#options.databases.transact(choice, { if: compares, then: ops }, done);
-    else done(tokenEnded);
+    const ops = works.flatMap((work) => work.ops);
+    if (choice.isAuthenticated) this.#options.databases.transact(choice, { if: compares, then: ops }, end);
+    else end(tokenEnded);
   }
 
   /**
@@ -254,137 +220,27 @@ export class Pipeline {
    * @param mayRead - false while the client is not consuming its replies
    */
   dispatch(mayRead: boolean): void {
-    this.#sequence.readsMax = mayRead ? this.#window : 0;
-    this.#sequence.startReady();
+    this.#queue.dispatch(mayRead);
   }
+}
 
-  /**
-   * Whether `op` may join the batch `task`. A batch of only gets is a single read, limited by the window.
-   * Gets mixed with writes go through the shard's log, and the shard retains their results, so fewer are
-   * allowed.
-   */
-  #joins(task: Task<Place>, op: TxnOp): boolean {
-    const reads = task.reads + (op.kind === "get" ? 1 : 0);
-    if (reads > task.ops.length) return reads <= this.#window;
-    const readsMax = Math.floor(txnReadBytesMax / this.#options.limits().maxValueBytes);
-    if (reads > readsMax || task.ops.length >= txnOpsMax) return false;
-    let bytes = carriedBytes(op);
-    if (bytes > 0) for (const one of task.ops) bytes += carriedBytes(one);
-    return bytes <= batchBytesMax;
-  }
-
-  #begin(task: Task<Place>): void {
-    const [first] = task.slots;
-    if (first !== undefined && "run" in first) {
-      first.run(() => this.#sequence.finished(task));
-      return;
-    }
-    this.#perform(task);
-  }
-
-  /** @param deadlineMs - until when a read may wait for memory; set by its first deferral */
-  #perform(task: Task<Place>, deadlineMs?: number): void {
-    const { databases, choice } = this.#options;
-    const { database, freshness, attribution, isAuthenticated } = choice();
-    if (!isAuthenticated) return this.#fail(task, tokenEnded);
-    const { ops } = task;
-    let open = ops.length;
-    let isDeferred = false;
-    const beginWait: Requester["beginWait"] = (budget) =>
-      task.slots.every(
-        (place) => "run" in place || place.pending.responder.requester?.beginWait(budget) !== false,
-      );
-    databases.perform(
-      database,
-      { ops, freshness, attribution, requester: { beginWait } },
-      (outcome, index) => {
-        // All gets of a task share one outcome.
-        if (task.isRead && index === 0) isDeferred = !this.#admit(task, outcome, deadlineMs);
-        if (isDeferred) return;
-        const place = task.slots[index];
-        if (place !== undefined && "pending" in place) take(place.pending, place.index, outcome);
-        open -= 1;
-        if (open === 0) this.#sequence.finished(task);
-      },
-    );
-  }
-
-  /**
-   * Reserves memory for the replies that will contain a value, or defers the read (R41). A command is
-   * admitted once, as if all its remaining values had this size. Otherwise commands that each hold a partial
-   * reply could deadlock.
-   */
-  #admit(task: Task<Place>, outcome: OpResult, deadlineMs: number | undefined): boolean {
-    const valueBytes = outcome.kind === "found" ? outcome.stored.value.length : 0;
-    this.#window = outcome.kind === "failed" ? 1 : nextReadWindow(this.#window, valueBytes, this.#readsMax);
-    if (this.#sequence.readsMax > 0) this.#sequence.readsMax = this.#window;
-    if (valueBytes < countedBytesMin) return true;
-    const { unread, clock } = this.#options;
-    const places = task.slots.filter((place) => "pending" in place);
-    const commands = [...new Set(places.map(({ pending }) => pending))].filter(
-      ({ isAdmitted }) => !isAdmitted,
-    );
-    const estimate = ({ open }: Pending): number => Math.min(open * valueBytes, replyBytesMax);
-    const bytes = commands.reduce((sum, pending) => sum + estimate(pending), 0);
-    if (isBlocking(task) || unread.admits(bytes)) {
-      for (const pending of commands) {
-        pending.isAdmitted = true;
-        reserveUpTo(pending, pending.bytes + estimate(pending));
-      }
-      return true;
-    }
-    this.#defer(task, bytes, deadlineMs ?? clock.nowMs() + timeoutMs);
-    return false;
-  }
-
-  /** A separate method, because closures created in `#admit` would keep the dropped value alive. */
-  #defer(task: Task<Place>, bytes: number, deadlineMs: number): void {
-    this.#options.unread.defer({
-      bytes,
-      deadlineMs,
-      isBlocking: () => isBlocking(task),
-      retry: () => this.#perform(task, deadlineMs),
-      reject: () => this.#fail(task, memoryExhausted),
+/** @param finished - receives the reply of a script that the cluster has failed, if there is one */
+function runScripts(
+  scripts: readonly QueuedScript[],
+  keys: readonly string[],
+  finished: (failure: Reply | undefined) => void,
+): void {
+  let open = scripts.length;
+  let failure: Reply | undefined;
+  for (const script of scripts)
+    script.run(keys, (reply) => {
+      script.respond(reply);
+      if (isClusterFailure(reply)) failure = reply;
+      open -= 1;
+      if (open === 0) finished(failure);
     });
-  }
-
-  #fail(task: Task<Place>, failure: OpResult): void {
-    for (const place of task.slots) if ("pending" in place) take(place.pending, place.index, failure);
-    this.#sequence.finished(task);
-  }
 }
 
-function keysOf({ ops }: KeyWork): Uint8Array[] {
-  return ops.map(({ key }) => key);
-}
-
-function isBlocking({ slots }: Task<Place>): boolean {
-  return slots.some((place) => "pending" in place && place.pending.responder.isBlocking());
-}
-
-function take(pending: Pending, index: number, outcome: OpResult): void {
-  const { work, outcomes, responder } = pending;
-  pending.open -= 1;
-  if (outcome.kind === "found") pending.bytes += outcome.stored.value.length;
-  const isTooLarge = pending.bytes > replyBytesMax;
-  if (!isTooLarge) outcomes[index] = outcome;
-  if (pending.open === 0) responder.respond(isTooLarge ? replyTooLarge : replyOf(work, outcomes));
-  else if (!isTooLarge) reserveUpTo(pending, pending.bytes);
-}
-
-function reserveUpTo(pending: Pending, bytes: number): void {
-  if (bytes <= pending.reservedBytes) return;
-  pending.responder.reserve(bytes - pending.reservedBytes);
-  pending.reservedBytes = bytes;
-}
-
-const memoryExhausted: OpResult = {
-  kind: "failed",
-  code: "too_busy",
-  rejectedBy: "unread_responses",
-  detail: tooMuchUnreadText,
-  attempts: 1,
-};
 const tokenEnded: Failure = {
   kind: "failed",
   code: "unauthenticated",
@@ -392,7 +248,12 @@ const tokenEnded: Failure = {
   outcome: "not_applied",
   attempts: 0,
 };
-const replyTooLarge = new ReplyError(`ERR the values exceed ${replyBytesMax} bytes in total`);
+
+/** The reply of a command that has run as a transaction. If its conditions fail, that is 0. */
+function onlyReplyOf(replies: Reply): Reply {
+  if (Array.isArray(replies)) return replies[0] as Reply;
+  return replies === nullArray ? 0 : replies;
+}
 
 function repliesOf(works: readonly KeyWork[], outcomes: readonly OpResult[]): Reply {
   let at = 0;

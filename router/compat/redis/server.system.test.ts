@@ -42,6 +42,7 @@ class Fixture {
   readonly requests: (ReadIntent | TxnIntent)[] = [];
   /** Returns undefined to leave the write pending. */
   onWrite: (key: string) => WriteOutcome | undefined = () => done;
+  onRead: () => void = () => {};
   value: Uint8Array | undefined;
   clusterVersion = 4;
   /** What each read returned. */
@@ -63,6 +64,7 @@ class Fixture {
       },
       read: (intent, respond) => {
         this.requests.push(intent);
+        this.onRead();
         const stored = { revision: 7, contentType: "a/b", value: this.value ?? Buffer.alloc(0) };
         this.found.push(new WeakRef(stored));
         setImmediate(respond, this.value === undefined ? absent : { kind: "found", stored, attempts: 1 });
@@ -75,6 +77,8 @@ class Fixture {
         });
       },
       admin: () => {},
+      // Each key has a shard of its own.
+      shardOf: (_, key) => Buffer.from(key).reduce((id, byte) => 31 * id + byte, 0),
     };
     const services = {
       audit: new AuditLog({
@@ -155,12 +159,25 @@ describe("outcomes (R24)", () => {
     ["SET a 1", "-CLUSTERDOWN no leader", rejected, rejected],
     ["SET a 1", "-TRYAGAIN outcome unknown: no answer in time", timedOut, timedOut],
     ["MSET a 1 b 2", "-CLUSTERDOWN no leader", rejected, rejected],
-    ["MSET a 1 b 2", "-TRYAGAIN outcome unknown: no answer in time", rejected, timedOut],
-    ["MSET a 1 b 2", "-TRYAGAIN outcome unknown: done for 1 of 2 keys: no leader", rejected, done],
+    ["MSET a 1 b 2", "-TRYAGAIN outcome unknown: done for 1 of 2 keys: no answer in time", done, timedOut],
+    ["MSET a 1 b 2", "-TRYAGAIN outcome unknown: done for 1 of 2 keys: no leader", done, rejected],
   ])("%s: %s", async (command, reply, a, b) => {
     const fixture = new Fixture();
     fixture.onWrite = (key) => (key === "a" ? a : b);
     expect(await fixture.send(command)).toEqual([reply]);
+  });
+
+  it("R133: the writes that wait behind a failed one are not sent", async () => {
+    const fixture = new Fixture();
+    fixture.onWrite = (key) => (key === "part" ? timedOut : done);
+    const notSent = expect.stringMatching(/^-CLUSTERDOWN an earlier write of this connection has failed/);
+    expect(await fixture.send("SET part 1", "SET ready 1", "GETSET b 1", "GET c")).toEqual([
+      "-TRYAGAIN outcome unknown: no answer in time",
+      notSent,
+      notSent,
+      "$-1",
+    ]);
+    expect(fixture.requests).toHaveLength(2);
   });
 
   it("a transaction that was not applied fails with CLUSTERDOWN", async () => {
@@ -418,13 +435,13 @@ it("R41: a large read waits for memory without holding its value, and keeps its 
   fixture.value = Buffer.alloc(20_000, "x");
   const admits = vi.spyOn(fixture.unread, "admits").mockReturnValue(false);
   const defer = vi.spyOn(fixture.unread, "defer").mockImplementation(() => {});
-  const replies = fixture.send("MGET a b", "SET c 1");
+  const replies = fixture.send("READONLY", "MGET a b", "SET c 1");
   await expect.poll(() => defer.mock.calls.length).toBe(2);
   await expect.poll(() => countAlive(fixture.found)).toBe(0);
   admits.mockRestore();
   for (const [read] of defer.mock.calls) read.retry();
   const bulk = ["$20000", String(fixture.value)];
-  expect(await replies).toEqual(["*2", ...bulk, ...bulk, "+OK"]);
+  expect(await replies).toEqual(["+OK", "*2", ...bulk, ...bulk, "+OK"]);
 });
 
 it("R41: a large read that gets no memory in time fails, and the connection stays usable", async () => {
@@ -452,10 +469,12 @@ it("R41: a client that reads its replies may pipeline more than the limits hold"
 
 it("R41: commands after a full read window are not parsed until it opens", async () => {
   const fixture = new Fixture();
+  const parse = vi.spyOn(CommandReader.prototype, "next");
+  onTestFinished(() => parse.mockRestore());
+  const parsedAtReads: number[] = [];
+  fixture.onRead = () => void parsedAtReads.push(parse.mock.results.filter(({ value }) => value).length);
   await fixture.send("GET a", "GET b", "SET c 1");
-  expect(
-    fixture.requests.map((intent) => String("key" in intent ? intent.key : plainWriteOf(intent)?.key)),
-  ).toEqual(["a", "c", "b"]);
+  expect(parsedAtReads).toEqual([1, 3]);
 });
 
 it("R41: input after a full read window is not parsed, and is still executed after a half-close", async () => {

@@ -35,6 +35,7 @@ export interface Backend {
     | "deleteRange"
     | "purge"
     | "raiseFloor"
+    | "shardOf"
     | "watch"
     | "admin"
     | "clusterVersion"

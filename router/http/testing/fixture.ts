@@ -166,6 +166,7 @@ export class HttpFixture {
         load: router.load,
         snapshots: router.snapshots,
         raiseFloor: router.raiseFloor.bind(router),
+        shardOf: router.shardOf.bind(router),
         clusterVersion: () => supportedClusterVersion,
         ...nothingInFlight,
         execute: (intent, done) => {

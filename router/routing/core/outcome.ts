@@ -51,11 +51,17 @@ export function isIdempotencyConflict(outcome: object): boolean {
 /** The outcome of `Router.execute`, in either log encoding. Values are views into the response. */
 export type TxnOutcome = (Served & TxnResult & { readonly replayed: boolean }) | Failure;
 
+/** The state of a shard that a read has seen. */
+interface ReadState extends Served {
+  /** The clock of that state. Every command of the shard raises it. */
+  readonly clockMicros?: number;
+  /** Set for stale reads: an upper bound, or 0 if the read fell back to linearizable. */
+  readonly stalenessMs?: number;
+}
+
 export type ReadOutcome =
-  /** `stalenessMs` is set for stale reads: an upper bound, or 0 if the read fell back to linearizable. */
-  | (Served & { readonly kind: "found"; readonly stored: StoredValue; readonly stalenessMs?: number })
-  /** `clockMicros` is the clock of the state that was read. Every command of the shard raises it. */
-  | (Served & { readonly kind: "absent"; readonly clockMicros?: number; readonly stalenessMs?: number })
+  | (ReadState & { readonly kind: "found"; readonly stored: StoredValue })
+  | (ReadState & { readonly kind: "absent" })
   | Failure;
 
 /** One page from one shard. */

@@ -15,6 +15,7 @@ import {
   latin1Of,
   noAttribution,
   operationTags,
+  repeatsWrite,
   type ShardDescriptor,
   settleTag,
   type TxnTry,
@@ -44,6 +45,8 @@ export interface Applied {
   /** The timestamp that R25 gives it. */
   readonly micros: number;
   readonly command: Uint8Array;
+  /** As in its log entry. */
+  readonly separatesWrites?: boolean | undefined;
   /** Undefined for a command that no router has sent. */
   readonly result: WriteResult | undefined;
   readonly writes: readonly RowWrite[];
@@ -111,10 +114,14 @@ export class Recorder {
     if (applied.writes.length === 0) return;
     const { command } = applied;
     const txn = commandTag(command) === operationTags.txn ? decodeTxn(commandTxn(command)) : undefined;
-    const start = (): Transaction => transactionOf(applied, commandAttribution(command));
+    const start = (micros = applied.micros): Transaction =>
+      transactionOf({ id: applied.id, micros }, commandAttribution(command));
     const isIndependent = txn?.mode === "independent" || commandTag(command) === operationTags.slice;
     const whole = isIndependent ? undefined : start();
-    const writes = applied.writes.map((row) => writeOf(row, whole ?? start()));
+    const areSeparate = applied.separatesWrites === true && repeatsWrite(txn?.then ?? []);
+    const writes = applied.writes.map((row) =>
+      writeOf(row, whole ?? start(areSeparate ? row.clockMicros : applied.micros)),
+    );
     this.ledger.record({ ...applied, reads: txn === undefined ? [] : txnKeys(txn), ranges: [], writes });
   }
 

@@ -56,6 +56,8 @@ export interface Batch {
   readonly seed: number;
   /** The limit of one value. */
   readonly valueBytesMax: number;
+  /** At most one job may write, because the keys span shards. */
+  readonly isOneCommit?: boolean;
 }
 
 /** A string is a bulk string. An error is text, not Latin-1. */
@@ -76,8 +78,8 @@ export type JobResult =
 export interface Evaluation {
   /** For the first jobs of the batch. The others must be evaluated again. */
   readonly results: readonly JobResult[];
-  /** The writes of those jobs. */
-  readonly ops: readonly TxnOp[];
+  /** The writes of each of those jobs that has any. */
+  readonly commits: readonly (readonly TxnOp[])[];
   /** The next job needs this key, which the batch lacks. */
   readonly missingKey?: string;
 }

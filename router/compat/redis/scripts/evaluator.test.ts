@@ -29,23 +29,28 @@ function evaluate(sources: readonly string[], keys = [key("a", "1"), key("b")], 
     seed: 1,
     valueBytesMax: 2 ** 20,
   };
-  const { results, ops, missingKey } = evaluateBatch(lua, batch, limit);
+  const { results, commits, missingKey } = evaluateBatch(lua, batch, limit);
   return {
     replies: results.map((result) => (result.kind === "done" ? result.replies[0] : result.error)),
-    writes: ops.map((op) => [
-      op.kind,
-      `${op.key}`,
-      ...("value" in op ? [`${op.value}`] : []),
-      ...("lifetime" in op ? [op.lifetime] : []),
-    ]),
+    writes: commits
+      .flat()
+      .map((op) => [
+        op.kind,
+        `${op.key}`,
+        ...("value" in op ? [`${op.value}`] : []),
+        ...("lifetime" in op ? [op.lifetime] : []),
+      ]),
     missingKey,
   };
 }
 
 describe("R127: a batch", () => {
-  it("runs its scripts in order, and writes each key once", () => {
-    const { replies, writes } = evaluate(Array(3).fill("return redis.call('INCR', 'a')"));
-    expect([replies, writes]).toEqual([[2, 3, 4], [["put", "a", "4", { kind: "kept" }]]]);
+  it("runs its scripts in order, and each writes a key once", () => {
+    const { replies, writes } = evaluate(
+      Array(3).fill("redis.call('INCR', 'a') return redis.call('INCR', 'a')"),
+    );
+    expect(replies).toEqual([3, 5, 7]);
+    expect(writes).toEqual(["3", "5", "7"].map((value) => ["put", "a", value, { kind: "kept" }]));
   });
 
   it("leaves a new TTL relative, for the leader's clock", () => {

@@ -1,4 +1,4 @@
-import { latin1Of, type TxnOp } from "#proto";
+import { latin1Of, type TxnOp, txnOpsMax } from "#proto";
 import { checkKey } from "#router/http";
 import { checkArity, timeCommand, timeReply } from "../client-commands.ts";
 import { type Arguments, checkValueSize, type KeyWork, nameBytesMax, nameOf } from "../command.ts";
@@ -31,17 +31,25 @@ const halted: PlainReply = { error: "ERR the script has ended" };
 export function evaluateBatch(lua: Lua, batch: Batch, limitTime: TimeLimit): Evaluation {
   const evaluator = new Evaluator(lua, batch);
   const isInTime = limitTime(() => evaluator.runJobs());
-  const { results, keys } = evaluator.progress;
+  const { results, commits } = evaluator.progress;
   const { missingKey } = evaluator;
   // A later job has shared the time with the earlier ones, so it gets another run.
   if (!isInTime && results.length === 0 && missingKey === undefined)
-    return { results: [abortedBy(`the script ran for more than ${scriptLimits.runMsMax} ms`)], ops: [] };
-  return { results, ops: keys.writes(), ...(missingKey === undefined ? {} : { missingKey }) };
+    return { results: [abortedBy(`the script ran for more than ${scriptLimits.runMsMax} ms`)], commits: [] };
+  return { results, commits, ...(missingKey === undefined ? {} : { missingKey }) };
+}
+
+/** The finished jobs. */
+interface Progress extends Pick<Evaluation, "results" | "commits"> {
+  readonly keys: LocalKeys;
+  /** The sums over `commits`. */
+  readonly opCount: number;
+  readonly changedBytes: number;
 }
 
 class Evaluator {
-  /** The finished jobs. It is replaced as a whole, because the time limit can interrupt any statement. */
-  progress: { readonly results: readonly JobResult[]; readonly keys: LocalKeys };
+  /** It is replaced as a whole, because the time limit can interrupt any statement. */
+  progress: Progress;
   readonly #lua: Lua;
   readonly #batch: Batch;
   #keys: LocalKeys;
@@ -52,7 +60,7 @@ class Evaluator {
     this.#lua = lua;
     this.#batch = batch;
     this.#keys = LocalKeys.of(batch.keys, this.#wallMs());
-    this.progress = { results: [], keys: this.#keys };
+    this.progress = { results: [], commits: [], keys: this.#keys, opCount: 0, changedBytes: 0 };
   }
 
   readonly #wallMs = (): number => Math.floor(this.#batch.wallMicros / 1000);
@@ -81,19 +89,36 @@ class Evaluator {
   /** Runs the jobs. It yields each step that needs Lua, and continues with its reply. */
   *#scriptSteps(): Generator<ScriptStep, void, PlainReply> {
     for (const steps of this.#batch.jobs) {
-      const { results, keys } = this.progress;
       const outcome = yield* this.#runJob(steps);
       if ("missingKey" in outcome) return;
-      this.progress =
+      const progress =
         "limit" in outcome
-          ? { results: [...results, abortedBy(outcome.limit)], keys }
-          : { results: [...results, { kind: "done", replies: outcome }], keys: this.#keys };
+          ? { ...this.progress, results: [...this.progress.results, abortedBy(outcome.limit)] }
+          : this.#progressWith({ kind: "done", replies: outcome });
+      if (progress === undefined) return;
+      this.progress = progress;
       if (this.#replyBytes > scriptLimits.replyBytesMax) return;
     }
   }
 
+  /** @returns undefined if the job's writes do not fit the batch, so that it must run again in the next */
+  #progressWith(result: JobResult): Progress | undefined {
+    const before = this.progress;
+    const keys = this.#keys;
+    const results = [...before.results, result];
+    const ops = keys.writes();
+    if (ops.length === 0) return { ...before, results };
+    const opCount = before.opCount + ops.length;
+    const changedBytes = before.changedBytes + keys.changedBytes;
+    // The transaction also has a condition for each key, and two operations that read a key again.
+    const fits =
+      opCount + this.#batch.keys.length + 2 <= txnOpsMax && changedBytes <= scriptLimits.valueBytesMax;
+    if (before.commits.length > 0 && (!fits || this.#batch.isOneCommit === true)) return undefined;
+    return { results, commits: [...before.commits, ops], keys, opCount, changedBytes };
+  }
+
   *#runJob(steps: readonly Step[]): Generator<ScriptStep, PlainReply[] | Halt, PlainReply> {
-    this.#keys = this.progress.keys.copy();
+    this.#keys = this.progress.keys.next();
     this.#halt = undefined;
     const replies: PlainReply[] = [];
     const bytesMax = this.#replyBytes + scriptLimits.replyBytesMax;

@@ -24,32 +24,45 @@ const endless: Lifetime = { kind: "endless" };
 const revision = 0;
 
 /**
- * A private copy of the keys of a batch. It evaluates the operations of Redis commands as a shard would, and
- * reduces them to one write for each key.
+ * A private copy of the keys of a batch, for one job. It evaluates the operations of Redis commands as a
+ * shard would, and reduces them to one write for each key.
  */
 export class LocalKeys {
   readonly #read: ReadonlyMap<string, ReadKey>;
   readonly #nowMs: number;
+  /** The keys as the job has found them. */
+  readonly #before: ReadonlyMap<string, Entry>;
   readonly #entries: Map<string, Entry>;
   #valueBytes = 0;
 
   static of(keys: readonly ReadKey[], nowMs: number): LocalKeys {
-    const entries = keys.map(({ key, stored }): [string, Entry] => [
-      key,
-      { current: stored, change: "none", lifetime: { kind: "kept" } },
-    ]);
+    const entries = keys.map(({ key, stored }): [string, Entry] => [key, unchanged(stored)]);
     return new LocalKeys(new Map(keys.map((read) => [read.key, read])), nowMs, new Map(entries));
   }
 
   private constructor(read: ReadonlyMap<string, ReadKey>, nowMs: number, entries: Map<string, Entry>) {
     this.#read = read;
     this.#nowMs = nowMs;
-    this.#entries = entries;
+    this.#before = entries;
+    this.#entries = new Map(entries);
     for (const { current } of entries.values()) this.#valueBytes += current?.value.length ?? 0;
   }
 
-  copy(): LocalKeys {
-    return new LocalKeys(this.#read, this.#nowMs, new Map(this.#entries));
+  /** The keys for the next job, which writes only its own changes. */
+  next(): LocalKeys {
+    const entries = new Map(this.#entries);
+    for (const [key, { current, change }] of entries)
+      if (change !== "none") entries.set(key, unchanged(current));
+    return new LocalKeys(this.#read, this.#nowMs, entries);
+  }
+
+  /** The size of the changed values, before and after. Key history saves the former. */
+  get changedBytes(): number {
+    let bytes = 0;
+    for (const [key, { current, change }] of this.#entries)
+      if (change !== "none")
+        bytes += (this.#before.get(key)?.current?.value.length ?? 0) + (current?.value.length ?? 0);
+    return bytes;
   }
 
   get valueBytes(): number {
@@ -80,7 +93,7 @@ export class LocalKeys {
       const key = bytesOfText(name);
       if (change === "none") return [];
       if (current === undefined) {
-        const isNew = change === "value" && this.#read.get(name)?.stored === undefined;
+        const isNew = change === "value" && this.#before.get(name)?.current === undefined;
         // `WATCH` must notice a key that was created and deleted again (R74).
         const created: TxnOp[] = isNew ? [{ kind: "put", key, value: bytesOfText(""), contentType: "" }] : [];
         return [...created, { kind: "delete", key }];
@@ -186,6 +199,10 @@ export class LocalKeys {
   #hasEnded(lifetime: Lifetime): boolean {
     return lifetime.kind === "until" && lifetime.ms <= this.#nowMs;
   }
+}
+
+function unchanged(current: KeyValue | undefined): Entry {
+  return { current, change: "none", lifetime: { kind: "kept" } };
 }
 
 function found({ value, contentType, expiresMs }: KeyValue): TxnOpResult {

@@ -1,4 +1,4 @@
-import { reservationLimits, type TxnCompare, type TxnOp } from "#proto";
+import { hasFeature, reservationLimits, type TxnCompare } from "#proto";
 import type { HttpLimits } from "#router/http";
 import { type Procedure, type ReservationApi, run, sleep, type TxnOutcome, wait } from "#router/routing";
 import type { Clock, Random } from "#runtime";
@@ -42,6 +42,7 @@ export interface QueueOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly limits: () => HttpLimits;
+  readonly clusterVersion: () => number;
 }
 
 /** `watch_failed` needs a job with `watched`. */
@@ -49,6 +50,8 @@ export type JobOutcome = JobResult | { readonly kind: "watch_failed" };
 
 export interface Job {
   readonly steps: readonly Step[];
+  /** Its declared keys. Those of its queue may be more. */
+  readonly keys: readonly string[];
   /** The size of the steps. */
   readonly bytes: number;
   /** Becomes false when the token ends or loses a permission (R83). */
@@ -66,7 +69,8 @@ interface Queued extends Job {
 
 /**
  * Runs the jobs of one token on one set of keys, in order. It reads the keys, evaluates all waiting jobs, and
- * commits their writes together if no key has changed (R127). A hot key thus costs one commit for many calls.
+ * sends their writes in one command, which applies them if no key has changed (R127). A hot key thus costs one
+ * command for many calls, and each call still has its own commit time and versions.
  */
 export class ScriptQueue {
   readonly #options: QueueOptions;
@@ -77,6 +81,10 @@ export class ScriptQueue {
   #jobs: Queued[] = [];
   #added = 0;
   #isRunning = false;
+  /** A shard has found that the keys span shards, where a transaction has only one commit time. */
+  #spansShards = false;
+  /** Each job runs alone, on its own keys. */
+  #isNarrow = false;
   /** The number of the last job that arrived before the present view was requested. */
   #lastCovered = 0;
   #reservation: string | undefined;
@@ -113,12 +121,27 @@ export class ScriptQueue {
     }
   }
 
-  /** Tries until some jobs have ended. */
+  /** The keys that a batch reads first. */
+  get #firstKeys(): readonly string[] {
+    return this.#isNarrow ? (this.#jobs[0]?.keys ?? []) : this.#declared;
+  }
+
+  /**
+   * Precedes a failure that has written nothing. Its cause may be a key of another job, or their total size.
+   * @returns true if the jobs get another try, each on its own keys
+   */
+  #narrows(): boolean {
+    if (this.#isNarrow || this.#jobs.every(({ keys }) => keys.length === this.#declared.length)) return false;
+    this.#isNarrow = true;
+    return true;
+  }
+
+  /** Tries until some jobs have ended, or the queue has become narrow. */
   *#finishBatch(): Procedure {
     const { clock } = this.#options;
     const tries: Tries = {
-      keys: [...this.#declared],
-      jobsMax: batchJobsMax,
+      keys: [...this.#firstKeys],
+      jobsMax: this.#isNarrow ? 1 : batchJobsMax,
       startMs: clock.nowMs(),
     };
     let view = yield* this.#read(tries.keys);
@@ -126,19 +149,21 @@ export class ScriptQueue {
     while (view !== undefined) {
       const startMs = clock.nowMs();
       const evaluated = yield* this.#evaluate(view, tries.jobsMax, inputs);
-      const { results, ops, missingKey } = evaluated.evaluation;
+      const { results, commits, missingKey } = evaluated.evaluation;
+      if (results.some(({ kind }) => kind === "aborted") && this.#narrows()) return;
       // The name of a key may depend on the time or on a random number.
       inputs = results.length === 0 ? evaluated.inputs : undefined;
       if (results.length === 0) {
         view = missingKey === undefined ? undefined : yield* this.#extend(view, tries.keys, missingKey);
         continue;
       }
-      if (ops.length === 0 && this.#isCurrent(view, results.length)) return this.#finish(results);
+      if (commits.length === 0 && this.#isCurrent(view, results.length)) return this.#finish(results);
       // A slow batch is likely to conflict, so a further try takes fewer jobs.
       if (clock.nowMs() - startMs > slowMs) tries.jobsMax = Math.ceil(results.length / 2);
-      const next = view.isSnapshot ? undefined : yield* this.#commit(view, ops, results);
+      const next = view.isSnapshot ? undefined : yield* this.#commit(view, commits, results);
       if (next === "ended") return;
-      view = yield* view.isSnapshot ? this.#read(tries.keys) : this.#afterConflict(tries, view, next, ops);
+      if (view.isSnapshot) view = yield* this.#read(tries.keys);
+      else view = yield* this.#afterConflict(tries, view, next, commits.length === 0);
     }
   }
 
@@ -147,11 +172,11 @@ export class ScriptQueue {
     tries: Tries,
     stale: View,
     reread: View | undefined,
-    ops: readonly TxnOp[],
+    isReadOnly: boolean,
   ): Procedure<View | undefined> {
     const { clock } = this.#options;
     // Jobs that only read need no marks, and a snapshot cannot conflict.
-    if (ops.length === 0 && this.#watched.length === 0) return yield* this.#read(tries.keys, true);
+    if (isReadOnly && this.#watched.length === 0) return yield* this.#read(tries.keys, true);
     if ((reread ?? stale).hasDueKey(clock.wallMicros() / 1000)) {
       // No commit can succeed until the shard has deleted the key.
       yield* sleep(clock, dueKeyPauseMs);
@@ -169,9 +194,10 @@ export class ScriptQueue {
   }
 
   *#readInto(view: View, keys: readonly string[]): Procedure<View | undefined> {
-    const isDeclared = view.keys.length === 0 && keys.length === this.#declared.length;
+    const isDeclared = view.keys.length === 0 && keys.length === this.#declared.length && !this.#isNarrow;
     const failure = yield* view.read(keys);
     if (failure === undefined) return view;
+    if (this.#narrows()) return undefined;
     const covered = this.#jobs.filter(({ number }) => number <= this.#lastCovered);
     // Only the first job is known to need a key that it has not declared.
     this.#fail(isDeclared ? covered.length : 1, failure);
@@ -181,7 +207,8 @@ export class ScriptQueue {
   /** Adds a key that the first job has not declared. */
   *#extend(view: View, keys: string[], key: string): Procedure<View | undefined> {
     if (keys.push(key) + this.#watched.length > scriptLimits.keysMax) {
-      this.#finish([abortedBy(`the script uses more than ${scriptLimits.keysMax} keys`)]);
+      if (!this.#narrows())
+        this.#finish([abortedBy(`the script uses more than ${scriptLimits.keysMax} keys`)]);
       return undefined;
     }
     return yield* view.isSnapshot ? this.#read(keys, true) : this.#readInto(view, [key]);
@@ -207,6 +234,7 @@ export class ScriptQueue {
         wallMicros,
         seed,
         valueBytesMax: limits().maxValueBytes,
+        isOneCommit: this.#spansShards,
       };
     };
     const owner = this.#access.permissions.principal.name;
@@ -242,10 +270,10 @@ export class ScriptQueue {
     return isEmpty || (this.#jobs[jobs - 1]?.number ?? 0) <= this.#lastCovered;
   }
 
-  /** @returns after a conflict, the new view if the commit could read it */
+  /** @returns unless the batch has ended, the view for its next try, if that is known */
   *#commit(
     view: View,
-    ops: readonly TxnOp[],
+    commits: Evaluation["commits"],
     results: readonly JobResult[],
   ): Procedure<"ended" | View | undefined> {
     const [only, ...others] = view.keys;
@@ -253,14 +281,21 @@ export class ScriptQueue {
       only !== undefined && others.length === 0 && view.conditions.length === 1 && this.#watched.length === 0
         ? only.key
         : undefined;
+    const areSeparate = commits.length > 1 && hasFeature(this.#options.clusterVersion(), "separateWrites");
     const txn = {
       if: [...this.#watched, ...view.conditions],
-      then: ops,
+      then: commits.flat(),
+      commitSizes: areSeparate ? commits.map(({ length }) => length) : undefined,
       else: reread === undefined ? [] : markedRead(reread),
     };
     const lastCovered = this.#added;
     const outcome = yield* this.#transact(txn);
+    if (outcome.kind === "failed" && outcome.code === "cross_shard" && areSeparate) {
+      this.#spansShards = true;
+      return view;
+    }
     if (outcome.kind !== "applied") {
+      if (outcome.kind === "failed" && outcome.outcome === "not_applied" && this.#narrows()) return "ended";
       this.#fail(results.length, errorOf(outcome.kind === "failed" ? outcome : outcome.rejection));
       return "ended";
     }

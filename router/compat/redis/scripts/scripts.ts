@@ -31,13 +31,19 @@ export const scriptCommands: Readonly<Record<string, CommandSpec>> = {
 
 export interface ScriptsOptions extends QueueOptions {
   readonly databases: Databases;
-  readonly clusterVersion: () => number;
 }
 
 /** The connection that runs a job. */
 export interface Caller extends Pick<Job, "isAuthenticated" | "reserve"> {
   readonly database: number;
   readonly permissions: Permissions;
+}
+
+interface Call {
+  readonly steps: readonly Step[];
+  readonly keys: readonly string[];
+  readonly sharedKeys?: readonly string[];
+  readonly watched?: readonly TxnCompare[];
 }
 
 /** The scripts of all connections of one process. */
@@ -78,8 +84,9 @@ export class Scripts {
     return { kind: "script", ...script, keys: words.slice(0, keyCount), args: words.slice(keyCount) };
   }
 
-  run(caller: Caller, step: Step, done: (reply: Reply) => void): void {
-    this.#run(caller, { steps: [step], keys: declaredKeys(step) }, (replies) =>
+  /** @param sharedKeys - the keys of its queue, which include its own. One queue keeps the order of calls. */
+  run(caller: Caller, step: Step, sharedKeys: readonly string[], done: (reply: Reply) => void): void {
+    this.#run(caller, { steps: [step], keys: declaredKeys(step), sharedKeys }, (replies) =>
       done(Array.isArray(replies) ? (replies[0] as Reply) : replies),
     );
   }
@@ -115,11 +122,7 @@ export class Scripts {
    */
   #run(
     caller: Caller,
-    {
-      steps,
-      keys,
-      watched = [],
-    }: { steps: readonly Step[]; keys: readonly string[]; watched?: readonly TxnCompare[] },
+    { steps, keys, sharedKeys, watched = [] }: Call,
     done: (replies: readonly Reply[] | ReplyError | typeof nullArray) => void,
   ): void {
     const distinct = [...new Set(keys)].sort();
@@ -132,7 +135,8 @@ export class Scripts {
     };
     const { isAuthenticated, reserve } = caller;
     const bytes = steps.reduce((sum, step) => sum + bytesOf(step), 0);
-    this.#queueOf(caller, distinct, watched).add({ steps, bytes, isAuthenticated, reserve, done: finish });
+    const job = { steps, keys: distinct, bytes, isAuthenticated, reserve, done: finish };
+    this.#queueOf(caller, sharedKeys?.toSorted() ?? distinct, watched).add(job);
   }
 
   #queueOf(

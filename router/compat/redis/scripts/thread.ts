@@ -62,7 +62,8 @@ export class ScriptThread implements ScriptRunner {
   }
 
   #startWorker(): Worker {
-    const worker = new Worker(join(this.#folder, "thread.cjs"), {
+    // The number in the name changes with `Batch` and `Evaluation` (ADR 117).
+    const worker = new Worker(join(this.#folder, "thread-2.cjs"), {
       workerData: this.#folder,
       execArgv: [],
       env: {},
@@ -80,7 +81,7 @@ export class ScriptThread implements ScriptRunner {
       this.#worker = undefined;
       this.#finish({
         results: [abortedBy("the thread of scripts has failed: see the server's log")],
-        ops: [],
+        commits: [],
       });
     });
     return worker;

@@ -75,33 +75,3 @@ it("many operations on one key that fail synchronously do not overflow the stack
   sequence.startReady();
   expect(begun).toBe(count);
 });
-
-it("a task on several keys waits for all earlier tasks on them, and later ones wait for it", () => {
-  const open: Task<string>[] = [];
-  const begun: string[] = [];
-  const sequence = new KeyScheduler<string>({
-    readsMax: 9,
-    joins: () => true,
-    begin: (task) => {
-      open.push(task);
-      begun.push(task.slots.join());
-    },
-  });
-  const [a, b, c] = ["a", "b", "c"].map((name) => Buffer.from(name));
-  const finish = (): void => sequence.finished(open.shift()!);
-  sequence.add({ kind: "delete", key: a! }, "a1");
-  sequence.add({ kind: "delete", key: b! }, "b1");
-  sequence.addExclusive([a!, b!, a!], "all");
-  sequence.add({ kind: "delete", key: b! }, "b2");
-  sequence.add({ kind: "get", key: b! }, "b3");
-  sequence.add({ kind: "get", key: c! }, "c1");
-  sequence.startReady();
-  expect(begun).toEqual(["a1", "b1", "c1"]);
-  finish();
-  expect(begun).toHaveLength(3);
-  finish();
-  finish();
-  expect(begun).toEqual(["a1", "b1", "c1", "all"]);
-  finish();
-  expect(begun.at(-1)).toBe("b2,b3");
-});

@@ -4,21 +4,20 @@ import type { HttpLimits } from "../../server/service.ts";
 /** The maximum number of tasks in flight. */
 const openMax = 1_000;
 
-/** The unit of scheduling: consecutive operations on one key, or a job with exclusive use of its keys. */
+/** The unit of scheduling: consecutive operations on one key. */
 export class Task<Slot> {
-  readonly names: readonly string[];
+  readonly name: string;
   readonly ops: TxnOp[] = [];
   /** For each operation, the caller's slot for its outcome. */
   readonly slots: Slot[] = [];
   /** How many operations are gets. */
   reads = 0;
   isStarted = false;
-  /** The number of unfinished earlier tasks on the same keys. */
-  waitsFor = 0;
-  readonly next: Task<Slot>[] = [];
+  /** The next task on the same key. */
+  next: Task<Slot> | undefined;
 
-  constructor(names: readonly string[]) {
-    this.names = names;
+  constructor(name: string) {
+    this.name = name;
   }
 
   get isRead(): boolean {
@@ -48,7 +47,6 @@ export interface KeySchedulerOptions<Slot> {
 
 /** Schedules operations: concurrently across keys, and in order on each key. */
 export class KeyScheduler<Slot> {
-  readsMax: number;
   readonly #options: KeySchedulerOptions<Slot>;
   /** The last task of each key that has unfinished tasks. */
   readonly #lastOf = new Map<string, Task<Slot>>();
@@ -59,53 +57,29 @@ export class KeyScheduler<Slot> {
   #isDispatching = false;
 
   constructor(options: KeySchedulerOptions<Slot>) {
-    this.readsMax = options.readsMax;
     this.#options = options;
-  }
-
-  /** Reads that are in flight or could begin. */
-  get pendingReads(): number {
-    return this.#readsOpen + this.#reads.length;
   }
 
   /** Queues an operation. Nothing starts before the next call of `startReady`. */
   add(op: TxnOp, slot: Slot): void {
     const name = latin1Of(op.key);
     const last = this.#lastOf.get(name);
-    if (last !== undefined && !last.isStarted && last.ops.length > 0 && this.#options.joins(last, op)) {
+    if (last !== undefined && !last.isStarted && this.#options.joins(last, op)) {
       last.take(op, slot);
       return;
     }
-    const task = new Task<Slot>([name]);
+    const task = new Task<Slot>(name);
     task.take(op, slot);
-    this.#enter(task);
-  }
-
-  /** Queues a task without operations, which holds its keys exclusively. Its slot identifies it. */
-  addExclusive(keys: readonly Uint8Array[], slot: Slot): void {
-    const task = new Task<Slot>([...new Set(keys.map(latin1Of))]);
-    task.slots.push(slot);
-    this.#enter(task);
-  }
-
-  /** The slot of the last task on exactly these keys, if that is exclusive and has not started. */
-  lastWaiting(keys: readonly Uint8Array[]): Slot | undefined {
-    const names = [...new Set(keys.map(latin1Of))];
-    const last = names[0] === undefined ? undefined : this.#lastOf.get(names[0]);
-    if (last === undefined || last.isStarted || last.ops.length > 0) return undefined;
-    const isSame =
-      last.names.length === names.length && names.every((name) => this.#lastOf.get(name) === last);
-    return isSame ? last.slots[0] : undefined;
+    this.#lastOf.set(name, task);
+    if (last === undefined) this.#admit(task);
+    else last.next = task;
   }
 
   finished(task: Task<Slot>): void {
     this.#open -= 1;
     if (task.isRead) this.#readsOpen -= 1;
-    for (const name of task.names) if (this.#lastOf.get(name) === task) this.#lastOf.delete(name);
-    for (const next of task.next) {
-      next.waitsFor -= 1;
-      if (next.waitsFor === 0) this.#admit(next);
-    }
+    if (task.next === undefined) this.#lastOf.delete(task.name);
+    else this.#admit(task.next);
     this.startReady();
   }
 
@@ -125,24 +99,15 @@ export class KeyScheduler<Slot> {
     this.#isDispatching = false;
   }
 
-  #enter(task: Task<Slot>): void {
-    for (const name of task.names) {
-      const last = this.#lastOf.get(name);
-      this.#lastOf.set(name, task);
-      if (last === undefined) continue;
-      last.next.push(task);
-      task.waitsFor += 1;
-    }
-    if (task.waitsFor === 0) this.#admit(task);
-  }
-
   #admit(task: Task<Slot>): void {
     (task.isRead ? this.#reads : this.#writes).push(task);
   }
 
   #take(): Task<Slot> | undefined {
     if (this.#open >= openMax) return undefined;
-    return this.#writes.shift() ?? (this.#readsOpen < this.readsMax ? this.#reads.shift() : undefined);
+    return (
+      this.#writes.shift() ?? (this.#readsOpen < this.#options.readsMax ? this.#reads.shift() : undefined)
+    );
   }
 }
 
@@ -150,10 +115,6 @@ export class KeyScheduler<Slot> {
 class Queue<Item> {
   #items: (Item | undefined)[] = [];
   #at = 0;
-
-  get length(): number {
-    return this.#items.length - this.#at;
-  }
 
   push(item: Item): void {
     this.#items.push(item);

@@ -4,7 +4,7 @@
  * that such work has, and a reserve above the limit bounds what they can add.
  * @module
  */
-import { addsData, isDeletion, type TxnOp } from "#proto";
+import { addsData, type Condition, isDeletion, type TxnOp } from "#proto";
 import type { Failure } from "../outcome.ts";
 import type { RouteCache } from "../routes/route-cache.ts";
 import type { TxnIntent } from "../txn.ts";
@@ -19,9 +19,14 @@ const lockValueBytesMax = 1_024;
 
 /** Whether the operation creates a small key that expires, as a lock or a queue's worker does. */
 function takesLock(op: TxnOp): boolean {
-  if (op.kind !== "put" || op.condition?.noneMatch !== "any") return false;
+  if (op.kind !== "put" || !requiresAbsence(op.condition)) return false;
   const expires = op.lease !== undefined || op.lifetime?.kind === "for";
   return expires && op.value.length <= lockValueBytesMax;
+}
+
+/** Revision 0 stands for an absent key. */
+function requiresAbsence({ match, noneMatch }: Condition = {}): boolean {
+  return noneMatch === "any" || (typeof match === "object" && match.every((revision) => revision === 0));
 }
 
 function addsDataWithoutLock(op: TxnOp): boolean {

@@ -40,7 +40,7 @@ export class ReadCall extends ReplicaReadCall<ReadOutcome> {
     const { attempts } = this;
     const outcome: Mutable<Success> =
       result.kind === "found"
-        ? { kind: "found", stored: result.stored, shard, servedBy, attempts }
+        ? { kind: "found", stored: result.stored, clockMicros, shard, servedBy, attempts }
         : { kind: "absent", clockMicros, shard, servedBy, attempts };
     // A stale read that fell back to linearizable has no staleness.
     if (this.spec.consistency === "stale") outcome.stalenessMs = result.stalenessMs ?? 0;

@@ -163,7 +163,9 @@ export class Transactions {
   }
 
   #canSpan({ intent, maySpan }: Admitted): boolean {
-    return maySpan && intent.txn.mode !== "independent" && hasFeature(this.#clusterVersion(), "commitSteps");
+    // A two-phase commit has one commit time.
+    const isOneCommit = intent.txn.mode !== "independent" && intent.txn.commitSizes === undefined;
+    return maySpan && isOneCommit && hasFeature(this.#clusterVersion(), "commitSteps");
   }
 
   /** Handles a response to the single entry that is no result: the shards are not as the cache had them. */

@@ -1,0 +1,272 @@
+import { carriedBytes, equalBytes, type GroupId, latin1Of, txnOpsMax, txnReadBytesMax } from "#proto";
+import { type HttpLimits, readsMaxOf, type UnreadResponses } from "#router/http";
+import type { Failure, Requester } from "#router/routing";
+import type { Clock } from "#runtime";
+import type { OpResult } from "./command.ts";
+import { ConcurrentReads, type Gets } from "./concurrent-reads.ts";
+import type { KeyRequest } from "./databases.ts";
+import { errorOf, isClusterFailure } from "./errors.ts";
+import type { Operation } from "./pending-command.ts";
+import type { Reply } from "./reply.ts";
+
+/** The most that a batch of writes should carry. */
+const batchBytesMax = 256 * 1024;
+
+/** A step that runs alone, such as a transaction. */
+export interface Exclusive {
+  /** @param finished - receives the reply of a write, if the step has one */
+  run(finished: (reply?: Reply) => void): void;
+  /** Ends a step that may write, without running it. */
+  readonly cancel?: (reply: Reply) => void;
+}
+
+export type Step = Operation | Exclusive;
+
+export interface CommandQueueOptions {
+  readonly clock: Clock;
+  readonly limits: () => HttpLimits;
+  /** Accounts for the memory held for clients: incomplete commands, commands in flight and unread replies. */
+  readonly unread: UnreadResponses;
+  /** The shard of a key, according to the route cache. */
+  shardOf(key: Uint8Array): GroupId | undefined;
+  /** Sends operations in one request. `done` is called once for each. */
+  perform(
+    request: Pick<KeyRequest, "ops" | "requester">,
+    done: (outcome: OpResult, index: number) => void,
+  ): void;
+}
+
+/**
+ * Runs the steps of one connection so that they take effect in their order (R133, ADR 120). At any time it
+ * has in flight either some gets, or one batch of operations for one shard, or one exclusive step.
+ */
+export class CommandQueue {
+  readonly #options: CommandQueueOptions;
+  readonly #reads: ConcurrentReads;
+  /** The waiting steps are those of `#front` in reverse, and then those of `#back`. */
+  #front: Step[] = [];
+  #back: Step[] = [];
+  /** The gets that are waiting or in flight. */
+  #openGets = 0;
+  /** The shard of the ordered gets in flight. */
+  #readShard: GroupId | undefined;
+  /** A batch or an exclusive step is in flight. */
+  #isBusy = false;
+  #isAdvancing = false;
+  #mayRead = true;
+  /** Lowered while the route cache has not learnt of a split. */
+  #batchOpsMax = txnOpsMax;
+
+  constructor(options: CommandQueueOptions) {
+    this.#options = options;
+    this.#reads = new ConcurrentReads({
+      clock: options.clock,
+      unread: options.unread,
+      windowMax: readsMaxOf(options.limits()),
+      send: (gets, done) =>
+        options.perform(requestOf(gets), (outcome, index) => index === 0 && done(outcome)),
+      end: (gets, outcome) => this.#endRead(gets, outcome),
+    });
+  }
+
+  get isReadWindowFull(): boolean {
+    return this.#openGets >= this.#reads.window;
+  }
+
+  /** The last step, unless it has started. */
+  get last(): Step | undefined {
+    return this.#back.at(-1) ?? this.#front[0];
+  }
+
+  /** Queues a step until the next `dispatch`. */
+  add(step: Step): void {
+    if (isGet(step)) this.#openGets += 1;
+    this.#back.push(step);
+  }
+
+  /** @param mayRead - false while the client is not consuming its replies */
+  dispatch(mayRead: boolean): void {
+    this.#mayRead = mayRead;
+    this.#advance();
+  }
+
+  get #next(): Step | undefined {
+    if (this.#front.length === 0 && this.#back.length > 0) {
+      this.#front = this.#back.reverse();
+      this.#back = [];
+    }
+    return this.#front.at(-1);
+  }
+
+  /** A step may end synchronously, so this loops instead of recursing, which could overflow the stack. */
+  #advance(): void {
+    if (this.#isAdvancing) return;
+    this.#isAdvancing = true;
+    while (!this.#isBusy && this.#startNext());
+    this.#isAdvancing = false;
+  }
+
+  /** @returns false if no step can start */
+  #startNext(): boolean {
+    const step = this.#next;
+    if (step === undefined) return false;
+    if ("op" in step && isGet(step)) return this.#startRead(step);
+    if (this.#reads.count > 0) return false;
+    this.#isBusy = true;
+    this.#front.pop();
+    if ("op" in step) this.#sendBatch(this.#batchFrom(step));
+    else step.run((reply) => this.#finish(isClusterFailure(reply)));
+    return true;
+  }
+
+  /** @returns false if the get must wait */
+  #startRead(first: Operation): boolean {
+    const reads = this.#reads;
+    if (!this.#mayRead || reads.count >= reads.window) return false;
+    if (!first.isUnordered) {
+      const shard = this.#options.shardOf(first.op.key);
+      if (reads.count > 0 && (shard === undefined || shard !== this.#readShard)) return false;
+      this.#readShard = shard;
+    }
+    this.#front.pop();
+    const gets: [Operation, ...Operation[]] = [first];
+    for (let next = this.#next; gets.length < reads.window && sharesRead(first, next); next = this.#next) {
+      gets.push(next);
+      this.#front.pop();
+    }
+    reads.start(gets);
+    return true;
+  }
+
+  #endRead(gets: Gets, outcome: OpResult): void {
+    for (const get of gets) {
+      const revision = outcome.kind === "found" ? outcome.stored.revision : 0;
+      const isChanged = outcome.kind !== "failed" && (get.revision ?? revision) !== revision;
+      this.#end(get, isChanged ? changedBeforeRead : outcome);
+    }
+    if (outcome.kind === "failed" && (outcome.code === "timeout" || outcome.code === "unavailable"))
+      this.#failGets(this.#options.shardOf(gets[0].op.key), outcome);
+    this.#advance();
+  }
+
+  /** Otherwise each run of gets for a shard that is down would delay the connection by a whole timeout. */
+  #failGets(shard: GroupId | undefined, failure: Failure): void {
+    const isForShard = (step: Step): boolean =>
+      "op" in step && isGet(step) && this.#options.shardOf(step.op.key) === shard;
+    for (const step of this.#remove(isForShard)) if ("op" in step) this.#end(step, failure);
+  }
+
+  /**
+   * Takes the operations that follow a write in its shard. A response holds few values of the largest size,
+   * so a further get may have to be repeated, and no write of its key may follow it in the batch.
+   */
+  #batchFrom(first: Operation): Operation[] {
+    const { shardOf, limits } = this.#options;
+    const shard = shardOf(first.op.key);
+    const batch = [first];
+    let bytes = carriedBytes(first.op);
+    let certainGets = Math.floor(txnReadBytesMax / limits().maxValueBytes);
+    const uncertainKeys = new Set<string>();
+    for (let next = this.#next; next !== undefined && "op" in next; next = this.#next) {
+      const { op } = next;
+      bytes += op.key.length + carriedBytes(op);
+      if (batch.length >= this.#batchOpsMax || bytes > batchBytesMax) break;
+      if (!equalBytes(op.key, first.op.key) && (shard === undefined || shardOf(op.key) !== shard)) break;
+      if (op.kind === "get") {
+        if (!this.#mayRead || next.isUnordered) break;
+        if (certainGets === 0) uncertainKeys.add(latin1Of(op.key));
+        else certainGets -= 1;
+      } else if (uncertainKeys.size > 0 && uncertainKeys.has(latin1Of(op.key))) break;
+      batch.push(next);
+      this.#front.pop();
+    }
+    return batch;
+  }
+
+  #sendBatch(batch: readonly Operation[]): void {
+    const outcomes: OpResult[] = new Array(batch.length);
+    let open = batch.length;
+    this.#options.perform(requestOf(batch), (outcome, index) => {
+      outcomes[index] = outcome;
+      open -= 1;
+      if (open === 0) this.#endBatch(batch, outcomes);
+    });
+  }
+
+  #endBatch(batch: readonly Operation[], outcomes: readonly OpResult[]): void {
+    const repeated: Operation[] = [];
+    let failure: Failure | undefined;
+    this.#batchOpsMax = txnOpsMax;
+    for (const [i, outcome] of outcomes.entries()) {
+      const operation = batch[i] as Operation;
+      if (outcome.kind === "failed" && outcome.code === "cross_shard" && batch.length > 1) {
+        this.#batchOpsMax = Math.ceil(batch.length / 2);
+        repeated.push(operation);
+      } else if (isGet(operation) && outcome.kind === "rejected")
+        repeated.push({ ...operation, revision: outcome.revision });
+      else {
+        if (isGet(operation)) this.#reads.adapt(outcome);
+        // After a failed mark, `EXEC` reports a conflict.
+        else if (outcome.kind === "failed" && operation.op.kind !== "mark") failure = outcome;
+        this.#end(operation, outcome);
+      }
+    }
+    this.#front.push(...repeated.reverse());
+    this.#finish(failure !== undefined && isClusterFailure(errorOf(failure)));
+  }
+
+  /** @param hasFailed - a write is missing or may still be applied, so the waiting writes must not pass it */
+  #finish(hasFailed: boolean): void {
+    if (hasFailed) {
+      const mayWrite = (step: Step): boolean => ("op" in step ? !isGet(step) : step.cancel !== undefined);
+      for (const step of this.#remove(mayWrite)) {
+        if ("op" in step) this.#end(step, earlierWriteFailed);
+        else step.cancel?.(errorOf(earlierWriteFailed));
+      }
+    }
+    this.#isBusy = false;
+    this.#advance();
+  }
+
+  /** @returns the waiting steps that it has removed */
+  #remove(selects: (step: Step) => boolean): Step[] {
+    const waiting = [...this.#front.toReversed(), ...this.#back];
+    this.#front = [];
+    this.#back = waiting.filter((step) => !selects(step));
+    return waiting.filter(selects);
+  }
+
+  #end(operation: Operation, outcome: OpResult): void {
+    if (isGet(operation)) this.#openGets -= 1;
+    operation.command.take(operation.index, outcome);
+  }
+}
+
+function isGet(step: Step): boolean {
+  return "op" in step && step.op.kind === "get";
+}
+
+function sharesRead(first: Operation, next: Step | undefined): next is Operation {
+  if (next === undefined || !("op" in next) || !isGet(next)) return false;
+  return next.isUnordered === first.isUnordered && equalBytes(next.op.key, first.op.key);
+}
+
+function requestOf(operations: readonly Operation[]): Pick<KeyRequest, "ops" | "requester"> {
+  const beginWait: Requester["beginWait"] = (budget) =>
+    operations.every(({ command }) => command.responder.requester?.beginWait(budget) !== false);
+  return { ops: operations.map(({ op }) => op), requester: { beginWait } };
+}
+
+const earlierWriteFailed: Failure = {
+  kind: "failed",
+  code: "unavailable",
+  detail: "an earlier write of this connection has failed, so this one was not sent",
+  outcome: "not_applied",
+  attempts: 0,
+};
+const changedBeforeRead: Failure = {
+  kind: "failed",
+  code: "contention",
+  detail: "the value did not fit the response to the writes around it, and has changed since; read it again",
+  attempts: 1,
+};
