@@ -3,7 +3,6 @@ import { expect, it, vi } from "vitest";
 import { unavailableShardOf } from "../base/errors.ts";
 import type { Call } from "../base/types.ts";
 import { callerFor } from "../client-options.ts";
-import { clientOver } from "../kvorum.ts";
 import { ClientFixture } from "../testing/fixture.ts";
 import { admit } from "./admission.ts";
 import type { UniqueIndex } from "./types.ts";
@@ -93,7 +92,7 @@ it("a write inside the function of another does not wait for a turn that the oth
 
 it("R24: a write beyond the limit of waiting writes does not run, and takes no permit", async () => {
   const caller = callerFor({ seams: { after: () => () => {} } });
-  const own = { caller, kv: clientOver(caller, undefined), name: "c" };
+  const own = { caller, name: "c" };
   let runs = 0;
   const burst = () => Array.from({ length: 128 + 3 }, () => admit(own, async () => ++runs, {}, 2));
   for (const round of [1, 2]) {

@@ -8,11 +8,12 @@ import type { Methods } from "../arguments/arguments.ts";
 import { addChecks, ignore, is } from "../arguments/check.ts";
 import { sharedByCalls } from "../base/sharing.ts";
 import type { Call, Range, Read, ScanOptions } from "../base/types.ts";
+import { updateHoldMsMax } from "../keys/write-order.ts";
 import { Deadline } from "../requests/deadline.ts";
 import { addSpans } from "../requests/space.ts";
 import type { Tx, TxOptions } from "../transactions/callback/types.ts";
 import { TxRoot } from "../transactions/callback/view.ts";
-import { admit } from "./admission.ts";
+import { type RecordWrite, writeRecord } from "./admission.ts";
 import { clientChecks, maintenanceMethods, txChecks } from "./arguments.ts";
 import { dryRun } from "./dry-run.ts";
 import { countIndex, getByValue, type Step, scanIndex } from "./index-reads.ts";
@@ -35,9 +36,9 @@ export function openCollection<T>(own: Declared<T>): Collection<T> {
     if (!isDefined) await define(own);
     isDefined = true;
   });
-  const write = <R>(work: (tx: Tx) => Promise<R>, options?: TxOptions): Promise<R> => {
+  const afterDefinition = <R>(write: RecordWrite<R>): RecordWrite<R> => {
     const defined = definedFor(kv);
-    return admit(own, (tx) => defined.then(() => work(tx)), options);
+    return (tx, leave) => defined.then(() => write(tx, leave));
   };
   const start = (options: Read = {}): Step => {
     const deadline = new Deadline(own.caller, options);
@@ -46,11 +47,22 @@ export function openCollection<T>(own: Declared<T>): Collection<T> {
   const subject = { caller: own.caller, keyspace: own.keyspace, collection: own.name };
   const methods = {
     ...bound(views.records, "get", "getMany", "scan", "count", "watch"),
-    put: async (key: string, record: T, options?: TxOptions) =>
-      write(await preparePut(own, key, record), options),
-    update: (key: string, change: Updater<T>, options?: TxOptions) =>
-      write((tx) => updateRecord(own, tx, key, change), options),
-    delete: (key: string, options?: TxOptions) => admit(own, (tx) => deleteRecord(own, tx, key), options),
+    put: (key: string, record: T, options?: TxOptions) =>
+      writeRecord(own, key, preparePut(own, key, record).then(afterDefinition), options),
+    update(key: string, change: Updater<T>, options?: TxOptions) {
+      const write: RecordWrite<T | null> = (tx, leave) =>
+        updateRecord(own, tx, key, async (old) => {
+          const cancel = own.caller.seams.after(updateHoldMsMax, leave);
+          try {
+            return await change(old);
+          } finally {
+            cancel();
+          }
+        });
+      return writeRecord(own, key, afterDefinition(write), options);
+    },
+    delete: (key: string, options?: TxOptions) =>
+      writeRecord(own, key, (tx) => deleteRecord(own, tx, key), options),
     in: (tx: Tx) => inTransaction(own, tx),
     index(name: string) {
       const source = { own, name, ...views };

@@ -1,6 +1,6 @@
 /**
- * Sends a write in its turn (R122). Plain writes that wait for one key are sent together, so a busy key is
- * not limited to one write for each round trip.
+ * Sends a write after the earlier ones of its keys (R122). Plain writes that wait for one key are sent
+ * together, so a busy key is not limited to one write for each round trip.
  * @module
  */
 import { ignore } from "../arguments/check.ts";
@@ -14,12 +14,12 @@ import type { Space } from "../requests/space.ts";
 import { idOf } from "../transactions/commit-slots.ts";
 import { OutsideWrites } from "../transactions/outside-writes.ts";
 import { escapeKey } from "../values/bytes.ts";
-import { QueueEntry } from "./write-order.ts";
+import { QueueEntry, queueTimeoutError } from "./write-order.ts";
 
 /** The options that an operation of a batch can have. Any other belongs to a request of its own. */
-const seriesOptions = new Set(["ttl", "keepTtl", "ifAbsent", "ifRevision"]);
+const batchOptions = new Set(["ttl", "keepTtl", "ifAbsent", "ifRevision"]);
 
-/** A write of a series overruns its timeout by up to this, and so needs no timer of its own. */
+/** A write of a `WriteBatch` overruns its timeout by up to this, and so needs no timer of its own. */
 const toleranceMs = 50;
 
 /** A write as an operation, and the size of its key and value. */
@@ -34,10 +34,11 @@ interface WrittenKey extends Pick<Operation<unknown>, "key"> {
   readonly keyspace?: string;
 }
 
-/** A write that waits, as a series needs it. */
+/** A write that waits, as a `WriteBatch` needs it. */
 export interface Waiting {
   readonly operation: Operation<unknown>;
   readonly deadline: Deadline;
+  readonly sendAlone: () => Promise<unknown>;
 }
 
 export interface OrderedWrite<R, Options> {
@@ -51,8 +52,15 @@ export interface OrderedWrite<R, Options> {
   readonly offer?: () => Offer<R> | Promise<Offer<R>>;
 }
 
-/** A callback takes no turn for a key that it has read, because the `update` that runs it may have that. */
-export function enqueue(space: Space, keys: readonly WrittenKey[], kind?: string): QueueEntry<Waiting> {
+/**
+ * Joins the queues of the keys. A callback's writes skip the queue of each key that it has read. The
+ * enclosing `update` may head that queue, and would wait for itself.
+ */
+export function enqueue(
+  space: Pick<Space, "caller" | "keyspace" | "isUnordered">,
+  keys: readonly WrittenKey[],
+  kind?: string,
+): QueueEntry<Waiting> {
   const { caller, isUnordered } = space;
   const ids = isUnordered ? [] : keys.map(({ keyspace = space.keyspace, key }) => idOf({ keyspace, key }));
   const read = OutsideWrites.keysReadBy(caller);
@@ -68,53 +76,62 @@ export async function inOrder<R, Options extends Call>(
   options: Options,
   { keys, kind, send, onWait, offer }: OrderedWrite<R, Options>,
 ): Promise<R> {
-  const turn = enqueue(space, keys, kind);
+  const entry = enqueue(space, keys, kind);
   try {
-    if (!turn.mustWait) return await send(options);
+    if (!entry.mustWait) return await send(options);
     onWait?.();
     const deadline = new Deadline(space.caller, options);
-    if (offer && Object.keys(options).every((name) => seriesOptions.has(name))) {
+    const sendAlone = (): Promise<R> => send({ ...options, ...deadline.call() });
+    if (offer && Object.keys(options).every((name) => batchOptions.has(name))) {
       // `send` reports a value that cannot be encoded.
       const own = await Promise.resolve().then(offer).catch(ignore);
-      if (own) turn.offer = { write: { operation: own.write, deadline }, bytes: own.bytes };
+      if (own) entry.offer = { write: { operation: own.write, deadline, sendAlone }, bytes: own.bytes };
     }
-    await turn.wait(deadline.leftMs, options);
-    const sendAlone = (): Promise<R> => send({ ...options, ...deadline.call() });
-    if (turn.taken === undefined) return await sendAlone();
-    const { series, index } = turn.taken;
-    const sent = series.results ?? sendSeries(space, series.writes);
-    series.results = sent;
+    await entry.wait(deadline.leftMs, options);
+    if (entry.taken === undefined) return await sendAlone();
+    const { batch, index } = entry.taken;
+    batch.results ??= sendBatch(space, batch.writes);
+    const result = batch.results[index] as Promise<R>;
     // The request has the time of the last write, which also keeps the later ones waiting until it ends.
-    const isOlder = deadline.leftMs < (series.writes.at(-1)?.deadline.leftMs ?? 0) - toleranceMs;
-    const results = await (isOlder
-      ? within(space.caller.seams, deadline.leftMs, undefined, () => sent).catch(inDoubt)
-      : sent);
-    if (KvorumError.is(results?.[index])) throw results[index];
-    if (results !== undefined) return results[index] as R;
-    const alone = (series.lastAlone ?? Promise.resolve()).then(sendAlone);
-    series.lastAlone = alone.then(ignore, ignore);
-    return await alone;
+    const isOlder = deadline.leftMs < (batch.writes.at(-1)?.deadline.leftMs ?? 0) - toleranceMs;
+    if (!isOlder) return await result;
+    return await within(space.caller.seams, deadline.leftMs, undefined, () => result).catch(inDoubt);
   } finally {
-    turn.leave();
+    entry.leave();
   }
 }
 
 /**
- * Sends the writes as one group of a batch (ADR 88).
- * @returns the result or the error of each; undefined if the group was rejected as a whole, as a full
- *   keyspace does for one put among deletes
+ * Sends the writes as one group of a batch (ADR 88). The server may reject a group as a whole, either in each
+ * result or in its status, as a full keyspace does for one put among deletes. The writes are then sent one by
+ * one, in their order.
+ * @returns the result of each write
  */
-async function sendSeries(
-  space: Space,
-  waiting: readonly Waiting[],
-): Promise<readonly unknown[] | undefined> {
-  const writes = waiting.map(({ operation }) => operation);
-  const call = { timeout: waiting.at(-1)?.deadline.call().timeout };
-  const grouping = { groups: `${writes.length}`, routingKey: escapeKey(writes[0]?.key ?? "") };
-  const results = await space.caller.tracer.untraced(() => runBatch(space, writes, call, grouping));
-  const isRejected = (result: unknown): boolean =>
-    KvorumError.is(result) && result.outcome === "not_applied" && !result.retryable;
-  return results.every(isRejected) ? undefined : results;
+function sendBatch(space: Space, writes: readonly Waiting[]): readonly Promise<unknown>[] {
+  const operations = writes.map(({ operation }) => operation);
+  const call = { timeout: writes.at(-1)?.deadline.call().timeout };
+  const grouping = { groups: `${writes.length}`, routingKey: escapeKey(operations[0]?.key ?? "") };
+  const together = space.caller.tracer
+    .untraced(() => runBatch(space, operations, call, grouping))
+    .catch((error: unknown) => (isRejection(error) ? [error] : Promise.reject(error)))
+    .then((results) => (results.every(isRejection) ? undefined : results));
+  let earlier: Promise<unknown> = together;
+  return writes.map(({ deadline, sendAlone }, index) => {
+    const previous = earlier;
+    const result = together.then(async (results) => {
+      if (KvorumError.is(results?.[index])) throw results[index];
+      if (results !== undefined) return results[index];
+      await previous;
+      if (deadline.leftMs <= 0) throw queueTimeoutError();
+      return await sendAlone();
+    });
+    earlier = result.catch(ignore);
+    return result;
+  });
+}
+
+function isRejection(result: unknown): boolean {
+  return KvorumError.is(result) && result.outcome === "not_applied" && !result.retryable;
 }
 
 function inDoubt(error: unknown): never {

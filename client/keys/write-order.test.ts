@@ -3,19 +3,19 @@ import type { Caller } from "../requests/caller.ts";
 import { QueueEntry } from "./write-order.ts";
 
 const newCaller = () => ({}) as Caller;
-const waiting = (turns: readonly QueueEntry[]) => turns.map(({ mustWait }) => Number(mustWait)).join("");
+const waiting = (entries: readonly QueueEntry[]) => entries.map(({ mustWait }) => Number(mustWait)).join("");
 
 it("R122: a write waits for the earlier ones of all its keys, except those of its kind", () => {
   const caller = newCaller();
-  const turns = [["a"], ["b"], ["a", "b"], ["a"], ["a"], ["c"]].map(
+  const entries = [["a"], ["b"], ["a", "b"], ["a"], ["a"], ["c"]].map(
     (ids, i) => new QueueEntry(caller, ids, i === 3 || i === 4 ? "increment" : undefined),
   );
-  const states = turns.slice(0, 3).map(({ leave }) => {
-    const before = waiting(turns);
+  const states = entries.slice(0, 3).map(({ leave }) => {
+    const before = waiting(entries);
     leave();
     return before;
   });
-  expect([...states, waiting(turns)]).toEqual(["001110", "001110", "000110", "000000"]);
+  expect([...states, waiting(entries)]).toEqual(["001110", "001110", "000110", "000000"]);
 });
 
 it("R122: a write that gives up lets no later one pass an earlier one", () => {
@@ -28,17 +28,17 @@ it("R122: a write that gives up lets no later one pass an earlier one", () => {
   expect([third!.mustWait, new QueueEntry(caller, ["a"]).mustWait]).toEqual([false, false]);
 });
 
-it("R122: a series ends at a write without an offer, and a later increment waits for all of it", () => {
+it("R122: a batch ends at a write without an offer, and a later increment waits for all of it", () => {
   const caller = newCaller();
-  const turns = [undefined, undefined, "increment"].map(
+  const entries = [undefined, undefined, "increment"].map(
     (kind) => new QueueEntry<number>(caller, ["a"], kind),
   );
-  for (const [write, turn] of turns.entries()) turn.offer = { write, bytes: 1 };
-  turns[0]!.leave();
+  for (const [write, entry] of entries.entries()) entry.offer = { write, bytes: 1 };
+  entries[0]!.leave();
   const later = new QueueEntry(caller, ["a"], "increment");
-  expect(turns[2]!.taken).toEqual({ series: { writes: [1, 2] }, index: 1 });
-  turns[2]!.leave();
+  expect(entries[2]!.taken).toEqual({ batch: { writes: [1, 2] }, index: 1 });
+  entries[2]!.leave();
   expect(later.mustWait).toBe(true);
-  turns[1]!.leave();
+  entries[1]!.leave();
   expect([later.mustWait, later.taken]).toEqual([false, undefined]);
 });

@@ -3,30 +3,31 @@
  * overtake each other, so a write is sent only after the earlier ones of its key have ended.
  * @module
  */
-import { timeoutError } from "../base/errors.ts";
+import { type KvorumError, timeoutError } from "../base/errors.ts";
 import { sharedByCalls } from "../base/sharing.ts";
 import type { Call } from "../base/types.ts";
 import { timedOut, within } from "../base/within.ts";
 import type { Caller } from "../requests/caller.ts";
 
-/** A series is one group of a batch. Its size stays below what proxies accept. */
-const seriesWritesMax = 250;
-const seriesBytesMax = 256 * 1_024;
+/** A `WriteBatch` is one group of a request. Its size stays below what proxies accept. */
+const batchWritesMax = 250;
+const batchBytesMax = 256 * 1_024;
+
+/** An update whose function takes longer leaves its queue, because it may be waiting for a later write. */
+export const updateHoldMsMax = 1_000;
 
 /** Consecutive waiting writes of one key, which share one request. */
 export interface WriteBatch<Write> {
   readonly writes: Write[];
-  /** The first of them to continue sends the request. */
-  results?: Promise<readonly unknown[] | undefined>;
-  /** After a rejection, they are sent one by one. This is the end of the latest. */
-  lastAlone?: Promise<void>;
+  /** One for each write. The first write to continue sends the request. */
+  results?: readonly Promise<unknown>[];
 }
 
 /** Consecutive writes of one key that may be in flight together. */
 interface Group<Write> {
   readonly id: string;
   kind: string | undefined;
-  /** The turns that have not left. */
+  /** The entries that have not left. */
   members: number;
   /** Undefined once the group has started. */
   waiting: QueueEntry<Write>[] | undefined;
@@ -40,10 +41,10 @@ const queuesOf = sharedByCalls((): Queues<unknown> => new Map());
 
 /** One call's place in the queues of its keys. It joins all at once, so no two calls wait for each other. */
 export class QueueEntry<Write = unknown> {
-  /** The write in the form that a series needs. Set it before the turn comes. */
+  /** The write in the form that a batch needs. Set it before the wait ends. */
   offer: { readonly write: Write; readonly bytes: number } | undefined;
-  /** The series that has taken the offer, and the write's position in it. */
-  taken: { readonly series: WriteBatch<Write>; readonly index: number } | undefined;
+  /** The batch that has taken the offer, and the write's position in it. */
+  taken: { readonly batch: WriteBatch<Write>; readonly index: number } | undefined;
   readonly #caller: Caller;
   readonly #queues: Queues<Write>;
   #groups: Group<Write>[] = [];
@@ -83,11 +84,11 @@ export class QueueEntry<Write = unknown> {
     try {
       await within(this.#caller.seams, timeoutMs, signal, () => ready);
     } catch (error) {
-      // A series may have taken the write just before the timeout.
+      // A batch may have taken the write just before the timeout.
       if (error === timedOut && !this.mustWait) return;
       this.offer = undefined;
       if (error !== timedOut) throw error;
-      throw timeoutError("timed out behind this client's earlier writes to the key", "not_applied");
+      throw queueTimeoutError();
     }
   }
 
@@ -127,32 +128,36 @@ export class QueueEntry<Write = unknown> {
       return;
     }
     queue.head = head;
-    for (const group of seriesFrom(head)) {
+    for (const group of batchFrom(head)) {
       const { waiting = [] } = group;
       group.waiting = undefined;
-      for (const turn of waiting) if (--turn.#awaited === 0) turn.#onReady?.();
+      for (const entry of waiting) if (--entry.#awaited === 0) entry.#onReady?.();
     }
   }
 }
 
-/** @returns the groups that start together: `head`, and those that form a series with it */
-function seriesFrom<Write>(head: Group<Write>): Group<Write>[] {
-  const series: WriteBatch<Write> = { writes: [] };
+export function queueTimeoutError(): KvorumError {
+  return timeoutError("timed out behind this client's earlier writes to the key", "not_applied");
+}
+
+/** @returns the groups that start together: `head`, and those that form a batch with it */
+function batchFrom<Write>(head: Group<Write>): Group<Write>[] {
+  const batch: WriteBatch<Write> = { writes: [] };
   const groups: Group<Write>[] = [];
-  const turns: QueueEntry<Write>[] = [];
+  const entries: QueueEntry<Write>[] = [];
   let bytes = 0;
   for (let group: Group<Write> | undefined = head; group?.waiting !== undefined; group = group.next) {
     const offers = group.waiting.flatMap(({ offer }) => offer ?? []);
     for (const offer of offers) bytes += offer.bytes;
-    const fits = bytes <= seriesBytesMax && series.writes.length + offers.length <= seriesWritesMax;
+    const fits = bytes <= batchBytesMax && batch.writes.length + offers.length <= batchWritesMax;
     if (!fits || offers.length < group.members) break;
     groups.push(group);
-    series.writes.push(...offers.map(({ write }) => write));
-    turns.push(...group.waiting.filter(({ offer }) => offer !== undefined));
+    batch.writes.push(...offers.map(({ write }) => write));
+    entries.push(...group.waiting.filter(({ offer }) => offer !== undefined));
   }
   if (groups.length < 2) return [head];
-  // A later write must wait for the whole series, also if it is of the kind of its last one.
+  // A later write must wait for the whole batch, also if it is of the kind of its last one.
   for (const group of groups) group.kind = undefined;
-  for (const [index, turn] of turns.entries()) turn.taken = { series, index };
+  for (const [index, entry] of entries.entries()) entry.taken = { batch, index };
   return groups;
 }

@@ -86,6 +86,27 @@ it("R122: ten thousand writes of one key share requests, and a watch gets each",
   expect((await kv.get("hot"))?.value).toBe(9_999);
 });
 
+it("R77: each of the writes that share a request has its own version", async () => {
+  const { kv } = clientOf();
+  const puts = await Promise.all([1, 2, 3, 4, 5].map((n) => kv.put("versioned", n)));
+  const past = await Promise.all(puts.map(({ revision }) => kv.get("versioned", { at: revision })));
+  expect(past.map((entry) => entry?.value)).toEqual([1, 2, 3, 4, 5]);
+});
+
+it("R122: the writes of a collection's record keep their order", async () => {
+  const users = clientOf({ isFlaky: true }).kv.collection<{ n: number }>("users");
+  const double = (old: { n: number } | null) => ({ n: 2 * (old?.n ?? 0) });
+  for (const key of ["a", "b", "c"]) {
+    await Promise.all([users.put(key, { n: 1 }), users.put(key, { n: 2 }), users.delete(key)]);
+    expect(await users.get(key)).toBeNull();
+    await Promise.all([users.put(key, { n: 3 }), users.update(key, double), users.update(key, double)]);
+    expect((await users.get(key))?.value).toEqual({ n: 12 });
+  }
+  // More deletes than there are permits must not keep the put from getting one.
+  await Promise.all([users.put("d", { n: 1 }), ...Array.from({ length: 140 }, () => users.delete("d"))]);
+  expect(await users.get("d")).toBeNull();
+});
+
 it("R122: a write that fails among the waiting ones fails alone", async () => {
   const { kv } = clientOf();
   const puts = [1, Number.NaN, 2, "x"].map((value) => kv.put("mixed", value));

@@ -1,7 +1,7 @@
 // @module-tag slow
 /** R85: what frees space works in a keyspace that has reached its size limit. */
 import { afterAll, afterEach, expect, it } from "vitest";
-import { KvorumError } from "#client";
+import { KvorumError, op } from "#client";
 import { startTestCluster } from "./mod.ts";
 import { empty, fail, forever, numbers, QueueFixture } from "./queue-fixture.ts";
 
@@ -103,4 +103,20 @@ it("a lock is acquired, and an index is dropped", async () => {
   await lease.revoke();
   await posts.dropIndex("tag");
   expect(await kv.count({ prefix: "posts!index/" })).toBe(0);
+});
+
+it("R122: of writes that wait for one key, only the puts fail, and the others keep their order", async () => {
+  await kv.put("k", 0);
+  await fill();
+  const codesOf = async (writes: readonly Promise<unknown>[]) =>
+    (await Promise.allSettled(writes)).map((one) => (one.status === "fulfilled" ? "ok" : one.reason.code));
+  const first = [kv.put("k", 1), kv.put("k", 2), kv.touch("k", "1m")];
+  expect(await codesOf([...first, kv.touch("k", "1h")])).toEqual([full.code, full.code, "ok", "ok"]);
+  await cluster.advance("2m");
+  expect((await kv.get("k"))?.value).toBe(0);
+  const lock = { ifAbsent: true, ttl: "1m" } as const;
+  const second = [kv.put("k", 1), kv.put("k", 2), kv.delete("k"), kv.put("k", "owner", lock)];
+  expect(await codesOf(second)).toEqual([full.code, full.code, "ok", "ok"]);
+  expect(await kv.batch([op.delete("k"), op.put("k", "next", lock)])).toMatchObject([{}, { ok: true }]);
+  expect((await kv.get("k"))?.value).toBe("next");
 });
