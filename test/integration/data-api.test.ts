@@ -446,7 +446,13 @@ describe("scans", () => {
         .split("\n")
         .slice(0, -1);
     expect(await lines()).toHaveLength(keys.length + odd.length);
-    expect(jsonOf(await ask("DELETE /v1/scan?start=s/1&end=s/2"))).toEqual({ deleted: 100, cursor: null });
+    expect(jsonOf(await ask("DELETE /v1/scan?start=s/1&end=s/2"))).toEqual({
+      deleted: 100,
+      cursor: null,
+      action: expect.stringMatching(/^delete-/),
+      since: expect.any(Number),
+      until: expect.any(Number),
+    });
     expect(await lines()).toHaveLength(keys.length + odd.length - 100);
     expect((await ask("DELETE /v1/scan?prefix=")).status).toBe(400);
   });
