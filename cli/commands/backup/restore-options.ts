@@ -1,6 +1,6 @@
 import type { RestoreOptions } from "#backup";
 import { at, dryRun, into, keyspace, overwrite, prefix, stream } from "../../args/flags.ts";
-import { environmentName, type Setting, UsageError } from "../../args/setting.ts";
+import { type Setting, UsageError } from "../../args/setting.ts";
 import type { Context } from "../../command.ts";
 import { merge } from "./flags.ts";
 
@@ -10,7 +10,7 @@ import { merge } from "./flags.ts";
  * @throws UsageError
  */
 export function restoreOptionsOf(context: Context): RestoreOptions {
-  const { values, environment } = context;
+  const { values } = context;
   for (const setting of [overwrite, merge, into, at]) {
     if (!["flag", "default"].includes(values.source(setting)))
       throw new UsageError(`restore: --${setting.flag} is valid only on the command line`);
@@ -24,11 +24,6 @@ export function restoreOptionsOf(context: Context): RestoreOptions {
     overwrite: values.get(overwrite, false),
     dryRun: values.get(dryRun, false),
   };
-  for (const setting of options.overwrite ? [keyspace, prefix] : []) {
-    const variable = environmentName(setting.flag);
-    if (environment[variable] === "" && values.source(setting) !== "flag")
-      throw new UsageError(`restore --overwrite: ${variable} is empty; unset it, or pass --${setting.flag}`);
-  }
   if (values.get(stream, false) && options.overwrite)
     throw new UsageError("restore: --overwrite needs the whole backup first, so it excludes --stream");
   if (values.get(stream, false) && options.into !== undefined && options.keyspace === undefined)
