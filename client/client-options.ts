@@ -5,7 +5,7 @@ import { badAddress, badParameter } from "./base/errors.ts";
 import type { Fetch, Seams } from "./base/seams.ts";
 import type { Tracer } from "./base/tracer.ts";
 import type { Duration } from "./base/types.ts";
-import type { Caller } from "./requests/caller.ts";
+import { Caller } from "./requests/caller.ts";
 import {
   defaultFetch,
   defaultSeams,
@@ -15,7 +15,6 @@ import {
 } from "./requests/transport/defaults.ts";
 import { readVariable } from "./requests/transport/environment.ts";
 import { cheapest } from "./requests/transport/platform.ts";
-import { ObservedCaller } from "./transactions/outside-writes.ts";
 
 const timeoutMsDefault = 10_000;
 
@@ -132,7 +131,7 @@ export function callerFor({
   const seams = { ...defaultSeams, ...options.seams };
   const custom = options.fetch ?? seams.fetch;
   const { batching = true } = options;
-  return new ObservedCaller({
+  return new Caller({
     urls: addressesOf(urls),
     token: typeof token === "function" ? token : () => token,
     timeoutMs: options.timeout === undefined ? timeoutMsDefault : msOf(options.timeout),

@@ -3,6 +3,7 @@
  * no dependencies. In Node and Bun it normally uses its own connections, and elsewhere `fetch`.
  * @module
  */
+
 export type { Admin, ClientAdmin, PlanOptions, ScrubAdmin } from "./admin/admin.ts";
 export {
   type Attempt,
@@ -116,6 +117,7 @@ export type {
   TxScan,
   TxScanOptions,
 } from "./transactions/callback/types.ts";
+export { outsideTransaction } from "./transactions/outside-writes.ts";
 export type { Transaction, TransactionResult, WithoutResults } from "./transactions/txn.ts";
 export {
   bytes,

@@ -538,7 +538,7 @@ export interface Keys<T> {
    * intervenes. Without `ttl` or `keepTtl` the key no longer expires. With `keepTtl`, `ttl` or `lease`
    * applies only if the update creates the key.
    * @returns the new entry, or null if the key is now absent
-   * @throws KvorumError `timeout`, even if `change` hangs; `conflict` if `change` writes the key itself;
+   * @throws KvorumError `timeout`, even if `change` hangs; `bad_parameter` if it writes through the client;
    * `idempotency_conflict` with the outcome `unknown` if an earlier call with this `idempotencyKey` has
    * written
    */

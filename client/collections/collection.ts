@@ -13,6 +13,7 @@ import { Deadline } from "../requests/deadline.ts";
 import { addSpans } from "../requests/space.ts";
 import type { Tx, TxOptions } from "../transactions/callback/types.ts";
 import { TxRoot } from "../transactions/callback/view.ts";
+import { guardWrites } from "../transactions/outside-writes.ts";
 import { type RecordWrite, writeRecord } from "./admission.ts";
 import { clientChecks, maintenanceMethods, txChecks } from "./arguments.ts";
 import { dryRun } from "./dry-run.ts";
@@ -96,6 +97,7 @@ export function openCollection<T>(own: Declared<T>): Collection<T> {
     "checkIndexes",
   ]);
   addSpans(methods, () => subject, "callback", ["update"]);
+  guardWrites(methods, () => own.caller, ["put", "update", "delete", "dropIndex"]);
   const name = declaredName(own);
   const rejecting = { ...clientChecks.writes, ...maintenanceMethods(name) };
   return checked(own, { throwing: { index: { name } }, rejecting }, methods) as object as Collection<T>;

@@ -53,8 +53,8 @@ export interface OrderedWrite<R, Options> {
 }
 
 /**
- * Joins the queues of the keys. A callback's writes skip the queue of each key that it has read. The
- * enclosing `update` may head that queue, and would wait for itself.
+ * Joins the queues of the keys.
+ * @throws KvorumError `bad_parameter` inside the callback of a transaction or update (R67)
  */
 export function enqueue(
   space: Pick<Space, "caller" | "keyspace" | "isUnordered">,
@@ -63,11 +63,8 @@ export function enqueue(
 ): QueueEntry<Waiting> {
   const { caller, isUnordered } = space;
   const ids = isUnordered ? [] : keys.map(({ keyspace = space.keyspace, key }) => idOf({ keyspace, key }));
-  const read = OutsideWrites.keysReadBy(caller);
-  if (ids.length <= 1 && read.length === 0) return new QueueEntry(caller, ids, kind);
-  const distinct = new Set(ids);
-  for (const key of read) distinct.delete(idOf(key));
-  return new QueueEntry(caller, distinct, kind);
+  if (ids.length > 0) OutsideWrites.check(caller);
+  return new QueueEntry(caller, ids.length <= 1 ? ids : new Set(ids), kind);
 }
 
 /** @throws KvorumError `timeout` if the earlier writes take the whole timeout; or what the write throws */

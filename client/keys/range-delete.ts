@@ -4,6 +4,7 @@ import { type Caller, type Request, replyOf } from "../requests/caller.ts";
 import { Deadline } from "../requests/deadline.ts";
 import { type Problem, Unfinished } from "../requests/failure.ts";
 import { type HttpResponse, jsonOf } from "../requests/transport/http.ts";
+import { OutsideWrites } from "../transactions/outside-writes.ts";
 
 interface Page {
   readonly deleted: number;
@@ -24,6 +25,7 @@ export async function deletePages(
   request: Request,
   options: Call & Labelled,
 ): Promise<{ readonly deleted: number }> {
+  OutsideWrites.check(caller);
   // A server would draw another action for each attempt at the first page, and an undo needs one for all.
   const { action = `delete-${caller.seams.hex(6)}` } = options;
   const deadline = new Deadline(caller, options);

@@ -6,6 +6,7 @@ import { afterPart, KvorumError } from "../base/errors.ts";
 import type { Call, Range, Time } from "../base/types.ts";
 import type { Query } from "../requests/caller.ts";
 import { callJson, type Space } from "../requests/space.ts";
+import { OutsideWrites } from "../transactions/outside-writes.ts";
 import { type JsonBytes, textOf } from "../values/bytes.ts";
 import { KeyPrefix } from "../values/ranges.ts";
 
@@ -82,6 +83,7 @@ export async function undo(space: Space, range: Range, options: UndoOptions): Pr
   const selection = { all, action, since, until, by, type } as Query;
   const run = new UndoRun(space, path, call);
   if (dryRun) return run.finish({ ...selection, dry_run: true });
+  OutsideWrites.check(space.caller);
   if (since !== undefined && until !== undefined) return run.finish(selection);
   const preview = new UndoRun(space, path, call);
   if (since !== undefined) {

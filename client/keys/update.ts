@@ -116,7 +116,7 @@ export async function update<T>(
   const reservation = new Reservation(space, deadline, queues);
   for (let conflicts = 0, runMs = 0; ; conflicts++) {
     const rewrite = new Rewrite(caller.seams.warn);
-    const outside = new OutsideWrites(caller, () => ({ keys: [own], ranges: [] }));
+    const outside = new OutsideWrites(caller);
     try {
       // The callback around a nested update may hold the reservation.
       if (!outside.isNested && (conflicts > 0 || queues.isHot([idOf(own)])))
@@ -129,7 +129,6 @@ export async function update<T>(
       rewrite.end();
       reservation.release();
     }
-    outside.checkRepeatable("update");
     const pauseMs = backoffMs(conflictBackoff, conflicts);
     if (pauseMs >= deadline.leftMs)
       throw timeoutError("update: timed out, every attempt conflicted with another write", "not_applied");

@@ -7,7 +7,7 @@ import { addSpans, type Subject } from "../requests/space.ts";
 import { txQueue } from "../transactions/callback/jobs.ts";
 import type { Tx } from "../transactions/callback/types.ts";
 import { TxRoot } from "../transactions/callback/view.ts";
-import { OutsideWrites } from "../transactions/outside-writes.ts";
+import { guardWrites, outsideTransaction } from "../transactions/outside-writes.ts";
 import { sendTransaction } from "../transactions/txn.ts";
 import { methods } from "./arguments.ts";
 import type { OpenQueue } from "./context.ts";
@@ -52,6 +52,8 @@ export class JobQueue<T> implements Queue<T> {
       "resume",
       "isPaused",
     ]);
+    const writes = ["add", "cancel", "retry", "remove", "schedule", "unschedule", "pause", "resume"] as const;
+    guardWrites(JobQueue.prototype, (queue) => queue.#queue.store.space.caller, writes);
     addChecks(JobQueue.prototype, "", (queue) => queue.#queue.store.space.caller.seams.warn, methods);
   }
 
@@ -62,11 +64,6 @@ export class JobQueue<T> implements Queue<T> {
   add(value: T, all: AddOptions & Call = {}): Promise<Added> {
     const { delay, attempts, id: ownId, idTtl, priority, ...call } = all;
     const { client, store } = this.#queue;
-    if (OutsideWrites.isInCallback(store.space.caller))
-      store.space.caller.seams.warn?.(
-        "a job that is added inside the function of a transaction or update is added by each run, even if " +
-          "nothing commits; in a transaction, call queue.in(tx).add",
-      );
     return store.traceAdd(false, async (span) => {
       const deadline = new Deadline(store.space.caller, call);
       const prepare = store.beginAdd(all);
@@ -123,7 +120,9 @@ export class JobQueue<T> implements Queue<T> {
   }
 
   work(handler: (job: Job<T>) => unknown, options: WorkOptions<T> = {}): Promise<void> {
-    return this.#queue.store.space.caller.tracer.untraced(() => work(this.#queue, handler, options));
+    return this.#queue.store.space.caller.tracer.untraced(() =>
+      outsideTransaction(() => work(this.#queue, handler, options)),
+    );
   }
 
   counts(call?: Call): Promise<QueueCounts> {

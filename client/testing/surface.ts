@@ -305,6 +305,7 @@ export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces
         json,
         tuple: { part },
         parseTuple: { key: required("string", "sa!") },
+        outsideTransaction: { work: callback },
         inKeyspace: { keyspace: prefix, part: operations[0] },
       },
     ),

@@ -1,28 +1,31 @@
 /**
- * Replaces `outside-writes.ts` in a bundle for browsers, which have no `AsyncLocalStorage`. A write outside a
- * callback is then an ordinary conflict.
+ * Replaces `outside-writes.ts` in a bundle for browsers, which have no `AsyncLocalStorage`. A callback's
+ * write through the client looks like any concurrent one there, and is not rejected.
  * @module
  */
 import type * as detection from "./outside-writes.ts";
 
-export { Caller as ObservedCaller } from "../requests/caller.ts";
+export function outsideTransaction<R>(work: () => R): R {
+  return work();
+}
 
 export class OutsideWrites implements Omit<detection.OutsideWrites, never> {
   readonly isNested = false;
   readonly hasWritten = false;
-  readonly overwritten: undefined;
 
   static isInCallback(): boolean {
     return false;
   }
 
-  static keysReadBy(): readonly never[] {
-    return [];
+  static areForbidden(): boolean {
+    return false;
   }
+
+  static check(): void {}
 
   during<R>(work: () => Promise<R>): Promise<R> {
     return work();
   }
-
-  checkRepeatable(): void {}
 }
+
+export function guardWrites(): void {}

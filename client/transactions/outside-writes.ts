@@ -1,18 +1,18 @@
 /**
- * Detects a callback that invalidates its own reads by writing through the client. Each of its runs would
- * conflict, and would apply that write again (R67). This needs `AsyncLocalStorage`, which tells the
- * callback's calls from concurrent ones. A bundle for browsers has `outside-writes-browser.ts` in its place.
+ * Rejects a write that the callback of a transaction or update makes through the client that runs it. Such a
+ * write would stay after a failure, and be applied again by each run (R67). This needs `AsyncLocalStorage`,
+ * which tells the callback's calls from concurrent ones. A bundle for browsers has
+ * `outside-writes-browser.ts` in its place.
  * @module
  */
 
-import { KvorumError } from "../base/errors.ts";
-import { Caller, type CallOptions, type Reader, type Reply, type Request } from "../requests/caller.ts";
-import { type HttpResponse, jsonOf } from "../requests/transport/http.ts";
+import { callback } from "../arguments/arguments.ts";
+import { ignore } from "../arguments/check.ts";
+import { badParameter } from "../base/errors.ts";
+import type { Caller } from "../requests/caller.ts";
 import { asyncStorage } from "../requests/transport/platform.ts";
-import { holds } from "../values/bounds.ts";
-import { textOf, toBytes } from "../values/bytes.ts";
 import type { Located } from "./commit-slots.ts";
-import { type KeyspaceRange, writtenRanges } from "./written-ranges.ts";
+import type { KeyspaceRange } from "./written-ranges.ts";
 
 /** What a run has read. */
 export interface ReadSet {
@@ -20,90 +20,78 @@ export interface ReadSet {
   readonly ranges: readonly KeyspaceRange[];
 }
 
-const advice = {
-  update: "return the new value instead",
-  transaction: "write through tx, and do not nest transactions",
-} as const;
+/** A run that the current code is part of. */
+interface Frame {
+  readonly run: OutsideWrites;
+  /** The code is inside a call of `outsideTransaction` that this run has made. */
+  readonly mayWrite: boolean;
+}
 
-const txnPath = /^\/v1(\/ks\/[^/]+)?\/txn$/;
-
-/** Holds the runs that the current code is part of, outermost first. */
-const storage = asyncStorage<readonly OutsideWrites[]>();
+const storage = asyncStorage<readonly Frame[]>();
 /** The number of callbacks that are running in this process. */
 let running = 0;
 
-/** The writes that one run of a callback makes through the client that runs it. */
+/**
+ * Runs `work`, whose writes through the client are permitted although the function of a transaction or update
+ * is running. They apply at once, stay if that function fails, and are repeated by each of its runs. They
+ * must not change a key that the function has read, or every run conflicts.
+ */
+export function outsideTransaction<R>(work: () => R): R {
+  callback(work, "outsideTransaction: work", ignore);
+  const frames = running === 0 ? undefined : storage?.getStore();
+  if (storage === undefined || frames === undefined) return work();
+  return storage.run(
+    frames.map(({ run }) => ({ run, mayWrite: true })),
+    work,
+  );
+}
+
+/** Watches one run of a callback for writes through the client that runs it. */
 export class OutsideWrites {
   /** The callback was started by another that is still running. */
   readonly isNested: boolean;
-  /** The callback has written any key through the client. */
+  /** The callback has written through the client, in `outsideTransaction`. */
   hasWritten = false;
   readonly #caller: Caller;
-  readonly #reads: () => ReadSet;
-  readonly #inFlight = new Set<Request>();
   #isRunning = false;
-  #overwritten: string | undefined;
 
-  /** @param reads - returns what the run has started to read so far */
-  constructor(caller: Caller, reads: () => ReadSet) {
+  constructor(caller: Caller) {
     this.#caller = caller;
-    this.#reads = reads;
     this.isNested = OutsideWrites.isInCallback(caller);
   }
 
   /** Whether the current code is part of a callback that this client is running. */
   static isInCallback(caller: Caller): boolean {
-    return OutsideWrites.#runsOf(caller).length > 0;
+    return running > 0 && OutsideWrites.#framesOf(caller).length > 0;
   }
 
-  /** The keys that those callbacks have read. */
-  static keysReadBy(caller: Caller): readonly Located[] {
-    return running === 0 ? [] : OutsideWrites.#runsOf(caller).flatMap((run) => run.#reads().keys);
-  }
-
-  static #runsOf(caller: Caller): readonly OutsideWrites[] {
-    return OutsideWrites.#currentRuns().filter((run) => run.#caller === caller);
-  }
-
-  /** Timers and sockets that a callback has created keep its context after it has returned. */
-  static #currentRuns(): readonly OutsideWrites[] {
-    return storage?.getStore()?.filter((run) => run.#isRunning) ?? [];
+  /** Whether the current code must not write through this client. */
+  static areForbidden(caller: Caller): boolean {
+    return running > 0 && OutsideWrites.#framesOf(caller).some(({ mayWrite }) => !mayWrite);
   }
 
   /**
-   * Attributes a request to the runs that make it.
-   * @param replyOf - returns the response, if it is known
+   * Called before a write is sent.
+   * @param areForbidden - the result of `areForbidden` at the start of the call
+   * @throws KvorumError `bad_parameter`
    */
-  static observe<T>(
-    caller: Caller,
-    request: Request,
-    sent: Promise<T>,
-    replyOf?: (result: T) => Reply,
-  ): Promise<T> {
-    if (running === 0 || request.method === "GET") return sent;
-    // A transaction that is safe to repeat changes nothing that a run can depend on: it reads, or it takes a
-    // queue's reading of the servers' time.
-    if (!request.once && txnPath.test(request.path)) return sent;
-    let observed = sent;
-    for (const run of OutsideWrites.#runsOf(caller)) {
-      run.#inFlight.add(request);
-      // Keys that the run reads after the write has ended are not affected by it.
-      const end = (mayBeApplied: boolean, reply?: Reply): void => {
-        run.#inFlight.delete(request);
-        if (mayBeApplied && (reply?.status ?? 0) < 400) run.#note(request, reply);
-      };
-      observed = observed.then(
-        (result) => {
-          end(true, replyOf?.(result));
-          return result;
-        },
-        (error: unknown) => {
-          end(!KvorumError.is(error) || error.outcome !== "not_applied");
-          throw error;
-        },
+  static check(caller: Caller, areForbidden: boolean = OutsideWrites.areForbidden(caller)): void {
+    if (areForbidden)
+      throw badParameter(
+        "a write through the client, inside the function of a transaction or update, would stay after a " +
+          "failure and be repeated by each run. Use kv.transaction, and write through its tx, or through " +
+          "in(tx) of a queue or collection. If the repetition is intended, call outsideTransaction(() => write)",
       );
-    }
-    return observed;
+    if (running > 0) for (const { run } of OutsideWrites.#framesOf(caller)) run.hasWritten = true;
+  }
+
+  static #framesOf(caller: Caller): readonly Frame[] {
+    return OutsideWrites.#currentFrames().filter(({ run }) => run.#caller === caller);
+  }
+
+  /** Timers and sockets that a callback has created keep its context after it has returned. */
+  static #currentFrames(): readonly Frame[] {
+    return storage?.getStore()?.filter(({ run }) => run.#isRunning) ?? [];
   }
 
   /** @param work - starts the callback, and settles when it has returned or was given up */
@@ -112,63 +100,32 @@ export class OutsideWrites {
     running += 1;
     this.#isRunning = true;
     try {
-      return await storage.run([...OutsideWrites.#currentRuns(), this], work);
+      return await storage.run([...OutsideWrites.#currentFrames(), { run: this, mayWrite: false }], work);
     } finally {
       this.#isRunning = false;
       running -= 1;
       if (running === 0) disableStorage();
     }
   }
-
-  /** A key that the run has read and then written, or is writing. */
-  get overwritten(): string | undefined {
-    for (const request of this.#inFlight) this.#note(request);
-    return this.#overwritten;
-  }
-
-  /**
-   * Called before a run is repeated.
-   * @param method - names the call in the error
-   * @throws KvorumError `conflict` if the run has overwritten a key that it read
-   */
-  checkRepeatable(method: keyof typeof advice): void {
-    const key = this.overwritten;
-    if (key === undefined) return;
-    const message = `${method}: the callback read ${JSON.stringify(key)} and then wrote it outside the ${method}. That write stands, and nothing else was applied. Another run would repeat it: ${advice[method]}`;
-    // `not_applied` would invite the caller to repeat the write (R24).
-    throw new KvorumError("conflict", message, { status: 409, outcome: "unknown" });
-  }
-
-  #note(request: Request, reply?: Reply): void {
-    this.hasWritten = true;
-    const isTxn = reply !== undefined && txnPath.test(request.path);
-    const succeeded = isTxn ? jsonOf<{ succeeded: boolean }>(reply).succeeded : undefined;
-    const reads = this.#reads();
-    for (const range of writtenRanges(request, succeeded)) this.#overwritten ??= findRead(reads, range);
-  }
 }
 
-/** @returns a key of the written range, or its start, if a change there can invalidate one of the reads */
-function findRead({ keys, ranges }: ReadSet, written: KeyspaceRange): string | undefined {
-  const read = keys.find(
-    ({ keyspace, key }) => keyspace === written.keyspace && holds(written, toBytes(key)),
-  );
-  if (read) return textOf(read.key);
-  const isScanned = ranges.some(
-    (range) =>
-      range.keyspace === written.keyspace && (holds(range, written.start) || holds(written, range.start)),
-  );
-  return isScanned ? textOf(written.start) : undefined;
-}
-
-/** A `Caller` that reports its writes to the callbacks that make them. */
-export class ObservedCaller extends Caller {
-  override call(request: Request, options?: CallOptions): Promise<Reply> {
-    return OutsideWrites.observe(this, request, super.call(request, options), itself);
-  }
-
-  override open<T>(request: Request, options: CallOptions, read: Reader<HttpResponse, T>): Promise<T> {
-    return OutsideWrites.observe(this, request, super.open(request, options, read));
+/** Makes methods that write in several steps, and return a promise, check before their first step. */
+export function guardWrites<T extends object>(
+  target: T,
+  callerOf: (self: T) => Caller,
+  names: readonly (keyof T)[],
+): void {
+  for (const name of names) {
+    const write = target[name] as (...args: unknown[]) => Promise<unknown>;
+    function guarded(this: T, ...args: unknown[]): Promise<unknown> {
+      try {
+        OutsideWrites.check(callerOf(this));
+      } catch (error) {
+        return Promise.reject(error);
+      }
+      return write.apply(this, args);
+    }
+    Object.assign(target, { [name]: guarded });
   }
 }
 
@@ -179,8 +136,4 @@ function disableStorage(): void {
   } catch {
     // Other runtimes may lack this experimental method. The storage then stays enabled, which is harmless.
   }
-}
-
-function itself(reply: Reply): Reply {
-  return reply;
 }

@@ -1,7 +1,7 @@
 // @module-tag slow
 /** What `kv.transaction` and `kv.update` do with a callback that misbehaves, against a real cluster. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import { counter, Kvorum, op, type Tx, when } from "#client";
+import { counter, Kvorum, op, outsideTransaction, type Tx, when } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
 
 let cluster: TestCluster;
@@ -87,69 +87,77 @@ describe("a run does not commit while a read is pending (R67)", () => {
   });
 });
 
-describe("a run that overwrites its own read is not repeated (R67)", () => {
+describe("a callback's write through the client is rejected (R67)", () => {
   const named = {
-    code: "conflict",
-    retryable: false,
-    outcome: "unknown",
-    message: expect.stringContaining('read "é/n"'),
+    code: "bad_parameter",
+    outcome: "not_applied",
+    message: expect.stringMatching(/its tx.*in\(tx\).*outsideTransaction/),
   };
 
   it.each<[string, () => Promise<unknown>]>([
-    ["increment", () => kv.increment("é/n")],
+    ["increment", () => kv.increment("log")],
     ["put in a view", () => kv.at("é/").put("n", 1)],
-    ["delete", () => kv.delete("é/n")],
-    ["deleteRange", () => kv.deleteRange({ prefix: "é/" })],
-    ["batch", () => kv.batch([op.increment("é/n")])],
-    ["txn", () => kv.keyspace("default").txn({ if: [when.absent("é/n")], else: [op.increment("é/n")] })],
-    ["update", () => kv.update("é/n", () => "1")],
-    ["nested transaction", () => kv.transaction((inner) => add(inner, "é/n"))],
+    ["putMany", () => kv.putMany([["log", 1]])],
+    ["delete", () => kv.delete("n")],
+    ["touch", () => kv.touch("n", "1h")],
+    ["deleteRange", () => kv.deleteRange({ prefix: "n" })],
+    ["undo", () => kv.undo({ prefix: "n" }, { action: "a" })],
+    ["batch", () => kv.batch([op.increment("n")])],
+    ["txn", () => kv.keyspace("default").txn({ if: [when.absent("n")], else: [op.increment("n")] })],
+    ["update", () => kv.update("log", () => "1")],
+    ["nested transaction", () => kv.transaction((inner) => add(inner, "n"))],
+    ["a job", () => kv.queue("mails").add(1, { id: "a" })],
+    ["pause", () => kv.queue("mails").pause()],
+    ["a record", () => kv.collection("users").put("a", 1)],
+    ["buildIndex", () => kv.collection("users", { indexes: { all: { by: String } } }).buildIndex("all")],
   ])("%s", async (_name, write) => {
-    let runs = 0;
-    const callback = async (): Promise<string> => {
-      runs += 1;
-      await write();
-      return "9";
-    };
-    await kv.put("é/n", "0");
-    const transaction = kv.transaction(async (tx) => {
-      await tx.get("é/n");
-      tx.put("result", await callback());
-    });
+    await kv.put("n", "0");
+    const before = await kv.scan({}).toArray();
+    const callback = (): Promise<string> => write().then(() => "9");
+    const transaction = kv.transaction(async (tx) => tx.put("result", await callback()));
     await expect(transaction).rejects.toMatchObject(named);
-    await kv.put("é/n", "0");
-    await expect(kv.at("é/").update("n", callback)).rejects.toMatchObject(named);
-    expect([runs, await kv.get("result")]).toEqual([2, null]);
+    await expect(kv.update("n", callback)).rejects.toMatchObject(named);
+    let unawaited: Promise<unknown> | undefined;
+    await kv.transaction(() => {
+      unawaited = write().catch((error: unknown) => error);
+    });
+    expect(await unawaited).toMatchObject(named);
+    expect(await kv.scan({}).toArray()).toEqual(before);
   });
 
-  it("a new key in a scanned range", async () => {
-    const transaction = kv.transaction(async (tx) => {
-      await tx.scan({ prefix: "é/" });
-      await kv.increment("é/n");
-    });
-    await expect(transaction).rejects.toMatchObject(named);
-    expect(await numberAt("é/n")).toBe(1);
-  });
-
-  it.each<[string, () => Promise<unknown>, () => Promise<unknown>]>([
-    ["another key", async () => {}, () => kv.increment("log")],
-    ["the key before it is read", () => kv.increment("n", 0), async () => {}],
-    ["the key on a condition that fails", async () => {}, () => kv.put("n", "0", { ifAbsent: true })],
-    [
-      "the key in the other branch",
-      async () => {},
-      () => kv.txn({ if: [when.absent("n")], then: [op.delete("n")] }),
-    ],
-  ])("a run that writes %s is repeated after a conflict", async (_name, before, after) => {
+  it("in outsideTransaction, it applies in each run, and the run reads it", async () => {
     await kv.put("n", "0");
     let runs = 0;
     await kv.transaction(async (tx) => {
-      await before();
+      await outsideTransaction(() => kv.increment("n", 10));
       await add(tx, "n");
-      await after();
+      await outsideTransaction(() => kv.transaction((inner) => add(inner, "log")));
+      await expect(
+        outsideTransaction(() => kv.update("log", () => kv.delete("n").then(String))),
+      ).rejects.toMatchObject(named);
       if (++runs === 1) await rival.increment("n");
     });
-    expect([runs, await numberAt("n")]).toEqual([2, 2]);
+    expect([runs, await numberAt("n"), await numberAt("log")]).toEqual([2, 22, 2]);
+  });
+
+  it("reads, locks, workers and work that outlives the callback are not affected", async () => {
+    const queue = kv.queue("mails");
+    await queue.add(1);
+    let later: Promise<unknown> | undefined;
+    let resume = (): void => {};
+    await kv.transaction(async () => {
+      await Promise.all([kv.batch([op.get("n")]), kv.transaction((inner) => inner.get("n"))]);
+      await (await kv.lock("lock", { ttl: "5s" })).release();
+      const stop = new AbortController();
+      await queue.work(() => kv.increment("log").then(() => stop.abort()), { signal: stop.signal });
+      later = new Promise<void>((resolve) => (resume = resolve)).then(() => kv.increment("log"));
+    });
+    // Another callback keeps the tracking switched on.
+    await kv.transaction(() => {
+      resume();
+      return later;
+    });
+    expect([await numberAt("log"), await kv.get("lock")]).toEqual([2, null]);
   });
 
   it("concurrent calls of the same client are not blamed", async () => {

@@ -2,7 +2,7 @@
 /** The writes of one client to one key apply in the order of their calls (R122). */
 import fc from "fast-check";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { inKeyspace, Kvorum, op } from "#client";
+import { inKeyspace, Kvorum, op, outsideTransaction } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
 import type { Cluster } from "./test-cluster.ts";
 
@@ -137,7 +137,8 @@ it("R122: a write keeps its order in another keyspace and in a callback, and its
   );
   value.n = 2;
   await Promise.all(all);
-  await kv.update("outer", async () => (await Promise.all([other.put("c", 1), other.delete("c")])).length);
+  const both = () => Promise.all([other.put("c", 1), other.delete("c")]);
+  await kv.update("outer", async () => (await outsideTransaction(both)).length);
   const values = (await other.getMany(["k", "a", "b", "c"])).map((entry) => entry?.value);
   expect(values).toEqual([undefined, { n: 1 }, { n: 1 }, undefined]);
 });

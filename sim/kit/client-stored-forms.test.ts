@@ -303,12 +303,3 @@ it("a view and a queue can be typed without a schema", async () => {
   expect((await queue.get((await queue.add({ to: "ada" })).id))?.value?.to).toBe("ada");
   expect(() => json(undefined as never)).toThrow("schema");
 });
-
-it("a write warns of a job outside its transaction", async () => {
-  const queue = kv.queue("jobs");
-  await queue.add(1);
-  await kv.transaction((tx) => queue.in(tx).add(2));
-  expect(warnings).toEqual([]);
-  await kv.transaction(() => queue.add(3));
-  expect(warnings[0]).toContain(".in(tx)");
-});

@@ -180,7 +180,15 @@ describe("keepTtl", () => {
 
   it("does not undo a touch between the read and the write", async () => {
     await kv.put("k", 1, { ttl: "2s" });
-    await kv.update("k", () => kv.touch("k", "1h").then(() => 2), { keepTtl: true });
+    await kv.update(
+      "k",
+      () =>
+        cluster
+          .client()
+          .touch("k", "1h")
+          .then(() => 2),
+      { keepTtl: true },
+    );
     await cluster.advance("4s");
     expect((await kv.get("k"))?.value).toBe(2);
   });

@@ -81,6 +81,8 @@ class TxCall<R> {
   readonly #slots: CommitSlots;
   readonly #queues: KeyQueues;
   readonly #reservation: Reservation;
+  /** The call was made by the callback of another, so it may only read (R67). */
+  readonly #mustNotWrite: boolean;
   #place: Place | undefined;
   /** The duration of the previous run, including its commit. */
   #runMs = 0;
@@ -98,6 +100,7 @@ class TxCall<R> {
     this.#reads = new TxReads(client, this.#deadline);
     this.#slots = new CommitSlots(client.space, this.#deadline, "transaction", idempotencyKey);
     this.#queues = queuesOf(caller);
+    this.#mustNotWrite = OutsideWrites.areForbidden(caller);
     this.#reservation = new Reservation(client.space, this.#deadline, this.#queues);
   }
 
@@ -124,7 +127,6 @@ class TxCall<R> {
       if (verdict.kind === "valid") return run;
       if (verdict.kind === "guard-lost") return { ...run, result: { error: verdict.error } };
 
-      run.outside.checkRepeatable("transaction");
       if (verdict.kind !== "yielded") this.#queues.hasRivalsUntilMs = seams.nowMs() + rivalsMs;
       this.#runMs = Math.max(1, seams.nowMs() - startMs);
       // A commit that the timeout cuts short would turn a certain `not_applied` into `unknown`.
@@ -196,7 +198,7 @@ class TxCall<R> {
     const { caller } = space;
     const buffer = new TxBuffer(space, this.#reads.begin());
     const { gate } = buffer;
-    const outside = new OutsideWrites(caller, () => buffer.startedReads());
+    const outside = new OutsideWrites(caller);
     const cancel = this.#place && caller.seams.after(this.#holdMs, () => this.#leave());
     const callback = async (): Promise<R> => {
       try {
@@ -224,6 +226,7 @@ class TxCall<R> {
   }
 
   async #commit(buffer: TxBuffer): Promise<Verdict> {
+    OutsideWrites.check(this.#client.space.caller, this.#mustNotWrite);
     if (buffer.isInconsistent) return conflicted;
     const guards = [...buffer.guards.values()].map(({ condition }) => condition);
     const transaction = { if: [...buffer.conditions(), ...guards], then: buffer.operations() };
@@ -323,7 +326,7 @@ function footprintOf({ buffer, outside, result }: Run<unknown>): Footprint {
     written,
     updated: written.filter((key) => wasRead.has(key)),
     shared: buffer.shared,
-    mayQueue: !outside.isNested && outside.overwritten === undefined,
+    mayQueue: !outside.isNested,
   };
 }
 
