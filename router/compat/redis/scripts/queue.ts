@@ -85,6 +85,8 @@ export class ScriptQueue {
   #spansShards = false;
   /** Each job runs alone, on its own keys. */
   #isNarrow = false;
+  /** When jobs that commit one by one last made progress. The others' timeout counts from then. */
+  #progressMs = Number.NEGATIVE_INFINITY;
   /** The number of the last job that arrived before the present view was requested. */
   #lastCovered = 0;
   #reservation: string | undefined;
@@ -300,6 +302,7 @@ export class ScriptQueue {
       return "ended";
     }
     if (outcome.succeeded) {
+      if (this.#spansShards || this.#isNarrow) this.#progressMs = this.#options.clock.nowMs();
       this.#finish(results);
       return "ended";
     }
@@ -362,7 +365,8 @@ export class ScriptQueue {
    */
   #dropEnded(): boolean {
     const oldestMs = this.#options.clock.nowMs() - timeoutMs;
-    const ended = new Set(this.#jobs.filter((job) => job.startMs < oldestMs || !job.isAuthenticated()));
+    const isLate = ({ startMs }: Queued): boolean => Math.max(startMs, this.#progressMs) < oldestMs;
+    const ended = new Set(this.#jobs.filter((job) => isLate(job) || !job.isAuthenticated()));
     if (ended.size > 0) this.#jobs = this.#jobs.filter((job) => !ended.has(job));
     for (const job of ended)
       job.done({ kind: "aborted", error: job.isAuthenticated() ? timedOut : noAuthText });
