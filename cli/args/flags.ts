@@ -583,6 +583,10 @@ export const undrain: Setting<boolean> = switchSetting({
   flag: "undrain",
   help: "if the node is drained when it starts, end the drain; for supervisors that drain a node before they stop it",
 });
+export const raiseReplicas: Setting<boolean> = switchSetting({
+  flag: "raise-replicas",
+  help: "if the cluster has one replica of each key, raise that to three after three hosts are up; a node does this once",
+});
 export const checkConfig: Setting<boolean> = switchSetting({
   flag: "check-config",
   help: "check the settings, the token file and the files of --tls-cert and --tls-key, and exit without starting",

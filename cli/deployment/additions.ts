@@ -19,6 +19,7 @@ import {
   json,
   natsUrlOf,
   natsUserOf,
+  replicatedHostsMin,
 } from "./files.ts";
 import { exists } from "./folder.ts";
 import type { Host } from "./hosts.ts";
@@ -44,6 +45,17 @@ export function checkInherited(dir: string, cluster: Cluster, commands: readonly
   if (resolve(settings, sources, allFileKeys(commands)).get(set.tokenFile) !== installedTokenFile) return;
   const lines = parseTokenLines(cluster.tokens);
   if (typeof lines === "string") throw new Error(`${join(dir, first.path, "tokens")}: ${lines}`);
+}
+
+/**
+ * Whether the added hosts are to raise the replicas of each key from 1 to 3. That is so if `init` has chosen
+ * one replica for lack of hosts, and no host has raised them or is configured not to.
+ */
+export function raisesReplicas({ hosts }: Cluster, added: readonly Host[]): boolean {
+  if (hosts.length + added.length < replicatedHostsMin) return false;
+  if (hosts.some(({ keys }) => "raise_replicas" in keys)) return false;
+  const founder = hosts.find(({ keys }) => "bootstrap_expect" in keys);
+  return Number(founder?.keys["bootstrap_expect"] ?? hosts.length) < replicatedHostsMin;
 }
 
 /**

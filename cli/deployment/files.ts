@@ -4,8 +4,7 @@
  */
 import { isIPv6 } from "node:net";
 import { join } from "node:path";
-import { addressText } from "#node/config";
-import type { Layout } from "../args/layout.ts";
+import { addressText, type ClusterChoices } from "#node/config";
 import { createAuthority, issueCertificate, type KeyedCertificate } from "./certificates.ts";
 import { type Host, nodeIdsOf } from "./hosts.ts";
 import { maxPendingMebibytes, type NatsUser, natsConfiguration, newSecret } from "./nats-config.ts";
@@ -33,7 +32,14 @@ export interface Cluster {
   /** Keys of the configuration file; a host's own keys override them. */
   readonly settings: Readonly<Record<string, unknown>>;
   /** The hosts that already have a folder, with its path in the cluster's. */
-  readonly hosts: readonly (Host & { readonly path: string; readonly zone: string | undefined })[];
+  readonly hosts: readonly KnownHost[];
+}
+
+export interface KnownHost extends Host {
+  readonly path: string;
+  readonly zone: string | undefined;
+  /** The keys of its configuration file. */
+  readonly keys: Readonly<Record<string, unknown>>;
 }
 
 /** What the clients of a cluster trust and present. */
@@ -51,13 +57,15 @@ export interface HostOptions {
 export interface ClusterOptions extends HostOptions {
   /** The absolute path that the folder will have. */
   readonly dir: string;
-  readonly layout: Layout;
-  /** 0 for no key history. */
-  readonly historyMs: number;
+  /** The founders supply the defaults. */
+  readonly choices: Pick<ClusterChoices, "partition" | "shards" | "historyMs">;
   readonly isClosed: boolean;
   /** Those of another cluster; undefined creates new ones. */
   readonly credentials: Credentials | undefined;
 }
+
+/** The replicas of a key never share a host, so fewer hosts have one replica. */
+export const replicatedHostsMin = 3;
 
 const httpPort = 7401;
 const natsPort = 4222;
@@ -91,7 +99,7 @@ async function newCredentials(name: string): Promise<Credentials> {
 export async function newClusterFiles(
   name: string,
   hosts: readonly Host[],
-  { dir, layout, historyMs, isClosed, credentials, ...options }: ClusterOptions,
+  { dir, choices: { partition, shards, historyMs }, isClosed, credentials, ...options }: ClusterOptions,
 ): Promise<Files> {
   const { authority, trusted, tokens: inherited, tokenOf } = credentials ?? (await newCredentials(name));
   const secretOf = (role: string): string => tokenOf(role) ?? newSecret();
@@ -112,9 +120,10 @@ export async function newClusterFiles(
     tokens: inherited + newLines.join(""),
     settings: {
       bootstrap_expect: hosts.length,
-      ...(layout.prefersRange === true ? { prefer_range: true } : layout),
-      ...(hosts.length < 3 ? { replicas: 1 } : {}),
-      ...(historyMs === 0 ? { history: "off" } : { history: durationText(historyMs), prefer_history: true }),
+      partition,
+      shards,
+      ...(hosts.length < replicatedHostsMin ? { replicas: 1 } : {}),
+      ...(historyMs === undefined ? {} : { history: historyMs === 0 ? "off" : durationText(historyMs) }),
       ...(isClosed ? { start_closed: true } : {}),
       data: "/var/lib/kvorum",
       token_file: installedTokenFile,

@@ -21,8 +21,16 @@ import * as set from "../args/flags.ts";
 import { resolve } from "../args/setting.ts";
 import { authorityProblem, findAuthority, type KeyedCertificate } from "./certificates.ts";
 import { hasPendingChanges } from "./changes.ts";
-import { type Cluster, type Credentials, type File, type Files, plain, script } from "./files.ts";
-import { type Host, parseHost } from "./hosts.ts";
+import {
+  type Cluster,
+  type Credentials,
+  type File,
+  type Files,
+  type KnownHost,
+  plain,
+  script,
+} from "./files.ts";
+import { parseHost } from "./hosts.ts";
 import { routeSecretOf } from "./nats-config.ts";
 import { deployScript, installScript } from "./scripts.ts";
 
@@ -41,6 +49,9 @@ const foundingKeys = [
   "prefer_history",
   "start_closed",
 ];
+
+/** A later host would raise the replicas again, after the operator may have lowered them. */
+const uninheritedKeys = [...foundingKeys, "raise_replicas"];
 
 /**
  * Creates the files' top-level folders in `parent`: all of them, or after an error none.
@@ -103,7 +114,7 @@ function hasServiceToken(line: string): boolean {
   return parsed.some(
     ({ name, level, keyspace }) =>
       (name === "backup" || name === "standby") &&
-      (level === "read" || level === "admin") &&
+      ["read", "backup", "admin"].includes(level) &&
       keyspace === undefined,
   );
 }
@@ -169,17 +180,16 @@ export function readCluster(dir: string): Cluster {
     trusted: readAuthorities(join(dir, "ca.pem")),
     routeSecret,
     tokens: `${decodeText(tokenFile, readFileSync(tokenFile), tokenComment).trimEnd()}\n`,
-    settings: Object.fromEntries(Object.entries(first.keys).filter(([key]) => !foundingKeys.includes(key))),
+    settings: Object.fromEntries(
+      Object.entries(first.keys).filter(([key]) => !uninheritedKeys.includes(key)),
+    ),
     hosts,
   };
 }
 
-interface SavedHost extends Host {
+interface SavedHost extends KnownHost {
   readonly folder: string;
-  readonly path: string;
   readonly cluster: string;
-  readonly zone: string | undefined;
-  readonly keys: Readonly<Record<string, unknown>>;
 }
 
 function readHost(folder: string, name: string): SavedHost {

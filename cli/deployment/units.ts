@@ -10,7 +10,7 @@ import type { Host } from "./hosts.ts";
 export interface ArchiveService extends Place {
   /** Names its unit, user, token and files. */
   readonly name: "backup" | "standby";
-  readonly role: "read" | "admin";
+  readonly role: "backup" | "read" | "admin";
   /** The value of `--keep`; undefined prunes nothing. */
   readonly keep?: string | undefined;
   /** Further keys of its configuration file. */

@@ -5,7 +5,14 @@
 
 export type { CpuCounters, CpuSource } from "../load/cpu-source.ts";
 export { addressText, type HostPort } from "./address.ts";
-export { type FirstHistory, firstHistory, firstLayout, type Layout, type Partition } from "./new-cluster.ts";
+export {
+  type ClusterChoices,
+  type FirstHistory,
+  firstHistory,
+  firstLayout,
+  type Layout,
+  type Partition,
+} from "./new-cluster.ts";
 export type {
   BootstrapOptions,
   NodeOptions,

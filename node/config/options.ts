@@ -58,6 +58,8 @@ export interface NodeOptions extends ServerOptions {
   readonly advertise?: string;
   /** Ends a drain that is in force when the node starts. */
   readonly undrain?: boolean;
+  /** Raises the setting `replicas` from 1 to 3, once, after nodes on three hosts are up. */
+  readonly raisesReplicas?: boolean;
   /** Measures the CPU of the process. Default: a modelled core without a quota. */
   readonly cpu?: CpuSource;
   /** The resident memory that the process may use. */

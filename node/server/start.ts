@@ -4,7 +4,7 @@
  */
 import { createServer } from "node:net";
 import { ConnectionLimit, serveWhileWaiting, type WaitingState } from "#router/http";
-import { type Clock, cryptoRandom, type Logger, realClock, setViolationHandler } from "#runtime";
+import { type Cancel, type Clock, cryptoRandom, type Logger, realClock, setViolationHandler } from "#runtime";
 import {
   Ballast,
   checkFormat,
@@ -50,6 +50,7 @@ import { Latch } from "./latch.ts";
 import { type Listeners, startListeners } from "./listeners.ts";
 import { type NatsConnections, openNats } from "./nats.ts";
 import { makePrivateDirectory } from "./private-directory.ts";
+import { raiseReplicasOnce } from "./raise-replicas.ts";
 
 // The server's bundle has its own copy of `#runtime`, so the command must set the handler through it.
 export { isDamage, readCredentials, setViolationHandler };
@@ -141,7 +142,12 @@ async function runNode(
     await freePort?.();
     const backend = { kind: "node", name, node, memoryBytes, selector, natsDenial } as const;
     const listeners = await startListeners(options, credentials, backend, connections);
-    return running(listeners, node, closeStorage, wires, fatal);
+    const { router, services } = node;
+    const cancelRaise =
+      options.raisesReplicas === true
+        ? raiseReplicasOnce({ router, services, dataDir, clock, logger })
+        : () => {};
+    return running(listeners, node, closeStorage, wires, fatal, cancelRaise);
   } catch (error) {
     await closeAll(closers, logger);
     throw error;
@@ -379,6 +385,7 @@ function running(
   closeStorage: Closer,
   wires: readonly Wire[],
   fatal: Latch,
+  cancelRaise: Cancel,
 ): RunningNode {
   return {
     nodeId: node.nodeId,
@@ -386,6 +393,7 @@ function running(
     ready: () => node.ready(),
     reload: () => listeners.reload(),
     stop: async ({ handOver }) => {
+      cancelRaise();
       // Transfer leadership while requests can still be routed, and close the listeners after that.
       const parts = { node, clock: realClock(), servedRequests: listeners.servedRequests };
       if (handOver) await new Promise<void>((resolve) => handOverLeadersAndClients(parts, resolve));

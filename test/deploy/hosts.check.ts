@@ -328,11 +328,13 @@ describe("another cluster, with a backup", () => {
     }).listen(9000, "127.0.0.1")`;
     const requests = host.spawn(["node", "-e", store]);
     machine("operator").write(path, credentials, 0o600);
-    await operate("kvorum-saved/deploy.sh kvorum-*.tgz f.example");
+    await expect(operate("kvorum-saved/deploy.sh kvorum-*.tgz f.example")).rejects.toThrow(
+      "the backup has not started",
+    );
     await verifyUnit("f.example");
     await requests.untilLogged(/^\/backups.*Credential=first\//m);
     await host.sh("sed -i s/first/rotated/ /etc/kvorum/backup.env");
-    expect(await operate("kvorum-saved/deploy.sh f.example")).toContain("kept /etc/kvorum/backup.env");
+    await expect(operate("kvorum-saved/deploy.sh f.example")).rejects.toThrow("kept /etc/kvorum/backup.env");
     await requests.untilLogged(/Credential=rotated\//);
     expect(await host.sh("stat -c '%U %a' /etc/kvorum/backup.env")).toBe("root 600\n");
     const read = "kvorum get a --config /etc/kvorum/backup.json";
@@ -368,7 +370,7 @@ describe("a cluster with an encrypted archive on shared storage", () => {
 
   it("rotates its key by deploy.sh, which never drops a key that only the host has", async () => {
     const host = machine("g.example");
-    await create("lost", "--backup /mnt/shared/a --backup-role admin g.example");
+    await create("lost", "--backup /mnt/shared/a g.example");
     expect(await host.sh("stat -c '%U %a' /etc/kvorum/backup.key")).toBe("kvorum-backup 600\n");
     const pid = await host.sh("cat /run/kvorum-backup.pid");
     await host.sh(`echo ${newKey.secret} >>/etc/kvorum/backup.key`);
@@ -377,6 +379,7 @@ describe("a cluster with an encrypted archive on shared storage", () => {
       `echo ${newKey.secret} >>age.key; cp age.key lost/hosts/g.example/backup.key; lost/deploy.sh`,
     );
     expect(await host.sh("cat /run/kvorum-backup.pid")).not.toBe(pid);
+    await operate("lost", "kvorum tokens create app --grant read >app.token");
     await operate("lost", "kvorum put a archived");
     await expect(asOperator("kvorum backup verify /mnt/shared/a")).rejects.toThrow("encrypted");
   });
@@ -409,7 +412,7 @@ describe("a cluster with an encrypted archive on shared storage", () => {
     await create("rebuilt", "--start-closed --credentials-from lost --backup /mnt/shared/b g.example");
     await expect(operate("lost", "kvorum put a early --timeout 2s")).rejects.toThrow("closed");
     await operate("rebuilt", "kvorum rebuild /mnt/shared/a --encryption-key-file age.key");
-    expect(await operate("lost", "kvorum get a")).toContain("archived");
+    expect(await operate("lost", 'kvorum get a --token "$(cat app.token)"')).toContain("archived");
     await until(
       "the new archive restores",
       () => asOperator("kvorum backup verify /mnt/shared/b --encryption-key-file age.key"),

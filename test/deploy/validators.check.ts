@@ -9,7 +9,7 @@ import { requireTools, tool } from "./tools.ts";
 
 const scope = testScope();
 const chart = "deploy/helm/kvorum";
-const image = ["--set", "image.repository=kvorum,tls.enabled=true"];
+const image = ["--set", "image.repository=kvorum,tls.enabled=false"];
 
 const toS3 = "backup.destination=s3://backups/db,backup.existingSecret=s3";
 const toClaim = "backup.destination=/backup/archive,backup.existingClaim=archive";

@@ -68,7 +68,11 @@ export function planHost(values: Values, machine: Machine): readonly HostNode[] 
     return {
       name: own.name,
       addresses,
-      flags: [...Object.entries(own).flatMap(([flag, text]) => [`--${flag}`, text]), ...common],
+      flags: [
+        ...Object.entries(own).flatMap(([flag, text]) => [`--${flag}`, text]),
+        ...common,
+        ...(at === 0 ? flagsOf(values, [set.raiseReplicas]) : []),
+      ],
       bootstrapFlags: bootstraps ? flagsOf(values, [set.bootstrap, ...set.creationSettings]) : [],
     };
   });

@@ -15,6 +15,7 @@ import {
   initBackupHost,
   initBackupKeep,
   initBackupRole,
+  initCredentialsFrom,
   initStandby,
   initStandbyHost,
   initWithConfiguration,
@@ -51,13 +52,21 @@ export async function planArchiveServices(
   const keys = await readKeys(context);
   const archiveServices: ArchiveService[] = [];
   if (backup !== undefined) {
-    const role = values.get(initBackupRole, "read");
+    const role = values.get(initBackupRole, "backup");
     const keep = plainDuration(values.get(initBackupKeep, "14d"));
-    const settings = fileKeysOf(values, backup.isS3 ? s3Settings : []);
+    const settings = {
+      ...fileKeysOf(values, backup.isS3 ? s3Settings : []),
+      ...(role === "read" ? { without_tokens: true } : {}),
+    };
     archiveServices.push({ ...backup, name: "backup", role, keep, settings, keys });
   }
   if (standby !== undefined) {
-    const settings = fileKeysOf(values, [initWithConfiguration, ...(standby.isS3 ? [s3Addressing] : [])]);
+    // The primary's clients are to use this cluster, and some of them may have stored tokens.
+    const sharesClients = values.get(initCredentialsFrom) !== undefined;
+    const settings = {
+      with_configuration: values.get(initWithConfiguration) ?? (sharesClients || undefined),
+      ...fileKeysOf(values, standby.isS3 ? [s3Addressing] : []),
+    };
     archiveServices.push({ ...standby, name: "standby", role: "admin", settings, keys });
   }
   return archiveServices;

@@ -58,13 +58,13 @@ export const initBackupKeep: Setting<string> = textSetting(
       ? undefined
       : `expected a duration of at least 1s, such as 14d, or forever, got ${JSON.stringify(text)}`,
 );
-export const initBackupRole: Setting<"read" | "admin"> = choiceSetting(
+export const initBackupRole: Setting<"backup" | "read" | "admin"> = choiceSetting(
   {
     flag: "backup-role",
     value: "ROLE",
-    help: "with --backup: its token's role: read (default), or admin, which also archives the stored tokens",
+    help: "with --backup: its token's role: backup (default), admin, or read, which omits the stored tokens",
   },
-  ["read", "admin"],
+  ["backup", "read", "admin"],
 );
 export const initStandby: Setting<string> = textSetting({
   flag: "standby",
@@ -78,7 +78,7 @@ export const initStandbyHost: Setting<string> = textSetting({
 });
 export const initWithConfiguration: Setting<boolean> = switchSetting({
   flag: "with-configuration",
-  help: "with --standby: also follow the primary's settings and stored tokens",
+  help: "with --standby: also follow the primary's settings and stored tokens (default with --credentials-from)",
 });
 export const initCredentialsFrom: Setting<string> = textSetting({
   flag: "credentials-from",

@@ -288,7 +288,7 @@ describe("--backup", () => {
   const commandOf = (host: string): string =>
     /^ExecStart=\S+ (.*)/m.exec(read(`hosts/${host}/kvorum-backup.service`))![1]!;
 
-  it("gives the last host a follower with a read token of its own, which every node knows", async () => {
+  it("gives the last host a follower with a backup token of its own, which every node knows", async () => {
     const { out } = await init("--backup", "s3://backups/prod", "a", "b", "c");
     expect(out).toContain(`Enter the credentials in ${join(dir, "hosts/c/backup.env")}`);
     expect(backupFiles()).toEqual(
@@ -304,7 +304,26 @@ describe("--backup", () => {
     expect(url).toEqual(["https://a:7401", "https://b:7401", "https://c:7401"]);
     expect(out + read("read.token") + read("hosts/c/kvorum-backup.service")).not.toContain(token);
     for (const host of ["a", "b", "c"])
-      expect(read(`hosts/${host}/tokens`)).toContain(`${token} backup:read\n`);
+      expect(read(`hosts/${host}/tokens`)).toContain(`${token} backup:backup\n`);
+  });
+
+  it("omits the stored tokens only on request", async () => {
+    await init("--backup", "/mnt/a", "--backup-role", "read", "a");
+    const { token, without_tokens: withoutTokens } = JSON.parse(read("hosts/a/backup.json"));
+    expect([withoutTokens, read("hosts/a/tokens")]).toEqual([
+      true,
+      expect.stringContaining(`${token} backup:read\n`),
+    ]);
+    valuesOf("backup", "hosts/a/backup.json");
+  });
+
+  it("has a deploy script that fails if the backup of an added host does not start", async () => {
+    await init("a");
+    await init("--add", "--backup", "/mnt/archive", "b");
+    writeFileSync(join(parent, "ssh"), "#!/bin/sh\n! grep -q 'kvorum_backup_(active'\n", { mode: 0o755 });
+    const env = { PATH: `${parent}:${process.env["PATH"]}` };
+    const { status, stderr } = spawnSync(join(dir, "deploy.sh"), ["b"], { env, encoding: "utf8" });
+    expect([status, stderr]).toEqual([1, expect.stringContaining("the backup has not started")]);
   });
 
   it("lets the follower of a directory write only there, and only once it is mounted", async () => {
@@ -331,11 +350,22 @@ describe("--backup", () => {
     await init("--add", "--backup", "/mnt/archive", "d");
     const { token, url } = JSON.parse(read("hosts/d/backup.json"));
     expect(url).toEqual(["https://d:7401"]);
-    expect(read("hosts/d/tokens")).toBe(`${read("hosts/a/tokens")}${token} backup:read\n`);
+    expect(read("hosts/d/tokens")).toBe(`${read("hosts/a/tokens")}${token} backup:backup\n`);
   });
 });
 
 describe("--standby", () => {
+  it.each([
+    [[], true],
+    [["--no-with-configuration"], false],
+  ])("with the primary's credentials and %j follows its stored tokens: %s", async (flags, follows) => {
+    await init("a");
+    const primary = dir;
+    dir = join(parent, "west");
+    await init("--standby", "/mnt/a", "--credentials-from", primary, ...flags, "x");
+    expect(JSON.parse(read("hosts/x/standby.json"))).toMatchObject({ with_configuration: follows });
+  });
+
   it("gives a host a follower with an admin token of its own, beside a backup", async () => {
     const flags =
       "--standby s3://backups/a --standby-host a --with-configuration --backup /mnt/b --backup-role admin";
@@ -433,7 +463,7 @@ describe("a cluster for a rebuild", () => {
     for (const name of ["ca.pem", "ca.key", "admin.token", "write.token", "metrics.token"])
       expect(read(name), name).toBe(before[name]);
     expect(read("read.token")).not.toBe(before["read.token"]);
-    const kept = before[path]!.replace(/^.* backup:read\n/m, "");
+    const kept = before[path]!.replace(/^.* backup:backup\n/m, "");
     expect(read(path)).toBe(`${kept}\n${read("read.token").trim()} read:read\n`);
     const { publicKey } = new X509Certificate(before["ca.pem"]!);
     expect(new X509Certificate(read("hosts/a/cert.pem")).verify(publicKey)).toBe(true);
@@ -458,6 +488,32 @@ describe("a cluster for a rebuild", () => {
 });
 
 describe("--add", () => {
+  const raising = (hosts: string): string =>
+    [...hosts]
+      .filter((host) => nodeOptions(valuesOf("node", `hosts/${host}/kvorum.json`)).raisesReplicas)
+      .join("");
+
+  it.each([
+    [["a", "bc", "d"], "bc"],
+    [["a", "b", "c", "d"], "c"],
+    [["ab", "cd"], "cd"],
+    [["abc", "d"], ""],
+  ])("in the steps %j has the hosts %j raise the replicas", async (steps, hosts) => {
+    for (const [at, step] of steps.entries()) await init(...(at === 0 ? [] : ["--add"]), ...step);
+    expect(raising("abcd")).toBe(hosts);
+  });
+
+  it("keeps one replica that the operator has chosen for three hosts, also at a replacement", async () => {
+    await init("a", "b", "c");
+    writeFileSync(
+      join(dir, "hosts/a/kvorum.json"),
+      read("hosts/a/kvorum.json").replace("{", '{ "replicas": 1,'),
+    );
+    rmSync(join(dir, "hosts/b"), { recursive: true });
+    await init("--add", "b");
+    expect(raising("abc")).toBe("");
+  });
+
   it("gives a host no setting for key history, which an earlier release would reject", async () => {
     await init(...three);
     await init("--add", "d.example");

@@ -1,14 +1,18 @@
 import { basename, dirname, join, resolve } from "node:path";
 import { packageVersion } from "#node/config";
-import { firstHistoryOf } from "../../args/first-history.ts";
 import { startClosed } from "../../args/flags.ts";
-import { layoutOf } from "../../args/layout.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
-import { checkInherited, planAdditions } from "../../deployment/additions.ts";
+import { checkInherited, planAdditions, raisesReplicas } from "../../deployment/additions.ts";
 import { authorityProblem } from "../../deployment/certificates.ts";
 import { commitChanges } from "../../deployment/changes.ts";
-import { httpUrlOf, newClusterFiles, newHostFiles, plain } from "../../deployment/files.ts";
+import {
+  httpUrlOf,
+  newClusterFiles,
+  newHostFiles,
+  plain,
+  replicatedHostsMin,
+} from "../../deployment/files.ts";
 import { createFolders, exists, readCredentials, scriptUpdates } from "../../deployment/folder.ts";
 import { type Host, planHosts } from "../../deployment/hosts.ts";
 import { addedName } from "../../deployment/scripts.ts";
@@ -60,8 +64,11 @@ async function createCluster(context: Context, dir: string): Promise<string> {
   const source = values.get(initCredentialsFrom);
   const options = {
     dir: path,
-    layout: layoutOf(values),
-    historyMs: firstHistoryOf(values).historyMs ?? 0,
+    choices: {
+      partition: values.get(initPartition),
+      shards: values.get(initShards),
+      historyMs: values.get(initHistory),
+    },
     labels: values.get(initLabels, {}),
     archiveServices,
     isClosed,
@@ -72,8 +79,7 @@ async function createCluster(context: Context, dir: string): Promise<string> {
     dirname(path),
     Object.fromEntries(files.map(([name, file]) => [`${basename(path)}/${name}`, file])),
   );
-  const warning = "With fewer than three hosts, each key has one replica, and no host may fail.\n";
-  return `${hostLines(dir, hosts)}${hosts.length < 3 ? warning : ""}${archiveServiceLines(dir, archiveServices)}
+  return `${hostLines(dir, hosts)}${replicaLine(hosts.length, false)}${archiveServiceLines(dir, archiveServices)}
 ${dir} holds the cluster's secrets: keep it private, and back it up. Next:
 
   ${deployCommand(dir)}
@@ -101,7 +107,9 @@ async function addHosts(context: Context, dir: string): Promise<string> {
   });
   const archiveServices = await planArchiveServices(context, hosts);
   const labels = values.get(initLabels, {});
-  const own = await newHostFiles(cluster, hosts, { labels, archiveServices });
+  const isRaising = raisesReplicas(cluster, hosts);
+  const settings = { ...cluster.settings, ...(isRaising ? { raise_replicas: true } : {}) };
+  const own = await newHostFiles({ ...cluster, settings }, hosts, { labels, archiveServices });
   const { files, unchanged } = planAdditions(dir, cluster, hosts, labels["zone"]);
   const scripts = scriptUpdates(dir, cluster);
   commitChanges(dir, {
@@ -111,7 +119,8 @@ async function addHosts(context: Context, dir: string): Promise<string> {
     ...Object.fromEntries(Object.entries(own).map(([path, file]) => [`hosts/${path}`, file])),
   });
   const warnings = unchanged.map((path) => `${path} has no list of users: authorize the new hosts there.\n`);
-  return `${hostLines(dir, hosts)}${archiveServiceLines(dir, archiveServices)}${scripts.note}${warnings.join("")}
+  const replicas = replicaLine(cluster.hosts.length + hosts.length, isRaising);
+  return `${hostLines(dir, hosts)}${replicas}${archiveServiceLines(dir, archiveServices)}${scripts.note}${warnings.join("")}
 Next:
 
   ${deployCommand(dir)} ${hosts.map(({ host }) => host).join(" ")}
@@ -124,6 +133,12 @@ function hostLines(dir: string, hosts: readonly Host[]): string {
     return `wrote ${join(dir, "hosts", host)}: ${ids}, ${httpUrlOf(host)}\n`;
   });
   return lines.join("");
+}
+
+function replicaLine(hosts: number, isRaising: boolean): string {
+  if (isRaising) return "Once three hosts are up, a cluster with one replica of each key gets three.\n";
+  if (hosts >= replicatedHostsMin) return "";
+  return "With fewer than three hosts, each key has one replica, and no host may fail.\n";
 }
 
 function archiveServiceLines(dir: string, archiveServices: readonly ArchiveService[]): string {

@@ -74,6 +74,7 @@ export function nodeOptions(values: Values): NodeOptions {
     ...(advertise === undefined ? {} : { advertise, hosts: [...server.hosts, advertise] }),
     name,
     undrain: values.get(set.undrain, false),
+    ...(values.get(set.raiseReplicas, false) ? { raisesReplicas: true } : {}),
     cpu: processCpu(),
     dataDir: resolvePath(required(values, set.nodeData)),
     memoryBytes: values.get(set.memory) ?? defaultMemoryBytes(machineMemory()),

@@ -170,12 +170,16 @@ unset KVORUM_URL KVORUM_TOKEN KVORUM_TLS_CA
   await_ready "$host" 600
 done
 
-# Named hosts may be only some of the founders, which cannot be ready without the others.
-[ "$named" = 0 ] || exit 0
-for host in "$@"; do await_ready "$host" 60; done
-echo "the cluster is ready"
-
+# Named hosts may be only some of the founders, which cannot be ready without the others. The backup or the
+# standby of an added host has a running cluster, and is checked in any case.
+checked=
 for host in "$@"; do
+  if [ "$named" = 0 ]; then await_ready "$host" 60; elif grep -q '"bootstrap_expect"' "$host/kvorum.json"; then continue; fi
+  checked="$checked $host"
+done
+[ "$named" != 0 ] || echo "the cluster is ready"
+
+for host in $checked; do
   [ -f "$host/kvorum-backup.service" ] || continue
   address=$(sed -n 's/^ExecStart=.* --metrics \([^ ]*\).*/\1/p' "$host/kvorum-backup.service")
   [ -n "$address" ] || continue
@@ -203,7 +207,7 @@ standby
 END
 }
 
-for host in "$@"; do
+for host in $checked; do
   [ ! -f "$host/kvorum-standby.service" ] || await_standby "$host" ||
     fail "the cluster is no standby yet, because its follower has failed or still verifies the archive: see journalctl -u kvorum-standby on $host"
 done

@@ -68,6 +68,7 @@ export async function runDev(options: DevOptions, deps: DevDependencies): Promis
       nodes: plan.nodes,
       shards: plan.shards,
       replicas: plan.replicas,
+      raisesReplicas: plan.raisesReplicas,
       partition: plan.partition,
       bootstrapped: !options.fresh && existing?.bootstrapped === true,
       pid: process.pid,
@@ -214,6 +215,7 @@ class DevCluster {
       name,
       flags: [
         ...Object.entries(own).flat(),
+        ...(number === 3 && this.#plan.raisesReplicas ? ["--raise-replicas"] : []),
         ...memoryFlags(this.#options.memoryBytes, this.#marker.nodes),
         ...this.#options.nodeFlags,
         ...(isFirst ? this.#options.firstNodeFlags : []),

@@ -76,6 +76,20 @@ describe("a cluster with data", () => {
     expect(planDev({ ...none, nodes: 5 }, existing)).toMatchObject({ nodes: 5, replicas: 3 });
   });
 
+  it("gets three replicas with its third node, unless one was chosen", () => {
+    const raises = (first: Partial<DevSpec>, later: Partial<DevSpec> = {}): boolean =>
+      planDev({ ...none, ...later }, { ...planDev({ ...none, ...first }, undefined), bootstrapped: true })
+        .raisesReplicas;
+    expect([raises({ nodes: 1 }), raises({ nodes: 2 }, { replicas: 3 })]).toEqual([true, true]);
+    expect([raises({ nodes: 1, replicas: 1 }), raises({ nodes: 1 }, { replicas: 1 }), raises({})]).toEqual([
+      false,
+      false,
+      false,
+    ]);
+    const released = [1, 3].map((nodes) => planDev(none, { ...existing, nodes, replicas: 1 }).raisesReplicas);
+    expect(released).toEqual([true, false]);
+  });
+
   it("is rejected with fewer nodes", () => {
     expect(() => planDev({ ...none, nodes: 2 }, existing)).toThrow(/--nodes 2/);
   });

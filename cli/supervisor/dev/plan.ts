@@ -26,6 +26,8 @@ export interface ExistingCluster {
   readonly partition: Partition;
   /** Node 1 has created the cluster and must never bootstrap again, even with an emptied directory (R30). */
   readonly bootstrapped: boolean;
+  /** As in `DevPlan`. Releases up to 0.10.0 do not record it. */
+  readonly raisesReplicas?: boolean;
 }
 
 /** The cluster that will run. */
@@ -34,6 +36,8 @@ export interface DevPlan {
   readonly shards: number;
   readonly replicas: number;
   readonly partition: Partition;
+  /** The cluster began with one replica only for lack of nodes, so its third node raises that to three. */
+  readonly raisesReplicas: boolean;
   /** These four apply only when the cluster is created. */
   readonly prefersRange?: true;
   readonly historyMs?: number;
@@ -67,6 +71,8 @@ export function planDev(spec: DevSpec, existing: ExistingCluster | undefined): D
       throw new UsageError(`--replicas ${count}: the cluster has only ${plural(nodes, "node")}`);
   }
   checkPorts(spec, nodes);
+  const raisesReplicas =
+    spec.replicas !== 1 && (existing?.raisesReplicas ?? defaultReplicas(existing?.nodes ?? nodes) === 1);
   const { shards, partition } = existing ?? spec.layout;
   // An interrupted first run leaves an existing cluster that is yet to be created.
   const isSameLayout = shards === spec.layout.shards && partition === spec.layout.partition;
@@ -74,13 +80,17 @@ export function planDev(spec: DevSpec, existing: ExistingCluster | undefined): D
     nodes,
     shards,
     replicas,
+    raisesReplicas,
     partition,
     ...(spec.layout.prefersRange === true && isSameLayout ? { prefersRange: true } : {}),
     ...spec.history,
     ...(spec.isClosed === true && existing?.bootstrapped !== true ? { isClosed: true } : {}),
     httpPort: spec.httpPort,
     natsPort: spec.natsPort,
-    notes: existing === undefined ? [] : notesOn(spec, existing),
+    notes:
+      existing === undefined
+        ? []
+        : notesOn(spec, raisesReplicas ? { ...existing, replicas: defaultReplicas(nodes) } : existing),
   };
 }
 
