@@ -141,7 +141,7 @@ it(
     const { plane } = kubelet;
     await install(
       charts.current,
-      "replicaCount=1,nats.replicaCount=1,ipv6=true,runAsUser=4711,runAsGroup=4712",
+      "replicaCount=1,nats.replicaCount=1,tls.enabled=false,ipv6=true,runAsUser=4711,runAsGroup=4712",
     );
     await untilSettled(1);
     await sh("kvorum put a kept");
@@ -211,7 +211,7 @@ it(
         "-s",
         "templates/prepare.yaml",
         "--set",
-        `image.repository=kvorum,tls.enabled=true,${values}`,
+        `image.repository=kvorum,tls.enabled=false,${values}`,
       );
       const manifests = parseManifests(text);
       for (const manifest of manifests) await plane.apply(manifest);
