@@ -165,31 +165,34 @@ describe("Keyv", () => {
     expect(await keysThere()).toEqual(["keyv/b:x", "keyvault"]);
   });
 
-  /** Keyv 6 needs Node 22. It reads `capabilities`, sets the namespace, and passes keys without it. */
+  /** Keyv 6 needs Node 22. It reads `capabilities`, and sets the namespace of a store with `hasMany`. */
   function underKeyv6(namespace?: string): KeyvKvorum {
     const store = new KeyvKvorum({ client: kv });
     expect(store.capabilities).toBeUndefined();
-    return Object.assign(store, { namespace });
+    return Object.assign(store, "hasMany" in store && { namespace });
   }
 
   it("R66: a cache reads, lists and clears no item of another namespace, whatever its colons", async () => {
-    const [none, users, admins] = [underKeyv6(), underKeyv6("users"), underKeyv6("users:admins")];
+    const [none, users, admins] = [underKeyv6(), underKeyv6("users"), underKeyv6("users::admins")];
     await none.setMany(["plain", "page:1"].map((key) => ({ key, value: key })));
-    await Promise.all([users.set("1", "one"), users.set("users:1", "another"), admins.set("1", "admin")]);
-    await kv.putMany(Object.entries({ "keyv/unmarked": "", "keyv/users:unmarked": "" }));
-    expect([await none.get("users:1"), await users.has("admins:1")]).toEqual([undefined, false]);
+    await Promise.all([users.set("1", "one"), users.set("users::1", "another"), admins.set("1", "admin")]);
+    await kv.putMany(Object.entries({ "keyv/unmarked": "", "keyv/users::unmarked": "" }));
+    expect([await none.get("users::1"), await users.hasMany(["admins::1", "1"])]).toEqual([
+      undefined,
+      [false, true],
+    ]);
     const items: unknown[] = [];
     for await (const item of users.iterator()) items.push(item);
     expect(items).toEqual([
       ["1", "one"],
       ["unmarked", ""],
-      ["users:1", "another"],
+      ["users::1", "another"],
     ]);
     await none.clear();
-    expect((await keysThere()).filter((key) => !key.startsWith("keyv/users:"))).toEqual([]);
+    expect((await keysThere()).filter((key) => !key.startsWith("keyv/users::"))).toEqual([]);
     expect(await users.getMany(["1", "unmarked"])).toEqual(["one", ""]);
     await users.clear();
-    expect(await keysThere()).toEqual(["keyv/users:admins:1"]);
+    expect(await keysThere()).toEqual(["keyv/users::admins::1"]);
   });
 
   it("handles more items than fit in one request", async () => {

@@ -29,8 +29,8 @@ interface Item {
 const parameter = "; namespace-length=";
 
 /**
- * Stores each item under `prefix` (default `keyv/`), the namespace, `:`, and Keyv's key. Both may contain
- * `:`, and the namespace may be absent, so the content type records where it ends.
+ * Stores each item under `prefix` (default `keyv/`), the namespace, `:` (`::` for Keyv 6), and Keyv's key.
+ * Both may contain `:`, and the namespace may be absent, so the content type records where it ends.
  */
 export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
   /** The namespace, which Keyv sets. */
@@ -106,6 +106,11 @@ export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
     return (await this.get(key)) !== undefined;
   }
 
+  /** Keyv 6 passes its namespace only to a store that has this method too. */
+  async hasMany(keys: string[]): Promise<boolean[]> {
+    return (await this.getMany(keys)).map((value) => value !== undefined);
+  }
+
   /** Deletes the items of this namespace, or those that have none. It is not atomic. */
   async clear(): Promise<void> {
     const scan = this.#kv.scan(rangeToClear(this.#name("")), { keysOnly: true });
@@ -120,10 +125,10 @@ export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
       if (this.#owns(entry)) yield [entry.key.slice(hidden.length), entry.value as Awaited<T>];
   }
 
-  /** Adds the namespace, unless Keyv 5 has done so. */
+  /** Adds the namespace, with the separator that this version of Keyv uses, unless Keyv 5 has done so. */
   #name(given: string): string {
     const key = textOf(given, "KeyvKvorum: key", this.#connection.warn);
-    const space = this.namespace === undefined ? "" : `${this.namespace}:`;
+    const space = this.namespace ? this.namespace + (this.#isKeyv6 ? "::" : ":") : "";
     return this.#prefix + (!this.#isKeyv6 && key.startsWith(space) ? key : space + key);
   }
 
@@ -143,7 +148,7 @@ export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
 
   /** An item that may belong to another namespace is neither listed nor cleared. */
   #owns(entry: Entry<unknown>): boolean {
-    const mayBeForeign = this.namespace === undefined && entry.key.includes(":", this.#prefix.length);
+    const mayBeForeign = !this.namespace && entry.key.includes(":", this.#prefix.length);
     return this.#hasNamespace(entry, !mayBeForeign);
   }
 

@@ -4,6 +4,7 @@ import { unavailableShardOf } from "../base/errors.ts";
 import type { Call } from "../base/types.ts";
 import { callerFor } from "../client-options.ts";
 import { ClientFixture } from "../testing/fixture.ts";
+import { outsideTransaction } from "../transactions/outside-writes.ts";
 import { admit } from "./admission.ts";
 import type { UniqueIndex } from "./types.ts";
 
@@ -84,7 +85,7 @@ it("a write inside the function of another does not wait for a turn that the oth
       : { status: 404, headers: { "kvorum-code": "not_found" }, body: { code: "not_found" } };
   const [users, drafts] = [fixture.kv.collection("users"), fixture.kv.collection("drafts")];
   const updates = Array.from({ length: 128 }, (_, i) =>
-    users.update(`k${i}`, () => drafts.delete(`k${i}`).then(() => null)),
+    users.update(`k${i}`, () => outsideTransaction(() => drafts.delete(`k${i}`)).then(() => null)),
   );
   expect(await fixture.settle(Promise.all(updates))).toEqual(Array(128).fill(null));
   expect(fixture.nowMs).toBe(0);

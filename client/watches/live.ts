@@ -59,7 +59,7 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
   readonly #warn: Warn | undefined;
   /** The errors of the map's invalid values, for as long as their entries are in use. */
   readonly #valueErrors = new WeakSet<object>();
-  /** The map has stopped without a call of `close`, so its reader may take the old values for current ones. */
+  /** The map has stopped without a call of `close`, so a reader may take old values for current ones. */
   #hasFailed = false;
   /**
    * What the map does not show yet: the removal of the keys that a reset has not confirmed and, in a
