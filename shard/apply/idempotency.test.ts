@@ -268,6 +268,7 @@ describe("R69: keys without a time", () => {
     expect(countAt(replica, k)).toBe(1_000);
 
     expect(pay(replica, now + 3_601 * second, 0)).toMatchObject(fresh);
+    pay(replica, now + 3_700 * second, 2);
     // The newest hashes may share a bucket of the histogram with that later key.
     expect(hashesIn(replica).length).toBeLessThan(1_000 / 32);
     pay(replica, now + 7_300 * second, 1);

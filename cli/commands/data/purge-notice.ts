@@ -1,6 +1,6 @@
 /** Names what still holds the values that `kvorum del --purge` has erased (R120). @module */
 
-import { gates, hasFeature } from "#proto";
+import { type Feature, gates, hasFeature } from "#proto";
 import { openAdmin } from "../../api/admin.ts";
 import { keyspace } from "../../args/flags.ts";
 import type { Context } from "../../command.ts";
@@ -9,9 +9,8 @@ import { plainText } from "../../output/values.ts";
 
 const everywhere = [
   "earlier backups, until they are deleted",
-  "the stored result of a transaction that read a value under an idempotency key, until idempotency_keep_ms has passed",
   "a watch that has run during the purge, or reads values that were written meanwhile",
-  "the nodes' files, which no request reads, until watch_keep_ms has passed and they are compacted",
+  "the nodes' files, which no request reads, until watch_keep_ms and idempotency_keep_ms have passed and they are compacted",
 ];
 
 /** The purge has succeeded, so a failure to list its copies is reported, and is no error. */
@@ -28,9 +27,15 @@ async function holdersInCluster(context: Context): Promise<string[]> {
   const admin = openAdmin(context);
   const name = context.values.get(keyspace, "default");
   const [{ version, archives = [] }, nodes] = await Promise.all([admin.getCluster(), admin.listNodes()]);
-  const older = `watches and open snapshots, because a node is below cluster version ${gates.purgedCopies}: upgrade it, and repeat the purge`;
+  const older = (copies: string, feature: Feature): string[] =>
+    hasFeature(version, feature)
+      ? []
+      : [
+          `${copies}, because a node is below cluster version ${gates[feature]}: upgrade it, and repeat the purge`,
+        ];
   return [
-    ...(hasFeature(version, "purgedCopies") ? [] : [older]),
+    ...older("watches and open snapshots", "purgedCopies"),
+    ...older("the retries of transactions that have read them", "lastingKeys"),
     ...archives
       .filter((archive) => (archive.keyspace ?? name) === name)
       .map(({ location = "" }) => `the archive ${plainText(location)} until it is pruned, and its standbys`),
