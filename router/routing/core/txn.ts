@@ -35,7 +35,7 @@ export function sessionSince({ coversAnyKeys }: SessionWrite): number {
 
 /** Whose idempotency key a transaction has. */
 export interface KeyOwner {
-  /** The key together with its owner. Of the transactions with one name and keyspace, at most one is applied. */
+  /** The key with its owner. Of the transactions with one name and keyspace, at most one is applied. */
   readonly name: string;
   /**
    * The transaction is one of several attempts to commit under this key, with different contents. Only the

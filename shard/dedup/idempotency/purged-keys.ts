@@ -19,7 +19,7 @@ import {
   stateRow,
 } from "../../store/state-rows.ts";
 
-/** Limits the encoded purges of a shard. It decides what replicas store, so it needs a gate to change (R38). */
+/** Limits the encoded purges of a shard. It decides what replicas store, so a change needs a gate (R38). */
 const bytesMax = 32 * 1_024;
 /** Client sessions retain results too, even if `idempotency_keep_ms` is short. */
 const keepMsMin = 86_400_000;
