@@ -62,10 +62,9 @@ it("the chart passes helm lint, rejects bad values, and limits the alerts to its
 
 it.each<(string | undefined)[]>([
   ["shards=16", undefined],
-  ["history=null", undefined],
   ["history=365d", "365d"],
   ["history=1d08h", "115200s"],
-  ...["off", "false", "0"].map((value) => [`history=${value}`, "off"]),
+  ...["off", "false", "0", "null"].map((value) => [`history=${value}`, "off"]),
 ])("with %s, the nodes found a cluster with the history %s", async (values = "", history) => {
   const settings = dataOf(await render(values), "ConfigMap", "db-kvorum-settings");
   expect(settings["KVORUM_HISTORY"]).toBe(history);

@@ -224,10 +224,11 @@ The value of --history; empty for the node's default. YAML reads a bare `off` as
 because a node with a bad value would not start.
 */}}
 {{- define "kvorum.history" -}}
-{{- $text := .Values.history | toString -}}
-{{- if has $text (list "off" "false" "0" "") -}}
+{{- $text := .Values.history | default "off" | toString -}}
+{{- if not (hasKey .Values "history") -}}
+{{- else if has $text (list "off" "0") -}}
 off
-{{- else if not (kindIs "invalid" .Values.history) -}}
+{{- else -}}
 {{- $seconds := include "kvorum.seconds" $text | int -}}
 {{- if or (eq $seconds 0) (gt $seconds 31536000) -}}
 {{- fail (printf "history: expected a duration from 1s to 365d, such as 24h, or off, got %q" $text) -}}
