@@ -142,7 +142,7 @@ export class TypedKeys<T> implements Keys<T> {
       query: { ttl: ttlOf(options), keep_ttl: options.keepTtl || undefined, lease: leaseIdOf(options.lease) },
       headers: { ...conditionHeaders(options), "content-type": contentType },
     } as const;
-    // Encoding starts now, so that later changes of `value` do not count. A failure is thrown in the turn.
+    // Encoding starts now, so that later changes of `value` do not count. A failure is thrown by `send`.
     const encoding = encodeValue(this.#codec, value, warn, options.idempotencyKey !== undefined);
     encoding.catch(ignore);
     return await inOrder<Done | Refused, typeof options>(this.#space, options, {
@@ -361,15 +361,15 @@ export class TypedKeys<T> implements Keys<T> {
     return reply.status < 400 ? done(result) : { ok: false, current: result.revision ?? 0 };
   }
 
-  /** Runs a read-modify-write, which has one turn for all its requests. */
+  /** Runs a read-modify-write, which has one queue entry for all its requests. */
   async #rewrite<R>(key: Key, run: (target: UpdateTarget<T>) => Promise<R>): Promise<R> {
     const space = this.#space;
-    const turn = enqueue(space, [{ key: this.#prefix.wholeKey(key) }]);
+    const queueEntry = enqueue(space, [{ key: this.#prefix.wholeKey(key) }]);
     const keys = unorderedKeys(space, this.#prefix.text, this.#codec);
     try {
-      return await run({ space, keys, codec: this.#codec, prefix: this.#prefix, key, turn });
+      return await run({ space, keys, codec: this.#codec, prefix: this.#prefix, key, queueEntry });
     } finally {
-      turn.leave();
+      queueEntry.leave();
     }
   }
 

@@ -17,13 +17,11 @@ import { stringify } from "../values/json-text.ts";
 import { jsonCopyOf } from "../values/origin.ts";
 import type { KeyPrefix } from "../values/ranges.ts";
 import { Rewrite } from "../values/rewrite.ts";
-import type { QueueEntry } from "./write-order.ts";
+import { type QueueEntry, updateHoldMsMax } from "./write-order.ts";
 
 /** Exponential backoff after a conflict. The cap is low, because a writer that waits long would never win. */
 const conflictBackoff: Backoff = { minMs: 10, maxMs: 100 };
 
-/** A function that takes longer loses its turn, because it may be waiting for a later write of the key. */
-const turnMsMax = 1_000;
 /** A reservation lasts for this many times the previous run, plus a margin. */
 const reservedRuns = 2;
 const reservedMarginMs = 250;
@@ -36,7 +34,7 @@ export interface UpdateTarget<T> {
   readonly prefix: KeyPrefix;
   readonly key: Key;
   /** The call's place among the client's writes to the key. The writes of `keys` take none of their own. */
-  readonly turn: Pick<QueueEntry, "wait" | "leave">;
+  readonly queueEntry: Pick<QueueEntry, "wait" | "leave">;
 }
 
 type Rewriting<T> = Pick<UpdateTarget<T>, "keys" | "codec">;
@@ -66,7 +64,7 @@ export async function update<T>(
   change: (old: T | null) => T | null | Promise<T | null>,
   { keepTtl, ttl, lease, idempotencyKey, ...options }: Write & KeepTtl & Attach,
 ): Promise<Entry<T> | null> {
-  const { space, prefix, key, turn } = target;
+  const { space, prefix, key, queueEntry } = target;
   const { caller } = space;
   const deadline = new Deadline(caller, options);
   const slots = new CommitSlots(space, deadline, "update", idempotencyKey);
@@ -78,7 +76,7 @@ export async function update<T>(
     outside: OutsideWrites,
   ): Promise<Entry<T> | null | undefined> {
     const old = await keys.get(key, deadline.call());
-    const cancel = caller.seams.after(turnMsMax, turn.leave);
+    const cancel = caller.seams.after(updateHoldMsMax, queueEntry.leave);
     const result = await outside
       .during(() => deadline.run("update", () => change(old === null ? null : old.value)))
       .finally(cancel);
@@ -111,7 +109,7 @@ export async function update<T>(
     return writtenEntry(key, value, codec, done.revision, expires, id);
   }
 
-  await turn.wait(deadline.leftMs, options);
+  await queueEntry.wait(deadline.leftMs, options);
   const queues = queuesOf(caller);
   const reservation = new Reservation(space, deadline, queues);
   for (let conflicts = 0, runMs = 0; ; conflicts++) {
@@ -152,7 +150,7 @@ export async function putOver<T>(
   stringify(value);
   const copy = jsonCopyOf(value) as T;
   const plain = await codec.encode(copy);
-  await target.turn.wait(deadline.leftMs, call);
+  await target.queueEntry.wait(deadline.leftMs, call);
   const old = await keys.at("", bytes).get(key, deadline.call()).catch(unreadable);
   const put = (view: Keys<T>) => view.put(key, copy, { ...options, ...deadline.call() });
   const merging = rewriting(target, new Rewrite(space.caller.seams.warn));
