@@ -28,7 +28,7 @@ const others = [
   ),
 ];
 /** An empty one of these selects no more than its absence would, or is the value that is meant. */
-const mayBeEmpty = ["prefix", "start", "end", "content-type", "labels", "token"];
+const mayBeEmpty = ["prefix", "start", "end", "labels", "token"];
 
 it("every command is classified, and those that change keys declare their targets", () => {
   expect(commands.map(({ name }) => name).sort()).toEqual([...changingKeys, ...others].sort());

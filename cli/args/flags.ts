@@ -144,7 +144,6 @@ export const contentType: Setting<string> = textSetting({
   flag: "content-type",
   value: "TYPE",
   help: "media type to store with the value (default application/octet-stream)",
-  mayBeEmpty: true,
 });
 export const idempotencyId: Setting<string> = textSetting(
   {

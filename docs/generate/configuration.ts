@@ -35,7 +35,7 @@ export function configurationPage(): string {
       "it for its own flags. Remove a variable for one command with `env -u NAME`.",
     "If a flag that is not a list is repeated, its last value counts, with a warning. A command that changes keys " +
       "rejects different values for its own flags and for `--keyspace`. Only `--prefix`, `--start`, `--end`, " +
-      "`--content-type`, `--labels` and `--token` may be empty, and `kvorum del` takes no empty prefix. " +
+      "`--labels` and `--token` may be empty, and `kvorum del` takes no empty prefix. " +
       "A value that looks like a flag of the command must be joined with `=`, as in `--id=--json`.",
     "## Server flags",
     "`kvorum node`, `kvorum router` and `kvorum dev` all take these flags.",
