@@ -1,6 +1,6 @@
 /**
- * Consul's data centres, namespaces and partitions each have their own keys. A cluster has one set of keys, so
- * it rejects a request for any other; serving it would read or overwrite the wrong data.
+ * Consul's data centres, namespaces and partitions each have their own keys. A cluster has one set of keys,
+ * so it rejects a request for any other; serving it would read or overwrite the wrong data.
  * @module
  */
 import { Problem, type ServerExchange } from "#router/http";

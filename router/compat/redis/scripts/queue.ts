@@ -69,8 +69,8 @@ interface Queued extends Job {
 
 /**
  * Runs the jobs of one token on one set of keys, in order. It reads the keys, evaluates all waiting jobs, and
- * sends their writes in one command, which applies them if no key has changed (R127). A hot key thus costs one
- * command for many calls, and each call still has its own commit time and versions.
+ * sends their writes in one command, which applies them if no key has changed (R127). A hot key thus costs
+ * one command for many calls, and each call still has its own commit time and versions.
  */
 export class ScriptQueue {
   readonly #options: QueueOptions;
