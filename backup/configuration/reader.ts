@@ -53,7 +53,7 @@ export class ConfigurationReader {
     }
   }
 
-  /** A token file can give the role at any time. Unlike a rejected request, this one leaves no audit record. */
+  /** A token file can give the role at any time. Unlike a rejected request, this leaves no audit record. */
   async #hasRole(): Promise<boolean> {
     const { grants = [] } = await fetchOne<"Access">(this.#cluster, "/v1/access");
     return grants.some(
