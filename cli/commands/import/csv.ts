@@ -146,7 +146,7 @@ function findHeader(
   return undefined;
 }
 
-/** The number of lines above the header, if each fills at most half of its columns, unlike a row; or else 0. */
+/** The number of lines above the header, if each fills at most half of its columns; otherwise 0. */
 function titleLinesOf(lines: readonly string[], syntax: Syntax, key: string): number {
   const header = findHeader(lines, syntax, key);
   if (header === undefined) return 0;

@@ -1,7 +1,7 @@
 import { plural, TextError } from "#runtime";
 import type { NumberedRow, Source } from "./source.ts";
 
-/** Counts the keys of the source that an import cannot copy, and rejects those that `--skip` does not name. */
+/** Counts the keys that an import cannot copy, and rejects those that `--skip` does not name. */
 export class Omissions {
   readonly #skipped: readonly string[];
   readonly #rejected = new Map<string, { count: number; readonly first: string | undefined }>();

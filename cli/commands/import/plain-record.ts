@@ -1,4 +1,4 @@
-/** Decodes a record with the fields of `kvorum export`, from a line of NDJSON or an item of an array. @module */
+/** Decodes a record with the fields of `kvorum export`, from NDJSON or a JSON array. @module */
 import { exceedsTtlLimit, InvalidRow, parseRow, type Row, rowFields, type Timers } from "#backup";
 import { asDocument, type Document } from "../../api/documents.ts";
 import { withJsonValue } from "./json-value.ts";

@@ -1,4 +1,4 @@
-/** Decodes the records that the commands and the HTTP APIs of Consul and etcd print, or plain ones. @module */
+/** Decodes plain records, and those of the commands and HTTP APIs of Consul and etcd. @module */
 import { type JsonBytes, jsonBytesOf, type Timers } from "#backup";
 import { consulContentType, consulFlagsMax, consulKeyspace } from "#proto";
 import type { Document } from "../../api/documents.ts";
@@ -43,8 +43,8 @@ export interface RecordOptions {
 }
 
 /**
- * Turns records into rows. A key that belongs to a lease or a session cannot be imported: its owner cannot renew or
- * end it here, so a lock or a registration would stay forever. Every method throws TextError.
+ * Turns records into rows. A key that belongs to a lease or a session cannot be imported: its owner cannot
+ * renew or end it here, so a lock or a registration would stay forever. Every method throws TextError.
  */
 export class RecordDecoder {
   readonly #position: Position;
