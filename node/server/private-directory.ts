@@ -8,7 +8,7 @@ const privateEntries = ["rocksdb", "journal", "identity"];
 /**
  * Keeps other local users from reading a data directory. A new one gets mode 0700. An existing one keeps its
  * mode, because it may be a mount point or hold other files, and the node's own entries are closed instead.
- * An entry that only a group can read is left alone, because an operator or a volume's driver has chosen that.
+ * An entry that only a group can read is left alone, because an operator or a volume driver chose that.
  */
 export async function makePrivateDirectory(dir: string, logger: Logger): Promise<void> {
   await mkdir(dir, { recursive: true, mode: 0o700 });

@@ -11,7 +11,7 @@ export interface TestClusterOptions {
   readonly partition?: "hash" | "range";
   /** The initial number of shards in the default keyspace. Defaults to 1, or for `hash` to 4. */
   readonly shards?: number;
-  /** How long the default keyspace, and the keyspaces created later, keep key history. Defaults to 24 hours. */
+  /** How long the default keyspace and later ones keep key history. Defaults to 24 hours. */
   readonly history?: Duration | "off";
   /**
    * Seeds every random decision in the cluster. Defaults to the environment variable `KVORUM_TEST_SEED`, or
