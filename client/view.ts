@@ -23,7 +23,7 @@ import { addSpans, type Space, spaceOf } from "./requests/space.ts";
 import { inOrder } from "./keys/ordered-writes.ts";
 import { TypedKeys, unorderedKeys } from "./keys/typed-keys.ts";
 import { type BatchResults, runBatch } from "./requests/batch.ts";
-import { type Condition, encodedNow, type Operation } from "./requests/operations.ts";
+import { type Condition, encodedNow, type Operation, unlessLossy } from "./requests/operations.ts";
 import {
   runTransaction,
   runWithoutResults,
@@ -231,7 +231,7 @@ export class View<T = Value> extends TypedKeys<T> {
     const { caller, scope } = this.#space;
     const isPlain = scope === "" && this.#codec === (anyValue as Codec<unknown>);
     const own = isPlain ? parts : parts.map((part) => prefixed(part, new KeyPrefix(scope), this.#codec));
-    return encodedNow(own, caller.seams.warn, options);
+    return encodedNow(own.map(unlessLossy), caller.seams.warn, options);
   }
 }
 

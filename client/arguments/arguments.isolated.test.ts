@@ -164,8 +164,6 @@ describe("a harmless or documented argument keeps working", () => {
     ["by", (kv) => kv.increment("k", any("5")), "POST /v1/kv/k?increment=5"],
     ["name", (kv) => kv.keyspace(any(7)).get("k"), "GET /v1/ks/7/kv/k"],
     ["codec", (kv) => kv.at("", any({ decode: () => 1 })).get("k"), "GET /v1/kv/k"],
-    ["a Date", (kv) => kv.put("k", any({ at: new Date(0) })), "PUT /v1/kv/k"],
-    ["undefined", (kv) => kv.batch([op.put("k", [undefined])]), "POST /v1/batch"],
     ["options.idempotencyKey", (kv) => kv.put("k", 1, { idempotencyKey: any(null) }), "PUT /v1/kv/k"],
     ["put: options", (kv) => kv.put("k", 1, any(false)), "PUT /v1/kv/k"],
     ["get: options", (kv) => kv.get("k", any(false)), "GET /v1/kv/k"],
@@ -191,6 +189,7 @@ describe("a harmless or documented argument keeps working", () => {
       (kv) => kv.put("k", { a: undefined }, any({ ttl: absent, lease: absent, signal: null, merge: absent })),
       "PUT /v1/kv/k",
     ],
+    [(kv) => kv.put("k", any({ at: new Date(0) })), "PUT /v1/kv/k"],
     [(kv) => kv.put("k", any({ url: new URL("http://a") }), new Options()), "PUT /v1/kv/k?ttl=5ms"],
     [(kv) => kv.put(runInNewContext("Uint8Array.of(1)"), 1, runInNewContext("({})")), "PUT /v1/kv/%01"],
     [

@@ -99,7 +99,7 @@ export const schema: Check = is("a Standard Schema", (given) =>
 );
 
 const unknownFields = is('"keep" or "drop"', (given) => given === "keep" || given === "drop");
-const jsonFields = fields({ upgrade: callback, unknownFields });
+const jsonFields = fields({ upgrade: callback, encode: callback, unknownFields });
 /** `schemas.map(json)` passes an index. */
 export const jsonOptions: Check = (given, own, warn) =>
   given === undefined || typeof given === "number" ? {} : jsonFields(given, own, warn);

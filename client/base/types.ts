@@ -535,8 +535,8 @@ export interface Keys<T> {
   /**
    * Read-modify-write with optimistic concurrency. `change` receives the current value, or null if the key is
    * absent, and returns the new value, or null to delete the key. It is called again if another write
-   * intervenes. Without `ttl` or `keepTtl` the key no longer expires. With `keepTtl`, `ttl` or `lease`
-   * applies only if the update creates the key.
+   * intervenes. The key keeps its TTL or lease, unless the call has `ttl`, `lease` or `keepTtl: false`. With
+   * `keepTtl: true`, `ttl` or `lease` applies only if the update creates the key.
    * @returns the new entry, or null if the key is now absent
    * @throws KvorumError `timeout`, even if `change` hangs; `bad_parameter` if it writes through the client;
    * `idempotency_conflict` with the outcome `unknown` if an earlier call with this `idempotencyKey` has

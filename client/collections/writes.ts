@@ -7,7 +7,8 @@ import type { Call } from "../base/types.ts";
 import type { Tx, TxKeys } from "../transactions/callback/types.ts";
 import { TxRoot } from "../transactions/callback/view.ts";
 import { toBytes } from "../values/bytes.ts";
-import { anyValue, bytes, checkReplacement, contentTypeOf, encodeValue } from "../values/codec.ts";
+import { anyValue, bytes, contentTypeOf, encodeValue, readHasHidden, schemaOf } from "../values/codec.ts";
+import { Rewrite } from "../values/rewrite.ts";
 import { checkRoundTrip, givenValues, type Wanted, wantedOf } from "./index-values.ts";
 import {
   type Declared,
@@ -142,6 +143,7 @@ export function setList(lists: TxKeys<readonly string[]>, key: string, list: rea
 /**
  * Encodes a record at once, so that the caller's later changes of `value` do not count.
  * @param source - the transaction in which the caller may have read the record (R98)
+ * @param keepTtl - the record keeps its TTL or lease
  * @returns the write, for any number of runs
  */
 export async function preparePut<T>(
@@ -149,14 +151,23 @@ export async function preparePut<T>(
   key: string,
   value: T,
   source?: Tx,
+  keepTtl = false,
 ): Promise<(tx: Tx) => Promise<void>> {
   const { codec, keyspace } = own;
-  const { warn } = own.caller.seams;
   const prefix = `${own.name}!records/`;
-  const writer = source ? TxRoot.bufferOf(source).rewrite.codecFor(codec, { keyspace, prefix, key }) : codec;
-  checkReplacement(writer, prefix, key, warn);
+  const place = { keyspace, prefix, key };
+  const parts = schemaOf(codec);
+  if (parts && !source && readHasHidden(codec, prefix, key) !== false) {
+    // The record may stem from that read, so each run reads the data that the schema hides, and keeps it.
+    const merge = new Rewrite().overStored(parts, place, value);
+    return async (tx) => {
+      const encode = () => merge(() => TxRoot.bufferOf(tx).get(keyspace, prefix + key));
+      return (await preparePut({ ...own, codec: { ...codec, encode } }, key, value, tx))(tx);
+    };
+  }
+  const writer = source ? TxRoot.bufferOf(source).rewrite.codecFor(codec, place) : codec;
   const contentType = contentTypeOf(codec, value);
-  const encoding = encodeValue(writer, value, warn);
+  const encoding = encodeValue(writer, value);
   // The indexes' functions run after the encoding has started, so they cannot change the stored record.
   const given = givenValues(own, value);
   // Without a copy, reused bytes would change the record but not its entries.
@@ -179,7 +190,7 @@ export async function preparePut<T>(
     checkEnforced(own, definition);
     checkRoundTrip(own, definition, key, given, record);
     await setEntries(own, tx, key, wanted, [], trustsList ? definition : []);
-    records.at("", { ...anyValue, contentType }).put(key, encoded);
+    records.at("", { ...anyValue, contentType }).put(key, encoded, { keepTtl });
   };
 }
 
@@ -192,7 +203,7 @@ export async function updateRecord<T>(
   const { records, lists, root } = txViewsOf(own, tx);
   const [old] = await Promise.all([records.get(key), lists.get(key), root.get(definitionKey)]);
   const record = await change(old?.value ?? null);
-  await (record === null ? deleteRecord(own, tx, key) : (await preparePut(own, key, record, tx))(tx));
+  await (record === null ? deleteRecord(own, tx, key) : (await preparePut(own, key, record, tx, true))(tx));
   return record;
 }
 

@@ -55,9 +55,9 @@ import { type JsonBytes, textOf } from "../values/bytes.ts";
 import {
   anyValue,
   type Codec,
-  checkReplacement,
   contentTypeOf,
   encodeValue,
+  readHasHidden,
   schemaOf,
 } from "../values/codec.ts";
 import { bareEntry, countedOf, type Decoding, entryOf, type Item, storedOf } from "../values/entry.ts";
@@ -67,7 +67,7 @@ import { type AnyChange, KeyWatch } from "../watches/watch.ts";
 import { writeMany } from "./many.ts";
 import { enqueue, inOrder } from "./ordered-writes.ts";
 import { deletePages } from "./range-delete.ts";
-import { putOver, type UpdateTarget, update } from "./update.ts";
+import { codecsOver, putOver, type UpdateTarget, update } from "./update.ts";
 
 interface Changed extends Item {
   readonly deleted?: boolean;
@@ -130,10 +130,9 @@ export class TypedKeys<T> implements Keys<T> {
     options: Write & KeepTtl & Attach & Partial<If> = {},
   ): Promise<Done | Refused> {
     const ifRevision = expectedRevision(options);
-    if (ifRevision && schemaOf(this.#codec))
-      return this.#rewrite(key, (target) => putOver(target, value, { ...options, ifRevision }));
-    const { warn } = this.#space.caller.seams;
-    checkReplacement(this.#codec, this.#prefix.text, key, warn);
+    const parts = schemaOf(this.#codec);
+    if (parts && (ifRevision ?? readHasHidden(this.#codec, this.#prefix.text, key) ?? true))
+      return this.#rewrite(key, (target) => putOver(target, parts, value, options));
     const contentType = contentTypeOf(this.#codec, value);
     const whole = this.#prefix.wholeKey(key);
     const request = {
@@ -143,7 +142,7 @@ export class TypedKeys<T> implements Keys<T> {
       headers: { ...conditionHeaders(options), "content-type": contentType },
     } as const;
     // Encoding starts now, so that later changes of `value` do not count. A failure is thrown by `send`.
-    const encoding = encodeValue(this.#codec, value, warn, options.idempotencyKey !== undefined);
+    const encoding = encodeValue(this.#codec, value, options.idempotencyKey !== undefined);
     encoding.catch(ignore);
     return await inOrder<Done | Refused, typeof options>(this.#space, options, {
       keys: [{ key: whole }],
@@ -191,9 +190,20 @@ export class TypedKeys<T> implements Keys<T> {
     entries: Iterable<readonly [Key, T]>,
     { ttl, keepTtl, lease, ...call }: PutManyOptions = {},
   ): Promise<void> {
-    const options = { ttl, keepTtl, lease, codec: this.#codec } as PutOperationOptions<T>;
     const all = [...entries];
-    let puts = all.map(([key, value]) => op.put(this.#prefix.wholeKey(key), value, options));
+    const codecs = codecsOver(
+      { space: this.#space, keys: this, codec: this.#codec, prefix: this.#prefix },
+      all,
+      call,
+    );
+    let puts = all.map(([key, value], i) =>
+      op.put(this.#prefix.wholeKey(key), value, {
+        ttl,
+        keepTtl,
+        lease,
+        codec: codecs[i],
+      } as PutOperationOptions<T>),
+    );
     await inOrder(this.#space, call, {
       keys: puts,
       onWait: () => {

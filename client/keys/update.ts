@@ -1,7 +1,6 @@
-import { ignore } from "../arguments/check.ts";
 import { type Backoff, backoffMs } from "../base/backoff.ts";
 import { KvorumError, timeoutError } from "../base/errors.ts";
-import type { Attach, Done, Entry, KeepTtl, Key, Keys, Refused, Write } from "../base/types.ts";
+import type { Attach, Call, Done, Entry, KeepTtl, Key, Keys, Refused, Write } from "../base/types.ts";
 import { pause } from "../base/within.ts";
 import { Deadline } from "../requests/deadline.ts";
 import type { Space } from "../requests/space.ts";
@@ -11,10 +10,16 @@ import { queuesOf } from "../transactions/key-queues.ts";
 import { OutsideWrites } from "../transactions/outside-writes.ts";
 import { Reservation } from "../transactions/reservation.ts";
 import { textOf } from "../values/bytes.ts";
-import { bytes, type Codec, encodeValue } from "../values/codec.ts";
+import {
+  bytes,
+  type Codec,
+  encodeValue,
+  readHasHidden,
+  type SchemaParts,
+  schemaOf,
+} from "../values/codec.ts";
 import { writtenEntry } from "../values/entry.ts";
-import { stringify } from "../values/json-text.ts";
-import { jsonCopyOf } from "../values/origin.ts";
+import { keepsLifetime } from "../values/lifetime.ts";
 import type { KeyPrefix } from "../values/ranges.ts";
 import { Rewrite } from "../values/rewrite.ts";
 import { type QueueEntry, updateHoldMsMax } from "./write-order.ts";
@@ -88,13 +93,13 @@ export async function update<T>(
     if (value === null && old === null) return null;
     // The server keeps the TTL. One computed from `old` would drift, and would undo a concurrent touch, which
     // leaves the revision unchanged.
-    const keeps = keepTtl === true && old !== null;
+    const keeps = old !== null && keepsLifetime({ keepTtl, ttl, lease });
     const done = await slots.commit(
       () => ({ keys: [own], home: "update" }),
       () => value === null || encodeValue(codec, value),
       async (sending) => {
         const call = { ...sending, ifRevision: old?.revision ?? 0 };
-        const lifetime = keeps ? { keepTtl } : { ttl, lease };
+        const lifetime = keeps ? { keepTtl: true } : { ttl, lease };
         const written = await (value === null
           ? keys.delete(key, call)
           : keys.put(key, value, { ...call, ...lifetime }));
@@ -113,7 +118,7 @@ export async function update<T>(
   const queues = queuesOf(caller);
   const reservation = new Reservation(space, deadline, queues);
   for (let conflicts = 0, runMs = 0; ; conflicts++) {
-    const rewrite = new Rewrite(caller.seams.warn);
+    const rewrite = new Rewrite();
     const outside = new OutsideWrites(caller);
     try {
       // The callback around a nested update may hold the reservation.
@@ -135,41 +140,75 @@ export async function update<T>(
 }
 
 /**
- * A `put` with `ifRevision` through a schema. It completes a read-modify-write whose read may have been in
- * another process, so it reads the key again to find the stored data that the schema hides (R98).
+ * A `put` through a schema that completes a read-modify-write: it has `ifRevision`, whose read may have been
+ * in another process, or a read of its key has hidden data. It reads the key again to find that data (R98).
  */
 export async function putOver<T>(
   target: UpdateTarget<T>,
+  parts: SchemaParts<T>,
   value: T,
-  options: Write & KeepTtl & Attach & { readonly ifRevision: number; readonly ifAbsent?: boolean },
+  options: Write & KeepTtl & Attach & { readonly ifRevision?: number; readonly ifAbsent?: boolean },
 ): Promise<Done | Refused> {
-  const { space, keys, codec, key } = target;
+  const { space, keys, codec, prefix, key } = target;
   const { ifRevision, ifAbsent: _, keepTtl, ttl, lease, idempotencyKey, ...call } = options;
   const deadline = new Deadline(space.caller, call);
-  // The caller may change `value` during the read. `stringify` rejects what cannot be copied.
-  stringify(value);
-  const copy = jsonCopyOf(value) as T;
-  const plain = await codec.encode(copy);
+  const place = { keyspace: space.keyspace, prefix: prefix.text, key };
+  const encode = new Rewrite().overStored(parts, place, value, idempotencyKey !== undefined);
+  const put = (stored: Entry<Uint8Array> | null) =>
+    keys
+      .at("", { ...codec, encode: () => encode(() => stored) })
+      .put(key, value, { ...options, ...deadline.call() });
   await target.queueEntry.wait(deadline.leftMs, call);
   const old = await keys.at("", bytes).get(key, deadline.call()).catch(unreadable);
-  const put = (view: Keys<T>) => view.put(key, copy, { ...options, ...deadline.call() });
-  const merging = rewriting(target, new Rewrite(space.caller.seams.warn));
-  // A value that the schema rejects was not the source of the new one, and is replaced.
-  if (old) await Promise.resolve(merging.codec.decode(old.value, old.contentType)).catch(ignore);
-  if (old?.revision === ifRevision) return put(merging.keys);
+  if (ifRevision === undefined || old?.revision === ifRevision) return put(old);
   // The condition fails, unless this call repeats one whose result the server has recorded. The server
   // recognizes only the same bytes, and the earlier call has sent them either plain or merged.
-  for (const view of [keys.at("", { ...codec, encode: () => plain }), merging.keys]) {
+  const errors: KvorumError[] = [];
+  for (const stored of [null, old]) {
     try {
-      return await put(view);
+      return await put(stored);
     } catch (error) {
-      if (!KvorumError.is(error, "idempotency_conflict")) throw error;
+      if (!KvorumError.is(error, "idempotency_conflict") && !KvorumError.is(error, "invalid_value"))
+        throw error;
+      errors.push(error);
     }
   }
+  if (errors.every(({ code }) => code === "invalid_value")) throw errors[0];
   const message =
     "put: an earlier call has used this idempotencyKey, so this call applied nothing. Either its value was " +
     "different, or the stored fields that it kept have changed since";
   throw new KvorumError("idempotency_conflict", message, { status: 422, outcome: "unknown" });
+}
+
+/**
+ * Returns the codec for each entry of a `putMany`. Where a read has hidden data, it keeps that data; one
+ * request reads all those keys when the first is encoded.
+ */
+export function codecsOver<T>(
+  { keys, codec, prefix, space }: Omit<UpdateTarget<T>, "key" | "queueEntry">,
+  entries: readonly (readonly [Key, T])[],
+  call: Call,
+): Codec<T>[] {
+  const parts = schemaOf(codec);
+  const merged: Key[] = [];
+  let reading: Promise<(Entry<Uint8Array> | null)[] | null> | undefined;
+  return entries.map(([key, value]) => {
+    if (!parts || readHasHidden(codec, prefix.text, key) === false) return codec;
+    const at = merged.push(key) - 1;
+    const encode = new Rewrite().overStored(
+      parts,
+      { keyspace: space.keyspace, prefix: prefix.text, key },
+      value,
+    );
+    const load = async () => {
+      reading ??= keys
+        .at("", bytes)
+        .getMany(merged, new Deadline(space.caller, call).call())
+        .catch(unreadable);
+      return (await reading)?.[at] ?? null;
+    };
+    return { ...codec, encode: () => encode(load) };
+  });
 }
 
 /** The put has not been sent when its read fails. Without access, the put reports that itself. */

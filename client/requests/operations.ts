@@ -17,8 +17,16 @@ import type {
 } from "../base/types.ts";
 import { boundsOf } from "../values/bounds.ts";
 import { toJson } from "../values/bytes.ts";
-import { anyValue, type Codec, checkReplacement, contentTypeOf, encodeValue } from "../values/codec.ts";
+import {
+  anyValue,
+  type Codec,
+  contentTypeOf,
+  dropAdvice,
+  encodeValue,
+  readHasHidden,
+} from "../values/codec.ts";
 import { countedOf, type Decoding, entryOf, type Item, storedOf } from "../values/entry.ts";
+import { reject } from "../values/json-text.ts";
 import type { Problem } from "./failure.ts";
 import { expectedRevision, leaseIdOf, type Space, ttlOf } from "./space.ts";
 
@@ -77,12 +85,11 @@ const uncheckedOp: Operations = {
   put: <T>(key: Key, value: T, options: PutOperationOptions<T> & Partial<If> = {}): Operation<Done> => ({
     key,
     writes: true,
-    async body(warn, isRepeatable?: boolean) {
+    async body(_, isRepeatable?: boolean) {
       const codec = options.codec ?? (anyValue as unknown as Codec<T>);
-      checkReplacement(codec, "", key, warn);
       const fields = {
         content_type: contentTypeOf(codec, value),
-        value: toJson(await encodeValue(codec, value, warn, isRepeatable)),
+        value: toJson(await encodeValue(codec, value, isRepeatable)),
       };
       return {
         put: {
@@ -97,6 +104,7 @@ const uncheckedOp: Operations = {
     },
     // A put without a condition is never `Refused`.
     read: writtenOf as () => Done,
+    ...(options.codec && expectedRevision(options) !== 0 && { replacesThrough: options.codec }),
     ...retyped((codec: Codec<T>) => uncheckedOp.put(key, value, { codec, ...options })),
   }),
   get: <T>(key: Key, own?: Codec<T>): Operation<Entry<T> | null> => ({
@@ -170,9 +178,9 @@ export interface Conditions {
 const uncheckedWhen: Conditions = {
   revision: (key, revision) => condition(key, { revision }),
   value: <T>(key: Key, value: T, own?: Codec<T>): Condition => ({
-    async body(warn) {
+    async body() {
       const codec = own ?? (anyValue as unknown as Codec<T>);
-      return { key: toJson(key), value: toJson(await encodeValue(codec, value, warn)) };
+      return { key: toJson(key), value: toJson(await encodeValue(codec, value)) };
     },
     ...retyped((codec: Codec<T>) => uncheckedWhen.value(key, value, own ?? codec)),
   }),
@@ -232,6 +240,21 @@ function retyped<T>(withCodec: (codec: Codec<T>) => Condition): Retyped<T> {
 /** Returns the part with `codec`, unless it has its own or needs none. */
 export function withDefaultCodec<Part extends Condition, T>(part: Part & Retyped<T>, codec: Codec<T>): Part {
   return (part.withCodec?.(codec) as Part | undefined) ?? part;
+}
+
+/**
+ * Makes the encoding of a put fail if it would drop the data that a read of its key has hidden (R98). An
+ * operation cannot read its key to keep that data.
+ */
+export function unlessLossy<Part extends Condition>(
+  part: Part & { readonly key?: Key; readonly replacesThrough?: Codec<unknown> },
+): Part {
+  const { key = "", replacesThrough } = part;
+  if (!replacesThrough || !readHasHidden(replacesThrough, "", key)) return part;
+  const message =
+    `op.put would drop stored fields of ${JSON.stringify(toJson(key))} that the schema strips; use ` +
+    `a view's put or a transaction, ${dropAdvice}`;
+  return { ...part, body: async () => reject(message) };
 }
 
 /** Like `inKeyspace`, but names only another keyspace than the request's. */

@@ -1,13 +1,13 @@
 import { schema as checkSchema, jsonOptions } from "../arguments/arguments.ts";
-import { classOf, ignore, kindOf, type Warn } from "../arguments/check.ts";
+import { classOf, ignore, kindOf } from "../arguments/check.ts";
 import type { Issue } from "../base/errors.ts";
 import type { Codec, Json, Key, Value } from "../base/types.ts";
 import { isWellFormed, textOf, utf8Of } from "./bytes.ts";
+import { hasHidden, noteRead } from "./hidden-keys.ts";
 import { parse, reject, stringify } from "./json-text.ts";
-import { strippedField } from "./origin.ts";
+import { losesData } from "./origin.ts";
 import { textAt } from "./patches.ts";
-import { storedFormOf } from "./stored-form.ts";
-import { noteRead, warnOfReplacement } from "./stripped-keys.ts";
+import { storedFormOf, type Writer } from "./stored-form.ts";
 
 export type { Codec };
 
@@ -66,15 +66,20 @@ export const bytes: Codec<Uint8Array> = {
 };
 
 /** Options of `json(schema)`. */
-export interface JsonOptions<Stored = Record<string, unknown>> {
+export interface JsonOptions<Stored = Record<string, unknown>, Output = never> {
   /**
    * Converts a stored value to the form that the schema expects. It runs on every read, before the schema, so
    * it must leave a current value unchanged. A field that it removes is not kept.
    */
   readonly upgrade?: ((stored: Stored) => unknown) | undefined;
   /**
-   * What a write does with the fields that the schema strips. `keep`, the default: it stores those of its
-   * value with a warning, and a read-modify-write keeps the stored ones. `drop`: it stores none.
+   * Converts a value to the schema's input, which is stored. A schema that would change its own output, as
+   * one that converts cents to euros does, needs this inverse for a write.
+   */
+  readonly encode?: ((value: Output) => unknown) | undefined;
+  /**
+   * What a write does with the stored fields that the schema strips. `keep`, the default: a write after a
+   * read keeps them. `drop`: it deletes them. Those of the value that you pass are never stored.
    */
   readonly unknownFields?: "keep" | "drop" | undefined;
 }
@@ -87,13 +92,10 @@ export interface Decoded<T> {
 }
 
 /** The steps of a `json` codec with a schema. */
-export interface SchemaParts<T> {
+export interface SchemaParts<T> extends Writer {
   readonly schema: object;
   read(bytes: Uint8Array): Promise<Decoded<T>>;
-  /** Validates a value to write, and returns the schema's output for it. */
-  check(encoded: string): Promise<T>;
-  /** A codec of release 0.9.0 lacks it. */
-  readonly dropsUnknown?: boolean;
+  readonly dropsUnknown: boolean;
 }
 
 /** All copies of this module share it. It is not enumerable, so `{ ...codec, encode }` is a custom codec. */
@@ -103,7 +105,7 @@ export function schemaOf<T>(codec: Codec<T>): SchemaParts<T> | undefined {
   return (codec as { readonly [partsKey]?: SchemaParts<T> })[partsKey];
 }
 
-const plainJson: Codec<unknown> = {
+export const plainJson: Codec<unknown> = {
   contentType: jsonType,
   encode: (value) => stringify(value),
   decode: (value) => parse(textIn(value)),
@@ -118,22 +120,22 @@ const plainJson: Codec<unknown> = {
 export function json<T = Json>(...none: never[]): Codec<T>;
 /**
  * JSON values validated by a Standard Schema (zod, valibot, arktype and others). A read returns the schema's
- * output. A write stores its valid input, with the defaults that the schema adds. `update`, a transaction
- * that reads a key and writes it, and a `put` with `ifRevision` keep the stored fields that the schema
- * strips.
+ * output. A write stores its valid input, with the schema's defaults and without the fields that it does not
+ * declare. A write after a read of its key keeps the stored fields that the schema strips.
  * @param options - a number is ignored, because `schemas.map(json)` passes an index
  * @throws KvorumError `invalid_value` with the schema's `issues`; `bad_parameter` if `schema` is not a schema
  */
 export function json<S extends StandardSchemaV1, Stored = Record<string, unknown>>(
   schema: S,
-  options?: JsonOptions<Stored> | number,
+  options?: JsonOptions<Stored, InferOutput<S>> | number,
 ): Codec<InferOutput<S>>;
 export function json(...given: never[] | [StandardSchemaV1, unknown?]): Codec<unknown> {
   // An undefined schema is a mistake, such as a circular import, and must not switch validation off.
   if (given.length === 0) return plainJson;
   const [schema, options] = given;
   checkSchema(schema, "json: schema", ignore);
-  const { upgrade, unknownFields } = jsonOptions(options, "json: options", ignore) as JsonOptions<unknown>;
+  const checked = jsonOptions(options, "json: options", ignore) as JsonOptions<unknown, unknown>;
+  const { upgrade, encode, unknownFields } = checked;
   async function validate(input: unknown, when: string): Promise<unknown> {
     const result = await schema["~standard"].validate(input);
     if (result.issues === undefined) return result.value;
@@ -151,15 +153,18 @@ export function json(...given: never[] | [StandardSchemaV1, unknown?]): Codec<un
       return { encoded, stored, value };
     },
     check: (encoded) => validate(parse(encoded), "the value to write does not match the schema"),
+    invert: encode && ((value) => stringify(inverted(value, encode), true)),
     dropsUnknown: unknownFields === "drop",
   };
   const codec: Codec<unknown> = {
     contentType: jsonType,
-    encode: async (value) => await storedFormOf(parts, stringify(value), {}),
+    encode: async (value) => await storedFormOf(parts, inputOf(parts, value), {}),
     decode: async (value) => (await parts.read(value)).value,
   };
   return Object.defineProperty(codec, partsKey, { value: parts });
 }
+
+export const dropAdvice = 'or pass { unknownFields: "drop" } to json';
 
 const dateAdvice = ". JSON stores a Date as text, so the schema must convert that, as z.coerce.date() does";
 
@@ -175,6 +180,28 @@ async function upgraded(stored: unknown, upgrade: (stored: unknown) => unknown):
   }
 }
 
+function inverted(value: unknown, encode: (value: unknown) => unknown): unknown {
+  try {
+    return encode(value);
+  } catch (cause) {
+    return reject(`encode rejects the value to write: ${cause}`, { cause });
+  }
+}
+
+/** The JSON text that the schema validates for a value to write. */
+export function inputOf({ invert }: Writer, value: unknown): string {
+  return invert?.(value) ?? stringify(value, true);
+}
+
+/** Whether a write of the value read would lose stored data. Never throws. */
+export function isLossy<T>({ invert }: Writer, { stored, value }: Decoded<T>): boolean {
+  try {
+    return losesData(stored, invert ? JSON.parse(invert(value)) : value);
+  } catch {
+    return true;
+  }
+}
+
 /**
  * The default codec, which distinguishes text, bytes and JSON by content type. A string that has no UTF-8
  * form is stored as JSON, and stored text that is not UTF-8 is read as bytes, so that neither changes.
@@ -183,10 +210,14 @@ export const anyValue: Codec<Value> = {
   contentType: "",
   encode: (value) => encodeAny(value),
   decode(value, contentType) {
-    if (/[/+]json\b/.test(contentType)) return parse(textIn(value)) as Json;
+    if (isJsonType(contentType)) return parse(textIn(value)) as Json;
     return (contentType.startsWith("text/") ? utf8Of(value) : undefined) ?? value;
   },
 };
+
+export function isJsonType(contentType: string): boolean {
+  return /[/+]json\b/.test(contentType);
+}
 
 export function contentTypeOf<T>(codec: Codec<T>, value: T): string {
   if (codec.contentType !== "") return codec.contentType ?? bytesType;
@@ -202,18 +233,17 @@ export function contentTypeOf<T>(codec: Codec<T>, value: T): string {
 export async function encodeValue<T>(
   codec: Codec<T>,
   value: T,
-  warn?: Warn,
   isRepeatable?: boolean,
 ): Promise<string | Uint8Array> {
-  if ((codec as Codec<unknown>) === anyValue) return encodeAny(value, warn);
-  if ((codec as Codec<unknown>) === plainJson) return stringify(value, warn);
+  if ((codec as Codec<unknown>) === anyValue) return encodeAny(value);
+  if ((codec as Codec<unknown>) === plainJson) return stringify(value);
   const parts = schemaOf(codec);
-  if (parts) return await storedFormOf(parts, stringify(value), { warn, isRepeatable });
+  if (parts) return await storedFormOf(parts, inputOf(parts, value), { isRepeatable });
   if (typeof codec.encode !== "function") reject("the codec has no encode method");
   return storable(await codec.encode(value));
 }
 
-/** Decodes the value of a key, and remembers whether its schema has stripped a field. */
+/** Decodes the value of a key, and remembers whether its schema has hidden stored data. */
 export function decodeValue<T>(
   codec: Codec<T>,
   prefix: string,
@@ -223,20 +253,23 @@ export function decodeValue<T>(
 ): T | Promise<T> {
   const parts = schemaOf(codec);
   if (parts === undefined || parts.dropsUnknown) return codec.decode(bytes, contentType);
-  return parts.read(bytes).then(({ stored, value }) => {
-    noteRead(parts.schema, prefix + textOf(key), strippedField(stored, value));
-    return value;
+  return parts.read(bytes).then((decoded) => {
+    noteRead(parts.schema, prefix + textOf(key), isLossy(parts, decoded));
+    return decoded.value;
   });
 }
 
-/** Warns if a write that replaces the value of a key drops a field that a read has stripped. */
-export function checkReplacement<T>(codec: Codec<T>, prefix: string, key: Key, warn?: Warn): void {
+/**
+ * Whether a read of the key through the codec has hidden stored data, which a put must keep.
+ * @returns undefined if that is not known any more
+ */
+export function readHasHidden<T>(codec: Codec<T>, prefix: string, key: Key): boolean | undefined {
   const parts = schemaOf(codec);
-  if (parts && !parts.dropsUnknown) warnOfReplacement(parts.schema, prefix + textOf(key), warn);
+  return parts !== undefined && !parts.dropsUnknown && hasHidden(parts.schema, prefix + textOf(key));
 }
 
-function encodeAny(value: unknown, warn?: Warn): string | Uint8Array {
-  return isText(value) ? value : (bytesOf(value) ?? stringify(value, warn));
+function encodeAny(value: unknown): string | Uint8Array {
+  return isText(value) ? value : (bytesOf(value) ?? stringify(value));
 }
 
 /** Only bytes and strings with a UTF-8 form are sent unchanged. */

@@ -2,26 +2,23 @@
  * Converts between values and JSON text, without losing data silently.
  * @module
  */
-import { classOf, type Fields, kindOf, type Warn } from "../arguments/check.ts";
+import { classOf, type Fields, kindOf } from "../arguments/check.ts";
 import { type ErrorFacts, KvorumError } from "../base/errors.ts";
 
 /**
- * Rejects what `JSON.stringify` would silently turn into `null`, `{}` or an object of indexes.
- * @param warn - receives the changes that lose no data, or that JSON is known for
+ * Rejects what `JSON.stringify` would silently omit, or turn into `null`, `{}` or an object of indexes.
+ * @param isValidated - a schema checks the result, and reports any missing part that it declares
  * @throws KvorumError `invalid_value`
  */
-export function stringify(value: unknown, warn?: Warn): string {
+export function stringify(value: unknown, isValidated = false): string {
   function check(this: Fields, name: string, field: unknown): unknown {
     // `field` is the result of `toJSON`, if the original has that method.
-    const original = typeof field === "object" || typeof field === "string" ? this[name] : field;
-    const isInvalidDate = field === null && classOf(original) === "Date";
-    if (isInvalidDate || isLost(field)) {
-      const what = isInvalidDate ? "an invalid Date" : typeof field === "number" ? field : kindOf(field);
-      reject(`${what}${name === "" ? "" : ` in the field "${name}"`} cannot be represented in JSON`);
-    }
-    if (isOpaque(field)) reportOpaque(field, name, warn);
-    if (isChanged(original, Array.isArray(this)) && original !== value)
-      warn?.(`${kindOf(original)} inside a value is not read back as it was written`);
+    const original = typeof field === "object" ? this[name] : field;
+    if (field === null && classOf(original) === "Date") unfit("an invalid Date", name);
+    if (isLost(field) || (!isValidated && isChanged(original, Array.isArray(this))))
+      unfit(typeof field === "number" ? `${field}` : kindOf(original), name);
+    if (isInstance(field) && (Object.keys(field).length === 0 || (!isValidated && hasPrivateFields(field))))
+      unfit("an instance with private fields", name, "; give its class a toJSON method");
     return field;
   }
   let encoded: string | undefined;
@@ -31,9 +28,11 @@ export function stringify(value: unknown, warn?: Warn): string {
     if (cause instanceof KvorumError) throw cause;
     reject(`the value cannot be represented in JSON: ${cause}`, { cause });
   }
-  if (encoded === undefined) reject(`${kindOf(value)} cannot be represented in JSON`);
-  if (isChanged(value, false)) warn?.(`${kindOf(value)} is not read back as it was written`);
-  return encoded;
+  return encoded ?? unfit(kindOf(value), "");
+}
+
+function unfit(what: string, field: string, remedy = ""): never {
+  return reject(`${what}${field && ` in the field "${field}"`} cannot be represented in JSON${remedy}`);
 }
 
 /** Whether the contents of a value are not in its enumerable fields, as with a promise, an error or a map. */
@@ -46,25 +45,23 @@ function isLost(field: unknown): boolean {
   return /^(Error|Map|Set)$/.test(kind) || Object.keys(field).length === 0;
 }
 
-/** Whether the value is an instance of a class, and has no field that JSON sees. */
-function isOpaque(field: unknown): field is object {
+function isInstance(field: unknown): field is object {
   if (typeof field !== "object" || field === null || Array.isArray(field)) return false;
   // The prototype of a plain object has none itself, in any realm.
-  const isInstance = Object.getPrototypeOf(Object.getPrototypeOf(field) ?? Object.prototype) !== null;
-  return isInstance && classOf(field) === "Object" && Object.keys(field).length === 0;
+  const hasClass = Object.getPrototypeOf(Object.getPrototypeOf(field) ?? Object.prototype) !== null;
+  return hasClass && classOf(field) === "Object";
 }
 
-/** Only the source of a class shows private fields, and a compiler may have replaced them. */
-function reportOpaque(instance: object, name: string, warn: Warn | undefined): void {
-  const where = name === "" ? "" : ` in the field "${name}"`;
-  const message = `an instance without public fields${where} becomes {} in JSON; give its class a toJSON method`;
-  if (/this\.#/.test(`${instance.constructor}`)) reject(message);
-  warn?.(message);
+/**
+ * Only a class's source shows them: as they are written, or as TypeScript, Babel or esbuild compiles them.
+ */
+function hasPrivateFields(instance: object): boolean {
+  return /this\.#|_classPrivateField|__private(Add|Get)/.test(`${instance.constructor}`);
 }
 
-/** Whether JSON omits the value, or stores it as null, a string or a list of numbers. */
+/** Whether JSON omits the value, or stores it as null or a list of numbers. */
 function isChanged(original: unknown, isInArray: boolean): boolean {
-  if (typeof original === "object") return ArrayBuffer.isView(original) || classOf(original) === "Date";
+  if (typeof original === "object") return ArrayBuffer.isView(original);
   return original === undefined ? isInArray : typeof original === "function" || typeof original === "symbol";
 }
 

@@ -3,7 +3,7 @@
  * declare and may replace others, so a write of its output would lose them (R98).
  * @module
  */
-import { type Fields, isObject } from "../arguments/check.ts";
+import { classOf, type Fields, isObject } from "../arguments/check.ts";
 
 /** One part of a value that was read. It does not change when the caller changes the value in place. */
 export type Origin = ObjectOrigin | ArrayOrigin | ReplacedOrigin;
@@ -40,10 +40,14 @@ export interface ReplacedOrigin extends Part {
   readonly kind: "replaced";
   readonly stored: unknown;
   readonly text: string | undefined;
+  /** The output has undefined for a value that is not empty. */
+  readonly isIgnored: boolean;
 }
 
 export interface Element {
   readonly origin: Origin | undefined;
+  /** A write of the output's element would lose stored data. */
+  readonly isLossy: boolean;
   /** The element of the output, as JSON. */
   readonly text: string | undefined;
 }
@@ -70,7 +74,10 @@ export function traceOrigin(
   else if (stored === seen) return undefined;
   else if (Array.isArray(stored) && Array.isArray(seen) && hasSameElements(stored, seen))
     origin = traceArray(stored, seen, name, visitor);
-  else return { kind: "replaced", name, hides: true, differs: true, stored, text: jsonTextOf(seen) };
+  else {
+    const isIgnored = seen === undefined && Boolean(stored);
+    return { kind: "replaced", name, hides: true, differs: true, stored, text: jsonTextOf(seen), isIgnored };
+  }
   visitor.part(output as object, origin);
   return origin;
 }
@@ -103,7 +110,7 @@ function traceArray(stored: unknown[], seen: unknown[], name: string, visitor: V
   const differs = origins.some((origin) => origin?.differs);
   const elements = (differs ? origins : []).map((origin, i) => {
     if (hides && origin?.kind === "object") visitor.element(seen[i] as object, origin);
-    return { origin, text: jsonTextOf(seen[i]) };
+    return { origin, isLossy: losesData(stored[i], seen[i]), text: jsonTextOf(seen[i]) };
   });
   return { kind: "array", name, hides, differs, elements };
 }
@@ -136,18 +143,27 @@ function isReordered(stored: unknown[], output: unknown[]): boolean {
   return Object.keys(first).some((field) => isReordered(valuesOf(stored, field), valuesOf(seen, field)));
 }
 
-/** The name of a stored field that the output lacks, at any depth. It is cheap enough for every read. */
-export function strippedField(stored: unknown, output: unknown): string | undefined {
-  if (stored === output || !isContainer(stored)) return undefined;
+/**
+ * Whether the output lacks stored data, at any depth. A value that the schema has only respelled, by its
+ * case, white space or type, lacks none. It is cheap enough for every read.
+ */
+export function losesData(stored: unknown, output: unknown): boolean {
+  if (stored === output || stored === null || stored === undefined) return false;
+  if (!isContainer(stored))
+    return isContainer(output)
+      ? classOf(output) !== "Date" && jsonFormOf(output) !== stored
+      : spellingOf(stored) !== spellingOf(output);
   const seen = jsonFormOf(output);
-  if (!isContainer(seen)) return undefined;
-  for (const field of Object.keys(stored)) {
-    const value = stored[field];
-    if (value === undefined) continue;
-    const found = Object.hasOwn(seen, field) ? strippedField(value, seen[field]) : field;
-    if (found !== undefined) return found;
-  }
-  return undefined;
+  if (!isContainer(seen)) return true;
+  return Object.keys(stored).some((field) =>
+    Object.hasOwn(seen, field) ? losesData(stored[field], seen[field]) : stored[field] !== undefined,
+  );
+}
+
+function spellingOf(scalar: unknown): string {
+  return String(scalar ?? "")
+    .trim()
+    .toLowerCase();
 }
 
 /** What `JSON.stringify` sees of a value. */
@@ -155,18 +171,27 @@ export function jsonFormOf(value: unknown): unknown {
   return isContainer(value) && typeof value["toJSON"] === "function" ? value["toJSON"]() : value;
 }
 
-/** A deep copy of what `JSON.stringify` sees, which keeps the fields that are undefined. */
-export function jsonCopyOf(given: unknown): unknown {
+/**
+ * A deep copy of what `JSON.stringify` sees, which keeps the fields that are undefined.
+ * @param onCopy - receives each object and array
+ */
+export function jsonCopyOf(given: unknown, onCopy: (original: object, copy: object) => void): unknown {
   const value = jsonFormOf(given);
-  if (Array.isArray(value)) return value.map(jsonCopyOf);
-  if (!isObject(value)) return value;
-  return Object.fromEntries(Object.entries(value).map(([field, child]) => [field, jsonCopyOf(child)]));
+  if (!Array.isArray(value) && !isObject(value)) return value;
+  const copy = Array.isArray(value)
+    ? value.map((child) => jsonCopyOf(child, onCopy))
+    : Object.fromEntries(Object.entries(value).map(([field, child]) => [field, jsonCopyOf(child, onCopy)]));
+  onCopy(given as object, copy);
+  return copy;
 }
 
 /** @returns undefined for a value that has no JSON form. A read must not fail for that. */
-export function jsonTextOf(value: unknown): string | undefined {
+export function jsonTextOf(
+  value: unknown,
+  replacer?: (name: string, field: unknown) => unknown,
+): string | undefined {
   try {
-    return JSON.stringify(value);
+    return JSON.stringify(value, replacer);
   } catch {
     return undefined;
   }

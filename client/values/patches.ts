@@ -12,6 +12,7 @@ import {
   isContainer,
   jsonFormOf,
   jsonTextOf,
+  losesData,
   type ObjectOrigin,
   type Origin,
   type ReplacedOrigin,
@@ -42,12 +43,14 @@ export class Patches {
   readonly all: Patch[] = [];
   /** The stored forms of the unchanged parts that the schema has replaced or added, and their output. */
   readonly forms: (Patch & { readonly text: string | undefined })[] = [];
+  /** The numbers that the schema has converted and the caller has changed, as the read has returned them. */
+  readonly changedNumbers: Patch[] = [];
   readonly #originOf: (value: object) => Origin | undefined;
   /** The names of the origins that the value still has. */
   readonly #present = new Set<string>();
   readonly #unmatched: Unmatched[] = [];
-  /** The objects that have got another `id`, and the changed arrays that the schema has rearranged. */
-  readonly #replaced: { readonly path: Path; readonly origin: Origin }[] = [];
+  /** The changed arrays that lose data, because the schema has filtered or sorted them. */
+  readonly #rearranged: Path[] = [];
 
   /** @param value - must have a JSON form */
   constructor(value: unknown, origin: Origin | undefined, originOf: (value: object) => Origin | undefined) {
@@ -55,18 +58,16 @@ export class Patches {
     this.#visit(value, origin, []);
   }
 
-  /** Where a new part has replaced one that hides data. It may be a copy that was meant to keep the data. */
-  losses(): Path[] {
-    const isGone = (origin: Origin | undefined): boolean =>
-      origin?.kind === "object" && origin.hides && !this.#present.has(origin.name);
-    const arrays = this.#unmatched.filter(({ origin }) => origin.elements.some((one) => isGone(one.origin)));
-    const others = this.#replaced.filter(({ origin }) => origin.kind === "replaced" || isGone(origin));
-    return [...arrays, ...others].map(({ path }) => path);
+  /** An array in which a new element may be a copy of one that hides data, and was meant to keep that. */
+  doubtfulArray(): Path | undefined {
+    const isGone = ({ origin, isLossy }: Element): boolean =>
+      isLossy && origin?.kind === "object" && !this.#present.has(origin.name);
+    return this.#unmatched.find(({ origin }) => origin.elements.some(isGone))?.path ?? this.#rearranged[0];
   }
 
   #visit(given: unknown, ofPlace: Origin | undefined, path: Path): void {
     const value = jsonFormOf(given);
-    const origin = (isContainer(given) && this.#originOf(given)) || this.#inherited(value, ofPlace, path);
+    const origin = (isContainer(given) && this.#originOf(given)) || inherited(value, ofPlace);
     if (origin) this.#present.add(origin.name);
     if (origin?.kind === "replaced") {
       if (jsonTextOf(value) === origin.text) {
@@ -75,18 +76,12 @@ export class Patches {
         this.forms.push(form);
         return;
       }
-      if (Array.isArray(value) && mayHideElements(origin)) this.#replaced.push({ path, origin });
+      if (Array.isArray(value) && hidesElements(origin)) this.#rearranged.push(path);
+      if (typeof origin.stored === "number" && typeof value === "number")
+        this.changedNumbers.push({ path, stored: Number(origin.text) });
     }
     if (Array.isArray(value)) this.#visitArray(value, origin?.kind === "array" ? origin : undefined, path);
     else if (isObject(value)) this.#visitObject(value, origin?.kind === "object" ? origin : undefined, path);
-  }
-
-  /** An object with another `id` is another entity, and must not get the data of its predecessor. */
-  #inherited(value: unknown, origin: Origin | undefined, path: Path): Origin | undefined {
-    if (origin?.kind !== "object" || origin.id === undefined) return origin;
-    if ((idOf(value) ?? origin.id) === origin.id) return origin;
-    this.#replaced.push({ path, origin });
-    return undefined;
   }
 
   #visitObject(value: Fields, origin: ObjectOrigin | undefined, path: Path): void {
@@ -95,9 +90,10 @@ export class Patches {
     for (const [field, text] of origin?.added ?? [])
       if (jsonTextOf(value[field]) === text)
         this.forms.push({ path: [...path, field], stored: undefined, text });
-    // A field that the caller sets, even to undefined, is the caller's.
+    // The caller deletes an unknown field by setting it to undefined.
     for (const [field, stored] of origin?.stripped ?? [])
-      if (!Object.hasOwn(value, field)) this.all.push({ path: [...path, field], stored });
+      if (!Object.hasOwn(value, field) || value[field] !== undefined)
+        this.all.push({ path: [...path, field], stored });
   }
 
   #visitArray(values: unknown[], origin: ArrayOrigin | undefined, path: Path): void {
@@ -126,23 +122,31 @@ export class Patches {
         open.delete(i);
       }
     }
+    const haveIds = [...free].every(({ text }) => idIn(text) !== undefined);
     let hasNewObject = false;
     for (const i of open) {
       const value = jsonFormOf(values[i]);
       // The elements of a nested array are matched in turn.
       if (Array.isArray(value)) origins[i] = origin.elements[i]?.origin;
-      else if (isObject(value)) hasNewObject = true;
+      else if (isObject(value)) hasNewObject ||= !haveIds || idOf(value) === undefined;
     }
     if (hasNewObject) this.#unmatched.push({ path, origin });
     return origins;
   }
 }
 
-/** Whether the schema has filtered an array, or has sorted one whose elements may hide data. */
-function mayHideElements({ stored, text = "null" }: ReplacedOrigin): boolean {
-  if (!Array.isArray(stored)) return false;
-  const seen: unknown = JSON.parse(text);
-  return stored.some(isContainer) || (Array.isArray(seen) && seen.length < stored.length);
+/** An object with another `id` is another entity, and must not get the data of its predecessor. */
+function inherited(value: unknown, origin: Origin | undefined): Origin | undefined {
+  if (origin?.kind !== "object" || origin.id === undefined) return origin;
+  return (idOf(value) ?? origin.id) === origin.id ? origin : undefined;
+}
+
+/**
+ * Whether the schema has rearranged an array, and no element of its output has all the data of a stored one.
+ */
+function hidesElements({ stored, text = "null" }: ReplacedOrigin): boolean {
+  const seen = [JSON.parse(text)].flat();
+  return Array.isArray(stored) && stored.some((element) => seen.every((other) => losesData(element, other)));
 }
 
 function idIn(text = "null"): string | undefined {
@@ -167,15 +171,32 @@ export function patched(encoded: string, patches: readonly Patch[]): unknown {
 
 /** The JSON text of a part of a value; undefined if it has none there. */
 export function textAt(value: unknown, path: Path): string | undefined {
+  return jsonTextOf(partAt(value, path));
+}
+
+export function partAt(value: unknown, path: Path): unknown {
   let part = value;
   for (const field of path) {
     const form = jsonFormOf(part);
     part = isContainer(form) ? form[field] : undefined;
   }
-  return jsonTextOf(part);
+  return part;
 }
 
-/** Omits positions, so that one cause gives one warning. */
+/** A removal for each field of a part, at any depth, the outer ones first. */
+export function removalsIn({ path, stored }: Patch): Patch[] {
+  if (!isContainer(stored)) return [];
+  const isArray = Array.isArray(stored);
+  return Object.entries(stored).flatMap(([field, child]) => {
+    const own = [...path, isArray ? Number(field) : field];
+    return [
+      ...(isArray ? [] : [{ path: own, stored: undefined }]),
+      ...removalsIn({ path: own, stored: child }),
+    ];
+  });
+}
+
+/** Names a part in a message, without positions. */
 export function nameOf(path: Path = []): string {
   const names = path.filter((part) => typeof part === "string");
   return names.length > 0 ? JSON.stringify(names.join(".")) : "the value";

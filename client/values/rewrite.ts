@@ -3,25 +3,32 @@
  * @module
  */
 
-import { ignore, type Warn } from "../arguments/check.ts";
+import { ignore } from "../arguments/check.ts";
 import { getOrCreate } from "../base/maps.ts";
 import type { Key } from "../base/types.ts";
 import { textOf } from "./bytes.ts";
 import {
   anyValue,
   type Codec,
-  checkReplacement,
+  contentTypeOf,
   type Decoded,
+  dropAdvice,
   encodeValue,
+  inputOf,
+  isJsonType,
+  isLossy,
+  plainJson,
+  readHasHidden,
   type SchemaParts,
   schemaOf,
 } from "./codec.ts";
-import { stringify } from "./json-text.ts";
-import { largeIntegersIn, withLargeIntegers } from "./large-integers.ts";
-import { type Origin, traceOrigin } from "./origin.ts";
-import { nameOf, type Patch, Patches } from "./patches.ts";
-import { storedFormOf } from "./stored-form.ts";
-import { applyNeutral, sameAs, trialsMax } from "./trials.ts";
+import { noteRead } from "./hidden-keys.ts";
+import { reject } from "./json-text.ts";
+import { LongNumbers } from "./long-numbers.ts";
+import { jsonCopyOf, type Origin, traceOrigin } from "./origin.ts";
+import { nameOf, type Patch, Patches, removalsIn, textAt } from "./patches.ts";
+import { storedFormOf, type Writer } from "./stored-form.ts";
+import { applyNeutral, sameAs } from "./trials.ts";
 import { keepUntouched } from "./untouched.ts";
 
 /**
@@ -30,6 +37,10 @@ import { keepUntouched } from "./untouched.ts";
  * that a log shows nothing that the schema has stripped.
  */
 const mark = Symbol("kvorum.element");
+
+/** Reads the present value of a key; null if it is absent. */
+type Load = (place: Place) => Loaded | Promise<Loaded>;
+type Loaded = { readonly value: Uint8Array } | null;
 
 /** A key of a view. */
 export interface Place {
@@ -58,65 +69,109 @@ interface Reading {
 
 /** The reads and writes of one run of a callback. It must be ended, because it marks the values read. */
 export class Rewrite {
-  readonly #warn: Warn | undefined;
+  readonly #load: Load | undefined;
   /** The latest read of each key through each schema, the most recent last. */
   readonly #reads = new Map<string, Map<object, Reading>>();
-  /** The keys that were deleted after a read had hidden data. */
-  readonly #deleted = new Set<string>();
-  /** The large integers of each key that has any. */
-  readonly #integers = new Map<string, readonly string[]>();
+  /** The keys of which a read has hidden data that a write must keep, and what the run has done with them. */
+  readonly #lossy = new Map<string, { isDeleted?: true; isCopiedOut?: true }>();
+  readonly #numbers = new LongNumbers();
   /** The origins of values, by the objects that were read, and by the values of their marks. */
   readonly #traced = new Map<unknown, Traced>();
   readonly #marked = new Set<object>();
-  #hasHidden = false;
   /** A schema's output was not its stored value. */
   #hasDiffered = false;
   #hasEnded = false;
 
-  constructor(warn: Warn | undefined) {
-    this.#warn = warn;
+  /** @param load - serves a put of a key that the caller has read outside this run */
+  constructor(load?: Load) {
+    this.#load = load;
   }
 
   /** Returns a codec for one key, whose `encode` restores what the reads of this run have hidden. */
   codecFor<T>(codec: Codec<T>, place: Place): Codec<T> {
     const parts = schemaOf(codec);
-    if (parts === undefined) return codec;
+    const { contentType } = codec;
+    if (parts)
+      return {
+        contentType,
+        encode: async (value) =>
+          this.#load &&
+          !this.#reads.has(idOf(place)) &&
+          readHasHidden(codec, place.prefix, place.key) !== false
+            ? this.overStored(parts, place, value)(this.#load)
+            : this.#encode(parts, place, inputOf(parts, value), value),
+        decode: (bytes) => this.#decode(parts, place, bytes),
+      };
+    if (!isSchemaless(codec)) return codec;
     return {
-      contentType: codec.contentType,
-      encode: (value) => this.#encode(codec, parts, place, value),
-      decode: async (bytes) => {
-        const decoded = await parts.read(bytes);
-        const trace = await traceOf(parts, bytes, decoded, place);
-        if (!this.#hasEnded) this.#record(parts, place, decoded, trace);
-        return decoded.value;
+      contentType,
+      encode: async (value) => {
+        const isJson = isJsonType(contentTypeOf(codec, value));
+        const encoded = await encodeValue(codec, value);
+        return isJson ? this.#numbers.restore(idOf(place), encoded as string) : encoded;
       },
+      decode: (bytes, type) => {
+        if (isJsonType(contentType || type)) this.#numbers.note(idOf(place), textOf(bytes));
+        return codec.decode(bytes, type);
+      },
+    };
+  }
+
+  /**
+   * Prepares a put of a value that may stem from a read outside this run. Later changes of `value` do not
+   * count.
+   * @param isRepeatable - the request has the caller's own idempotency key
+   * @returns a function that loads the stored value, and encodes the new one with the data that the schema
+   *   hides
+   */
+  overStored<T>(
+    parts: SchemaParts<T>,
+    place: Place,
+    value: T,
+    isRepeatable?: boolean,
+  ): (load: Load) => Promise<string> {
+    const encoded = inputOf(parts, value);
+    const copy = jsonCopyOf(value, (original, own) => {
+      const traced = this.#tracedOf(original);
+      if (traced) this.#traced.set(own, traced);
+    });
+    return async (load) => {
+      const old = await load(place);
+      this.noteAbsent(place);
+      // A value that the schema rejects was not the source of the new one, and is replaced.
+      if (old) await this.#decode(parts, place, old.value).catch(ignore);
+      return this.#encode(parts, place, encoded, copy, isRepeatable);
     };
   }
 
   /** A write after a read that found the key absent creates a new value. */
   noteAbsent(place: Place): void {
-    if (!this.#hasDiffered) return;
-    this.#reads.delete(idOf(place));
-    this.#deleted.delete(idOf(place));
+    if (this.#hasDiffered) this.#reads.delete(idOf(place));
   }
 
-  /** A write after a delete creates a new value too, unless it writes the value read or a copy of it. */
+  /**
+   * A write after a delete creates a new value too, unless it writes the value read or a copy of it.
+   * @throws KvorumError `invalid_value` if the value has moved to another view
+   */
   noteDeleted(place: Place): void {
-    if (!this.#hasHidden) return;
+    if (!this.#hasDiffered) return;
     const id = idOf(place);
-    for (const { output, origin } of this.#reads.get(id)?.values() ?? []) {
-      if (!origin?.hides) continue;
-      this.#deleted.add(id);
-      if (origin.kind === "object") this.#mark(output as object, { origin, place });
-    }
+    this.#noteUse(id, "isDeleted");
+    for (const { output, origin } of this.#reads.get(id)?.values() ?? [])
+      if (origin?.hides && origin.kind === "object") this.#mark(output as object, { origin, place });
     this.#reads.delete(id);
   }
 
-  /** A write without a schema replaces the value, whatever a schema has hidden from the read before it. */
+  /**
+   * @throws KvorumError `invalid_value` for a write without a schema, after a read through one has hidden
+   *   data
+   */
   checkWrite<T>(codec: Codec<T>, place: Place): void {
-    if (!this.#hasHidden || (codec as Codec<unknown>) !== anyValue) return;
-    if (this.#originAt(place, anyValue)?.hides)
-      this.#warn?.("a write without a codec drops stored fields that the schema of the read has stripped");
+    if (this.#lossy.size === 0 || !isSchemaless(codec)) return;
+    if (this.#lossy.has(idOf(place)) && this.#reads.has(idOf(place)))
+      reject(
+        `the write would drop fields that its read has stripped; use that codec, ${dropAdvice}`,
+      );
   }
 
   /** Removes the marks. A read that completes later marks nothing. */
@@ -125,22 +180,37 @@ export class Rewrite {
     for (const value of this.#marked) Reflect.deleteProperty(value, mark);
   }
 
-  #record<T>(
-    { schema, dropsUnknown }: SchemaParts<T>,
-    place: Place,
-    { encoded, value: output }: Decoded<T>,
-    { origin, parts, elements }: Trace,
-  ): void {
-    for (const [value, from] of parts) this.#traced.set(value, { origin: from, place });
-    for (const [value, from] of elements) this.#mark(value, { origin: from, place });
+  async #decode<T>(parts: SchemaParts<T>, place: Place, bytes: Uint8Array): Promise<T> {
+    const decoded = await parts.read(bytes);
+    const hides = isLossy(parts, decoded);
+    // An inverse that restores all the stored data leaves nothing to trace.
+    const trace = parts.invert && !hides ? undefined : await traceOf(parts, bytes, decoded, place);
+    if (this.#hasEnded) return decoded.value;
+    const origin = trace?.origin;
+    for (const [value, from] of trace?.parts ?? []) this.#traced.set(value, { origin: from, place });
+    for (const [value, from] of trace?.elements ?? []) this.#mark(value, { origin: from, place });
     const id = idOf(place);
     const reads = getOrCreate(this.#reads, id, () => new Map());
-    reads.delete(schema);
-    reads.set(schema, { output, origin });
-    this.#hasHidden ||= origin?.hides === true && !dropsUnknown;
+    reads.delete(parts.schema);
+    reads.set(parts.schema, { output: decoded.value, origin });
     this.#hasDiffered ||= origin?.differs === true;
-    const integers = dropsUnknown ? [] : largeIntegersIn(encoded);
-    if (integers.length > 0) this.#integers.set(id, integers);
+    this.#numbers.note(id, decoded.encoded);
+    if (parts.dropsUnknown) return decoded.value;
+    if (hides) getOrCreate(this.#lossy, id, () => ({}));
+    noteRead(parts.schema, place.prefix + textOf(place.key), hides);
+    return decoded.value;
+  }
+
+  /** A copy to another view omits hidden data, so the source must stay. */
+  #noteUse(id: string, use: "isDeleted" | "isCopiedOut"): void {
+    const uses = this.#lossy.get(id);
+    if (uses === undefined) return;
+    uses[use] = true;
+    if (uses.isDeleted && uses.isCopiedOut)
+      reject(
+        "a move to another view would drop fields that the schema strips; use one view for both keys, " +
+          dropAdvice,
+      );
   }
 
   /** A frozen object stays without a mark. */
@@ -156,55 +226,58 @@ export class Rewrite {
     return (reads?.get(schema) ?? [...(reads?.values() ?? [])].at(-1))?.origin;
   }
 
-  /** Hidden data stays within its view, because a copy to another prefix may be meant to omit it. */
-  #sourceOf(value: object, target: Place): Traced | undefined {
+  #tracedOf(value: object): Traced | undefined {
     const token: unknown = Reflect.get(value, mark);
     if (this.#traced.has(token)) this.#marked.add(value);
-    const traced = this.#traced.get(value) ?? this.#traced.get(token);
+    return this.#traced.get(value) ?? this.#traced.get(token);
+  }
+
+  /** Hidden data stays within its view, because a copy to another prefix may be meant to omit it. */
+  #originOf(value: object, target: Place): Origin | undefined {
+    const traced = this.#tracedOf(value);
     if (traced === undefined) return undefined;
     const { origin, place } = traced;
     const isSameView = place.keyspace === target.keyspace && place.prefix === target.prefix;
-    if (isSameView || idOf(place) === idOf(target)) return traced;
-    if (origin.hides && this.#hasHidden)
-      this.#warn?.("a copy to another view omits stored fields that its schema has stripped");
+    if (isSameView || idOf(place) === idOf(target)) return origin;
+    if (origin.hides) this.#noteUse(idOf(place), "isCopiedOut");
     return undefined;
   }
 
-  /** Everything that depends on `value` happens before the first `await`, so later changes do not count. */
+  /**
+   * Everything that depends on `value` happens before the first `await`, so later changes do not count.
+   * @param encoded - the schema's input for `value`
+   */
   async #encode<T>(
-    codec: Codec<T>,
     parts: SchemaParts<T>,
     place: Place,
-    value: T,
-  ): Promise<string | Uint8Array> {
+    encoded: string,
+    value: unknown,
+    isRepeatable?: boolean,
+  ): Promise<string> {
     const id = idOf(place);
-    const isRead = this.#reads.has(id) || this.#deleted.has(id);
-    if (!isRead) checkReplacement(codec, place.prefix, place.key, this.#warn);
-    if (!this.#hasDiffered && this.#integers.size === 0) return encodeValue(codec, value, this.#warn);
-    const encoded = stringify(value);
-    const sources = new Set([place]);
-    const patches = new Patches(value, this.#originAt(place, parts.schema), (part) => {
-      const source = this.#sourceOf(part, place);
-      if (source) sources.add(source.place);
-      return source?.origin;
-    });
-    const writing = { warn: this.#warn };
-    if (parts.dropsUnknown)
-      return storedFormOf(parts, (await keepUntouched(parts.check, encoded, patches)).input, writing);
-    for (const path of patches.losses())
-      this.#warn?.(
-        `a write drops stored data that the schema strips from ${nameOf(path)}, because it replaces an ` +
-          "object or an array there. To change an element of an array, give it an id, or copy it with " +
-          "{ ...element } inside update or a transaction",
+    if (!this.#hasDiffered)
+      return this.#numbers.restore(id, await storedFormOf(parts, encoded, { isRepeatable }));
+    const { check, invert, dropsUnknown } = parts;
+    const patches = new Patches(value, this.#originAt(place, parts.schema), (part) =>
+      this.#originOf(part, place),
+    );
+    const doubtful = dropsUnknown ? undefined : patches.doubtfulArray();
+    if (doubtful)
+      reject(
+        `the write would drop data that the schema hides in the elements of ${nameOf(doubtful)}. Give ` +
+          "them an id, copy them with { ...element } inside update, add and remove them in separate " +
+          `updates, sort or filter them outside the schema, ${dropAdvice}`,
       );
-    if (this.#deleted.has(id) && patches.all.length === 0)
-      this.#warn?.("a put after a delete of its key drops stored fields that the schema has stripped");
-    const integers = [...sources].flatMap((source) => this.#integers.get(idOf(source)) ?? []);
-    const { input, applied } = await keepUntouched(parts.check, encoded, patches);
-    const hidden = patches.all.filter((patch) => !applied.has(patch));
-    const restored = await restore(parts, await storedFormOf(parts, input, writing), hidden, this.#warn);
-    return withLargeIntegers(restored, integers, this.#warn);
+    const { input, applied } = invert
+      ? { input: encoded, applied: [] }
+      : await keepUntouched(check, encoded, patches);
+    const own = await storedFormOf(parts, input, { isRepeatable, untouched: applied });
+    return this.#numbers.restore(id, await restore(parts, own, dropsUnknown ? [] : patches.all));
   }
+}
+
+function isSchemaless(codec: object): boolean {
+  return codec === anyValue || codec === plainJson;
 }
 
 /**
@@ -236,25 +309,27 @@ async function traceOf<T>(
 }
 
 /**
- * Applies the patches that leave the schema's output unchanged. The others are input of the schema, such as
- * the old name of a field that it renames, and would undo the caller's change. Stored data never makes a
- * write fail that would succeed without it.
+ * Applies the patches that leave the schema's output unchanged. Any other is input of the schema, such as the
+ * old name of a field that it renames, and would undo the caller's change.
+ * @throws KvorumError `invalid_value` if the new value has nothing in place of such a patch
  */
-async function restore<T>(
-  { check }: SchemaParts<T>,
+async function restore(
+  { check, invert }: Writer,
   encoded: string,
   patches: readonly Patch[],
-  warn: Warn | undefined,
 ): Promise<string> {
   if (patches.length === 0) return encoded;
-  const trials = await applyNeutral(check, encoded, sameAs(await check(encoded)), patches);
-  for (const { path } of trials.rejected)
-    warn?.(
-      `the stored form of ${nameOf(path)} is not kept, because the schema reads it or it cannot be encoded`,
-    );
-  if (trials.isCut)
-    warn?.(
-      `a write keeps at most ${trialsMax} stored fields if its schema reads one; remove that in upgrade`,
+  const written: unknown = JSON.parse(encoded);
+  const isAbsent = ({ path }: Patch): boolean => textAt(written, path) === undefined;
+  const lacksField = (patch: Patch): boolean => removalsIn(patch).some(isAbsent);
+  const open = patches.filter((patch) => "text" in patch || isAbsent(patch) || lacksField(patch));
+  const trials = await applyNeutral(check, encoded, sameAs(await check(encoded)), open);
+  // An inverse that omits a field which the schema reads has cleared it.
+  const lost = trials.rejected.find((patch) => (!invert && isAbsent(patch)) || lacksField(patch));
+  if (lost)
+    reject(
+      `the write would drop the stored field ${nameOf(lost.path)}, which the schema converts or JSON ` +
+        "cannot represent; convert or remove it in upgrade, or set it to undefined",
     );
   return trials.encoded;
 }

@@ -1,12 +1,27 @@
 /**
  * Decides what a write through a schema stores (R98). That is the schema's input, because each read applies
- * the schema again, but with its defaults, and with a warning or without the fields that it strips.
+ * the schema again, with its defaults and without the fields that it does not declare.
  * @module
  */
-import { ignore, type Warn } from "../arguments/check.ts";
+import { ignore } from "../arguments/check.ts";
+import { reject, stringify } from "./json-text.ts";
 import { isContainer, jsonFormOf, type Origin, traceOrigin } from "./origin.ts";
-import { nameOf, type Patch, textAt } from "./patches.ts";
-import { applyNeutral, type Check, computedOf, outputWith, sameAs, trialsMax } from "./trials.ts";
+import { nameOf, type Patch, partAt, patched, removalsIn, textAt } from "./patches.ts";
+import { applyNeutral, type Check, computedOf, outputWith, sameAs } from "./trials.ts";
+
+/** The steps of a schema's codec that a write needs. */
+export interface Writer {
+  readonly check: Check;
+  /** The caller's inverse of the schema, which returns JSON text. */
+  readonly invert?: ((output: unknown) => string) | undefined;
+}
+
+export interface Writing {
+  /** The caller may repeat the write under its own idempotency key, which needs the same bytes. */
+  readonly isRepeatable?: boolean | undefined;
+  /** The stored forms that the input has got back, in place of what a read has returned for them. */
+  readonly untouched?: readonly Patch[];
+}
 
 interface Differences {
   /** They add the fields that only the output has, or that are null in the input. */
@@ -15,70 +30,92 @@ interface Differences {
   readonly removals: Patch[];
   /** The objects of the input that the output has in another form or place, if at all. */
   readonly converted: Patch[];
+  /** The fields with a value for which the output has undefined. */
+  readonly ignored: Patch["path"][];
 }
 
-export interface Writing {
-  readonly warn?: Warn | undefined;
-  /** The caller may repeat the write under its own idempotency key, which needs the same bytes. */
-  readonly isRepeatable?: boolean | undefined;
+/** The JSON of a present-day time: an ISO date, or Unix seconds or milliseconds. */
+const timestamp = /^("20[2-9]\d-\d\d-\d\d|1[7-9]\d{8}(\d{3})?$)/;
+
+/**
+ * @param encoded - the schema's input
+ * @returns the JSON text to store
+ * @throws KvorumError `invalid_value` unless all reads of that text agree, and a write of their result would
+ *   read the same again
+ */
+export async function storedFormOf(
+  { check, invert }: Writer,
+  encoded: string,
+  { isRepeatable, untouched = [] }: Writing,
+): Promise<string> {
+  const output = await check(encoded);
+  const stored = invert?.(output);
+  const input: unknown = JSON.parse(encoded);
+  if (stored === undefined ? isUnchanged(input, output) : stored === encoded) return encoded;
+  const isSame = sameAs(output);
+  const found: Differences = { defaults: [], removals: [], converted: [], ignored: [] };
+  collect(traceOrigin(input, output, "", { part: ignore, element: ignore }), [], found);
+  // Two validations within one tick of the clock agree on a default such as `Date.now()`.
+  if (
+    isRepeatable &&
+    (found.defaults.some(({ text }) => timestamp.test(text)) || !isSame(await check(encoded)))
+  )
+    reject("a repeat under idempotencyKey would get another generated default; set that field yourself");
+  if (stored !== undefined)
+    return isSame(await check(stored))
+      ? stored
+      : reject("the option encode is not the inverse of the schema");
+  const defaults = await storable(check, encoded, found.defaults);
+  const completed = await applyNeutral(check, encoded, isSame, defaults);
+  const outer = await applyNeutral(check, completed.encoded, isSame, found.removals);
+  const left: unknown = JSON.parse(outer.encoded);
+  if (isUnchanged(left, output)) return outer.encoded;
+  if (!isSame(await check(outer.encoded)))
+    reject("the schema gives another value for each read; compute random or current values outside it");
+  const keptForms = untouched.map(({ path }) => ({ path, stored: partAt(left, path) }));
+  // The positions of the forms do not fit an array that the schema sorts, which may need none.
+  if ((await changesAgain(check, output, keptForms)) && ((await changesAgain(check, output, [])) ?? true))
+    needsInverse();
+  const kept = new Set(untouched.map(({ path }) => `${path}`));
+  for (const path of found.ignored) if (!kept.has(`${path}`)) needsInverse(path);
+  const nested = found.converted.filter(({ path }) => textAt(left, path) !== undefined).flatMap(removalsIn);
+  return (await applyNeutral(check, outer.encoded, isSame, nested)).encoded;
 }
 
 /**
- * @returns the JSON text to store
- * @throws what `check` throws
+ * Whether a write of the output, with the patches, would be read as another value.
+ * @returns undefined if that write would be rejected, which is safe
  */
-export async function storedFormOf(
-  { check, dropsUnknown }: { readonly check: Check; readonly dropsUnknown?: boolean },
-  encoded: string,
-  { warn, isRepeatable }: Writing,
-): Promise<string> {
-  const output = await check(encoded);
-  const input: unknown = JSON.parse(encoded);
-  if (hasSameFields(input, output)) return encoded;
-  const found: Differences = { defaults: [], removals: [], converted: [] };
-  collect(traceOrigin(input, output, "", { part: ignore, element: ignore }), [], found);
-  const defaults = isRepeatable ? [] : await storable(check, encoded, found.defaults);
-  const fixed = (await applyNeutral(check, encoded, sameAs(output), defaults)).encoded;
-  const again = await check(fixed);
-  if (!sameAs(output)(again))
-    warn?.("the schema gives another value for each read; set its random or current values yourself");
-  const isSame = (other: unknown): boolean => agreesWhereStable(output, again, other);
-  const outer = await applyNeutral(check, fixed, isSame, found.removals);
-  const left: unknown = JSON.parse(outer.encoded);
-  const nested = found.converted.filter(({ path }) => textAt(left, path) !== undefined).flatMap(removalsIn);
-  const inner = await applyNeutral(check, outer.encoded, isSame, nested);
-  if (outer.isCut || inner.isCut)
-    warn?.(
-      `a write checks at most ${trialsMax} fields that its schema renames or strips, and stores the others`,
-    );
-  if (dropsUnknown) return inner.encoded;
-  for (const { path } of [...outer.accepted, ...inner.accepted])
-    warn?.(
-      `a write stores data in ${nameOf(path)} that the schema strips from every read. Remove it, or pass ` +
-        '{ unknownFields: "drop" } to json',
-    );
-  return fixed;
+async function changesAgain(
+  check: Check,
+  output: unknown,
+  patches: readonly Patch[],
+): Promise<boolean | undefined> {
+  try {
+    return !sameAs(output)(await check(stringify(patched(stringify(output, true), patches))));
+  } catch {
+    return undefined;
+  }
 }
 
-/** Cheap enough for every write. */
-function hasSameFields(input: unknown, output: unknown): boolean {
-  if (input === output) return true;
-  if (!isContainer(input)) return input !== null;
-  const seen = jsonFormOf(output);
-  if (!isContainer(seen)) return false;
-  const fields = Object.keys(input);
-  return (
-    fields.every((field) => Object.hasOwn(seen, field) && hasSameFields(input[field], seen[field])) &&
-    Object.keys(seen).every((field) => seen[field] === undefined || Object.hasOwn(input, field))
+/** @throws KvorumError `invalid_value` */
+export function needsInverse(path?: Patch["path"]): never {
+  return reject(
+    `the schema changes its own output, so ${nameOf(path)} would not be read back as it was written; pass ` +
+      "its inverse, as in json(schema, { encode })",
   );
 }
 
-/** Whether `other` equals two outputs for one input, apart from the parts in which those differ. */
-function agreesWhereStable(first: unknown, second: unknown, other: unknown): boolean {
-  if (sameAs(first)(second)) return sameAs(first)(other);
-  if (!isContainer(first) || !isContainer(second) || jsonFormOf(first) !== first) return true;
-  if (!isContainer(other)) return false;
-  return Object.keys(first).every((field) => agreesWhereStable(first[field], second[field], other[field]));
+/** Whether the output has the JSON form of the input. It is cheap enough for every write. */
+function isUnchanged(input: unknown, output: unknown): boolean {
+  if (input === output) return true;
+  const seen = jsonFormOf(output);
+  if (!isContainer(input) || !isContainer(seen)) return input === seen;
+  return (
+    Object.keys(input).every(
+      (field) => Object.hasOwn(seen, field) && isUnchanged(input[field], seen[field]),
+    ) && Object.keys(seen).every((field) => seen[field] === undefined || Object.hasOwn(input, field))
+  );
 }
 
 /** Omits the fields that the schema computes, which may be secrets, and the defaults that it transforms. */
@@ -102,18 +139,8 @@ function collect(origin: Origin | undefined, path: Patch["path"], found: Differe
     for (const [i, element] of origin.elements.entries()) collect(element.origin, [...path, i], found);
   } else if (origin?.stored === null && origin.text !== undefined) {
     found.defaults.push({ path, stored: JSON.parse(origin.text), text: origin.text });
-  } else if (origin !== undefined) found.converted.push({ path, stored: origin.stored });
-}
-
-/** A removal for each field of a part, at any depth, the outer ones first. */
-function removalsIn({ path, stored }: Patch): Patch[] {
-  if (!isContainer(stored)) return [];
-  const isArray = Array.isArray(stored);
-  return Object.entries(stored).flatMap(([field, child]) => {
-    const own = [...path, isArray ? Number(field) : field];
-    return [
-      ...(isArray ? [] : [{ path: own, stored: undefined }]),
-      ...removalsIn({ path: own, stored: child }),
-    ];
-  });
+  } else if (origin !== undefined) {
+    found.converted.push({ path, stored: origin.stored });
+    if (origin.isIgnored) found.ignored.push(path);
+  }
 }

@@ -3,8 +3,9 @@
  * change is tried.
  * @module
  */
+import { classOf } from "../arguments/check.ts";
 import { getOrCreate } from "../base/maps.ts";
-import { stringify } from "./json-text.ts";
+import { reject, stringify } from "./json-text.ts";
 import { jsonTextOf } from "./origin.ts";
 import { type Patch, patched, textAt } from "./patches.ts";
 
@@ -17,17 +18,23 @@ export type Check = (encoded: string) => Promise<unknown>;
 export interface Trials {
   /** The text with the accepted patches. */
   readonly encoded: string;
-  /** One patch of each field that was accepted, or rejected. */
-  readonly accepted: readonly Patch[];
   readonly rejected: readonly Patch[];
-  /** Some fields were not tried. */
-  readonly isCut: boolean;
 }
 
-/** Tests whether an output of the schema equals this one. */
+/** A value that no field of a schema expects. A field that accepts it with no effect is not read. */
+const probe = { probe: true };
+
+/** Tests whether an output of the schema equals this one, also in the parts that JSON cannot represent. */
 export function sameAs(output: unknown): (other: unknown) => boolean {
-  const text = jsonTextOf(output);
-  return (other) => jsonTextOf(other) === text;
+  const text = jsonTextOf(output, comparable);
+  return (other) => jsonTextOf(other, comparable) === text;
+}
+
+function comparable(_: string, field: unknown): unknown {
+  if (typeof field === "bigint") return `${field}`;
+  return typeof field === "object" && /^(Map|Set)$/.test(classOf(field))
+    ? [...(field as Set<unknown>)]
+    : field;
 }
 
 /** The schema's output for a text with patches; undefined if that is invalid. Never throws. */
@@ -50,14 +57,18 @@ export async function computedOf<Field extends Patch & { readonly text: string |
 ): Promise<Set<Field>> {
   const computed = new Set<Field>();
   for (const group of byField(added).slice(0, trialsMax)) {
-    const probes = group.map(({ path }) => ({ path, stored: { probe: true } }));
+    const probes = group.map(({ path }) => ({ path, stored: probe }));
     const output = await outputWith(check, encoded, probes);
     for (const field of group) if (textAt(output, field.path) === field.text) computed.add(field);
   }
   return computed;
 }
 
-/** Applies the patches with which the schema's output stays the same. Never throws. */
+/**
+ * Applies the patches with which the schema's output stays the same. A field is removed only if the schema
+ * also ignores a probe there, because it may declare a field that its output does not show.
+ * @throws KvorumError `invalid_value` if that takes more than `trialsMax` trials
+ */
 export async function applyNeutral(
   check: Check,
   encoded: string,
@@ -67,30 +78,25 @@ export async function applyNeutral(
   async function tried(base: string, some: readonly Patch[]): Promise<string | undefined> {
     try {
       const candidate = stringify(patched(base, some));
-      return isSame(await check(candidate)) ? candidate : undefined;
+      if (!isSame(await check(candidate))) return undefined;
+      const probes = some.flatMap(({ path, stored }) =>
+        stored === undefined ? { path, stored: probe } : [],
+      );
+      return probes.length === 0 || isSame(await outputWith(check, base, probes)) ? candidate : undefined;
     } catch {
       return undefined;
     }
   }
+  const whole = patches.length === 0 ? encoded : await tried(encoded, patches);
+  if (whole !== undefined) return { encoded: whole, rejected: [] };
   const fields = byField(patches);
-  const whole = fields.length === 0 ? encoded : await tried(encoded, patches);
-  if (whole !== undefined)
-    return {
-      encoded: whole,
-      accepted: fields.flatMap((field) => field.slice(0, 1)),
-      rejected: [],
-      isCut: false,
-    };
-  const trials = {
-    encoded,
-    accepted: [] as Patch[],
-    rejected: [] as Patch[],
-    isCut: fields.length > trialsMax,
-  };
-  for (const field of fields.slice(0, trialsMax)) {
+  if (fields.length > trialsMax)
+    reject(`the schema converts or strips more than ${trialsMax} fields; pass its inverse as encode`);
+  const trials = { encoded, rejected: [] as Patch[] };
+  for (const field of fields) {
     const candidate = await tried(trials.encoded, field);
-    trials[candidate === undefined ? "rejected" : "accepted"].push(...field.slice(0, 1));
-    trials.encoded = candidate ?? trials.encoded;
+    if (candidate === undefined) trials.rejected = trials.rejected.concat(field);
+    else trials.encoded = candidate;
   }
   return trials;
 }

@@ -4,9 +4,10 @@
  * @module
  */
 import { getOrCreate } from "../base/maps.ts";
-import { reject, stringify } from "./json-text.ts";
+import { stringify } from "./json-text.ts";
 import { jsonTextOf } from "./origin.ts";
-import { nameOf, type Patch, type Patches, patched, textAt } from "./patches.ts";
+import { type Patch, type Patches, patched, textAt } from "./patches.ts";
+import { needsInverse } from "./stored-form.ts";
 import { byField, type Check, computedOf, outputWith, trialsMax } from "./trials.ts";
 
 type Form = Patches["forms"][number];
@@ -14,14 +15,18 @@ type Form = Patches["forms"][number];
 /**
  * Gives the stored form back to each untouched part that the schema would change again, reject or compute.
  * @returns the input for the schema, and the patches that it has got
- * @throws KvorumError `invalid_value` if an untouched element of an array cannot be kept
+ * @throws KvorumError `invalid_value` if an untouched element of an array, or a changed number, would change
  */
 export async function keepUntouched(
   check: Check,
   encoded: string,
-  { all, forms }: Patches,
-): Promise<{ readonly input: string; readonly applied: ReadonlySet<Patch> }> {
-  if (forms.length === 0) return { input: encoded, applied: new Set() };
+  { all, forms, changedNumbers }: Patches,
+): Promise<{ readonly input: string; readonly applied: readonly Patch[] }> {
+  // Rounding can hide from the check of a new number that the schema changes its own output.
+  const earlier = changedNumbers.length === 0 ? undefined : await outputWith(check, encoded, changedNumbers);
+  for (const { path, stored } of earlier === undefined ? [] : changedNumbers)
+    if (textAt(earlier, path) !== `${stored}`) needsInverse(path);
+  if (forms.length === 0) return { input: encoded, applied: [] };
   const changed = new Set(await changedAgain(check, encoded, forms));
   const kept = stringify(patched(encoded, [...changed]));
   const added = forms.filter((form) => form.stored === undefined && !changed.has(form));
@@ -37,12 +42,8 @@ export async function keepUntouched(
     lost = stillLost;
   }
   const element = lost.find(isElement);
-  if (element !== undefined)
-    reject(
-      `the schema both converts and rearranges the elements of ${nameOf(element.path)}, so a write of its ` +
-        "output would change them; convert them in upgrade, or sort them after the read",
-    );
-  return { input: stringify(patched(encoded, applied)), applied: new Set(applied) };
+  if (element !== undefined) needsInverse(element.path);
+  return { input: stringify(patched(encoded, applied)), applied };
 }
 
 /** The forms that a read of the caller's value would not return in their places. */
@@ -82,7 +83,7 @@ function missingIn(output: unknown, forms: readonly Form[]): Form[] {
 
 function elementCounts(arrayText = "[]"): Map<string | undefined, number> {
   const counts = new Map<string | undefined, number>();
-  for (const text of [JSON.parse(arrayText)].flat().map(jsonTextOf))
+  for (const text of [JSON.parse(arrayText)].flat().map((element) => jsonTextOf(element)))
     counts.set(text, (counts.get(text) ?? 0) + 1);
   return counts;
 }

@@ -106,7 +106,7 @@ class Kvorum:
         """Replaces the value with change(value), without losing a concurrent write."""
         while True:
             value, revision = self.get(key)
-            if self.swap(key, change(value), revision):
+            if self.swap(key, change(value), revision, keep_ttl="true"):
                 return
 
     def commit(self, revisions, values):

@@ -37,6 +37,12 @@ it("the examples of the guide to changing a schema work", async () => {
   await kv.at("users/", renamed).update("ada", (user) => user);
   expect(await stored("ada")).toEqual({ fullName: "Ada", city: "London", plan: "free" });
 
+  const Product = z.object({ price: z.number().transform((cents) => cents / 100) });
+  const encode = ({ price }: z.infer<typeof Product>) => ({ price: Math.round(price * 100) });
+  await kv.at("products/", json(Product, { encode })).put("lamp", { price: 20 }); // stores 2000
+
+  expect((await kv.get("products/lamp"))?.value).toEqual({ price: 2000 });
+
   const Cart = z.object({ lines: z.array(z.object({ sku: z.string(), count: z.number() })) });
   await kv.put("carts/ada", { lines: [{ sku: "lamp", count: 1, colour: "red" }] });
   await kv.at("carts/", json(Cart)).update("ada", (cart) => {

@@ -1,9 +1,9 @@
 // @module-tag slow
 /** A release with an old schema changes values that a newer one has written, against a real cluster. */
 import * as v from "valibot";
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import * as z from "zod";
-import { type Codec, type Json, json, Kvorum, op, text } from "#client";
+import { type Codec, type Json, json, Kvorum, op, type Tx, text } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
 import type { Cluster } from "./test-cluster.ts";
 
@@ -54,6 +54,7 @@ beforeEach(async () => {
   await kv.deleteRange({ all: true });
   await kv.put(`${prefix}a`, stored);
 });
+afterEach(() => expect(warnings).toEqual([]));
 
 const raw = async (key = `${prefix}a`): Promise<unknown> => (await kv.get(key))?.value;
 
@@ -91,6 +92,28 @@ const conditionalPut: Path = async (codec, change) => {
   const old = await kv.at(prefix, codec).get("a");
   if (old) await kv.at(prefix, codec).put("a", change(old.value), { ifRevision: old.revision });
 };
+
+function afterGet(write: (codec: Codec<Order>, order: Order) => Promise<unknown>): Path {
+  return async (codec, change) => {
+    const { value } = (await kv.at(prefix, codec).get("a")) ?? expect.unreachable();
+    return write(codec, change(value));
+  };
+}
+
+/** The writes whose value stems from a read outside a callback. */
+const puts: Record<string, Path> = {
+  "a put with ifRevision": conditionalPut,
+  put: afterGet((codec, order) => kv.at(prefix, codec).put("a", order)),
+  putMany: afterGet((codec, order) => kv.at(prefix, codec).putMany([["a", order]])),
+  "tx.put": afterGet((codec, order) => kv.transaction((tx) => tx.at(prefix, codec).put("a", order))),
+  "a collection's put": afterGet((codec, order) => kv.collection("orders", { codec }).put("a", order)),
+};
+
+const refusal = (part: string) => ({
+  code: "invalid_value",
+  outcome: "not_applied",
+  message: expect.stringContaining(part),
+});
 
 const withLines =
   (change: (lines: Line[]) => Line[]): Change =>
@@ -143,14 +166,13 @@ describe.each([
       await path(codec, change);
       expect(await raw(), name).toEqual({ ...stored, ...changed });
     }
-    expect(warnings).toEqual([]);
   }
 
   it.each(Object.entries(callbacks))("are kept by %s", (_, path) =>
     check(path, [...changes, ...elementChanges]),
   );
 
-  it("are kept by a put with ifRevision", () => check(conditionalPut, changes));
+  it.each(Object.entries(puts))("are kept by %s after a get", (_, path) => check(path, changes));
 
   it("do not appear in a result", async () => {
     const orders = kv.at(prefix, codec);
@@ -166,28 +188,34 @@ describe.each([
 });
 
 describe("R98: an element of unknown origin", () => {
-  const rebuild = withLines((lines) => lines.map(({ sku }) => ({ sku, count: 9 })));
+  const cloned: Change = (old) => {
+    const copy = structuredClone(old);
+    for (const line of copy.lines) line.count += 1;
+    return copy;
+  };
 
-  it.each([...Object.entries(callbacks), ["a put with ifRevision", conditionalPut] as const])(
-    "is written by %s as by a client that keeps nothing, with a warning",
-    async (_, path) => {
-      await path(zod, rebuild);
-      expect(await raw()).toEqual({ ...stored, lines: ["lamp", "desk"].map((sku) => ({ sku, count: 9 })) });
-      expect(warnings).toEqual([expect.stringContaining('strips from "lines"')]);
-    },
-  );
-
-  it("inherits nothing from the one that it replaces, and causes a warning", async () => {
-    const replace = withLines((lines) => [chair, ...lines.slice(1)]);
-    await kv.at(prefix, zod).update("a", (old) => old && replace(old));
-    expect(await raw()).toEqual({ ...stored, lines: [chair, desk] });
-    expect(warnings).toEqual([expect.stringContaining('strips from "lines"')]);
+  it.each(Object.entries({ ...callbacks, ...puts }))("is rejected by %s", async (_, path) => {
+    await expect(path(zod, cloned)).rejects.toMatchObject(refusal('elements of "lines"'));
+    expect(await raw()).toEqual(stored);
   });
 
-  it("is accepted if it has the stripped fields itself", async () => {
-    const lines = [{ ...lamp, count: 5 }];
-    await kv.at(prefix, zod).update("a", (old) => old && { ...old, lines });
-    expect(await raw()).toEqual({ ...stored, lines });
+  it("is rejected in place of one that hides data, which may be removed first", async () => {
+    const change = (lines: (old: Line[]) => Line[]) =>
+      kv.at(prefix, zod).update("a", (old) => old && withLines(lines)(old));
+    await expect(change((lines) => [chair, ...lines.slice(1)])).rejects.toThrow("separate updates");
+    await change((lines) => lines.slice(1));
+    await change((lines) => [chair, ...lines]);
+    expect(await raw()).toEqual({ ...stored, lines: [chair, desk] });
+  });
+
+  it("is accepted if the schema hides nothing but spelling, or if it has another id", async () => {
+    await kv.put("k", [{ name: " A ", at: "2026-03-01" }]);
+    const Named = z.object({ name: z.string().trim().toLowerCase(), at: z.coerce.date().optional() });
+    await kv.at("", json(Named.array())).update("k", () => [{ name: "b" }]);
+    expect(await raw("k")).toEqual([{ name: "b" }]);
+    await kv.put("k", [{ id: 1, x: 1 }]);
+    await kv.at("", json(z.object({ id: z.number() }).array())).update("k", () => [{ id: 2 }]);
+    expect(await raw("k")).toEqual([{ id: 2 }]);
   });
 
   it("is recognized by its id, also in a frozen or nested array", async () => {
@@ -221,23 +249,29 @@ describe("R98: a schema that changes its input", () => {
     });
   });
 
-  it("does not get back a field that would undo the change", async () => {
+  it("rejects a change that a stored field would undo, until the caller deletes that", async () => {
     const rename = (old: Record<string, unknown>) => ({ ...old, title: old["name"] ?? old["title"] });
     const codec = json(z.preprocess(rename, z.object({ title: z.string() })));
-    expect(await updated(codec, { name: "a", city: "c" }, () => ({ title: "b" }))).toEqual({
+    const before = { name: "a", city: "c" };
+    await expect(updated(codec, before, () => ({ title: "b" }))).rejects.toMatchObject(refusal('"name"'));
+    expect(await updated(codec, before, () => ({ title: "b", name: undefined }))).toEqual({
       title: "b",
       city: "c",
     });
-    expect(warnings).toEqual([expect.stringContaining('"name" is not kept')]);
   });
 
-  it("never gives the fields of one element to another when it sorts an array", async () => {
+  it("keeps a stored unknown field, and not the caller's value for it", async () => {
+    const codec = json(z.object({ n: z.number() }));
+    const body = { n: 2, isAdmin: true, password: "secret" };
+    expect(await updated(codec, { n: 1, isAdmin: false }, () => body)).toEqual({ n: 2, isAdmin: false });
+  });
+
+  it("rejects a change of an array that it sorts only if the elements hide data", async () => {
     const sorted = z.array(z.object({ n: z.number() })).transform((list) => list.sort((a, b) => a.n - b.n));
     const before = [2, 1].map((n) => ({ n, x: n }));
     expect(await updated(json(sorted), before, (old) => old)).toEqual(before);
-    expect(warnings).toEqual([]);
-    expect(await updated(json(sorted), before, (old) => old.slice(1))).toEqual([{ n: 2 }]);
-    expect(warnings).toHaveLength(1);
+    await expect(updated(json(sorted), before, (old) => old.slice(1))).rejects.toMatchObject(refusal("sort"));
+    expect(await updated(json(sorted), [{ n: 2 }, { n: 1 }], (old) => old.slice(1))).toEqual([{ n: 2 }]);
   });
 
   it.each<[string, (n: number) => object]>([
@@ -255,8 +289,7 @@ describe("R98: a schema that changes its input", () => {
     const orderOf = ({ at, rank, n }: z.infer<typeof Item>): number => Number(at ?? rank?.n ?? n);
     const codec = json(z.array(Item).transform((list) => list.sort((a, b) => orderOf(a) - orderOf(b))));
     const before = [2, 1].map((n) => ({ done: false, ...fieldsOf(n), x: n }));
-    expect(await updated(codec, before, (old) => old.slice(0, 1))).not.toMatchObject([{ x: 2 }]);
-    expect(warnings).toEqual([expect.stringContaining("a write drops stored data")]);
+    await expect(updated(codec, before, (old) => old.slice(0, 1))).rejects.toMatchObject(refusal("sort"));
   });
 
   it("does not take its constant fallback for one value that has moved between keys", async () => {
@@ -272,15 +305,14 @@ describe("R98: a schema that changes its input", () => {
     expect([await Promise.all(["k/1", "k/2", "k/3"].map((key) => raw(key))), warnings]).toEqual([after, []]);
   });
 
-  it("keeps the fields through a change of variant, except those that the new one reads", async () => {
+  it("keeps the fields through a change of variant, unless the new one reads them", async () => {
     const open = z.object({ state: z.literal("open") });
     const closed = z.object({ state: z.literal("closed"), reason: z.string().optional() });
     const codec = json(z.discriminatedUnion("state", [open, closed]));
     const before = { state: "open", tenant: "t", reason: "earlier" };
-    expect(await updated(codec, before, () => ({ state: "closed" as const }))).toEqual({
-      state: "closed",
-      tenant: "t",
-    });
+    const close = (fields: object) => updated(codec, before, () => ({ state: "closed" as const, ...fields }));
+    await expect(close({})).rejects.toMatchObject(refusal('"reason"'));
+    expect(await close({ reason: "r" })).toEqual({ state: "closed", tenant: "t", reason: "r" });
   });
 
   it("gives an object with another id nothing of its predecessor", async () => {
@@ -291,23 +323,23 @@ describe("R98: a schema that changes its input", () => {
     const moved = await updated(codec, before, (old) => ({ owner, former: old.owner }));
     expect([moved, warnings]).toEqual([{ owner, former: before.owner }, []]);
     expect(await updated(codec, before, () => ({ owner }))).toEqual({ owner });
-    expect(warnings).toEqual([expect.stringContaining('strips from "owner"')]);
   });
 
-  it("writes a value with more unknown fields than it tries one by one", async () => {
+  it("rejects a value with more unknown fields than it tries one by one", async () => {
     const codec = json(
       z.preprocess((old: object) => ({ ...old, has: "x" in old }), z.object({ has: z.boolean() })),
     );
     const fields = Object.fromEntries(Array.from({ length: 70 }, (_, i) => [`f${i}`, i]));
-    expect(await updated(codec, { x: 1, ...fields }, () => ({ has: false }))).toMatchObject({ f62: 62 });
-    expect(warnings.at(-1)).toContain("at most 64");
+    const write = updated(codec, { x: 1, ...fields }, () => ({ has: false }));
+    await expect(write).rejects.toMatchObject(refusal("more than 64"));
   });
 
-  it("warns when a write drops the members that it has filtered from an array", async () => {
+  it("rejects a write that drops the members that it has filtered from an array", async () => {
     const codec = json(z.array(z.string()).transform((roles) => roles.filter((role) => role !== "owner")));
     expect([await updated(codec, ["owner", "a"], (old) => old), warnings]).toEqual([["owner", "a"], []]);
-    expect(await updated(codec, ["owner", "a"], (old) => [...old, "b"])).toEqual(["a", "b"]);
-    expect(warnings).toEqual([expect.stringContaining("drops stored data")]);
+    await expect(updated(codec, ["owner", "a"], (old) => [...old, "b"])).rejects.toMatchObject(
+      refusal("filter"),
+    );
   });
 
   it("keeps fields with the names of Object's own properties", async () => {
@@ -337,9 +369,32 @@ describe("R98: JSON that JavaScript cannot represent", () => {
     expect([await textAt("copy"), warnings]).toEqual([`{"n":2,${rest}`, []]);
   });
 
-  it("warns of large integers that round to one number", async () => {
-    await updated('{"n":1,"a":9007199254740993,"b":9007199254740992}');
-    expect(warnings).toEqual([expect.stringContaining("rounds")]);
+  it.each<[string, () => Promise<unknown>]>([
+    ["update", () => kv.update("k", (old) => ({ ...(old as object), n: 2 }))],
+    ["update with json()", () => kv.at("", json<object>()).update("k", (old) => ({ ...old, n: 2 }))],
+    ["a transaction", () => kv.transaction((tx) => tx.update("k", (old) => ({ ...(old as object), n: 2 })))],
+    [
+      "drop",
+      () =>
+        kv.at("", json(Counter.loose(), { unknownFields: "drop" })).update("k", (old) => ({ ...old, n: 2 })),
+    ],
+  ])("keeps long numbers in %s, also those of two fields that round to one", async (_, write) => {
+    const rest = '"a":1234567890123456789,"b":1234567890123456788,"c":[0.1000000000000000001],"d":0.1}';
+    await kv.at("", { ...text, contentType: "application/json" }).put("k", `{"n":1,${rest}`);
+    await write();
+    expect(await textAt("k")).toBe(`{"n":2,${rest}`);
+  });
+
+  it("keeps them in a record without a schema", async () => {
+    const key = "r!records/k";
+    await kv.at("", { ...text, contentType: "application/json" }).put(key, '{"id":1234567890123456789}');
+    await kv.collection("r").update("k", (old) => ({ ...(old as object), n: 2 }));
+    expect(await textAt(key)).toBe('{"id":1234567890123456789,"n":2}');
+  });
+
+  it("rejects large integers that it cannot tell apart", async () => {
+    const write = updated('{"n":1,"a":[9007199254740993,9007199254740992]}');
+    await expect(write).rejects.toMatchObject(refusal("round to 9007199254740992"));
   });
 
   const deep = `${'{"a":'.repeat(20_000)}1${"}".repeat(20_000)}`;
@@ -347,9 +402,8 @@ describe("R98: JSON that JavaScript cannot represent", () => {
   it.each([
     ["an infinite number", "1e999"],
     ["a very deep value", deep],
-  ])("drops %s with a warning, and does not fail", async (_, x) => {
-    expect(await updated(`{"n":1,"x":${x},"y":1}`)).toBe('{"n":2,"y":1}');
-    expect(warnings).toEqual([expect.stringContaining('"x" is not kept')]);
+  ])("rejects a write that would drop %s", async (_, x) => {
+    await expect(updated(`{"n":1,"x":${x},"y":1}`)).rejects.toMatchObject(refusal('"x"'));
   });
 
   it("is read in a transaction if the schema passes it through", async () => {
@@ -374,7 +428,7 @@ describe("R98: in a transaction", () => {
     expect(Object.getOwnPropertySymbols(read)).toEqual([]);
     const fresh = { address: { street: "t" }, lines: [] };
     await recreate(() => fresh);
-    expect([await raw(), warnings]).toEqual([fresh, [expect.stringContaining("after a delete")]]);
+    expect(await raw()).toEqual(fresh);
   });
 
   it("a value takes its fields along within its view, and not to another", async () => {
@@ -390,7 +444,22 @@ describe("R98: in a transaction", () => {
     });
     expect([await raw(), await raw(`${prefix}b`)]).toEqual([other, stored]);
     expect(await raw("public/b")).not.toHaveProperty("tier");
-    expect(warnings).toEqual([expect.stringContaining("another view")]);
+  });
+
+  it("a move to another view, and a write without the codec, are rejected", async () => {
+    const write = (use: (tx: Tx, order: Order) => void) =>
+      kv.transaction(async (tx) =>
+        use(tx, ((await tx.at(prefix, zod).get("a")) ?? expect.unreachable()).value),
+      );
+    const move = write((tx, order) => {
+      tx.at("archive/", zod).put("a", order);
+      tx.delete(`${prefix}a`);
+    });
+    await expect(move).rejects.toMatchObject(refusal("another view"));
+    await expect(write((tx, order) => tx.put(`${prefix}a`, order))).rejects.toMatchObject(
+      refusal("that codec"),
+    );
+    expect([await raw(), await raw("archive/a")]).toEqual([stored, undefined]);
   });
 
   it("repeated reads and writes keep the fields, and a value that is created again has none", async () => {
@@ -484,27 +553,44 @@ it("R67: an update whose conflict was not received can be repeated with its idem
   expect(await raw()).toEqual({ ...stored, note: "m" });
 });
 
-it.each<[string, (codec: Codec<Order>, order: Order) => Promise<unknown>]>([
-  ["put", (codec, order) => kv.at(prefix, codec).put("a", order)],
-  ["putMany", (codec, order) => kv.at(prefix, codec).putMany([["a", order]])],
-  ["op.put", (codec, order) => kv.txn({ then: [op.put(`${prefix}a`, order, { codec })] })],
-  ["tx.put", (codec, order) => kv.transaction((tx) => tx.at(prefix, codec).put("a", order))],
-  ["a collection's put", (codec, order) => kv.collection("orders", { codec }).put("a", order)],
-  [
-    "a write without the codec",
-    (codec, order) =>
-      kv.transaction(async (tx) => {
-        await tx.at(prefix, codec).get("a");
-        tx.put(`${prefix}a`, order);
-      }),
-  ],
-])("R98: %s replaces the value, and warns after a read that has stripped a field", async (_, write) => {
-  const codec = json(Order.extend({}));
-  const [{ value } = expect.unreachable()] = await kv.at(prefix, codec).scan({}).toArray();
-  await kv.at(prefix, codec).put("new", value);
-  expect(warnings).toEqual([]);
-  await write(codec, value);
-  expect([await raw(), warnings]).toEqual([value, [expect.stringContaining("stripped")]]);
+describe("R98: a put without a condition", () => {
+  const seen = { address: { street: "t" }, lines: [] };
+
+  it("replaces a value that the process has not read", async () => {
+    await kv.at(prefix, json(Order.extend({}))).put("a", seen);
+    expect(await raw()).toEqual(seen);
+  });
+
+  it("keeps the present unknown fields, and none of a deleted value", async () => {
+    const orders = kv.at(prefix, json(Order.extend({})));
+    await orders.get("a");
+    await kv.put(`${prefix}a`, { ...seen, city: "Paris" });
+    await orders.put("a", seen);
+    expect(await raw()).toEqual({ ...seen, city: "Paris" });
+    await Promise.all([orders.delete("a"), orders.put("a", seen)]);
+    expect(await raw()).toEqual(seen);
+  });
+
+  it("keeps them after more reads than the client remembers", async () => {
+    const codec = json(Order.extend({}));
+    await kv.at(prefix, codec).get("a");
+    await kv.putMany(Array.from({ length: 10_000 }, (_, i) => [`other/${i}`, { ...seen, x: i }] as const));
+    await kv.at("other/", codec).scan({}).toArray();
+    await kv.at(prefix, codec).put("a", seen);
+    expect(await raw()).toMatchObject({ city: "London" });
+  });
+
+  it("is rejected as an operation, which cannot read its key", async () => {
+    const codec = json(Order.extend({}));
+    await kv.at(prefix, codec).get("a");
+    const requests = [
+      () => kv.txn({ then: [op.put(`${prefix}a`, seen, { codec })] }),
+      () => kv.at(prefix, codec).batch([op.put("a", seen)]),
+    ];
+    for (const request of requests) await expect(request()).rejects.toMatchObject(refusal("transaction"));
+    await kv.txn({ then: [op.put(`${prefix}b`, seen, { codec })] });
+    expect([await raw(), await raw(`${prefix}b`)]).toEqual([stored, seen]);
+  });
 });
 
 it('unknownFields: "drop" writes only what the schema returns', async () => {

@@ -4,7 +4,7 @@ import fc from "fast-check";
 import * as v from "valibot";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import * as z from "zod";
-import { type Codec, counter, json, Kvorum, type StandardSchemaV1, text } from "#client";
+import { type Codec, counter, json, Kvorum, op, type StandardSchemaV1, text } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
 import type { Cluster } from "./test-cluster.ts";
 
@@ -59,9 +59,8 @@ describe.each(["keep", "drop"] as const)("R98: with unknownFields: %s", (unknown
   });
 
   async function updated<T>(schema: z.ZodType<T>, before: unknown, change: (old: T) => T) {
-    const view = kv.at("", json(schema, { unknownFields }));
-    await view.put("k", before as T);
-    await view.update("k", (old) => change(old as T));
+    await kv.put("k", before as never);
+    await kv.at("", json(schema, { unknownFields })).update("k", (old) => change(old as T));
     return raw();
   }
 
@@ -80,7 +79,7 @@ describe.each(["keep", "drop"] as const)("R98: with unknownFields: %s", (unknown
     expect(await updated(sorted(z.string().toLowerCase()), ["Zod", "Api"], (old) => old.slice(1))).toEqual([
       "zod",
     ]);
-    await expect(updated(sorted(title), ["z&", "a&"], (old) => old.slice(1))).rejects.toThrow("rearranges");
+    await expect(updated(sorted(title), ["z&", "a&"], (old) => old.slice(1))).rejects.toThrow("{ encode }");
   });
 
   it("a field that the schema computes is not stored, and one that it renames is kept", async () => {
@@ -92,19 +91,108 @@ describe.each(["keep", "drop"] as const)("R98: with unknownFields: %s", (unknown
     expect(warnings).toEqual([]);
   });
 
-  it("a random default for null is stored, but none under the caller's idempotency key", async () => {
+  it("a random default for null is stored", async () => {
     const view = kv.at("", json(v.object({ id: v.nullish(v.string(), nextId) }), { unknownFields }));
     await view.put("k", { id: null } as never);
     expect([await raw(), warnings]).toEqual([{ id: expect.any(String) }, []]);
-    const put = () => view.put("k", {} as never, { idempotencyKey: unknownFields });
-    expect(await put()).toEqual(await put());
-    expect(warnings).toEqual([expect.stringContaining("another value for each read")]);
   });
 
   it("a write stores the defaults, so that all reads agree", async () => {
     const users = kv.at("", json(z.object({ id: z.string().default(nextId) }).array(), { unknownFields }));
     await users.put("k", [{}] as never);
     expect([await raw(), warnings]).toEqual([(await users.get("k"))?.value, []]);
+  });
+});
+
+describe("R98: a default under the caller's idempotency key", () => {
+  const writes: [string, (codec: Codec<unknown>, idempotencyKey: string) => Promise<unknown>][] = [
+    ["put", (codec, idempotencyKey) => kv.at("", codec).put("k", {}, { idempotencyKey })],
+    [
+      "a put with ifRevision",
+      (codec, idempotencyKey) => kv.at("", codec).put("k", {}, { idempotencyKey, ifRevision: 1 }),
+    ],
+    ["batch", (codec, idempotencyKey) => kv.batch([op.put("k", {}, { codec })], { idempotencyKey })],
+    ["txn", (codec, idempotencyKey) => kv.txn({ then: [op.put("k", {}, { codec })] }, { idempotencyKey })],
+  ];
+
+  it.each(writes)("is rejected by %s if it is generated", async (_, write) => {
+    for (const id of [nextId, () => 1_800_000_000_000, () => new Date("2027-01-01")])
+      await expect(write(json(z.object({ id: z.unknown().default(id) })), "once")).rejects.toThrow(
+        "generated",
+      );
+    expect(await raw()).toBeUndefined();
+  });
+
+  it("is stored if it is constant", async () => {
+    const put = () =>
+      kv.at("", json(z.object({ n: z.number().default(3) }))).put("k", {} as never, { idempotencyKey: "c" });
+    expect([await put(), await raw()]).toEqual([await put(), { n: 3 }]);
+  });
+});
+
+describe("R98: a schema that changes its own output", () => {
+  const Item = z.object({ price: z.number().transform((cents) => cents / 100), likes: z.number() });
+  const needsInverse = {
+    code: "invalid_value",
+    outcome: "not_applied",
+    message: expect.stringContaining("{ encode }"),
+  };
+
+  it("writes no changed field without an inverse, and keeps an untouched one", async () => {
+    const items = kv.at("", json(Item));
+    await kv.put("k", { price: 2000, likes: 0 });
+    const { value } = (await items.get("k")) ?? expect.unreachable();
+    const writes = [
+      () => items.put("copy", value),
+      () => items.put("k", { ...value, price: 21 }),
+      () => items.update("k", () => ({ ...value, price: 21 })),
+      () => kv.queue("q", json(Item)).add(value),
+    ];
+    for (const write of writes) await expect(write()).rejects.toMatchObject(needsInverse);
+    await items.put("k", { ...value, likes: 1 });
+    expect([await raw(), await raw("copy")]).toEqual([{ price: 2000, likes: 1 }, undefined]);
+  });
+
+  it("is noticed if it rounds, or ignores the field that it returns", async () => {
+    await kv.put("k", 60_000);
+    const seconds = kv.at("", json(z.number().transform((ms) => Math.floor(ms / 1_000))));
+    await expect(seconds.update("k", () => 61)).rejects.toMatchObject(needsInverse);
+    const renamed = z
+      .object({ nick_name: z.string().optional() })
+      .transform((row) => ({ nickName: row.nick_name }));
+    await expect(kv.at("", json(renamed)).put("new", { nickName: "a" })).rejects.toMatchObject(needsInverse);
+  });
+
+  it("stores what encode returns, with the unknown fields", async () => {
+    const Row = z
+      .object({ cents: z.number(), nick_name: z.string().optional(), at: z.number() })
+      .transform((row) => ({ price: row.cents / 100, nickName: row.nick_name, at: new Date(row.at) }));
+    const rows = kv.at(
+      "",
+      json(Row, {
+        encode: ({ price, nickName, at, ...rest }) => ({
+          ...rest,
+          cents: price * 100,
+          nick_name: nickName,
+          at: at.getTime(),
+        }),
+      }),
+    );
+    await rows.put("k", { price: 20, nickName: "a", at: new Date(5), password: "secret" } as never);
+    expect(await raw()).toEqual({ cents: 2000, nick_name: "a", at: 5 });
+    await kv.put("k", { cents: 2000, nick_name: "a", at: 5, city: "c" });
+    const { nickName, at } = ((await rows.get("k")) ?? expect.unreachable()).value;
+    await rows.put("k", { nickName, at, price: 21 });
+    await rows.update("k", (old) => old && { ...old, price: old.price + 1, nickName: undefined });
+    expect(await raw()).toEqual({ cents: 2200, at: 5, city: "c" });
+    const wrong = kv.at("", json(Item, { encode: (item) => item }));
+    await expect(wrong.put("new", { price: 20, likes: 0 })).rejects.toThrow("not the inverse");
+  });
+
+  it("needs no inverse if it only normalizes", async () => {
+    const mails = kv.at("", json(z.object({ mail: z.string().trim().toLowerCase() })));
+    await mails.put("k", { mail: " A@b " });
+    expect((await mails.get("k"))?.value).toEqual({ mail: "a@b" });
   });
 });
 
@@ -123,23 +211,24 @@ describe("R98: a field that the schema strips from a value to write", () => {
     ["a collection", (codec) => kv.collection("u", { codec }).put("k", body)],
   ];
 
-  it.each(writes)("is named in a warning by %s", async (_, write) => {
+  it.each(writes)("is dropped by %s", async (_, write) => {
     await write(json(User));
-    expect(warnings).toEqual([
-      expect.stringMatching(/"password".*"drop"/),
-      expect.stringContaining('"friends.token"'),
-    ]);
-  });
-
-  it.each(writes)("is dropped on request by %s", async (_, write) => {
-    await write(json(User, { unknownFields: "drop" }));
     expect([await raw("u!records/k"), warnings]).toEqual([
       { name: "a", id: expect.any(String), friends: [{ name: "b" }] },
       [],
     ]);
   });
 
-  it("is dropped from a sorted array and beside a random value, but not if the schema reads it", async () => {
+  it("is dropped from a job", async () => {
+    const { id } = await kv.queue("q", json(User)).add(body as never);
+    expect((await kv.queue("q").get(id))?.value).toEqual({
+      name: "a",
+      id: expect.any(String),
+      friends: [{ name: "b" }],
+    });
+  });
+
+  it("is dropped from a sorted array, but not if the schema declares it", async () => {
     const sorted = z
       .object({ n: z.number() })
       .array()
@@ -147,20 +236,23 @@ describe("R98: a field that the schema strips from a value to write", () => {
     const renamed = z.object({ old: z.string() }).transform(({ old }) => ({ title: old }));
     const random = z.object({ n: z.number().transform(nextId) });
     const put = async (schema: StandardSchemaV1, value: unknown) => {
-      await kv.at("", json(schema, { unknownFields: "drop" })).put("k", value);
+      await kv.at("", json(schema)).put("k", value);
       return raw();
     };
     expect(await put(sorted, [{ n: 2, x: 1 }, { n: 1 }])).toEqual([{ n: 2 }, { n: 1 }]);
     expect(await put(renamed, { old: "a", x: 1 })).toEqual({ old: "a" });
     const nested = z
       .object({ info: z.object({ name: z.string() }), nick: z.string().optional() })
-      .transform(({ info, nick }) => ({ name: info.name, alias: nick, id: nextId() }));
+      .transform(({ info, nick }) => ({ name: info.name, alias: nick }));
     expect(await put(nested, { info: { name: "a", x: 1 }, nick: "b" })).toEqual({
       info: { name: "a" },
       nick: "b",
     });
-    expect(await put(random, { n: 1, x: 1 })).toEqual({ n: 1 });
-    expect(warnings).toEqual([expect.stringContaining("another value for each read")]);
+    await expect(put(random, { n: 1, x: 1 })).rejects.toThrow("another value for each read");
+    const hiding = z.object({ hash: z.string().optional() }).transform(() => ({}));
+    expect(await put(hiding, { hash: "h", x: 1 })).toEqual({ hash: "h" });
+    const map = z.record(z.string(), z.unknown()).transform((all) => new Map(Object.entries(all)));
+    expect(await put(map, { a: 1 })).toEqual({ a: 1 });
   });
 });
 
@@ -249,9 +341,9 @@ it("R98: two reads are equal, and an update that changes nothing stores the same
   await fc.assert(
     fc.asyncProperty(cases, fc.constantFrom("keep", "drop"), async ([schema, input], unknownFields) => {
       const view = kv.at("", json(schema, { unknownFields }));
-      await view.put("k", input);
-      // With "drop", the first update also stores the output of the fields that the schema has replaced.
-      if (unknownFields === "drop") await view.update("k", (old) => old);
+      await kv.put("k", JSON.parse(JSON.stringify(input)));
+      // The first update stores the defaults, and with "drop" the output for each replaced field.
+      await view.update("k", (old) => old);
       const before = await raw();
       const read = (await view.get("k"))?.value;
       expect((await view.get("k"))?.value).toEqual(read);
@@ -260,6 +352,65 @@ it("R98: two reads are equal, and an update that changes nothing stores the same
     }),
     { numRuns: 400 },
   );
+});
+
+it("R98: a put is rejected, or a put of the value read reads the same", async () => {
+  const cases = shapes(2).chain(([zod, valibot, inputs]) =>
+    fc.tuple(fc.constantFrom<StandardSchemaV1>(zod, valibot), inputs),
+  );
+  const isWritten = (put: Promise<unknown>) =>
+    put.then(
+      () => true,
+      (error) => {
+        expect(error).toMatchObject({ code: "invalid_value" });
+        return false;
+      },
+    );
+  await fc.assert(
+    fc.asyncProperty(cases, async ([schema, input]) => {
+      await kv.deleteMany(["k", "copy"]);
+      const view = kv.at("", json(schema));
+      if (!(await isWritten(view.put("k", input)))) return;
+      expect(JSON.stringify(await raw())).not.toContain('"unknown"');
+      const read = (await view.get("k"))?.value;
+      for (const key of ["k", "copy"])
+        if (await isWritten(view.put(key, read))) expect((await view.get(key))?.value).toEqual(read);
+    }),
+    { numRuns: 200 },
+  );
+});
+
+it("an update keeps the TTL or lease, unless it is given another lifetime", async () => {
+  await using lease = await kv.lease({ ttl: "1h" });
+  const key = "c!records/k";
+  const updates: ((options?: { keepTtl?: boolean; ttl?: "2h" }) => Promise<unknown>)[] = [
+    (options) => kv.update(key, () => 2, options),
+    (options) => kv.transaction((tx) => tx.update(key, () => 2, options)),
+    () => kv.collection("c").update("k", () => 2),
+  ];
+  for (const lifetime of [{ ttl: "1h" } as const, { lease }])
+    for (const update of updates) {
+      await kv.put(key, 1, lifetime);
+      const before = await kv.get(key);
+      await update();
+      expect({ ...(await kv.get(key)) }).toEqual({ ...before, value: 2, revision: expect.any(Number) });
+    }
+  for (const update of updates.slice(0, 2)) {
+    await kv.put(key, 1, { lease });
+    await update({ ttl: "2h" });
+    expect(await kv.get(key)).toHaveProperty("expires");
+    expect(await kv.get(key)).not.toHaveProperty("lease");
+    await update({ keepTtl: false });
+    expect(await kv.get(key)).not.toHaveProperty("expires");
+  }
+});
+
+it("the updates of one key in a transaction are one operation, and keep the TTL of its put", async () => {
+  await kv.transaction(async (tx) => {
+    tx.put("k", 0, { ttl: "1h" });
+    for (let i = 0; i < 1_001; i++) await tx.update("k", (old) => Number(old) + 1);
+  });
+  expect(await kv.get("k")).toMatchObject({ value: 1_001, expires: expect.any(Date) });
 });
 
 it("an increment keeps a JSON number, and a text counter stays text", async () => {
@@ -275,7 +426,7 @@ it("an increment keeps a JSON number, and a text counter stays text", async () =
   expect((await kv.at("", counter).get("number"))?.value).toBe(7);
 });
 
-it("a value or a TTL that would not mean what it says gets a message with the remedy", async () => {
+it("a value that would not mean what it says gets a message with the remedy", async () => {
   class Money {
     readonly #cents = 5;
     get cents() {
@@ -285,11 +436,25 @@ it("a value or a TTL that would not mean what it says gets a message with the re
   await expect(kv.put("k", { price: new Money() } as never)).rejects.toThrow(/"price".*toJSON/);
   for (const schema of [z.object({ at: z.date() }), v.object({ at: v.date() })])
     await expect(kv.at("", json(schema)).put("k", { at: new Date(0) })).rejects.toThrow("z.coerce.date()");
-  await kv.put("k", new (class Empty {})() as never, { ttl: "3600" as never });
-  expect(warnings).toEqual([
-    expect.stringMatching(/ttl .*milliseconds; add "s"/),
-    expect.stringContaining("toJSON"),
-  ]);
+  // The first two are what compilers make of private fields, with and without a public one.
+  const cents = new WeakMap<object, number>();
+  const __privateAdd = (instance: object) => cents.set(instance, 5);
+  class Compiled {
+    constructor(fields = {}) {
+      __privateAdd(Object.assign(this, fields));
+    }
+  }
+  const unfit = [
+    new Compiled(),
+    new Compiled({ id: 1 }),
+    new (class {})(),
+    Buffer.from("a"),
+    [undefined],
+    nextId,
+  ];
+  for (const field of unfit)
+    await expect(kv.put("k", { field } as never)).rejects.toThrow("cannot be represented");
+  expect(await raw()).toBeUndefined();
 });
 
 it("a view and a queue can be typed without a schema", async () => {

@@ -209,7 +209,6 @@ describe("R91: an index value that is not read back", () => {
     ["a Date among several values", { at }, { each: (record: { at: Date }) => [1, record.at] }],
     ["the text of a Date", { at }, { by: (record: { at: Date }) => `${record.at}` }],
     ["the time of a Date", { at }, { by: (record: { at: Date }) => +record.at }],
-    ["bytes", { id: Buffer.of(1) }, { by: (record: { id: Buffer }) => record.id }],
     ["a getter", new Account(), { by: (record: Account) => record.name }],
     ["a field that toJSON omits", { n: 1, toJSON: () => ({}) }, { by: (record: { n: number }) => record.n }],
   ])("is rejected without a codec: %s", async (_, record, n) => {

@@ -134,7 +134,7 @@ export class QueueStore<T> {
 
   /** @throws KvorumError `invalid_value`, or `bad_parameter` if the payload is too large */
   async encode(value: T, method = "add"): Promise<Codec<Value>> {
-    const payload = await encodeValue(this.codec, value, this.space.caller.seams.warn);
+    const payload = await encodeValue(this.codec, value);
     if (toBytes(payload).length > payloadBytesMax)
       throw badParameter(`${method}: value is larger than 1 MiB`);
     return encoded(payload, contentTypeOf(this.codec, value));

@@ -26,6 +26,8 @@ const pageGrowth = 4;
 /** A write that waits for the commit. */
 export interface Buffered {
   readonly operation: Operation<unknown>;
+  /** A put that keeps the lifetime. It makes an equal one directly before it irrelevant. */
+  readonly keepsTtl?: boolean | undefined;
   /** What a read of the key returns after this write. `before` is called only if the result depends on it. */
   readonly after: (before: () => Promise<Stored | null>) => Promise<Stored | null>;
 }
@@ -84,7 +86,7 @@ export class TxBuffer {
   /** @param space - where the commit is sent */
   constructor(space: Space, reads: RunReads) {
     this.caller = space.caller;
-    this.rewrite = new Rewrite(space.caller.seams.warn);
+    this.rewrite = new Rewrite(({ keyspace, prefix, key }) => this.get(keyspace, prefix + textOf(key)));
     this.#space = space;
     this.#reads = reads;
   }
@@ -109,7 +111,9 @@ export class TxBuffer {
   /** @param replaces - the write makes earlier ones of the key irrelevant */
   write(keyspace: string, write: Buffered, replaces: boolean): void {
     const state = this.#stateOf(keyspace, write.operation.key);
-    state.writes = replaces ? [write] : [...state.writes, write];
+    const earlier =
+      write.keepsTtl && state.writes.at(-1)?.keepsTtl ? state.writes.slice(0, -1) : state.writes;
+    state.writes = replaces ? [write] : [...earlier, write];
   }
 
   /** Runs the updates of a key one after another. Otherwise both would read the same value. */

@@ -10,6 +10,7 @@ import { leaseIdOf, spaceOf } from "../../requests/space.ts";
 import { textOf, toBytes } from "../../values/bytes.ts";
 import { anyValue, type Codec, contentTypeOf, counter, encodeValue } from "../../values/codec.ts";
 import { entryOf, type Stored } from "../../values/entry.ts";
+import { keepsLifetime } from "../../values/lifetime.ts";
 import { KeyPrefix } from "../../values/ranges.ts";
 import type { Place } from "../../values/rewrite.ts";
 import { type Buffered, incremented, type TxBuffer } from "./buffer.ts";
@@ -77,12 +78,12 @@ class TxView<T> implements TxKeys<T> {
   }
 
   put(key: Key, value: T, options: TxPutOptions = {}): void {
-    const { rewrite, caller } = this.#buffer;
+    const { rewrite } = this.#buffer;
     const place = this.#placeOf(key);
     rewrite.checkWrite(this.#codec, place);
     // Encoding starts now, so that later changes of `value` do not count. The commit or a read reports its
     // failure.
-    const encoded = encodeValue(rewrite.codecFor(this.#codec, place), value, caller.seams.warn);
+    const encoded = encodeValue(rewrite.codecFor(this.#codec, place), value);
     void this.#buffer.gate.read(() => encoded);
     const contentType = contentTypeOf(this.#codec, value);
     const codec = { ...anyValue, contentType, encode: () => encoded };
@@ -93,18 +94,19 @@ class TxView<T> implements TxKeys<T> {
       return { value: toBytes(await encoded), revision: 0, contentType, expires, lease };
     };
     // The lifetime to keep may come from an earlier write of this transaction.
-    this.#buffer.write(this.#keyspace, { operation, after }, !options.keepTtl);
+    this.#buffer.write(this.#keyspace, { operation, after, keepsTtl: options.keepTtl }, !options.keepTtl);
   }
 
   update(
     key: Key,
     change: (old: T | null) => T | null | Promise<T | null>,
-    { keepTtl, ...lifetime }: TxPutOptions = {},
+    options: TxPutOptions = {},
   ): Promise<Entry<T> | null> {
+    const { keepTtl: _, ...lifetime } = options;
     const update = async (): Promise<Entry<T> | null> => {
       const old = await this.#get(key);
       const value = await change(old === null ? null : old.value);
-      if (value !== null) this.put(key, value, keepTtl && old ? { keepTtl } : lifetime);
+      if (value !== null) this.put(key, value, old && keepsLifetime(options) ? { keepTtl: true } : lifetime);
       else if (old) this.delete(key);
       return this.#get(key);
     };
