@@ -16,14 +16,21 @@ export function readKeyOwner(
   keyspace: string,
   id: string | undefined,
 ): KeyOwner | undefined {
-  if (id === undefined) return undefined;
   const { headers, permissions } = exchange;
   const commitOf = headers["kvorum-commit-of"]?.toString();
+  const scope = headers["kvorum-idempotency-scope"];
+  if (id === undefined) {
+    if (commitOf === undefined && scope === undefined) return undefined;
+    throw new Problem(
+      "bad_parameter",
+      "Kvorum-Commit-Of and Kvorum-Idempotency-Scope need an Idempotency-Key",
+    );
+  }
+  if (scope === "") throw new Problem("bad_parameter", "header Kvorum-Idempotency-Scope: must not be empty");
   if (commitOf !== undefined && !isIdempotencyKey(commitOf))
     throw new Problem("bad_parameter", "header Kvorum-Commit-Of: must be 1 to 128 visible ASCII characters");
   if (commitOf === undefined && kindOfId(Buffer.from(id)) === "generated") return undefined;
-  const scope = headers["kvorum-idempotency-scope"] ?? "";
-  return { name: JSON.stringify([tenantOf(permissions, keyspace), scope, commitOf ?? id]), commitOf };
+  return { name: JSON.stringify([tenantOf(permissions, keyspace), scope ?? "", commitOf ?? id]), commitOf };
 }
 
 /** Equal for tokens that may write the same keys, so a replaced token finds its predecessor's records. */
