@@ -11,14 +11,6 @@ import { ignore } from "../arguments/check.ts";
 import { badParameter } from "../base/errors.ts";
 import type { Caller } from "../requests/caller.ts";
 import { asyncStorage } from "../requests/transport/platform.ts";
-import type { Located } from "./commit-slots.ts";
-import type { KeyspaceRange } from "./written-ranges.ts";
-
-/** What a run has read. */
-export interface ReadSet {
-  readonly keys: readonly Located[];
-  readonly ranges: readonly KeyspaceRange[];
-}
 
 /** A run that the current code is part of. */
 interface Frame {

@@ -28,8 +28,14 @@ function withRejectedBy(release: Declarations): Declarations {
  */
 function withPlainAdmin(build: Declarations): Declarations {
   const path = "dist/client/kvorum.d.ts";
-  const plain = 'get admin(): import("./admin.js").Admin;';
+  const plain = 'get admin(): import("./mod.js").Admin;';
   return { ...build, [path]: build[path]?.replace("get admin(): ClientAdmin;", plain) ?? "" };
+}
+
+/** The same holds for the result of `kv.at`, which is compared as `Keys`. */
+function withPlainViews(build: Declarations): Declarations {
+  const path = "dist/client/view.d.ts";
+  return { ...build, [path]: build[path]?.replace(/^ *at[<(].*$/gm, "") ?? "" };
 }
 
 /**
@@ -42,7 +48,7 @@ function withoutClose(build: Declarations): Declarations {
   return { ...build, [path]: build[path]?.replace(methods, "") ?? "" };
 }
 
-const comparable = (build: Declarations): Declarations => withoutClose(withPlainAdmin(build));
+const comparable = (build: Declarations): Declarations => withoutClose(withPlainViews(withPlainAdmin(build)));
 
 it.each(releases)("programs and test doubles that compiled against %s still compile", (release) => {
   const accepted = beforeTheCheck.includes(release) ? recordedDeclarations("98d3d571") : undefined;

@@ -13,8 +13,7 @@ import { KeyPrefix } from "../../values/ranges.ts";
 import { Rewrite } from "../../values/rewrite.ts";
 import type { Located, Scope } from "../commit-slots.ts";
 import { idOf } from "../commit-slots.ts";
-import type { ReadSet } from "../outside-writes.ts";
-import type { KeyspaceRange } from "../written-ranges.ts";
+import type { KeyspaceRange, ReadSet } from "./reads.ts";
 import { TxGate } from "./gate.ts";
 import type { Row, RunReads } from "./reads.ts";
 
@@ -53,9 +52,7 @@ export interface Guard {
 /** One pass over a range. */
 interface ScanState {
   readonly range: KeyspaceRange;
-  /** The part of the range that has been fetched. */
-  fetched?: Bounds;
-  /** The part that the callback has seen, and the number of stored keys in it. */
+  /** The part of the range that the callback has seen, and the number of stored keys in it. */
   consumed?: Bounds;
   count: number;
 }
@@ -200,7 +197,6 @@ export class TxBuffer {
       if (cursor !== undefined && last === undefined) continue;
       const fetched =
         cursor === undefined || last === undefined ? range : boundsUpTo(range, last.key, reverse);
-      scan.fetched = fetched;
       const found = new Map(page.rows.map(({ key, stored }) => [textOf(key), stored]));
       const keys = [...new Set([...found.keys(), ...written.keys()])]
         .map(toBytes)
@@ -273,14 +269,6 @@ export class TxBuffer {
 
   readSet(): ReadSet {
     return { keys: this.#states("read"), ranges: this.#scans.map(({ range }) => range) };
-  }
-
-  /** The reads that have started, and that a write can therefore invalidate. */
-  startedReads(): ReadSet {
-    return {
-      keys: [...this.#keys.values()].filter(({ read }) => read),
-      ranges: this.#scans.map(({ range, fetched }) => ({ ...range, ...fetched })),
-    };
   }
 
   /**

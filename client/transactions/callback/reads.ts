@@ -13,10 +13,19 @@ import { bytes } from "../../values/codec.ts";
 import { type Item, type Stored, storedOf } from "../../values/entry.ts";
 import type { Located } from "../commit-slots.ts";
 import { idOf } from "../commit-slots.ts";
-import type { ReadSet } from "../outside-writes.ts";
 import { sendTransaction } from "../txn.ts";
-import type { KeyspaceRange } from "../written-ranges.ts";
 import { type SnapshotShare, TxSnapshots } from "./snapshots.ts";
+
+/** Keys of one keyspace. */
+export interface KeyspaceRange extends Bounds {
+  readonly keyspace: string;
+}
+
+/** What a run has read. */
+export interface ReadSet {
+  readonly keys: readonly Located[];
+  readonly ranges: readonly KeyspaceRange[];
+}
 
 /** The server's limit for the prefix of a snapshot. */
 const prefixBytesMax = 256;
