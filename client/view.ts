@@ -157,9 +157,8 @@ export class View<T = Value> extends TypedKeys<T> {
   /**
    * Runs `callback` as one serializable transaction over the view's keys, and returns its result. Its writes
    * are applied together when it returns, and not at all if it throws. If another write has changed what it
-   * read, it runs again, so it must have no other effects,
-   * and its writes through the client throw. The timeout and the signal cover all runs, and end
-   * the call even if the callback hangs.
+   * read, it runs again, so it must have no other effects, and its writes through the client throw. The
+   * timeout and the signal cover all runs, and end the call even if the callback hangs.
    * @throws KvorumError `contention` if every run conflicted; `bad_parameter` if the callback returned before
    * its reads; or what the callback throws
    */

@@ -4,8 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import type { AdminRequest } from "#proto";
-import { asDocument, documentsOf } from "#proto/responses";
+import { type AdminRequest, asDocument, documentsOf } from "#proto";
 import { auditTarget, type Router, type Services, serverActor } from "#router/routing";
 import type { Cancel, Clock, Logger } from "#runtime";
 import { replaceFile } from "#storage";

@@ -13,9 +13,8 @@ import { KeyPrefix } from "../../values/ranges.ts";
 import { Rewrite } from "../../values/rewrite.ts";
 import type { Located, Scope } from "../commit-slots.ts";
 import { idOf } from "../commit-slots.ts";
-import type { KeyspaceRange, ReadSet } from "./reads.ts";
 import { TxGate } from "./gate.ts";
-import type { Row, RunReads } from "./reads.ts";
+import type { KeyspaceRange, ReadSet, Row, RunReads } from "./reads.ts";
 
 /** A loop may end at any entry, so its pages start small and grow. */
 const pageRowsMin = 32;
