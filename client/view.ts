@@ -50,7 +50,6 @@ import type { AnyIndexes, Collection, CollectionOptions } from "./collections/ty
  * The keys under one prefix, with a codec for their values: `kv.at("t/a/")`. Besides the methods of
  * {@link Keys}, a view has transactions, locks, queues, collections, snapshots and undo. All of them take and
  * return keys without the prefix, and read or write no key outside it.
- * @hideconstructor
  */
 export class View<T = Value> extends TypedKeys<T> {
   /** Its scope is the view's prefix (R130). */
