@@ -20,12 +20,3 @@ it("count adds up the counts of all requests", async () => {
   });
   expect((await count(first)).result).toMatchObject({ code: "forbidden" });
 });
-
-it("count starts over with a scan if it meets a server without the route", async () => {
-  const page = { body: { items: [{ key: "ab1", revision: 1 }], cursor: null } };
-  const { result, requests } = await count(first, problem(404, "no_such_route"), page);
-  expect([result, requests[2]]).toEqual([
-    1,
-    "GET /v1/scan?prefix=ab&keys_only=true&consistency=stale&limit=1000",
-  ]);
-});

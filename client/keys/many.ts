@@ -49,7 +49,7 @@ export async function writeMany(
     const { length } = binaryKey;
     if (length === 0 || length > keyBytesMax)
       throw badParameter(`${method}: a key must have 1 to ${keyBytesMax} bytes, not ${length}`);
-    const json = JSON.stringify(await body(space.caller.seams.warn));
+    const json = JSON.stringify(await body());
     if (json.length > room || batches.at(-1)?.length === operationsMax) {
       batches.push([]);
       room = lengthMax;

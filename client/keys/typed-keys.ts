@@ -1,6 +1,6 @@
 import { keysMethods } from "../arguments/arguments.ts";
 import { addChecks, ignore } from "../arguments/check.ts";
-import { type Code, KvorumError } from "../base/errors.ts";
+import type { Code } from "../base/errors.ts";
 import type {
   Attach,
   Call,
@@ -207,7 +207,7 @@ export class TypedKeys<T> implements Keys<T> {
     await inOrder(this.#space, call, {
       keys: puts,
       onWait: () => {
-        puts = encodedNow(puts, this.#space.caller.seams.warn);
+        puts = encodedNow(puts);
       },
       send: (own) => {
         const writes = new Map(puts.map((put, i) => [textOf(all[i]?.[0] ?? ""), put]));
@@ -291,21 +291,13 @@ export class TypedKeys<T> implements Keys<T> {
     const { caller, path } = this.#space;
     const target = `${path}/count?${this.#prefix.scanQuery(range)}`;
     let count = 0;
-    try {
-      for (let cursor: string | undefined; ; ) {
-        const request = { method: "GET", path: target, query: { ...freshness(options), cursor } } as const;
-        const part = await callJson<{ count: number; cursor: string | null }>(caller, request, options);
-        count += part.count;
-        if (part.cursor === null) return count;
-        cursor = part.cursor;
-      }
-    } catch (error) {
-      if (!KvorumError.is(error, "no_such_route")) throw error;
+    for (let cursor: string | undefined; ; ) {
+      const request = { method: "GET", path: target, query: { ...freshness(options), cursor } } as const;
+      const part = await callJson<{ count: number; cursor: string | null }>(caller, request, options);
+      count += part.count;
+      if (part.cursor === null) return count;
+      cursor = part.cursor;
     }
-    // An older server cannot count, so the client counts the keys of a scan.
-    count = 0;
-    for await (const _ of this.scan(range, { ...options, keysOnly: true })) count += 1;
-    return count;
   }
 
   history(keys: Key | Range, options: HistoryOptions = {}): Listing<Version<T>> {

@@ -24,7 +24,7 @@ export async function runBatch<const Ops extends readonly Operation<unknown>[]>(
   options: Omit<Write, "ttl"> & Read = {},
   grouping: Pick<EncodedBatch, "groups" | "routingKey"> = {},
 ): Promise<BatchResults<Ops>> {
-  const body = JSON.stringify({ ops: await bodiesOf(operations, space.caller.seams.warn) });
+  const body = JSON.stringify({ ops: await bodiesOf(operations) });
   const items = await sendBatch(space, { ...grouping, operations, body }, options);
   const results = items.map(async (item, i) => {
     if (item.error !== undefined && !isCondition(item.error.code)) return errorOfProblem(item.error);

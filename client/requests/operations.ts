@@ -262,14 +262,17 @@ export function located<Part extends Condition>(space: Space, keyspace: string, 
   return keyspace === space.keyspace ? part : inKeyspace(keyspace, part);
 }
 
-export function bodiesOf(parts: readonly Condition[], warn?: Warn): Promise<object[]> {
-  return Promise.all(parts.map(({ body }) => body(warn)));
+export function bodiesOf(parts: readonly Condition[]): Promise<object[]> {
+  return Promise.all(parts.map(({ body }) => body()));
 }
 
-/** Starts to encode the parts, so that later changes of their values do not count. */
+/**
+ * Starts to encode the parts, so that later changes of their values do not count.
+ * @param warn - receives the warnings of parts that the application has created
+ */
 export function encodedNow<Part extends Condition>(
   parts: readonly Part[],
-  warn: Warn | undefined,
+  warn?: Warn,
   { idempotencyKey }: Pick<Write, "idempotencyKey"> = {},
 ): Part[] {
   return parts.map((part) => {

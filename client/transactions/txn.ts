@@ -92,12 +92,8 @@ export async function sendTransaction(
   commit?: Query,
 ): Promise<{ readonly succeeded: boolean; readonly results: readonly OperationResult[] }> {
   const { caller, path } = space;
-  const compared: readonly { readonly key?: unknown }[] = await bodiesOf(conditions, caller.seams.warn);
-  const body = JSON.stringify({
-    if: compared,
-    then: await bodiesOf(onTrue, caller.seams.warn),
-    else: await bodiesOf(onFalse, caller.seams.warn),
-  });
+  const compared: readonly { readonly key?: unknown }[] = await bodiesOf(conditions);
+  const body = JSON.stringify({ if: compared, then: await bodiesOf(onTrue), else: await bodiesOf(onFalse) });
   const headers = {
     "content-type": "application/json",
     ...(commit && { "kvorum-results": "none" }),
