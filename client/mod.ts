@@ -4,7 +4,8 @@
  * @module
  */
 
-export type { Admin, ClientAdmin, PlanOptions, ScrubAdmin } from "./admin/admin.ts";
+// A bundle has its modules in the order of these exports, and compresses better with related ones together.
+// biome-ignore-all assist/source/organizeImports: the exports go from the lowest layer to the highest
 export {
   type Attempt,
   type Code,
@@ -64,6 +65,54 @@ export type {
   Writable,
   Write,
 } from "./base/types.ts";
+export {
+  bytes,
+  type Codec,
+  counter,
+  type InferOutput,
+  type JsonOptions,
+  json,
+  type StandardSchemaV1,
+  text,
+} from "./values/codec.ts";
+export { parseTuple, type TuplePart, tuple } from "./values/tuple.ts";
+export type { BatchResults } from "./requests/batch.ts";
+export {
+  type Condition,
+  type Conditions,
+  inKeyspace,
+  type Operation,
+  type Operations,
+  op,
+  type PutOperationOptions,
+  when,
+} from "./requests/operations.ts";
+export type { Snapshot, SnapshotKeys, SnapshotKeyspace, SnapshotOptions } from "./snapshots/snapshot.ts";
+export { outsideTransaction } from "./transactions/outside-writes.ts";
+export type { Transaction, TransactionResult, WithoutResults } from "./transactions/txn.ts";
+export type { AddOptions, CronFunction, QueueOptions, TxQueue } from "./queues/jobs/types.ts";
+export type {
+  Tx,
+  TxKeys,
+  TxOptions,
+  TxPutOptions,
+  TxScan,
+  TxScanOptions,
+} from "./transactions/callback/types.ts";
+export type { SkipReason, Undone, UndoOptions } from "./keys/undo.ts";
+export type {
+  Added,
+  FailedJob,
+  Job,
+  JobInfo,
+  JobState,
+  Queue,
+  QueueCounts,
+  Rate,
+  Schedule,
+  ScheduleOptions,
+  WorkOptions,
+} from "./queues/types.ts";
 export type {
   AnyIndexes,
   BuildReport,
@@ -81,53 +130,6 @@ export type {
   TxUniqueIndex,
   UniqueIndex,
 } from "./collections/types.ts";
-export type { SkipReason, Undone, UndoOptions } from "./keys/undo.ts";
-export { type Addresses, Kvorum, type KvorumOptions } from "./kvorum.ts";
-export type { AddOptions, CronFunction, QueueOptions, TxQueue } from "./queues/jobs/types.ts";
-export type {
-  Added,
-  FailedJob,
-  Job,
-  JobInfo,
-  JobState,
-  Queue,
-  QueueCounts,
-  Rate,
-  Schedule,
-  ScheduleOptions,
-  WorkOptions,
-} from "./queues/types.ts";
-export type { BatchResults } from "./requests/batch.ts";
-export {
-  type Condition,
-  type Conditions,
-  inKeyspace,
-  type Operation,
-  type Operations,
-  op,
-  type PutOperationOptions,
-  when,
-} from "./requests/operations.ts";
-export type { Snapshot, SnapshotKeys, SnapshotKeyspace, SnapshotOptions } from "./snapshots/snapshot.ts";
-export type {
-  Tx,
-  TxKeys,
-  TxOptions,
-  TxPutOptions,
-  TxScan,
-  TxScanOptions,
-} from "./transactions/callback/types.ts";
-export { outsideTransaction } from "./transactions/outside-writes.ts";
-export type { Transaction, TransactionResult, WithoutResults } from "./transactions/txn.ts";
-export {
-  bytes,
-  type Codec,
-  counter,
-  type InferOutput,
-  type JsonOptions,
-  json,
-  type StandardSchemaV1,
-  text,
-} from "./values/codec.ts";
-export { parseTuple, type TuplePart, tuple } from "./values/tuple.ts";
+export type { Admin, ClientAdmin, PlanOptions, ScrubAdmin } from "./admin/admin.ts";
 export type { View } from "./view.ts";
+export { type Addresses, Kvorum, type KvorumOptions } from "./kvorum.ts";

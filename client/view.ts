@@ -20,8 +20,8 @@ import { anyValue, bytes, type Codec } from "./values/codec.ts";
 import { KeyPrefix } from "./values/ranges.ts";
 import { prefixed } from "./requests/prefixed.ts";
 import { addSpans, type Space, spaceOf } from "./requests/space.ts";
-import { inOrder } from "./keys/ordered-writes.ts";
 import { TypedKeys, unorderedKeys } from "./keys/typed-keys.ts";
+import { inOrder } from "./keys/ordered-writes.ts";
 import { type BatchResults, runBatch } from "./requests/batch.ts";
 import { type Condition, encodedNow, type Operation, unlessLossy } from "./requests/operations.ts";
 import {
@@ -32,11 +32,11 @@ import {
   type WithoutResults,
 } from "./transactions/txn.ts";
 import { type Undone, type UndoOptions, undo } from "./keys/undo.ts";
-import { openSnapshot, type Snapshot, type SnapshotOptions } from "./snapshots/snapshot.ts";
 import { grantLease } from "./locks/lease.ts";
 import { acquireLock } from "./locks/lock.ts";
 import { runCallback } from "./transactions/callback/run.ts";
 import type { Tx, TxOptions } from "./transactions/callback/types.ts";
+import { openSnapshot, type Snapshot, type SnapshotOptions } from "./snapshots/snapshot.ts";
 import { inView, queueMethods } from "./queues/jobs/arguments.ts";
 import { QueueStore } from "./queues/jobs/store.ts";
 import type { QueueOptions } from "./queues/jobs/types.ts";
