@@ -12,7 +12,10 @@ const contents = [
     "the client",
     "[Kvorum](#class-kvorum), [KvorumOptions](#interface-kvorumoptions), [KvorumError](#class-kvorumerror)",
   ],
-  ["keys", "[View](#interface-view), [Keys](#interface-keys), [Entry](#interface-entry), [Range](#type-range)"],
+  [
+    "keys",
+    "[View](#interface-view), [Keys](#interface-keys), [Entry](#interface-entry), [Range](#type-range)",
+  ],
   ["options", "[Call](#interface-call), [Read](#interface-read), [Write](#interface-write)"],
   ["values", "[json](#function-json), [Codec](#interface-codec), [tuple](#function-tuple)"],
   ["transactions", "[Tx](#interface-tx), [op](#interface-operations), [when](#interface-conditions)"],

@@ -75,15 +75,13 @@ it("a revocation by another client is signalled at the next renewal", async () =
   expect(KvorumError.is(lease.lost.reason, "no_such_lease")).toBe(true);
 });
 
-it("R66: an idempotency key in shared options replays neither a lock nor a lease", async () => {
+it("R66: a lock and a lease reject an idempotency key, which would replay another holder's", async () => {
   const options = { ttl: "9s", idempotencyKey: "shared" } as const;
   const kv = cluster.client();
-  await using _lock = await kv.lock("job", options);
-  const rival = cluster.client().lock("job", { ...options, wait: 0 });
-  await expect(rival).rejects.toMatchObject({ code: "conflict" });
-  await (await kv.lease(options)).revoke();
-  await using lease = await kv.lease(options);
-  expect(await kv.txn({ if: [when.lease(lease)] })).toMatchObject({ succeeded: true });
+  const rejected = { code: "bad_parameter", message: expect.stringContaining("idempotencyKey") };
+  await expect(kv.lock("job", options)).rejects.toMatchObject(rejected);
+  await expect(kv.lease(options)).rejects.toMatchObject(rejected);
+  expect(await kv.get("job")).toBeNull();
 });
 
 it("lists leases in pages, omits their keys from backups, and rejects bad requests by name", async () => {

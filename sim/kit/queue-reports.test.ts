@@ -39,8 +39,8 @@ it("without onError, each failed attempt is a warning, and these silence no othe
   await take(queue, 101, fail, { concurrency: 101, onError: undefined });
   expect(worker.warnings.length).toBe(101);
   expect(worker.warnings[0]).toBe('queue "loud": job "a\\nb" threw "Error: no"');
-  await worker.kv.get("k", { unknown: 1 } as never);
-  expect(worker.warnings.at(-1)).toContain("unknown");
+  await worker.kv.get("k", { traceparent: 7 } as never);
+  expect(worker.warnings.at(-1)).toContain("traceparent");
 });
 
 it("an exception of onError stops the worker, and the job keeps its own error", async () => {

@@ -45,7 +45,7 @@ describe("a test cluster", () => {
     expect(await cluster.client().admin.listKeyspaces()).toMatchObject([keyspace]);
   });
 
-  it("has the history budget of a new cluster, and lets new keyspaces inherit its history", async () => {
+  it("R131: has the history budget of a new cluster, and lets new keyspaces inherit its history", async () => {
     const { admin } = (await start({ nodes: 1 })).client();
     expect(await admin.getSettings()).toMatchObject({ history_disk_percent: advisedHistoryDiskPercent });
     expect(await admin.createKeyspace({ name: "a" })).toMatchObject({ history_ms: 86_400_000 });

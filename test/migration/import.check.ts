@@ -73,7 +73,8 @@ it("etcd's keys arrive decoded, and its partial exports are rejected", async () 
     ${printBinary} | etcdctl put $'e/\\xff'
     etcdctl put e/lock me --lease $(etcdctl lease grant 600 | cut -d ' ' -f 2)
     etcdctl snapshot save etcd.db`);
-  const copy = (flags: string): string => `etcdctl get "" --prefix -w json ${flags} | kvorum import --json --skip leased`;
+  const copy = (flags: string): string =>
+    `etcdctl get "" --prefix -w json ${flags} | kvorum import --json --skip leased`;
   for (const flags of ["", "--hex"]) {
     expect(JSON.parse(await run(copy(flags)))).toEqual({
       imported: 2,

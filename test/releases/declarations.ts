@@ -25,8 +25,8 @@ const forms = ["$", "$<string>", "$<any>", "$<any, any>", "typeof $"];
 /** The unions that programs only pass in, and that may therefore gain alternatives. */
 const argumentUnions = ["kvorum/raft Input"];
 
-/** The interfaces that only the client implements, and that may therefore gain required members. */
-const resultInterfaces = ["kvorum ClientAdmin"];
+/** The types that only the package implements, and that may therefore gain required members. */
+const resultInterfaces = ["kvorum ClientAdmin", "kvorum/keyv KeyvKvorum"];
 
 /** The declarations that the exports of a built checkout reach. */
 export function declarationsOf(checkout: string): Declarations {

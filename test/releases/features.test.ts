@@ -18,6 +18,7 @@ import {
   mailsOf,
   readChanges,
   readResponses,
+  withoutVolatile,
   readStates,
   usersOf,
 } from "./features.ts";
@@ -65,7 +66,8 @@ describe.each(recorded)("release %s", (release) => {
   });
 
   it("its keys, versions, snapshot, limits, tokens, audit log and lease open after kill -9", async () => {
-    expect(await readResponses(client, Object.keys(features.responses))).toMatchObject(features.responses);
+    const recorded = withoutVolatile(features.responses);
+    expect(await readResponses(client, Object.keys(recorded))).toMatchObject(recorded);
     expect(await readStates(kv)).toEqual(features.states);
   });
 

@@ -50,17 +50,26 @@ export function readStates(kv: Kvorum): Promise<State[]> {
 }
 
 /** The fields that change without a request. */
-const volatile = new Set(["earliest", "last_used", "bytes", "kept_bytes"]);
+const volatile = new Set([
+  "earliest",
+  "last_used",
+  "bytes",
+  "kept_bytes",
+  "history_bytes",
+  "history_window_ms",
+  "history_expected_ms",
+]);
+
+export function withoutVolatile(response: object): object {
+  return JSON.parse(JSON.stringify(response), (name, value) => (volatile.has(name) ? undefined : value));
+}
 
 export async function readResponses(
   client: HttpClient,
   paths: readonly string[],
 ): Promise<Features["responses"]> {
   const found: Record<string, object> = {};
-  for (const path of paths) {
-    const text = JSON.stringify(await client.json(path));
-    found[path] = JSON.parse(text, (name, value) => (volatile.has(name) ? undefined : value));
-  }
+  for (const path of paths) found[path] = withoutVolatile(await client.json<object>(path));
   return found;
 }
 

@@ -55,7 +55,7 @@ function testRelease(release: string): void {
     ({ client } = await startSingleNode(shared, { folder, environment }));
   });
 
-  it("its data directory opens after kill -9 with every key, keyspace, shard and setting", async () => {
+  it("R132: its data directory opens after kill -9 with every key, keyspace, shard and setting", async () => {
     expect(await readKeys(client, paths)).toEqual(contents.keys);
     expect(await countKeys(client)).toBe(presentKeys);
     expect(await readKeyspaces(client)).toEqual(contents.keyspaces);

@@ -42,7 +42,7 @@ describe("the data directory", () => {
 });
 
 describe("kvorum dev", () => {
-  it("is what npm start runs, without a flag", () => {
+  it("R131: is what npm start runs, without a flag", () => {
     expect(JSON.parse(readFileSync("package.json", "utf8")).scripts.start).toMatch(/ dev$/);
   });
 
