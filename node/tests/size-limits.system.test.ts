@@ -114,6 +114,14 @@ describe("R85: a keyspace at its size limit", () => {
     ]);
   });
 
+  it("R133: each get behind a rejected write of a pipeline reads its own key", async () => {
+    // The read window starts at one get.
+    await cluster.redis(...Array.from({ length: 20 }, () => "GET absent"));
+    const [rejected, ...replies] = await cluster.redis("SET c 1", "GET d", "GET absent", "GET e", "GET e");
+    expect(rejected).toMatch(/^-OOM/);
+    expect(replies).toEqual(["$1000", value, "$-1", "$1000", value, "$1000", value]);
+  });
+
   it("releases Consul's locks and semaphores, unless that adds much data", async () => {
     const write = async (path: string, body: string) => {
       const { status, text } = await cluster.send(`PUT consul:/v1/kv/tree/${path}`, body);

@@ -1,4 +1,11 @@
-import { batchIdempotencyKey, type Txn, type TxnOp, type TxnOpFailure, type TxnOpResult } from "#proto";
+import {
+  batchIdempotencyKey,
+  equalBytes,
+  type Txn,
+  type TxnOp,
+  type TxnOpFailure,
+  type TxnOpResult,
+} from "#proto";
 import type { Clock } from "#runtime";
 import { rejectedAmong } from "./core/admission/size-gate.ts";
 import type { ReadSpec } from "./core/calls/replica-read-call.ts";
@@ -14,7 +21,7 @@ import type { Router } from "./router.ts";
 export type OpOutcome = (Served & TxnOpResult) | Failure;
 
 export interface OpsRequest extends Omit<TxnIntent, "txn"> {
-  /** All in one shard, or else the outcome is `cross_shard`. If all are gets, they have the same key. */
+  /** All in one shard, or else the outcome is `cross_shard`. */
   readonly ops: readonly TxnOp[];
   /** Applies if all operations are gets. Linearizable by default. */
   readonly freshness?: ReadSpec;
@@ -24,8 +31,8 @@ const linearizable: ReadSpec = { consistency: "linearizable" };
 const none = [] as const;
 
 /**
- * Runs independent operations in order, as one request to their shard. If all are gets, they share one read
- * and bypass the log.
+ * Runs independent operations in order, as one request to their shard. If all are gets, they bypass the log,
+ * and those of one key share one read.
  * @param done - called once for each operation
  */
 export function executeOps(
@@ -45,15 +52,23 @@ export function executeOps(
 ): void {
   const first = ops[0];
   if (first !== undefined && ops.every(({ kind }) => kind === "get")) {
+    const other = ops.findIndex(({ key }) => key !== first.key && !equalBytes(key, first.key));
+    const shared = other < 0 ? ops.length : other;
     const onRead = (outcome: OpOutcome): void => {
-      for (let i = 0; i < ops.length; i++) done(outcome, i);
+      // A failure also ends the later gets, or each would wait for a timeout of its own.
+      const ended = outcome.kind === "failed" ? ops.length : shared;
+      for (let i = 0; i < ended; i++) done(outcome, i);
+      if (ended === ops.length) return;
+      // The next key is read afterwards, so that it shows no older state (R133).
+      const rest = { keyspace, ops: ops.slice(shared), timeoutMs, requester, freshness };
+      executeOps(router, rest, (own, i) => done(own, shared + i));
     };
-    router.read({ keyspace, key: first.key, timeoutMs, ...freshness, requester }, onRead, ops.length);
+    router.read({ keyspace, key: first.key, timeoutMs, ...freshness, requester }, onRead, shared);
     return;
   }
   const txn = { if: none, then: ops, else: none, mode: "independent" } as const;
   router.execute({ keyspace, txn, timeoutMs, id, client, attribution, isRebuild, requester }, (outcome) => {
-    const isRejected = rejectedAmong(outcome, ops);
+    const isRejected = rejectedAmong(outcome, ops) ?? rejectedByStandby(outcome, ops);
     if (isRejected !== undefined) {
       const others = ops.flatMap((op, i) => (isRejected(op) ? [] : [i]));
       const request = {
@@ -70,15 +85,14 @@ export function executeOps(
       executeOps(router, request, (own, i) => done(own, others[i] ?? 0));
       return;
     }
-    const isStandby = outcome.kind === "failed" && outcome.code === "standby";
-    for (let i = 0; i < ops.length; i++) {
-      const op = ops[i];
-      // A standby serves the gets that shared the request with a write.
-      if (isStandby && op?.kind === "get")
-        router.read({ keyspace, key: op.key, timeoutMs, ...linearizable }, (read) => done(read, i));
-      else done(outcomeOfOp(outcome, i), i);
-    }
+    for (let i = 0; i < ops.length; i++) done(outcomeOfOp(outcome, i), i);
   });
+}
+
+/** A standby rejects only the writes of a request, and serves the gets that share it. */
+function rejectedByStandby(outcome: TxnOutcome, ops: readonly TxnOp[]): ((op: TxnOp) => boolean) | undefined {
+  const isWrite = ({ kind }: TxnOp): boolean => kind !== "get";
+  return outcome.kind === "failed" && outcome.code === "standby" && !ops.every(isWrite) ? isWrite : undefined;
 }
 
 interface BulkAccess {
