@@ -13,7 +13,7 @@ const namesMax = 10;
 const kinds = [
   {
     kind: "collection",
-    pattern: /^([^!]+)!(?=definition$|records\/|lists\/|index\/)/,
+    pattern: /^(.+?)!(?=definition$|records\/|lists\/|index\/)/s,
     advice:
       "indexes may disagree with their records; call checkIndexes({ repair: true }), and then buildIndex for each index",
   },

@@ -54,6 +54,7 @@ it("R99: names the collections and queues that it has written, and the repair", 
   expect(code).toBe(0);
   expect(err).toMatch(/collections users, posts in keyspace default .* checkIndexes\(\{ repair: true \}\)/);
   expect(err).toMatch(/queue mail in keyspace default .* may now exist twice/);
+  expect((await importing(ndjson(row("sacme!users!records/1")))).err).toContain("collection sacme!users");
   expect((await importing(ndjson(row("hello!"), row("users!definitions")))).err).toBe("");
 });
 
