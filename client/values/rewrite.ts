@@ -169,9 +169,7 @@ export class Rewrite {
   checkWrite<T>(codec: Codec<T>, place: Place): void {
     if (this.#lossy.size === 0 || !isSchemaless(codec)) return;
     if (this.#lossy.has(idOf(place)) && this.#reads.has(idOf(place)))
-      reject(
-        `the write would drop fields that its read has stripped; use that codec, ${dropAdvice}`,
-      );
+      reject(`the write would drop fields that its read has stripped; use that codec, ${dropAdvice}`);
   }
 
   /** Removes the marks. A read that completes later marks nothing. */

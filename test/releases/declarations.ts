@@ -57,23 +57,18 @@ export function recordedDeclarations(release: string): Declarations {
 /**
  * Finds the exports of a release that a later build has changed incompatibly. A value of the old type must
  * fit the new one, as an argument or a test double does, and a new value the old type, as a result does.
- * @param accepted - a build whose incompatibilities with the release are not reported
  * @returns the compiler's explanation for each export
  */
-export function incompatibilities(
-  release: Declarations,
-  later: Declarations,
-  accepted: Declarations = release,
-): Record<string, string> {
+export function incompatibilities(release: Declarations, later: Declarations): Record<string, string> {
   const checks = checksOf(release, later, "later");
   // A class with `#private` can have no test double. Without the mark, the later class can still fit it.
   const unmarked = Object.entries(release).map(([path, text]) => [path, text.replaceAll("#private;", "")]);
-  const errors = compile({ release: Object.fromEntries(unmarked), later, accepted }, [
+  const errors = compile({ release: Object.fromEntries(unmarked), later, same: release }, [
     ...checks,
-    ...checksOf(release, accepted, "accepted"),
+    ...checksOf(release, release, "same"),
   ]);
   const found: Record<string, string> = {};
-  const unchecked = new Set(accepted === release ? checks.map(({ name }) => name) : []);
+  const unchecked = new Set(checks.map(({ name }) => name));
   for (const [line, { name }] of checks.entries()) {
     if (errors.has(checks.length + line)) continue;
     unchecked.delete(name);
