@@ -290,9 +290,18 @@ describe("R70: a transaction's idempotency key does not depend on its keys", () 
     const never = { kind: "exists", key: Buffer.from("absent"), exists: true } as const;
     const failing = { if: [never], then: [increment("a")] };
     expect(cluster.request(failing, keyed("first", "order"))).toMatchObject({ succeeded: false });
-    expect(cluster.request({ then: [increment("b")] }, keyed("second", "order"))).toMatchObject(fresh);
+    const value = { kind: "value", key: never.key, value: never.key } as const;
+    const probe = { if: [value, { ...never, exists: false }], then: [increment("absent")] };
+    expect(cluster.request(probe, keyed("probe", "order"))).toMatchObject({ succeeded: false });
+    // Another call starts with the same key for its attempt.
+    expect(cluster.request({ then: [increment("b")] }, keyed("first", "order"))).toMatchObject(fresh);
     expect(cluster.request({ then: [increment("c")] }, keyed("third", "order"))).toMatchObject(conflict);
-    expect(cluster.request(failing, keyed("first", "order"))).toMatchObject(conflict);
+    expect(cluster.request(probe, keyed("probe", "order"))).toMatchObject(conflict);
+    expect(cluster.request(failing, keyed("second", "order"))).toMatchObject(conflict);
+    expect(cluster.request(failing, keyed("first", "order"))).toMatchObject({
+      succeeded: false,
+      replayed: true,
+    });
   });
 
   it("tenants and scopes have their own keys, and a replaced token finds its records", async () => {

@@ -8,7 +8,7 @@
 import { encodeTransient, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 import { gates } from "../gates.ts";
 import { encodedKeyBytesMax } from "../keys/keys.ts";
-import type { Fingerprint } from "./idempotency.ts";
+import { type Fingerprint, isCommandId } from "./idempotency.ts";
 import { type Provenance, provenanceFields, readProvenance, readTimeMicros } from "./provenance.ts";
 import { type Branch, decodeTxn, emptyTxn, encodeTxn, type Txn, txnKeys, txnOpsMax } from "./txn.ts";
 import { type BranchFailure, failureFields, readFailure } from "./txn-result.ts";
@@ -110,8 +110,11 @@ export interface Decide extends TxnTry {
   readonly fingerprint: Fingerprint;
   /** With `provenance`: the highest clock of a shard that has voted. The commit time is above it (R75). */
   readonly votedMicros?: number | undefined;
-  /** With `provenance`: an abort leaves the idempotency key unused (R70). Needs `gates.lastingKeys`. */
-  readonly recordsOnlyCommit?: true | undefined;
+  /**
+   * With `provenance`: the idempotency key under which an abort is recorded, so that the command's own stays
+   * unused (R70). Needs `gates.lastingKeys`.
+   */
+  readonly abortId?: string | undefined;
 }
 
 /** The branch that every part executes, or `abort`. */
@@ -170,7 +173,7 @@ export function encodeCommitStep(step: CommitStep): Uint8Array {
  * (R11).
  */
 export function stepMinClusterVersion(step: CommitStep): number {
-  if (step.kind === "check_purge" || (step.kind === "decide" && step.recordsOnlyCommit === true))
+  if (step.kind === "check_purge" || (step.kind === "decide" && step.abortId !== undefined))
     return gates.lastingKeys;
   const hasOption =
     "part" in step
@@ -189,8 +192,8 @@ function stepFields(step: CommitStep): readonly unknown[] {
     }
     case "decide": {
       const { length, checksum } = step.fingerprint;
-      const { votes, parts, provenance, votedMicros = 0, isUnlimited, recordsOnlyCommit } = step;
-      const options = recordsOnlyCommit ? [isUnlimited === true, true] : optionFields(isUnlimited);
+      const { votes, parts, provenance, votedMicros = 0, isUnlimited, abortId } = step;
+      const options = abortId === undefined ? optionFields(isUnlimited) : [isUnlimited === true, abortId];
       const timed = provenance === undefined ? [] : [provenanceFields(provenance), votedMicros, ...options];
       return [...tryFields(step), voteFields(votes), parts.map(addressFields), length, checksum, ...timed];
     }
@@ -245,7 +248,7 @@ export function decodeCommitStep(bytes: Uint8Array): CommitStep {
       const provenance = f.optional((r) => readProvenance(r.any()));
       const votedMicros = provenance && readTimeMicros(f);
       const isUnlimited = readOption(f) || undefined;
-      const recordsOnlyCommit = readOption(f) || undefined;
+      const abortId = f.optional((r) => readAbortId(r.any()));
       return {
         kind: "decide",
         txnId,
@@ -259,7 +262,7 @@ export function decodeCommitStep(bytes: Uint8Array): CommitStep {
         provenance,
         votedMicros,
         isUnlimited,
-        recordsOnlyCommit,
+        abortId,
       };
     }
     case tags.finish: {
@@ -390,6 +393,10 @@ export function readIntegers(f: FieldReader): number[] {
 export function readTxnId(value: unknown): string {
   const isValid = typeof value === "string" && value.length <= txnIdLengthMax && /^[\x21-\x7e]+$/.test(value);
   return isValid ? value : fail("invalid transaction id");
+}
+
+function readAbortId(value: unknown): string {
+  return typeof value === "string" && isCommandId(value) ? value : fail("invalid idempotency key");
 }
 
 function atMost<T>(list: T[], max: number, what: string): T[] {

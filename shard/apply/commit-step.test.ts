@@ -20,6 +20,7 @@ import {
   ProtocolError,
   type ShardDescriptor,
   type StoredValue,
+  stepMinClusterVersion,
   type Txn,
   txnReadBytesMax,
   type Verdict,
@@ -426,6 +427,32 @@ describe("R70: the order of rejections", () => {
     const committed = shard.step(decideStep("t", { then: [putOp("k", "v")] }), "k", "id");
     expect(committed).toMatchObject({ kind: "decided", txnId: "t", verdict: "then" });
     expect([lookUp(1), lookUp(2)]).toEqual([committed, conflict]);
+  });
+
+  const provenance = { by: "", action: "", extent: 0 };
+  const attempt = (abortId: string, holds: boolean): CommitStep =>
+    decideStep("t", {}, { votes: { ...claimVotes, holds }, parts: [], provenance, abortId });
+
+  it("R24: an abort with its own key is final for its copies, and leaves the command's key unused", () => {
+    const shard = new Shard();
+    const limits = { keepMs: 60_000, keepPerShard: 10, separatesResults: true, separatesKeys: true };
+    shard.internal(encodeIdempotencyLimits({ ...limits, keysMax: 2 }));
+    const send = (abortId: string, holds: boolean) => shard.step(attempt(abortId, holds), "k", "id");
+    const aborted = send("id 01", false);
+    expect(aborted).toMatchObject({ verdict: "abort" });
+    expect(send("id 01", true)).toEqual(aborted);
+    const committed = send("id 02", true);
+    expect(committed).toMatchObject({ verdict: "then" });
+    expect(shard.step(attempt("new 01", true), "k", "new")).toEqual({ kind: "id_rejected", reason: "full" });
+    expect([send("id 01", true), send("id 02", false)]).toEqual([aborted, committed]);
+  });
+
+  it("R11, R12: the key of an abort keeps its bytes, needs cluster version 11, and is validated", () => {
+    const step = attempt("id 01", true);
+    expect(Buffer.from(encodeCommitStep(step)).toString("hex")).toMatch(/00c2a56964203031$/);
+    expect(decodeCommitStep(encodeCommitStep(step))).toMatchObject({ abortId: "id 01" });
+    expect(stepMinClusterVersion(step)).toBe(11);
+    expect(() => decodeCommitStep(encodeCommitStep(attempt("", true)))).toThrow(ProtocolError);
   });
 
   it("a decide with failed votes is recorded, even at a locked key, and a record comes before the votes", () => {

@@ -14,7 +14,7 @@ import type { Effect } from "../dedup/sessions/effect.ts";
 import type { ApplyContext, ClockResult } from "./command.ts";
 import { decide, resolve } from "./home.ts";
 import { lockedEffect } from "./locks.ts";
-import { addRecord, findRecord, identityOf, isCrossShard, txnEffect } from "./once.ts";
+import { abortIdentityOf, addRecord, findRecord, identityOf, isCrossShard, txnEffect } from "./once.ts";
 import { finish, prepare } from "./participant.ts";
 import type { ShardState } from "./shard-state.ts";
 
@@ -64,7 +64,8 @@ export function applySettle(shard: ShardState, command: SettleCommand, { tx }: A
 
 /**
  * Decides at most once per idempotency key, or per sequence number of a client. A rejected try is unrecorded,
- * so it may repeat (R22, R51, R59).
+ * so it may repeat (R22, R51, R59). An abort with a key of its own is replayed even after another request has
+ * committed, so all copies of a request have one outcome (R70).
  */
 function decideOnce(
   shard: ShardState,
@@ -74,13 +75,17 @@ function decideOnce(
   wallMicros: number,
 ): Effect {
   const identity = identityOf(write);
-  const known = identity && findRecord(shard, identity, tx, wallMicros);
+  const abortIdentity = abortIdentityOf(write);
+  const aborted = abortIdentity && findRecord(shard, abortIdentity, tx, wallMicros);
+  if (aborted?.kind === "evaluated" && aborted.replayed) return aborted;
+  // A rejection of the abort's key, as by a full shard, must not hide the record of a commit.
+  const known = (identity && findRecord(shard, identity, tx, wallMicros)) ?? aborted;
   if (known !== undefined && !isCrossShard(known)) return known;
   const response = decide(shard, write, step, tx, wallMicros);
   const effect = effectOf(shard, response);
-  const isDecided = response !== "locked" && response.kind === "decided";
-  const isRecorded = isDecided && (response.verdict !== "abort" || step.recordsOnlyCommit !== true);
-  if (isRecorded && identity !== undefined) addRecord(shard, identity, tx, wallMicros, effect);
+  if (response === "locked" || response.kind !== "decided") return effect;
+  const recordedAs = response.verdict === "abort" ? (abortIdentity ?? identity) : identity;
+  if (recordedAs !== undefined) addRecord(shard, recordedAs, tx, wallMicros, effect);
   return effect;
 }
 

@@ -69,6 +69,17 @@ export function identityOf(decoded: DecodedWrite): Identity | undefined {
   return id.length === 0 ? undefined : { kind: "key", request: requestOf(decoded, id) };
 }
 
+/** What a decide's abort is recorded under, if that is not the write's own identity (R70). */
+export function abortIdentityOf(decoded: DecodedWrite): Identity | undefined {
+  const request = abortRequestOf(decoded);
+  return request && { kind: "key", request };
+}
+
+function abortRequestOf(decoded: DecodedWrite): IdempotentRequest | undefined {
+  const id = decoded.step?.kind === "decide" ? decoded.step.abortId : undefined;
+  return id === undefined ? undefined : requestOf(decoded, Buffer.from(id, "latin1"));
+}
+
 /** @returns undefined if the write may be evaluated; otherwise its replay or its rejection */
 export function findRecord(
   shard: ShardState,
@@ -153,6 +164,8 @@ export function hasRecord(
 ): boolean {
   const write = commandClientWrite(decoded.command);
   if (write === undefined) {
+    const abort = abortRequestOf(decoded);
+    if (abort !== undefined && hasRow(abort.row)) return true;
     const id = commandId(decoded.command);
     return id.length > 0 && hasRow(idempotencyRowOf(decoded.command, id));
   }
@@ -161,8 +174,14 @@ export function hasRecord(
   );
 }
 
-/** The rows that `evaluateOnce` may read; undefined if there is none. */
+/** The rows that the look-up of a write's records may read; undefined if there is none. */
 export function recordRowsOf(shard: ShardState, decoded: DecodedWrite): readonly Uint8Array[] | undefined {
+  const own = ownRowsOf(shard, decoded);
+  const abort = abortRequestOf(decoded);
+  return abort === undefined ? own : [...shard.idempotency.rowsOf(abort), ...(own ?? [])];
+}
+
+function ownRowsOf(shard: ShardState, decoded: DecodedWrite): readonly Uint8Array[] | undefined {
   const write = commandClientWrite(decoded.command);
   if (write !== undefined)
     return shard.clients.mayHaveRow(write) ? [overflowOf(decoded, write).row] : undefined;

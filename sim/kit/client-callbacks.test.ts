@@ -3,6 +3,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { counter, Kvorum, op, outsideTransaction, type Tx, when } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
+import type { Cluster } from "./test-cluster.ts";
 
 let cluster: TestCluster;
 let kv: Kvorum;
@@ -332,6 +333,40 @@ describe("a repeat with the same idempotencyKey is not applied, and is not repor
     isLossy = false;
     await (conflicts > 0 ? order() : expect(order()).rejects.toMatchObject(repeated));
     expect((await kv.get("n"))?.value).toBe(expected);
+  });
+
+  it.each([
+    ["a condition", "seat", "taken"],
+    ["an operation", "charged", "not_a_number"],
+  ])("R24, R70: a delayed copy of a commit applies nothing after %s has failed", async (_name, key, told) => {
+    const once = fresh();
+    let deliver: (() => ReturnType<TestCluster["fetch"]>) | undefined;
+    const client = new Kvorum({
+      ...(cluster as Cluster).clientSeams(),
+      urls: cluster.nodes.map(({ url }) => url),
+      batching: false,
+      async fetch(url, init) {
+        if (deliver !== undefined || new Headers(init.headers).get("idempotency-key") !== once.idempotencyKey)
+          return cluster.fetch(url, init);
+        deliver = () => cluster.fetch(url, { ...init, signal: new AbortController().signal });
+        await rival.put(key, "rival");
+        throw new TypeError("fetch failed", { cause: { code: "ECONNRESET" } });
+      },
+    });
+    const booking = client.transaction(async (tx) => {
+      if (await tx.get("seat")) return "taken";
+      tx.put("seat", "me");
+      tx.increment("charged");
+      return "booked";
+    }, once);
+    expect(await booking.catch(({ code }) => code)).toBe(told);
+    await rival.delete(key);
+    const late = await deliver?.();
+    expect(await kv.count({ prefix: "" })).toBe(0);
+    expect(late?.status).toBe(key === "seat" ? 200 : 409);
+
+    await kv.transaction((tx) => tx.increment("other"), once);
+    expect(await numberAt("other")).toBe(1);
   });
 
   const stock = {

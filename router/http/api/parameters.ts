@@ -298,7 +298,7 @@ export const requestHeaders = {
   "Kvorum-Bulk":
     "`1` lets the writes of one shard share a command, which is faster, but one locked key then delays them all. It applies to a batch of puts and deletes of different keys, without leases or an Idempotency-Key",
   "Kvorum-Commit-Of":
-    "For client libraries, with an Idempotency-Key for each attempt: the idempotency key of a read-modify-write that this transaction attempts to commit. At most one attempt commits, and one that fails is not recorded",
+    "For client libraries, with an Idempotency-Key for each attempt: the idempotency key of a read-modify-write that this transaction attempts to commit. At most one attempt commits, and one that fails leaves this key unused",
   "Kvorum-Idempotency-Scope":
     "Any text. Transactions with one Idempotency-Key and different scopes are independent, unless they have the same first key and content",
   "Kvorum-Results":

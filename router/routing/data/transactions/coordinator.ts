@@ -65,7 +65,7 @@ export interface CoordinatorSpec extends Requested {
   readonly mayDecide?: MayDecide | undefined;
   /** Default: `homeOf` the transaction. */
   readonly home?: Target;
-  readonly recordsOnlyCommit?: true | undefined;
+  readonly abortId?: string | undefined;
 }
 
 /**
@@ -160,7 +160,7 @@ export class Coordinator {
       hasOptions,
       provenance,
       isUnlimited: isUnlimitedTxn(txn.request) || undefined,
-      recordsOnlyCommit: this.#spec.recordsOnlyCommit,
+      abortId: this.#spec.abortId,
       leftMs: this.#leftMs,
       mayDecide,
       isRebuild,

@@ -6,6 +6,7 @@ import type { KeyspaceLookup } from "../../core/routes/keyspace-lookup.ts";
 import { encodedIn } from "../../core/routes/route-map.ts";
 import type { KeyOwner } from "../../core/txn.ts";
 import type { TxnRequest } from "../../core/txn-request.ts";
+import { derivedIdempotencyKey } from "../../core/write-identity.ts";
 import { Coordinator, type CoordinatorSpec, undecided } from "./coordinator.ts";
 import { fingerprintOfRequest, homeOf, scopeOf, type Target } from "./plan.ts";
 import { bindingVote, type Coordination, emptyDecide, isSame, lookUp, type Purpose } from "./scope.ts";
@@ -62,7 +63,8 @@ export class KeyedTransaction {
     const system = yield* keyspaces.find(systemKeyspace, spec.deadlineMs);
     if ("code" in system) throw rejection(system.code, system.detail);
     // A pointer's `txnId` is stored, and never changes: the request's checksum, and the name of its home.
-    const start = `${fingerprintOfRequest(spec.txn).checksum}/`;
+    const fingerprint = fingerprintOfRequest(spec.txn);
+    const start = `${fingerprint.checksum}/`;
     let name = yield* this.#nameOfHome();
     for (const row of this.#rows) {
       const result = yield* this.#decideNothing(row, id, { txnId: start + name, votes: bindingVote });
@@ -74,9 +76,22 @@ export class KeyedTransaction {
     }
     const { context, sender } = this.#through;
     const home = { keyspace: system, key: encodedIn(system, Buffer.from(`once/${name}`)) };
-    const identity = { id: owner.commitOf ?? id };
-    const recordsOnlyCommit = owner.commitOf !== undefined || undefined;
-    return yield* new Coordinator(context, sender, { ...spec, home, identity, recordsOnlyCommit }).run();
+    const { commitOf } = owner;
+    if (commitOf !== undefined && isClaim(spec.txn.request)) return yield* this.#probe(home, commitOf);
+    const identity = { id: commitOf ?? id };
+    const abortId = commitOf && abortIdOf(id, fingerprint);
+    return yield* new Coordinator(context, sender, { ...spec, home, identity, abortId }).run();
+  }
+
+  /**
+   * A commit that can never succeed asks whether another one has. It needs no record, and the replay of one
+   * would hide a later commit.
+   */
+  *#probe(home: Target, commitOf: string): Procedure<TxnOutcome> {
+    const result = yield* this.#decideNothing(home, commitOf, lookUp);
+    if (result.kind !== "responded") return result;
+    const { shard, servedBy, attempts } = result;
+    return { kind: "applied", succeeded: false, results: [], shard, servedBy, attempts, replayed: false };
   }
 
   /** It includes the keyspace's id, so a keyspace that is created again starts without used keys. */
@@ -103,6 +118,17 @@ export class KeyedTransaction {
     if (result.kind !== "failed" || isIdempotencyConflict(result)) return result;
     throw new ProcedureFailure(result.code === "idempotency_expired" ? result : undecided(result));
   }
+}
+
+/**
+ * The idempotency key of a commit's abort, which all copies of the request share. It covers the fingerprint,
+ * because the calls under one key give the same `id` to different commits. Records are stored under it: never
+ * change it.
+ */
+export function abortIdOf(id: string, { length, checksum }: Fingerprint): string {
+  const derived = derivedIdempotencyKey(id, Buffer.from(`abort ${length} ${checksum}`));
+  // With a suffix, a UUIDv7 with `700` would count as a session's key, and expire with those (`kindOfId`).
+  return derived.replace(/(?<=^.{13})-700/, "-7ff");
 }
 
 /**

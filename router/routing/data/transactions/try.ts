@@ -34,7 +34,7 @@ export interface TrySpec extends Pick<TxnTry, "txnId" | "ticket" | "priority">, 
   readonly hasOptions: boolean;
   readonly provenance: Provenance | undefined;
   readonly isUnlimited: true | undefined;
-  readonly recordsOnlyCommit: true | undefined;
+  readonly abortId: string | undefined;
   readonly leftMs: () => number;
   readonly isRebuild: boolean | undefined;
   readonly mayDecide: MayDecide | undefined;
@@ -181,7 +181,7 @@ export class Try {
       parts,
       fingerprint,
       votedMicros: this.#votedMicros,
-      recordsOnlyCommit: this.#spec.recordsOnlyCommit,
+      abortId: this.#spec.abortId,
     };
     const result = yield* this.#sender.call(this.#targetOf(plan.home), step, leftMs(), identity);
     this.attempts += result.attempts;
