@@ -484,7 +484,7 @@ describe("on a clock that is an hour slow, revisions exceed those of the lost cl
     const rows = Array.from({ length: 3_000 }, (_, i) => JSON.stringify({ key: "b", value: String(i) }));
     /** Each state, and the command that follows once it is archived. */
     const steps: (readonly [object, string?])[] = [
-      [rebuilt, "import"],
+      [rebuilt, "import --allow repeats"],
       [written, "keyspaces create new --shards 1"],
       [{ ...written, new: {} }, "keyspaces rm users --yes"],
       [{ default: written.default, new: {} }],
