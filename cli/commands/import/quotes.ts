@@ -2,6 +2,8 @@ import { TextError } from "#runtime";
 
 export const lineBreak: RegExp = /\r\n?|\n/;
 const digits = /^\s*\d+\s*$/;
+/** A number with separators in prose. One that starts a line may be a key and a cell instead. */
+const amount = /(?<=[\p{Sc} ])\d{1,3}(,\d{3})+\b/gu;
 
 /**
  * Rejects rows that have become part of one cell, because a cell starts with a stray quote and a later one
@@ -55,16 +57,18 @@ export class QuoteCheck {
     const isRow = (cells: readonly string[] = []): boolean =>
       cells.length >= width &&
       (keyAt === undefined || !this.#hasNumericKeys || digits.test(cells[keyAt] ?? ""));
-    if (isRow(rows[0]) && isRow(rows.at(-1))) return true;
-    // The first or the last row may be malformed too. A line that only ends with a comma is no evidence.
+    // A line that only ends with a comma is no evidence.
     const filled = rows.filter((cells) => cells.filter((cell) => cell.trim() !== "").length > 1);
+    const last = rows.at(-1) ?? [];
+    if (isRow(rows[0]) && isRow(last) && (width > 2 || filled.includes(last))) return true;
+    // The first or the last row may be malformed too.
     return filled.filter((cells) => cells.length === width).length > 2;
   }
 
-  /** The cells of a line if quotes were text. In prose, a space follows a comma. */
+  /** The cells of a line if quotes were text. In prose, a space follows a comma, or it is in an amount. */
   #cellsOf(line: string): readonly string[] {
     const cells: string[] = [];
-    for (const piece of line.split(this.#delimiter)) {
+    for (const piece of line.replaceAll(amount, "0").split(this.#delimiter)) {
       const isProse = cells.length > 0 && !this.#isPadded && piece.startsWith(" ");
       cells.push(isProse ? cells.pop() + this.#delimiter + piece : piece);
     }
