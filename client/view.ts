@@ -19,7 +19,7 @@ import { addChecks } from "./arguments/check.ts";
 import { anyValue, bytes, type Codec } from "./values/codec.ts";
 import { KeyPrefix } from "./values/ranges.ts";
 import { prefixed } from "./requests/prefixed.ts";
-import { addSpans, type Space, spaceOf } from "./requests/space.ts";
+import { repeatableMsOf, addSpans, type Space, spaceOf } from "./requests/space.ts";
 import { TypedKeys, unorderedKeys } from "./keys/typed-keys.ts";
 import { inOrder } from "./keys/ordered-writes.ts";
 import { type BatchResults, runBatch } from "./requests/batch.ts";
@@ -230,7 +230,7 @@ export class View<T = Value> extends TypedKeys<T> {
     const { caller, scope } = this.#space;
     const isPlain = scope === "" && this.#codec === (anyValue as Codec<unknown>);
     const own = isPlain ? parts : parts.map((part) => prefixed(part, new KeyPrefix(scope), this.#codec));
-    return encodedNow(own.map(unlessLossy), caller.seams.warn, options);
+    return encodedNow(own.map(unlessLossy), caller.seams.warn, repeatableMsOf(this.#space, options));
   }
 }
 

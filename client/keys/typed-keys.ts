@@ -47,6 +47,7 @@ import {
   expectedRevision,
   freshness,
   leaseIdOf,
+  repeatableMsOf,
   type Space,
   ttlOf,
 } from "../requests/space.ts";
@@ -142,7 +143,7 @@ export class TypedKeys<T> implements Keys<T> {
       headers: { ...conditionHeaders(options), "content-type": contentType },
     } as const;
     // Encoding starts now, so that later changes of `value` do not count. A failure is thrown by `send`.
-    const encoding = encodeValue(this.#codec, value, options.idempotencyKey !== undefined);
+    const encoding = encodeValue(this.#codec, value, repeatableMsOf(this.#space, options));
     encoding.catch(ignore);
     return await inOrder<Done | Refused, typeof options>(this.#space, options, {
       keys: [{ key: whole }],

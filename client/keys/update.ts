@@ -3,8 +3,7 @@ import { KvorumError, timeoutError } from "../base/errors.ts";
 import type { Attach, Call, Done, Entry, KeepTtl, Key, Keys, Refused, Write } from "../base/types.ts";
 import { pause } from "../base/within.ts";
 import { Deadline } from "../requests/deadline.ts";
-import type { Space } from "../requests/space.ts";
-import { leaseIdOf } from "../requests/space.ts";
+import { leaseIdOf, repeatableMsOf, type Space } from "../requests/space.ts";
 import { CommitSlots, idOf } from "../transactions/commit-slots.ts";
 import { queuesOf } from "../transactions/key-queues.ts";
 import { OutsideWrites } from "../transactions/outside-writes.ts";
@@ -153,7 +152,7 @@ export async function putOver<T>(
   const { ifRevision, ifAbsent: _, keepTtl, ttl, lease, idempotencyKey, ...call } = options;
   const deadline = new Deadline(space.caller, call);
   const place = { keyspace: space.keyspace, prefix: prefix.text, key };
-  const encode = new Rewrite().overStored(parts, place, value, idempotencyKey !== undefined);
+  const encode = new Rewrite().overStored(parts, place, value, repeatableMsOf(space, options));
   const put = (stored: Entry<Uint8Array> | null) =>
     keys
       .at("", { ...codec, encode: () => encode(() => stored) })

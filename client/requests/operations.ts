@@ -13,7 +13,6 @@ import type {
   Range,
   Refused,
   Value,
-  Write,
 } from "../base/types.ts";
 import { boundsOf } from "../values/bounds.ts";
 import { toJson } from "../values/bytes.ts";
@@ -85,11 +84,11 @@ const uncheckedOp: Operations = {
   put: <T>(key: Key, value: T, options: PutOperationOptions<T> & Partial<If> = {}): Operation<Done> => ({
     key,
     writes: true,
-    async body(_, isRepeatable?: boolean) {
+    async body(_, repeatableMs?: number) {
       const codec = options.codec ?? (anyValue as unknown as Codec<T>);
       const fields = {
         content_type: contentTypeOf(codec, value),
-        value: toJson(await encodeValue(codec, value, isRepeatable)),
+        value: toJson(await encodeValue(codec, value, repeatableMs)),
       };
       return {
         put: {
@@ -154,9 +153,9 @@ export interface Condition {
   /**
    * Builds the JSON form for the request.
    * @param warn - receives warnings about the condition's arguments
-   * @param isRepeatable - the request has the caller's own idempotency key. The body of a put takes it too.
+   * @param repeatableMs - the wall time, if the request has the caller's own idempotency key
    */
-  readonly body: (warn?: Warn, isRepeatable?: boolean) => Promise<object>;
+  readonly body: (warn?: Warn, repeatableMs?: number) => Promise<object>;
 }
 
 /** The type of {@link when}. */
@@ -273,10 +272,10 @@ export function bodiesOf(parts: readonly Condition[]): Promise<object[]> {
 export function encodedNow<Part extends Condition>(
   parts: readonly Part[],
   warn?: Warn,
-  { idempotencyKey }: Pick<Write, "idempotencyKey"> = {},
+  repeatableMs?: number,
 ): Part[] {
   return parts.map((part) => {
-    const body = part.body(warn, idempotencyKey !== undefined);
+    const body = part.body(warn, repeatableMs);
     // The request reports a failure.
     body.catch(ignore);
     return { ...part, body: () => body };
@@ -296,9 +295,9 @@ function checked<T extends object>(scope: string, create: T, signatures: Record<
       check(args, (message) => warnings.push(message));
       const part = run(...args);
       if (warnings.length === 0) return part;
-      const body = (warn?: Warn, isRepeatable?: boolean): Promise<object> => {
+      const body = (warn?: Warn, repeatableMs?: number): Promise<object> => {
         for (const message of warnings) warn?.(message);
-        return part.body(warn, isRepeatable);
+        return part.body(warn, repeatableMs);
       };
       return { ...part, body };
     };

@@ -3,7 +3,7 @@ import { classOf, ignore, kindOf } from "../arguments/check.ts";
 import type { Issue } from "../base/errors.ts";
 import type { Codec, Json, Key, Value } from "../base/types.ts";
 import { isWellFormed, textOf, utf8Of } from "./bytes.ts";
-import { hasHidden, noteRead } from "./hidden-keys.ts";
+import { hasHidden, noteHidden } from "./hidden-keys.ts";
 import { parse, reject, stringify } from "./json-text.ts";
 import { losesData } from "./origin.ts";
 import { textAt } from "./patches.ts";
@@ -166,7 +166,7 @@ export function json(...given: never[] | [StandardSchemaV1, unknown?]): Codec<un
 
 export const dropAdvice = 'or pass { unknownFields: "drop" } to json';
 
-const dateAdvice = ". JSON stores a Date as text, so the schema must convert that, as z.coerce.date() does";
+const dateAdvice = "; a Date is stored as text, so use z.coerce.date()";
 
 function expectsDate(issue: Issue, input: unknown): boolean {
   return /date/i.test(issue.message) && /^"\d+-\d\d-\d\dT/.test(textAt(input, pathOf(issue)) ?? "");
@@ -227,18 +227,18 @@ export function contentTypeOf<T>(codec: Codec<T>, value: T): string {
 
 /**
  * Encodes a value for a request.
- * @param isRepeatable - the request has the caller's own idempotency key
+ * @param repeatableMs - the wall time, if the request has the caller's own idempotency key
  * @throws KvorumError `invalid_value`, or what a custom codec throws
  */
 export async function encodeValue<T>(
   codec: Codec<T>,
   value: T,
-  isRepeatable?: boolean,
+  repeatableMs?: number,
 ): Promise<string | Uint8Array> {
   if ((codec as Codec<unknown>) === anyValue) return encodeAny(value);
   if ((codec as Codec<unknown>) === plainJson) return stringify(value);
   const parts = schemaOf(codec);
-  if (parts) return await storedFormOf(parts, inputOf(parts, value), { isRepeatable });
+  if (parts) return await storedFormOf(parts, inputOf(parts, value), { repeatableMs });
   if (typeof codec.encode !== "function") reject("the codec has no encode method");
   return storable(await codec.encode(value));
 }
@@ -254,7 +254,7 @@ export function decodeValue<T>(
   const parts = schemaOf(codec);
   if (parts === undefined || parts.dropsUnknown) return codec.decode(bytes, contentType);
   return parts.read(bytes).then((decoded) => {
-    noteRead(parts.schema, prefix + textOf(key), isLossy(parts, decoded));
+    if (isLossy(parts, decoded)) noteHidden(parts.schema, prefix + textOf(key));
     return decoded.value;
   });
 }

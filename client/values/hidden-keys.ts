@@ -1,6 +1,7 @@
 /**
- * Remembers the keys whose latest read through a schema has hidden stored data (R98). A put of such a key may
- * write a copy of the value read, so it must keep that data. Any other put needs no read.
+ * Remembers the keys of which a read through a schema has hidden stored data (R98). A put of such a key may
+ * write a copy of the value read, so it must keep that data. Any other put needs no read. A read that hides
+ * nothing removes no key, because it may be of an earlier version or of another keyspace.
  * @module
  */
 import { getOrCreate } from "../base/maps.ts";
@@ -17,10 +18,9 @@ interface HiddenKeys {
 
 const bySchema = new WeakMap<object, HiddenKeys>();
 
-export function noteRead(schema: object, key: string, hides: boolean): void {
-  bySchema.get(schema)?.keys.delete(key);
-  if (!hides) return;
+export function noteHidden(schema: object, key: string): void {
   const own = getOrCreate(bySchema, schema, () => ({ keys: new Set<string>(), hasEvicted: false }));
+  own.keys.delete(key);
   own.keys.add(key);
   if (own.keys.size <= hiddenKeysMax) return;
   const [oldest = key] = own.keys;

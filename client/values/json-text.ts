@@ -17,7 +17,7 @@ export function stringify(value: unknown, isValidated = false): string {
     if (field === null && classOf(original) === "Date") unfit("an invalid Date", name);
     if (isLost(field) || (!isValidated && isChanged(original, Array.isArray(this))))
       unfit(typeof field === "number" ? `${field}` : kindOf(original), name);
-    if (isInstance(field) && (Object.keys(field).length === 0 || (!isValidated && hasPrivateFields(field))))
+    if (isInstance(field) && hasPrivateFields(field, isValidated))
       unfit("an instance with private fields", name, "; give its class a toJSON method");
     return field;
   }
@@ -45,18 +45,31 @@ function isLost(field: unknown): boolean {
   return /^(Error|Map|Set)$/.test(kind) || Object.keys(field).length === 0;
 }
 
+/** A plain object of another realm counts too, and has no private fields. */
 function isInstance(field: unknown): field is object {
-  if (typeof field !== "object" || field === null || Array.isArray(field)) return false;
-  // The prototype of a plain object has none itself, in any realm.
-  const hasClass = Object.getPrototypeOf(Object.getPrototypeOf(field) ?? Object.prototype) !== null;
-  return hasClass && classOf(field) === "Object";
+  return typeof field === "object" && field?.constructor !== Object && classOf(field) === "Object";
 }
 
 /**
- * Only a class's source shows them: as they are written, or as TypeScript, Babel or esbuild compiles them.
+ * The use of a private field, as it is written, or as TypeScript, Babel or esbuild compiles it. A private
+ * method holds no data: it is called, or compiled to a set of `_instances`.
  */
-function hasPrivateFields(instance: object): boolean {
-  return /this\.#|_classPrivateField|__private(Add|Get)/.test(`${instance.constructor}`);
+const privateField = /this\.#(?![\w$]+\()|(_classPrivateField|__private(Add|Get))(?![^)]*_instances)/;
+
+/** A getter, or a `WeakMap` of instances. A minifier leaves these signs of data outside the fields. */
+const outsideData = /\bget [\w$]+\(|\.set\(this\b/;
+
+/** Only the source of the instance's class and of its base classes shows them. */
+function hasPrivateFields(instance: object, isValidated: boolean): boolean {
+  const isEmpty = Object.keys(instance).length === 0;
+  if (isValidated && !isEmpty) return false;
+  for (
+    let type: unknown = instance.constructor;
+    typeof type === "function";
+    type = Object.getPrototypeOf(type)
+  )
+    if (privateField.test(`${type}`) || (isEmpty && outsideData.test(`${type}`))) return true;
+  return false;
 }
 
 /** Whether JSON omits the value, or stores it as null or a list of numbers. */

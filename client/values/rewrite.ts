@@ -22,7 +22,7 @@ import {
   type SchemaParts,
   schemaOf,
 } from "./codec.ts";
-import { noteRead } from "./hidden-keys.ts";
+import { noteHidden } from "./hidden-keys.ts";
 import { reject } from "./json-text.ts";
 import { LongNumbers } from "./long-numbers.ts";
 import { jsonCopyOf, type Origin, traceOrigin } from "./origin.ts";
@@ -120,7 +120,7 @@ export class Rewrite {
   /**
    * Prepares a put of a value that may stem from a read outside this run. Later changes of `value` do not
    * count.
-   * @param isRepeatable - the request has the caller's own idempotency key
+   * @param repeatableMs - the wall time, if the request has the caller's own idempotency key
    * @returns a function that loads the stored value, and encodes the new one with the data that the schema
    *   hides
    */
@@ -128,7 +128,7 @@ export class Rewrite {
     parts: SchemaParts<T>,
     place: Place,
     value: T,
-    isRepeatable?: boolean,
+    repeatableMs?: number,
   ): (load: Load) => Promise<string> {
     const encoded = inputOf(parts, value);
     const copy = jsonCopyOf(value, (original, own) => {
@@ -140,7 +140,7 @@ export class Rewrite {
       this.noteAbsent(place);
       // A value that the schema rejects was not the source of the new one, and is replaced.
       if (old) await this.#decode(parts, place, old.value).catch(ignore);
-      return this.#encode(parts, place, encoded, copy, isRepeatable);
+      return this.#encode(parts, place, encoded, copy, repeatableMs);
     };
   }
 
@@ -169,7 +169,7 @@ export class Rewrite {
   checkWrite<T>(codec: Codec<T>, place: Place): void {
     if (this.#lossy.size === 0 || !isSchemaless(codec)) return;
     if (this.#lossy.has(idOf(place)) && this.#reads.has(idOf(place)))
-      reject(`the write would drop fields that its read has stripped; use that codec, ${dropAdvice}`);
+      reject(`the write would drop fields that the schema strips; use that codec, ${dropAdvice}`);
   }
 
   /** Removes the marks. A read that completes later marks nothing. */
@@ -193,9 +193,10 @@ export class Rewrite {
     reads.set(parts.schema, { output: decoded.value, origin });
     this.#hasDiffered ||= origin?.differs === true;
     this.#numbers.note(id, decoded.encoded);
-    if (parts.dropsUnknown) return decoded.value;
-    if (hides) getOrCreate(this.#lossy, id, () => ({}));
-    noteRead(parts.schema, place.prefix + textOf(place.key), hides);
+    if (hides && !parts.dropsUnknown) {
+      getOrCreate(this.#lossy, id, () => ({}));
+      noteHidden(parts.schema, place.prefix + textOf(place.key));
+    }
     return decoded.value;
   }
 
@@ -250,11 +251,11 @@ export class Rewrite {
     place: Place,
     encoded: string,
     value: unknown,
-    isRepeatable?: boolean,
+    repeatableMs?: number,
   ): Promise<string> {
     const id = idOf(place);
     if (!this.#hasDiffered)
-      return this.#numbers.restore(id, await storedFormOf(parts, encoded, { isRepeatable }));
+      return this.#numbers.restore(id, await storedFormOf(parts, encoded, { repeatableMs }));
     const { check, invert, dropsUnknown } = parts;
     const patches = new Patches(value, this.#originAt(place, parts.schema), (part) =>
       this.#originOf(part, place),
@@ -262,14 +263,14 @@ export class Rewrite {
     const doubtful = dropsUnknown ? undefined : patches.doubtfulArray();
     if (doubtful)
       reject(
-        `the write would drop data that the schema hides in the elements of ${nameOf(doubtful)}. Give ` +
+        `the write would drop data that the schema strips in the elements of ${nameOf(doubtful)}. Give ` +
           "them an id, copy them with { ...element } inside update, add and remove them in separate " +
           `updates, sort or filter them outside the schema, ${dropAdvice}`,
       );
     const { input, applied } = invert
       ? { input: encoded, applied: [] }
       : await keepUntouched(check, encoded, patches);
-    const own = await storedFormOf(parts, input, { isRepeatable, untouched: applied });
+    const own = await storedFormOf(parts, input, { repeatableMs, untouched: applied });
     return this.#numbers.restore(id, await restore(parts, own, dropsUnknown ? [] : patches.all));
   }
 }
@@ -326,8 +327,7 @@ async function restore(
   const lost = trials.rejected.find((patch) => (!invert && isAbsent(patch)) || lacksField(patch));
   if (lost)
     reject(
-      `the write would drop the stored field ${nameOf(lost.path)}, which the schema converts or JSON ` +
-        "cannot represent; convert or remove it in upgrade, or set it to undefined",
+      `the write would drop the field ${nameOf(lost.path)}; remove it in upgrade, or set it to undefined`,
     );
   return trials.encoded;
 }

@@ -7,7 +7,7 @@ import { ignore } from "../arguments/check.ts";
 import { reject, stringify } from "./json-text.ts";
 import { isContainer, jsonFormOf, type Origin, traceOrigin } from "./origin.ts";
 import { nameOf, type Patch, partAt, patched, removalsIn, textAt } from "./patches.ts";
-import { applyNeutral, type Check, computedOf, outputWith, sameAs } from "./trials.ts";
+import { applyNeutral, type Check, computedOf, hasPresentTime, outputWith, sameAs } from "./trials.ts";
 
 /** The steps of a schema's codec that a write needs. */
 export interface Writer {
@@ -17,8 +17,8 @@ export interface Writer {
 }
 
 export interface Writing {
-  /** The caller may repeat the write under its own idempotency key, which needs the same bytes. */
-  readonly isRepeatable?: boolean | undefined;
+  /** The wall time, if the caller may repeat the write under its own key, which needs the same bytes. */
+  readonly repeatableMs?: number | undefined;
   /** The stored forms that the input has got back, in place of what a read has returned for them. */
   readonly untouched?: readonly Patch[];
 }
@@ -34,9 +34,6 @@ interface Differences {
   readonly ignored: Patch["path"][];
 }
 
-/** The JSON of a present-day time: an ISO date, or Unix seconds or milliseconds. */
-const timestamp = /^("20[2-9]\d-\d\d-\d\d|1[7-9]\d{8}(\d{3})?$)/;
-
 /**
  * @param encoded - the schema's input
  * @returns the JSON text to store
@@ -46,7 +43,7 @@ const timestamp = /^("20[2-9]\d-\d\d-\d\d|1[7-9]\d{8}(\d{3})?$)/;
 export async function storedFormOf(
   { check, invert }: Writer,
   encoded: string,
-  { isRepeatable, untouched = [] }: Writing,
+  { repeatableMs, untouched = [] }: Writing,
 ): Promise<string> {
   const output = await check(encoded);
   const stored = invert?.(output);
@@ -55,12 +52,12 @@ export async function storedFormOf(
   const isSame = sameAs(output);
   const found: Differences = { defaults: [], removals: [], converted: [], ignored: [] };
   collect(traceOrigin(input, output, "", { part: ignore, element: ignore }), [], found);
-  // Two validations within one tick of the clock agree on a default such as `Date.now()`.
+  // `isSame` lets a time advance, so only its value shows a default such as `Date.now()`.
   if (
-    isRepeatable &&
-    (found.defaults.some(({ text }) => timestamp.test(text)) || !isSame(await check(encoded)))
+    repeatableMs !== undefined &&
+    (found.defaults.some(({ text }) => hasPresentTime(text, repeatableMs)) || !isSame(await check(encoded)))
   )
-    reject("a repeat under idempotencyKey would get another generated default; set that field yourself");
+    reject("a generated default cannot be repeated with idempotencyKey; set the field");
   if (stored !== undefined)
     return isSame(await check(stored))
       ? stored
@@ -71,7 +68,7 @@ export async function storedFormOf(
   const left: unknown = JSON.parse(outer.encoded);
   if (isUnchanged(left, output)) return outer.encoded;
   if (!isSame(await check(outer.encoded)))
-    reject("the schema gives another value for each read; compute random or current values outside it");
+    reject("the schema gives another value for each read; compute random values outside it");
   const keptForms = untouched.map(({ path }) => ({ path, stored: partAt(left, path) }));
   // The positions of the forms do not fit an array that the schema sorts, which may need none.
   if ((await changesAgain(check, output, keptForms)) && ((await changesAgain(check, output, [])) ?? true))
@@ -101,8 +98,7 @@ async function changesAgain(
 /** @throws KvorumError `invalid_value` */
 export function needsInverse(path?: Patch["path"]): never {
   return reject(
-    `the schema changes its own output, so ${nameOf(path)} would not be read back as it was written; pass ` +
-      "its inverse, as in json(schema, { encode })",
+    `the schema changes its own output, so ${nameOf(path)} cannot be stored; pass its inverse as { encode }`,
   );
 }
 

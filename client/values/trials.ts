@@ -24,10 +24,43 @@ export interface Trials {
 /** A value that no field of a schema expects. A field that accepts it with no effect is not read. */
 const probe = { probe: true };
 
-/** Tests whether an output of the schema equals this one, also in the parts that JSON cannot represent. */
+/** The times in a JSON text: ISO, or Unix seconds or milliseconds. */
+const times = /\d{4}-\d\d-\d\dT[\d:.]+Z|\b[12]\d{9}(\d{3})?\b/g;
+
+/** The most by which two readings of the clock differ within one write. */
+const driftMsMax = 60_000;
+
+function msOf(time: string): number {
+  return Date.parse(time) || Number(time.padEnd(13, "0"));
+}
+
+function isShortlyBefore(time: string, laterMs: number): boolean {
+  return Math.floor((laterMs - msOf(time)) / driftMsMax) === 0;
+}
+
+/** Whether a JSON text has a time that may be a reading of the clock, shortly before or after `nowMs`. */
+export function hasPresentTime(text: string, nowMs: number): boolean | undefined {
+  return text.match(times)?.some((time) => isShortlyBefore(time, nowMs + driftMsMax / 2));
+}
+
+/**
+ * Whether two JSON texts are equal, except that the times of the later one may have advanced. A schema may
+ * read the clock, and no outcome may depend on whether that ticks between two validations.
+ */
+export function isSameText(earlier = "", later = ""): boolean {
+  if (earlier === later) return true;
+  const after = later.match(times);
+  const advanced = earlier.replace(times, (time) => {
+    const next = after?.shift() ?? time;
+    return isShortlyBefore(time, msOf(next)) ? next : time;
+  });
+  return advanced === later;
+}
+
+/** Tests whether a later output equals this one, also in the parts that JSON cannot represent. */
 export function sameAs(output: unknown): (other: unknown) => boolean {
   const text = jsonTextOf(output, comparable);
-  return (other) => jsonTextOf(other, comparable) === text;
+  return (other) => isSameText(text, jsonTextOf(other, comparable));
 }
 
 function comparable(_: string, field: unknown): unknown {
@@ -59,7 +92,7 @@ export async function computedOf<Field extends Patch & { readonly text: string |
   for (const group of byField(added).slice(0, trialsMax)) {
     const probes = group.map(({ path }) => ({ path, stored: probe }));
     const output = await outputWith(check, encoded, probes);
-    for (const field of group) if (textAt(output, field.path) === field.text) computed.add(field);
+    for (const field of group) if (isSameText(field.text, textAt(output, field.path))) computed.add(field);
   }
   return computed;
 }
@@ -91,7 +124,7 @@ export async function applyNeutral(
   if (whole !== undefined) return { encoded: whole, rejected: [] };
   const fields = byField(patches);
   if (fields.length > trialsMax)
-    reject(`the schema converts or strips more than ${trialsMax} fields; pass its inverse as encode`);
+    reject(`the schema converts or strips more than ${trialsMax} fields; pass its inverse as { encode }`);
   const trials = { encoded, rejected: [] as Patch[] };
   for (const field of fields) {
     const candidate = await tried(trials.encoded, field);

@@ -8,7 +8,7 @@ import { stringify } from "./json-text.ts";
 import { jsonTextOf } from "./origin.ts";
 import { type Patch, type Patches, patched, textAt } from "./patches.ts";
 import { needsInverse } from "./stored-form.ts";
-import { byField, type Check, computedOf, outputWith, trialsMax } from "./trials.ts";
+import { byField, type Check, computedOf, isSameText, outputWith, trialsMax } from "./trials.ts";
 
 type Form = Patches["forms"][number];
 
@@ -25,7 +25,7 @@ export async function keepUntouched(
   // Rounding can hide from the check of a new number that the schema changes its own output.
   const earlier = changedNumbers.length === 0 ? undefined : await outputWith(check, encoded, changedNumbers);
   for (const { path, stored } of earlier === undefined ? [] : changedNumbers)
-    if (textAt(earlier, path) !== `${stored}`) needsInverse(path);
+    if (!isSameText(`${stored}`, textAt(earlier, path))) needsInverse(path);
   if (forms.length === 0) return { input: encoded, applied: [] };
   const changed = new Set(await changedAgain(check, encoded, forms));
   const kept = stringify(patched(encoded, [...changed]));

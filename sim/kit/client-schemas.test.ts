@@ -218,6 +218,29 @@ describe("R98: an element of unknown origin", () => {
     expect(await raw("k")).toEqual([{ id: 2 }]);
   });
 
+  it.each<[string, z.ZodType<{ price: number }>, Json]>([
+    ["coerces", z.object({ price: z.coerce.number() }), { price: "9.90" }],
+    ["rounds", z.object({ price: z.number().transform(Math.round) }), { price: 9.9 }],
+    [
+      "computes",
+      z.object({ price: z.number(), total: z.number() }).transform((l) => ({ ...l, total: l.price * 2 })),
+      { price: 3, total: 2 },
+    ],
+  ])("is accepted if the schema only %s a number", async (_, line, before) => {
+    const view = kv.at("", json(z.object({ lines: line.array() })));
+    await kv.put("k", { lines: [before] });
+    const { value } = (await view.get("k")) ?? expect.unreachable();
+    for (const one of value.lines) one.price = 5;
+    await view.put("k", value);
+    expect(await raw("k")).toMatchObject({ lines: [{ price: 5 }] });
+  });
+
+  it("is rejected if the schema has replaced a member of an enum", async () => {
+    const view = kv.at("", json(z.object({ role: z.enum(["user"]).catch("user"), n: z.number() }).array()));
+    await kv.put("k", [{ role: "owner", n: 1 }]);
+    await expect(view.update("k", () => [{ role: "user" as const, n: 2 }])).rejects.toThrow("elements of");
+  });
+
   it("is recognized by its id, also in a frozen or nested array", async () => {
     const Cell = z.object({ id: z.number(), n: z.number() }).readonly();
     await kv.put("k", [[1, 2].map((id) => ({ id, n: 0, x: id }))]);
@@ -569,6 +592,26 @@ describe("R98: a put without a condition", () => {
     expect(await raw()).toEqual({ ...seen, city: "Paris" });
     await Promise.all([orders.delete("a"), orders.put("a", seen)]);
     expect(await raw()).toEqual(seen);
+  });
+
+  it.each<[string, (codec: Codec<Order>) => Promise<unknown>]>([
+    ["its history", (codec) => kv.at(prefix, codec).history("h").toArray()],
+    [
+      "its name in another keyspace",
+      async (codec) => {
+        await kv.admin.createKeyspace({ name: "other" });
+        await kv.keyspace("other").put(`${prefix}h`, seen);
+        await kv.keyspace("other").at(prefix, codec).get("h");
+      },
+    ],
+  ])("keeps them after a read of %s has hidden nothing", async (_, read) => {
+    const codec = json(Order.extend({}));
+    await kv.put(`${prefix}h`, seen);
+    await kv.put(`${prefix}h`, { ...seen, city: "Paris" });
+    await kv.at(prefix, codec).get("h");
+    await read(codec);
+    await kv.at(prefix, codec).put("h", seen);
+    expect(await raw(`${prefix}h`)).toEqual({ ...seen, city: "Paris" });
   });
 
   it("keeps them after more reads than the client remembers", async () => {

@@ -116,7 +116,8 @@ describe("R98: a default under the caller's idempotency key", () => {
   ];
 
   it.each(writes)("is rejected by %s if it is generated", async (_, write) => {
-    for (const id of [nextId, () => 1_800_000_000_000, () => new Date("2027-01-01")])
+    const nowMs = Math.floor((cluster as Cluster).clientSeams().seams?.wallMs?.() ?? expect.unreachable());
+    for (const id of [nextId, () => nowMs, () => Math.floor(nowMs / 1_000), () => new Date(nowMs)])
       await expect(write(json(z.object({ id: z.unknown().default(id) })), "once")).rejects.toThrow(
         "generated",
       );
@@ -124,10 +125,37 @@ describe("R98: a default under the caller's idempotency key", () => {
   });
 
   it("is stored if it is constant", async () => {
-    const put = () =>
-      kv.at("", json(z.object({ n: z.number().default(3) }))).put("k", {} as never, { idempotencyKey: "c" });
-    expect([await put(), await raw()]).toEqual([await put(), { n: 3 }]);
+    const stored = { n: 3, version: "2024-06-20", until: "2099-12-31T00:00:00.000Z" };
+    const schema = z.object({
+      n: z.number().default(stored.n),
+      version: z.string().default(stored.version),
+      until: z.coerce.date().default(new Date(stored.until)),
+    });
+    const put = () => kv.at("", json(schema)).put("k", {} as never, { idempotencyKey: "c" });
+    expect([await put(), await raw()]).toEqual([await put(), stored]);
   });
+});
+
+it("R98: a schema that reads the clock writes although it ticks between validations", async () => {
+  let nowMs = 1_800_000_000_000;
+  const now = () => (nowMs += 1_000);
+  const named = z.object({ name: z.string() });
+  const schemas: StandardSchemaV1[] = [
+    named.transform((user) => ({ ...user, at: now() })),
+    named.extend({ at: z.number() }).transform((user) => ({ ...user, at: now() / 1_000 })),
+    named.extend({ at: z.iso.datetime().catch(() => new Date(now()).toISOString()) }),
+    named.extend({ seen: z.coerce.date().catch(() => new Date(now())) }),
+    v.object({ name: v.string(), seen: v.fallback(v.number(), now) }),
+  ];
+  for (const schema of schemas) {
+    const view = kv.at("", json(schema));
+    await kv.delete("k");
+    await view.put("k", { name: "a", at: 1, seen: "never", password: "secret" });
+    await view.put("k", (await view.get("k"))?.value);
+    await view.update("k", (old) => ({ ...(old as object), name: "b" }));
+    expect(await raw()).toMatchObject({ name: "b" });
+    expect(await raw()).not.toHaveProperty("password");
+  }
 });
 
 describe("R98: a schema that changes its own output", () => {
@@ -447,7 +475,14 @@ it("a value that would not mean what it says gets a message with the remedy", as
   const unfit = [
     new Compiled(),
     new Compiled({ id: 1 }),
-    new (class {})(),
+    new (class {
+      get cents() {
+        return cents.get(this);
+      }
+    })(),
+    new (class extends Money {
+      name = "a";
+    })(),
     Buffer.from("a"),
     [undefined],
     nextId,
@@ -455,6 +490,17 @@ it("a value that would not mean what it says gets a message with the remedy", as
   for (const field of unfit)
     await expect(kv.put("k", { field } as never)).rejects.toThrow("cannot be represented");
   expect(await raw()).toBeUndefined();
+});
+
+it("an instance without private data is stored", async () => {
+  class Checked {
+    name = this.#check("a");
+    #check(name: string) {
+      return name.trim();
+    }
+  }
+  await kv.put("k", [new Checked(), new (class {})()] as never);
+  expect(await raw()).toEqual([{ name: "a" }, {}]);
 });
 
 it("a view and a queue can be typed without a schema", async () => {
