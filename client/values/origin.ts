@@ -46,7 +46,7 @@ export interface ReplacedOrigin extends Part {
 
 export interface Element {
   readonly origin: Origin | undefined;
-  /** A write of the output's element would lose stored data, other than a converted value's form. */
+  /** A write of the output's element would lose stored data. */
   readonly isLossy: boolean;
   /** The element of the output, as JSON. */
   readonly text: string | undefined;
@@ -110,7 +110,7 @@ function traceArray(stored: unknown[], seen: unknown[], name: string, visitor: V
   const differs = origins.some((origin) => origin?.differs);
   const elements = (differs ? origins : []).map((origin, i) => {
     if (hides && origin?.kind === "object") visitor.element(seen[i] as object, origin);
-    return { origin, isLossy: losesData(stored[i], seen[i], true), text: jsonTextOf(seen[i]) };
+    return { origin, isLossy: losesData(stored[i], seen[i]), text: jsonTextOf(seen[i]) };
   });
   return { kind: "array", name, hides, differs, elements };
 }
@@ -145,13 +145,10 @@ function isReordered(stored: unknown[], output: unknown[]): boolean {
 
 /**
  * Whether the output lacks stored data, at any depth. A value that the schema has only respelled, by its
- * case, white space or type, lacks none. It is cheap enough for every read.
- * @param mayConvert - nor does a scalar that has become a number, a boolean or an object. Other text, or no
- *   value, may be the fallback for a newer release's member of an enum.
+ * case, white space, trailing zeros or type, lacks none. It is cheap enough for every read.
  */
-export function losesData(stored: unknown, output: unknown, mayConvert?: boolean): boolean {
+export function losesData(stored: unknown, output: unknown): boolean {
   if (stored === output || stored === null || stored === undefined) return false;
-  if (mayConvert && !isContainer(stored) && typeof (output ?? "") !== "string") return false;
   if (!isContainer(stored))
     return isContainer(output)
       ? classOf(output) !== "Date" && jsonFormOf(output) !== stored
@@ -159,16 +156,15 @@ export function losesData(stored: unknown, output: unknown, mayConvert?: boolean
   const seen = jsonFormOf(output);
   if (!isContainer(seen)) return true;
   return Object.keys(stored).some((field) =>
-    Object.hasOwn(seen, field)
-      ? losesData(stored[field], seen[field], mayConvert)
-      : stored[field] !== undefined,
+    Object.hasOwn(seen, field) ? losesData(stored[field], seen[field]) : stored[field] !== undefined,
   );
 }
 
 function spellingOf(scalar: unknown): string {
   return String(scalar ?? "")
     .trim()
-    .toLowerCase();
+    .toLowerCase()
+    .replace(/(\.\d*[1-9])0+$|\.0+$/, "$1");
 }
 
 /** What `JSON.stringify` sees of a value. */

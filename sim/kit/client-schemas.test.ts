@@ -218,21 +218,25 @@ describe("R98: an element of unknown origin", () => {
     expect(await raw("k")).toEqual([{ id: 2 }]);
   });
 
-  it.each<[string, z.ZodType<{ price: number }>, Json]>([
-    ["coerces", z.object({ price: z.coerce.number() }), { price: "9.90" }],
-    ["rounds", z.object({ price: z.number().transform(Math.round) }), { price: 9.9 }],
-    [
-      "computes",
-      z.object({ price: z.number(), total: z.number() }).transform((l) => ({ ...l, total: l.price * 2 })),
-      { price: 3, total: 2 },
-    ],
-  ])("is accepted if the schema only %s a number", async (_, line, before) => {
-    const view = kv.at("", json(z.object({ lines: line.array() })));
-    await kv.put("k", { lines: [before] });
+  it("is accepted if the schema only coerces a number", async () => {
+    const view = kv.at("", json(z.object({ lines: z.object({ price: z.coerce.number() }).array() })));
+    await kv.put("k", { lines: [{ price: "9.90" }, { price: "2.00" }] });
     const { value } = (await view.get("k")) ?? expect.unreachable();
     for (const one of value.lines) one.price = 5;
     await view.put("k", value);
-    expect(await raw("k")).toMatchObject({ lines: [{ price: 5 }] });
+    expect(await raw("k")).toEqual({ lines: [{ price: 5 }, { price: 5 }] });
+  });
+
+  it("is rejected if the schema would convert a number of the element again", async () => {
+    const seconds = z.number().transform((ms) => Math.floor(ms / 1_000));
+    const view = kv.at("", json(z.object({ sku: z.string(), time: seconds }).array()));
+    const stored = [{ sku: "a", time: 60_000 }];
+    await kv.put("k", stored);
+    const { value } = (await view.get("k")) ?? expect.unreachable();
+    const renamed = value.map((line) => ({ ...line, sku: "b" }));
+    await expect(view.put("k", renamed)).rejects.toThrow("elements of");
+    await expect(view.update("k", () => renamed)).rejects.toThrow("elements of");
+    expect(await raw("k")).toEqual(stored);
   });
 
   it("is rejected if the schema has replaced a member of an enum", async () => {
