@@ -51,7 +51,8 @@ describe.each(recorded)("release %s", (release) => {
     const stepped = kv.keyspace("stepped");
     expect(await stepped.increment("count")).toMatchObject({ value: recording.count + 1 });
     const time = (recording.recordedAtMs + 29 * 86_400_000).toString(16).padStart(12, "0");
-    const idempotencyKey = `${time.slice(0, 8)}-${time.slice(8)}-7000-8000-000000000000`;
+    // From version 10, each kind of key has a watermark, and the recorded writes had generated keys.
+    const idempotencyKey = `${time.slice(0, 8)}-${time.slice(8)}-7c0d-8a00-000000000000`;
     await expect(stepped.increment("count", 1, { idempotencyKey })).rejects.toMatchObject({
       code: "idempotency_expired",
     });
