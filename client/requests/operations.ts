@@ -153,10 +153,15 @@ export interface Condition {
   /**
    * Builds the JSON form for the request.
    * @param warn - receives warnings about the condition's arguments
-   * @param repeatableMs - the wall time, if the request has the caller's own idempotency key
    */
-  readonly body: (warn?: Warn, repeatableMs?: number) => Promise<object>;
+  readonly body: (warn?: Warn) => Promise<object>;
 }
+
+/**
+ * The `body` of a condition or an operation, as the client calls it.
+ * @param repeatableMs - the wall time, if the request has the caller's own idempotency key
+ */
+type Body = (warn?: Warn, repeatableMs?: number) => Promise<object>;
 
 /** The type of {@link when}. */
 export interface Conditions {
@@ -218,8 +223,8 @@ export function inKeyspace<Part extends Condition | Operation<unknown>>(keyspace
 /** Returns the part with fields added to its JSON form, or replaced. */
 export function withFields<Part extends Condition>(part: Part, fieldsOf: (own: object) => object): Part {
   const changed = (own: object): object => ({ ...own, ...fieldsOf(own) });
-  const body: Condition["body"] = async (...args) => {
-    const form = await part.body(...args);
+  const body: Body = async (...args) => {
+    const form = await (part.body as Body)(...args);
     // An operation has its fields under the name of its kind.
     if (!("read" in part)) return changed(form);
     return Object.fromEntries(Object.entries(form).map(([kind, own]) => [kind, changed(own)]));
@@ -275,7 +280,7 @@ export function encodedNow<Part extends Condition>(
   repeatableMs?: number,
 ): Part[] {
   return parts.map((part) => {
-    const body = part.body(warn, repeatableMs);
+    const body = (part.body as Body)(warn, repeatableMs);
     // The request reports a failure.
     body.catch(ignore);
     return { ...part, body: () => body };
@@ -295,9 +300,9 @@ function checked<T extends object>(scope: string, create: T, signatures: Record<
       check(args, (message) => warnings.push(message));
       const part = run(...args);
       if (warnings.length === 0) return part;
-      const body = (warn?: Warn, repeatableMs?: number): Promise<object> => {
+      const body: Body = (warn, repeatableMs) => {
         for (const message of warnings) warn?.(message);
-        return part.body(warn, repeatableMs);
+        return (part.body as Body)(warn, repeatableMs);
       };
       return { ...part, body };
     };
