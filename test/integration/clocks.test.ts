@@ -32,7 +32,7 @@ beforeAll(async () => {
     defer: (end) => scope.defer(end),
   });
   await run("config", "set", "idempotency_keep_per_shard=40");
-  await run("keyspaces", "set", "default", "--history", "1h");
+  await run("keyspaces", "set", "default", "--history", "1h", "--yes");
 });
 
 async function run(...args: string[]): Promise<string> {
