@@ -20,8 +20,14 @@ const usersOf = (kv: Kvorum) =>
     codec,
     indexes: { email, alias, age: { by: (user) => user.age }, tag: { each: (user) => user.tags } },
   });
-/** The collection in a release that lacks two indexes and two fields. */
-const oldUsersOf = (kv: Kvorum) => kv.collection("users", { codec: oldCodec, indexes: { email, alias } });
+/**
+ * The collection in a release that lacks two indexes and two fields. Only its plain `put` has all fields,
+ * because a write drops those that its schema does not declare.
+ */
+function oldUsersOf(kv: Kvorum) {
+  const open = (own: Codec<User>) => kv.collection("users", { codec: own, indexes: { email, alias } });
+  return { ...open(oldCodec), put: open(codec).put };
+}
 
 const records = 10;
 const emails = 8;
