@@ -18,9 +18,9 @@ import {
   mailsOf,
   readChanges,
   readResponses,
-  withoutVolatile,
   readStates,
   usersOf,
+  withoutVolatile,
 } from "./features.ts";
 import { releases } from "./list.ts";
 import { clockAt, startSingleNode } from "./single-node.ts";
