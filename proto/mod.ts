@@ -684,7 +684,14 @@ export {
   tokenTypes,
 } from "./stored-tokens.ts";
 export { type KeyspaceTier, keyspaceTiers, type Tier, tierLabel, tiers } from "./tiers.ts";
-export { formatTime, formatTimeToMs, parseDurationMs, parseTime, timeMicrosMax } from "./times.ts";
+export {
+  formatTime,
+  formatTimeToMs,
+  parseDurationMs,
+  parseTime,
+  primaryQuietMs,
+  timeMicrosMax,
+} from "./times.ts";
 export {
   type AccessLevel,
   accessLevels,

@@ -4,7 +4,7 @@
  * @module
  */
 import { standbyContactEveryMs, standbySilentMs } from "#proto";
-import { formatTime } from "#proto/times";
+import { formatTime, primaryQuietMs } from "#proto/times";
 import { type Archive, openArchive } from "../archive/reader.ts";
 import type { Environment } from "../base/environment.ts";
 import { BackupError, KeyError } from "../base/errors.ts";
@@ -16,8 +16,6 @@ const pollMs = 250;
 const contactAgeMsMax = 2.5 * standbyContactEveryMs;
 /** A promotion must remain possible if the store does not respond. */
 const readMsMax = 10_000;
-/** A primary with a more recent write may still be in use. */
-const primaryQuietMs = 15_000;
 /** A primary that still writes after this wait is not about to stop. */
 const writingMsMax = 15_000;
 /** Between two looks at the archive, a busy archiver stores a segment. */

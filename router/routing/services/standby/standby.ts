@@ -1,4 +1,12 @@
-import { type ApiType, type Code, gates, hasFeature, standbyPositionKey, systemKeyspace } from "#proto";
+import {
+  type ApiType,
+  type Code,
+  gates,
+  hasFeature,
+  primaryQuietMs,
+  standbyPositionKey,
+  systemKeyspace,
+} from "#proto";
 import type { Cancel, Random } from "#runtime";
 import type { AdminOutcome } from "../../core/calls/admin-call.ts";
 import type { Failure } from "../../core/outcome.ts";
@@ -59,8 +67,6 @@ export interface StandbyGauges {
 /** How often a standby's routers read the position for their metrics. */
 const sampleEveryMs = 2_000;
 const contactReadMsMax = 1_000;
-/** A primary with a more recent write may still be in use (R94). */
-const primaryQuietMs = 15_000;
 
 /**
  * The operations of a standby (R82, ADR 52). Placement holds whether the cluster is one. The position is a
