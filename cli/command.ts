@@ -17,6 +17,11 @@ export interface Io {
   /** Monotonic time in milliseconds. */
   nowMs(): number;
   sleep(ms: number): Promise<void>;
+  /**
+   * Calls `run` at intervals, without keeping the process alive.
+   * @returns a function that stops the calls
+   */
+  every(ms: number, run: () => void): () => void;
   /** Streams a file, or standard input if there is no path. */
   input(path?: string): AsyncIterable<Uint8Array>;
   /**

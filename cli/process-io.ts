@@ -24,6 +24,10 @@ export function processIo(): Io {
     errColumns: stderr.columns || 80,
     nowMs: () => performance.now(),
     sleep: (ms) => new Promise((resolve) => setTimeout(resolve, Math.max(0, ms))),
+    every(ms, run) {
+      const timer = setInterval(run, ms).unref();
+      return () => clearInterval(timer);
+    },
     input: (path) => (path === undefined ? process.stdin : createReadStream(path)),
     ask,
     readFile: (path) => readFile(path),

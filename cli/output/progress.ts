@@ -62,8 +62,8 @@ function ended(context: Context, operation: Received<"Operation">, done: string)
 }
 
 export interface Progress {
-  /** From 0 to 1. */
-  readonly share: number;
+  /** From 0 to 1; undefined if the total is unknown. */
+  readonly share: number | undefined;
   readonly text: string;
   /** Without a terminal, a line is printed whenever this changes. */
   readonly stage: string;
@@ -93,9 +93,7 @@ function bar(io: Io): ProgressDisplay {
   return {
     intervalMs: drawMs,
     show(progress) {
-      const share = Math.min(1, Math.max(0, progress.share));
-      const full = Math.round(share * barColumns);
-      const text = `[${"#".repeat(full)}${"-".repeat(barColumns - full)}] ${progress.text}`;
+      const text = progress.share === undefined ? progress.text : `${barOf(progress.share)} ${progress.text}`;
       // A line that wraps could not be erased.
       io.err(erase + text.slice(0, Math.max(20, io.errColumns - 1)));
     },
@@ -103,6 +101,11 @@ function bar(io: Io): ProgressDisplay {
       io.err(erase);
     },
   };
+}
+
+function barOf(share: number): string {
+  const full = Math.round(Math.min(1, Math.max(0, share)) * barColumns);
+  return `[${"#".repeat(full)}${"-".repeat(barColumns - full)}]`;
 }
 
 /** Prints a line for each change of progress. */

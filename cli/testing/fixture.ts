@@ -47,6 +47,10 @@ export class CliFixture {
   respond: (received: MockRequest) => MockResponse | "hang up" | "silence" = () => ({});
   /** Simulates Ctrl-C. */
   stop: () => void = () => {};
+  /** Advances the clock of the running command, and fires its timers. */
+  pass: (ms: number) => void = () => {};
+  /** With 0, the command's clock advances only by `pass` and its own sleeps. */
+  clockRate = 1;
   url = "";
   readonly #server: Server;
 
@@ -70,6 +74,11 @@ export class CliFixture {
     const out: Buffer[] = [];
     let err = "";
     let sleptMs = 0;
+    const timers = new Set<() => void>();
+    this.pass = (ms) => {
+      sleptMs += ms;
+      for (const timer of timers) timer();
+    };
     const bytes = (text: string | Uint8Array | undefined): Uint8Array => {
       if (text === undefined) throw new Error("no such file");
       return Buffer.from(text);
@@ -90,10 +99,14 @@ export class CliFixture {
         outIsTerminal: given.terminal ?? false,
         errIsTerminal: given.terminal ?? false,
         errColumns: 80,
-        nowMs: () => performance.now() + sleptMs,
+        nowMs: () => performance.now() * this.clockRate + sleptMs,
         sleep: (ms) => {
           sleptMs += ms;
           return Promise.resolve();
+        },
+        every: (_, timer) => {
+          timers.add(timer);
+          return () => timers.delete(timer);
         },
         input: (path) => {
           if (path === undefined) return Readable.from(chunksOf(bytes(given.input ?? ""), given.chunkBytes));

@@ -366,6 +366,10 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     );
   }
 
+  get retries(): boolean {
+    return this.#options.retry;
+  }
+
   /** The time limit of a whole call. */
   timeoutMs({ timeout }: Call): number {
     return timeout === undefined ? this.#options.timeoutMs : msOf(timeout);

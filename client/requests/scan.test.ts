@@ -25,3 +25,23 @@ it("the type of a scan follows its delimiter and keysOnly", () => {
   const double: Pick<typeof keys, "scan"> = { scan: (range) => keys.scan(range) as never };
   expect(double.scan({}).pages).toBeTypeOf("function");
 });
+
+it.each([
+  { name: "outlasts an outage", outageMs: 30_000, options: {}, result: [{ key: "a" }, { key: "a" }] },
+  { name: "fails if the cluster stays down", outageMs: 70_000, options: {}, result: { code: "unavailable" } },
+  {
+    name: "keeps its own timeout",
+    outageMs: 30_000,
+    options: { timeout: "10s" },
+    result: { code: "unavailable" },
+  },
+] as const)("R138: a scan that has begun $name", async ({ outageMs, options, result }) => {
+  const fixture = new ClientFixture();
+  const page = (cursor: string | null) => ({ body: { items: [{ key: "a", revision: 1 }], cursor } });
+  fixture.answer = ({ what, atMs }) => {
+    if (!what.includes("cursor=")) return page("c");
+    return atMs < outageMs ? problem(503, "unavailable") : page(null);
+  };
+  const scan = fixture.kv.scan({}, { ...options, keysOnly: true });
+  expect(await fixture.settle(scan.toArray())).toMatchObject(result);
+});

@@ -2,6 +2,7 @@ import type { Call, Listing, ScanOptions } from "../base/types.ts";
 import type { JsonBytes } from "../values/bytes.ts";
 import type { Item } from "../values/entry.ts";
 import type { Caller, Query } from "./caller.ts";
+import { retryPage } from "./pages.ts";
 import { callJson } from "./space.ts";
 
 /** The most entries that one request asks for. */
@@ -58,10 +59,13 @@ export class Paged<E> implements Listing<E> {
 export class PagedListing<E> extends Paged<E> {
   constructor(caller: Caller, path: string, query: Query, options: PageOptions, read: Reader<E>) {
     super(options, async (cursor, limit) => {
-      const page = await callJson<{ items: ScannedItem[]; cursor: string | null }>(
-        caller,
-        { method: "GET", path, query: { ...query, cursor, limit: Math.min(limit, pageLimit) } },
-        options,
+      const request = {
+        method: "GET",
+        path,
+        query: { ...query, cursor, limit: Math.min(limit, pageLimit) },
+      } as const;
+      const page = await retryPage(caller, options, cursor !== undefined, () =>
+        callJson<{ items: ScannedItem[]; cursor: string | null }>(caller, request, options),
       );
       const entries = (await Promise.all(page.items.map(read))).filter((entry) => entry !== null);
       return { entries, cursor: page.cursor };

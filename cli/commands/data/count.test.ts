@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from "vitest";
-import { CliFixture, problem } from "../../testing/fixture.ts";
+import { CliFixture, type Outcome, problem } from "../../testing/fixture.ts";
 
 it("count adds up all requests, and prints no partial count", async () => {
   const fixture = await CliFixture.open();
@@ -12,9 +12,24 @@ it("count adds up all requests, and prints no partial count", async () => {
     "/v1/count?prefix=u%2F&cursor=c",
   ]);
   expect(await fixture.kvorum(["count", "--json"])).toMatchObject({ out: '{"count":7}\n' });
-  fixture.respond = ({ url }) => (url.endsWith("cursor=c") ? problem(404, "no_such_route") : first);
+  fixture.respond = ({ url }) => (url.endsWith("cursor=c") ? problem(403, "forbidden") : first);
   expect(await fixture.kvorum(["count"])).toMatchObject({
     out: "",
-    err: expect.stringContaining("cannot count"),
+    err: expect.stringContaining("forbidden"),
   });
+});
+
+it("R138: count repeats a page through an outage, and fails if the cluster stays down", async () => {
+  const fixture = await CliFixture.open();
+  onTestFinished(() => fixture.close());
+  const countWith = (failures: number): Promise<Outcome> => {
+    let left = failures;
+    fixture.respond = ({ url }) => {
+      if (!url.endsWith("cursor=c")) return { body: '{"count":5,"cursor":"c"}' };
+      return left-- > 0 ? "hang up" : { body: '{"count":2,"cursor":null}' };
+    };
+    return fixture.kvorum(["count"]);
+  };
+  expect(await countWith(10)).toEqual({ code: 0, out: "7\n", err: "" });
+  expect(await countWith(Number.POSITIVE_INFINITY)).toMatchObject({ code: 5, out: "" });
 });

@@ -326,8 +326,13 @@ it("a dry run shows decoded rows, writes none, and notices a missing keyspace", 
 });
 
 it("shows progress on a terminal, and erases it before other text", async () => {
-  const { err } = await importing(etcd, unleased, { terminal: true });
-  expect(err).toContain("checked 1 key");
+  const { respond } = new StoreFixture();
+  fixture.respond = (request) => {
+    fixture.pass(1_000);
+    return respond(request);
+  };
+  const { err } = await fixture.kvorum(["import", "--skip", "leased"], { input: etcd, terminal: true });
+  expect(err).toContain("] wrote 0 of 4 keys");
   expect(err).toContain("\r\u001b[Kkvorum: left out");
 });
 
