@@ -9,7 +9,6 @@ import icon from "./icon.svg";
 import { errorText, time } from "./logic/format.ts";
 import type { Permissions } from "./logic/permissions.ts";
 import { hrefOf, type Route } from "./logic/route.ts";
-import { historyHref } from "./logic/selection.ts";
 import { AccessPage } from "./pages/access.tsx";
 import { AuditPage } from "./pages/audit.tsx";
 import { DataPage } from "./pages/data/data.tsx";
@@ -59,7 +58,7 @@ export function Shell({
   readonly connectionError: unknown;
   readonly toggleTheme: () => void;
 }) {
-  const { access, may, cluster, undo } = useDashboard();
+  const { access, may, cluster } = useDashboard();
   const route = useRoute();
   const theme = useContext(ThemeContext);
   const main = useRef<HTMLElement>(null);
@@ -129,19 +128,28 @@ export function Shell({
             is promoted. <code>kvorum standby</code> shows its state and its lag.
           </Notice>
         )}
-        {undo.job !== undefined && undo.job.state !== "done" && route.parameters["view"] !== "history" && (
-          <Notice
-            tone={undo.job.state === "running" ? "info" : "warning"}
-            action={<a href={historyHref(undo.job.selection)}>Show it</a>}
-          >
-            An undo is {undo.job.state === "running" ? "running" : "incomplete"}.
-          </Notice>
-        )}
+        <UndoNotice />
         <div class="page">
           <page.View {...route} />
         </div>
       </main>
     </>
+  );
+}
+
+/** Leads to the latest undo from every other view, until the user has seen it end. */
+function UndoNotice() {
+  const { job } = useDashboard().undo;
+  const seen = useRef<unknown>(undefined);
+  if (job === undefined) return null;
+  const isShown = new URL(job.href, location.href).hash === location.hash;
+  if (isShown && job.state === "done") seen.current = job;
+  if (isShown || seen.current === job) return null;
+  const isIncomplete = job.state === "stopped" || job.state === "failed";
+  return (
+    <Notice tone={isIncomplete ? "warning" : "info"} action={<a href={job.href}>Show it</a>}>
+      An undo is {isIncomplete ? "incomplete" : job.state}.
+    </Notice>
   );
 }
 

@@ -201,6 +201,61 @@ it("shows a key's versions, and undoes exactly the previewed changes (R78)", asy
   await see("To delete", region("Samples"));
 });
 
+const prefixField = (): Locator => page.getByLabel("Prefix", { exact: true });
+const visit = (route: string): Promise<unknown> => page.goto(`${origin}/#/${route}`);
+const storedValues = (...keys: string[]): Promise<unknown[]> =>
+  Promise.all(keys.map(async (key) => (await kv.get(key))?.value));
+
+it("an undo covers the prefix in the field, also without Enter (R78)", async () => {
+  await kv.putMany(["t/a", "u/a", "v/a"].map((key) => [key, "old"]));
+  const { revision } = await kv.put("mark", "");
+  await kv.putMany(["t/a", "u/a", "v/a"].map((key) => [key, "new"]));
+  await visit("data");
+  await prefixField().fill("t/");
+  await button("History").click();
+  await page.getByLabel("Since").fill(`${revision}`);
+  await button("Preview undo").click();
+  await confirm("Undo…", "Undo changes");
+  await see("Reverted 1 key.", region("Undo"));
+  expect(await storedValues("t/a", "u/a", "v/a")).toEqual(["old", "new", "new"]);
+
+  await prefixField().fill("v/");
+  await button("Preview undo").click();
+  await see("v/a", region("Samples"));
+  expect(await region("Undo").count()).toBe(0);
+  await prefixField().fill("u/");
+  await region("Preview").waitFor({ state: "detached" });
+  await button("Preview undo").click();
+  await confirm("Undo…", "Undo changes");
+  await see("Reverted 1 key.", region("Undo"));
+  expect(await storedValues("u/a", "v/a")).toEqual(["old", "new"]);
+});
+
+it("another selection does not show the result of the last undo", async () => {
+  await visit("data?key=v/a");
+  await page.getByText("Undo from here…").click();
+  await see("v/a", region("Selection"));
+  expect(await region("Undo").or(page.getByText("An undo is")).count()).toBe(0);
+});
+
+it("Follow, New key and the queues use the prefix in the field", async () => {
+  await visit("data");
+  await prefixField().fill("t/");
+  await page.getByLabel("Follow changes").check();
+  await see("live", region("Changes"));
+  await kv.put("u/a", "unfollowed");
+  await kv.put("t/a", "followed");
+  await see("t/a", region("Changes"));
+  expect(await region("Changes").getByText("u/a").count()).toBe(0);
+  await prefixField().fill("v/");
+  await page.getByRole("link", { name: "New key" }).click();
+  expect(await page.getByLabel("Key", { exact: true }).inputValue()).toBe("v/");
+  await open("Queues");
+  await region("Jobs by queue").waitFor();
+  await prefixField().fill("t/");
+  await see("No queue is in this keyspace with this prefix.");
+});
+
 it("lists a lease with its keys, and revokes it only after a confirmation", async () => {
   await using lease = await kv.lease({ ttl: "5m" });
   await kv.put("app/held", "x", { lease });
@@ -326,6 +381,13 @@ it("a token for a prefix gets only its keys", async () => {
   await open("Data");
   await see("app/config", region("Keys"));
   expect(await page.getByText(markup).count()).toBe(0);
+  await prefixField().fill("t/");
+  await button("History").click();
+  await see("Your token may not read all keys with this prefix.");
+  expect(await button("Preview undo").count()).toBe(0);
+  await page.getByRole("link", { name: "write default: app/…" }).click();
+  await see("app/", region("Selection"));
+  expect(await prefixField().inputValue()).toBe("app/");
   await kv.queue("own", undefined, { prefix: "app/" }).add(1);
   await open("Queues");
   await see("Your token may not read these queues.");

@@ -86,8 +86,10 @@ function Records({ filters }: { readonly filters: Readonly<Record<keyof AuditFil
     />
   );
   const isFiltered = Object.values(filters).some((text) => text !== "");
+  const isEdited = hrefOf("audit", draft) !== hrefOf("audit", filters);
+  const note = isEdited ? <Badge tone="warning">not for the edited filters</Badge> : "newest first";
   return (
-    <Card title="Records" note="newest first">
+    <Card title="Records" note={note}>
       <form class="body" onSubmit={submitting(() => navigate(hrefOf("audit", draft)))}>
         <div class="fields">
           {field("since", "Since", "2h, or RFC 3339")}
@@ -118,7 +120,7 @@ function Records({ filters }: { readonly filters: Readonly<Record<keyof AuditFil
               pageRows={pageRecords}
               empty={isFiltered ? "No record matches." : "The audit log is empty."}
             />
-            {pager(next)}
+            {!isEdited && pager(next)}
           </>
         )}
       </Loaded>

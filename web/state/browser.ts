@@ -18,6 +18,8 @@ export function useRoute(): Route {
 
 export function navigate(href: string): void {
   location.hash = href;
+  // The browser's own event comes later, and input meanwhile would act on the previous route.
+  dispatchEvent(new Event("hashchange"));
 }
 
 /** Saves a value as a file. The type is fixed, so that the browser never renders a value. */

@@ -2,12 +2,17 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import type { Api } from "../api/api.ts";
 import { noPages, type Progress, runPages, type Tally, type UndoRequest } from "../logic/undo.ts";
 
-export type UndoJob = UndoRequest & Progress & { readonly isStopping?: true };
+export type UndoJob = UndoRequest &
+  Progress & {
+    /** The link of the view in which the user has selected the changes. */
+    readonly href: string;
+    readonly isStopping?: true;
+  };
 
 export interface Undoing {
   readonly job: UndoJob | undefined;
   /** Replaces the job. */
-  readonly start: (request: UndoRequest) => void;
+  readonly start: (request: UndoRequest, href: string) => void;
   /** Continues a job that has stopped or failed. */
   readonly resume: () => void;
   /** Stops after the page in flight. */
@@ -21,7 +26,7 @@ export function useUndo(api: Api): Undoing {
   const [job, setJob] = useState<UndoJob | undefined>(undefined);
   const current = useRef<AbortController | undefined>(undefined);
   const stop = (): void => current.current?.abort();
-  const follow = ({ selection, run }: UndoRequest, from: Tally): void => {
+  const follow = ({ selection, run }: UndoRequest, href: string, from: Tally): void => {
     stop();
     const own = new AbortController();
     current.current = own;
@@ -30,7 +35,7 @@ export function useUndo(api: Api): Undoing {
       (cursor) => api.undo(selection, cursor, run?.action),
       own.signal,
       (progress) => {
-        if (current.current === own) setJob({ selection, ...(run && { run }), ...progress });
+        if (current.current === own) setJob({ selection, href, ...(run && { run }), ...progress });
       },
     );
   };
@@ -45,8 +50,8 @@ export function useUndo(api: Api): Undoing {
   }, [isWriting]);
   return {
     job,
-    start: (request) => follow(request, noPages),
-    resume: () => job && follow(job, job.tally),
+    start: (request, href) => follow(request, href, noPages),
+    resume: () => job && follow(job, job.href, job.tally),
     stop: () => {
       stop();
       setJob((old) => (old?.state === "running" ? { ...old, isStopping: true } : old));

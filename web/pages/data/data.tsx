@@ -2,13 +2,13 @@ import { useMemo, useState } from "preact/hooks";
 import type { Kvorum } from "#client";
 import type { Scope } from "../../api/types.ts";
 import { groupingOf } from "../../logic/keys.ts";
-import { covers, listableScope } from "../../logic/permissions.ts";
+import { covers, grantsOf, grantText, listableScope } from "../../logic/permissions.ts";
 import { hrefOf, type Route } from "../../logic/route.ts";
 import { filtersIn, historyHref } from "../../logic/selection.ts";
 import { navigate } from "../../state/browser.ts";
 import { DashboardContext, useDashboard } from "../../state/dashboard.ts";
-import { Empty, PageHead, Segments } from "../../ui/basics.tsx";
-import { KeyspaceSelect, PrefixForm } from "../../ui/scope.tsx";
+import { Empty, Notice, PageHead, Segments } from "../../ui/basics.tsx";
+import { KeyspaceSelect, PrefixForm, Scoped, usePrefixField } from "../../ui/scope.tsx";
 import { HistoryView } from "../history/history.tsx";
 import { Versions } from "../history/versions.tsx";
 import { Changes } from "./changes.tsx";
@@ -20,7 +20,9 @@ import { useFollow } from "./use-follow.ts";
 export function DataPage({ parameters }: Route) {
   const dashboard = useDashboard();
   const { keyspace = "default", prefix = "", key } = parameters;
-  const scope = listableScope(dashboard.access, { keyspace, prefix, key });
+  const wanted = { keyspace, prefix, key };
+  // A prefix that the user has chosen is never replaced by another.
+  const scope = prefix === "" ? listableScope(dashboard.access, wanted) : wanted;
   const may = { ...dashboard.may, writesKeys: covers(dashboard.access, "write", scope) };
   return (
     <DashboardContext.Provider value={{ ...dashboard, may }}>
@@ -36,6 +38,11 @@ function Data({ scope, parameters }: Pick<Route, "parameters"> & { readonly scop
   const view = parameters["view"] === "history" ? "history" : undefined;
   const filters = filtersIn(parameters);
   const { group } = parameters;
+  const field = usePrefixField(prefix, (next) =>
+    hrefOf("data", { keyspace, prefix: next, view, group, ...filters }),
+  );
+  const shown = { keyspace, prefix: field.text };
+  const key = field.isAhead ? undefined : scope.key;
   return (
     <>
       <PageHead title="Data">
@@ -47,37 +54,49 @@ function Data({ scope, parameters }: Pick<Route, "parameters"> & { readonly scop
             ["history", "History"],
           ]}
           onChange={(next) =>
-            navigate(next === "keys" ? hrefOf("data", { ...scope }) : historyHref({ keyspace, prefix }))
+            navigate(next === "keys" ? hrefOf("data", { ...shown, key }) : historyHref(shown))
           }
         />
         <KeyspaceSelect
           keyspace={keyspace}
           onChange={(next) => navigate(hrefOf("data", { keyspace: next, view, group }))}
         />
-        <PrefixForm
-          key={prefix}
-          prefix={prefix}
-          placeholder="Prefix, such as users/"
-          linkTo={(next) => hrefOf("data", { keyspace, prefix: next, view, group, ...filters })}
-        />
-        {covers(access, "write", { keyspace, prefix }) && (
-          <a class="button primary" href={hrefOf("data", { keyspace, prefix, group, new: "true" })}>
+        <PrefixForm field={field} placeholder="Prefix, such as users/" />
+        {covers(access, "write", shown) && (
+          <a class="button primary" href={hrefOf("data", { ...shown, group, new: "true" })}>
             New key
           </a>
         )}
       </PageHead>
-      {view === "history" ? (
-        <HistoryView key={historyHref(scope)} scope={scope} filters={filters} />
-      ) : (
-        <Browser
-          key={`${keyspace} ${prefix}`}
-          kv={kv}
-          keyspace={keyspace}
-          prefix={prefix}
-          parameters={parameters}
-        />
-      )}
+      <Scoped field={field}>
+        {!covers(access, "read", { keyspace, prefix }) ? (
+          <Forbidden view={view} />
+        ) : view === "history" ? (
+          <HistoryView scope={scope} filters={filters} />
+        ) : (
+          <Browser
+            key={`${keyspace} ${prefix}`}
+            kv={kv}
+            keyspace={keyspace}
+            prefix={prefix}
+            parameters={parameters}
+          />
+        )}
+      </Scoped>
     </>
+  );
+}
+
+function Forbidden({ view }: { readonly view: string | undefined }) {
+  const links = grantsOf(useDashboard().access, "read").map((grant) => (
+    <a key={grantText(grant)} href={hrefOf("data", { keyspace: grant.keyspace, prefix: grant.prefix, view })}>
+      {grantText(grant)}
+    </a>
+  ));
+  return (
+    <Notice tone="warning" action={links}>
+      <strong>Your token may not read all keys with this prefix.</strong> Choose one of its grants.
+    </Notice>
   );
 }
 

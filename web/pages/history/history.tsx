@@ -7,7 +7,7 @@ import { navigate } from "../../state/browser.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { usePoll } from "../../state/use-poll.ts";
 import { useUndo } from "../../state/use-undo.ts";
-import { Card, Select, submitting } from "../../ui/basics.tsx";
+import { Badge, Card, Select, submitting } from "../../ui/basics.tsx";
 import { type Column, Table, useCursors } from "../../ui/table.tsx";
 import { CommitTime, Listing, originColumns, ScopeText, typeColumn, windowNote } from "./parts.tsx";
 import { Preview, Run } from "./undo.tsx";
@@ -26,22 +26,25 @@ export function HistoryView({ scope, filters }: HistoryProps) {
   const [draft, setDraft] = useState(filters);
   const [reloads, setReloads] = useState(0);
   const edit = (next: Filters): void => {
-    preview.discard();
+    if (undo.job?.state === "done") undo.discard();
     setDraft(next);
   };
   const listed = historyHref(scope, filters);
   const drafted = historyHref(scope, draft);
   const form = useRef<HTMLFormElement>(null);
-  // A link has changed the selection.
+  // A link has changed the filters. Another prefix keeps the draft.
   useLayoutEffect(() => {
     if (listed === drafted) return;
-    edit(filters);
+    setDraft(filters);
     form.current?.focus();
-  }, [listed]);
+  }, [hrefOf("", filters)]);
+  // A preview can be applied only while the page shows its selection.
+  useLayoutEffect(preview.discard, [drafted]);
   const list = (): void => (listed === drafted ? setReloads(reloads + 1) : navigate(drafted));
   const startPreview = (): void => {
+    edit(draft);
     navigate(drafted);
-    preview.start({ selection: selectionOf(scope, draft, api.nowMs()) });
+    preview.start({ selection: selectionOf(scope, draft, api.nowMs()) }, drafted);
   };
   const obstacle = !may.writesKeys
     ? "An undo and its preview need a token that may write."
@@ -102,14 +105,20 @@ export function HistoryView({ scope, filters }: HistoryProps) {
       </Card>
       <div class="stack">
         <Preview preview={preview} />
-        <Run />
-        <Changes key={`${listed} ${reloads} ${undo.job?.state}`} scope={scope} filters={filters} />
+        <Run href={listed} />
+        <Changes
+          key={`${listed} ${reloads} ${undo.job?.state}`}
+          scope={scope}
+          filters={filters}
+          isEdited={listed !== drafted}
+        />
       </div>
     </div>
   );
 }
 
-function Changes({ scope, filters }: HistoryProps) {
+/** @param isEdited - whether the form shows other filters than these */
+function Changes({ scope, filters, isEdited }: HistoryProps & { readonly isEdited: boolean }) {
   const { api } = useDashboard();
   const { keyspace, prefix } = scope;
   const [selection] = useState(() => selectionOf(scope, filters, api.nowMs()));
@@ -139,8 +148,13 @@ function Changes({ scope, filters }: HistoryProps) {
   ];
   const isFiltered = Object.values(filters).some((text) => text !== "");
   const controls = isFiltered ? <a href={historyHref(scope)}>Clear the selection</a> : undefined;
+  const note = isEdited ? (
+    <Badge tone="warning">not for the edited selection</Badge>
+  ) : (
+    windowNote(page.data?.earliest)
+  );
   return (
-    <Card title="Recent changes" note={windowNote(page.data?.earliest)} controls={controls}>
+    <Card title="Recent changes" note={note} controls={controls}>
       <Listing from={page} keyspace={keyspace}>
         {({ items, cursor: next }) => (
           <>
@@ -151,7 +165,7 @@ function Changes({ scope, filters }: HistoryProps) {
               pageRows={pageChanges}
               empty="No change within the window matches."
             />
-            {pager(next)}
+            {!isEdited && pager(next)}
           </>
         )}
       </Listing>

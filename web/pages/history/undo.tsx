@@ -34,7 +34,7 @@ export function Preview({ preview }: { readonly preview: Undoing }) {
   const { restored, deleted, skipped, writes, keys } = totalsOf(tally);
   const request = runOf(selection, tally, `undo-${defaultSeams.hex(6)}`);
   const apply = (): void => {
-    if (request !== undefined) undo.start(request);
+    if (request !== undefined) undo.start(request, job.href);
     preview.discard();
   };
   const isBusy = undo.job?.state === "running";
@@ -95,9 +95,10 @@ export function Preview({ preview }: { readonly preview: Undoing }) {
   );
 }
 
-export function Run() {
+/** Shows the latest undo only beside its own selection, so that no other key looks restored. */
+export function Run({ href }: { readonly href: string }) {
   const { job, stop, resume, discard } = useDashboard().undo;
-  if (job?.run === undefined) return null;
+  if (job?.run === undefined || job.href !== href) return null;
   const { selection, run, tally, state } = job;
   const { keys } = totalsOf(tally);
   const writes = revertedBy(tally);

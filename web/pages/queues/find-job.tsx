@@ -47,7 +47,11 @@ export function FindJob({ directory, name }: { readonly directory: QueueDirector
         aria-label="Job id"
         placeholder="Job id"
         value={id}
-        onInput={(event) => setId(event.currentTarget.value)}
+        readOnly={action.isBusy}
+        onInput={(event) => {
+          setId(event.currentTarget.value);
+          setFound(undefined);
+        }}
       />
       <button type="submit" disabled={action.isBusy || id === ""}>
         Find

@@ -10,7 +10,7 @@ import { navigate } from "../../state/browser.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { usePoll } from "../../state/use-poll.ts";
 import { Badge, Card, Loaded, Notice, PageHead } from "../../ui/basics.tsx";
-import { KeyspaceSelect, PrefixForm } from "../../ui/scope.tsx";
+import { KeyspaceSelect, PrefixForm, Scoped, usePrefixField } from "../../ui/scope.tsx";
 import { type Column, Table, useCursors } from "../../ui/table.tsx";
 import { FailedJobs } from "./failed-jobs.tsx";
 import { FindJob } from "./find-job.tsx";
@@ -32,6 +32,7 @@ export function QueuesPage({ parameters }: Route) {
   const granted = listableScope(access, { keyspace: "default", prefix: "" });
   const { keyspace = granted.keyspace, prefix = "", queue } = parameters;
   const place = { keyspace, prefix };
+  const field = usePrefixField(prefix, (next) => hrefOf("queues", { keyspace, prefix: next }));
   return (
     <>
       <PageHead title="Queues">
@@ -39,18 +40,15 @@ export function QueuesPage({ parameters }: Route) {
           keyspace={keyspace}
           onChange={(next) => navigate(hrefOf("queues", { keyspace: next }))}
         />
-        <PrefixForm
-          key={prefix}
-          prefix={prefix}
-          placeholder="Prefix option, if any"
-          linkTo={(next) => hrefOf("queues", { keyspace, prefix: next })}
-        />
+        <PrefixForm field={field} placeholder="Prefix option, if any" />
       </PageHead>
-      {covers(access, "read", { keyspace, prefix: directoryPrefix(prefix) }) ? (
-        <Queues key={hrefOf("queues", place)} place={place} selected={queue} />
-      ) : (
-        <Forbidden {...place} />
-      )}
+      <Scoped field={field}>
+        {covers(access, "read", { keyspace, prefix: directoryPrefix(prefix) }) ? (
+          <Queues key={hrefOf("queues", place)} place={place} selected={queue} />
+        ) : (
+          <Forbidden {...place} />
+        )}
+      </Scoped>
     </>
   );
 }
