@@ -1,21 +1,19 @@
-import { equalBytes, keyAfter } from "#proto";
+import { Budget } from "./budget.ts";
 import type { RowSource } from "./ranges.ts";
-import { decodeVersion, versionRow } from "./versions.ts";
+import { VersionReader } from "./version-reader.ts";
 
 /** Whether a key has a version at a commit time, and after it none but an expiry (R78). */
 export function isLatestChange(batch: RowSource, keyspace: number, key: Uint8Array, micros: number): boolean {
-  const first = versionRow(keyspace, key, micros);
-  const end = versionRow(keyspace, key, Number.POSITIVE_INFINITY);
+  const reader = new VersionReader(batch, keyspace);
   let isFound = false;
-  for (let start = first; ; ) {
-    const { rows, finished } = batch.scan({ family: "meta", start, end }, { limit: 2 });
-    for (let i = 0; i < rows.length; i += 2) {
-      if (equalBytes(rows[i] as Uint8Array, first)) isFound = true;
-      else if (decodeVersion(rows[i + 1] as Uint8Array).kind !== "expire") return false;
-    }
-    const last = rows.at(-2);
-    if (finished || last === undefined) return isFound;
-    start = keyAfter(last);
+  let isChanged = false;
+  for (let oldestMicros = micros; ; ) {
+    const last = reader.walkChain({ key, oldestMicros }, new Budget(2, Number.POSITIVE_INFINITY), (saved) => {
+      if (saved.micros === micros) isFound = true;
+      else isChanged ||= saved.decode().kind !== "expire";
+    });
+    if (isChanged || last === undefined) return isFound && !isChanged;
+    oldestMicros = last.micros + 1;
   }
 }
 
@@ -28,7 +26,6 @@ export function hasVersionBetween(
   beforeMicros: number,
 ): boolean {
   if (afterMicros + 1 >= beforeMicros) return false;
-  const start = versionRow(keyspace, key, afterMicros + 1);
-  const end = versionRow(keyspace, key, beforeMicros);
-  return batch.scan({ family: "meta", start, end }, { limit: 1 }).rows.length > 0;
+  const chain = { key, oldestMicros: afterMicros + 1, newestMicros: beforeMicros - 1 };
+  return new VersionReader(batch, keyspace).first(chain) !== undefined;
 }

@@ -15,9 +15,9 @@ import {
   valueBytesOfRow,
 } from "#proto";
 import { invariant } from "#runtime";
-import { timeOfSaved } from "./past-rows.ts";
 import type { RowSource } from "./ranges.ts";
-import { bodyDigestBytes, decodeVersion, type Version, versionRow } from "./versions.ts";
+import { VersionReader } from "./version-reader.ts";
+import { bodyDigestBytes, type Version } from "./versions.ts";
 
 /** A version whose previous row and attribution are at most this large keeps the row, and needs no digest. */
 const wholeBytesMax = 128;
@@ -80,6 +80,7 @@ export class ReplacedRows {
    * `highMicros`.
    */
   #search(key: Uint8Array, afterMicros: number, digest: Uint8Array): Uint8Array | undefined {
+    const reader = new VersionReader(this.#source, this.#keyspace);
     let lowMicros = afterMicros;
     let highMicros = Number.POSITIVE_INFINITY;
     // The newest version comes first: it has the body of a session that has expired.
@@ -87,19 +88,22 @@ export class ReplacedRows {
       // Every other probe takes the next version, which ends a short run however long ago it was.
       const isHalving = probe > 0 && probe % 2 === 0;
       const fromMicros = lowMicros + (isHalving ? Math.floor((highMicros - lowMicros) / 2) : 1);
-      const start = versionRow(this.#keyspace, key, fromMicros);
-      const end = versionRow(this.#keyspace, key, highMicros);
-      const reverse = probe === 0;
-      const [row, value] = this.#source.scan({ family: "meta", start, end }, { limit: 1, reverse }).rows;
-      if (row === undefined || value === undefined) {
+      const isNewestFirst = probe === 0;
+      const saved = reader.first({
+        key,
+        oldestMicros: fromMicros,
+        newestMicros: highMicros - 1,
+        isNewestFirst,
+      });
+      if (saved === undefined) {
         highMicros = fromMicros;
         continue;
       }
-      const { previous, bodyDigest } = decodeVersion(value);
+      const { previous, bodyDigest } = saved.decode();
       const body = bodyDigest === undefined ? bodyWith(digest, previous) : undefined;
       if (body !== undefined) return body;
-      if (bodyDigest !== undefined && equalBytes(bodyDigest, digest)) lowMicros = timeOfSaved(row);
-      else highMicros = reverse ? timeOfSaved(row) : fromMicros;
+      if (bodyDigest !== undefined && equalBytes(bodyDigest, digest)) lowMicros = saved.micros;
+      else highMicros = isNewestFirst ? saved.micros : fromMicros;
     }
     return undefined;
   }

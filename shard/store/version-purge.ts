@@ -5,20 +5,18 @@
  * row.
  * @module
  */
-import { compareBytes, dataKey, expiryOfRow, keyAfter, type Purge, revisionOfRow } from "#proto";
+import { dataKey, expiryOfRow, keyAfter, type Purge, revisionOfRow } from "#proto";
 import { invariant } from "#runtime";
 import type { Budget } from "./budget.ts";
-import { type KeyRange, undoRange, versionsRange } from "./owned-rows.ts";
-import { absentRow, isSameKey, keyOfSaved } from "./past-rows.ts";
+import { type KeyRange, undoRange } from "./owned-rows.ts";
+import { absentRow, keyOfSaved } from "./past-rows.ts";
 import type { RowBatch } from "./ranges.ts";
 import { walkLiveRows } from "./slice-keys.ts";
 import { walkSelection } from "./slot-spans.ts";
+import { type SavedVersion, VersionReader } from "./version-reader.ts";
 import { budgetOf } from "./version-sweep.ts";
-import { withoutPrevious } from "./versions.ts";
 
 const slices = 4;
-
-type Row = readonly [row: Uint8Array, value: Uint8Array];
 
 /**
  * Purges a bounded number of rows (R13).
@@ -35,8 +33,7 @@ export function purgeVersions(
   const budget = budgetOf(slices);
   return walkSelection(shard, purge, budget, {
     visit: (keys) => purgeKeys(batch, keys, budget, isBounded),
-    scan: (keys, options) => batch.scan(versionsRange(keys), options),
-    keyOf: keyOfSaved,
+    ...new VersionReader(batch, shard.keyspace).probe,
   });
 }
 
@@ -83,22 +80,23 @@ function purgeKeys(
   budget: Budget,
   isBounded: boolean,
 ): Uint8Array | undefined {
-  const purgeChain = (rows: Row[]): void => {
-    const liveBytes = purgeNewest(batch, keys.keyspace, rows.reverse());
+  const { keyspace } = keys;
+  const purgeChain = (versions: SavedVersion[]): void => {
+    const liveBytes = purgeNewest(batch, keyspace, versions.reverse());
     if (isBounded) budget.spendBytes(liveBytes);
   };
-  let chain: Row[] = [];
+  let chain: SavedVersion[] = [];
   let hasPurged = false;
-  const last = budget.walk(batch, versionsRange(keys), (row, value) => {
-    const [first] = chain[0] ?? [];
-    if (first !== undefined && !isSameKey(first, row)) {
+  const last = new VersionReader(batch, keyspace).walkKeys(keys, budget, (saved) => {
+    if (chain[0]?.hasKeyOf(saved) === false) {
       purgeChain(chain);
       chain = [];
       hasPurged = true;
     }
-    chain.push([row, value]);
+    chain.push(saved);
   });
-  if (last !== undefined) return hasPurged ? keyOfSaved(last) : purgeLongChain(batch, keys, keyOfSaved(last));
+  if (last !== undefined)
+    return hasPurged ? last.encodedKey() : purgeLongChain(batch, keyspace, last.encodedKey());
   purgeChain(chain);
   return undefined;
 }
@@ -107,30 +105,32 @@ function purgeKeys(
  * Purges a key whose versions may not fit into one command.
  * @returns the key at which to continue
  */
-function purgeLongChain(batch: RowBatch, keys: KeyRange, key: Uint8Array): Uint8Array {
-  const rows: Row[] = [];
-  const range = versionsRange({ ...keys, start: key, end: keyAfter(key) });
-  const last = budgetOf(slices).walk(batch, range, (row, value) => rows.push([row, value]), true);
-  purgeNewest(batch, keys.keyspace, rows);
+function purgeLongChain(batch: RowBatch, keyspace: number, key: Uint8Array): Uint8Array {
+  const versions: SavedVersion[] = [];
+  const reader = new VersionReader(batch, keyspace);
+  const last = reader.walkChain({ key, isNewestFirst: true }, budgetOf(slices), (saved) =>
+    versions.push(saved),
+  );
+  purgeNewest(batch, keyspace, versions);
   return last === undefined ? keyAfter(key) : key;
 }
 
 /**
- * @param rows - the newest versions of one key, newest first
+ * @param versions - the newest versions of one key, newest first
  * @returns the size of the key's live row
  */
-function purgeNewest(batch: RowBatch, keyspace: number, rows: readonly Row[]): number {
-  const [newest] = rows[0] ?? [];
-  const [oldest] = rows.at(-1) ?? [];
+function purgeNewest(batch: RowBatch, keyspace: number, versions: readonly SavedVersion[]): number {
+  const [newest] = versions;
+  const oldest = versions.at(-1);
   if (newest === undefined || oldest === undefined) return 0;
   invariant(
-    isSameKey(newest, oldest) && compareBytes(newest, oldest) >= 0,
+    newest.hasKeyOf(oldest) && newest.micros >= oldest.micros,
     "the versions of one key are purged newest first (R77)",
   );
-  const live = batch.get("data", dataKey(keyspace, keyOfSaved(newest)));
-  for (const [i, [row, value]] of rows.entries()) {
-    if (i === 0 && live !== undefined) batch.put("meta", row, withoutPrevious(value));
-    else batch.delete("meta", row);
+  const live = batch.get("data", dataKey(keyspace, newest.encodedKey()));
+  for (const saved of versions) {
+    if (saved === newest && live !== undefined) saved.erasePrevious(batch);
+    else saved.erase(batch);
   }
   return live?.length ?? 0;
 }

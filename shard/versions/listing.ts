@@ -6,7 +6,6 @@
 import {
   compareBytes,
   compareNewestFirst,
-  type KeyBounds,
   keyAfter,
   type ListedVersion,
   type ShardDescriptor,
@@ -18,15 +17,15 @@ import {
   type VersionsSlice,
 } from "#proto";
 import { type Range, type Rows, readEach, type ScanOptions, withReadAhead } from "#storage";
-import { versionsRange } from "../store/owned-rows.ts";
-import { isSameKey, keyOfSaved, timeOfSaved } from "../store/past-rows.ts";
+import { Budget } from "../store/budget.ts";
 import { itemsAhead, metered, type RowSource } from "../store/ranges.ts";
 import { ReplacedRows } from "../store/renewals.ts";
 import { isBefore, nextSlotStart, readSlotsAhead, spanInSlot } from "../store/slot-spans.ts";
 import { readKey } from "../store/user-rows.ts";
-import { decodeVersion, type Version, versionRow } from "../store/versions.ts";
+import { type SavedVersion, VersionReader } from "../store/version-reader.ts";
+import type { Version } from "../store/versions.ts";
 
-const chunk = { limit: 128, maxBytes: 256 * 1024 };
+const chunk = { rows: 128, bytes: 256 * 1024 };
 /** The work of a slice, in bytes read. A row and a seek each count as a fixed number of bytes more. */
 const cost = { max: 2 * 1024 * 1024, row: 384, seek: 4 * 1024 };
 /** A slice ends once it has selected more versions, because each may cost a read of its row. */
@@ -47,8 +46,8 @@ interface Selected {
   readonly encoded: Uint8Array;
   readonly micros: number;
   readonly version: Version;
-  /** The stored value of the key's next version, as far as the chunk shows it. */
-  readonly next: Uint8Array | "none" | "unknown";
+  /** The key's next version, as far as the chunk shows it; undefined if it has none. */
+  readonly next: SavedVersion | undefined | "unknown";
 }
 
 /** Walks the keys in order. It passes keys with few versions in chunks, and seeks within longer chains. */
@@ -57,6 +56,7 @@ export class VersionListing {
   work = 0;
   #scannedRows = 0;
   readonly #engine: RowSource;
+  readonly #reader: VersionReader;
   readonly #replaced: ReplacedRows;
   /** The work of finding the bodies of renewals. */
   #searchBytes = 0;
@@ -74,6 +74,11 @@ export class VersionListing {
   /** @param shard - holds the request's first key */
   constructor(engine: RowSource, request: VersionsRequest, shard: ShardDescriptor, window: Window) {
     this.#engine = engine;
+    const charged: RowSource = {
+      get: (family, row) => engine.get(family, row),
+      scan: (range, options) => this.#scan(range, options),
+    };
+    this.#reader = new VersionReader(charged, request.keyspace);
     const searched = metered(engine, cost.seek, (bytes) => {
       this.#searchBytes += bytes;
     });
@@ -132,8 +137,7 @@ export class VersionListing {
     const { keyspace, keys, from } = this.#request;
     if (keys === undefined) return;
     const passed = { slots: slotAt(start) - slotAt(from.key), rows: this.#scannedRows };
-    const scan = (part: KeyBounds, options: ScanOptions): Rows =>
-      this.#engine.scan(this.#rangeOf(part), options);
+    const { scan } = new VersionReader(this.#engine, keyspace).probe;
     readSlotsAhead(scan, { keyspace, start, end: this.#end }, keys.start, passed);
   }
 
@@ -141,11 +145,13 @@ export class VersionListing {
   #passKeys(from: Uint8Array): SliceStart | undefined {
     const { keys } = this.#request;
     const span = keys === undefined ? { start: from, end: this.#end } : spanInSlot(from, keys);
-    const { rows, finished } = isBefore(span.start, span.end) ? this.#scan(this.#rangeOf(span)) : noRows;
-    const last = finished ? undefined : rows.at(-2);
-    this.#select(rows, "keys", last);
+    const versions: SavedVersion[] = [];
+    const last = isBefore(span.start, span.end)
+      ? this.#reader.walkKeys(span, chunkBudget(), (saved) => versions.push(saved))
+      : undefined;
+    this.#select(versions, "keys", last);
     if (last !== undefined)
-      return { key: keyOfSaved(last), micros: this.#isNewestFirst ? this.#untilMicros : this.#sinceMicros };
+      return { key: last.encodedKey(), micros: this.#isNewestFirst ? this.#untilMicros : this.#sinceMicros };
     return keys === undefined ? undefined : this.#nextSlot(slotAt(from));
   }
 
@@ -153,8 +159,9 @@ export class VersionListing {
   #nextSlot(slot: number): SliceStart | undefined {
     const start = nextSlotStart(slot);
     if (start === undefined || !isBefore(start, this.#end)) return undefined;
-    const [row] = this.#scan(this.#rangeOf({ start, end: this.#end }), { limit: 1 }).rows;
-    return row && { key: slotBoundary(slotAt(keyOfSaved(row))) };
+    const { scan, keyOf } = this.#reader.probe;
+    const [row] = scan({ start, end: this.#end }, { limit: 1 }).rows;
+    return row && { key: slotBoundary(slotAt(keyOf(row))) };
   }
 
   /** Passes one chunk of a key's versions, from a time in the direction of the order. */
@@ -163,12 +170,13 @@ export class VersionListing {
     const oldest = Math.max(this.#sinceMicros, reverse ? 0 : fromMicros);
     const newest = Math.min(this.#untilMicros, reverse ? fromMicros : Number.POSITIVE_INFINITY);
     const isWanted = oldest <= newest && this.#isInBounds(key);
-    const { rows, finished } = isWanted ? this.#scan(this.#chain(key, oldest, newest), { reverse }) : noRows;
-    this.#select(rows, reverse ? "newest first" : "oldest first", undefined);
-    const last = finished ? undefined : rows.at(-2);
-    return last === undefined
-      ? { key: keyAfter(key) }
-      : { key, micros: timeOfSaved(last) + (reverse ? -1 : 1) };
+    const chain = { key, oldestMicros: oldest, newestMicros: newest, isNewestFirst: reverse };
+    const versions: SavedVersion[] = [];
+    const last = isWanted
+      ? this.#reader.walkChain(chain, chunkBudget(), (saved) => versions.push(saved))
+      : undefined;
+    this.#select(versions, reverse ? "newest first" : "oldest first", undefined);
+    return last === undefined ? { key: keyAfter(key) } : { key, micros: last.micros + (reverse ? -1 : 1) };
   }
 
   /** The start of a slice can come from a client's cursor, which must not reach other keys. */
@@ -178,22 +186,22 @@ export class VersionListing {
     return keys === undefined || (compareBytes(key, keys.start) >= 0 && isBefore(key, keys.end));
   }
 
-  /** @param open - a row of the key whose versions are left out */
-  #select(rows: Rows["rows"], shape: ChunkShape, open: Uint8Array | undefined): void {
+  /** @param open - a version of the key whose versions are left out */
+  #select(versions: readonly SavedVersion[], shape: ChunkShape, open: SavedVersion | undefined): void {
     const { by, action, kinds, keys, afterKey } = this.#request;
-    for (let i = 0; i < rows.length; i += 2) {
-      const row = rows[i] as Uint8Array;
-      const micros = timeOfSaved(row);
+    for (let i = 0; i < versions.length; i++) {
+      const saved = versions[i] as SavedVersion;
+      const { micros } = saved;
       if (micros < this.#sinceMicros || micros > this.#untilMicros) continue;
-      if (open !== undefined && isSameKey(open, row)) return;
-      const version = decodeVersion(rows[i + 1] as Uint8Array);
+      if (open?.hasKeyOf(saved) === true) return;
+      const version = saved.decode();
       if (version.by !== (by ?? version.by) || version.action !== (action ?? version.action)) continue;
       if (kinds?.includes(version.kind) === false) continue;
-      const encoded = keyOfSaved(row);
+      const encoded = saved.encodedKey();
       const key = keys === undefined ? encoded : encoded.subarray(slotBytes);
       if (micros === this.#untilMicros && afterKey !== undefined && compareBytes(key, afterKey) <= 0)
         continue;
-      this.#selected.push({ key, encoded, micros, version, next: nextIn(rows, i, shape) });
+      this.#selected.push({ key, encoded, micros, version, next: nextIn(versions, i, shape) });
     }
   }
 
@@ -218,27 +226,13 @@ export class VersionListing {
 
   /** The row after a change is the one that the key's next change replaced, or else its live row. */
   #rowAfter({ encoded: key, micros, next: known }: Selected): Uint8Array | undefined {
-    const later = (): Rows =>
-      this.#scan(this.#chain(key, micros + 1, Number.POSITIVE_INFINITY), { limit: 1 });
-    const next = known === "unknown" ? (later().rows[1] ?? "none") : known;
-    if (next !== "none") return this.#replaced.of(key, micros, decodeVersion(next));
+    const next = known === "unknown" ? this.#reader.first({ key, oldestMicros: micros + 1 }) : known;
+    if (next !== undefined) return this.#replaced.of(key, micros, next.decode());
     return readKey(this.#engine, this.#request.keyspace, key, 0).row;
   }
 
-  #rangeOf(keys: KeyBounds): Range {
-    return versionsRange({ keyspace: this.#request.keyspace, ...keys });
-  }
-
-  /** The versions of a key between two times, inclusive. */
-  #chain(key: Uint8Array, oldestMicros: number, newestMicros: number): Range {
-    const { keyspace } = this.#request;
-    const start = versionRow(keyspace, key, oldestMicros);
-    const end = versionRow(keyspace, key, newestMicros + 1);
-    return { family: "meta", start, end };
-  }
-
-  #scan(range: Range, options: { readonly limit?: number; readonly reverse?: boolean } = {}): Rows {
-    const found = this.#engine.scan(range, { ...chunk, ...options });
+  #scan(range: Range, options: ScanOptions): Rows {
+    const found = this.#engine.scan(range, options);
     this.#scannedRows += found.rows.length / 2;
     this.work += cost.seek + (cost.row * found.rows.length) / 2;
     for (const { length } of found.rows) this.work += length;
@@ -246,15 +240,15 @@ export class VersionListing {
   }
 }
 
-const noRows: Rows = { rows: [], finished: true };
+function chunkBudget(): Budget {
+  return new Budget(chunk.rows, chunk.bytes, { endsWithPage: true });
+}
 
 /** `keys`: all versions of each key, oldest first. The others are a part of one key's versions. */
 type ChunkShape = "keys" | "oldest first" | "newest first";
 
-function nextIn(rows: Rows["rows"], at: number, shape: ChunkShape): Selected["next"] {
-  const nextAt = shape === "newest first" ? at - 2 : at + 2;
-  const row = rows[at] as Uint8Array;
-  const next = rows[nextAt];
-  if (next !== undefined && isSameKey(row, next)) return rows[nextAt + 1] as Uint8Array;
-  return shape === "keys" ? "none" : "unknown";
+function nextIn(versions: readonly SavedVersion[], at: number, shape: ChunkShape): Selected["next"] {
+  const next = versions[shape === "newest first" ? at - 1 : at + 1];
+  if (next?.hasKeyOf(versions[at] as SavedVersion) === true) return next;
+  return shape === "keys" ? undefined : "unknown";
 }
