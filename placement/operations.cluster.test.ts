@@ -442,7 +442,8 @@ describe("rebalancing", () => {
     const h = uneven();
     const { plan } = h.adminOk<PlanBody>("rebalance", { dry_run: true });
     expect(h.operation("shards.move", { id: 1, from: "n1", to: "n4" })).toMatchObject({ state: "done" });
-    expect(h.admin("rebalance", { plan })).toMatchObject({ code: "conflict" });
+    const detail = expect.stringMatching(/is out of date: .*shard 1 .*n4/);
+    expect(h.admin("rebalance", { plan })).toMatchObject({ code: "conflict", detail });
     expect(h.admin("rebalance", { plan: "p1-1-00" })).toMatchObject({ code: "not_found" });
     expect(h.admin("nodes.decommission", { name: "n1", plan })).toMatchObject({ code: "conflict" });
   });

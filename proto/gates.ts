@@ -87,8 +87,6 @@ export const gates = {
   initialVacancies: 8,
   /** `merge_empty`, pinned shards, and an operation's `trigger`. */
   emptyMerges: 8,
-  /** A job's task can be a split. */
-  splitTasks: 8,
   /** A task records the target that replaced its planned one. */
   redirects: 8,
   /** A large keyspace changes its tier without a decision for each shard. */
@@ -130,6 +128,8 @@ export const gates = {
   backupRole: 11,
   /** Writes of one key that share a command have separate commit times, and so a version each (R77). */
   separateWrites: 11,
+  /** A job holds the tasks of the shards that its splits will create. */
+  plannedParts: 11,
 } as const;
 
 export type Feature = keyof typeof gates;

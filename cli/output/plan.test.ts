@@ -8,3 +8,13 @@ it("a plan says when its time is an assumption", () => {
     "about 4.0 s (assumed, not yet measured)\n",
   );
 });
+
+it("shows the imbalance of what a plan balances, and none that it does not change", () => {
+  const steps = [{ shard: 2, split_from: 1 }];
+  const imbalance = { of: "leaders", before: 2.571, after: 0.5 } as const;
+  expect(planText({ steps, imbalance }, false)).toMatch(
+    /2 \(new, from 1\).*imbalance of leaders 257.1 % → 50.0 %/s,
+  );
+  expect(planText({ steps, imbalance: { ...imbalance, after: 2.571 } }, false)).not.toContain("imbalance");
+  expect(planText({ imbalance, reason: "nothing to do" }, false)).toBe("nothing to do\n");
+});

@@ -2,8 +2,12 @@ import type { Received } from "../api/response-types.ts";
 import { blockerText } from "../exit-codes.ts";
 import { bytesText, type Column, coresText, show, table } from "./table.ts";
 
+function shardText({ shard, split_from: parent }: Received<"Step">): string {
+  return parent === undefined ? show(shard) : `${shard} (new, from ${parent})`;
+}
+
 const stepColumns: readonly Column<Received<"Step">>[] = [
-  { title: "SHARD", cell: (step) => step.shard, right: true },
+  { title: "SHARD", cell: shardText, right: true },
   { title: "ACTION", cell: (step) => step.action },
   { title: "FROM", cell: (step) => step.from },
   { title: "TO", cell: (step) => step.to },
@@ -17,13 +21,13 @@ const stepColumns: readonly Column<Received<"Step">>[] = [
  * @param isOffered - adds how to apply the plan
  */
 export function planText(plan: Received<"Plan">, isOffered: boolean): string {
-  const { steps = [], splits = [], blockers = [], imbalance: { before, after } = {} } = plan;
+  const { steps = [], splits = [], blockers = [] } = plan;
   const hasWork = steps.length + splits.length > 0;
   const lines = splits.map(
     ({ shard, bytes, ways }) => `split shard ${shard} (${bytesText(bytes)}) into ${ways}\n`,
   );
   if (steps.length > 0) {
-    if (splits.length > 0) lines.push("then, as a forecast for equal parts: ");
+    if (splits.length > 0) lines.push("then ");
     const bytes = steps.reduce((sum, step) => sum + Number(step.bytes ?? 0), 0);
     const eta = durationText(plan.eta_ms) + assumptionText(plan);
     lines.push(
@@ -35,7 +39,7 @@ export function planText(plan: Received<"Plan">, isOffered: boolean): string {
   if (blockers.length > 0) lines.push("blocked by:\n", ...blockers.map((each) => `  ${blockerText(each)}\n`));
   for (const { nodes = [], reason } of plan.empty_nodes ?? [])
     lines.push(`no data for ${nodes.join(", ")}: ${show(reason)}\n`);
-  if (before !== undefined) lines.push(`imbalance ${percent(before)} → ${percent(after)}\n`);
+  if (hasWork) lines.push(imbalanceText(plan));
   lines.push(loadText(plan));
   if (hasWork && typeof plan.reason === "string" && plan.reason !== "") {
     lines.push(`${plan.reason}\n`);
@@ -45,6 +49,12 @@ export function planText(plan: Received<"Plan">, isOffered: boolean): string {
     lines.push(`nothing was changed; to apply this plan, repeat the command with --plan ${plan.plan}\n`);
   }
   return lines.join("");
+}
+
+/** The plan's effect on what it balances, if it has any. */
+function imbalanceText({ imbalance: { of, before, after } = {} }: Received<"Plan">): string {
+  const [from, to] = [percent(before), percent(after)];
+  return from === to ? "" : `imbalance${of === undefined ? "" : ` of ${of}`} ${from} → ${to}\n`;
 }
 
 /** The nodes whose load the plan changes. Only a dry run has that forecast. */

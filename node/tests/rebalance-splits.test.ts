@@ -51,14 +51,52 @@ describe("a rebalance with splits", () => {
     expect(rebalance(cluster, { dry_run: true, split: true })).toMatchObject({ splits: [] });
   });
 
+  it.each([false, true])(
+    "runs the steps of its preview while balancing is on; other ids: %s",
+    (hasOtherIds) => {
+      const cluster = grown("range", 4);
+      const preview = rebalance(cluster, { dry_run: true, split: true });
+      const known = preview.steps.filter((step) => step.split_from === undefined);
+      expect(known.every(({ shard }) => shard === 1)).toBe(true);
+      expect(known.length).toBeLessThan(preview.steps.length);
+      if (hasOtherIds) {
+        // The keyspace takes the ids that the preview has expected.
+        cluster.admin("keyspaces.create", { name: "other", shards: 2 });
+        cluster.admin("keyspaces.delete", { name: "other" });
+      }
+      const plan = rebalance(cluster, { plan: preview.plan });
+      cluster.admin("config.set", { changes: { rebalance_enabled: true } });
+      const view = () => cluster.admin("operations.get", { id: plan.operation }).body as ApiType<"Operation">;
+      expect(view().steps_total).toBe(preview.steps.length);
+      cluster.until("the job has ended", () => jobOf(cluster, plan)?.state !== "running");
+
+      const { state, steps = [], steps_done: done } = view();
+      expect([state, done]).toEqual(["done", preview.steps.length]);
+      const idOf = (shard: number): number => (shard > 1 && hasOtherIds ? shard + 2 : shard);
+      const shown = preview.steps.map(({ shard, action, from, to }) => ({
+        shard: idOf(shard),
+        action,
+        from,
+        to,
+      }));
+      expect(steps).toMatchObject(shown);
+      expect(steps.filter((step) => step.split_from !== undefined || step.detail !== undefined)).toEqual([]);
+      const { id, finishedMicros = 0 } = jobOf(cluster, plan)!;
+      const meanwhile = [...cluster.model!.state.operations.values()].filter(
+        (row) => row.id > id && row.job !== id && row.startedMicros < finishedMicros,
+      );
+      expect(meanwhile).toEqual([]);
+    },
+  );
+
   it.each(["running", "done"])(
     "survives a restart of placement's leader while its split is %s (R32)",
     (state) => {
       const cluster = grown("range", 5);
       const plan = rebalance(cluster, { split: true });
-      // The moves are planned within one step of `until`.
+      // The split ends within one step of `until`.
       for (let ms = 0; ms < 5_000 && jobOf(cluster, plan)?.tasks[0]?.state !== state; ms++) cluster.run(1);
-      expect(jobOf(cluster, plan)?.tasks).toMatchObject([{ state }]);
+      expect(jobOf(cluster, plan)?.tasks[0]).toMatchObject({ state });
       const { name } = cluster.model!.nodes.get(cluster.model!.self)!.row;
       cluster.crash(name);
       cluster.start(name);

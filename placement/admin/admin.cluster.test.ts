@@ -27,7 +27,7 @@ describe("bodies", () => {
   });
 
   it("a rebalance rejects splits while some member could not apply them (R11)", () => {
-    const detail = expect.stringContaining("needs cluster version 8");
+    const detail = expect.stringContaining("needs cluster version 11");
     expect(h.admin("rebalance", { split: true })).toMatchObject({ code: "conflict", detail });
   });
 

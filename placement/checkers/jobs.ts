@@ -64,16 +64,29 @@ function progress(model: Model, job: JobRow, limiter: MoveLimiter): Command[] {
   const begun = beginTasks(model, job, limiter);
   if (begun.length > 0 || hasRunningTask) return begun;
   if (job.kind === "decommission") return planRemainingMoves(model, job);
-  return isFixed && job.tasks.every(isFinished) && !awaitsMoves(job) ? [endOfPlan(job)] : [];
+  return isFixed && job.tasks.every(isFinished) ? [endOfPlan(job)] : [];
 }
 
-/** Whether a rebalance has only its splits so far. `planMovesAfterSplits` continues or ends it. */
-export function awaitsMoves({ state, tasks }: JobRow): boolean {
-  return state === "running" && tasks.at(-1)?.action === "split";
+/** The splits that a job has yet to make. Its other tasks wait for all of them. */
+export function pendingSplits({ tasks }: JobRow): Task[] {
+  return tasks.filter((task) => task.action === "split" && !isFinished(task));
+}
+
+/** The tasks that a plan lists as its steps: the moves and transfers or, without any, the splits. */
+export function countedTasks({ tasks }: JobRow): readonly Task[] {
+  const steps = tasks.filter(({ action }) => action !== "split");
+  return steps.length > 0 ? steps : tasks;
 }
 
 /** A preempted move is no failure, and neither are the steps of its shard that relied on it (R107). */
-export function endOfPlan({ id, tasks }: JobRow): Command {
+function endOfPlan(job: JobRow): Command {
+  const { id } = job;
+  const split = job.tasks.find(({ action, state }) => action === "split" && state === "failed");
+  if (split !== undefined) {
+    const why = split.detail === undefined ? "" : `: ${split.detail}`;
+    return { name: "job.end", id, state: "failed", detail: `the split of shard ${split.shard} failed${why}` };
+  }
+  const tasks = countedTasks(job);
   const undone = tasks.filter((task) => task.state === "failed");
   const skipped = new Set(undone.filter(wasPreempted).map(({ shard }) => shard));
   const failures = undone.filter(({ shard }) => !skipped.has(shard));
@@ -83,7 +96,8 @@ export function endOfPlan({ id, tasks }: JobRow): Command {
     const detail = undone.length === 0 ? "" : `${undone.length} of ${steps} skipped for more urgent moves`;
     return { name: "job.end", id, state: "done", detail };
   }
-  const why = first.detail === undefined ? "" : `, for example shard ${first.shard}: ${first.detail}`;
+  const subject = first.part === undefined ? `, for example shard ${first.shard}` : "";
+  const why = first.detail === undefined ? "" : `${subject}: ${first.detail}`;
   return { name: "job.end", id, state: "failed", detail: `${failures.length} of ${steps} failed${why}` };
 }
 
@@ -165,7 +179,7 @@ function beginTasks(model: Model, job: JobRow, limiter: MoveLimiter): Command[] 
   const stale: StaleTask[] = [];
   let transfers = job.tasks.filter((t) => t.state === "running" && t.action !== "move").length;
   for (const [at, task] of nextTasks(job)) {
-    const settled = settle(model, task);
+    const settled = settle(model, job, task);
     if (settled !== undefined) settlements.push({ name: "job.task", id: job.id, task: at, ...settled });
     const shard = model.shards.get(task.shard);
     if (settled !== undefined || shard === undefined) continue;
@@ -187,10 +201,11 @@ function beginTasks(model: Model, job: JobRow, limiter: MoveLimiter): Command[] 
 }
 
 /** The tasks of one shard run in order. Tasks of different shards run concurrently. */
-function* nextTasks({ tasks }: JobRow): Generator<[number, Task]> {
+function* nextTasks(job: JobRow): Generator<[number, Task]> {
   const busy = new Set<number>();
-  for (const [at, task] of tasks.entries()) {
-    if (isFinished(task) || busy.has(task.shard)) continue;
+  const isSplitting = pendingSplits(job).length > 0;
+  for (const [at, task] of job.tasks.entries()) {
+    if (isFinished(task) || busy.has(task.shard) || (isSplitting && task.action !== "split")) continue;
     busy.add(task.shard);
     if (task.state === "waiting") yield [at, task];
   }
@@ -238,6 +253,7 @@ function commandOf(shard: GroupModel, { id: job }: JobRow, at: number, task: Tas
 /** Returns the final state of a task that no longer needs an operation or cannot have one. */
 function settle(
   model: Model,
+  { kind }: JobRow,
   { action, shard: id, from, to }: Task,
 ): { readonly state: "done" | "failed"; readonly detail: string } | undefined {
   const shard = model.shards.get(id);
@@ -247,6 +263,8 @@ function settle(
   const idle = isIdle(shard);
   if (action === "transfer_leader") {
     if (shard.leader?.nodeId === to) return { state: "done", detail: "" };
+    if (kind === "drain" && (shard.leader?.nodeId ?? from) !== from)
+      return { state: "done", detail: "skipped, because another node leads the shard already" };
     if (shard.leader?.nodeId !== from && hasJustLeft(model, id, to))
       return { state: "done", detail: "skipped, because balancing has moved the leader since the plan" };
     if (idle && !held.includes(to)) return failed(`${nameOf(model, to)} has no replica of the shard`);

@@ -18,7 +18,6 @@ import { checkOperations } from "../operators/progress.ts";
 import { balanceLeaders } from "../schedulers/balance-leaders.ts";
 import { balanceLoad } from "../schedulers/balance-load.ts";
 import { balanceReplicas, evacuateFullDisks, separateReplicas } from "../schedulers/balance-replicas.ts";
-import { planMovesAfterSplits } from "../schedulers/rebalance-splits.ts";
 import { moveToTiers } from "../schedulers/tiers.ts";
 import type { Command } from "../state/commands.ts";
 
@@ -47,7 +46,6 @@ const urgentCheckers: readonly (Checker | SlicedChecker)[] = [
   checkRepair,
   checkReplicaCount,
   checkJobs,
-  planMovesAfterSplits,
   checkSplits,
 ];
 

@@ -182,7 +182,7 @@ function givesWay(model: Model, shard: GroupModel, leaving: ReadonlySet<NodeId>)
 }
 
 /** Returns the nodes of the voters as they will be after the operation. */
-function nodesAfter({ descriptor }: GroupModel, operation: OperationRow | undefined): NodeId[] {
+export function nodesAfter({ descriptor }: GroupModel, operation: OperationRow | undefined): NodeId[] {
   const from = operation?.move?.from;
   const nodes: NodeId[] = [];
   for (const replica of descriptor.replicas) {

@@ -1,4 +1,4 @@
-import type { NodeId } from "#proto";
+import { type NodeId, tiers } from "#proto";
 import { selectSample } from "../model/cohorts.ts";
 import { comparableLoadOf } from "../model/load.ts";
 import { transferredForLoad } from "../model/load-moves.ts";
@@ -12,10 +12,12 @@ import {
   representatives,
   settledAfterMs,
 } from "../model/model.ts";
+import { isAutomatic } from "../model/priority.ts";
 import type { Steps } from "../model/steps.ts";
 import { groupsInCooldown, hasJustLeft, targetsInCooldown } from "../model/transfer-cooldowns.ts";
 import { returnCooldownMs } from "../planner/build-layout.ts";
 import { cpuLoadsOf } from "../planner/cpu-loads.ts";
+import { spread } from "../planner/layout.ts";
 import type { LeaderMove, Leadership } from "../planner/leader-moves.ts";
 import { leaderMovesByTier } from "../planner/leaders-by-tier.ts";
 import type { Command } from "../state/commands.ts";
@@ -38,7 +40,7 @@ const catchUpMsMax = 60_000;
 
 /** Balances leader counts across the settled nodes of each tier. It plans nothing for a balanced cluster. */
 export function* balanceLeaders(model: Model): Steps<Command[]> {
-  if (!model.settings.rebalance_enabled || !model.warm) return [];
+  if (!model.settings.rebalance_enabled || !model.warm || awaitsRequestedPlan(model)) return [];
   const running = [...model.state.operations.values()].filter(
     (row) => row.kind === "transfer_leader" && row.state === "running",
   ).length;
@@ -97,6 +99,19 @@ export function* balanceLeaders(model: Model): Steps<Command[]> {
   });
 }
 
+/**
+ * Whether a requested rebalance is running, whose plan has chosen the leaders. It can take hours, so
+ * balancing does not wait for it once a node has returned, which would otherwise lead nothing until then.
+ */
+function awaitsRequestedPlan({ state, nodes, nowMs, wallMicros }: Model): boolean {
+  const job = [...state.jobs.values()].find(
+    (row) => row.kind === "rebalance" && row.state === "running" && !isAutomatic(row),
+  );
+  if (job === undefined) return false;
+  const startedMs = nowMs - (wallMicros - job.startedMicros) / 1000;
+  return ![...nodes.values()].some(({ reported }) => reported !== undefined && reported.sinceMs > startedMs);
+}
+
 /** A plan prefers the first shards. The transfer of a quiet one pauses few requests, and moves no load. */
 function quietFirst(model: Model, shards: readonly GroupModel[]): GroupModel[] {
   const measured = shards.map((shard) => ({ shard, load: comparableLoadOf(model, shard) }));
@@ -139,6 +154,20 @@ function nodesBehind(model: Model): Set<NodeId> {
       if (role === "voter" && shard.lead !== undefined && !isCaughtUp(shard, replicaId)) behind.add(nodeId);
   }
   return behind;
+}
+
+/** @param leaders - the number of shards that each node leads */
+export function leaderSpread(
+  model: Pick<Model, "nodes" | "state">,
+  leaders: ReadonlyMap<NodeId, number>,
+): number {
+  const usable = [...model.nodes.values()].filter((node) => node.usable).map(({ row }) => row.id);
+  const spreads = tiers.map((tier) =>
+    spread(
+      usable.filter((node) => tierOfNode(model.state, node) === tier).map((node) => leaders.get(node) ?? 0),
+    ),
+  );
+  return Math.max(...spreads);
 }
 
 export function leaderBalanceReason(model: Model, { from, to, most, fewest }: LeaderMove): string {

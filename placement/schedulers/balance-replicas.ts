@@ -114,7 +114,7 @@ export function* balanceReplicas(model: Model): Steps<readonly Command[]> {
   yield;
   // A separation has few choices of nodes, and changes their loads. Balancing follows the last one.
   if (anyLabels(model) && (yield* separateInSteps(layout, 1)).length > 0) return [];
-  const before = loadsOf(layout);
+  const before = holdingsOf(layout);
   const hasNewNode = layout.eachTier().some(hasEmptyNode);
   const moves = yield* layout.planEachTier((tier) => balanceInSteps(tier, backgroundTolerance, movesPerPass));
   if (hasNewNode && moves.length > 0) {
@@ -142,24 +142,25 @@ function independentMoves(moves: readonly ReplicaMove[]): ReplicaMove[] {
   );
 }
 
-/** The load of each node that accepts replicas, in the units of its own tier. */
-export function loadsOf(layout: Layout): Map<number, number> {
-  return new Map(
-    layout
-      .eachTier()
-      .flatMap((tier) =>
-        [...tier.nodes.values()]
-          .filter((node) => node.acceptsReplicas)
-          .map(({ id }) => [id, tier.load(id)] as const),
-      ),
-  );
+/**
+ * What each node that accepts replicas holds, by count and size and relative to its weight, as a multiple of
+ * the mean of its tier.
+ */
+export function holdingsOf(layout: Layout): Map<number, number> {
+  const holdings = new Map<number, number>();
+  for (const tier of layout.eachTier()) {
+    const nodes = [...tier.nodes.values()].filter((node) => node.acceptsReplicas);
+    const mean = nodes.reduce((sum, { id }) => sum + tier.load(id), 0) / nodes.length;
+    for (const { id } of nodes) holdings.set(id, mean === 0 ? 0 : tier.load(id) / mean);
+  }
+  return holdings;
 }
 
 export function replicaBalanceReason(
   model: Model,
   { from, to }: ReplicaMove,
-  loads: ReadonlyMap<number, number>,
+  holdings: ReadonlyMap<number, number>,
 ): string {
-  const load = (node: number): string => (loads.get(node) ?? 0).toFixed(1);
-  return `replicas are unbalanced: the load is ${load(from)} on ${nameOf(model, from)} and ${load(to)} on ${nameOf(model, to)}`;
+  const percent = (node: number): string => `${Math.round(100 * (holdings.get(node) ?? 0))} %`;
+  return `replicas are unbalanced: ${nameOf(model, from)} holds ${percent(from)} of its share, and ${nameOf(model, to)} ${percent(to)}`;
 }

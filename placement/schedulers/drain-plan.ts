@@ -10,9 +10,9 @@ import { canTakeLeaders, isVoter, type Model, nameOf } from "../model/model.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import type { JobRow } from "../state/records.ts";
 import { tierOfNode } from "../state/tiers.ts";
+import { leaderSpread } from "./balance-leaders.ts";
 import { estimatePlan, transferEtaMs } from "./estimates.ts";
 import type { Blocker, Plan, PlannedStep } from "./plan-cache.ts";
-import { leaderSpread } from "./plans.ts";
 
 /**
  * Gives each shard that `node` leads to the working voter with the fewest leaders, and a warm one if there is
@@ -50,6 +50,7 @@ export function planDrain(model: Model, node: NodeId, blockers: readonly Blocker
     steps,
     blockers,
     imbalance: {
+      of: "leaders",
       before: rounded(before),
       after: rounded(leaderSpread({ ...model, nodes: others }, counts)),
     },

@@ -1,6 +1,6 @@
 /** The remaining time and the progress of operations, jobs and plans, from measured timings. @module */
 import type { NodeId } from "#proto";
-import { awaitsMoves, transfersMax } from "../checkers/jobs.ts";
+import { transfersMax } from "../checkers/jobs.ts";
 import type { Model } from "../model/model.ts";
 import { copyOf, timedBytesMin } from "../model/timings.ts";
 import { limitedNodes } from "../operators/move-limiter.ts";
@@ -87,9 +87,7 @@ export function estimateJob(model: Model, { tasks }: JobRow): Estimate {
 }
 
 /** The copied share of a job's bytes. Undefined if it has no moves. */
-export function copiedShare(model: Model, job: JobRow): number | undefined {
-  if (awaitsMoves(job)) return 0;
-  const { kind, tasks } = job;
+export function copiedShare(model: Model, { kind, tasks }: JobRow): number | undefined {
   // A decommission replaces a failed task by another.
   const counted = tasks.filter(({ state }) => kind !== "decommission" || state !== "failed");
   if (!counted.some(({ action }) => action === "move")) return undefined;

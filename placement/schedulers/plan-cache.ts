@@ -1,9 +1,8 @@
 import type { ApiType, GroupId, NodeId } from "#proto";
-import { cohortsOf } from "../model/cohorts.ts";
 import type { Model } from "../model/model.ts";
 import type { Task } from "../state/records.ts";
-import { tierOfNode, tierOfShard } from "../state/tiers.ts";
 import type { Estimate } from "./estimates.ts";
+import { changeSince, type Premises, premisesOf } from "./plan-premises.ts";
 
 export interface PlannedStep {
   readonly action: Exclude<Task["action"], "split">;
@@ -13,12 +12,16 @@ export interface PlannedStep {
   readonly reason: string;
   readonly bytes: number;
   readonly etaMs: number;
+  /** Present if one of the plan's splits creates the shard. */
+  readonly part?: NonNullable<Task["part"]>;
 }
 
 export interface PlannedSplit {
   readonly shard: GroupId;
   /** The number of parts. */
   readonly ways: number;
+  /** The ids that the new shards get if no other shard is created first. */
+  readonly children: readonly GroupId[];
   readonly leader: NodeId;
   readonly bytes: number;
   readonly reason: string;
@@ -35,7 +38,7 @@ export interface Blocker {
 export interface Plan extends Estimate {
   readonly kind: "rebalance" | "drain" | "decommission";
   readonly node?: NodeId;
-  /** Present if splits were requested. If there are any, `steps` is a forecast of what follows them. */
+  /** Present if splits were requested. They precede the steps. */
   readonly splits?: readonly PlannedSplit[];
   /** Splits, or further ones, would improve the result. */
   readonly needsSplits?: boolean;
@@ -43,7 +46,7 @@ export interface Plan extends Estimate {
   readonly emptyNodes?: readonly ApiType<"EmptyNodes">[];
   readonly steps: readonly PlannedStep[];
   readonly blockers: readonly Blocker[];
-  readonly imbalance: { readonly before: number; readonly after: number };
+  readonly imbalance: Required<ApiType<"Plan">["imbalance"]>;
   readonly reason: string;
 }
 
@@ -51,7 +54,7 @@ const plansMax = 64;
 
 interface Entry {
   readonly plan: Plan;
-  readonly modelFingerprint: string;
+  readonly premises: Premises;
 }
 
 /**
@@ -64,7 +67,7 @@ export type Found =
   | { readonly kind: "unknown" };
 
 /**
- * Caches the plans of dry runs, each with a fingerprint of the model it was built from, so that a plan is
+ * Caches the plans of dry runs, each with what it assumes about the cluster, so that a plan is
  * executed exactly as shown or not at all. The cache is in the leader's memory. A checksum in the id
  * identifies the plans of earlier leaders.
  */
@@ -84,7 +87,7 @@ export class PlanCache {
     this.#count += 1;
     const name = `p${this.#term}-${this.#count}`;
     const id = `${name}-${this.#checksum(name)}`;
-    this.#plans.set(id, { plan, modelFingerprint: fingerprintOf(model, plan) });
+    this.#plans.set(id, { plan, premises: premisesOf(model, plan) });
     const [oldest] = this.#plans.keys();
     if (this.#plans.size > plansMax && oldest !== undefined) this.#plans.delete(oldest);
     return id;
@@ -93,33 +96,19 @@ export class PlanCache {
   find(id: string, model: Model): Found {
     const entry = this.#plans.get(id);
     if (entry !== undefined) {
-      return fingerprintOf(model, entry.plan) === entry.modelFingerprint
-        ? { kind: "plan", plan: entry.plan }
-        : { kind: "changed", detail: "the cluster has changed since the plan was created" };
+      const change = changeSince(entry.premises, model, id);
+      return change === undefined ? { kind: "plan", plan: entry.plan } : changed(id, change);
     }
     const [name = "", checksum] = /^(p\d+-\d+)-([0-9a-f]+)$/.exec(id)?.slice(1) ?? [];
     if (checksum === undefined || checksum !== this.#checksum(name)) return { kind: "unknown" };
-    return { kind: "changed", detail: "the plan has expired or was created by a previous placement leader" };
+    const isOfThisTerm = name.startsWith(`p${this.#term}-`);
+    return changed(
+      id,
+      isOfThisTerm ? `${plansMax} newer plans have replaced it` : "placement has elected a leader since",
+    );
   }
 }
 
-/** Summarises the inputs of a plan, except for sizes and rates, which change constantly. */
-function fingerprintOf(model: Model, plan: Plan): string {
-  const nodes = [...model.nodes.values()].map(({ row, liveness }) => {
-    const labels = Object.entries(row.labels).map(([name, value]) => `${name}=${value}`);
-    return [
-      row.id,
-      row.membership,
-      liveness,
-      row.weight,
-      tierOfNode(model.state, row.id),
-      ...labels.sort(),
-    ].join();
-  });
-  const shards = { warm: 0, cold: 0 };
-  for (const { shard, checksum } of cohortsOf(model)) shards[tierOfShard(model.state, shard.id)] ^= checksum;
-  const transfers = plan.steps.filter((step) => step.action === "transfer_leader");
-  const leaders = transfers.map(({ shard }) => model.shards.get(shard)?.leader?.nodeId ?? 0);
-  const busy = plan.steps.filter(({ shard }) => model.shards.get(shard)?.operation !== undefined);
-  return [nodes.join(" "), shards.warm, shards.cold, leaders.join(), busy.length].join("|");
+function changed(id: string, change: string): Found {
+  return { kind: "changed", detail: `plan ${id} is out of date: ${change}; make a new plan with a dry run` };
 }

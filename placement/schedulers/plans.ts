@@ -1,4 +1,4 @@
-import { type NodeId, tiers } from "#proto";
+import type { NodeId } from "#proto";
 import { plural, rounded } from "#runtime";
 import { hostConflict, newTask } from "../checkers/jobs.ts";
 import { placementVotersFor } from "../checkers/membership.ts";
@@ -17,6 +17,7 @@ import { obstacleText, unusableNodes } from "../model/obstacles.ts";
 import { excessesOf } from "../model/overloads.ts";
 import { complete, type Steps, visitInSteps } from "../model/steps.ts";
 import { applyWaitingMoves, buildLayout, layoutInSteps } from "../planner/build-layout.ts";
+import { safeShare } from "../planner/cpu-loads.ts";
 import { type Layout, type LayoutShard, type ReplicaMove, spread } from "../planner/layout.ts";
 import type { Leadership } from "../planner/leader-moves.ts";
 import { leaderMovesByTier } from "../planner/leaders-by-tier.ts";
@@ -29,25 +30,29 @@ import {
 } from "../planner/replica-moves.ts";
 import { planTierMoves } from "../planner/tier-moves.ts";
 import type { Task } from "../state/records.ts";
-import { tierOfNode } from "../state/tiers.ts";
-import { leaderBalanceReason } from "./balance-leaders.ts";
-import { loadsOf, replicaBalanceReason, separationReason } from "./balance-replicas.ts";
+import { leaderBalanceReason, leaderSpread } from "./balance-leaders.ts";
+import { holdingsOf, replicaBalanceReason, separationReason } from "./balance-replicas.ts";
 import { estimatePlan, estimateWork, transferEtaMs } from "./estimates.ts";
 import type { Blocker, Plan, PlannedStep } from "./plan-cache.ts";
-import { imbalanceOf, rebalanceReason } from "./rebalance-reason.ts";
+import { imbalanceOf, measureOf, rebalanceReason, type Spreads } from "./rebalance-reason.ts";
 import { regroupReason } from "./regroup.ts";
 import { Relief } from "./relief.ts";
 import { tierMoveReason, tierObstacle } from "./tiers.ts";
+
+export interface RebalancePlan extends Plan {
+  /** Each measure of imbalance before the steps, and after them. */
+  readonly spreads: { readonly before: Spreads; readonly after: Spreads };
+}
 
 /**
  * Plans all the work of the background schedulers at once: separate replicas, move them to their tiers,
  * regroup and balance them, relieve overloaded nodes, and balance leaders.
  * @param layout - receives the moves
  */
-export function* rebalanceInSteps(model: Model, layout: Layout): Steps<Plan> {
+export function* rebalanceInSteps(model: Model, layout: Layout): Steps<RebalancePlan> {
   yield* layout.index();
-  const before = { replicas: layout.imbalance(), leaders: leaderSpread(model, leaderCounts(model)) };
-  const loads = loadsOf(layout);
+  const before = spreadsOf(model, layout, leaderCounts(model));
+  const holdings = holdingsOf(layout);
   const unlimited = Number.POSITIVE_INFINITY;
   const separations = (yield* separateInSteps(layout, unlimited)).map((move) =>
     moveStep(model, move, separationReason(model, move)),
@@ -57,7 +62,7 @@ export function* rebalanceInSteps(model: Model, layout: Layout): Steps<Plan> {
     moveStep(model, move, regroupReason(model, layout, move)),
   );
   const balancing = (yield* layout.planEachTier((tier) => balanceInSteps(tier, 0, unlimited))).map((move) =>
-    moveStep(model, move, replicaBalanceReason(model, move, loads)),
+    moveStep(model, move, replicaBalanceReason(model, move, holdings)),
   );
   const relief = new Relief(model, [...excessesOf(model).keys()]).steps({ mayMove: true, layout });
   const leaderships = yield* respectingLoad(layout, yield* leadershipsAfter(model, layout), relief);
@@ -69,7 +74,8 @@ export function* rebalanceInSteps(model: Model, layout: Layout): Steps<Plan> {
     const node = transferred.get(group) ?? leader;
     leaders.set(node, (leaders.get(node) ?? 0) + 1);
   });
-  const after = { replicas: layout.imbalance(), leaders: leaderSpread(model, leaders) };
+  for (const [shard, to] of transferred) layout.cpu.transfer(shard, to);
+  const after = spreadsOf(model, layout, leaders);
   yield;
   const parts = { separations, tiering, regrouping, balancing, relief, transfers };
   return {
@@ -80,9 +86,23 @@ export function* rebalanceInSteps(model: Model, layout: Layout): Steps<Plan> {
       ...diskBlockers(model, layout),
       ...(yield* tierBlockers(model, layout)),
     ],
-    imbalance: { before: rounded(imbalanceOf(before)), after: rounded(imbalanceOf(after)) },
+    imbalance: imbalanceOf(measureOf(parts, before, after), before, after),
+    spreads: { before, after },
     ...estimatePlan(model, steps),
     reason: rebalanceReason(parts, before, after),
+  };
+}
+
+function spreadsOf(model: Model, layout: Layout, leaders: ReadonlyMap<NodeId, number>): Spreads {
+  const busy = [...layout.nodes.values()]
+    .filter((node) => node.acceptsReplicas)
+    .map(({ id }) => layout.cpu.busy(id));
+  return {
+    replicas: layout.imbalance(),
+    leaders: leaderSpread(model, leaders),
+    load: spread(busy),
+    // Below this share, any node could take all the load of another.
+    isBusy: busy.some((share) => share > safeShare / 2),
   };
 }
 
@@ -104,20 +124,6 @@ function* respectingLoad(
       limited.push({ group, leader, candidates: candidates.filter((to) => cpu.allowsTransfer(group, to)) });
   });
   return limited;
-}
-
-/** @param leaders - the number of shards that each node leads */
-export function leaderSpread(
-  model: Pick<Model, "nodes" | "state">,
-  leaders: ReadonlyMap<NodeId, number>,
-): number {
-  const usable = [...model.nodes.values()].filter((node) => node.usable).map(({ row }) => row.id);
-  const spreads = tiers.map((tier) =>
-    spread(
-      usable.filter((node) => tierOfNode(model.state, node) === tier).map((node) => leaders.get(node) ?? 0),
-    ),
-  );
-  return Math.max(...spreads);
 }
 
 function moveStep(model: Model, move: ReplicaMove, reason: string): PlannedStep {
@@ -272,7 +278,7 @@ export function* decommissionInSteps(model: Model, node: NodeId): Steps<Plan> {
     node,
     steps,
     blockers,
-    imbalance: { before: rounded(full.imbalance()), after: rounded(layout.imbalance()) },
+    imbalance: { of: "replicas", before: rounded(full.imbalance()), after: rounded(layout.imbalance()) },
     ...estimatePlan(model, steps),
     reason:
       blockers.length > 0
@@ -338,7 +344,7 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
 }
 
 export function tasksOf(steps: readonly PlannedStep[]): Task[] {
-  return steps.map(({ action, shard, from, to, reason, bytes }) => ({
+  return steps.map(({ action, shard, from, to, reason, bytes, part }) => ({
     ...newTask,
     action,
     shard,
@@ -346,6 +352,7 @@ export function tasksOf(steps: readonly PlannedStep[]): Task[] {
     to,
     reason,
     bytes,
+    ...(part === undefined ? {} : { part }),
   }));
 }
 

@@ -112,6 +112,27 @@ describe("a requested rebalance", () => {
     expect(plan.imbalance.after).toBeLessThanOrEqual(0.25);
   });
 
+  it("shows the imbalance of what it balances", () => {
+    const planOf = (model: Model) => complete(planRequestedRebalance(model, false));
+    const grownPlan = planOf(grown(4, 8));
+    expect(grownPlan.imbalance).toEqual({ of: "replicas", before: expect.closeTo(4 / 3), after: 0 });
+    expect(grownPlan.steps[0]?.reason).toMatch(/holds 133 % of its share, and n4 0 %$/);
+    const ledByOne = modelOf(
+      3,
+      [1, 2, 3].map((id) => ({ id, on: [1, 2, 3] })),
+    );
+    expect(planOf(ledByOne).imbalance).toEqual({ of: "leaders", before: 3, after: 0 });
+  });
+
+  it("does not call equally busy nodes unbalanced (R124)", () => {
+    const reported = disk(0.9, { cpu: { cores: 0.6, capacityCores: 1 } });
+    const model = [1, 2, 3].reduce((all, id) => withNode(all, id, { reported }), grown(3, 1, {}, 1));
+    expect(complete(planRequestedRebalance(model, false))).toMatchObject({
+      imbalance: { of: "load", before: 0, after: 0 },
+      reason: expect.stringContaining("equally busy"),
+    });
+  });
+
   it("splits nothing if moves suffice, and no shard into more parts than it has slots", () => {
     expect(complete(planRequestedRebalance(grown(5, 21), true)).splits).toEqual([]);
     expect(complete(planRequestedRebalance(grown(9, 1, {}, 4), true)).splits).toMatchObject([{ ways: 4 }]);

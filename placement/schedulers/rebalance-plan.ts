@@ -8,8 +8,9 @@ import type { Layout } from "../planner/layout.ts";
 import { imbalanceMax } from "../planner/splits.ts";
 import { emptyNodesAfter, keepsApart } from "./empty-nodes.ts";
 import type { Plan } from "./plan-cache.ts";
-import { rebalanceInSteps } from "./plans.ts";
-import { modelAfterSplits, neededSplits } from "./rebalance-splits.ts";
+import { type RebalancePlan, rebalanceInSteps } from "./plans.ts";
+import { imbalanceOf } from "./rebalance-reason.ts";
+import { modelAfterSplits, neededSplits, withParts } from "./rebalance-splits.ts";
 import { busyText } from "./relief.ts";
 import { saturationsOf } from "./saturation.ts";
 
@@ -23,13 +24,14 @@ export function* planRequestedRebalance(model: Model, maySplit: boolean): Steps<
   return {
     ...forecast,
     splits,
-    imbalance: { before: plan.imbalance.before, after: forecast.imbalance.after },
+    steps: withParts(forecast.steps, splits),
+    imbalance: imbalanceOf(forecast.imbalance.of, plan.spreads.before, forecast.spreads.after),
     reason: forecast.steps.length === 0 ? first : `${first}, then ${forecast.reason}`,
   };
 }
 
 /** Returns the plan without splits, and the splits that would improve it. */
-function* explainedPlan(model: Model): Steps<{ plan: Plan; splits: NonNullable<Plan["splits"]> }> {
+function* explainedPlan(model: Model): Steps<{ plan: RebalancePlan; splits: NonNullable<Plan["splits"]> }> {
   const layout = yield* layoutInSteps(model, { background: false });
   const moves = yield* rebalanceInSteps(model, layout);
   yield;
@@ -60,14 +62,19 @@ function emptyPlanText(model: Model, remainder: string | undefined, balanced: st
 }
 
 /** What stays unbalanced after the plan, and why. Undefined if nothing does. */
-function remainderText(plan: Plan, layout: Layout, needsSplits: boolean): string | undefined {
+function remainderText(plan: RebalancePlan, layout: Layout, needsSplits: boolean): string | undefined {
   const empty = plan.emptyNodes?.flatMap(({ nodes }) => nodes).length ?? 0;
   const emptyText = empty === 0 ? undefined : `${plural(empty, "node stays", "nodes stay")} empty`;
   if (needsSplits) {
     const cause = "the shards are too few or too unequal to spread further";
     return `${cause}${emptyText === undefined ? "" : `, and ${emptyText}`}; kvorum rebalance --split divides them`;
   }
-  if (plan.imbalance.after <= imbalanceMax) return emptyText;
+  const { replicas, leaders, load, isBusy } = plan.spreads.after;
+  if (Math.max(replicas, leaders) <= imbalanceMax) return emptyText;
+  if (isBusy && load <= imbalanceMax) {
+    const even = "the nodes are about equally busy, which counts for more than their replicas and leaders";
+    return emptyText === undefined ? even : `${even}; ${emptyText}`;
+  }
   const uneven = `the nodes stay uneven, because ${obstacleOf(plan, layout)}`;
   return emptyText === undefined ? uneven : `${uneven}; ${emptyText}`;
 }
@@ -86,7 +93,7 @@ function obstacleOf({ blockers }: Plan, layout: Layout): string {
     const apart = absent.filter(({ id }) => keepsApart(tier, id, from, to));
     if (apart.length === 0) return "the replicas of a shard are kept in different zones and hosts";
     if (!apart.some((shard) => tier.allowsMove(shard, from, to)))
-      return "the least loaded node has too little disk space";
+      return "the emptiest node has too little disk space";
     if (!apart.some(({ id }) => tier.cpu.allowsMove(id, from, to)))
       return "the node with the fewest replicas has too little CPU time for more";
   }

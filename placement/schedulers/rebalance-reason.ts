@@ -1,6 +1,6 @@
-/** The sentence that says what a rebalance does, and what that improves. @module */
-import { plural } from "#runtime";
-import type { PlannedStep } from "./plan-cache.ts";
+/** What a rebalance does and what that improves, as a sentence and as one measure. @module */
+import { plural, rounded } from "#runtime";
+import type { Plan, PlannedStep } from "./plan-cache.ts";
 
 /** The steps of a rebalance, by their purpose. */
 type Parts = Readonly<
@@ -10,15 +10,32 @@ type Parts = Readonly<
   >
 >;
 
-/** The `spread` of the nodes' replicas, by count and size, and that of their leaders. */
-type Spreads = Readonly<Record<"replicas" | "leaders", number>>;
+type Measure = Plan["imbalance"]["of"];
+
+/** The `spread` of the nodes' replicas by count and size, of their leaders, and of their CPU load. */
+export interface Spreads extends Readonly<Record<Measure, number>> {
+  /** Some node is so busy that its load counts for more than its replicas and leaders (R124). */
+  readonly isBusy: boolean;
+}
 
 /** A smaller change of a spread does not show in whole percent. */
 const changeMin = 0.005;
 
-/** The imbalance of a plan is that of its worse spread. */
-export function imbalanceOf({ replicas, leaders }: Spreads): number {
-  return Math.max(replicas, leaders);
+/** The one measure that a plan shows: the one that it balances or, if it lowers none, the one that counts. */
+export function measureOf({ relief }: Parts, before: Spreads, after: Spreads): Measure {
+  if (relief.length > 0) return "load";
+  const [lowered] = loweredCounts(before, after);
+  if (lowered !== undefined) return lowered;
+  if (before.isBusy) return "load";
+  return before.leaders > before.replicas ? "leaders" : "replicas";
+}
+
+export function imbalanceOf(of: Measure, before: Spreads, after: Spreads): Plan["imbalance"] {
+  return { of, before: rounded(before[of]), after: rounded(after[of]) };
+}
+
+function loweredCounts(before: Spreads, after: Spreads): Measure[] {
+  return (["replicas", "leaders"] as const).filter((kind) => after[kind] <= before[kind] - changeMin);
 }
 
 /** Counts the moves and the transfers among steps that are one or the other. */
@@ -30,25 +47,16 @@ export function workText(steps: readonly PlannedStep[]): string {
 export function rebalanceReason(parts: Parts, before: Spreads, after: Spreads): string {
   const steps = Object.values(parts).flat();
   if (steps.length === 0) return "nothing to do";
-  const work = workText(steps);
-  if (imbalanceOf(after) > imbalanceOf(before) - changeMin || parts.relief.length > 0)
-    return `${work} to ${purposesOf(parts, before, after).join(", and to ")}`;
-  const { length } = parts.tiering;
-  const tiers = length === 0 ? "" : `; ${plural(length, "of the moves changes", "of the moves change")} tier`;
-  return `${work} to balance the nodes${tiers}`;
+  return `${workText(steps)} to ${purposesOf(parts, before, after).join(", and to ")}`;
 }
 
-/** The gains of a plan that its imbalance does not show. */
 function purposesOf(parts: Parts, before: Spreads, after: Spreads): string[] {
   const purposes: string[] = [];
   if (parts.relief.length > 0) purposes.push("take load off saturated nodes");
   if (parts.separations.length > 0) purposes.push("separate replicas that share a zone or host");
   if (parts.tiering.length > 0) purposes.push("bring replicas to their tier");
   if (parts.regrouping.length > 0) purposes.push("gather the shards in copysets");
-  for (const kind of ["replicas", "leaders"] as const) {
-    const [from, to] = [before, after].map((spreads) => `${Math.round(100 * spreads[kind])} %`);
-    if (after[kind] <= before[kind] - changeMin)
-      purposes.push(`lower the imbalance of ${kind} from ${from} to ${to}`);
-  }
+  const lowered = loweredCounts(before, after);
+  if (lowered.length > 0) purposes.push(`balance the ${lowered.join(" and ")}`);
   return purposes.length > 0 ? purposes : ["even out other nodes than the fullest and the emptiest"];
 }

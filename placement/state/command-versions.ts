@@ -97,6 +97,8 @@ function needsOf(command: Command): (readonly [string, number])[] {
     return [["the role backup", gates.backupRole]];
   if (command.name === "tokens.import" && command.tokens.some(hasBackupRole))
     return [["the role backup", gates.backupRole]];
+  if (command.name === "job.begin" && command.job.tasks.some(({ action }) => action === "split"))
+    return [["a job with splits", gates.plannedParts]];
   if (command.name === "job.begin" && command.job.trigger !== undefined)
     return [["a job for load", gates.cpuLoad]];
   if (command.name === "keyspace.create" && command.placements.flat().some(isVacancy))

@@ -269,6 +269,8 @@ const records = {
     trigger: "SplitBy?",
   },
 
+  /** The shard that a split of `parent` creates at its boundary `index`, counted from 0. */
+  SplitPart: { parent: "positive", index: "uint" },
   /** One planned step of a job. It becomes an operation when it can start. */
   Task: {
     action: ["move", "transfer_leader", "split"],
@@ -285,6 +287,11 @@ const records = {
     detail: "string?",
     /** The number of parts of a split. Its `from` and `to` are both the leader's node at planning time. */
     ways: "SplitWays?",
+    /**
+     * Present until a split of the same job has created the task's shard. Until then, `shard` is only the id
+     * that the plan expected. Needs `gates.plannedParts`.
+     */
+    part: "SplitPart?",
   },
   JobKind: [
     "update_node",

@@ -359,6 +359,8 @@ export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
     t.putOperation({ ...operation, ...details, ...progress, ...finished, rollback }),
   job: (t) => t.putJob({ ...job, ...running }),
   "job, split": (t) => t.putJob({ ...job, ...running, tasks: [{ ...task, action: "split", ways: 9 }] }),
+  "job, part of a split": (t) =>
+    t.putJob({ ...job, ...running, tasks: [{ ...task, part: { parent: 2, index: 1 } }] }),
   "job, for load": (t) => t.putJob({ ...job, ...running, trigger: "load" }),
   "job, finished": (t) => t.putJob({ ...fullJob, ...finished }),
   decisions: (t) => {

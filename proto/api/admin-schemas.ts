@@ -599,6 +599,11 @@ export const adminSchemas = {
     required: ["shard", "action", "from", "to", "reason", "bytes", "eta_ms"],
     properties: {
       shard: { type: "integer" },
+      split_from: {
+        description:
+          "Present if the shard does not exist yet: the shard whose split will create it. `shard` is then its expected id",
+        type: "integer",
+      },
       action: { type: "string", enum: ["move", "transfer_leader"] },
       from: { type: "string" },
       to: { type: "string" },
@@ -629,7 +634,7 @@ export const adminSchemas = {
       },
       splits: {
         description:
-          "Present if `split` was requested. They run first. If there are any, `steps` is a forecast, and is planned again from the actual parts",
+          "Present if `split` was requested. They run before `steps`, whose sizes assume equal parts",
         type: "array",
         items: { $ref: "#/components/schemas/PlannedSplit" },
       },
@@ -655,11 +660,18 @@ export const adminSchemas = {
         items: { $ref: "#/components/schemas/NodeShare" },
       },
       imbalance: {
-        description:
-          "(most − least) ÷ mean of the nodes' replicas or leaders, whichever is worse. `reason` names the gain of a plan that does not lower it",
+        description: "(most − least) ÷ mean of what the plan balances among the nodes",
         type: "object",
         required: ["before", "after"],
-        properties: { before: { type: "number" }, after: { type: "number" } },
+        properties: {
+          of: {
+            description: "Replicas by count and size, leaders by count, or load, which is CPU time",
+            type: "string",
+            enum: ["replicas", "leaders", "load"],
+          },
+          before: { type: "number" },
+          after: { type: "number" },
+        },
       },
       eta_ms: { type: "integer" },
       eta_assumed: {
@@ -746,6 +758,7 @@ export const adminSchemas = {
     required: ["shard", "action", "from", "to", "state", "reason", "bytes"],
     properties: {
       shard: { type: "integer" },
+      split_from: { description: "As in `Step`, until the split has created the shard", type: "integer" },
       action: { type: "string", enum: ["move", "transfer_leader"] },
       from: { type: "string" },
       to: { type: "string" },

@@ -23,8 +23,8 @@ export function rebalance(context: AdminContext, parameters: Parameters, respond
   const maySplit = parameters.boolean("split");
   parameters.end();
   const version = model.state.cluster?.version ?? 1;
-  if (maySplit === true && !hasFeature(version, "splitTasks")) {
-    const detail = `split needs cluster version ${gates.splitTasks}, but the cluster is at version ${version}: upgrade every node first`;
+  if (maySplit === true && !hasFeature(version, "plannedParts")) {
+    const detail = `split needs cluster version ${gates.plannedParts}, but the cluster is at version ${version}: upgrade every node first`;
     throw new AdminError("conflict", detail);
   }
   const planned =
@@ -43,8 +43,8 @@ export function rebalance(context: AdminContext, parameters: Parameters, respond
   if (running !== undefined)
     throw new AdminError("conflict", `a rebalance is already running (operation ${running.id})`);
   const { reason, steps, splits = [] } = plan;
-  const tasks = splits.length > 0 ? splits.map(splitTask) : tasksOf(steps);
-  const total = splits.length + steps.length;
+  const tasks = [...splits.map(splitTask), ...tasksOf(steps)];
+  const total = tasks.length;
   const job = { kind: "rebalance", reason, shards: [], total, tasks, plan: planId } as const;
   submit(context, { command: { name: "job.begin", job }, status: 202, body, isOperation: true }, respond);
 }
@@ -73,8 +73,9 @@ export function planView(model: Model, id: string, plan: Plan): ApiType<"Plan"> 
   return {
     plan: id,
     ...(splits === undefined ? {} : { splits }),
-    steps: plan.steps.map(({ shard, action, from, to, reason, bytes, etaMs }) => ({
+    steps: plan.steps.map(({ shard, action, from, to, reason, bytes, etaMs, part }) => ({
       shard,
+      ...(part === undefined ? {} : { split_from: part.parent }),
       action,
       from: nameOf(model, from),
       to: nameOf(model, to),

@@ -8,7 +8,7 @@ import {
   systemKeyspace,
 } from "#proto";
 import { whyStoreIsNeeded } from "../../checkers/damage.ts";
-import { awaitsMoves, remainingWork, taskBlocker } from "../../checkers/jobs.ts";
+import { countedTasks, pendingSplits, remainingWork, taskBlocker } from "../../checkers/jobs.ts";
 import { keyspaceSize } from "../../checkers/size-limits.ts";
 import { countShards, selectPlanned } from "../../model/cohorts.ts";
 import { conditionOf, isJoining } from "../../model/conditions.ts";
@@ -319,15 +319,22 @@ export function jobView(
 }
 
 function jobProgress(model: Model, row: JobRow): { readonly done: number; readonly total: number } {
-  const byTasks = row.kind === "rebalance" || row.kind === "scatter";
-  const total = byTasks && !awaitsMoves(row) ? row.tasks.length : row.total;
-  if (byTasks) return { done: row.tasks.filter((task) => task.state === "done").length, total };
+  if (row.kind === "rebalance" || row.kind === "scatter") {
+    const tasks = countedTasks(row);
+    return { done: tasks.filter((task) => task.state === "done").length, total: tasks.length };
+  }
+  const { total } = row;
   if (row.state === "done") return { done: total, total };
   // The node may have gained leaders or replicas since the job started.
   return { done: Math.max(0, total - remainingWork(model, row)), total };
 }
 
 function jobBlockedOn(model: Model, row: JobRow): string | undefined {
+  const [split] = pendingSplits(row);
+  if (split !== undefined) {
+    const why = split.state === "waiting" ? taskBlocker(model, split, new MoveLimiter(model)) : undefined;
+    return why ?? `shard ${split.shard} is being split`;
+  }
   const waiting = row.tasks.filter((task) => task.state === "waiting");
   const hasRunningTask = row.tasks.some((task) => task.state === "running");
   if (waiting.length === 0 || hasRunningTask) {
@@ -352,6 +359,7 @@ function taskView(model: Model, task: Task): ApiType<"Task"> | undefined {
   if (task.action === "split") return undefined;
   return {
     shard: task.shard,
+    ...(task.part === undefined ? {} : { split_from: task.part.parent }),
     action: task.action,
     from: nameOf(model, task.from),
     to: nameOf(model, task.to),

@@ -1,4 +1,4 @@
-import { hasFeature, type NodeId } from "#proto";
+import { type GroupId, hasFeature, type NodeId, type SplitChild } from "#proto";
 import { invariant } from "#runtime";
 import type { CommandOf, NewJob } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
@@ -102,7 +102,10 @@ export function settleTask(tables: Tables, c: CommandOf<"job.task">, stampMicros
   const job = tables.state.jobs.get(c.id);
   const task = job?.tasks[c.task];
   if (job?.state !== "running" || task?.state !== "waiting") return rejected(`task ${c.task} is not waiting`);
-  putTask(tables, job, c.task, { ...task, state: c.state, ...(c.detail === "" ? {} : { detail: c.detail }) });
+  const tasks =
+    task.action === "split" ? job.tasks.map((other) => afterSplit(other, task.shard, undefined)) : job.tasks;
+  const settled = { ...task, state: c.state, ...(c.detail === "" ? {} : { detail: c.detail }) };
+  putTask(tables, { ...job, tasks }, c.task, settled);
   if (c.state === "done") return done(c.id);
   const reason = `shard ${task.shard}: ${c.detail}`;
   return done(c.id, { atMicros: stampMicros, kind: `${job.kind}_step_failed`, reason, shard: task.shard });
@@ -131,7 +134,7 @@ export function startTask(tables: Tables, c: CommandOf<"operation.begin">, id: n
 /** Records the result of a task's operation. A failed task is retried until it has used all its attempts. */
 export function finishTask(
   tables: Tables,
-  { id, job: jobId }: OperationRow,
+  { id, job: jobId, steps }: OperationRow,
   state: Exclude<OperationState, "running">,
   detail: string,
 ): void {
@@ -141,5 +144,26 @@ export function finishTask(
   if (job === undefined || task === undefined) return;
   const again = state === "failed" && task.attempts < taskAttemptsMax;
   const next = state === "done" ? "done" : again ? "waiting" : "failed";
-  putTask(tables, job, at, { ...task, state: next, ...(detail === "" ? {} : { detail }) });
+  const hasSplitEnded = task.action === "split" && next !== "waiting";
+  const children = steps.flatMap((step) => (step.kind === "split" ? step.children : []));
+  const tasks = hasSplitEnded
+    ? job.tasks.map((other) => afterSplit(other, task.shard, next === "done" ? children : undefined))
+    : job.tasks;
+  putTask(tables, { ...job, tasks }, at, { ...task, state: next, ...(detail === "" ? {} : { detail }) });
+}
+
+/**
+ * Gives a task the id of its part, which is assigned only at the split. A task fails without its part, and so
+ * does one of a parent that has stayed whole.
+ * @param children - undefined if the split has not happened
+ */
+function afterSplit(task: Task, parent: GroupId, children: readonly SplitChild[] | undefined): Task {
+  const { part, ...rest } = task;
+  if (task.action === "split" || (part?.parent ?? task.shard) !== parent) return task;
+  if (children === undefined) return { ...task, state: "failed", detail: `shard ${parent} was not split` };
+  if (part === undefined) return task;
+  const child = children[part.index];
+  if (child !== undefined) return { ...rest, shard: child.id };
+  const detail = `shard ${parent} could be split into only ${children.length + 1} parts; rebalance again`;
+  return { ...task, state: "failed", detail };
 }

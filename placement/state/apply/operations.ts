@@ -22,7 +22,7 @@ import { type Applied, done, rejected } from "./result.ts";
  */
 
 /** The number of finished operations that are kept for inspection. */
-const finishedOperationsMax = 400;
+export const finishedOperationsMax = 400;
 
 export function beginOperation(
   tables: Tables,

@@ -134,6 +134,12 @@ export function Preview({ kind, node = "", status, onApplied }: PreviewProps) {
   );
 }
 
+/** The plan's effect on what it balances, if it has any. */
+function imbalanceStats({ of, before, after }: Plan["imbalance"]): (readonly [string, string])[] {
+  const [from, to] = [percent(before), percent(after)];
+  return from === to ? [] : [[of === undefined ? "Imbalance" : `Imbalance of ${of}`, `${from} → ${to}`]];
+}
+
 interface SummaryProps extends Pick<PreviewProps, "onApplied"> {
   readonly subject: Subject;
   readonly plan: Plan;
@@ -166,7 +172,7 @@ function Summary({ subject, plan, previewAgain, onApplied }: SummaryProps) {
             ["Leader transfers", count(totals.transfers)],
             ["Data to copy", bytes(totals.bytes)],
             ["Estimated time", steps.length === 0 ? "–" : etaText(plan)],
-            ["Imbalance", `${percent(imbalance.before)} → ${percent(imbalance.after)}`],
+            ...imbalanceStats(imbalance),
           ]}
         />
       )}
@@ -193,9 +199,8 @@ function Summary({ subject, plan, previewAgain, onApplied }: SummaryProps) {
       )}
       <footer>
         <span class="note">
-          {splits.length === 0
-            ? "Apply runs exactly these steps, or none if the cluster has changed since the preview."
-            : "The steps are a forecast for equal parts. Apply splits first, and then plans them from the actual parts."}
+          Apply runs exactly these {splits.length > 0 && "splits and "}steps, or none if a change of the
+          cluster has outdated them.
         </span>
         <div class="controls">
           <ConfirmButton

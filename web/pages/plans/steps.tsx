@@ -10,9 +10,19 @@ type Row = (Step | Task) & { readonly number: number };
 
 const flowsShown = 8;
 
+/** A shard that a split has yet to create has no page. */
+function shardCell({ shard, split_from: parent }: Row) {
+  if (parent === undefined) return <ShardLink id={shard} />;
+  return (
+    <>
+      new, from <ShardLink id={parent} />
+    </>
+  );
+}
+
 const columns: readonly Column<Row>[] = [
   { title: "#", class: "number muted minor", cell: ({ number }) => number },
-  { title: "Shard", class: "strong", cell: ({ shard }) => <ShardLink id={shard} /> },
+  { title: "Shard", class: "strong", cell: shardCell },
   {
     title: "Step",
     cell: ({ action, from, to }) =>
