@@ -63,7 +63,9 @@ it("lists each queue once with its counts, past a large queue and past keys of n
       kv.putMany(foreign),
     ]),
   );
-  expect((await queues("")).out).toBe(
+  const listed = await queues("");
+  expect(listed.err).toBe("Queues with a prefix exist: list them with --prefix app/\n");
+  expect(listed.out).toBe(
     [
       "QUEUE    WAITING  DELAYED  ACTIVE  FAILED  SCHEDULES  STATE",
       "a/b}           1        0       0       0          0  open",

@@ -10,6 +10,7 @@ import { shellWord } from "../../output/shell.ts";
 import { plainText } from "../../output/values.ts";
 import { deferInterrupt } from "../data/interruption.ts";
 import { all, cursor, limit, prefix } from "./flags.ts";
+import { noteOtherPrefixes } from "./other-prefixes.ts";
 import {
   failedRow,
   failedText,
@@ -66,7 +67,9 @@ const list: Action = {
       for (const name of page.items) rows.push(await rowOf(directory, name));
       next = page.cursor ?? undefined;
     } while (next !== undefined);
-    return printList(context, queueColumns, rows);
+    const code = printList(context, queueColumns, rows);
+    if (context.values.get(prefix) === undefined) await noteOtherPrefixes(context, rows.length === 0);
+    return code;
   },
 };
 

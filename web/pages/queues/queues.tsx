@@ -125,7 +125,7 @@ function Queues({ place, selected }: { readonly place: Place; readonly selected:
                 columns={columnsOf(place)}
                 rows={queues}
                 keyOf={({ name }) => name}
-                empty={`No queue is in this keyspace${place.prefix === "" ? "" : " with this prefix"}.`}
+                empty={`No queue is in this keyspace ${place.prefix === "" ? "without a" : "with this"} prefix.`}
               />
               {pager(next)}
             </>
