@@ -39,6 +39,8 @@ export class SocketlessServer {
 
   constructor({ name, process, front, random, clock }: SocketlessServerOptions) {
     const isReady = (): boolean => process.ready();
+    // Placement confirms a change of a token only after every node has fetched it.
+    process.services.tokens.start();
     this.#server = new HttpServer({
       name,
       version: "test",
