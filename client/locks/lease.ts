@@ -39,5 +39,5 @@ export async function grantLease(caller: Caller, { ttl, ...call }: LeaseOptions)
     // If this fails, the lease expires.
     [Symbol.asyncDispose]: () => revoke().catch(() => {}),
   };
-  return addChecks(lease, "", () => caller.seams.warn, { rejecting: { revoke: { options: callOptions } } });
+  return addChecks(lease, "", () => caller, { rejecting: { revoke: { options: callOptions } } });
 }

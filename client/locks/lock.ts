@@ -5,7 +5,7 @@ import type { Call, Key, Keys, Lock, LockOptions, Value } from "../base/types.ts
 import { atMost, sleep } from "../base/within.ts";
 import type { Caller } from "../requests/caller.ts";
 import type { Space } from "../requests/space.ts";
-import { conflict, Renewal, renewableMs } from "./renewal.ts";
+import { conflict, Renewal, renewableMs, renewals } from "./renewal.ts";
 
 /** How often a waiting caller reads the lock. */
 const pollMs = 1_000;
@@ -48,7 +48,7 @@ export async function acquireLock(
         renewal.lost,
         others.add(() => releaseWithin(releaseMsMax)),
       );
-      return {
+      const lock = {
         keyspace,
         ...(scope !== "" && { prefix: scope }),
         key,
@@ -59,6 +59,8 @@ export async function acquireLock(
         release,
         [Symbol.asyncDispose]: release,
       };
+      renewals.set(lock, renewal);
+      return lock;
     }
     if (nowMs() >= endMs) {
       throw conflict(`the lock has been held since revision ${taken.current}`);

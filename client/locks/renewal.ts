@@ -61,6 +61,9 @@ export class Renewal {
   }
 }
 
+/** The renewal of each lock, which a transaction stops when its guard has failed. */
+export const renewals: WeakMap<object, Renewal> = new WeakMap();
+
 export function conflict(message: string): KvorumError {
   return new KvorumError("conflict", message, { status: 409, retryable: true, outcome: "not_applied" });
 }

@@ -1,5 +1,5 @@
 // @module-tag slow
-import { KvorumError } from "kvorum";
+import { KvorumError, type Lock } from "kvorum";
 import { startTestCluster, type TestCluster } from "kvorum/testing";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { campaign, leaderAddress } from "./recipes/leader.ts";
@@ -87,6 +87,19 @@ it("leader: another process takes over when the leader loses the lock, also in a
   expect(await leaderAddress(kv)).toBe(led[2]);
   end.abort();
   await Promise.all(takingPart);
+});
+
+it("leader: campaigns again after a guard has found the loss, but not after another conflict", async () => {
+  const kv = cluster.client();
+  const other = new KvorumError("conflict", "another conflict");
+  let terms = 0;
+  const lead = async (_: AbortSignal, lock: Lock) => {
+    if (++terms === 2) throw other;
+    await kv.delete("leader");
+    await save(kv, "01", lock);
+  };
+  await expect(campaign(kv, "a:1", lead, new AbortController().signal)).rejects.toBe(other);
+  expect([terms, await kv.get("{invoices}01")]).toEqual([2, null]);
 });
 
 it("settings: every process sees the current values", async () => {

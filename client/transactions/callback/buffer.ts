@@ -46,6 +46,7 @@ export interface Guard {
   readonly condition: Condition;
   /** The code, status and message of the error after its failure. */
   readonly loss: readonly [Code, number, string];
+  readonly lock?: Lock;
 }
 
 /** One pass over a range. */
@@ -150,6 +151,7 @@ export class TxBuffer {
       this.guards.set(`${idOf({ keyspace, key })} ${fence}`, {
         condition,
         loss: ["conflict", 409, "the lock is no longer held"],
+        lock: held,
       });
     }
   }

@@ -2,6 +2,7 @@ import { backoffMs } from "../../base/backoff.ts";
 import { KvorumError } from "../../base/errors.ts";
 import type { Span } from "../../base/tracer.ts";
 import { atMost, pause } from "../../base/within.ts";
+import { renewals } from "../../locks/renewal.ts";
 import { Deadline, type Settled } from "../../requests/deadline.ts";
 import { bodiesOf, type Condition } from "../../requests/operations.ts";
 import type { Codec } from "../../values/codec.ts";
@@ -260,9 +261,11 @@ class TxCall<R> {
 
   /** @returns the error for a lease or lock of the run that is no longer held */
   async #findLoss({ guards }: TxBuffer): Promise<KvorumError | undefined> {
-    for (const { condition, loss } of guards.values()) {
+    for (const { condition, loss, lock } of guards.values()) {
       if (await this.#areMet([condition])) continue;
       const [code, status, message] = loss;
+      // Its holder can then tell this conflict from others, and stops before the next renewal.
+      if (lock) renewals.get(lock)?.stop(message);
       return new KvorumError(code, message, { status, outcome: "not_applied" });
     }
     return undefined;

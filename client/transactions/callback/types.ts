@@ -95,7 +95,7 @@ export interface Tx<T = Value> extends TxKeys<T> {
   /**
    * Lets the transaction commit only while the lease (or its id) or the lock is held. The server checks this
    * atomically with the writes. Otherwise nothing is applied, the callback does not run again, and the call
-   * throws `no_such_lease`, or `conflict` for a lock.
+   * throws `no_such_lease`, or `conflict` for a lock, whose `lost` is aborted by then.
    */
   guard(held: Lease | Lock | string): void;
   /** Returns a queue whose jobs are added with the transaction's other writes; see `View.queue`. */

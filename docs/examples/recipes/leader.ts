@@ -10,9 +10,12 @@ export async function campaign(
   while (!signal.aborted) {
     try {
       await using lock = await kv.lock("leader", { ttl: "5s", value: address, wait: Infinity, signal });
-      await lead(AbortSignal.any([lock.lost, signal]), lock);
+      await lead(AbortSignal.any([lock.lost, signal]), lock).catch((error: unknown) => {
+        // Campaign again after losing the lock, whichever error the loss has caused.
+        if (!lock.lost.aborted) throw error;
+      });
     } catch (error) {
-      // Campaign again after losing the lock or the connection.
+      // Campaign again after losing the connection.
       if (!signal.aborted && !(KvorumError.is(error) && error.retryable)) throw error;
     }
   }
