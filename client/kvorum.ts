@@ -29,7 +29,7 @@ export class Kvorum extends View<Value> {
 
   static {
     spaceOfClient = (kv) => kv.#space;
-    addChecks(Kvorum.prototype, "", (kv) => kv.#space.caller.seams.warn, { throwing: keyspaceMethod });
+    addChecks(Kvorum.prototype, "", (kv) => kv.#space.caller, { throwing: keyspaceMethod });
   }
 
   /**
@@ -63,12 +63,14 @@ export class Kvorum extends View<Value> {
 
   /**
    * Ends all that this client keeps open, in any keyspace: `await using kv = new Kvorum()`. It first stops
-   * the workers, and waits for their running jobs. It then ends the watches and live maps, and releases the
-   * locks, leases and snapshots. Afterwards, opening another throws `bad_parameter`; other calls still work.
-   * A job's handler must not await it. Never throws: what no server confirms within 2 s expires with its TTL.
+   * the workers, and waits for their running jobs and for the calls that have started. It then ends the
+   * watches and live maps, and releases the locks, leases and snapshots. Afterwards, opening another throws
+   * `bad_parameter`; other calls still work. A job's handler must not await it. Never throws: each of the two
+   * steps waits at most 2 s for a cluster that does not respond.
    */
   close(): Promise<void> {
-    return handlesOf(this.#space.caller).close();
+    const { caller } = this.#space;
+    return handlesOf(caller).close(caller);
   }
 
   /** Calls `close`. */

@@ -59,7 +59,7 @@ export class View<T = Value> extends TypedKeys<T> {
   static {
     addSpans(View.prototype, (view) => view.#space, "method", ["lock", "undo"]);
     for (const methods of [viewMethods, queueMethods, { throwing: { collection: collectionSignature } }])
-      addChecks(View.prototype, "", (view) => view.#space.caller.seams.warn, methods);
+      addChecks(View.prototype, "", (view) => view.#space.caller, methods);
   }
 
   constructor(space: Space, codec: Codec<T>) {

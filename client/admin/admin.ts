@@ -292,6 +292,8 @@ const routes: Readonly<Record<keyof RoutedMethods, string>> = {
 };
 
 const pollIntervalMs = 500;
+/** These requests are conditional or can be repeated, and the server rejects an idempotency key for them. */
+const repeatablePath = /^\/v1\/admin\/(standby|promote|floor)/;
 
 /** The server checks the names and values of fields. This rejects what would not reach it as it was given. */
 function fieldsOf(hasBody: boolean): Check {
@@ -367,7 +369,7 @@ export function adminOf(caller: Caller): ClientAdmin {
       }
     },
   };
-  return addChecks(admin, "admin.", () => caller.seams.warn, { rejecting });
+  return addChecks(admin, "admin.", () => caller, { rejecting });
 }
 
 /** Sends a request. If the response is a list, fetches all its pages. */
@@ -380,7 +382,7 @@ async function send(
     method,
     path,
     headers: { accept: "application/json", "content-type": "application/json" },
-    ...(body ? { body: stringify(body), once: method === "POST" } : {}),
+    ...(body ? { body: stringify(body), once: method === "POST" && !repeatablePath.test(path) } : {}),
   };
   const items: unknown[] = [];
   for (let cursor: string | undefined; ; ) {

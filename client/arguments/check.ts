@@ -5,6 +5,7 @@
  */
 
 import { badParameter } from "../base/errors.ts";
+import { type Client, handlesOf } from "../base/handles.ts";
 import { getOrCreate } from "../base/maps.ts";
 import { onOutage } from "../base/outage.ts";
 
@@ -169,16 +170,22 @@ export function checker(method: string, signature: Signature): (args: unknown[],
   };
 }
 
+/** The methods that last until a handle ends or the cluster changes. `close` does not wait for them. */
+const openEnded = ["live", "lock", "waitForOperation", "work"];
+
 /**
- * Makes the methods of an object or prototype check their arguments first.
+ * Makes the methods of an object or prototype check their arguments first, and registers each call that
+ * returns a promise with the client's `close`.
  * @param scope - precedes a method's name in messages
  * @param methods - those under `rejecting` return a promise, so they report a bad argument through it
+ * @param isInTx - the calls are parts of a transaction, which is registered as a whole
  */
 export function addChecks<T extends object>(
   target: T,
   scope: string,
-  warnOf: (self: T) => Warn | undefined,
+  clientOf: (self: T) => Client | undefined,
   methods: { readonly [Kind in "throwing" | "rejecting"]?: Readonly<Record<string, Signature>> },
+  isInTx = false,
 ): T {
   const own = target as Record<string, (...args: unknown[]) => unknown>;
   for (const [name, signature] of Object.entries({ ...methods.throwing, ...methods.rejecting })) {
@@ -186,14 +193,17 @@ export function addChecks<T extends object>(
     if (run === undefined) throw new Error(`${scope}${name} is not a method`);
     const check = checker(scope + name, signature);
     const rejects = methods.rejecting?.[name] !== undefined;
+    const isAwaited = rejects && !isInTx && !openEnded.includes(name);
     own[name] = function (this: T, ...args) {
+      const client = clientOf(this);
       try {
-        check(args, warnOf(this) ?? ignore);
+        check(args, client?.seams.warn ?? ignore);
       } catch (error) {
         if (rejects) return Promise.reject(error);
         throw error;
       }
-      return run.apply(this, args);
+      const result = run.apply(this, args);
+      return isAwaited && client ? handlesOf(client).track(result as Promise<unknown>) : result;
     };
   }
   return target;

@@ -123,24 +123,25 @@ function inTransaction<T>(own: Declared<T>, tx: Tx) {
     delete: (key: string) => write(key, () => deleteRecord(own, tx, key)),
     index(name: string) {
       const source = { own, name, ...views };
-      return checked(own, txChecks.index, {
+      const reads = {
         get: (value: string) => getByValue(source, value, txStep),
         // One page, so that a loop never meets the entries that it adds.
         scan: (range: Range, options: ScanOptions = {}) =>
           scanIndex(source, range, options, Number.POSITIVE_INFINITY, () => txStep),
-      });
+      };
+      return checked(own, txChecks.index, reads, true);
     },
   };
   const throwing = { index: { name: declaredName(own) } };
-  return checked(own, { throwing, rejecting: txChecks.writes }, methods);
+  return checked(own, { throwing, rejecting: txChecks.writes }, methods, true);
 }
 
 function declaredName<T>({ indexes }: Declared<T>) {
   return is("a declared index", (given) => indexes.has(given as string));
 }
 
-function checked<T, O extends object>(own: Declared<T>, methods: Methods, target: O): O {
-  return addChecks(target, `${own.name}.`, () => own.caller.seams.warn, methods);
+function checked<T, O extends object>(own: Declared<T>, methods: Methods, target: O, isInTx = false): O {
+  return addChecks(target, `${own.name}.`, () => own.caller, methods, isInTx);
 }
 
 function bound<O extends Record<Name, (...args: never[]) => unknown>, Name extends keyof O>(

@@ -85,7 +85,7 @@ export class TypedKeys<T> implements Keys<T> {
     const severalCalls = ["getMany", "putMany", "deleteMany", "count", "deleteRange"] as const;
     addSpans(TypedKeys.prototype, spaceOf, "method", severalCalls);
     addSpans(TypedKeys.prototype, spaceOf, "callback", ["update"]);
-    addChecks(TypedKeys.prototype, "", (keys) => keys.#space.caller.seams.warn, keysMethods);
+    addChecks(TypedKeys.prototype, "", (keys) => keys.#space.caller, keysMethods);
   }
 
   constructor(space: Space, prefix: string, codec: Codec<T>) {

@@ -3,6 +3,7 @@ import { checker, ignore, optional } from "../arguments/check.ts";
 import { msOf } from "../arguments/duration.ts";
 import { onAbort } from "../base/abort.ts";
 import { timeoutError } from "../base/errors.ts";
+import { handlesOf } from "../base/handles.ts";
 import { alarm } from "../base/seams.ts";
 import type { Span } from "../base/tracer.ts";
 import type { Call, Duration } from "../base/types.ts";
@@ -36,6 +37,8 @@ export class JobAttempt<T> {
   readonly #stored: StoredJob;
   readonly #name: JobName;
   readonly #control = new AbortController();
+  /** Has this attempt while `close` must wait for it, whether or not the cluster responds. */
+  readonly #handlers: Set<object>;
   /** The calls of `complete` before the handler's end. The handler need not await them. */
   readonly #completions: Promise<unknown>[] = [];
   readonly #completionErrors: unknown[] = [];
@@ -50,6 +53,7 @@ export class JobAttempt<T> {
     this.#holder = holder;
     this.#stored = stored;
     this.#name = parseName(stored.key);
+    this.#handlers = handlesOf(worker.store.space.caller).handlers;
   }
 
   /**
@@ -90,6 +94,7 @@ export class JobAttempt<T> {
       if (this.#outcome.kind !== "failed") this.#outcome = { kind: "failed", error, isFinal: false };
     }
     this.#hasEnded = true;
+    this.#handlers.delete(this);
     await Promise.all(this.#completions);
     forget();
     endReport?.();
@@ -113,6 +118,7 @@ export class JobAttempt<T> {
       return;
     }
     this.#job = job;
+    this.#handlers.add(this);
     await (timeoutMs === undefined ? handler(job) : this.#runWithin(timeoutMs, job));
   }
 
@@ -161,7 +167,10 @@ export class JobAttempt<T> {
         // A late call is rejected. It must neither replace the outcome nor pass for the job's completion.
         const isLate = this.#hasEnded;
         const completion = this.#complete(...args);
-        const settled = completion.catch((error: unknown) => isLate || this.#completionErrors.push(error));
+        this.#handlers.delete(this);
+        const settled = completion
+          .catch((error: unknown) => isLate || this.#completionErrors.push(error))
+          .then(() => this.#hasEnded || this.#handlers.add(this));
         if (!isLate) this.#completions.push(settled);
         return completion;
       },

@@ -54,7 +54,7 @@ export class JobQueue<T> implements Queue<T> {
     ]);
     const writes = ["add", "cancel", "retry", "remove", "schedule", "unschedule", "pause", "resume"] as const;
     guardWrites(JobQueue.prototype, (queue) => queue.#queue.store.space.caller, writes);
-    addChecks(JobQueue.prototype, "", (queue) => queue.#queue.store.space.caller.seams.warn, methods);
+    addChecks(JobQueue.prototype, "", (queue) => queue.#queue.store.space.caller, methods);
   }
 
   constructor(client: QueueClient, store: QueueStore<T>) {

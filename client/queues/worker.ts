@@ -82,8 +82,13 @@ export async function work<T>(
 
   if (signal?.aborted) return;
   const finished = (): Promise<void> => slots.until(() => tasks === 0);
-  const remove = handlesOf(caller).workers.add(() => {
+  const { workers, others } = handlesOf(caller);
+  const remove = workers.add(() => {
     control.abort();
+    // A holder that outlasts the wait of `close` has a cluster that does not respond. Its requests end here.
+    others.add(() => {
+      for (const holder of worker.yielding.holders) void holder.release();
+    });
     return finished();
   });
   const forget = onAbort(signal, () => control.abort());

@@ -12,6 +12,8 @@ export interface Renewed {
   readonly lateRenewal: Promise<unknown> | undefined;
   /** Renews the key now, and lengthens its TTL by `extraMs` from now on. Never rejects. */
   keep(extraMs: number): Promise<void>;
+  /** Ends the renewals, and deletes the key. Never rejects. */
+  release(): Promise<void>;
 }
 
 /**

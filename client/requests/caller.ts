@@ -139,6 +139,8 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   /** For each snapshot that this client renews: when a request last named it, in monotonic time. */
   readonly snapshotReadMs: Map<unknown, number> = new Map();
   readonly leaders: Leaders | undefined;
+  /** The number of requests that have succeeded. `close` waits for as long as it rises. */
+  successes = 0;
   readonly #options: CallerOptions<R>;
   readonly #ids: WriteIds;
   readonly #session: WriteSession = new WriteSession(() => this.seams.hex(8));
@@ -299,6 +301,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         const at = addressOf(plan, tried.attempt);
         if ("result" in tried) {
           if (at !== leader) endpoints.first = at;
+          this.successes += 1;
           return tried.result;
         }
         const url = endpoints.urlAt(at);
@@ -555,7 +558,7 @@ class CallState {
     // A limit rejects a write without looking up its key, which an earlier call may have used.
     const mayBeUsed = idempotencyKey && (last.status === 429 || last.problem?.attempt_outcome);
     const outcome = (this.#inDoubt && !isSettled) || mayBeUsed ? "unknown" : last.outcome;
-    const isWrite = once || (method !== "GET" && method !== "POST");
+    const isWrite = once || (method === "POST" ? path.startsWith("/v1/admin/") : method !== "GET");
     return new KvorumError(last.code, `${method} ${path}: ${last.detail}${this.#attemptSummary()}`, {
       ...last,
       attempts: this.#attempts,

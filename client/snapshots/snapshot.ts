@@ -113,7 +113,7 @@ export async function openSnapshot<T>(
   const close = (): Promise<void> => closeById(held.snapshot);
   const keyspace = (other: string): SnapshotKeyspace<T> => keysAt(keysOf(other), held, caller);
   const snapshot = { ...keyspace(name), id, keyspace, close, [Symbol.asyncDispose]: close };
-  return addChecks(snapshot, "snapshot.", () => caller.seams.warn, { throwing: keyspaceMethod });
+  return addChecks(snapshot, "snapshot.", () => caller, { throwing: keyspaceMethod });
 }
 
 /**
@@ -198,5 +198,5 @@ function keysAt<T>(keys: Keys<T>, consistency: Held, caller: Caller): SnapshotKe
     count: (range, options) => keys.count(range, { ...options, consistency }),
     scan: scan as SnapshotKeys<T>["scan"],
   };
-  return addChecks(reads, "snapshot.", () => caller.seams.warn, snapshotMethods);
+  return addChecks(reads, "snapshot.", () => caller, snapshotMethods);
 }

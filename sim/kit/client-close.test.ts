@@ -1,5 +1,5 @@
 // @module-tag slow
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import type { Kvorum } from "#client";
 import { startTestCluster } from "./mod.ts";
 
@@ -70,5 +70,63 @@ it.each(["1s", "12s"] as const)(
     expect(ended).toContain("loops");
     await cluster.advance("2s");
     expect(ended).toContain("all");
+  },
+);
+
+it("close waits for every kind of write that has started, before it ends their lease", async () => {
+  await using cluster = await startTestCluster({ nodes: 1 });
+  const kv = cluster.client();
+  const lease = await kv.lease({ ttl: "1h" });
+  const calls = [
+    ...Array.from({ length: 100 }, (_, i) => kv.put(`k${i % 50}`, i)),
+    ...Array.from({ length: 5 }, () => kv.at("a/").update("n", (n) => Number(n ?? 0) + 1)),
+    kv.put("leased", "", { lease }),
+    kv.transaction(async (tx) => tx.put("t", (await tx.get("k0"))?.value ?? 0)),
+    kv.collection("users").put("1", { name: "Ada" }),
+    kv.queue("jobs").add(""),
+    kv.admin.createKeyspace({ name: "other" }),
+  ];
+  let succeeded = 0;
+  for (const call of calls) void call.then(() => succeeded++);
+  await kv.close();
+  expect(succeeded).toBe(calls.length);
+});
+
+it("close waits for a long call while its requests succeed, and not for later calls", async () => {
+  await using cluster = await startTestCluster({ nodes: 1 });
+  const kv = cluster.client();
+  let isClosed = false;
+  const load = (async () => {
+    while (!isClosed) await Promise.all([kv.put("load", ""), cluster.advance("500ms")]);
+  })();
+  const slow = kv.transaction(async (tx) => {
+    for (let i = 0; i < 6; i++) await cluster.advance("500ms");
+    tx.put("slow", "");
+  });
+  await kv.close();
+  isClosed = true;
+  expect(await cluster.client().get("slow")).not.toBeNull();
+  await Promise.all([slow, load]);
+});
+
+it.each(["returns", "completes"])(
+  "with a hanging cluster, close leaves a job that %s after 2 s",
+  async (end) => {
+    await using cluster = await startTestCluster({ nodes: 1 });
+    using warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+    const kv = cluster.client();
+    const ended: string[] = [];
+    await kv.queue("jobs").add("");
+    const working = kv.queue("jobs").work(async (job) => {
+      await cluster.nodes[0]!.pause("1m");
+      void kv.close().then(() => ended.push("close"));
+      if (end === "completes") await job.complete();
+    });
+    await cluster.advance("1500ms");
+    expect(ended).toEqual([]);
+    await cluster.advance("1500ms");
+    expect(ended).toEqual(["close"]);
+    expect(String(warn.mock.calls)).toContain("unfinished calls may be lost");
+    await working;
   },
 );

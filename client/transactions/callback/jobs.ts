@@ -77,5 +77,5 @@ export function txQueue<T>(buffer: TxBuffer, tx: Tx, store: QueueStore<T>): TxQu
     return undefined;
   }
 
-  return addChecks({ add, cancel }, "tx.queue.", () => buffer.caller.seams.warn, methods);
+  return addChecks({ add, cancel }, "tx.queue.", () => buffer.caller, methods, true);
 }

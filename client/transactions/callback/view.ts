@@ -27,7 +27,7 @@ class TxView<T> implements TxKeys<T> {
   readonly #codec: Codec<T>;
 
   static {
-    addChecks(TxView.prototype, "tx.", (view) => view.#buffer.caller.seams.warn, txMethods);
+    addChecks(TxView.prototype, "tx.", (view) => view.#buffer.caller, txMethods, true);
   }
 
   constructor(buffer: TxBuffer, keyspace: string, prefix: string, codec: Codec<T>) {
@@ -160,7 +160,7 @@ export class TxRoot<T = Value> extends TxView<T> implements Tx<T> {
   readonly #codec: Codec<T>;
 
   static {
-    addChecks(TxRoot.prototype, "tx.", (tx) => tx.#buffer.caller.seams.warn, {
+    addChecks(TxRoot.prototype, "tx.", (tx) => tx.#buffer.caller, {
       throwing: { ...txRootMethods, ...queueMethods.throwing },
     });
   }
