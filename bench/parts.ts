@@ -13,6 +13,7 @@ import { measureRoundTrips } from "./scenarios/crossing/round-trips.ts";
 import { dataGrowth, type Growth, growthReport, measureGrowth, shardGrowth } from "./scenarios/growth.ts";
 import { measureHistory } from "./scenarios/history/measure.ts";
 import { measureLarge } from "./scenarios/large/measure.ts";
+import { measureLongOperations } from "./scenarios/long-operations.ts";
 import { measureMemory, memoryReport, memoryValueBytes } from "./scenarios/memory.ts";
 import { measureMoves } from "./scenarios/moves/measure.ts";
 import { movesReport } from "./scenarios/moves/report.ts";
@@ -166,6 +167,8 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<PartResult>>
   moves: async (run) => ({ report: movesReport(await measureMoves(run)) }),
 
   "full-node": async (run) => ({ report: await measureFullNode(run) }),
+
+  "long-operations": async (run) => ({ report: await measureLongOperations(run) }),
 
   placement: async (run) => ({
     report: measurePlacement({ nodes: run.placementNodes, shards: run.placementShards }, run.log),

@@ -46,11 +46,19 @@ export const partNames = [
   "replace",
   "moves",
   "full-node",
+  "long-operations",
   "placement",
 ] as const;
 export type PartName = (typeof partNames)[number];
 /** The parts of docs/benchmarks-large-data.md. */
-export const largePartNames: readonly PartName[] = ["large", "replace", "moves", "full-node", "placement"];
+export const largePartNames: readonly PartName[] = [
+  "large",
+  "replace",
+  "moves",
+  "full-node",
+  "long-operations",
+  "placement",
+];
 
 export interface Settings {
   readonly only: readonly PartName[];
@@ -122,6 +130,8 @@ export interface Settings {
   readonly largeTurns: number;
   readonly fullNodeRows: number;
   readonly fullNodeSeconds: number;
+  readonly longKeys: readonly number[];
+  readonly longVersions: number;
   readonly replaceCases: readonly ReplaceCase[];
   readonly replaceKeys: number;
   readonly replaceValueBytes: number;
@@ -238,6 +248,13 @@ function withLargeOptions(command: Command): Command {
     .option("--large-turns <N>", "large: turns of each store", count, 2)
     .option("--full-node-rows <N>", "full-node: number of rows", atMost(recordsMax), 100_000_000)
     .option("--full-node-seconds <N>", "full-node: length of YCSB B", positive, 60)
+    .option(
+      "--long-keys <N,…>",
+      "long-operations: one cluster for each number of keys",
+      counts,
+      [100_000, 1_000_000],
+    )
+    .option("--long-versions <N>", "long-operations: versions of one key", count, 1_000_000)
     .option("--replace-cases <NAMES>", cases, someOf(replaceCases), replaceCases)
     .option("--replace-keys <N>", "replace: number of keys", atMost(recordsMax), 1_050_000)
     .option("--replace-value-bytes <N>", "replace: value size", count, 1_000)
@@ -277,7 +294,7 @@ function withOwnOptions(command: Command): Command {
       10,
     )
     .option("--space-mib <N>", "space: size of the JSON values", count, 1_024)
-    .option("--memory-mib <N>", "memory: the node's budget", count, 512)
+    .option("--memory-mib <N>", "memory, long-operations: a node's budget", count, 512)
     .option("--memory-data-mib <N>", "memory: data size", count, 2_048)
     .option("--watchers <N>", "watchers: number of clients", count, 1_000)
     .option("--history-rows <NAMES>", rows, someOf(historyRows), historyRows)

@@ -47,6 +47,16 @@ export function readAll(bulk: Bulk): Promise<void> {
   );
 }
 
+/** Gives a counter this many versions. A batch that is repeated would add more. */
+export async function incrementOften(hosts: readonly HostPort[], key: string, times: number): Promise<void> {
+  const operation = `{"increment":{"key":"${key}","by":1}}`;
+  await eachKey(
+    { hosts, keys: times, valueBytes: 1 },
+    () => operation,
+    () => true,
+  );
+}
+
 function valuesOf({ valueBytes }: Bulk): (key: number) => string {
   const step = Math.min(valueBytes, 4096);
   const text = Buffer.from(seededRandom("bulk").hex(valueCount * step + valueBytes), "hex").toString(
