@@ -188,6 +188,8 @@ export interface Request {
   readonly rebuild?: () => Pick<Request, "query" | "body">;
   /** The time limit of all attempts together, if the user has set none. Default: 5 s. */
   readonly defaultTimeoutMs?: number;
+  /** Once the series has had a response, a rejected connection is retried, because its node may restart. */
+  readonly awaitsRestart?: boolean;
 }
 
 /** A series of requests with a common time limit. */

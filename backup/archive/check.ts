@@ -26,11 +26,12 @@ export interface Checked {
 /**
  * Reads every object that the index names. If an archiver has meanwhile pruned some of them, the check starts
  * over, so that they do not count as damage.
+ * @param onObject - called after each base and each segment
  * @throws StoreError
  */
-export async function checkArchive(first: Archive): Promise<Checked> {
+export async function checkArchive(first: Archive, onObject: () => void = () => {}): Promise<Checked> {
   for (let archive = first; ; ) {
-    const checked = await checkOnce(archive);
+    const checked = await checkOnce(archive, onObject);
     if (checked.damaged === 0) return checked;
     const later = new Archive(archive.store, archive.marker);
     await later.refresh();
@@ -39,7 +40,7 @@ export async function checkArchive(first: Archive): Promise<Checked> {
   }
 }
 
-async function checkOnce(archive: Archive): Promise<Checked> {
+async function checkOnce(archive: Archive, onObject: () => void): Promise<Checked> {
   const counts = { bases: 0, segments: 0, transactions: 0, damaged: 0, lost: 0 };
   const damage: string[] = [];
   const note = (error: unknown): void => {
@@ -50,11 +51,12 @@ async function checkOnce(archive: Archive): Promise<Checked> {
   if (archive.tailDamage !== undefined) note(archive.tailDamage);
   const { spans } = archive.index;
   for (const span of spans) {
-    for (const base of span.bases) await readBase(archive, span, base).catch(note);
+    for (const base of span.bases) await readBase(archive, span, base).catch(note).then(onObject);
     counts.bases += span.bases.length;
   }
   for await (const found of archive.checkSegments()) {
     counts.segments += 1;
+    onObject();
     if (found instanceof DamageError) note(found);
     else counts.transactions += found.length;
   }

@@ -3,8 +3,8 @@ import { ClusterError, hasCode, isTransient } from "./errors.ts";
 
 /**
  * Repeats a request once, with a long time limit, if the cluster could not serve it in time. A stall of a few
- * seconds then does not end a transfer of hours. The first limit stays short, so that a silent node is soon
- * passed over, and a waiting write lengthens its key's TTL by little.
+ * seconds or the restart of a node then does not end a transfer of hours. The first limit stays short, so
+ * that a silent node is soon passed over, and a waiting write lengthens its key's TTL by little.
  *
  * Every request must be harmless to repeat. Streams are not repeated.
  */
@@ -22,7 +22,12 @@ async function sendPatiently<T>(request: Request, send: (request: Request) => Pr
   } catch (first) {
     // A request that fails for its token's rate has already waited for minutes.
     if (!isTransient(first) || hasCode(first, "rate_limited")) throw first;
-    const repeated = { ...request, ...request.rebuild?.(), defaultTimeoutMs: longRequestMsMax };
+    const repeated = {
+      ...request,
+      ...request.rebuild?.(),
+      defaultTimeoutMs: longRequestMsMax,
+      awaitsRestart: true,
+    };
     return await send(repeated).catch((second: unknown) => {
       // A request that was not applied says nothing about the first, whose outcome may be unknown (R81).
       throw second instanceof ClusterError && second.kind === "unavailable" ? first : second;

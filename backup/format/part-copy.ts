@@ -24,6 +24,8 @@ export interface PartCopy {
   /** Copies only the first part. A retry does, because the others may have caused the failure. */
   readonly isFirstOnly: boolean;
   open(start: string): Promise<Lines>;
+  /** Receives the number of rows that have arrived, also in parts that fail later. */
+  readonly onRows?: (rows: number) => void;
   /**
    * Stores a part provisionally. Each piece has whole lines.
    * @param index - counts the parts of this copy from 0
@@ -68,10 +70,7 @@ class Transfer {
     this.nextStart = new Promise((resolve) => {
       this.#resolveNextStart = resolve;
     });
-    this.#stored = copy.store(
-      this.#checked(() => copy.open(start)),
-      index,
-    );
+    this.#stored = copy.store(this.#checked(copy, start), index);
     const ended = (): void => this.#resolveNextStart(undefined);
     this.#stored.then(ended, ended);
   }
@@ -94,20 +93,23 @@ class Transfer {
    * Yields the part's bytes, and validates them. The request is sent at the first read, so that a store that
    * cannot start leaves no response open.
    */
-  async *#checked(open: () => Promise<Lines>): AsyncIterable<Uint8Array> {
+  async *#checked(copy: PartCopy, start: string): AsyncIterable<Uint8Array> {
     const reader = new PartReader("the cluster's response");
     let number = 0;
-    for await (const lines of await open()) {
+    for await (const lines of await copy.open(start)) {
       if (this.#isCancelled) throw new BackupError("failed", "an earlier part has failed");
       const piece = Buffer.from(`${lines.join("\n")}\n`);
-      if (reader.skipRows(lines, piece)) number += lines.length;
-      else for (const text of lines) this.#note(reader.take({ number: ++number, text }));
+      if (reader.skipRows(lines, piece)) {
+        number += lines.length;
+        copy.onRows?.(lines.length);
+      } else for (const text of lines) this.#note(reader.take({ number: ++number, text }), copy);
       yield piece;
     }
     reader.end();
   }
 
-  #note(line: PartLine): void {
+  #note(line: PartLine, copy: PartCopy): void {
+    if (line.kind === "item") copy.onRows?.(1);
     if (line.kind === "end") this.#keys = line.keys;
     if (line.kind !== "head") return;
     this.#head = line.head;

@@ -2,7 +2,7 @@ import { type Backoff, backoffMs } from "#client/shared";
 import { basePath } from "#proto/responses";
 import type { Api, Query } from "../base/cluster.ts";
 import type { Environment } from "../base/environment.ts";
-import { BackupError, hasCode } from "../base/errors.ts";
+import { BackupError, hasCode, isTransient } from "../base/errors.ts";
 import type { Files } from "../base/files.ts";
 import { type CheckedPart, copyParts } from "../format/part-copy.ts";
 import { type PartHead, PartOrder } from "../format/parts.ts";
@@ -16,6 +16,10 @@ export const partsAtOnce = 3;
 /** Back-off before each retry of a part. A retry reads the whole part again. */
 const partBackoff: Backoff = { minMs: 200, maxMs: 5_000, growth: 5 };
 const partRetriesMax = 3;
+/** While the cluster is unavailable, a part has further retries until this long after its first failure. */
+const outageMsMax = 60_000;
+/** The time limits of a part's first response. They grow, so that a part also starts on a slow cluster. */
+const openLimits: Backoff = { minMs: 5_000, maxMs: 20_000 };
 const finalCodes = ["snapshot_gone", "compacted", "no_such_keyspace"];
 
 export interface BackedUp {
@@ -34,6 +38,10 @@ export type PartSink = (path: string) => Promise<void>;
 
 export interface BackupEnvironment extends Environment {
   readonly files: Files;
+  /** When the operator's time limit ends, by `clock`. */
+  readonly endMs: number;
+  /** Receives the number of keys that have arrived. It is negative if keys must be read again. */
+  readonly onKeys: (keys: number) => void;
 }
 
 interface KeyspaceJob {
@@ -88,30 +96,45 @@ export class KeyspaceBackup {
 
   /** Adds at least one part. */
   async #advance(): Promise<void> {
-    const { log, sleep } = this.#context;
+    const { log, sleep, clock, endMs } = this.#context;
+    let untilMs: number | undefined;
     for (let retries = 0; ; retries++) {
       try {
-        return await this.#copy(retries > 0);
+        return await this.#copy(retries);
       } catch (error) {
-        const isFinal = this.#isAdding || finalCodes.some((code) => hasCode(error, code));
-        if (retries === partRetriesMax || isFinal || !(error instanceof BackupError)) throw error;
+        const nowMs = clock.nowMs();
+        untilMs ??= nowMs + outageMsMax;
+        const isFinal = this.#isAdding || nowMs >= endMs || finalCodes.some((code) => hasCode(error, code));
+        const mayRetry = retries < partRetriesMax || (isTransient(error) && nowMs < untilMs);
+        if (isFinal || !mayRetry || !(error instanceof BackupError)) throw error;
         log(`${this.#job.name}: ${error.message}; retrying`);
         await sleep(backoffMs(partBackoff, retries));
       }
     }
   }
 
-  #copy(isRetry: boolean): Promise<void> {
-    const { files } = this.#context;
+  async #copy(retries: number): Promise<void> {
+    const { files, onKeys } = this.#context;
     const { api, name, folder, state } = this.#job;
     const firstNumber = this.#sum.parts + 1;
-    return copyParts({
+    const earlierKeys = this.#sum.keys;
+    let receivedKeys = 0;
+    await copyParts({
       start: this.#last?.end ?? "",
       partsAtOnce,
-      isFirstOnly: isRetry,
+      isFirstOnly: retries > 0,
+      onRows: (rows) => {
+        receivedKeys += rows;
+        onKeys(rows);
+      },
       open: (start) => {
         const query = { part: start === "" ? undefined : start, ...state };
-        return api.lines({ method: "GET", path: `${basePath(name)}/backup`, query });
+        return api.lines({
+          method: "GET",
+          path: `${basePath(name)}/backup`,
+          query,
+          defaultTimeoutMs: backoffMs(openLimits, retries),
+        });
       },
       store: async (pieces, index) => {
         const path = partPath(folder, firstNumber + index);
@@ -121,7 +144,7 @@ export class KeyspaceBackup {
           await this.#add(part, path);
         };
       },
-    });
+    }).finally(() => onKeys(this.#sum.keys - earlierKeys - receivedKeys));
   }
 
   async #add({ head, keys }: CheckedPart, path: string): Promise<void> {

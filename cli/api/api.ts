@@ -6,7 +6,7 @@ import { CommandError, exitCodes } from "../exit-codes.ts";
 import { CommandCaller } from "./caller.ts";
 import { errorCode, type Request } from "./request.ts";
 
-/** An idle stream sends a heartbeat every 5 s. */
+/** An idle watch sends a heartbeat every 5 s, and a scan that omits keys at least every 10 s. */
 const silenceMsMax = 15_000;
 
 /**
@@ -23,7 +23,7 @@ export function openApi(context: Pick<Context, "values" | "io">, urls?: readonly
     call,
     json: async (request) => parseResponse(new TextDecoder().decode((await call(request)).body)),
     lines: (request, endless = false) => {
-      const headers = { ...request.headers, accept: "application/x-ndjson" };
+      const headers = { ...request.headers, accept: "application/x-ndjson", "kvorum-heartbeat": "1" };
       const untilMs = endless ? Number.POSITIVE_INFINITY : caller.endMs;
       return caller.send({ ...request, headers }, async (response) =>
         linesBefore(context.io, untilMs, response),
@@ -38,17 +38,20 @@ async function* linesBefore(
   { stream }: NodeResponse,
 ): AsyncIterable<readonly string[]> {
   try {
-    for await (const lines of linesOf(chunksOf(stream, Math.min(silenceMsMax, untilMs - io.nowMs())))) {
-      yield lines;
-      if (io.nowMs() >= untilMs) throw new Error("--timeout expired");
-    }
+    yield* linesOf(
+      chunksOf(stream, Math.min(silenceMsMax, untilMs - io.nowMs()), () => io.nowMs() >= untilMs),
+    );
   } catch (error) {
     throw new CommandError(exitCodes.unavailable, `the response was cut short: ${errorCode(error)}`);
   }
 }
 
-/** @throws Error if the server sends nothing for `silenceMs`; the consumer's time does not count */
-async function* chunksOf(stream: NodeResponse["stream"], silenceMs: number): AsyncIterable<Uint8Array> {
+/** @throws Error once `isLate`, or if the server is silent for `silenceMs` while the consumer waits */
+async function* chunksOf(
+  stream: NodeResponse["stream"],
+  silenceMs: number,
+  isLate: () => boolean,
+): AsyncIterable<Uint8Array> {
   const arm = (): NodeJS.Timeout =>
     setTimeout(() => stream.destroy(new Error(`no data for ${Math.round(silenceMs)} ms`)), silenceMs);
   let timer = arm();
@@ -56,6 +59,7 @@ async function* chunksOf(stream: NodeResponse["stream"], silenceMs: number): Asy
     for await (const chunk of stream) {
       clearTimeout(timer);
       yield chunk;
+      if (isLate()) throw new Error("--timeout expired");
       timer = arm();
     }
   } finally {

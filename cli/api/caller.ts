@@ -67,6 +67,7 @@ export class CommandCaller extends Caller<NodeResponse> {
   readonly #readTls: () => Promise<ClientTls>;
   readonly #fetch: Fetch;
   #hasReportedRate = false;
+  #hasResponded = false;
 
   /** @param given - overrides `--url` */
   constructor({ values, io }: Pick<Context, "values" | "io">, given?: readonly string[]) {
@@ -90,7 +91,9 @@ export class CommandCaller extends Caller<NodeResponse> {
     const attempt = (): Request => (attempts++ === 0 ? request : { ...request, ...request.rebuild?.() });
     for (;;) {
       try {
-        return await this.#sendWithinTimeout(request, attempt, read, options);
+        const result = await this.#sendWithinTimeout(request, attempt, read, options);
+        this.#hasResponded = true;
+        return result;
       } catch (error) {
         if (!(error instanceof RequestError) || error.problem.code !== "rate_limited") throw error;
         const waitMs = error.problem.retry_after_ms ?? 1_000;
@@ -111,7 +114,7 @@ export class CommandCaller extends Caller<NodeResponse> {
   ): Promise<T> {
     // Within an attempt, an unreadable file would look like a failed connection.
     await this.#readTls();
-    const retries = new RetryPolicy(request, this.#urls);
+    const retries = new RetryPolicy(request, this.#urls, this.#hasResponded);
     const ownTimeoutMs = request.defaultTimeoutMs ?? defaultTimeoutMs;
     const timeoutMs = Number.isFinite(this.endMs) ? this.endMs - this.#io.nowMs() : ownTimeoutMs;
     if (timeoutMs < 1) throw retries.error;

@@ -72,9 +72,12 @@ export class RetryPolicy {
   /** The attempts that had a connection, and whose failure is not yet reported. Hedged attempts overlap. */
   #connected = 0;
   readonly #worthRetrying: string[];
+  readonly #awaitsRestart: boolean;
 
-  constructor(request: Request, urls: readonly string[]) {
+  /** @param hasResponded - whether an earlier request of the series has succeeded */
+  constructor(request: Request, urls: readonly string[], hasResponded: boolean) {
     this.#request = request;
+    this.#awaitsRestart = hasResponded && request.awaitsRestart === true;
     this.#worthRetrying = [...urls];
   }
 
@@ -110,7 +113,7 @@ export class RetryPolicy {
     if (error.exitCode === exitCodes.unavailable) {
       const at = this.#worthRetrying.indexOf(url);
       if (at >= 0) this.#worthRetrying.splice(at, 1);
-      if (retryable === true) this.#worthRetrying.push(url);
+      if (retryable ?? this.#awaitsRestart) this.#worthRetrying.push(url);
       return wasInDoubt || this.#worthRetrying.length > 0;
     }
     if (error.exitCode !== exitCodes.unknown) return false;

@@ -6,14 +6,17 @@ import { type Api, openApi } from "./api.ts";
 import { asDocument, type Document } from "./documents.ts";
 import { RequestError } from "./request.ts";
 
-/** The TTL of a command's open snapshot. It bounds how long the snapshot outlives a killed command. */
-const keptTtlMs = 60_000;
-const renewEveryMs = 10_000;
+/**
+ * The TTL of a command's open snapshot. It outlasts the longest outage that the command waits for (R138), and
+ * bounds how long the snapshot outlives a killed command.
+ */
+const keptTtlMs = 90_000;
+const renewEveryMs = 5_000;
 /**
  * The pauses between the tries to open a backup's snapshot. Together they outlast the snapshot of a command
  * that was killed.
  */
-const openPausesMs = [200, 1_000, 2_000, 5_000, 5_000, 10_000, 10_000, 15_000, 15_000];
+const openPausesMs = [200, 1_000, 2_000, 5_000, 5_000, 10_000, 10_000, 15_000, 15_000, 15_000, 15_000];
 
 export interface SnapshotScope {
   readonly keyspaces: readonly string[];

@@ -97,7 +97,7 @@ export const tlsCa: Setting<string> = textSetting({
 export const timeout: Setting<number> = durationSetting({
   flag: "timeout",
   value: "TIME",
-  help: "time limit, including retries on all URLs (default 5s per request)",
+  help: "time limit, including retries on all URLs (default 5s per request, and 1m per page of a long command)",
 });
 export const json: Setting<boolean> = switchSetting({
   flag: "json",

@@ -570,12 +570,16 @@ export interface Keys<T> {
   history(keys: Key | Range, options?: HistoryOptions): Listing<Version<T>>;
   /**
    * Deletes all keys in a range; `{ all: true }` deletes every key. This is not atomic: a key that is written
-   * meanwhile may or may not survive.
+   * meanwhile may or may not survive. The client's timeout limits each request, and the call's own all.
+   * @returns `atLeast` if a response was lost, and no key history could supply its count
    * @throws KvorumError `bad_parameter` if the range is empty, or has an undefined field or an empty `prefix`
    * or `end`. An error after a part of the work has the outcome `unknown`, and the fields `deleted` and
    * `action`.
    */
-  deleteRange(range: Range, options?: Call & Purge & Labelled): Promise<{ readonly deleted: number }>;
+  deleteRange(
+    range: Range,
+    options?: Call & Purge & Labelled,
+  ): Promise<{ readonly deleted: number; readonly atLeast?: true }>;
   /** Watches whole transactions, in the order of their commit times across shards. */
   watch(range: Range | readonly Range[], options: WatchOptions & Ordered): Watch<T, OrderedChange<T>>;
   /** Watches up to 16 keys and prefixes, or one range between two keys. */

@@ -10,7 +10,7 @@ async function count(...answers: Behaviour[]): Promise<{ result: unknown; reques
 
 const first = { body: { count: 5, cursor: "c" } };
 
-it("count adds up the counts of all requests", async () => {
+it("R138: count adds up the counts of all requests, also through an outage", async () => {
   expect(await count(first, { body: { count: 2, cursor: null } })).toEqual({
     result: 7,
     requests: [
@@ -18,5 +18,7 @@ it("count adds up the counts of all requests", async () => {
       "GET /v1/count?prefix=ab&consistency=stale&cursor=c",
     ],
   });
+  const outage = Array.from({ length: 100 }, () => problem(503, "unavailable"));
+  expect((await count(first, ...outage, { body: { count: 2, cursor: null } })).result).toBe(7);
   expect((await count(first)).result).toMatchObject({ code: "forbidden" });
 });

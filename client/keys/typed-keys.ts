@@ -39,6 +39,7 @@ import type {
 import { getMany } from "../requests/batch.ts";
 import type { Query, Request } from "../requests/caller.ts";
 import { encodedNow, op, type PutOperationOptions } from "../requests/operations.ts";
+import { retryPage } from "../requests/pages.ts";
 import { PagedListing, type ScannedItem } from "../requests/scan.ts";
 import {
   addSpans,
@@ -67,7 +68,7 @@ import { openLive } from "../watches/live.ts";
 import { type AnyChange, KeyWatch } from "../watches/watch.ts";
 import { writeMany } from "./many.ts";
 import { enqueue, inOrder } from "./ordered-writes.ts";
-import { deletePages } from "./range-delete.ts";
+import { type Deleted, deletePages } from "./range-delete.ts";
 import { codecsOver, putOver, type UpdateTarget, update } from "./update.ts";
 
 interface Changed extends Item {
@@ -294,7 +295,9 @@ export class TypedKeys<T> implements Keys<T> {
     let count = 0;
     for (let cursor: string | undefined; ; ) {
       const request = { method: "GET", path: target, query: { ...freshness(options), cursor } } as const;
-      const part = await callJson<{ count: number; cursor: string | null }>(caller, request, options);
+      const part = await retryPage(caller, options, cursor !== undefined, () =>
+        callJson<{ count: number; cursor: string | null }>(caller, request, options),
+      );
       count += part.count;
       if (part.cursor === null) return count;
       cursor = part.cursor;
@@ -330,10 +333,7 @@ export class TypedKeys<T> implements Keys<T> {
     return openLive(this.#space.caller, this, range, options);
   }
 
-  async deleteRange(
-    range: Range,
-    options: Call & Purge & Labelled = {},
-  ): Promise<{ readonly deleted: number }> {
+  async deleteRange(range: Range, options: Call & Purge & Labelled = {}): Promise<Deleted> {
     const { caller, path } = this.#space;
     // The check has rejected such a range without `all`.
     const isAll =

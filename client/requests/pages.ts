@@ -9,19 +9,20 @@ const pageCallsMax = 6;
  * Requests a page of a long operation, and repeats it while the cluster cannot serve it, so that one slow
  * page or a failover does not discard the pages before it (R138). The call's own `timeout` is a firm limit.
  * @param hasBegun - false if a failure loses no work, as for the first page of a read, which is not repeated
- * @param call - makes one call with `options`. It must be harmless to repeat.
+ * @param call - makes one call with `options`. It must be harmless to repeat, and learns whether an earlier
+ * call may have been applied.
  * @throws the last error, or an earlier one whose outcome is `unknown` (R24)
  */
 export async function retryPage<T>(
   caller: Caller,
   options: Call,
   hasBegun: boolean,
-  call: () => Promise<T>,
+  call: (mayBeApplied: boolean) => Promise<T>,
 ): Promise<T> {
   let inDoubt: unknown;
   for (let calls = 1; ; calls++) {
     try {
-      return await call();
+      return await call(inDoubt !== undefined);
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
       if (error.outcome === "unknown") inDoubt = error;

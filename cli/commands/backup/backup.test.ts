@@ -147,6 +147,18 @@ describe("kvorum backup", () => {
     expect([done.code, done.err.match(/retrying/g)?.length]).toEqual([0, 3]);
   });
 
+  it("R138: outlasts an outage between two parts, and shows its keys meanwhile", async () => {
+    let failures = 8;
+    fixture.respond = (request) => {
+      fixture.pass(300);
+      if (request.url === "/v1/snapshots") return { body: '{"id":"s1"}' };
+      return request.url.includes("part=62") && failures-- > 0 ? "hang up" : serving(request);
+    };
+    const { code, err } = await fixture.kvorum(["backup", folder], { terminal: true });
+    expect([code, err.match(/\[Kkvorum: .*; retrying\n/g)?.length]).toEqual([0, 8]);
+    expect(err).toMatch(/copied [1-9]\d* keys? in/);
+  });
+
   it("takes a place for backups if no other is free", async () => {
     opening((isForBackup) => (isForBackup ? undefined : problem(409, "conflict")));
     expect(await fixture.kvorum(["backup", folder])).toMatchObject({ code: 0, err: "" });

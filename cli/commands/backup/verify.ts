@@ -14,18 +14,25 @@ import { plural } from "#runtime";
 import { print } from "../../api/documents.ts";
 import type { Context } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
+import { type KeyProgress, showingProgress } from "../../output/key-progress.ts";
 import { environmentOf } from "./environment.ts";
 import { withoutTokens } from "./flags.ts";
 import { savedBackupOf } from "./saved-backup.ts";
 import { openArchiveStore } from "./store.ts";
 
 /** `kvorum backup verify DEST`: reads every object, and needs no cluster. */
-export async function verify(context: Context, source: string): Promise<number> {
-  if (!isArchive(source)) return verifyBackup(context, source);
+export function verify(context: Context, source: string): Promise<number> {
+  const check = isArchive(source) ? verifyArchive : verifyBackup;
+  return showingProgress(context, (shared, progress) => check(shared, source, progress));
+}
+
+async function verifyArchive(context: Context, source: string, progress: KeyProgress): Promise<number> {
   const { store, keyring } = await openArchiveStore(context, source);
   const markerDamage: string[] = [];
   const archive = await openArchive(store, (text) => markerDamage.push(text));
-  const found = await checkArchive(archive);
+  progress.start("checked", 0, "object");
+  const found = await checkArchive(archive, () => progress.advance(1));
+  progress.hide();
   const checked = {
     ...found,
     damage: [...markerDamage, ...found.damage],
@@ -97,13 +104,15 @@ function keyLines(used: readonly string[] = []): string {
 }
 
 /** @throws CommandError at the first damage */
-async function verifyBackup(context: Context, source: string): Promise<number> {
+async function verifyBackup(context: Context, source: string, progress: KeyProgress): Promise<number> {
   const found = { keyspaces: [] as string[], keys: 0, as_of: "" };
   const count = (keys: number): void => {
     found.keys += keys;
+    progress.advance(keys);
   };
   const backup = await savedBackupOf(context, source);
   const sections = backupSections(environmentOf(context), backup, {});
+  progress.start("checked");
   let contents = "";
   let isLacking = false;
   let omitted: readonly string[] | undefined;
@@ -114,6 +123,7 @@ async function verifyBackup(context: Context, source: string): Promise<number> {
     found.keyspaces.push(...keyspaces.map(({ name }) => name));
     found.as_of = asOf;
   }
+  progress.hide();
   const { keyspaces, keys, as_of: asOf } = found;
   const used = backup.keyring && [...backup.keyring.used].sort();
   const summary = `intact: ${plural(keys, "key")} of ${keyspaces.join(", ")}, as of ${asOf}\n`;

@@ -1,22 +1,20 @@
 import { plural } from "#runtime";
-import { newAction, withAction } from "../../api/action.ts";
+import { newAction } from "../../api/action.ts";
 import { openApi } from "../../api/api.ts";
-import { asDocument, print } from "../../api/documents.ts";
+import { print } from "../../api/documents.ts";
 import { pathOf } from "../../api/keys.ts";
 import { RequestError } from "../../api/request.ts";
-import type { Received } from "../../api/response-types.ts";
 import { idempotencyId, ifRevision, json, keyspace, purge, yes } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { showingProgress } from "../../output/key-progress.ts";
 import { plainText } from "../../output/values.ts";
-import { deferInterrupt } from "./interruption.ts";
 import { prefixOf } from "./key-selection.ts";
+import { PrefixDelete } from "./prefix-delete.ts";
 import { printPurgeNotice } from "./purge-notice.ts";
 import { deleteKey } from "./single-key.ts";
 import { undoLine } from "./undo-line.ts";
-
-type Page = Received<"DeletedRange">;
 
 const noHistoryNotice = "The keyspace keeps no key history, so this cannot be undone.\n";
 
@@ -50,16 +48,17 @@ async function deletePrefix(context: Context, keyPrefix: string): Promise<number
   const { values, io } = context;
   const action = newAction("delete");
   if (!values.get(yes, false)) await confirm(context, keyPrefix, action);
-  const { deleted, since, until } = await deleteAll(context, keyPrefix, action);
-  const isRecorded = deleted > 0 && since !== undefined;
+  const { deleted, isExact, isRecorded, since, until } = await showingProgress(context, (shared, progress) =>
+    new PrefixDelete(shared, { prefix: keyPrefix, action, purges: purges(context) }, progress).run(),
+  );
+  const count = `${isExact ? "" : "at least "}${plural(deleted, "key")}`;
   const undo = isRecorded ? undoLine(context, { prefix: keyPrefix, since, until, action }) : undefined;
   print(
     context,
-    { deleted, ...(undo && { action, since, until, undo }) },
-    () =>
-      `deleted ${plural(deleted, "key")}${purges(context) ? ", and erased the history of the prefix" : ""}\n`,
+    { deleted, at_least: isExact ? undefined : true, ...(undo && { action, since, until, undo }) },
+    () => `deleted ${count}${purges(context) ? ", and erased the history of the prefix" : ""}\n`,
   );
-  if (deleted > 0 && !purges(context) && !values.get(json, false))
+  if ((deleted > 0 || !isExact) && !purges(context) && !values.get(json, false))
     io.err(undo === undefined ? noHistoryNotice : `To undo this: ${undo}\n`);
   return exitCodes.ok;
 }
@@ -96,51 +95,5 @@ async function undoNotice(context: Context, keyPrefix: string, action: string): 
     return ["compacted", "conflict", "no_such_route"].includes(error.problem.code ?? "")
       ? noHistoryNotice
       : "This cannot be undone unless the keyspace keeps key history.\n";
-  }
-}
-
-/**
- * Each request deletes what it can before its deadline, and returns a cursor for the rest.
- * @returns the last page, with the count of all
- */
-async function deleteAll(
-  context: Context,
-  keyPrefix: string,
-  action: string,
-): Promise<Page & { deleted: number }> {
-  const api = withAction(openApi(context), action);
-  const checkInterrupt = deferInterrupt(context);
-  let page: Page | undefined;
-  let deleted = 0;
-  try {
-    do {
-      checkInterrupt();
-      const query = {
-        prefix: keyPrefix,
-        all: keyPrefix === "" ? "true" : undefined,
-        purge: purges(context) ? "true" : undefined,
-        cursor: page?.cursor ?? undefined,
-      };
-      page = asDocument(await api.json({ method: "DELETE", path: pathOf(context, "scan"), query })) as Page;
-      deleted += Number(page.deleted);
-    } while (typeof page.cursor === "string");
-    return { ...page, deleted };
-  } catch (error) {
-    const hasBegun = deleted > 0 || (purges(context) && page !== undefined);
-    if (!(error instanceof CommandError) || (!hasBegun && error.exitCode !== exitCodes.unknown)) throw error;
-    // The times of the request that failed are not known, so only the action selects all deletes.
-    const undo = undoLine(context, { prefix: keyPrefix, action });
-    const lines = [
-      error.message,
-      ...(deleted === 0
-        ? []
-        : [`${deleted} ${deleted === 1 ? "key was" : "keys were"} deleted before the failure`]),
-      ...(purges(context) ? ["the purge is not complete: run the command again"] : []),
-      ...(page === undefined && !purges(context)
-        ? [`if the keyspace keeps key history, this undoes what was deleted: ${undo}`]
-        : []),
-      ...(page?.action === undefined ? [] : [`to undo this: ${undo}`]),
-    ];
-    throw new CommandError(exitCodes.unknown, lines.join("\n  "));
   }
 }

@@ -103,8 +103,16 @@ describe("resumes after the last row", () => {
     expect(urls()[1]).toBe(next);
   });
 
+  it("R138: or at the cursor of a response without rows, and through a restart of the node", async () => {
+    const down = Array.from({ length: 5 }, () => "hang up" as const);
+    respondWith({ body: `\n\n${ndjson(unavailable)}` }, ...down, { body: `\n${ndjson(row("a9"))}` });
+    expect(await fixture.kvorum(["scan"])).toEqual({ code: 0, out: "a9\tv\n", err: "" });
+    expect(urls().at(-1)).toBe("/v1/scan?prefix=&cursor=c");
+    expect(fixture.requests[0]?.headers["kvorum-heartbeat"]).toBe("1");
+  });
+
   it("but not forever", async () => {
-    respondWith({ body: ndjson(row("a1"), unavailable) }, { body: ndjson(unavailable) });
+    fixture.respond = () => ({ body: ndjson(...(urls().length === 1 ? [row("a1")] : []), unavailable) });
     expect(await fixture.kvorum(["scan"])).toMatchObject({
       code: 5,
       out: "a1\tv\n",

@@ -1,17 +1,22 @@
-import { openApi, parseResponse } from "../../api/api.ts";
+import { type Api, openApi, parseResponse } from "../../api/api.ts";
 import { asDocument, type Document } from "../../api/documents.ts";
 import { atOneInstant } from "../../api/instant.ts";
 import { freshness, pathOf } from "../../api/keys.ts";
+import { Pager } from "../../api/pager.ts";
 import { type Query, RequestError } from "../../api/request.ts";
 import { delimiter, end, json, keysOnly, keyspace, limit, prefix, reverse, start } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, describeProblem, exitCodeOf, exitCodes } from "../../exit-codes.ts";
+import { type KeyProgress, showingProgress } from "../../output/key-progress.ts";
 import { bytesOf, plainText } from "../../output/values.ts";
 import { isInconsistent } from "../backup/flags.ts";
 
 /** The highest `limit` that a server accepts. Without a limit it streams all rows. */
 const clusterLimitMax = 10_000;
+
+/** The lines to print for a row of the server. */
+type Convert = (row: string) => readonly string[];
 
 /** `kvorum scan`: prints rows as they arrive, so the result need not fit in memory. */
 export const scan: Run = async (context) => {
@@ -45,21 +50,15 @@ function withoutLease(row: string): readonly string[] {
   return lease === undefined || outlives === true ? [JSON.stringify(fields)] : [];
 }
 
-async function print(
-  context: Context,
-  state: Query,
-  convert: (row: string) => readonly string[],
-): Promise<number> {
-  for await (const rows of rowsOf(context, state)) {
-    context.io.out(
-      rows
-        .flatMap(convert)
-        .map((row) => `${row}\n`)
-        .join(""),
-    );
-    await context.io.flushed();
-  }
-  return exitCodes.ok;
+/** Prints the rows. If a response is cut short, the scan resumes where it has ended (R138). */
+function print(context: Context, state: Query, convert: Convert): Promise<number> {
+  return showingProgress(context, async (shared, progress) => {
+    progress.start("read");
+    const printer = new RowPrinter(shared, state, convert, progress);
+    const pager = new Pager(shared);
+    while (!printer.isDone) await pager.page((limitMs) => printer.advance(limitMs));
+    return exitCodes.ok;
+  });
 }
 
 function rowText(row: string): string {
@@ -67,31 +66,77 @@ function rowText(row: string): string {
   return value === undefined ? plainText(key) : `${plainText(key)}\t${plainText(value)}`;
 }
 
-/** Streams the rows. If a response is cut short after some rows, the scan resumes after the last one. */
-async function* rowsOf(context: Context, state: Query): AsyncIterable<readonly string[]> {
-  const { values } = context;
-  const api = openApi(context);
-  let range: Query | undefined = { ...rangeOf(context), delimiter: values.get(delimiter) };
-  let remaining = values.get(limit, Number.POSITIVE_INFINITY);
-  while (range !== undefined) {
+class RowPrinter {
+  readonly #context: Context;
+  readonly #api: Api;
+  readonly #state: Query;
+  readonly #convert: Convert;
+  readonly #progress: KeyProgress;
+  /** The keys that are still to be read. */
+  #range: Query | undefined;
+  #remaining: number;
+
+  constructor(context: Context, state: Query, convert: Convert, progress: KeyProgress) {
+    this.#context = context;
+    this.#api = openApi(context);
+    this.#state = state;
+    this.#convert = convert;
+    this.#progress = progress;
+    this.#range = { ...rangeOf(context), delimiter: context.values.get(delimiter) };
+    this.#remaining = context.values.get(limit, Number.POSITIVE_INFINITY);
+  }
+
+  get isDone(): boolean {
+    return this.#range === undefined;
+  }
+
+  /**
+   * Prints the rows of one response.
+   * @throws CommandError, unless the failure is transient and the scan has advanced
+   */
+  async advance(defaultTimeoutMs: number): Promise<void> {
+    const context = this.#context;
+    const query = { ...this.#range, ...this.#state, ...shapeOf(context, this.#remaining) };
+    const request = { method: "GET", path: pathOf(context, "scan"), query, defaultTimeoutMs } as const;
     let last: string | undefined;
+    let cursor: unknown;
     try {
-      const query = { ...range, ...state, ...shapeOf(context, remaining) };
-      for await (const lines of await api.lines({ method: "GET", path: pathOf(context, "scan"), query })) {
-        const error = errorIn(lines.at(-1));
-        const rows = lines.slice(0, Math.min(remaining, lines.length - (error === undefined ? 0 : 1)));
-        remaining -= rows.length;
+      for await (const lines of await this.#api.lines(request)) {
+        const { error, cursor: rest } = asDocument(parseResponse(lines.at(-1) ?? "{}"));
+        const rows = lines.slice(0, Math.min(this.#remaining, lines.length - (error === undefined ? 0 : 1)));
+        await this.#print(rows);
         last = rows.at(-1) ?? last;
-        yield rows;
-        if (remaining === 0) return;
-        if (error !== undefined) throw error;
+        cursor = rest;
+        if (this.#remaining === 0) break;
+        if (error !== undefined) throw streamError(asDocument(error));
       }
-      return;
+      this.#range = undefined;
     } catch (error) {
-      const isTransient = error instanceof CommandError && error.exitCode === exitCodes.unavailable;
-      if (last === undefined || !isTransient) throw error;
-      range = await rangeAfter(range, asDocument(JSON.parse(last)), values.get(reverse, false));
+      if (!(error instanceof CommandError) || error.exitCode !== exitCodes.unavailable) throw error;
+      const { cursor: earlier, ...range } = this.#range ?? {};
+      if (last !== undefined)
+        this.#range = await rangeAfter(
+          range,
+          asDocument(JSON.parse(last)),
+          context.values.get(reverse, false),
+        );
+      // The response has passed only keys that it omits.
+      else if (typeof cursor === "string" && cursor !== earlier) this.#range = { ...range, cursor };
+      else throw error;
     }
+  }
+
+  async #print(rows: readonly string[]): Promise<void> {
+    const { io } = this.#context;
+    this.#remaining -= rows.length;
+    io.out(
+      rows
+        .flatMap(this.#convert)
+        .map((row) => `${row}\n`)
+        .join(""),
+    );
+    this.#progress.advance(rows.length);
+    await io.flushed();
   }
 }
 
@@ -112,10 +157,7 @@ function shapeOf({ values }: Context, remaining: number): Query {
 }
 
 /** A failed stream has the error in its last line. */
-function errorIn(line = "{}"): CommandError | undefined {
-  const { error } = asDocument(parseResponse(line));
-  if (error === undefined) return undefined;
-  const problem = asDocument(error);
+function streamError(problem: Document): CommandError {
   return new RequestError(exitCodeOf(problem, false), describeProblem(problem), problem);
 }
 

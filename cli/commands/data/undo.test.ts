@@ -173,7 +173,7 @@ describe("del --prefix in a keyspace with history", () => {
     };
     for (const at of [0, 1]) {
       const { code, err } = await fixture.kvorum(["del", "--prefix", "a/", "--yes"]);
-      expect([code, fixture.requests.length]).toEqual([6, at + 1]);
+      expect([code, fixture.requests.filter(({ url }) => url.includes("cursor"))]).toEqual([6, []]);
       expect(err).toContain(`kvorum undo --prefix a/ --action ${actionOf(at)}\n`);
     }
   });

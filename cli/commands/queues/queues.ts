@@ -6,6 +6,7 @@ import { keyspace, yes } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { KeyProgress, showingProgress } from "../../output/key-progress.ts";
 import { shellWord } from "../../output/shell.ts";
 import { plainText } from "../../output/values.ts";
 import { deferInterrupt } from "../data/interruption.ts";
@@ -62,11 +63,17 @@ const list: Action = {
     const directory = directoryOf(context);
     const rows: QueueRow[] = [];
     let next: string | undefined;
-    do {
-      const page = await directory.names(pageItems, next);
-      for (const name of page.items) rows.push(await rowOf(directory, name));
-      next = page.cursor ?? undefined;
-    } while (next !== undefined);
+    await showingProgress(context, async (_, progress) => {
+      progress.start("counted the jobs of", 0, "queue");
+      do {
+        const page = await directory.names(pageItems, next);
+        for (const name of page.items) {
+          rows.push(await rowOf(directory, name));
+          progress.advance(1);
+        }
+        next = page.cursor ?? undefined;
+      } while (next !== undefined);
+    });
     const code = printList(context, queueColumns, rows);
     if (context.values.get(prefix) === undefined) await noteOtherPrefixes(context, rows.length === 0);
     return code;
@@ -189,13 +196,17 @@ function changing(action: keyof typeof changes): Action {
     if (action === "rm" && isAll && !values.get(yes, false)) await confirmRemoval(context, name);
     const queue = directory.open(name);
     const checkInterrupt = deferInterrupt(context);
+    const progress = new KeyProgress(io, false);
     const missing: string[] = [];
     let count = 0;
     const summary = (): string => `${done} ${count} ${count === 1 ? "job" : "jobs"}`;
     const change = async (id: string): Promise<void> => {
-      if (await queue[method](id)) count += 1;
-      else if (!isAll) missing.push(id);
+      if (await queue[method](id)) {
+        count += 1;
+        progress.advance(1);
+      } else if (!isAll) missing.push(id);
     };
+    progress.start(done, 0, "job");
     try {
       for await (const page of isAll ? failedIds(directory, name) : [given])
         for (const ids = [...new Set(page)]; ids.length > 0; ) {
@@ -207,6 +218,8 @@ function changing(action: keyof typeof changes): Action {
       const error = commandErrorOf(thrown);
       if (count === 0 || !(error instanceof CommandError)) throw error;
       throw new CommandError(exitCodes.unknown, `${error.message}\n  ${summary()} before the failure`);
+    } finally {
+      progress.hide();
     }
     print(context, { [done]: count, missing }, () => `${summary()}\n`);
     for (const id of missing) io.err(`kvorum: no ${state} job has the id ${plainText(id)}\n`);

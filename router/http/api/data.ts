@@ -133,6 +133,7 @@ export const dataResources = {
         "snapshot",
         "at",
       ],
+      headers: ["Kvorum-Heartbeat"],
       responses: { 200: ["ScannedItem[]", "LevelItem[]", "ScannedLines"] },
     },
     DELETE: {
@@ -220,6 +221,7 @@ export const dataResources = {
       id: "backUp",
       summary: "Back up one shard at a single point: the present, a snapshot or a past time",
       query: ["part", "snapshot", "at"],
+      headers: ["Kvorum-Heartbeat"],
       responses: { 200: "BackupPart" },
     },
   },

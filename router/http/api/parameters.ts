@@ -301,6 +301,8 @@ export const requestHeaders = {
     "For client libraries, with an Idempotency-Key for each attempt: the idempotency key of a read-modify-write that this transaction attempts to commit. At most one attempt commits, and one that fails leaves this key unused",
   "Kvorum-Idempotency-Scope":
     "Any text. Transactions with one Idempotency-Key and different scopes are independent, unless they have the same first key and content",
+  "Kvorum-Heartbeat":
+    "`1` lets an NDJSON stream send empty lines while it passes keys that it omits, such as expired ones. They are not part of a checksum",
   "Kvorum-Results":
     "`none` leaves `results` empty, so that a transaction over several shards responds one consensus round sooner. Retries must send it too",
   "Kvorum-Routed":

@@ -82,6 +82,18 @@ it("streams a shard as a header, its keys with their metadata, and a checksum", 
   expect(seen.closed).toBe(1);
 });
 
+it("R138: sends a heartbeat for a page without keys on request, outside the checksum", async () => {
+  const fixture = createFixture();
+  respondWith(fixture, [
+    { kind: "page", rows: [], isLast: false },
+    { kind: "page", rows: [row("a", "1")], isLast: true },
+  ]);
+  const { body } = await send(fixture, "/v1/backup", { "kvorum-heartbeat": "1" });
+  const [head, heartbeat, key, last = ""] = body.split("\n");
+  const sha256 = createHash("sha256").update(`${head}\n${key}\n`).digest("hex");
+  expect([heartbeat, JSON.parse(last)]).toEqual(["", { keys: 1, sha256 }]);
+});
+
 it("ends with an error if the dump is lost midway, so the part cannot pass as complete", async () => {
   const fixture = createFixture();
   respondWith(fixture, [{ kind: "gone", detail: "the replica does not answer any more" }]);

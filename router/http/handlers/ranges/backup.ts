@@ -9,6 +9,7 @@ import { readFreshness, readRequest } from "../../request/data-request.ts";
 import type { ServerExchange } from "../../server/server-exchange.ts";
 import { type NodeName, problemOf, servedHead } from "../failures.ts";
 import { itemLines } from "./item-writer.ts";
+import { heartbeatOf } from "./scan-lines.ts";
 
 /** Sorts before every encoded key, since none is empty. */
 const firstKey = Uint8Array.of(0);
@@ -134,6 +135,8 @@ class BackupLines {
     }
     const lines = itemLines(items, { keysOnly: false, isBase64: false });
     this.#keys += items.length;
+    if (!page.isLast && items.length === 0)
+      return this.#exchange.write(heartbeatOf(this.#exchange), () => this.#next());
     if (!page.isLast) return this.#write(lines);
     this.#opened.dump.close();
     const sha256 = this.#hash.update(lines).digest("hex");

@@ -8,6 +8,13 @@ import { type ItemFormat, itemLines } from "./item-writer.ts";
 
 /** The size of the chunks in which a stream is read and written. */
 const chunkLimits = { limit: 1_000, maxBytes: 1024 * 1024 };
+/** With heartbeats, the time limit of a chunk. The command gives a stream up after 15 s of silence. */
+const heartbeatMsMax = 10_000;
+
+/** What a stream writes for a chunk without keys, so that a long run of omitted keys is no silence (R138). */
+export function heartbeatOf({ headers }: Exchange): string {
+  return headers["kvorum-heartbeat"] === "1" ? "\n" : "";
+}
 
 /** The remainder of a scan, with the size of its next chunk. */
 export interface ChunkIntent extends ScanIntent {
@@ -42,7 +49,9 @@ export class ScanLines {
   constructor(options: LinesOptions, exchange: ServerExchange, spec: ScanSpec, limit: number) {
     this.#options = options;
     this.#exchange = exchange;
-    this.#spec = spec;
+    const timeoutMs =
+      heartbeatOf(exchange) === "" ? spec.timeoutMs : Math.min(spec.timeoutMs, heartbeatMsMax);
+    this.#spec = { ...spec, timeoutMs };
     this.#left = limit;
   }
 
@@ -74,7 +83,7 @@ export class ScanLines {
     }
     const { range, reverse } = this.#spec;
     this.#spec = { ...this.#spec, range: reverse ? { ...range, end: rest } : { ...range, start: rest } };
-    this.#exchange.write(lines, () => this.next());
+    this.#exchange.write(items.length > 0 ? lines : heartbeatOf(this.#exchange), () => this.next());
   }
 
   #open(outcome: Scanned): boolean {

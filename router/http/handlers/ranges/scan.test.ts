@@ -225,6 +225,19 @@ describe("lines", () => {
     } as const;
   };
 
+  it.each([
+    [{ "kvorum-heartbeat": "1" }, "\n\n", 10_000],
+    [{}, "", 60_000],
+  ])("R138: with %o, a run of omitted keys is sent as %j", async (heartbeat, payload, timeoutMs) => {
+    const fixture = createFixture();
+    fixture.onScan = (intent) => {
+      const { rest, ...page } = { ...endless(intent), items: [] };
+      return fixture.scans.length === 3 ? page : { ...page, rest };
+    };
+    expect((await send(fixture, "/v1/scan?timeout=60s", { ...lines, ...heartbeat })).payload).toBe(payload);
+    expect(fixture.scans[0]).toMatchObject({ timeoutMs });
+  });
+
   it("have one item each, and no limit by default", async () => {
     const fixture = createFixture();
     fixture.onScan = (intent) => {
