@@ -3,6 +3,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { text } from "node:stream/consumers";
 import { setTimeout as pause } from "node:timers/promises";
 import { root } from "#test/support";
 import { incrementOften, writeAll } from "../load/bulk.ts";
@@ -112,13 +113,13 @@ async function measureSize(kvorum: Kvorum, size: Size, run: Run): Promise<Sample
 /** Runs `kvorum` with `--json`. Its output may be larger than the memory. @throws Error if it fails */
 async function command({ hosts }: Kvorum, args: readonly string[], cwd: string): Promise<Output> {
   const argv = [join(root, "dist/node/main.js"), ...args, "--json", "--url", hosts.map(urlOf).join(",")];
-  const child = spawn(process.execPath, argv, { cwd, stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn(process.execPath, argv, { cwd, stdio: ["ignore", "pipe", "pipe"] });
   const output = { lines: 0, documents: [] as Printed[] };
   createInterface({ input: child.stdout }).on("line", (line) => {
     if (++output.lines <= linesKept) output.documents.push(JSON.parse(line));
   });
-  const [code] = await once(child, "close");
-  if (code !== 0) throw new Error(`kvorum ${args.join(" ")} exited with ${code}`);
+  const [err, [code]] = await Promise.all([text(child.stderr), once(child, "close")]);
+  if (code !== 0) throw new Error(`kvorum ${args.join(" ")} exited with ${code}: ${err}`);
   return output;
 }
 
