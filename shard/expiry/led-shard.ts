@@ -5,6 +5,7 @@ import { isLocked } from "../apply/expiry.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { ttlIndexRange } from "../store/owned-rows.ts";
 import { indexedExpiries, scanTtlIndex } from "../store/ttl-index.ts";
+import { keysReadBy } from "./read-keys.ts";
 import type { UpcomingExpiries } from "./upcoming.ts";
 
 /** Keys per `expire` command. Applying them takes a few ms, so no turn stalls (R13). */
@@ -14,7 +15,7 @@ const sliceRows = 1_024;
 const sliceBytes = 2 ** 20;
 /** Deletion that lags by more than this is covered by the watermark. Longer than the sweeper's period. */
 const lagMsMax = 300;
-/** Minimum time between two raises of a shard's watermark. */
+/** Minimum time between two raises of a shard's watermark, unless a request needs one. */
 const raiseEveryMs = 200;
 /** How long the deletion of a locked key is postponed. */
 const lockedRetryMs = 200;
@@ -96,18 +97,40 @@ export class ShardExpiry {
   /** Raises the watermark if deletion lags, or if reading the rows takes so long that it might. */
   coverLag(nowMs: number): void {
     this.#unreadSinceMs = this.#unread === undefined ? undefined : (this.#unreadSinceMs ?? nowMs);
-    if (Math.min(this.#upcoming.nextMs, this.#unreadSinceMs ?? nowMs) <= nowMs - lagMsMax) this.raise(nowMs);
+    if (Math.min(this.#upcoming.nextMs, this.#unreadSinceMs ?? nowMs) <= nowMs - lagMsMax)
+      this.#raiseRarely(nowMs);
   }
 
-  /** Raises the watermark ahead of a write, unless the write is certain to meet no overdue key. */
-  beforeWrite(nowMs: number): void {
-    if (this.#mayLackTtls || this.#upcoming.nextMs <= nowMs - lagMsMax) this.raise(nowMs);
+  /**
+   * Raises the watermark ahead of a write, unless the write is certain to read no key whose TTL has ended.
+   * Other writes raise it only if deletion lags, because it makes every put load its key.
+   * @param command - absent for the hold of a snapshot, which reads every key
+   */
+  beforeWrite(nowMs: number, command?: Uint8Array): void {
+    const { nextMs } = this.#upcoming;
+    if (nextMs > nowMs && !this.#mayLackTtls) return;
+    if (this.#mayReadDueKey(command === undefined ? "any" : keysReadBy(command), nowMs)) this.raise(nowMs);
+    else if (this.#mayLackTtls || nextMs <= nowMs - lagMsMax) this.#raiseRarely(nowMs);
   }
 
-  /** Proposes a watermark of `nowMs`, or joins a recent proposal. */
+  #mayReadDueKey(keys: ReturnType<typeof keysReadBy>, nowMs: number): boolean {
+    if (keys === "any") return true;
+    if (this.#mayLackTtls || this.#upcoming.evictedFromMs <= nowMs) return keys.length > 0;
+    return keys.some((key) => {
+      const expiresMs = this.#upcoming.get(latin1Of(key)) ?? Number.POSITIVE_INFINITY;
+      return expiresMs <= nowMs && expiresMs > this.#machine.watermarkMs;
+    });
+  }
+
+  #raiseRarely(nowMs: number): void {
+    const last = this.#lastRaise;
+    if (last === undefined || Math.abs(nowMs - last.ms) >= raiseEveryMs) this.raise(nowMs);
+  }
+
+  /** Proposes a watermark of `nowMs`, or joins the proposal of the same millisecond. */
   raise(nowMs: number, done?: (isApplied: boolean) => void): void {
     const last = this.#lastRaise;
-    if (last !== undefined && Math.abs(nowMs - last.ms) < raiseEveryMs) {
+    if (last?.ms === nowMs) {
       if (last.waiting === undefined) done?.(true);
       else if (done !== undefined) last.waiting.push(done);
       return;
@@ -191,7 +214,7 @@ export class ShardExpiry {
       const expiresMs = isHeld ? times[at] : undefined;
       if (expiresMs === undefined) this.#upcoming.delete(name);
       else if (expiresMs > nowMs) this.#upcoming.set(name, expiresMs);
-      else if (isLocked(this.#machine, key)) this.#postpone(name, nowMs);
+      else if (isLocked(this.#machine, key)) this.#postpone(name, expiresMs, nowMs);
       else due.push({ key, expiresMs });
     }
     return due;
@@ -201,10 +224,10 @@ export class ShardExpiry {
    * A locked key cannot be deleted (R44). The watermark makes its locks exclusive, so that a stream of shared
    * locks cannot keep it alive, and hides it as soon as they are released.
    */
-  #postpone(name: string, nowMs: number): void {
+  #postpone(name: string, expiresMs: number, nowMs: number): void {
     this.#postponedUntilMs = nowMs + lockedRetryMs;
     this.#upcoming.set(name, this.#postponedUntilMs);
-    this.raise(nowMs);
+    if (expiresMs > this.#machine.watermarkMs) this.raise(nowMs);
   }
 
   /** Whether a part, whose TTLs count from its prepare, may yet write a row that the watermark hides. */

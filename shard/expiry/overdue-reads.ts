@@ -2,10 +2,7 @@ import type { GroupId } from "#proto";
 import type { Clock } from "#runtime";
 import type { ExpirySweeper } from "./sweeper.ts";
 
-/**
- * How far two nodes' clocks are assumed to differ, ms. It is also half of the second by which a key may
- * outlive its TTL: the other half is for a reading node whose clock is behind.
- */
+/** How far two nodes' clocks are assumed to differ, ms. */
 const skewMs = 500;
 
 /**
@@ -31,7 +28,7 @@ export class OverdueReads {
 
   /** Whether a confirmed read must wait for the leader to expire the key. */
   isOverdue(expiresMs: number): boolean {
-    return expiresMs <= this.#clock.wallMicros() / 1000 - skewMs && this.#canRaise();
+    return expiresMs <= this.#clock.wallMicros() / 1000 && this.#canRaise();
   }
 
   /** Expires what is due in a shard led here. `done` runs outside the turn that applies the entry. */

@@ -211,7 +211,7 @@ it("R26: a key that is listed too early is deleted at the time in the index", ()
   expect(s.left).toEqual([0, 0]);
 });
 
-it("R26: reads that need the watermark together share one entry, and its outcome", () => {
+it("R26: reads that need the watermark in one millisecond share one entry, and its outcome", () => {
   const pending: ((clockMicros: number | undefined) => void)[] = [];
   const { machine, engine } = new ReplicaFixture();
   const shard = new ShardExpiry(
@@ -223,12 +223,12 @@ it("R26: reads that need the watermark together share one entry, and its outcome
   );
   const outcomes: string[] = [];
   const raise = (nowMs: number) => shard.raise(nowMs, (isApplied) => outcomes.push(`${nowMs} ${isApplied}`));
-  for (const nowMs of [1_000, 1_001, 2_000]) raise(nowMs);
+  for (const nowMs of [1_000, 1_000, 1_001]) raise(nowMs);
   // The failure of the first entry must not detach later reads from the second.
   pending[0]?.(undefined);
-  raise(2_001);
+  raise(1_001);
   pending[1]?.(1);
-  expect([pending.length, ...outcomes]).toEqual([2, "1000 false", "1001 false", "2000 true", "2001 true"]);
+  expect([pending.length, ...outcomes]).toEqual([2, "1000 false", "1000 false", "1001 true", "1001 true"]);
 });
 
 it("R102: with the least memory, one pass over the TTL index deletes all due keys", () => {

@@ -106,10 +106,10 @@ export class ExpirySweeper implements ShardObserver {
     if (shard !== undefined) this.#activate(shard);
   }
 
-  /** Runs before a write is proposed, so that its conditions meet no overdue key if the timer is late. */
-  beforeWrite(group: GroupId): void {
+  /** Runs before a write is proposed, so that it finds no key whose TTL has ended. */
+  beforeWrite(group: GroupId, command?: Uint8Array): void {
     const shard = this.#led.get(group);
-    if (shard?.mayHaveTtls === true) shard.beforeWrite(this.#trustedWallMs());
+    if (shard?.mayHaveTtls === true) shard.beforeWrite(this.#trustedWallMs(), command);
   }
 
   /**

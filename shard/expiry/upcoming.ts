@@ -73,6 +73,10 @@ export class UpcomingExpiries {
     this.#evictedFromMs = Number.POSITIVE_INFINITY;
   }
 
+  get(key: string): number | undefined {
+    return this.#cached.get(key);
+  }
+
   set(key: string, expiresMs: number): void {
     this.delete(key);
     if (expiresMs >= this.#evictedFromMs) return;

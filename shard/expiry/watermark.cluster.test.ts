@@ -259,6 +259,38 @@ describe("R26: while deletion lags", () => {
   });
 });
 
+describe("R26: between a key's expiry and its deletion", () => {
+  const increment: TxnOp = { kind: "increment", key: bytes("lock"), by: 1 };
+  const ifAbsent = { ...putFor("lock", 60_000), condition: { noneMatch: "any" } } as TxnOp;
+
+  it.each([
+    ["a read", (s: Backlog) => expect(s.get(1, "lock", "leader")).toBe("absent")],
+    ["a follower", (s: Backlog) => expect(s.get(2, "lock", "linearizable")).toBe("not_leader")],
+    ["a scan", (s: Backlog) => expect(s.scan(1, "leader")).toEqual(["stays"])],
+    ["an increment", (s: Backlog) => expect(s.run(1, increment)).toMatchObject([{ value: 1 }])],
+    ["a put if absent", (s: Backlog) => expect(s.run(1, ifAbsent)).toMatchObject([{ kind: "put" }])],
+  ])("%s does not find it", (_, check) => {
+    const s = new Backlog();
+    s.pass(1);
+    check(s);
+  });
+
+  it("a recent raise does not cover a key that has expired since", () => {
+    const s = new Backlog();
+    s.pass(1);
+    s.run(1, increment, putFor("brief", 100));
+    s.cluster.run(100);
+    expect(s.run(1, { kind: "get", key: bytes("brief") })).toEqual([{ kind: "absent" }]);
+  });
+
+  it("a blind put, and a write of another key, leave the shard without a watermark", () => {
+    const s = new Backlog();
+    s.pass(1);
+    s.run(1, putFor("lock", ttlMs), { kind: "get", key: bytes("stays") });
+    expect(s.stored(1)).toEqual([302, false]);
+  });
+});
+
 describe("R26: if the sweeper's timer does not run", () => {
   const stopped = (): Backlog => {
     const s = new Backlog();

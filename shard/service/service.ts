@@ -185,9 +185,9 @@ export class ShardService implements StateMachineFactory {
       settings: () => this.#settings,
       closedReason: (shard) => this.#closedReason(shard),
       clusterVersion,
-      beforeWrite: (group) => {
+      beforeWrite: (group, command) => {
         this.#versionKeeper.beforeWrite(group);
-        this.#expiry.beforeWrite(group);
+        this.#expiry.beforeWrite(group, command);
       },
       routes: this.#options.routes,
       pauses: this.pauses,

@@ -79,7 +79,7 @@ export interface WriteGate {
   /** The version that all nodes support (R11). */
   clusterVersion(): number;
   /** May propose commands that must precede the write in the log (R26). */
-  beforeWrite(group: GroupId): void;
+  beforeWrite(group: GroupId, command?: Uint8Array): void;
   readonly routes: GateRoutes | undefined;
   readonly pauses: Pick<WritePauses, "queueOf">;
   readonly disk: Pick<DiskGuard, "checkWrite">;
@@ -270,7 +270,7 @@ export class WriteHandler {
     // A step may store a receipt, and the transaction of a client session may overflow into a record.
     if (command[0] === operationTags.step || commandId(command).length > 0 || isClientSessionTxn(command))
       this.#proposeLimits(shard.machine);
-    this.#gate.beforeWrite(group);
+    this.#gate.beforeWrite(group, command);
     const queue = this.#admission.queueOf(command.length);
     const proposedAtMs = queue.occupy(command.length);
     const onOutcome = (outcome: ProposeOutcome): void => {
