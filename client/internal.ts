@@ -27,6 +27,7 @@ export {
   type QueueStatus,
 } from "./queues/directory.ts";
 export { Caller, type CallerOptions, type Failure, type Query, type Request } from "./requests/caller.ts";
+export { type ChangePart, partsHeaders, takeChanges } from "./requests/change-parts.ts";
 export { defaultFetch, defaultSeams, defaultWarn } from "./requests/transport/defaults.ts";
 export { escapeKey, fromJson, isWellFormed, textOf, toJson, utf8Of } from "./values/bytes.ts";
 export { anyValue, contentTypeOf } from "./values/codec.ts";

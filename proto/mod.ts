@@ -92,6 +92,7 @@ export {
 export {
   consulKeyspace,
   descriptorFields,
+  hasWholeHistory,
   isInside,
   isNewerEpoch,
   type KeyspaceDescriptor,

@@ -37,7 +37,9 @@ import type {
   Write,
 } from "../base/types.ts";
 import { getMany } from "../requests/batch.ts";
-import type { Query, Request } from "../requests/caller.ts";
+import type { Request } from "../requests/caller.ts";
+import { partsHeaders } from "../requests/change-parts.ts";
+import { Deadline } from "../requests/deadline.ts";
 import { encodedNow, op, type PutOperationOptions } from "../requests/operations.ts";
 import { retryPage } from "../requests/pages.ts";
 import { PagedListing, type ScannedItem } from "../requests/scan.ts";
@@ -66,6 +68,7 @@ import { bareEntry, countedOf, type Decoding, entryOf, type Item, storedOf } fro
 import { KeyPrefix } from "../values/ranges.ts";
 import { openLive } from "../watches/live.ts";
 import { type AnyChange, KeyWatch } from "../watches/watch.ts";
+import { finishPurge, listChanges } from "./history.ts";
 import { writeMany } from "./many.ts";
 import { enqueue, inOrder } from "./ordered-writes.ts";
 import { type Deleted, deletePages } from "./range-delete.ts";
@@ -73,6 +76,7 @@ import { codecsOver, putOver, type UpdateTarget, update } from "./update.ts";
 
 interface Changed extends Item {
   readonly deleted?: boolean;
+  readonly cursor?: string;
 }
 
 /** Implements `Keys` for the keys under a prefix, with a codec for their values. */
@@ -171,16 +175,31 @@ export class TypedKeys<T> implements Keys<T> {
       method: "DELETE",
       path: this.#pathOf(key),
       query: { purge: options.purge === true || undefined },
-      headers: conditionHeaders(options),
+      headers: { ...conditionHeaders(options), ...(options.purge && partsHeaders) },
     } as const;
     const { ifRevision } = options;
     const whole = this.#prefix.wholeKey(key);
     return inOrder<Done | Refused | { readonly deleted: boolean }, typeof options>(this.#space, options, {
       keys: [{ key: whole }],
-      send: (call) =>
-        this.#change<Done | { readonly deleted: boolean }>(request, call, ({ revision, deleted = false }) =>
-          ifRevision === undefined ? { deleted } : { ok: true, revision },
-        ),
+      send: (call) => {
+        const { caller, path } = this.#space;
+        const deadline = new Deadline(caller, call);
+        return this.#change<Done | { readonly deleted: boolean }>(
+          request,
+          call,
+          async ({ revision, deleted = false, cursor }) => {
+            if (cursor)
+              await finishPurge(
+                caller,
+                `${path}/scan?${this.#prefix.scanQuery({ key })}`,
+                cursor,
+                options,
+                deadline,
+              );
+            return ifRevision === undefined ? { deleted } : { ok: true, revision };
+          },
+        );
+      },
       offer: () => ({
         write: ifRevision === undefined ? op.delete(whole) : op.delete(whole, { ifRevision }),
         bytes: whole.length,
@@ -305,12 +324,10 @@ export class TypedKeys<T> implements Keys<T> {
   }
 
   history(keys: Key | Range, options: HistoryOptions = {}): Listing<Version<T>> {
-    // The checks have made `keys` a range, and each `Date` a string.
+    // The checks have made `keys` a range.
     const { caller, path } = this.#space;
-    const { since, until, by, action, type, order } = options;
-    const query = { since, until, by, action, type, order } as Query;
     const target = `${path}/history?${this.#prefix.scanQuery(keys as Range)}`;
-    return new PagedListing(caller, target, query, options, async (item) => {
+    return listChanges(caller, target, options, async (item) => {
       const { content_type: _, ...version } = item;
       const entry =
         "value" in item ? await this.#entryOf(item, options) : { key: textOf(this.#prefix.ownKey(item.key)) };
@@ -355,7 +372,7 @@ export class TypedKeys<T> implements Keys<T> {
   async #change<R>(
     request: Request,
     options: Write,
-    done: (result: Changed) => R,
+    done: (result: Changed) => R | Promise<R>,
     absent: readonly Code[] = [],
   ): Promise<R | Refused> {
     const accepts: readonly Code[] = ["precondition_failed", ...absent];

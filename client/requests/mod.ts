@@ -15,6 +15,7 @@ export {
   type Request,
   replyOf,
 } from "./caller.ts";
+export { type ChangePart, type ChangesPage, partsHeaders, takeChanges } from "./change-parts.ts";
 export { defaultSeams } from "./transport/defaults.ts";
 export { type NodeResponse, nodeFetch } from "./transport/node-fetch.ts";
 export { schemeAdvice } from "./transport/platform.ts";

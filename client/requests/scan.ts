@@ -6,7 +6,7 @@ import { retryPage } from "./pages.ts";
 import { callJson } from "./space.ts";
 
 /** The most entries that one request asks for. */
-const pageLimit = 1_000;
+export const pageLimit = 1_000;
 
 export interface ScannedItem extends Item {
   readonly key: JsonBytes;
@@ -55,7 +55,7 @@ export class Paged<E> implements Listing<E> {
   }
 }
 
-/** A scan or history. Each page is a separate call, which any node can serve. */
+/** A listing in one order. Each page is a separate call, which any node can serve. */
 export class PagedListing<E> extends Paged<E> {
   constructor(caller: Caller, path: string, query: Query, options: PageOptions, read: Reader<E>) {
     super(options, async (cursor, limit) => {

@@ -345,6 +345,8 @@ export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
   keyspace: (t) => t.putKeyspace(keyspace),
   "keyspace, recovered": (t) => t.putKeyspace({ ...keyspace, ownReplicas: true, recoveredMicros: 12 }),
   "keyspace, auto": (t) => t.putKeyspace({ ...keyspace, tier: "auto" }),
+  "keyspace, whole history": (t) =>
+    t.putKeyspace({ ...keyspace, history: { keepMs: 60_000, serial: 11, createdMicros: 11 } }),
   "shard, cold": (t) => t.putShard({ descriptor: shard, cold: true }),
   "shard, pinned": (t) => t.putShard({ descriptor: shard, isPinned: true }),
   "shard, for load": (t) => t.putShard({ descriptor: shard, isForLoad: true }),

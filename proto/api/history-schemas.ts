@@ -34,13 +34,25 @@ export const historySchemas = {
     properties: {
       items: { type: "array", items: { $ref: "#/components/schemas/Version" } },
       cursor: {
-        description: "Null on the last page. With `order=key`, an earlier page may be short or empty",
+        description:
+          "Null on the last page. With `order=key` or Kvorum-Parts, an earlier page may be short or empty",
         type: ["string", "null"],
       },
       earliest: {
         description:
           "The start of the window in the shards that this page covers. Changes up to this commit time may be missing",
         type: "integer",
+      },
+      complete: {
+        description:
+          "Present if no change is missing after all, because the window reaches back to the keyspace's creation",
+        type: "boolean",
+      },
+      parts: {
+        description:
+          "Only with Kvorum-Parts: the cursors of listings of other keys, which the caller must merge with this one",
+        type: "array",
+        items: { type: "string" },
       },
     },
     examples: [

@@ -57,12 +57,29 @@ export interface KeyspaceDescriptor {
   /** Absent means `warm`. */
   readonly tier?: Exclude<KeyspaceTier, "warm">;
   /** Absent if history was never switched on. `keepMs` is 0 while it is off; each change raises `serial`. */
-  readonly history?: { readonly keepMs: number; readonly serial: number };
+  readonly history?: {
+    readonly keepMs: number;
+    readonly serial: number;
+    /**
+     * The keyspace's creation time, if it has kept history from then on and no earlier window was too short
+     * for that. Needs `gates.wholeHistory`.
+     */
+    readonly createdMicros?: number;
+  };
   readonly sizeLimit?: SizeLimit;
 }
 
 export function keepsHistory({ history }: KeyspaceDescriptor): boolean {
   return history !== undefined && history.keepMs > 0;
+}
+
+/** Whether a keyspace's window reaches back to its creation, unless a limit on its size has shortened it. */
+export function hasWholeHistory(
+  { history, recoveredMicros }: KeyspaceDescriptor,
+  nowMicros: number,
+): boolean {
+  if (history?.createdMicros === undefined || recoveredMicros !== undefined) return false;
+  return nowMicros - history.createdMicros < history.keepMs * 1_000;
 }
 
 /** Whether a boundary divides a range into two that are not empty. */
@@ -105,6 +122,12 @@ export function readDescriptor(value: unknown): ShardDescriptor {
 
 export function keyspaceFields(k: KeyspaceDescriptor): unknown[] {
   const fields = [k.id, k.name, k.partition, k.slots, k.replicas, k.ownReplicas ?? false];
+  if (k.history?.createdMicros !== undefined) {
+    const { keepMs, serial, createdMicros } = k.history;
+    const limit =
+      k.sizeLimit === undefined ? [null, null] : [k.sizeLimit.maxBytes, k.sizeLimit.fullBytes ?? null];
+    return [...fields, k.recoveredMicros ?? null, k.tier ?? null, keepMs, serial, ...limit, createdMicros];
+  }
   if (k.sizeLimit !== undefined) {
     const history = k.history === undefined ? [null] : [k.history.keepMs, k.history.serial];
     const { maxBytes, fullBytes = null } = k.sizeLimit;
@@ -132,12 +155,13 @@ export function readKeyspace(value: unknown): KeyspaceDescriptor {
   const history = f.optional((r) => ({ keepMs: r.integer(), serial: r.integer() }));
   const maxBytes = f.optional((r) => r.integer(1));
   const fullBytes = f.optional((r) => r.integer());
+  const created = f.optional((r) => ({ createdMicros: r.integer() }));
   return {
     ...keyspace,
     ...(own ? { ownReplicas: true } : {}),
     ...(recoveredMicros === undefined ? {} : { recoveredMicros }),
     ...(tier === undefined ? {} : { tier }),
-    ...(history === undefined ? {} : { history }),
+    ...(history === undefined ? {} : { history: { ...history, ...created } }),
     ...(maxBytes === undefined
       ? {}
       : { sizeLimit: fullBytes === undefined ? { maxBytes } : { maxBytes, fullBytes } }),

@@ -144,7 +144,13 @@ export class VersionListing {
   /** Passes one chunk of versions, except those of its last key if it may have more. */
   #passKeys(from: Uint8Array): SliceStart | undefined {
     const { keys } = this.#request;
-    const span = keys === undefined ? { start: from, end: this.#end } : spanInSlot(from, keys);
+    const inSlot = keys && spanInSlot(from, keys);
+    // A part of a listing can end within a slot.
+    const end =
+      inSlot !== undefined && inSlot.end.length > 0 && isBefore(inSlot.end, this.#end)
+        ? inSlot.end
+        : this.#end;
+    const span = { start: inSlot?.start ?? from, end };
     const versions: SavedVersion[] = [];
     const last = isBefore(span.start, span.end)
       ? this.#reader.walkKeys(span, chunkBudget(), (saved) => versions.push(saved))

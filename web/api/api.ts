@@ -2,13 +2,16 @@ import { type Admin, bytes, Kvorum, KvorumError } from "#client";
 import {
   Caller,
   type CallerOptions,
+  type ChangePart,
   defaultFetch,
   defaultSeams,
   escapeKey,
   type Failure,
   fromJson,
+  partsHeaders,
   type Query,
   type Request,
+  takeChanges,
   textOf,
 } from "#client/internal";
 import type { ApiType } from "#proto";
@@ -40,6 +43,11 @@ import type {
 const pollTimeoutMs = 4_000;
 /** A page of key history can pass all versions of its keys. */
 const historyTimeoutMs = 30_000;
+
+interface HistoryCursor {
+  readonly parts: ChangePart<ApiType<"Version">>[];
+  earliest: number;
+}
 
 export function hasListings({ cluster }: Status): boolean {
   return hasFeature(cluster.version, "dashboardListings");
@@ -157,11 +165,20 @@ export class Api {
     selection: Selection,
     page: { readonly cursor?: string | undefined; readonly limit: number; readonly values: boolean },
   ): Promise<HistoryPage> {
-    const { items, ...rest } = await this.#selected<ApiType<"History">>("history", selection, {
-      method: "GET",
-      query: page,
-    });
-    return { ...rest, items: items.map(versionOf) };
+    // The dashboard's cursor holds what is left of each part of the listing (ADR 125).
+    const left: HistoryCursor =
+      page.cursor === undefined ? { parts: [{}], earliest: 0 } : JSON.parse(page.cursor);
+    const read = async (cursor: string | undefined, limit: number): Promise<ApiType<"History">> => {
+      const request = { method: "GET", query: { ...page, cursor, limit }, headers: partsHeaders } as const;
+      const response = await this.#selected<ApiType<"History">>("history", selection, request);
+      left.earliest = Math.max(left.earliest, response.earliest);
+      return response;
+    };
+    const items: Version[] = [];
+    const hasMore = (): boolean => left.parts.some((part) => part.cursor !== null || part.items?.length);
+    while (items.length < page.limit && hasMore())
+      items.push(...(await takeChanges(left.parts, page.limit - items.length, read)).map(versionOf));
+    return { items, earliest: left.earliest, cursor: hasMore() ? JSON.stringify(left) : null };
   }
 
   /** What a version replaced: null if the key was absent, and `unknown` if that is outside the window. */

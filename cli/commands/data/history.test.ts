@@ -59,6 +59,43 @@ it("history prints every page, and says if --since precedes the window", async (
   expect(urls()).toEqual([`${selection}&limit=5`, `${selection}&limit=4&cursor=c`]);
 });
 
+it("history does not warn if the window reaches back to the keyspace's creation", async () => {
+  const items = [{ key: "a", type: "delete", time: noon }];
+  serve({ body: JSON.stringify({ items, cursor: null, earliest, complete: true }) });
+  expect(await fixture.kvorum(["history", "a", "--since", "1h"])).toMatchObject({ code: 0, err: "" });
+});
+
+it("R138: history merges the parts of a listing, and repeats a page that fails", async () => {
+  const change = (key: string, time: number): object => ({ key, type: "delete", time: noon + time });
+  serve(
+    { body: JSON.stringify({ items: [change("b", 2)], cursor: "more", earliest, parts: ["part"] }) },
+    problem(504, "timeout"),
+    pageOf([change("c", 3), change("a", 2), change("c", 0)]),
+    pageOf([change("b", 1)]),
+  );
+  const { code, out } = await fixture.kvorum(["history", "--prefix", ""]);
+  const keys = out.split("\n").map((line) => line.split("\t")[4]);
+  expect([code, keys.join("")]).toEqual([0, "cabbc"]);
+  const cursors = urls().map((url) => /cursor=(.*)/.exec(url)?.[1]);
+  expect(cursors).toEqual([undefined, "part", "part", "more"]);
+  expect(fixture.requests[0]?.headers["kvorum-parts"]).toBe("1");
+});
+
+it("R138: the purge of one key continues with the cursor of its delete", async () => {
+  serve(
+    { body: '{"deleted":true,"revision":7,"cursor":"~a"}' },
+    problem(504, "timeout"),
+    { body: '{"deleted":0,"cursor":"~b"}' },
+    { body: '{"deleted":0,"cursor":null}' },
+    // The notice reads the cluster and its nodes.
+    ...Array(2).fill({ body: '{"version":11,"items":[]}' }),
+  );
+  const { code, out } = await fixture.kvorum(["del", "k", "--purge", "--json"]);
+  expect([code, JSON.parse(out)]).toEqual([0, { deleted: true, revision: 7 }]);
+  const next = "/v1/scan?start=k&end=k%00&purge=true&cursor=";
+  expect(urls().slice(0, 4)).toEqual(["/v1/kv/k?purge=true", `${next}~a`, `${next}~a`, `${next}~b`]);
+});
+
 it.each([
   [[], "a key or --prefix"],
   [["k", "--prefix", "p"], "a key or --prefix"],

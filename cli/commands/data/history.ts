@@ -1,8 +1,10 @@
+import { type ChangePart, type ChangesPage, partsHeaders, takeChanges } from "#client/requests";
 import type { ApiType } from "#proto";
 import { plural } from "#runtime";
 import { type Api, openApi } from "../../api/api.ts";
 import { asDocument, printList } from "../../api/documents.ts";
 import { pathOf } from "../../api/keys.ts";
+import { Pager } from "../../api/pager.ts";
 import type { Query } from "../../api/request.ts";
 import { serverTimeMicros } from "../../api/server-time.ts";
 import * as flags from "../../args/flags.ts";
@@ -10,13 +12,17 @@ import { UsageError } from "../../args/setting.ts";
 import { formatTime, timeResolver } from "../../args/times.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { type KeyProgress, showingProgress } from "../../output/key-progress.ts";
 import { type Column, show } from "../../output/table.ts";
 import { plainText } from "../../output/values.ts";
 import { type Burst, Bursts } from "./bursts.ts";
 import { undoLine } from "./undo-line.ts";
 
-/** The first page is short, so that it appears soon. Later ones are long, because each reads the range. */
-const pageLimits = { first: 1_000, later: 10_000 };
+/**
+ * The first page is short, so that it appears soon. So are all pages by time, because the command holds one
+ * for each part of the listing.
+ */
+const pageLimits = { short: 1_000, long: 10_000 };
 /** The bursts that a summary shows by default: this many of actions, and as many others. */
 const burstsShown = 20;
 
@@ -44,12 +50,15 @@ export const history: Run = async (context) => {
     action: values.get(flags.action),
     type: values.get(flags.changeType),
   };
-  const listing = new Listing(api, pathOf(context, "history"), query);
-  if (values.get(flags.summary, false)) await printSummary(context, listing, { key, prefix });
-  else await printChanges(context, listing);
-  const start = `key history starts at ${formatTime(listing.earliestMicros)}`;
-  if (listing.count === 0) context.io.err(`kvorum: no changes found; ${start}\n`);
-  else if (since !== undefined && since <= listing.earliestMicros)
+  const { count, earliestMicros, isComplete } = await showingProgress(context, async (shared, progress) => {
+    const listing = new Listing(shared, query, progress);
+    if (values.get(flags.summary, false)) await printSummary(shared, listing, { key, prefix });
+    else await printChanges(shared, listing);
+    return listing;
+  });
+  const start = `key history starts at ${formatTime(earliestMicros)}`;
+  if (count === 0) context.io.err(`kvorum: no changes found; ${start}\n`);
+  else if (since !== undefined && since <= earliestMicros && !isComplete)
     context.io.err(`kvorum: ${start}; earlier changes are missing\n`);
   return exitCodes.ok;
 };
@@ -59,33 +68,51 @@ class Listing {
   count = 0;
   /** The latest start of a window that a page has reported. */
   earliestMicros = 0;
+  /** No page has lacked the changes before that start, because the keyspace is not that old. */
+  isComplete = true;
   readonly #api: Api;
+  readonly #pager: Pager;
   readonly #path: string;
   readonly #query: Query;
+  readonly #progress: KeyProgress;
 
-  constructor(api: Api, path: string, query: Query) {
-    this.#api = api;
-    this.#path = path;
+  constructor(context: Context, query: Query, progress: KeyProgress) {
+    this.#api = openApi(context);
+    this.#pager = new Pager(context);
+    this.#path = pathOf(context, "history");
     this.#query = query;
+    this.#progress = progress;
   }
 
   async *pages(shape: Query, countMax = Number.POSITIVE_INFINITY): AsyncIterable<readonly Version[]> {
-    let cursor: string | undefined;
-    do {
-      const limit = Math.min(
-        countMax - this.count,
-        cursor === undefined ? pageLimits.first : pageLimits.later,
+    const parts: ChangePart<Version>[] = [{}];
+    this.#progress.start("read", 0, "change");
+    while (this.count < countMax) {
+      const pageLimit = shape["order"] === "key" && this.count > 0 ? pageLimits.long : pageLimits.short;
+      const items = await takeChanges(parts, Math.min(countMax - this.count, pageLimit), (cursor, limit) =>
+        this.#read({ ...this.#query, ...shape, limit: String(limit), cursor }),
       );
-      const query = { ...this.#query, ...shape, limit: String(limit), cursor };
-      const page = asDocument(await this.#api.json({ method: "GET", path: this.#path, query }));
-      const { items, earliest } = page;
-      if (!Array.isArray(items) || typeof earliest !== "number")
-        throw new CommandError(exitCodes.failed, `${this.#path}: the response has no list of changes`);
+      if (items.length === 0) return;
       this.count += items.length;
-      this.earliestMicros = Math.max(this.earliestMicros, earliest);
       yield items;
-      cursor = typeof page["cursor"] === "string" ? page["cursor"] : undefined;
-    } while (cursor !== undefined && this.count < countMax);
+    }
+  }
+
+  async #read(query: Query): Promise<ChangesPage<Version>> {
+    const request = { method: "GET", path: this.#path, query, headers: partsHeaders } as const;
+    const { items, cursor, parts, earliest, complete } = asDocument(
+      await this.#pager.page((defaultTimeoutMs) => this.#api.json({ ...request, defaultTimeoutMs })),
+    );
+    if (!Array.isArray(items) || typeof earliest !== "number")
+      throw new CommandError(exitCodes.failed, `${this.#path}: the response has no list of changes`);
+    this.earliestMicros = Math.max(this.earliestMicros, earliest);
+    this.isComplete &&= complete === true;
+    this.#progress.advance(items.length);
+    return {
+      items,
+      cursor: typeof cursor === "string" ? cursor : null,
+      parts: Array.isArray(parts) ? parts : [],
+    };
   }
 }
 

@@ -1,15 +1,18 @@
-import type { Reply } from "#client/requests";
+import { partsHeaders, type Reply } from "#client/requests";
 import { openApi } from "../../api/api.ts";
 import { asDocument, print } from "../../api/documents.ts";
 import { durationOf, freshness, resourceOf } from "../../api/keys.ts";
+import { Pager } from "../../api/pager.ts";
 import type { Request } from "../../api/request.ts";
 import { contentType, idempotencyId, ifAbsent, ifRevision, json, lease, ttl } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
+import { showingProgress } from "../../output/key-progress.ts";
 import { resultText } from "../../output/values.ts";
 import { isJson, isJsonType } from "./declared-json.ts";
 import { readValue } from "./input.ts";
+import { finishPurge } from "./key-purge.ts";
 
 /** `kvorum get KEY` */
 export const get: Run = async (context) => {
@@ -52,8 +55,17 @@ function startsLikeJson(value: Uint8Array): boolean {
 }
 
 /** `kvorum del KEY`. Deleting an absent key succeeds. */
-export function deleteKey(context: Context, purges: boolean): Promise<number> {
-  return write(context, { method: "DELETE", query: { purge: purges ? "true" : undefined } });
+export async function deleteKey(context: Context, purges: boolean): Promise<number> {
+  if (!purges) return await write(context, { method: "DELETE" });
+  const pager = new Pager(context);
+  const result = await showingProgress(context, async (shared, progress) => {
+    progress.start("purged", 0, "page");
+    const request = { method: "DELETE", query: { purge: "true" }, headers: partsHeaders } as const;
+    const { cursor, ...deleted } = await send(shared, request);
+    await finishPurge(shared, cursor, pager, progress);
+    return deleted;
+  });
+  return print(context, result, () => `${resultText(result)}\n`);
 }
 
 /** `kvorum incr KEY [N]` */
@@ -70,10 +82,15 @@ export const touch: Run = (context) => {
   return write(context, { method: "POST", query: { touch: "true" } });
 };
 
-/** Sends a write to one key, with the TTL, condition and idempotency key from the flags. */
 async function write(context: Context, change: Omit<Request, "path">): Promise<number> {
+  const result = await send(context, change);
+  return print(context, result, () => `${resultText(result)}\n`);
+}
+
+/** Sends a write to one key, with the TTL, condition and idempotency key from the flags. */
+async function send(context: Context, change: Omit<Request, "path">): Promise<ReturnType<typeof asDocument>> {
   const { path, query } = resourceOf(context, context.args[0]);
-  const result = asDocument(
+  return asDocument(
     await openApi(context).json({
       ...change,
       once: true,
@@ -83,7 +100,6 @@ async function write(context: Context, change: Omit<Request, "path">): Promise<n
       headers: { ...change.headers, ...conditionsOf(context) },
     }),
   );
-  return print(context, result, () => `${resultText(result)}\n`);
 }
 
 function conditionsOf({ values }: Context): Readonly<Record<string, string>> {

@@ -2,7 +2,7 @@
  * Applies changes of a keyspace's key history. The shards' leaders find them in the routes.
  * @module
  */
-import type { KeyspaceDescriptor } from "#proto";
+import { hasWholeHistory, type KeyspaceDescriptor } from "#proto";
 import type { CommandOf } from "../commands.ts";
 import type { Tables } from "../tables.ts";
 import { type Applied, done, rejected } from "./result.ts";
@@ -20,7 +20,9 @@ export function withHistory(
   const { history, recoveredMicros = 0 } = keyspace;
   if (keepMs === (history?.keepMs ?? 0)) return keyspace;
   const serial = Math.max(stampMicros, (history?.serial ?? 0) + 1, recoveredMicros + 1);
-  return { ...keyspace, history: { keepMs, serial } };
+  const changed = { ...keyspace, history: { ...history, keepMs, serial } };
+  const isWhole = hasWholeHistory(keyspace, stampMicros) && hasWholeHistory(changed, stampMicros);
+  return isWhole ? changed : { ...keyspace, history: { keepMs, serial } };
 }
 
 export function setKeyspaceHistory(

@@ -52,7 +52,12 @@ export function createKeyspace(
     ...(c.ownReplicas === true ? { ownReplicas: true } : {}),
     ...(c.maxBytes === undefined ? {} : { sizeLimit: { maxBytes: c.maxBytes } }),
   };
-  tables.putKeyspace(withHistory(withTier(keyspace, c.tier ?? "warm"), c.historyMs ?? 0, stampMicros));
+  const created = withHistory(withTier(keyspace, c.tier ?? "warm"), c.historyMs ?? 0, stampMicros);
+  tables.putKeyspace(
+    created.history !== undefined && hasFeature(state.cluster?.version, "separateWrites")
+      ? { ...created, history: { ...created.history, createdMicros: stampMicros } }
+      : created,
+  );
   if (c.tier !== undefined) obeyTierLabels(tables);
   const events: NewEvent[] = [{ atMicros: stampMicros, kind: "keyspace_created", reason: c.reason }];
   for (const [i, nodes] of c.placements.entries()) {

@@ -1,12 +1,9 @@
 import {
   type ApiType,
   attributionBytesMax,
-  concatBytes,
   isAttributionText,
   keyAfter,
   type ListedVersion,
-  type SliceStart,
-  timeMicrosMax,
   type VersionKind,
   type VersionSelection,
 } from "#proto";
@@ -16,11 +13,13 @@ import { authoriseRange } from "../../auth/access.ts";
 import { requireType } from "../../request/accept.ts";
 import { base64OfBytes, jsonOfBytes } from "../../request/byte-values.ts";
 import { checkKey, readRequest } from "../../request/data-request.ts";
-import { cursorOf, positionOf, readBounds } from "../../request/key-range.ts";
+import { readBounds } from "../../request/key-range.ts";
+import { acceptsParts } from "../../request/parts.ts";
 import { badParameter, type Query } from "../../request/query.ts";
 import type { Exchange } from "../../server/exchange.ts";
 import { headOfMany, type NodeName, problemOf, servedHead } from "../failures.ts";
 import { headFields } from "../results.ts";
+import { historyCursorOf, readHistoryCursor } from "./history-cursor.ts";
 
 const defaultLimit = 100;
 const kindsOfType: Readonly<Record<ApiType<"Version">["type"], readonly VersionKind[]>> = {
@@ -33,8 +32,6 @@ export interface HistoryOptions {
   readonly router: Pick<Router, "versions">;
   readonly nodeName: NodeName;
 }
-
-type Order = VersionSelection["order"];
 
 /**
  * `GET /v1/history`: one page of the changes of a key or a range.
@@ -50,7 +47,7 @@ export function serveHistory(exchange: Exchange, { router, nodeName }: HistoryOp
   const untilMicros = query.take("until");
   if (untilMicros !== undefined && untilMicros < sinceMicros) throw badParameter("until", "is before since");
   const cursor = query.take("cursor");
-  const position = cursor === undefined ? undefined : readPosition(cursor, order);
+  const { position, part } = cursor === undefined ? {} : readHistoryCursor(cursor, order);
   const bytes = query.take("encoding") === "base64" ? base64OfBytes : jsonOfBytes;
   const isAbandoned = (): boolean => exchange.hasClientEnded();
   const intent = {
@@ -58,6 +55,8 @@ export function serveHistory(exchange: Exchange, { router, nodeName }: HistoryOp
     range,
     untilMicros,
     position,
+    part,
+    acceptsParts: acceptsParts(exchange),
     timeoutMs,
     isAbandoned,
     requester: exchange,
@@ -73,7 +72,15 @@ export function serveHistory(exchange: Exchange, { router, nodeName }: HistoryOp
     const size = versions.reduce((sum, { key, after }) => sum + key.length + (after?.value.length ?? 0), 0);
     if (!exchange.admitRead(size)) return;
     const items = versions.map((version) => itemOf(version, bytes));
-    const page = { items, cursor: cursorOf(rest && positionBytes(rest, order)), earliest };
+    const parts = outcome.parts?.map((other) => historyCursorOf({ position, part: other }, order));
+    const page = {
+      items,
+      cursor:
+        rest === undefined ? null : historyCursorOf({ position: rest, part: outcome.part ?? part }, order),
+      earliest,
+      ...(outcome.isWhole && { complete: true }),
+      ...(parts && { parts }),
+    };
     exchange.json(200, `${head}Cache-Control: no-cache\r\n`, page);
   });
 }
@@ -126,22 +133,4 @@ function itemOf(
     ...(by === "" ? {} : { by }),
     ...(action === "" ? {} : { action }),
   };
-}
-
-/** `u8 first letter of the order | f64 time, or 0 | key` */
-const keyAt = 9;
-
-function positionBytes({ key, micros = 0 }: SliceStart, order: Order): Uint8Array {
-  const head = Buffer.alloc(keyAt, order[0]);
-  head.writeDoubleBE(micros, 1);
-  return concatBytes(head, key);
-}
-
-/** @throws Problem bad_parameter */
-function readPosition(cursor: string, order: Order): SliceStart {
-  const bytes = Buffer.from(positionOf(cursor));
-  const micros = bytes.length >= keyAt && bytes[0] === order.charCodeAt(0) ? bytes.readDoubleBE(1) : -1;
-  if (!Number.isInteger(micros) || micros < (order === "time" ? 1 : 0) || micros > timeMicrosMax)
-    throw badParameter("cursor", `is not from a page of /v1/history with order=${order}`);
-  return { key: bytes.subarray(keyAt), micros: micros === 0 ? undefined : micros };
 }

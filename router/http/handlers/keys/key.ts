@@ -7,11 +7,12 @@ import { jsonOfBytes } from "../../request/byte-values.ts";
 import { matches, parseConditions, parseWriteConditions } from "../../request/conditions.ts";
 import { type KeyedRequest, readContentType, readFreshness, readKeyed } from "../../request/data-request.ts";
 import { readLeaseId } from "../../request/lease-id.ts";
+import { acceptsParts } from "../../request/parts.ts";
 import { readWriteIdentity, sessionsOffer } from "../../request/write-identity.ts";
 import { type Exchange, fieldValue } from "../../server/exchange.ts";
 import { announcesBody } from "../../server/linger.ts";
 import { type NodeName, preconditionFailed, problemOf, problemOfRejection, servedHead } from "../failures.ts";
-import { type PurgeOptions, PurgeRequest, unfinishedPurge } from "../ranges/purge.ts";
+import { type PurgeOptions, PurgeRequest, purgeCursorAfter, unfinishedPurge } from "../ranges/purge.ts";
 import { keysChangedBy, resultFields } from "../results.ts";
 
 export interface KeyOptions extends PurgeOptions {
@@ -102,6 +103,7 @@ export class KeyHandlers {
     const { id, client } = readWriteIdentity(exchange, query);
     const sender = readAttribution(exchange);
     const attribution = purge === undefined ? sender : purge.attributionOf(sender);
+    const continuesPurge = purge !== undefined && acceptsParts(exchange);
     if (exchange.audit?.holds(() => this.#execute(exchange, request, op, purge))) return;
     const { isRebuild } = exchange;
     const intent = {
@@ -120,8 +122,16 @@ export class KeyHandlers {
       if (purge === undefined || outcome.kind !== "deleted")
         return this.#respondToWrite(exchange, outcome, offer);
       purge.run((purged) => {
-        if (purged.kind === "failed" || purged.rest !== undefined) exchange.fail(unfinishedPurge(purged));
-        else this.#respondToWrite(exchange, outcome, offer);
+        const cursor = purgeCursorAfter(purged);
+        if (cursor === null) return this.#respondToWrite(exchange, outcome, offer);
+        if (!continuesPurge) return exchange.fail(unfinishedPurge(purged));
+        const { deleted, revision } = outcome;
+        exchange.audit?.note({ isPartial: true });
+        exchange.json(200, servedHead(outcome, this.#options.nodeName) + offer, {
+          deleted,
+          revision,
+          cursor,
+        });
       });
     });
   }

@@ -2,7 +2,7 @@
  * `purge=true` on a delete: after the delete, the versions of its keys are erased too.
  * @module
  */
-import { type Attribution, gates, hasFeature, noAttribution } from "#proto";
+import { type Attribution, gates, hasFeature, noAttribution, noBytes } from "#proto";
 import type { PurgeIntent, PurgeOutcome, Router } from "#router/routing";
 import type { Clock } from "#runtime";
 import { Problem } from "../../api/problem.ts";
@@ -58,6 +58,11 @@ export function unfinishedPurge(outcome: PurgeOutcome): Problem {
   const cause = outcome.kind === "failed" ? ` (${outcome.detail})` : "";
   const detail = `the delete was applied, but old versions remain${cause}: repeat the request`;
   return new Problem("timeout", detail, { outcome: "unknown" });
+}
+
+/** After a failure, the caller gets the result of its delete now, and meets the error when it continues. */
+export function purgeCursorAfter(outcome: PurgeOutcome): string | null {
+  return purgeCursorOf(outcome.kind === "failed" ? noBytes : outcome.rest);
 }
 
 export function purgeCursorOf(rest: Uint8Array | undefined): string | null {

@@ -3,6 +3,8 @@ import {
   compareNewestFirst,
   decodeKey,
   equalBytes,
+  hasFeature,
+  hasWholeHistory,
   type KeyspaceDescriptor,
   keyAfter,
   type ListedVersion,
@@ -21,6 +23,7 @@ import { type Contributors, type Failure, tooBusy } from "../../core/outcome.ts"
 import { all, isFailure, orFail, type Procedure, run, wait } from "../../core/procedure.ts";
 import type { KeyRange, KeyspaceRoutes } from "../../core/routes/route-map.ts";
 import { Contributions } from "../scan/contributions.ts";
+import { grouped, isBefore, type Stop, shardsOf, stopAfter, within } from "./parts.ts";
 import { type SliceOutcome, type SliceParams, VersionsCall } from "./versions-call.ts";
 
 /** The size of a page. The first version always fits. */
@@ -33,7 +36,12 @@ const sliceWorkBytes = 256 * 1024;
 /** The shards that the order `time` reads concurrently. */
 const concurrentShardsMax = 8;
 /**
- * With fewer slices that ended before their part did, a timeout is due to slow shards and not to the work.
+ * The full slices after which a listing is divided (R138). A page passes its whole part, so larger parts cost
+ * more for each change. A caller holds a page of each part, so smaller ones need more of its memory.
+ */
+const partSlicesMax = 8;
+/**
+ * With fewer slices that ended before their shard did, a timeout is due to slow shards and not to the work.
  */
 const partialSlicesMin = 2;
 /** The work of one slice takes less, so a slice that takes this long has waited for its shard. */
@@ -50,14 +58,22 @@ export interface VersionsIntent extends VersionSelection, Patience {
   readonly untilMicros?: number | undefined;
   /** The `rest` of the previous page of the same order. */
   readonly position?: SliceStart | undefined;
+  /** In the order `time`: the caller merges the `parts` of a page, so the request need not pass all keys. */
+  readonly acceptsParts?: boolean | undefined;
+  /** In the order `time`: only these encoded keys of the range. */
+  readonly part?: KeyRange | undefined;
 }
 
 export interface VersionsPage extends Contributors {
   readonly kind: "versions";
-  /** With user keys. In the order `key`, a page may be short or empty although more follow. */
+  /** With user keys. In the order `key` or with parts, a page may be short or empty although more follow. */
   readonly versions: readonly ListedVersion[];
   /** The start of the next page; undefined on the last page. */
   readonly rest: SliceStart | undefined;
+  /** Set if the page and its `rest` cover fewer keys than the request did. */
+  readonly part?: KeyRange;
+  /** The other keys of the request. Each range is listed on its own, from the request's `position` on. */
+  readonly parts?: readonly KeyRange[];
   /**
    * The latest start of a window among the shards that the page has read. Versions up to this time may be
    * missing (R77), which a caller that needs all of them must check on every page.
@@ -65,13 +81,19 @@ export interface VersionsPage extends Contributors {
   readonly earliestMicros: number;
   /** The versions of one of those shards are near their byte limit. */
   readonly isNearLimit: boolean;
+  /** No version is missing in those shards, because their windows reach back to the keyspace's creation. */
+  readonly isWhole?: boolean;
 }
+
+/** A position in the order `time`, with a user key. */
+type Horizon = Pick<ListedVersion, "key" | "micros">;
 
 export type VersionsOutcome = VersionsPage | Failure;
 
 /**
  * Reads one page of the versions of a range of keys. Versions are stored by key, so the order `key` reads
- * each once, while the order `time` passes the whole range for each page and keeps the newest.
+ * each once, while the order `time` passes the whole range for each page and keeps the newest. A large range
+ * is therefore divided into parts, which the caller merges (ADR 125).
  */
 export class Listing {
   readonly #context: Context;
@@ -81,8 +103,10 @@ export class Listing {
   readonly #deadlineMs: number;
   readonly #contributions = new Contributions();
   #versions: ListedVersion[] = [];
-  /** In the order `time`: versions after the last one were dropped, so no later one may be added. */
-  #isTruncated = false;
+  /** In the order `time`: versions after this position were dropped, so no later one may be added. */
+  #horizon: Horizon | undefined;
+  /** Set once the listing is to be divided. */
+  #stop: Stop | undefined;
   #earliestMicros: number;
   #isNearLimit = false;
   #failure: Failure | undefined;
@@ -144,37 +168,47 @@ export class Listing {
   }
 
   *#newestFirst(span: KeyRange): Procedure<VersionsOutcome> {
-    const parts = partsOf(span, this.#keyspace);
-    const readers = Math.min(parts.length, concurrentShardsMax);
-    yield* all(Array.from({ length: readers }, () => this.#readParts(parts)));
-    const failure = this.#failure;
-    if (failure === undefined) {
-      const last = this.#isTruncated ? this.#versions.at(-1) : undefined;
-      return this.#page(last && { key: last.key, micros: last.micros });
+    const part = this.#intent.part === undefined ? span : within(span, this.#intent.part);
+    const shards = shardsOf(part, this.#keyspace);
+    const unread = [...shards];
+    const readers = Math.min(shards.length, concurrentShardsMax);
+    yield* all(Array.from({ length: readers }, () => this.#readShards(unread)));
+    const stop = this.#stop;
+    if (this.#failure !== undefined) return this.#explained(this.#failure);
+    if (stop === undefined) return this.#page(this.#horizon);
+    if (shards.length > 1) {
+      // The readers have passed scattered keys, which no cursor could name.
+      this.#versions = [];
+      return { ...this.#page(undefined), parts: grouped(shards) };
     }
-    const isLarge = this.#partialSlices >= partialSlicesMin && !this.#hasStalled;
+    const end = this.#endPartAt(stop);
+    const others = isBefore(end, part.end) ? [{ start: end, end: part.end }] : [];
+    return { ...this.#page(this.#horizon), part: { start: part.start, end }, parts: others };
+  }
+
+  #explained(failure: Failure): Failure {
+    const isLarge = this.#partialSlices >= partialSlicesMin && !this.#hasStalled && !this.#mayDivide;
     if (!isLarge || this.#context.clock.nowMs() < this.#deadlineMs) return failure;
     // The shards have kept responding, so a retry would only repeat the work.
     const detail =
-      "the keys have too many versions to find the newest within the timeout: use order=key, a narrower prefix or a longer timeout";
+      "the keys have too many versions to find the newest in one request: use order=key, a narrower prefix, a longer timeout or the header Kvorum-Parts";
     return { kind: "failed", code: "request_too_large", detail, attempts: failure.attempts };
   }
 
-  *#readParts(parts: KeyRange[]): Procedure {
+  *#readShards(shards: KeyRange[]): Procedure {
     const { position, untilMicros = Number.POSITIVE_INFINITY, limit, timeoutMs } = this.#intent;
     const continues = position?.micros !== undefined && position.micros <= untilMicros;
     const bounds = continues
       ? { at: position.micros, afterKey: position.key }
       : { at: this.#intent.untilMicros };
-    for (let part = parts.pop(); part !== undefined; part = parts.pop()) {
-      for (let from: SliceStart | undefined = { key: part.start }; from !== undefined; ) {
-        if (this.#failure !== undefined) return;
+    for (let shard = shards.pop(); shard !== undefined; shard = shards.pop()) {
+      for (let from: SliceStart | undefined = { key: shard.start }; from !== undefined; ) {
+        if (this.#failure !== undefined || this.#stop !== undefined) return;
         const leftMs = this.#deadlineMs - this.#context.clock.nowMs();
-        const last = this.#isTruncated ? this.#versions.at(-1) : undefined;
-        const since = last === undefined ? {} : { sinceMicros: last.micros };
+        const since = this.#horizon && { sinceMicros: this.#horizon.micros };
         const slice: VersionsSlice | Failure = yield* this.#read({
           from,
-          end: part.end,
+          end: shard.end,
           limit,
           ...bounds,
           ...since,
@@ -186,26 +220,61 @@ export class Listing {
         }
         const tookMs = leftMs - (this.#deadlineMs - this.#context.clock.nowMs());
         this.#hasStalled ||= tookMs >= Math.max(timeoutMs / 4, stalledSliceMsMin);
-        this.#keepNewest(slice);
-        from = slice.rest;
-        if (from !== undefined) this.#partialSlices += 1;
+        this.#keepNewest(slice.versions, slice.isTruncated ? slice.versions.at(-1) : undefined);
+        const next: SliceStart | undefined = slice.rest;
+        if (next !== undefined) this.#partialSlices += 1;
+        const isLast = next === undefined && shards.length === 0;
+        if (!isLast && this.#hasWorkedEnough)
+          this.#stop ??= stopAfter(from, next ?? { key: shard.end }, shard);
+        from = next;
       }
     }
   }
 
-  /** Merges a slice into the page, as far as both are complete and the page has room. */
-  #keepNewest(slice: VersionsSlice): void {
-    const ends = [this.#isTruncated && this.#versions.at(-1), slice.isTruncated && slice.versions.at(-1)];
-    const merged = [...this.#versions, ...slice.versions].sort(compareNewestFirst);
+  /** Another node must be able to read the cursor of a part. */
+  get #mayDivide(): boolean {
+    return this.#intent.acceptsParts === true && hasFeature(this.#context.clusterVersion(), "separateWrites");
+  }
+
+  get #hasWorkedEnough(): boolean {
+    const isLate = this.#context.clock.nowMs() >= this.#deadlineMs - this.#intent.timeoutMs / 2;
+    return this.#mayDivide && (isLate || this.#partialSlices >= partSlicesMax);
+  }
+
+  /**
+   * Narrows the page to what the request has passed completely.
+   * @returns the encoded key at which its part ends
+   */
+  #endPartAt({ at: { key, micros }, isWithinKey }: Stop): Uint8Array {
+    if (micros === undefined) return key;
+    if (isWithinKey) {
+      // No key is empty, so this position precedes all versions of its time.
+      this.#keepNewest([], { micros, key: noBytes });
+      return keyAfter(key);
+    }
+    const begun = decodeKey(key, this.#keyspace.descriptor.partition);
+    this.#versions = this.#versions.filter((version) => !equalBytes(version.key, begun));
+    return key;
+  }
+
+  /**
+   * Merges versions into the page, as far as both are complete and the page has room.
+   * @param end - the position up to which they are complete; undefined if none follow them
+   */
+  #keepNewest(versions: readonly ListedVersion[], end: Horizon | undefined): void {
+    const [horizon] = [this.#horizon ?? [], end ?? []].flat().sort(compareNewestFirst);
+    const merged = [...this.#versions, ...versions]
+      .filter((version) => horizon === undefined || compareNewestFirst(version, horizon) <= 0)
+      .sort(compareNewestFirst);
     let count = 0;
     let bytes = 0;
     for (const version of merged) {
       bytes += bytesOfVersion(version);
       if (count === this.#intent.limit || (count > 0 && bytes > pageBytesMax)) break;
       count += 1;
-      if (ends.includes(version)) break;
     }
-    this.#isTruncated ||= slice.isTruncated || count < merged.length;
+    const last = count < merged.length ? merged[count - 1] : horizon;
+    this.#horizon = last && { key: last.key, micros: last.micros };
     this.#versions = merged.slice(0, count);
   }
 
@@ -245,7 +314,17 @@ export class Listing {
     const versions = this.#versions;
     const earliestMicros = this.#earliestMicros;
     const isNearLimit = this.#isNearLimit;
-    return { kind: "versions", versions, rest, earliestMicros, isNearLimit, ...this.#contributions.all };
+    const isWhole =
+      !isNearLimit && hasWholeHistory(this.#keyspace.descriptor, this.#context.clock.wallMicros());
+    return {
+      kind: "versions",
+      versions,
+      rest,
+      earliestMicros,
+      isNearLimit,
+      isWhole,
+      ...this.#contributions.all,
+    };
   }
 }
 
@@ -256,14 +335,6 @@ function spanOf({ partition, slots }: KeyspaceDescriptor, range: KeyRange): KeyR
   const slot = equalBytes(end, keyAfter(start)) ? slotOf(start, slots) : sharedSlot(start, end, slots);
   if (slot === undefined) return { start: noBytes, end: noBytes };
   return { start: slotBoundary(slot), end: slot + 1 < slots ? slotBoundary(slot + 1) : noBytes };
-}
-
-/** Divides encoded keys at the known shard boundaries. A slice reports any further boundary. */
-function partsOf({ start, end }: KeyRange, { sorted }: KeyspaceRoutes): KeyRange[] {
-  const inner = sorted
-    .map(({ shard }) => shard.start)
-    .filter((key) => compareBytes(key, start) > 0 && (end.length === 0 || compareBytes(key, end) < 0));
-  return [start, ...inner].map((from, i) => ({ start: from, end: inner[i] ?? end }));
 }
 
 function bytesOf(versions: readonly ListedVersion[]): number {

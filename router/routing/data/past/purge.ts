@@ -8,6 +8,7 @@ import {
   ByteWriter,
   compareBytes,
   encodePurgeRequest,
+  equalBytes,
   isVacancy,
   keyAfter,
   kvMethods,
@@ -50,7 +51,9 @@ export function* purge(
 ): Procedure<PurgeOutcome> {
   const deadlineMs = context.clock.nowMs() + timeoutMs;
   const leftMs = (): number => deadlineMs - context.clock.nowMs();
-  const { span, inSlots } = selectionOf(keyspace, keys);
+  // The purge of one key continues as a range, which must not need the other shards of a hash keyspace.
+  const isOneKey = !(keys instanceof Uint8Array) && equalBytes(keys.end, keyAfter(keys.start));
+  const { span, inSlots } = selectionOf(keyspace, isOneKey ? keys.start : keys);
   // `from` comes from a client's cursor, which must not reach other keys.
   let start = compareBytes(from, span.start) > 0 ? from : span.start;
   for (let hasProgress = false; ; ) {
@@ -61,9 +64,14 @@ export function* purge(
       new PurgeCall(context, keyspace, slice, Math.min(leftMs(), callMsMax), done).advance();
     });
     if (!isFailure(response)) {
-      yield* awaitReplicas(context, keyspace, start);
-      if (response.rest === undefined) return { kind: "purged", rest: undefined };
-      start = response.rest;
+      const { rest } = response;
+      const { cache } = context;
+      // A slow follower delays a purge once for each shard, and not once for each slice.
+      if (rest === undefined || cache.lookup(keyspace, rest) !== cache.lookup(keyspace, start))
+        yield* awaitReplicas(context, keyspace, start);
+      // The response must arrive before the caller's timeout, or its next request would start over (R138).
+      if (rest === undefined || leftMs() < timeoutMs / 2) return { kind: "purged", rest };
+      start = rest;
       hasProgress = true;
     } else if (leftMs() <= 0 || isClosed() || response.code === "too_busy" || response.isOverWaitBudget) {
       return hasProgress ? { kind: "purged", rest: start } : response;
