@@ -5,11 +5,12 @@ import type { AssembledNode } from "./node.ts";
 /**
  * The metrics that alerts need. Only placement's leader knows the cluster's health; other nodes export no
  * sample of it.
+ * @param isReady - the result of `/readyz`
  */
-export function healthValues(node: AssembledNode): MetricValues {
+export function healthValues(node: AssembledNode, isReady: boolean): MetricValues {
   const model = node.placement.recentModel;
   const own = {
-    kvorum_node_ready: node.ready() ? 1 : 0,
+    kvorum_node_ready: isReady ? 1 : 0,
     kvorum_storage_damaged: node.isDamaged ? 1 : 0,
     kvorum_storage_resets_total: node.resets,
   };

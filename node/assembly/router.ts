@@ -5,7 +5,7 @@ import type { Clock, Logger, Random } from "#runtime";
 import { JoinExchange, Mesh, Rpc, type TransportLimits, type Wire } from "#transport";
 import { ClusterClock } from "../clock/cluster-clock.ts";
 import { RouterGuard } from "../recovery/router-guard.ts";
-import { routesNotReadyReasons } from "./readiness.ts";
+import { natsNotConnected, routesNotReadyReasons } from "./readiness.ts";
 import { assembleRouting } from "./routing.ts";
 
 export interface AssembleRouterOptions {
@@ -140,6 +140,7 @@ export class AssembledRouter {
 
   notReadyReasons(): readonly string[] {
     if (this.#stopped) return ["the router has stopped"];
+    if (!this.mesh.connected) return [natsNotConnected];
     if (!this.clock.isCompared) return ["no node has responded to the comparison of clocks"];
     const reasons = [...routesNotReadyReasons(this.routes), ...this.#guard.notReadyReasons()];
     return reasons.length > 0 ? reasons : this.services.tokens.notReadyReasons();

@@ -287,6 +287,7 @@ describe("a stateless router that outlives its cluster", () => {
     const { router, errors } = startRouter(c);
     for (const name of three) c.crash(name);
     c.clock.advance(10_000);
+    expect(router.notReadyReasons()).toEqual(["no node of cluster test responds"]);
     for (const name of three) c.start(name);
     c.clock.advance(5_000);
     expect([router.ready(), errors]).toEqual([true, []]);

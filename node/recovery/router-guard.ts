@@ -7,6 +7,8 @@ import { supersedes } from "../identity/cluster-ids.ts";
 const checkEveryMs = 1_000;
 /** Longer than the interval at which placement responds to a router's registration. */
 const silenceMs = 5_000;
+/** After this many probes without a response, no node is in reach. */
+const silentProbesMax = 2;
 
 export interface RouterGuardParts {
   readonly cluster: string;
@@ -32,6 +34,8 @@ export class RouterGuard {
   readonly #parts: RouterGuardParts;
   readonly #startedMs: number;
   #foreign: ClusterId | undefined;
+  /** The probes in a row without a response from the router's cluster, including the one in flight. */
+  #silentProbes = 0;
   #cancelProbe: Cancel = () => {};
   #cancelCheck: Cancel = () => {};
 
@@ -41,10 +45,11 @@ export class RouterGuard {
     this.#check();
   }
 
-  /** Why the router is not ready; empty unless an unrelated cluster responds in place of its own. */
+  /** Why the router is not ready; empty while any node of its cluster responds (R72). */
   notReadyReasons(): readonly string[] {
-    if (this.#foreign === undefined) return [];
     const { cluster, clusterId } = this.#parts;
+    if (this.#foreign === undefined)
+      return this.#silentProbes > silentProbesMax ? [`no node of cluster ${cluster} responds`] : [];
     return [
       `cluster ${cluster} has the id ${this.#foreign}, not ${clusterId}: restart this router to join it`,
     ];
@@ -59,11 +64,13 @@ export class RouterGuard {
     const { clock, lastSeenMs } = this.#parts;
     this.#cancelProbe();
     this.#cancelCheck = clock.after(checkEveryMs, () => this.#check());
-    if (clock.nowMs() - Math.max(this.#startedMs, lastSeenMs()) < silenceMs) this.#foreign = undefined;
-    else this.#probe();
+    if (clock.nowMs() - Math.max(this.#startedMs, lastSeenMs()) >= silenceMs) return this.#probe();
+    this.#foreign = undefined;
+    this.#silentProbes = 0;
   }
 
   #probe(): void {
+    this.#silentProbes += 1;
     const joins = this.#parts.openJoins();
     const cancel = probeClusterIds(joins, (_from, id) => this.#found(id));
     this.#cancelProbe = () => {
@@ -75,12 +82,13 @@ export class RouterGuard {
 
   #found(id: ClusterId): void {
     const { cluster, clusterId, logger, onRecovered } = this.#parts;
-    if (supersedes(id, clusterId)) {
+    if (id === clusterId) this.#silentProbes = 0;
+    else if (supersedes(id, clusterId)) {
       this.close();
       onRecovered(
         new Error(`cluster ${cluster} was recovered and has the id ${id} now: restart this router`),
       );
-    } else if (id !== clusterId && !supersedes(clusterId, id)) {
+    } else if (!supersedes(clusterId, id)) {
       if (this.#foreign === undefined)
         logger.error({ cluster: id }, "another cluster responds under this name");
       this.#foreign = id;

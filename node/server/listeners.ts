@@ -35,6 +35,7 @@ const luaFolder = fileURLToPath(new URL("../../lua", import.meta.url));
 export type Backend = {
   readonly selector?: ServerSelector;
   readonly natsDenial?: () => string | undefined;
+  readonly isCutOff?: () => boolean;
 } & (
   | {
       readonly kind: "node";
@@ -153,8 +154,10 @@ function readinessOf(backend: Backend): ReturnType<HttpServerOptions["readiness"
   const assembled = backend.kind === "node" ? backend.node : backend.router;
   const reasons = assembled.notReadyReasons().concat(backend.selector?.notReadyReasons() ?? []);
   const denial = backend.natsDenial?.();
-  // A denial alone, as of the bulk lane, does not stop the process from serving.
-  if (reasons.length > 0 && denial !== undefined) reasons.push(denial);
+  // The only node of a cluster needs no NATS. Any other denial is named beside the other reasons.
+  const isAlone = backend.kind === "node" && assembled.routes.nodes.length === 1;
+  const isCutOff = backend.isCutOff?.() === true && !isAlone;
+  if (denial !== undefined && (isCutOff || reasons.length > 0)) reasons.push(denial);
   return { ready: reasons.length === 0, reasons };
 }
 
@@ -164,7 +167,8 @@ function limitsOf(settings: Settings): HttpLimits {
 
 function ownValues(backend: Backend): MetricValues[] {
   if (backend.kind !== "node") return [];
-  return [nodeValues(backend.node, backend.memoryBytes), healthValues(backend.node)];
+  const { node, memoryBytes } = backend;
+  return [nodeValues(node, memoryBytes), healthValues(node, readinessOf(backend).ready)];
 }
 
 /**

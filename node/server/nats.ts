@@ -12,6 +12,8 @@ export interface NatsConnections {
   readonly selector: ServerSelector;
   /** Describes the subjects that NATS denies at present, if any. */
   readonly natsDenial: () => string | undefined;
+  /** Whether those denials leave the process no way to exchange messages. */
+  readonly isCutOff: () => boolean;
 }
 
 interface Client {
@@ -30,8 +32,9 @@ export async function openNats(
   { name, hasBulkWire, clock, onDenied: notify }: Client,
 ): Promise<NatsConnections> {
   const permissions = new PermissionCheck(clock);
+  let wire: MovableWire | undefined;
   const onDenied = (denial: Denial): void => {
-    permissions.record(denial);
+    permissions.record(denial, wire);
     notify(denial);
   };
   const shared = { servers, ...natsAccess, logger, timeoutMs: connectTimeoutMs, onDenied };
@@ -40,7 +43,7 @@ export async function openNats(
     bulk: new NatsDialer({ ...shared, name: `${name}-bulk` }),
   };
   const preferred = preferences.find((preference) => servers.includes(preference));
-  const wire = new MovableWire(await dialers.main.connect(preferred), clock);
+  wire = new MovableWire(await dialers.main.connect(preferred), clock);
   const bulkWire = hasBulkWire ? new MovableWire(await dialers.bulk.connect(wire.server), clock) : undefined;
   const selector = new ServerSelector({
     clusterName: cluster,
@@ -58,5 +61,6 @@ export async function openNats(
     wires: bulkWire === undefined ? [wire] : [wire, bulkWire],
     selector,
     natsDenial: permissions.describe,
+    isCutOff: permissions.isCutOff,
   };
 }

@@ -116,7 +116,9 @@ async function runNode(
         : await serveState(options, credentials, connections, () => state);
     if (freePort !== undefined) closers.unshift(freePort);
     const denied = new Latch();
-    const { wires, selector, natsDenial } = await connectTo(options, name, denied, { hasBulkWire: true });
+    const { wires, selector, natsDenial, isCutOff } = await connectTo(options, name, denied, {
+      hasBulkWire: true,
+    });
     closers.unshift(...wires.map((wire) => () => wire.close()));
     const fatal = new Latch();
     damage.listen(denied.raise);
@@ -140,7 +142,7 @@ async function runNode(
     });
     await copyIdentity(dataDir, engine, logger);
     await freePort?.();
-    const backend = { kind: "node", name, node, memoryBytes, selector, natsDenial } as const;
+    const backend = { kind: "node", name, node, memoryBytes, selector, natsDenial, isCutOff } as const;
     const listeners = await startListeners(options, credentials, backend, connections);
     const { router, services } = node;
     const cancelRaise =
@@ -218,7 +220,7 @@ export async function startRouter(options: RouterOptions): Promise<RunningServer
   const servedMax = connectionBudget("router", openFilesLimit(), logger);
   const connections = new ConnectionLimit({ clock, logger, servedMax });
   const denied = new Latch();
-  const { wires, selector, natsDenial } = await connectTo(options, "router", denied);
+  const { wires, selector, natsDenial, isCutOff } = await connectTo(options, "router", denied);
   const [wire] = wires;
   const closers: Closer[] = [() => wire.close()];
   const fatal = new Latch();
@@ -229,7 +231,14 @@ export async function startRouter(options: RouterOptions): Promise<RunningServer
       return assembleRouter({ cluster, ...named, ...dependencies, ...limitsOf(options) }, resolve);
     });
     closers.unshift(() => new Promise((resolve) => router.stop(resolve)));
-    const backend = { kind: "router", name: name ?? "router", router, selector, natsDenial } as const;
+    const backend = {
+      kind: "router",
+      name: name ?? "router",
+      router,
+      selector,
+      natsDenial,
+      isCutOff,
+    } as const;
     const listeners = await startListeners({ ...options, http }, credentials, backend, connections);
     return {
       httpUrl: listeners.url,

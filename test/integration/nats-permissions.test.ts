@@ -55,4 +55,25 @@ it("R129: status and doctor name a denied subject until NATS allows it, and a la
   await untilStatus("status names the later denial", (out) =>
     new RegExp(`n1: NATS denies ${subscription}`).test(out),
   );
+
+  // R72: only the loss of the main lane makes a process unready.
+  const router = cluster.router(1, [], { environment });
+  await router.start();
+  const members = [cluster.member("n1"), router];
+  const untilReadiness = (what: string, status: number, text: string) =>
+    until(what, async () => {
+      const responses = await Promise.all(
+        members.map(({ client }) => fetch(`http://127.0.0.1:${client.port}/readyz`)),
+      );
+      const bodies = await Promise.all(responses.map((response) => response.text()));
+      return responses.every((response, at) => response.status === status && bodies[at]?.includes(text));
+    });
+  await untilReadiness("both are ready without the bulk lane", 200, "");
+  allow('["other"]', both);
+  await untilReadiness("both name the denied publish", 503, "NATS denies publishing to kvorum.it.");
+  expect(await cluster.member("n1").metric("kvorum_node_ready")).toBe(0);
+  allow(both, both);
+  await untilReadiness("both are ready again", 200, "");
+  process.kill(cluster.nats.pid!, "SIGKILL");
+  await untilReadiness("both miss NATS", 503, "NATS is not connected");
 });

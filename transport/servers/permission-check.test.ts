@@ -33,3 +33,27 @@ it("R129: a denial of the idle bulk lane is found, and reported until NATS allow
   after(3);
   expect(publishes).toBe(0);
 });
+
+it.each([
+  ["subscription", "kvorum.c.7.*", "kvorum.", true],
+  ["publish", "kvorum.c.2.7", "kvorum.", true],
+  ["publish", "kvorum.c.2.7", "kvorum.c.2.", false],
+  ["subscription", "kvorum.c.join.*", "kvorum.c.join.", false],
+  ["publish", "kvorum-bulk.c.7.7", "kvorum-bulk.", false],
+] as const)(
+  "R72: a denied %s to %s, of all under %s, cuts a process off: %s",
+  (operation, subject, denied, want) => {
+    const clock = new VirtualClock();
+    const check = new PermissionCheck(clock);
+    const wire = {
+      publish: (probe: string): boolean => {
+        if (probe.startsWith(denied)) check.record({ operation: "publish", subject: probe }, wire);
+        return true;
+      },
+    };
+    check.record({ operation, subject }, wire);
+    expect(check.isCutOff()).toBe(want);
+    clock.advance(3 * deniedRetryMs);
+    expect(check.isCutOff()).toBe(false);
+  },
+);

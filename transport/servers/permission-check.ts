@@ -1,11 +1,15 @@
 import type { Cancel, Clock } from "#runtime";
 import { encodeJoinPacket, kindResponse } from "../mesh/join.ts";
-import { destinationOf, isBulkSubject, packetSubject } from "../mesh/subjects.ts";
-import { type Denial, deniedRetryMs } from "../wire.ts";
+import { destinationOf, isBulkSubject, joinAddress, packetSubject, sourceOf } from "../mesh/subjects.ts";
+import { type Denial, deniedRetryMs, type Wire } from "../wire.ts";
 import type { MovableWire } from "./movable-wire.ts";
 
 /** NATS confirms no permission. A denial has ended if this many retries have caused no error. */
 const keepMs = 2.5 * deniedRetryMs;
+/** The least time between two probes of the main lane. */
+const mainProbeGapMs = 1_000;
+
+const ignoredPacket = encodeJoinPacket(kindResponse, 0, new Uint8Array(0));
 
 /**
  * Knows which subjects NATS denies to this process (R129). The server reports each denied subscription and
@@ -16,18 +20,35 @@ export class PermissionCheck {
   readonly #clock: Clock;
   /** The last denial of each operation and lane. */
   readonly #last = new Map<string, Denial & { readonly atMs: number }>();
+  /** The last denial of the process's own inbox, or of a packet to itself. */
+  #cutOffMs = Number.NEGATIVE_INFINITY;
+  #mainProbeMs = Number.NEGATIVE_INFINITY;
   #cancel: Cancel = () => {};
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  readonly record = (denial: Denial): void => {
-    this.#last.set(`${denial.operation} ${isBulkSubject(denial.subject)}`, {
-      ...denial,
-      atMs: this.#clock.nowMs(),
-    });
-  };
+  /** @param mainWire - carries the probe that shows whether a denied publish concerns all destinations */
+  record(denial: Denial, mainWire?: Pick<Wire, "publish">): void {
+    const { operation, subject } = denial;
+    const atMs = this.#clock.nowMs();
+    this.#last.set(`${operation} ${isBulkSubject(subject)}`, { ...denial, atMs });
+    if (isBulkSubject(subject)) return;
+    const destination = destinationOf(subject);
+    const self = sourceOf(subject);
+    if (operation === "publish" ? destination === self : destination !== joinAddress) this.#cutOffMs = atMs;
+    else if (operation === "publish" && atMs - this.#mainProbeMs >= mainProbeGapMs) {
+      this.#mainProbeMs = atMs;
+      mainWire?.publish(subject.split(".").with(2, self).join("."), ignoredPacket);
+    }
+  }
+
+  /**
+   * Whether the process can send or receive no message at all (R72). It still serves without the bulk lane,
+   * the requests of joining processes, or one destination.
+   */
+  readonly isCutOff = (): boolean => this.#clock.nowMs() - this.#cutOffMs < keepMs;
 
   /** Describes the present denials; undefined if there is none. */
   readonly describe = (): string | undefined => {
@@ -42,11 +63,7 @@ export class PermissionCheck {
     const publish = (): void => {
       // The address is unknown until the node has joined.
       const [self] = bulkWire.subjects.map(destinationOf);
-      if (self !== undefined)
-        bulkWire.publish(
-          packetSubject("bulk", clusterName, self, self),
-          encodeJoinPacket(kindResponse, 0, new Uint8Array(0)),
-        );
+      if (self !== undefined) bulkWire.publish(packetSubject("bulk", clusterName, self, self), ignoredPacket);
       this.#cancel = this.#clock.after(self === undefined ? 500 : deniedRetryMs, publish);
     };
     bulkWire.onClose(() => this.#cancel());
