@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { cpuQuotaOf } from "./control-group.ts";
-import { idleMsOf, processCpu, spareCoresBetween } from "./cpu.ts";
+import { coreTimesOf, processCpu, spareCoresBetween } from "./cpu.ts";
 
 function rootWith(files: Record<string, string>): string {
   const root = mkdtempSync(join(tmpdir(), "kvorum-cpu-"));
@@ -48,15 +48,28 @@ it.each<[string, Record<string, string>, object | undefined]>([
 it("counts the idle time of only the cores on which the process may run", () => {
   const cores = [0, 1, 2, 3].map((core) => `cpu${core} 5 0 5 ${10 ** core} 1 0 0 0`);
   const stat = { "proc/stat": ["cpu  20 0 20 1111 4 0 0 0", ...cores].join("\n") };
-  expect(idleMsOf(rootWith(stat))).toBe(11_150);
-  expect(idleMsOf(rootWith({ ...stat, "proc/self/status": "Name:\tnode\nCpus_allowed_list:\t0,2-3" }))).toBe(
-    11_040,
-  );
+  expect(coreTimesOf(false, rootWith(stat))).toEqual({ freeMs: 11_150, takenMs: 400 });
+  const pinned = rootWith({ ...stat, "proc/self/status": "Name:\tnode\nCpus_allowed_list:\t0,2-3" });
+  expect(coreTimesOf(false, pinned)).toEqual({ freeMs: 11_040, takenMs: 300 });
+});
+
+it("counts nice work as free time, unless the process is nice itself, and stolen time as taken", () => {
+  const root = rootWith({ "proc/stat": "cpu0 1 20 2 300 0 7 7 4 0 0" });
+  expect(coreTimesOf(false, root)).toEqual({ freeMs: 3_200, takenMs: 70 });
+  expect(coreTimesOf(true, root)).toEqual({ freeMs: 3_000, takenMs: 270 });
+});
+
+it("R124: a process that fills its only core is not contended, unless others take much of it", () => {
+  const from = { atMs: 0, usedMs: 0, freeMs: 1, takenMs: 0, quota: undefined };
+  const to = { ...from, atMs: 1_000, takenMs: 1_000 };
+  expect(spareCoresBetween(from, { ...to, usedMs: 900 })).toBe(Infinity);
+  expect(spareCoresBetween(from, { ...to, usedMs: 500 })).toBe(0);
+  expect(spareCoresBetween(from, { ...to, usedMs: 1_000, takenMs: 2_000 })).toBe(0);
 });
 
 it("an exhausted quota leaves no spare core only if other processes have used it", () => {
-  const from = { atMs: 0, usedMs: 0, idleMs: 1, quota: { cores: 2, throttledMs: 0 } };
-  const to = { atMs: 1_000, idleMs: 6_001, quota: { cores: 2, throttledMs: 900 } };
+  const from = { atMs: 0, usedMs: 0, freeMs: 1, takenMs: 0, quota: { cores: 2, throttledMs: 0 } };
+  const to = { atMs: 1_000, freeMs: 6_001, takenMs: 3_000, quota: { cores: 2, throttledMs: 900 } };
   expect(spareCoresBetween(from, { ...to, usedMs: 600 })).toBe(0);
   expect(spareCoresBetween(from, { ...to, usedMs: 1_900 })).toBe(6);
 });

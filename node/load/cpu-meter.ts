@@ -14,7 +14,7 @@ const recentMs = 1_000;
 const saturatedShare = 0.9;
 /** From this share of its capacity on, a node's own CPU time explains its delays (R39). */
 const workingShare = 0.6;
-/** A node is contended if fewer cores than this share of its capacity are idle. */
+/** A node is contended if other processes leave fewer cores free than this share of its capacity. */
 const spareShareMin = 0.25;
 /** With less estimated work, in µs per second, the requests do not explain all of a node's CPU time. */
 const idleUsPerSecond = 5_000;
@@ -77,7 +77,7 @@ export class CpuMeter {
 
   /**
    * Whether this node has just reached its own limit. A read at a follower costs more in total, so a node
-   * whose machine has no idle core does not ask for that.
+   * whose machine other processes have filled does not ask for that.
    */
   get isSaturated(): boolean {
     return this.#isSaturated;

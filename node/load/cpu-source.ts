@@ -6,7 +6,10 @@ export interface CpuCounters {
   readonly loopBusyMs: number;
   /** The CPU quota of its container; infinite without one. */
   readonly quotaCores: number;
-  /** The cores of its machine that have lately been idle; 0 if other processes exhaust its quota. */
+  /**
+   * The cores that other processes have lately left free on its machine. It is 0 if they exhaust its quota,
+   * and infinite if they use too little to compete with it.
+   */
   readonly spareCores: number;
 }
 
