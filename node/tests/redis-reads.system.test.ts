@@ -53,6 +53,18 @@ it("a MULTI that only reads does not create the keyspace of its database", async
   expect(cluster.front.routes.keyspace("redis-4")).toBeUndefined();
 });
 
+it("R74: WATCH creates no keyspace, and EXEC notices what has changed since it was missing", async () => {
+  const exec = async (...commands: string[]) => (await cluster.redis("MULTI", ...commands, "EXEC")).at(-1);
+  await cluster.redis("SELECT 5", "WATCH a z");
+  expect(await exec("GET a")).toBe("$-1");
+  expect(cluster.front.routes.keyspace("redis-5")).toBeUndefined();
+  await cluster.redis("WATCH a z");
+  expect(await exec("INCR a")).toBe(":1");
+  await cluster.redis("SELECT 6", "WATCH a", "SET a 1", "DEL a");
+  expect(await exec("INCR a")).toBe("*-1");
+  await cluster.redis("SELECT 0");
+});
+
 it("R82: a standby serves an MGET that takes the log", async () => {
   expect((await cluster.send("PUT /v1/admin/standby", {}, "admin")).status).toBe(200);
   // A mark advances the shard's clock, and a standby accepts it.

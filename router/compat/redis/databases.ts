@@ -1,4 +1,4 @@
-import type { Attribution, GroupId, Txn, TxnOp } from "#proto";
+import type { Attribution, GroupId, Txn, TxnCompare, TxnOp, TxnOpResult } from "#proto";
 import {
   executeOps,
   type Failure,
@@ -73,11 +73,10 @@ export class Databases {
 
   #perform(keyspace: string, request: KeyRequest, done: OpDone): void {
     const { ops } = request;
-    const isRead = ops.every(({ kind }) => kind === "get");
     let isCreating = false;
     executeOps(this.#router, { ...request, keyspace, timeoutMs }, (outcome, index) => {
       if (!isMissing(outcome)) return done(outcome, index);
-      if (isRead) return done(absent, index);
+      if (ops.every(isRead)) return done(resultWithoutKeyspace(ops[index]), index);
       // All operations fail together, so create the keyspace and retry only once.
       if (isCreating) return;
       isCreating = true;
@@ -103,20 +102,19 @@ export class Databases {
 
   #transact(intent: TxnIntent, done: (outcome: TxnOutcome) => void): void {
     const { keyspace, txn } = intent;
-    const { if: conditions, then: ops } = txn;
     this.#router.execute(intent, (outcome) => {
       if (!isMissing(outcome)) return done(outcome);
-      // A reader may lack the permission to create a keyspace, and a standby would reject that.
-      if (conditions.length === 0 && ops.every(({ kind }) => kind === "get"))
-        return done({
-          kind: "applied",
-          succeeded: true,
-          results: ops.map(() => absent),
-          replayed: false,
-          attempts: 0,
-        });
+      // A key that was marked while its keyspace existed has been deleted with it.
+      const succeeded = txn.if.every((compare) => !("revision" in compare) || compare.revision === 0);
+      const ops = succeeded ? txn.then : txn.else;
+      if (ops.every(isRead)) {
+        const results = ops.map(resultWithoutKeyspace);
+        return done({ kind: "applied", succeeded, results, replayed: false, attempts: 0 });
+      }
+      // No key has changed until now. A write that wins the race for the new keyspace fails the condition.
+      const ifAbsent = txn.if.map(({ key }): TxnCompare => ({ kind: "exists", key, exists: false }));
       this.#create(keyspace, (failure) => {
-        if (failure === undefined) this.#router.execute(intent, done);
+        if (failure === undefined) this.#router.execute({ ...intent, txn: { ...txn, if: ifAbsent } }, done);
         else done(failure);
       });
     });
@@ -145,7 +143,17 @@ export class Databases {
   }
 }
 
-const absent = { kind: "absent" } as const;
+function isRead({ kind }: TxnOp): boolean {
+  return kind === "get" || kind === "mark";
+}
+
+/**
+ * Only a write creates a keyspace, because a reader may lack that permission. No shard has a mark of revision
+ * 0, so the condition of such a mark fails once the keyspace exists (R74).
+ */
+function resultWithoutKeyspace(op: TxnOp | undefined): TxnOpResult {
+  return op?.kind === "mark" ? { kind: "touched", revision: 0 } : { kind: "absent" };
+}
 
 export function isMissing(outcome: { readonly kind: string; readonly code?: string }): boolean {
   return outcome.kind === "failed" && outcome.code === "no_such_keyspace";

@@ -1,12 +1,4 @@
-import {
-  type Attribution,
-  type GroupId,
-  hasFeature,
-  latin1Of,
-  reservationLimits,
-  type TxnCompare,
-  type TxnOp,
-} from "#proto";
+import { type Attribution, type GroupId, hasFeature, latin1Of, type TxnCompare, type TxnOp } from "#proto";
 import type { Permissions } from "#router/http";
 import type { Failure, ReadSpec, TxnOutcome } from "#router/routing";
 import type { KeyWork, OpResult, Responder } from "./command.ts";
@@ -16,6 +8,9 @@ import { errorOf, isClusterFailure, replyOf } from "./errors.ts";
 import { confirmGets, fitsTransaction, tooLargeToBeAtomic } from "./multi-key.ts";
 import { PendingCommand } from "./pending-command.ts";
 import { nullArray, type Reply } from "./reply.ts";
+
+/** Limits the keys of scripts that start together. Each of them conflicts with a write of any of those. */
+const groupKeysMax = 32;
 
 export interface PipelineOptions extends Pick<CommandQueueOptions, "clock" | "limits" | "unread"> {
   readonly databases: Databases;
@@ -121,7 +116,7 @@ export class Pipeline {
       const added = [...names].filter((name) => !last.keys.has(name));
       const hasSameKeys = added.length === 0 && names.size === last.keys.size;
       const isInShard = shard !== undefined && shard === last.shard;
-      if (hasSameKeys || (isInShard && last.keys.size + added.length <= reservationLimits.keysMax)) {
+      if (hasSameKeys || (isInShard && last.keys.size + added.length <= groupKeysMax)) {
         for (const name of added) last.keys.add(name);
         last.scripts.push(script);
         return;
