@@ -29,7 +29,13 @@ export interface Script {
 
 /** One command of a job. `compile` only checks the syntax. */
 export type Step =
-  | (Script & { readonly kind: "script"; readonly keys: readonly string[]; readonly args: readonly string[] })
+  | (Script & {
+      readonly kind: "script";
+      readonly keys: readonly string[];
+      readonly args: readonly string[];
+      /** Set by `EVAL_RO` and `EVALSHA_RO`. */
+      readonly isReadOnly?: boolean;
+    })
   | (Script & { readonly kind: "compile" })
   | { readonly kind: "command"; readonly args: readonly string[] };
 
@@ -51,6 +57,7 @@ export interface Batch {
   /** Each job is one script, or the commands of one `MULTI`. They run in order. */
   readonly jobs: readonly (readonly Step[])[];
   readonly keys: readonly ReadKey[];
+  /** The time of the first step. Each further one is a microsecond later, as commit times are. */
   readonly wallMicros: number;
   /** For `math.random`. */
   readonly seed: number;

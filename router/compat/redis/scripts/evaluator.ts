@@ -55,15 +55,19 @@ class Evaluator {
   #keys: LocalKeys;
   #halt: Halt | undefined;
   #replyBytes = 0;
+  /** The time of the current step. */
+  #wallMicros: number;
+  #isReadOnly = false;
 
   constructor(lua: Lua, batch: Batch) {
     this.#lua = lua;
     this.#batch = batch;
+    this.#wallMicros = batch.wallMicros;
     this.#keys = LocalKeys.of(batch.keys, this.#wallMs());
     this.progress = { results: [], commits: [], keys: this.#keys, opCount: 0, changedBytes: 0 };
   }
 
-  readonly #wallMs = (): number => Math.floor(this.#batch.wallMicros / 1000);
+  readonly #wallMs = (): number => Math.floor(this.#wallMicros / 1000);
 
   /** The key that the first unfinished job needs. */
   get missingKey(): string | undefined {
@@ -118,12 +122,14 @@ class Evaluator {
   }
 
   *#runJob(steps: readonly Step[]): Generator<ScriptStep, PlainReply[] | Halt, PlainReply> {
-    this.#keys = this.progress.keys.next();
+    this.#keys = this.progress.keys.next(this.#wallMs());
     this.#halt = undefined;
     const replies: PlainReply[] = [];
     const bytesMax = this.#replyBytes + scriptLimits.replyBytesMax;
     for (const step of steps) {
+      this.#isReadOnly = step.kind === "script" && step.isReadOnly === true;
       const reply = step.kind === "command" ? this.#call(step.args.map(bytesOfText)) : yield step;
+      this.#wallMicros += 1;
       this.#replyBytes += bytesOf(reply);
       if (this.#replyBytes > bytesMax)
         this.#halt ??= { limit: `the replies exceed ${scriptLimits.replyBytesMax} bytes` };
@@ -152,13 +158,15 @@ class Evaluator {
     const command = Object.hasOwn(keyCommands, name) ? keyCommands[name] : undefined;
     if (name === "TIME") {
       checkArity(name, timeCommand, args);
-      return timeReply(this.#batch.wallMicros);
+      return timeReply(this.#wallMicros);
     }
     if (command === undefined)
       throw new ReplyError(
         `ERR Unknown Redis command called from script: a script can call TIME and the commands on string keys, but not ${name}`,
       );
     checkArity(name, command, args);
+    if (this.#isReadOnly && command.flags.includes("write"))
+      throw new ReplyError("ERR Write commands are not allowed from read-only scripts.");
     const { valueBytesMax } = this.#batch;
     return this.#perform(
       command.work(args, { name: name.toLowerCase(), valueBytesMax, wallMs: this.#wallMs }),

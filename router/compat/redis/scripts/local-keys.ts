@@ -49,11 +49,11 @@ export class LocalKeys {
   }
 
   /** The keys for the next job, which writes only its own changes. */
-  next(): LocalKeys {
+  next(nowMs: number): LocalKeys {
     const entries = new Map(this.#entries);
     for (const [key, { current, change }] of entries)
       if (change !== "none") entries.set(key, unchanged(current));
-    return new LocalKeys(this.#read, this.#nowMs, entries);
+    return new LocalKeys(this.#read, nowMs, entries);
   }
 
   /** The size of the changed values, before and after. Key history saves the former. */

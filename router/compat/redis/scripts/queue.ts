@@ -1,6 +1,6 @@
 import { hasFeature, reservationLimits, type TxnCompare } from "#proto";
 import type { HttpLimits } from "#router/http";
-import { type Procedure, type ReservationApi, run, sleep, type TxnOutcome, wait } from "#router/routing";
+import { type Procedure, type ReservationApi, run, type TxnOutcome, wait } from "#router/routing";
 import type { Clock, Random } from "#runtime";
 import { keyspaceOf, timeoutMs } from "../databases.ts";
 import { errorOf, noAuthText } from "../errors.ts";
@@ -23,7 +23,8 @@ const batchBytesMax = 1024 * 1024;
 /** Routers that contend for a key usually win in turn, and an exclusive reservation pauses them all. */
 const optimisticMsMax = 250;
 const slowMs = 100;
-const dueKeyPauseMs = 20;
+/** A shard's clock that is further ahead than this is not a reading of the present (R25). */
+const skewMicrosMax = 500_000;
 
 /** The state of the tries to finish one batch. */
 interface Tries {
@@ -179,11 +180,6 @@ export class ScriptQueue {
     const { clock } = this.#options;
     // Jobs that only read need no marks, and a snapshot cannot conflict.
     if (isReadOnly && this.#watched.length === 0) return yield* this.#read(tries.keys, true);
-    if ((reread ?? stale).hasDueKey(clock.wallMicros() / 1000)) {
-      // No commit can succeed until the shard has deleted the key.
-      yield* sleep(clock, dueKeyPauseMs);
-      return yield* this.#read(tries.keys);
-    }
     if (clock.nowMs() - tries.startMs < optimisticMsMax) return reread ?? (yield* this.#read(tries.keys));
     yield* this.#reserve(stale);
     return yield* this.#read(tries.keys);
@@ -227,7 +223,7 @@ export class ScriptQueue {
     let inputs = earlier;
     const batchOf = (): Batch => {
       this.#dropEnded();
-      inputs ??= { wallMicros: clock.wallMicros(), seed: random.below(2 ** 30), lastJob: this.#added };
+      inputs ??= { wallMicros: timeAfter(view, clock), seed: random.below(2 ** 30), lastJob: this.#added };
       const { wallMicros, seed, lastJob } = inputs;
       const jobs = this.#nextJobs(jobsMax, view.isSnapshot ? Math.min(lastJob, this.#lastCovered) : lastJob);
       return {
@@ -341,7 +337,7 @@ export class ScriptQueue {
       id: random.hex(16),
       owner: permissions.principal.name,
       keyspace: keyspaceOf(database),
-      keys: writable.slice(0, reservationLimits.keysMax).map(({ key }) => ({ key: bytesOfText(key) })),
+      keys: writable.map(({ key }) => ({ key: bytesOfText(key) })),
       ageMs: Math.floor(clock.nowMs() - (this.#jobs[0]?.startMs ?? clock.nowMs())),
       ttlMs: reservationLimits.ttlMsMax,
       isExclusive: true,
@@ -381,6 +377,12 @@ export class ScriptQueue {
     const jobs = this.#jobs.splice(0, outcomes.length);
     for (const [i, outcome] of outcomes.entries()) jobs[i]?.done(outcome);
   }
+}
+
+/** The present, but after the read of the view: `TIME` must not go back from one node's script to the next. */
+function timeAfter({ readMicros }: View, clock: Clock): number {
+  const wallMicros = clock.wallMicros();
+  return readMicros >= wallMicros && readMicros < wallMicros + skewMicrosMax ? readMicros + 1 : wallMicros;
 }
 
 const timedOut = `CLUSTERDOWN the script has not committed within ${timeoutMs} ms, because other scripts were slow or its keys kept changing; nothing was written`;

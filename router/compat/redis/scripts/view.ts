@@ -25,6 +25,8 @@ export class View {
   /** One for each key that the token may read, unless this is a snapshot. */
   readonly conditions: TxnCompare[] = [];
   valueBytes = 0;
+  /** The latest of the shards' clocks at the marks. */
+  readMicros = 0;
   /** The keys were read by one transaction, without marks. Such a view allows no write. */
   readonly isSnapshot: boolean;
   readonly #access: Access;
@@ -37,11 +39,6 @@ export class View {
   /** Whether all keys had their values at one instant. */
   get isConsistent(): boolean {
     return this.isSnapshot || this.conditions.length <= 1;
-  }
-
-  /** Whether the TTL of a key has ended. Its condition then fails, although a read still finds it (R26). */
-  hasDueKey(wallMs: number): boolean {
-    return this.keys.some(({ stored }) => (stored?.expiresMs ?? Number.POSITIVE_INFINITY) <= wallMs);
   }
 
   /**
@@ -80,6 +77,7 @@ export class View {
     if (mark?.kind !== "touched") return failureOf(mark);
     if (get?.kind !== "found" && get?.kind !== "absent") return failureOf(get);
     this.conditions.push({ kind: "unmodified", key: bytesOfText(checked.key), revision: mark.revision });
+    this.readMicros = Math.max(this.readMicros, mark.revision);
     this.#add(checked, get);
     return this.valueBytes > scriptLimits.valueBytesMax ? valuesTooLarge() : undefined;
   }
