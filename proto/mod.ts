@@ -624,6 +624,15 @@ export {
   scrubRequestCodec,
 } from "./rpc/scrub.ts";
 export {
+  type CacheRequest,
+  type CacheResponse,
+  decodeCacheRequest,
+  decodeCacheResponse,
+  encodeCacheRequest,
+  encodeCacheResponse,
+  sharedCacheMethod,
+} from "./rpc/shared-cache.ts";
+export {
   type KeyHead,
   type KeyRate,
   keyIdOf,
