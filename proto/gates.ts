@@ -130,6 +130,8 @@ export const gates = {
   separateWrites: 11,
   /** A job holds the tasks of the shards that its splits will create. */
   plannedParts: 11,
+  /** Placement counts the failures of each node (R140). */
+  nodeFailures: 11,
 } as const;
 
 export type Feature = keyof typeof gates;

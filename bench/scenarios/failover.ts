@@ -61,6 +61,8 @@ export async function measureFailover(kvorum: Kvorum, options: FailoverOptions):
     await untilHealthy(kvorum, admin, shards);
     await delay(warmUpMs);
     for (let number = 1; number <= kills; number++) {
+      // A node that is killed again and again would otherwise wait minutes for its leaders (R140).
+      if (number > 1) await admin.send("POST", "/v1/admin/rebalance");
       const coresSince = meterCores();
       await delay(calmMs);
       cores.push(coresSince());

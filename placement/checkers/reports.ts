@@ -1,4 +1,5 @@
-import { type Checker, unsteadyShards } from "../model/model.ts";
+import { hasFeature } from "#proto";
+import { type Checker, settledAfterMs, unsteadyShards } from "../model/model.ts";
 import { sameLabels } from "../state/apply/nodes.ts";
 import { isNewerDescriptor } from "../state/apply/shards.ts";
 import type { Command } from "../state/commands.ts";
@@ -35,6 +36,19 @@ export const recordNodes: Checker = (model) => {
     }
   }
   return commands;
+};
+
+/**
+ * Records the return of a node from a failure, before the node has settled and could get leaders (R140). The
+ * absence of a node that is drained or leaving is planned.
+ */
+export const recordFailures: Checker = ({ state, nodes, nowMs }) => {
+  if (!hasFeature(state.cluster?.version, "nodeFailures")) return [];
+  return [...nodes.values()].flatMap(({ row, reported }): Command[] => {
+    if (reported?.returnReport === undefined || nowMs - reported.sinceMs >= settledAfterMs) return [];
+    if (row.membership !== "active" || row.failures?.report === reported.returnReport) return [];
+    return [{ name: "node.failed", id: row.id, report: reported.returnReport }];
+  });
 };
 
 /**

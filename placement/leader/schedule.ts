@@ -6,7 +6,7 @@ import { checkJoint, checkLearners, checkPlacementVoters } from "../checkers/mem
 import { checkMerges } from "../checkers/merges.ts";
 import { checkRepair } from "../checkers/repair.ts";
 import { checkReplicaCount } from "../checkers/replica-count.ts";
-import { raiseClusterVersion, recordEpochs, recordNodes } from "../checkers/reports.ts";
+import { raiseClusterVersion, recordEpochs, recordFailures, recordNodes } from "../checkers/reports.ts";
 import { recordFullKeyspaces } from "../checkers/size-limits.ts";
 import { checkSplits, recordSplits } from "../checkers/splits.ts";
 import { checkTemperatures } from "../checkers/temperatures.ts";
@@ -27,6 +27,7 @@ type SlicedChecker = (model: Model) => Steps<readonly Command[]>;
 /** These record reported facts in the log. All of them run in every pass. */
 const recorders: readonly Checker[] = [
   recordNodes,
+  recordFailures,
   raiseClusterVersion,
   recordEpochs,
   recordSplits,

@@ -25,6 +25,8 @@ export interface ReportedNode {
   readonly lastSeenMs: number;
   /** Since when the node has reported without a gap, on the monotonic clock. */
   readonly sinceMs: number;
+  /** Identifies the report at `sinceMs`, if that has ended a silence which the node had not announced. */
+  readonly returnReport?: string | undefined;
   /** The latest offsets of its wall clock from the leader's monotonic clock, in µs, oldest first. */
   readonly clockOffsets: readonly number[];
   readonly diskFreeBytes: number;
@@ -142,6 +144,8 @@ export class ReportStore {
     if (!isSameDamage) this.touch(node);
     const offset = report.wallMicros - Math.round(receivedMs * 1000);
     const steady = same !== undefined && nowMs - same.lastSeenMs <= gapMs;
+    const hasFailed = !steady && previous !== undefined && previous.isStopping !== true;
+    const returnReport = hasFailed ? `${boot} ${report.sequence}` : undefined;
     const replicas = previous?.replicas ?? new Map<GroupId, ReplicaReport>();
     this.#nodes.set(node, {
       boot,
@@ -149,6 +153,7 @@ export class ReportStore {
       info,
       lastSeenMs: nowMs,
       sinceMs: steady ? same.sinceMs : nowMs,
+      returnReport: steady ? same.returnReport : returnReport,
       clockOffsets: [...(same?.clockOffsets ?? []), offset].slice(-clockSamples),
       diskFreeBytes: report.diskFreeBytes,
       diskTotalBytes: report.diskTotalBytes,

@@ -3,11 +3,13 @@ import { gates } from "#proto";
 import type { Model } from "../model/model.ts";
 import type { ReportedNode } from "../model/reports.ts";
 import { complete } from "../model/steps.ts";
+import type { NodeRow } from "../state/records.ts";
+import { MachineFixture } from "../testing/machine-fixture.ts";
 import { modelOf } from "../testing/model-fixture.ts";
 import { balanceLeaders } from "./balance-leaders.ts";
 
 /** The transfers to node 3, which leads none of 15 shards and has reported for `upMs`. */
-function transfers(upMs: number, lagOfShard1 = 0): number {
+function transfers(upMs: number, lagOfShard1 = 0, failures?: NodeRow["failures"]): number {
   const shards = Array.from({ length: 15 }, (_, i) => ({
     id: i + 1,
     on: i % 2 === 0 ? [1, 2, 3] : [2, 1, 3],
@@ -16,7 +18,12 @@ function transfers(upMs: number, lagOfShard1 = 0): number {
   const reported = { sinceMs: base.nowMs - upMs, replicas: new Map() } as unknown as ReportedNode;
   const model: Model = {
     ...base,
-    nodes: new Map([...base.nodes].map(([id, node]) => [id, id === 3 ? { ...node, reported } : node])),
+    nodes: new Map(
+      [...base.nodes].map(([id, node]) => [
+        id,
+        id === 3 ? { ...node, row: { ...node.row, ...(failures && { failures }) }, reported } : node,
+      ]),
+    ),
     shards: new Map(
       [...base.shards].map(([id, shard]) => {
         if (id !== 1 || shard.lead === undefined) return [id, shard];
@@ -36,6 +43,25 @@ it("a started node gets its share of the leaders over five seconds", () => {
 
 it("a started node gets no leader while one of its voters is behind, for at most a minute", () => {
   expect([10_000, 60_000].map((upMs) => transfers(upMs, 10_000))).toEqual([0, 5]);
+});
+
+it("R140: a node that has failed three times gets leaders after 27 s, whoever leads placement", () => {
+  const { wallMicros } = modelOf(1, []);
+  const after = (upMs: number, returnedMs = upMs): number =>
+    transfers(upMs, 0, { count: 3, atMicros: wallMicros - returnedMs * 1000, report: "" });
+  expect([after(26_000), after(28_000)]).toEqual([0, 5]);
+  // A new placement leader, and a clock that was set back.
+  expect([after(10_000, 26_000), after(10_000, 28_000), after(28_000, -1e9)]).toEqual([0, 5, 5]);
+});
+
+it("R140: the count of a node's failures is bounded, decays, and takes each return once", () => {
+  const fixture = new MachineFixture({ shards: 1, replicas: 1, partition: "hash" });
+  const fail = (report: string, minute: number): number | undefined => {
+    fixture.one({ name: "node.failed", id: 1, report }, minute * 60_000_000);
+    return fixture.machine.state.nodes.get(1)?.failures?.count;
+  };
+  expect([..."aabcdef"].map((report) => fail(report, 1))).toEqual([1, 1, 2, 3, 4, 5, 5]);
+  expect([fail("g", 32), fail("h", 200)]).toEqual([4, 1]);
 });
 
 it("a leader stays while it sends a snapshot", () => {

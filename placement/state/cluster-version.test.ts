@@ -4,6 +4,7 @@ import { MachineFixture } from "../testing/machine-fixture.ts";
 import { modelOf } from "../testing/model-fixture.ts";
 import { checkClusterVersion } from "./command-versions.ts";
 import type { Command, CommandResult } from "./commands.ts";
+import { recoverPlacement } from "./recovery.ts";
 import { loadState } from "./tables.ts";
 
 const join = (node: string, supports: number): Command => {
@@ -30,6 +31,24 @@ describe("the cluster version (R11)", () => {
     expect(one({ name: "cluster.raise", version: 2 })).toEqual({ ok: true, value: 2 });
     expect(one({ name: "cluster.raise", version: 1 })).toMatchObject({ ok: false });
     expect(version()).toBe(2);
+  });
+
+  it("a recovery converts the rows as an upgrade does, so chosen boundaries stay pinned", () => {
+    const fixture = new MachineFixture({ shards: 1, replicas: 1, partition: "hash" });
+    const bounds = [Uint8Array.of(), Uint8Array.of(7), Uint8Array.of()];
+    const layout = { partition: "range", slots: 0, replicas: 1, bounds, placements: [[1], [1]] } as const;
+    expect(fixture.one({ name: "keyspace.create", keyspace: "k", ...layout, reason: "" })).toMatchObject({
+      ok: true,
+    });
+    const { engine } = fixture;
+    const pins = () => [...loadState(engine).shards.values()].map(({ isPinned }) => isPinned);
+    expect(pins()).toEqual([undefined, undefined]);
+    const { own, counters, shards: rows } = fixture.machine.state;
+    const shards = [...rows.values()].map(({ descriptor }) => descriptor);
+    const rest = { left: [], lost: [], manifest: [], secret: "s", recoveredMicros: 9 };
+    const recovery = { ...rest, clusterId: "d".repeat(32), own, counters, shards };
+    fixture.write((tx) => recoverPlacement(engine, tx.batch, recovery, 9));
+    expect(pins()).toEqual([true, true]);
   });
 
   it("an older build cannot join, and the error names the remedy", () => {

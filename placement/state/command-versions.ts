@@ -10,6 +10,7 @@ const since: Readonly<Record<Command["name"], number>> = {
   "node.join": 1,
   "node.refresh": 1,
   "node.liveness": 1,
+  "node.failed": gates.nodeFailures,
   "node.update": 1,
   "node.membership": 1,
   "node.delete": 1,

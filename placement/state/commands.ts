@@ -34,6 +34,8 @@ const records = {
         supports: "ClusterVersion",
       },
       "node.liveness": { id: "positive", down: "boolean" },
+      /** The node has returned from a failure. It is counted once for each `report`. */
+      "node.failed": { id: "positive", report: "string" },
       "node.update": { id: "positive", labels: "StoredLabels?", weight: "number?" },
       /**
        * Drains, undrains, decommissions or recommissions a node. The membership changes at once, and the job

@@ -141,6 +141,8 @@ const records = {
     shard: "uint?",
   },
   ClockRow: { micros: "uint" },
+  /** A node's recent failures, as counted at its last return from one. `report` identifies that return. */
+  NodeFailures: { count: "positive", atMicros: "uint", report: "string" },
   NodeRow: {
     id: "positive",
     name: "string",
@@ -160,6 +162,8 @@ const records = {
     drainUntilMicros: "uint?",
     /** The highest cluster version that its build supports, as last reported. */
     supports: "ClusterVersion",
+    /** Needs `gates.nodeFailures`. */
+    failures: "NodeFailures?",
   },
   DeletedNodeRow: { name: "string" },
   /** The initial membership of a shard, from which its `create` orders are built (R5, R32). */

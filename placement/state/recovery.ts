@@ -9,8 +9,9 @@ import {
 } from "#proto";
 import type { Batch, Engine } from "#storage";
 import { originOf } from "./apply/boundaries.ts";
+import { upgradeState } from "./apply/nodes.ts";
 import { finish } from "./apply/operations.ts";
-import { clusterAt, tierFieldsOf } from "./apply/tiers.ts";
+import { tierFieldsOf } from "./apply/tiers.ts";
 import { type Command, encodeCommand } from "./commands.ts";
 import { decodeEntry, encodeEntry } from "./machine.ts";
 import type { Counters } from "./records.ts";
@@ -96,7 +97,7 @@ export function recoverPlacement(
   const { cluster } = state;
   if (cluster === undefined) throw new Error("this node has no placement state");
   const { clusterId: id, secret, recoveredMicros } = recovery;
-  tables.putCluster({ ...clusterAt(state, cluster, supportedClusterVersion), id, secret });
+  upgradeState(tables, { ...cluster, id, secret }, supportedClusterVersion);
   tables.putCounters(recovery.counters);
   tables.putOwn(recovery.own);
   for (const keyspace of [...state.keyspaces.values()]) tables.putKeyspace({ ...keyspace, recoveredMicros });

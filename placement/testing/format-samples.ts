@@ -316,6 +316,7 @@ export const commands: readonly Command[] = [
   { name: "archive.base", archive: "a" },
   { name: "archive.forget", archive: "a" },
   { name: "keyspace.size", size: { id: 3, bytes: 5, peakBytes: 9, shrunkMicros: 12, deletedBytes: 4 } },
+  { name: "node.failed", id: 3, report: "b 1" },
 ];
 
 const identity = { id: 3, name: "n3", nonce: "abc", joinedMicros: 11 };
@@ -341,6 +342,7 @@ export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
   own: (t) => t.putOwn(shard),
   node: (t) => t.putNode(node),
   "node, down": (t) => t.putNode({ ...node, downSinceMicros: 12, drainUntilMicros: 13 }),
+  "node, failed": (t) => t.putNode({ ...node, failures: { count: 2, atMicros: 12, report: "b 1" } }),
   "node, deleted": (t) => t.deleteNode(node),
   keyspace: (t) => t.putKeyspace(keyspace),
   "keyspace, recovered": (t) => t.putKeyspace({ ...keyspace, ownReplicas: true, recoveredMicros: 12 }),

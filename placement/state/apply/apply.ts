@@ -8,7 +8,16 @@ import { checked } from "./invariants.ts";
 import { beginJob, endJob, extendJob, settleTask } from "./jobs.ts";
 import { setKeyspaceHistory, setLiveSize } from "./key-history.ts";
 import { decideMerge } from "./merges.ts";
-import { changeMembership, deleteNode, join, liveness, raiseVersion, refresh, update } from "./nodes.ts";
+import {
+  changeMembership,
+  countFailure,
+  deleteNode,
+  join,
+  liveness,
+  raiseVersion,
+  refresh,
+  update,
+} from "./nodes.ts";
 import { advanceOperation, beginOperation, decideSplit, endOperation, finish } from "./operations.ts";
 import { type Applied, done, rejected } from "./result.ts";
 import { applyScrubCommand, isScrubCommand, trackScrubs } from "./scrubs.ts";
@@ -55,21 +64,10 @@ function cancelOperationsOfEndedJobs(tables: Tables, stampMicros: number): NewEv
 
 function applyOne(tables: Tables, command: Command, stampMicros: number): Applied {
   if (isScrubCommand(command)) return applyScrubCommand(tables, command, stampMicros);
+  if (isOfNode(command)) return applyToNode(tables, command, stampMicros);
   if (isOfKeyspace(command)) return applyToKeyspace(tables, command, stampMicros);
   if (isArchiveCommand(command)) return applyArchiveCommand(tables, command, stampMicros);
   switch (command.name) {
-    case "node.join":
-      return join(tables, command, stampMicros);
-    case "node.refresh":
-      return refresh(tables, command);
-    case "node.liveness":
-      return liveness(tables, command, stampMicros);
-    case "node.update":
-      return update(tables, command, stampMicros);
-    case "node.membership":
-      return changeMembership(tables, command, stampMicros);
-    case "node.delete":
-      return deleteNode(tables, command, stampMicros);
     case "shards.tier":
       return setShardsTier(tables, command, stampMicros);
     case "shards.quiet":
@@ -128,6 +126,31 @@ function applyOne(tables: Tables, command: Command, stampMicros: number): Applie
 
 function isArchiveCommand(command: Command): command is Parameters<typeof applyArchiveCommand>[1] {
   return command.name.startsWith("archive.");
+}
+
+type NodeCommand = Extract<Command, { readonly name: `node.${string}` }>;
+
+function isOfNode(command: Command): command is NodeCommand {
+  return command.name.startsWith("node.");
+}
+
+function applyToNode(tables: Tables, command: NodeCommand, stampMicros: number): Applied {
+  switch (command.name) {
+    case "node.join":
+      return join(tables, command, stampMicros);
+    case "node.refresh":
+      return refresh(tables, command);
+    case "node.liveness":
+      return liveness(tables, command, stampMicros);
+    case "node.failed":
+      return countFailure(tables, command, stampMicros);
+    case "node.update":
+      return update(tables, command, stampMicros);
+    case "node.membership":
+      return changeMembership(tables, command, stampMicros);
+    case "node.delete":
+      return deleteNode(tables, command, stampMicros);
+  }
 }
 
 type KeyspaceCommand = Extract<Command, { readonly name: `keyspace.${string}` }>;

@@ -1,12 +1,14 @@
 import { buildTooOldError, hasFeature, isName, type Membership } from "#proto";
 import { plural } from "#runtime";
 import type { CommandOf } from "../commands.ts";
+import { failureCountAt, failureCountMax, leaderWaitMs } from "../failures.ts";
+import type { ClusterRow } from "../records.ts";
 import { findNode, groupsOn, nextNodeId } from "../state.ts";
 import type { Tables } from "../tables.ts";
+import { hasColdLabel } from "../tiers.ts";
 import { pinEarlierShards } from "./boundaries.ts";
 import { beginJob, cancelJobOf } from "./jobs.ts";
 import { type Applied, done, nameRule, rejected } from "./result.ts";
-import { clusterAt } from "./tiers.ts";
 
 /**
  * Applies the commands for nodes.
@@ -68,11 +70,22 @@ export function raiseVersion(tables: Tables, c: CommandOf<"cluster.raise">, stam
   const outdated = [...nodes.values()].find((row) => row.supports < c.version);
   if (outdated !== undefined)
     return rejected(`${outdated.name} only supports cluster version ${outdated.supports}`);
-  if (!hasFeature(cluster.version, "emptyMerges") && hasFeature(c.version, "emptyMerges"))
-    pinEarlierShards(tables);
-  tables.putCluster(clusterAt(tables.state, cluster, c.version));
+  upgradeState(tables, cluster, c.version);
   const reason = `cluster version raised from ${cluster.version} to ${c.version}, which all nodes support`;
   return done(c.version, { atMicros: stampMicros, kind: "cluster_version_raised", reason });
+}
+
+/**
+ * Stores the cluster's row at a higher version, and converts the rows whose meaning that version changes. An
+ * upgrade and a recovery both raise the version only here.
+ */
+export function upgradeState(tables: Tables, cluster: ClusterRow, version: number): void {
+  const gains = (feature: "emptyMerges" | "tiers"): boolean =>
+    !hasFeature(cluster.version, feature) && hasFeature(version, feature);
+  if (gains("emptyMerges")) pinEarlierShards(tables);
+  // A `tier=cold` label from before tiers means something else, and must not empty the nodes that have it.
+  const ignoresTierLabels = gains("tiers") && [...tables.state.nodes.values()].some(hasColdLabel);
+  tables.putCluster({ ...cluster, version, ...(ignoresTierLabels && { ignoresTierLabels }) });
 }
 
 export function sameLabels(
@@ -89,6 +102,18 @@ export function liveness(tables: Tables, c: CommandOf<"node.liveness">, stampMic
   const { downSinceMicros, ...rest } = row;
   tables.putNode(c.down ? { ...rest, downSinceMicros: downSinceMicros ?? stampMicros } : rest);
   return done();
+}
+
+/** Counts the failure from which a node has just returned (R140). */
+export function countFailure(tables: Tables, c: CommandOf<"node.failed">, stampMicros: number): Applied {
+  const row = tables.state.nodes.get(c.id);
+  if (row === undefined) return rejected(`node ${c.id} not found`);
+  if (row.failures?.report === c.report) return done();
+  const count = Math.min(failureCountMax, failureCountAt(row, stampMicros) + 1);
+  tables.putNode({ ...row, failures: { count, atMicros: stampMicros, report: c.report } });
+  if (count === 1) return done();
+  const reason = `${row.name} has failed repeatedly, and gets leaders only after ${leaderWaitMs(count) / 1000} s`;
+  return done(0, { atMicros: stampMicros, kind: "node_unstable", reason, node: row.id });
 }
 
 export function update(tables: Tables, c: CommandOf<"node.update">, stampMicros: number): Applied {

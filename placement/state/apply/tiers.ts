@@ -5,23 +5,13 @@
 import { type GroupId, hasFeature, type KeyspaceDescriptor, type KeyspaceTier } from "#proto";
 import type { CommandOf } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
-import type { ClusterRow, ShardRow } from "../records.ts";
+import type { ShardRow } from "../records.ts";
 import type { PlacementState } from "../state.ts";
 import type { Tables } from "../tables.ts";
-import { hasColdLabel, tierOfShard } from "../tiers.ts";
+import { tierOfShard } from "../tiers.ts";
 import { type Applied, done, rejected } from "./result.ts";
 
 type TierFields = Pick<ShardRow, "cold" | "quietMs">;
-
-/**
- * Returns the cluster's row at a higher version. A `tier=cold` label from before tiers existed means
- * something else, and an upgrade must not empty the nodes that have it.
- */
-export function clusterAt({ nodes }: PlacementState, cluster: ClusterRow, version: number): ClusterRow {
-  const gainsTiers = !hasFeature(cluster.version, "tiers") && hasFeature(version, "tiers");
-  const ignores = gainsTiers && [...nodes.values()].some(hasColdLabel);
-  return { ...cluster, version, ...(ignores ? { ignoresTierLabels: true } : {}) };
-}
 
 /** An operator who gives a keyspace a tier means the labels too. */
 export function obeyTierLabels(tables: Tables): void {
