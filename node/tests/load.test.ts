@@ -1,7 +1,8 @@
 // @module-tag slow
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { type ApiType, type Consistency, encodeKey, inRange } from "#proto";
 import { modelledCpu } from "../load/cpu-source.ts";
+import type { AssembledNode } from "../mod.ts";
 import { TestCluster } from "../testing/cluster.ts";
 
 /** About 400 reads or 85 writes a second saturate a leader. */
@@ -118,4 +119,27 @@ it("a router spreads the reads of a saturated leader's one key, and they stay li
   }
   expect(outdated).toEqual([]);
   expect(servers.size).toBe(3);
+});
+
+it("a slow follower gets no reads while another replica can take them (R125)", () => {
+  const cluster = clusterOf(["n1", "n2", "n3"], 1);
+  cluster.admin("config.set", { changes: { rebalance_enabled: false } });
+  const leader = [...cluster.model!.shards.values()][0]!.leader!.nodeId;
+  const [slow, healthy] = [...cluster.nodes.values()].filter(({ nodeId }) => nodeId !== leader);
+  vi.spyOn(slow!.host, "slowness", "get").mockReturnValue({ roundTripMs: 200, peersRoundTripMs: 1 });
+  cluster.start("n4");
+  cluster.until("n4 has routes", () => cluster.nodes.get("n4")?.routes.loaded === true);
+  cluster.run(3_000);
+  const serversOf = ({ router }: AssembledNode, consistency: Consistency, perSecond: number) => {
+    const servers = new Set<number | undefined>();
+    const intent = { keyspace: "default", key: Buffer.from("key"), consistency, timeoutMs: 5_000 };
+    offer(cluster, 6, perSecond, () => router.read(intent, ({ servedBy }) => servers.add(servedBy)));
+    return servers;
+  };
+  expect(serversOf(cluster.node("n4"), "stale", 10)).not.toContain(slow!.nodeId);
+  expect(serversOf(slow!, "linearizable", 10)).toEqual(new Set([leader]));
+  expect(serversOf(cluster.node("n4"), "linearizable", 800)).toEqual(new Set([leader, healthy!.nodeId]));
+  vi.restoreAllMocks();
+  cluster.run(3_000);
+  expect(cluster.node("n4").routes.node(slow!.nodeId)).not.toHaveProperty("isUnhealthy");
 });

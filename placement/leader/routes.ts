@@ -19,7 +19,7 @@ import {
 import type { Clock } from "#runtime";
 import type { Transport } from "#transport";
 import type { RouteSink } from "../dependencies.ts";
-import { type Model, unsteadyShards } from "../model/model.ts";
+import { avoidsLeading, type Model, unsteadyShards } from "../model/model.ts";
 import { type Steps, visitInSteps } from "../model/steps.ts";
 import { RouteLog } from "./route-log.ts";
 
@@ -283,6 +283,7 @@ function routeNodes(model: Model): RouteNode[] {
     id: row.id,
     name: row.name,
     http: reported?.info.http ?? row.http,
+    ...(avoidsLeading(reported) ? { isUnhealthy: true } : {}),
   }));
 }
 
@@ -294,8 +295,12 @@ function sameMetadata(a: Metadata, b: Metadata): boolean {
     a.isClosed === b.isClosed &&
     sameList(a.placementMembers, b.placementMembers, (x, y) => x === y) &&
     sameList(a.keyspaces, b.keyspaces, (x, y) => x === y) &&
-    sameList(a.nodes, b.nodes, (x, y) => x.id === y.id && x.name === y.name && x.http === y.http)
+    sameList(a.nodes, b.nodes, sameNode)
   );
+}
+
+function sameNode(a: RouteNode, b: RouteNode): boolean {
+  return a.id === b.id && a.name === b.name && a.http === b.http && a.isUnhealthy === b.isUnhealthy;
 }
 
 function sameList<T>(a: readonly T[], b: readonly T[], same: (x: T, y: T) => boolean): boolean {

@@ -110,7 +110,8 @@ export const dataSchemas = {
             },
             leader: { description: "The name of the leader's node", type: ["string", "null"] },
             voters: {
-              description: "The nodes that serve linearizable reads without forwarding them",
+              description:
+                "The nodes that serve linearizable reads without forwarding them, except followers that are slow or have an unhealthy disk",
               type: "array",
               items: { type: "string" },
             },

@@ -31,6 +31,8 @@ export interface RouteNode {
   readonly name: string;
   /** The host:port of its HTTP listener. */
   readonly http: string;
+  /** It is slow, or its disk is unhealthy (R39). It gets only reads that no other replica can take (R125). */
+  readonly isUnhealthy?: true;
 }
 
 export interface Route {
@@ -112,7 +114,7 @@ function tableFields(t: RouteTable, next?: RoutePosition): unknown[] {
     t.version.sequence,
     t.placementMembers,
     t.placementLeader ?? null,
-    t.nodes.map((n) => [n.id, n.name, n.http]),
+    t.nodes.map((n) => [n.id, n.name, n.http, ...(n.isUnhealthy ? [true] : [])]),
     t.keyspaces.map(keyspaceFields),
     t.routes.map((r) => [descriptorFields(r.shard), r.leader ?? null]),
     ...trailing,
@@ -131,7 +133,8 @@ function readTable(f: FieldReader): RouteTable {
     ...(placementLeader === undefined ? {} : { placementLeader }),
     nodes: f.list((element) => {
       const n = new FieldReader(element, "route node");
-      return { id: n.integer(1), name: n.text(), http: n.text() };
+      const node = { id: n.integer(1), name: n.text(), http: n.text() };
+      return n.optional((flag) => flag.boolean()) === true ? { ...node, isUnhealthy: true as const } : node;
     }),
     keyspaces: f.list(readKeyspace),
     routes: f.list((element) => {

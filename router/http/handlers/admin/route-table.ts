@@ -32,7 +32,11 @@ export function serveRouteTable(
     return {
       start: bufferOf(compareBytes(start, prefix) < 0 ? prefix : start).toString("base64"),
       leader: (leader === undefined ? undefined : cache.node(leader)?.name) ?? null,
-      voters: replicas.flatMap(({ nodeId, role }) => (role === "voter" && cache.node(nodeId)?.name) || []),
+      // Clients divert a saturated leader's reads to these (R125).
+      voters: replicas.flatMap(({ nodeId, role }) => {
+        const node = role === "voter" ? cache.node(nodeId) : undefined;
+        return node === undefined || (node.isUnhealthy && nodeId !== leader) ? [] : node.name;
+      }),
     };
   });
   const table: ApiType<"Routes"> = {

@@ -134,6 +134,21 @@ describe("POST /v1/multiplex", () => {
 });
 
 describe("GET /v1/routes", () => {
+  it("R125: omits an unhealthy follower from the voters, but not an unhealthy leader", async () => {
+    const f = fixture();
+    const ids = [1, 2, 3];
+    const replicas = ids.map((id) => ({ replicaId: id, nodeId: id, role: "voter" as const }));
+    const [start, end] = [Buffer.alloc(0), Buffer.alloc(0)];
+    const epoch = { version: 1, confVersion: 1 };
+    f.cache.applyTable({
+      ...f.cache.table(),
+      version: { term: 1, sequence: 2 },
+      nodes: ids.map((id) => ({ id, name: `n${id}`, http: "", ...(id < 3 ? { isUnhealthy: true } : {}) })),
+      routes: [{ shard: { id: 1, keyspace: 1, start, end, epoch, replicas }, leader: 1 }],
+    });
+    expect((await f.server.inject({ url: "/v1/routes" })).json().shards[0].voters).toEqual(["n1", "n3"]);
+  });
+
   it("shows a restricted token no boundary outside its prefix", async () => {
     const f = fixture({ tokens: parseTokenFile("secret-token-0123456789 read@sorted m/") as TokenRule[] });
     const starts = ["", "a-secret", "m/5", "z-secret", ""];

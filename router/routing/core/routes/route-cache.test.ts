@@ -35,6 +35,16 @@ function delta(
   };
 }
 
+it("R125: an unhealthy node has a trailing flag, and any other the bytes of earlier releases", () => {
+  const nodes = [
+    { id: 1, name: "a", http: "b" },
+    { id: 2, name: "c", http: "d", isUnhealthy: true },
+  ] as const;
+  const bytes = encodeRouteTable(table(1, [], { nodes }));
+  expect(Buffer.from(bytes).toString("hex")).toContain("929301a161a1629402a163a164c3");
+  expect(decodeRouteTable(bytes).nodes).toEqual(nodes);
+});
+
 describe("deltas", () => {
   it("the next one in sequence is applied from the event channel", () => {
     const fixture = new Fixture();
