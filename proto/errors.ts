@@ -38,6 +38,7 @@ export type Code =
   | "request_too_large"
   | "uri_too_long"
   | "unsupported_media_type"
+  | "misdirected"
   | "idempotency_conflict"
   | "standby"
   | "too_busy"
@@ -81,6 +82,7 @@ export const errorCodes: Readonly<Record<Code, CodePolicy>> = {
   request_too_large: { status: 413, title: "The request is too large", retryable: false },
   uri_too_long: { status: 414, title: "The request line is too long", retryable: false },
   unsupported_media_type: { status: 415, title: "The media type is not supported", retryable: false },
+  misdirected: { status: 421, title: "The request is meant for another server", retryable: true },
   idempotency_conflict: { status: 422, title: "The idempotency key was already used", retryable: false },
   standby: { status: 423, title: "The cluster is a standby", retryable: false },
   too_busy: { status: 429, title: "The node is overloaded", retryable: true },

@@ -154,30 +154,37 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     this.#ids = new WriteIds(options.seams);
     const { urls, seams, leaderRouting, discovery } = options;
     const given = urls.map((url) => this.#newEndpoint(url));
-    this.#endpoints = new Endpoints([], given, (bytes) => seams.hex(bytes));
+    this.#endpoints = new Endpoints(given, given.length, (bytes) => seams.hex(bytes));
     const get = (target: string, at?: number): Promise<Reply> => this.#getOnce(target, at);
     if (leaderRouting) this.leaders = new Leaders({ addresses: urls.length, nowMs: seams.nowMs, get });
     if (!discovery) return;
-    const probe = (url: string): Promise<Reply> =>
+    const probe = (url: string, headers: HttpInit["headers"]): Promise<Reply> =>
       within(seams, { ms: routesMs }, undefined, async ({ signal }) =>
-        replyOf(await this.#fetch(url, { method: "GET", headers: {}, body: null, signal })),
+        replyOf(
+          await this.tracer.untraced(() =>
+            options.fetch(url, { method: "GET", headers, body: null, signal }),
+          ),
+        ),
       );
-    const onChange = (nodes: readonly LearntNode[]): void => this.#useNodes(nodes, given);
+    const onChange = (up: readonly LearntNode[], known: readonly LearntNode[]): void =>
+      this.#useNodes(up, known);
     this.#discovery = new Discovery({ urls, get, probe, onChange, warn: seams.warn });
   }
 
   #newEndpoint(url: string): Endpoint {
-    const shared: CallerOptions<R> = { ...this.#options, fetch: (to, init) => this.#fetch(to, init) };
+    const shared: CallerOptions<R> = { ...this.#options, fetch: (to, init) => this.#fetch(url, to, init) };
     return { url, multiplexer: shared.batching ? new Multiplexer(url, shared) : undefined };
   }
 
-  /** Lets new calls start at the discovered nodes, and fall back to the given addresses. */
-  #useNodes(nodes: readonly LearntNode[], given: readonly Endpoint[]): void {
-    const { all } = this.#endpoints;
-    const learnt = nodes.map(({ url }) => all.find((known) => known.url === url) ?? this.#newEndpoint(url));
-    const fallbacks = given.filter((endpoint) => !learnt.includes(endpoint));
-    this.#endpoints = new Endpoints(learnt, fallbacks, (bytes) => this.seams.hex(bytes));
-    this.leaders?.onDiscovered(nodes.map(({ name }) => name));
+  /** Lets new calls start at the nodes that are up, and fall back to the given addresses and the other nodes. */
+  #useNodes(up: readonly LearntNode[], known: readonly LearntNode[]): void {
+    const { urls, seams } = this.#options;
+    const ordered = new Set([...up.map(({ url }) => url), ...urls, ...known.map(({ url }) => url)]);
+    const all = [...ordered].map(
+      (url) => this.#endpoints.all.find((endpoint) => endpoint.url === url) ?? this.#newEndpoint(url),
+    );
+    this.#endpoints = new Endpoints(all, up.length || urls.length, (bytes) => seams.hex(bytes));
+    this.leaders?.onDiscovered(up.map(({ name }) => name));
   }
 
   /** Makes one short attempt at a request that no call waits for. */
@@ -188,7 +195,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     return this.#sendAlone(url, outgoing, { ms: routesMs }, undefined, replyOf).catch((error: unknown) => {
       // The calls may all go to leaders, and then none would notice that this address is gone.
       endpoints.passOver(at);
-      this.#discovery?.onNoResponse(url);
+      this.#discovery?.onFailure(url);
       throw error;
     });
   }
@@ -253,7 +260,6 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     const { idempotencyKey } = options;
     const snapshot = request.query?.["snapshot"];
     if (snapshot && this.snapshotReadMs.has(snapshot)) this.snapshotReadMs.set(snapshot, this.seams.nowMs());
-    this.#discovery?.onCall(this.seams.nowMs());
     const endpoints = this.#endpoints;
     if (idempotencyKey !== undefined || !request.once)
       return new CallState(request, endpoints, idempotencyKey);
@@ -337,6 +343,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     const { retry } = this.#options;
     const { seams, goesOn } = state.policy ?? this.#options;
     const { addresses, stepMs, endMs, rotation } = plan;
+    this.#discovery?.onAttempt(startMs);
     const urlOf = (index: number): string => state.endpoints.urlAt(addressOf(plan, index));
     const attempt = (limit: Limit, index: number): Promise<Tried<T>> => {
       if (index > 0) this.#options.fetch.onSilence?.(urlOf(0), stepMs);
@@ -346,7 +353,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
       state.span?.note({ url: urlOf(index), attempt: state.started });
       return send(addressOf(plan, index), outgoing, limit).catch((error: unknown) => {
         options.signal?.throwIfAborted();
-        if (!(error instanceof Unfinished)) this.#discovery?.onNoResponse(urlOf(index));
+        if (!(error instanceof Unfinished)) this.#discovery?.onFailure(urlOf(index));
         return doubting(outgoing, failureOfError(error, urlOf(index)));
       });
     };
@@ -433,13 +440,17 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     return within(policy?.seams ?? this.seams, limit, signal, async ({ signal: ended }) => {
       const token = await this.#options.token();
       const init = { method, headers: withToken(headers, token), body, signal: ended };
-      return read(await this.#fetch(url + target, init, policy));
+      return read(await this.#fetch(url, url + target, init, policy));
     });
   }
 
   /** HTTP instrumentation would export the key in a URL, and attribute a shared request to one call. */
-  async #fetch(url: string, init: HttpInit, policy?: CallPolicy<R>): Promise<R> {
-    const response = await this.tracer.untraced(() => (policy ?? this.#options).fetch(url, init));
+  async #fetch(address: string, url: string, init: HttpInit, policy?: CallPolicy<R>): Promise<R> {
+    const fetch = (sent: HttpInit): Promise<R> =>
+      this.tracer.untraced(() => (policy ?? this.#options).fetch(url, sent));
+    // Only a caller of plain `HttpResponse`s has discovery.
+    const checked = this.#discovery?.send(address, init.headers, (headers) => fetch({ ...init, headers }));
+    const response = (await (checked ?? fetch(init))) as R;
     this.#ids.follow(response.headers.get("date"));
     return response;
   }

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import type { KvorumOptions } from "../kvorum.ts";
-import { type Behaviour, ClientFixture } from "../testing/fixture.ts";
+import { type Behaviour, ClientFixture, problem } from "../testing/fixture.ts";
 
 /** A client whose servers advertise `members`. `overrides` replaces the behaviour of single servers. */
 function following(members: string[], options: KvorumOptions = {}) {
@@ -12,17 +12,26 @@ function following(members: string[], options: KvorumOptions = {}) {
     ...options,
   });
   const cluster = {
+    id: "ours",
+    /** Stands for the processes of all nodes. */
+    process: "a",
     members,
     overrides: {} as Record<string, Behaviour>,
     addresses: undefined as Behaviour | undefined,
   };
-  f.answer = ({ server, what }) => {
+  f.answer = ({ server, what, headers: sent }) => {
     const override = cluster.overrides[server];
     if (override) return override;
-    if (what === "GET /readyz") return { headers: { "kvorum-served-by": server, "kvorum-cluster": "ours" } };
-    if (what !== "GET /v1/addresses") return { body: { revision: 1 } };
+    const headers = { "kvorum-served-by": server, "kvorum-cluster": cluster.id };
+    const isMeant =
+      (sent.get("kvorum-cluster") ?? cluster.id) === cluster.id &&
+      sent.get("kvorum-masked-token")?.startsWith(`${cluster.process}.`) !== false;
+    if (!isMeant) return { ...problem(421, "misdirected", { retryable: true }), headers };
+    const pad = `${cluster.process}.${f.received.length}.${"ff".repeat(Number(sent.get("kvorum-pad")))}`;
+    if (what === "GET /readyz") return { headers: { ...headers, "kvorum-pad": pad } };
+    if (what !== "GET /v1/addresses") return { headers, body: { revision: 1 } };
     const nodes = cluster.members.map((address) => ({ name: address, address }));
-    return cluster.addresses ?? { body: { cluster_id: "ours", nodes } };
+    return cluster.addresses ?? { headers, body: { cluster_id: cluster.id, nodes } };
   };
   /** Makes a call after `ms`, and lets the refresh that it may have started end. */
   const callAfter = async (ms: number): Promise<string | undefined> => {
@@ -33,12 +42,17 @@ function following(members: string[], options: KvorumOptions = {}) {
     return served;
   };
   const withToken = () => [
-    ...new Set(f.received.filter(({ headers }) => headers.has("authorization")).map(({ server }) => server)),
+    ...new Set(
+      f.received.filter(({ headers }) => `${[...headers]}`.includes("secret")).map(({ server }) => server),
+    ),
   ];
   return { f, cluster, callAfter, withToken };
 }
 
 const refused = { fails: "ECONNREFUSED" };
+const probed = (name: string, id: string): Behaviour => ({
+  headers: { "kvorum-served-by": name, "kvorum-cluster": id, "kvorum-pad": "b.1." },
+});
 
 it("follows the cluster after all given and all first learnt nodes were replaced", async () => {
   const { cluster, callAfter } = following(["n1", "n2"], { urls: "http://n1" });
@@ -64,28 +78,110 @@ it("prefers the nodes to the given address, and falls back to it", async () => {
 });
 
 it.each<[string, Behaviour]>([
-  ["a node of another cluster", { headers: { "kvorum-served-by": "n1", "kvorum-cluster": "theirs" } }],
-  ["another node", { headers: { "kvorum-served-by": "n9", "kvorum-cluster": "ours" } }],
+  ["a node of another cluster", probed("n1", "theirs")],
+  ["another node", probed("n9", "ours")],
+  ["a node of 0.10.0", { headers: { "kvorum-served-by": "n1", "kvorum-cluster": "ours" } }],
   ["another program", { body: "ok" }],
   ["a server with an untrusted certificate", { fails: "UNABLE_TO_VERIFY_LEAF_SIGNATURE" }],
 ])("R123: sends no token to %s at an advertised address, and warns", async (_, behaviour) => {
   const { f, cluster, callAfter, withToken } = following(["n1"]);
   cluster.overrides = { n1: behaviour };
   for (let i = 0; i < 3; i++) await callAfter(10_000);
-  expect(f.trail).toContain("n1 GET /readyz");
+  expect(new Set(f.trail.filter((request) => request.startsWith("n1")))).toEqual(new Set(["n1 GET /readyz"]));
   expect(withToken()).toEqual(["lb"]);
   expect(f.warnings).toEqual([expect.stringContaining("--advertise")]);
 });
 
-it("R123: verifies an address again after it has failed", async () => {
+const strangers: [string, Behaviour, string][] = [
+  [
+    "another cluster",
+    { ...problem(421, "misdirected"), headers: { "kvorum-cluster": "theirs" } },
+    "not_applied",
+  ],
+  ["a server of 0.10.0", problem(401, "unauthenticated"), "not_applied"],
+  ["a program that has no such page", { status: 404 }, "not_applied"],
+  ["a program that always fails", { status: 500 }, "unknown"],
+  ["a program that accepts everything", { body: { revision: 7 } }, "unknown"],
+];
+
+it.each(strangers)("R123, R137: leaves an address that %s takes while it is idle", async (_, behaviour) => {
   const { f, cluster, callAfter, withToken } = following(["n1"]);
   await callAfter(0);
-  cluster.overrides = { n1: refused };
-  await callAfter(0);
-  cluster.overrides = { n1: { body: "another program" } };
+  expect(await callAfter(0)).toBe("n1");
+  cluster.overrides = { n1: behaviour };
   f.received.length = 0;
-  for (let i = 0; i < 3; i++) await callAfter(10_000);
+  for (const idleMs of [5_000, 1_000, 60_000]) expect(await callAfter(idleMs)).toBe("lb");
+  expect(f.trail.filter((request) => request.startsWith("n1 PUT"))).toHaveLength(1);
   expect(withToken()).toEqual(["lb"]);
+});
+
+it.each(strangers)(
+  "R24: without retries, a write to %s fails with a true outcome",
+  async (_, behaviour, outcome) => {
+    const { f, cluster, callAfter } = following(["n1"], { retry: false });
+    await callAfter(0);
+    await callAfter(0);
+    cluster.overrides = { n1: behaviour };
+    expect(await f.settle(f.kv.put("a", 1))).toMatchObject({ code: "unavailable", retryable: true, outcome });
+  },
+);
+
+it("R123: masks each token with a pad of its own, and gets a new pad after a restart", async () => {
+  let token = "secret";
+  const { f, cluster, callAfter } = following(["n1"], { token: () => token, retry: false });
+  await callAfter(0);
+  const maskedNow = async (): Promise<string[]> => {
+    expect(await callAfter(0)).toBe("n1");
+    return f.received.at(-1)!.headers.get("kvorum-masked-token")!.split(".");
+  };
+  const first = await maskedNow();
+  expect(Buffer.from(Buffer.from(first[2]!, "hex").map((byte) => byte ^ 0xff)).toString()).toBe("secret");
+  expect(await maskedNow()).toEqual(first);
+  token = "secret-2";
+  expect((await maskedNow())[1]).not.toBe(first[1]);
+  cluster.process = "b";
+  expect((await maskedNow())[0]).toBe("b");
+});
+
+it("recovers after all nodes were down together, although its given address stays dead", async () => {
+  const { f, cluster, callAfter } = following(["n1", "n2", "n3"], { urls: "http://n1" });
+  await callAfter(0);
+  cluster.overrides = { n1: refused, n2: refused, n3: refused };
+  expect(await f.settle(f.kv.put("a", 1))).toMatchObject({ code: "unavailable" });
+  cluster.overrides = { n1: refused };
+  cluster.process = "b";
+  expect([await callAfter(0), await callAfter(1_000), await callAfter(0)]).toEqual(["n2", "n2", "n2"]);
+});
+
+it.each(["http://lb", "http://n1,http://n2"])(
+  "follows %s to a cluster that has replaced its own",
+  async (urls) => {
+    const { f, cluster, callAfter } = following(["n1", "n2"], { urls });
+    await callAfter(0);
+    await callAfter(0);
+    cluster.id = "recovered";
+    cluster.process = "b";
+    await callAfter(0);
+    await callAfter(1_000);
+    expect(await callAfter(0)).toBe("n1");
+    expect(f.received.at(-1)?.headers.get("kvorum-cluster")).toBe("recovered");
+  },
+);
+
+it("R137: stays in its cluster while one of its nodes responds, wherever the given address leads", async () => {
+  const { f, cluster, callAfter } = following(["n1"]);
+  await callAfter(0);
+  const headers = { "kvorum-served-by": "n1", "kvorum-cluster": "ours", "kvorum-pad": "a.1." };
+  cluster.overrides = {
+    n1: { ...problem(503, "unavailable"), headers },
+    lb: { ...problem(421, "misdirected", { retryable: true }), headers: { "kvorum-cluster": "theirs" } },
+  };
+  f.received.length = 0;
+  expect(await f.settle(f.kv.put("a", 1))).toBeInstanceOf(Error);
+  const named = f.received
+    .filter(({ what }) => what.startsWith("PUT"))
+    .map((one) => one.headers.get("kvorum-cluster"));
+  expect(new Set(named)).toEqual(new Set(["ours"]));
 });
 
 it("R123: uses TLS if any given address does, and only the host and port of an advertised address", async () => {
@@ -107,11 +203,11 @@ it("R123: uses TLS if any given address does, and only the host and port of an a
   ]);
 });
 
-it("asks at most every ten seconds, probes a node once, and keeps no timer", async () => {
+it("asks at most every ten seconds, probes a node once and for one pad, and keeps no timer", async () => {
   const { f, callAfter } = following(["n1", "n2"], { leaderRouting: false });
   for (let i = 0; i < 25; i++) await callAfter(900);
   const count = (path: string) => f.trail.filter((request) => request.endsWith(path)).length;
-  expect([count("/v1/addresses"), count("/readyz"), f.timersAtMs]).toEqual([3, 2, []]);
+  expect([count("/v1/addresses"), count("/readyz"), f.timersAtMs]).toEqual([3, 3, []]);
 });
 
 it.each([404, 409])(

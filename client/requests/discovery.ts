@@ -1,16 +1,30 @@
 import type { ApiType } from "#proto";
+import { toHex } from "../base/hex.ts";
+import { getOrCreate } from "../base/maps.ts";
 import type { Seams } from "../base/seams.ts";
-import { jsonOf, type Reply } from "./transport/http.ts";
+import { keepInRequest } from "../base/sharing.ts";
+import { type HttpInit, type HttpResponse, jsonOf, type Reply, withToken } from "./transport/http.ts";
 
-/** A call asks for the cluster's addresses if the last request for them is this old. */
+/** An attempt asks for the cluster's addresses if the last request for them is this old. */
 const ageMsMax = 10_000;
 /** The same after a failure, which suggests that the cluster has changed. */
 const doubtedAgeMsMax = 1_000;
+/** The masked tokens that are kept for one node. A token function may return many. */
+const maskedTokensMax = 64;
+/**
+ * Has the form of a stored token that no cluster has issued. A server that ignores `Kvorum-Cluster` therefore
+ * rejects the request, even if it requires no token (R137).
+ */
+const unknownToken = `kvorum_${"0".repeat(64)}`;
 
-/** A node whose address has been verified. */
+/** A node that the cluster advertises. */
 export interface LearntNode {
   readonly name: string;
   readonly url: string;
+  /** Whether a probe has found it ready since its last failure. Undefined until one has found it at all. */
+  isUp?: boolean;
+  /** The `Kvorum-Masked-Token` of each token for the node's process; undefined if the probe has failed. */
+  readonly masked: Map<string, Promise<string | undefined>>;
 }
 
 export interface DiscoveryOptions {
@@ -18,23 +32,29 @@ export interface DiscoveryOptions {
   readonly urls: readonly string[];
   /** Makes one short attempt, with the token, at the address that last succeeded. */
   readonly get: (path: string) => Promise<Reply>;
-  /** Makes one short attempt without the token. */
-  readonly probe: (url: string) => Promise<Reply>;
-  /** Receives all verified nodes after each change. */
-  readonly onChange: (nodes: readonly LearntNode[]) => void;
+  /** Makes one short attempt that has only these headers. */
+  readonly probe: (url: string, headers: HttpInit["headers"]) => Promise<Reply>;
+  /** Receives the nodes that are up, and all that a probe has ever found, after each change. */
+  readonly onChange: (up: readonly LearntNode[], known: readonly LearntNode[]) => void;
   readonly warn: Seams["warn"];
 }
 
 /**
- * Learns the addresses that the nodes advertise (ADR 113). An address is used only after it has responded as
- * that node of that cluster to a request without the token, over TLS if any given address has TLS (R123).
- * Only calls start a refresh, so an idle client has no timer and makes no request.
+ * Learns the addresses that the nodes advertise, and keeps the client's requests in its cluster (ADR 113).
+ * Each request names the cluster (R137), and a learnt address gets the token only under a one-time pad of the
+ * process that was found there (R123). Neither depends on connections, so any transport will do. Only calls
+ * start a refresh, so an idle client has no timer and makes no request.
  */
 export class Discovery {
   readonly #options: DiscoveryOptions;
   readonly #scheme: string;
+  /** The advertised nodes that a probe has found. A failure does not remove one. */
   #nodes: readonly LearntNode[] = [];
+  /** Identifies what `onChange` has last received. */
+  #announced = "[]";
   #clusterId: string | undefined;
+  /** The length of the latest token. A node that has no pad for it is of no use. */
+  #tokenBytes = 0;
   #askedMs = -Infinity;
   #isDoubted = false;
   /** Counts the refreshes, so that a slow one cannot undo a later one. */
@@ -46,8 +66,8 @@ export class Discovery {
     this.#scheme = options.urls.some((url) => url.startsWith("https:")) ? "https" : "http";
   }
 
-  /** Starts a refresh if one is due. The call does not wait for it. */
-  onCall(nowMs: number): void {
+  /** Starts a refresh if one is due. The attempt does not wait for it. */
+  onAttempt(nowMs: number): void {
     if (nowMs - this.#askedMs < (this.#isDoubted ? doubtedAgeMsMax : ageMsMax)) return;
     this.#askedMs = nowMs;
     this.#isDoubted = false;
@@ -56,57 +76,141 @@ export class Discovery {
     });
   }
 
-  /** An address without a response must be verified again, because another server may take it over. */
-  onNoResponse(url: string): void {
+  /** Makes the address a last resort until a probe finds its node ready. */
+  onFailure(url: string): void {
     this.#isDoubted = true;
-    this.#use(this.#nodes.filter((node) => node.url !== url));
+    for (const node of this.#nodes) if (node.url === url) node.isUp = false;
+    this.#use(this.#nodes);
+  }
+
+  /**
+   * Sends a request to one of the client's addresses.
+   * @param fetch - sends it with these headers
+   * @returns a retryable error in place of any response that is not from the cluster
+   */
+  async send(
+    url: string,
+    headers: HttpInit["headers"],
+    fetch: (headers: HttpInit["headers"]) => Promise<HttpResponse>,
+    isRepeat?: boolean,
+  ): Promise<HttpResponse> {
+    const clusterId = this.#clusterId;
+    const node = this.#nodes.find((known) => known.url === url);
+    const token = headers["authorization"]?.slice("Bearer".length).trim() ?? "";
+    const named = clusterId ? { ...headers, "kvorum-cluster": clusterId } : headers;
+    this.#tokenBytes = token.length;
+    if (!node && this.#options.urls.includes(url)) {
+      const response = await fetch(named);
+      this.#isDoubted ||= response.status === 421;
+      return response;
+    }
+    const masked = node && (await this.#mask(node, token));
+    let outcome = "not_applied";
+    if (masked) {
+      const response = await fetch(withToken({ ...named, "kvorum-masked-token": masked }, unknownToken));
+      const { status } = response;
+      const isOurs = response.headers.get("kvorum-cluster") === clusterId;
+      if (isOurs && status !== 421) return response;
+      node.masked.clear();
+      // A proxy may have sent it, or a node that has not read the request, and its outcome stands.
+      if (status >= 500 || response.headers.get("kvorum-code") === "too_busy") {
+        this.onFailure(url);
+        return response;
+      }
+      response.body?.getReader().cancel().catch(ignore);
+      // The node has restarted, and has a new pad.
+      if (isOurs && !isRepeat) return this.send(url, headers, fetch, true);
+      if (status < 400) outcome = "unknown";
+    }
+    this.onFailure(url);
+    const problem = { code: "unavailable", detail: "no node of the cluster responds there", outcome };
+    return new Response(JSON.stringify(problem), { status: 503 });
+  }
+
+  /** Each pad masks one token, because two under the same pad would reveal each other. */
+  #mask({ url, masked }: LearntNode, token: string): Promise<string | undefined> {
+    if (masked.size > maskedTokensMax) masked.clear();
+    return getOrCreate(masked, token, async () => {
+      keepInRequest(() => masked.delete(token));
+      const text = this.#padIn(await this.#probe(url, token.length))?.replace(/\w*$/, (pad) =>
+        pad.replace(/../g, (byte, at) => toHex(Number.parseInt(byte, 16) ^ token.charCodeAt(at / 2), 2)),
+      );
+      if (text) masked.set(token, Promise.resolve(text));
+      else masked.delete(token);
+      return text;
+    });
   }
 
   async #refresh(): Promise<void> {
     const refresh = ++this.#started;
-    const reply = await this.#options.get("/v1/addresses");
-    this.#isDoubted ||= reply.status >= 500;
-    // An older cluster has no addresses to give.
-    if (reply.status !== 200) return;
-    const { cluster_id: clusterId, nodes } = jsonOf<ApiType<"Addresses">>(reply);
-    const advertised = nodes.flatMap(({ name, address }) => {
-      const url = originOf(`${this.#scheme}://${address}`);
-      return url === undefined ? [] : { name, url };
-    });
-    const isKnown = ({ name, url }: LearntNode): boolean =>
-      clusterId === this.#clusterId && this.#nodes.some((node) => node.name === name && node.url === url);
-    const isVerified = await Promise.all(
-      advertised.map((node) => !isKnown(node) && this.#verify(node, clusterId)),
-    );
+    const { urls, get, warn } = this.#options;
+    const reply = await get("/v1/addresses").catch(ignore);
+    const list = reply?.status === 200 ? jsonOf<ApiType<"Addresses">>(reply) : undefined;
+    this.#clusterId ??= list?.cluster_id;
+    let nodes = this.#nodes;
+    let isReplaced = false;
+    const isListed = list && list.cluster_id === this.#clusterId;
+    if (isListed) {
+      nodes = list.nodes.flatMap(({ name, address }) => {
+        const url = originOf(`${this.#scheme}://${address}`);
+        const known = this.#nodes.find((node) => node.name === name && node.url === url);
+        return known ?? (url ? { name, url, masked: new Map() } : []);
+      });
+      await Promise.all(nodes.map((node) => node.isUp || this.#verify(node)));
+    } else {
+      const isForeign = list !== undefined || reply?.status === 421;
+      // The token may not list the addresses, or the cluster has none to give.
+      if (!isForeign && reply && reply.status < 500) return;
+      this.#isDoubted = true;
+      if (!this.#clusterId) return;
+      const probes = [...urls.map((url) => this.#probe(url)), ...nodes.map((node) => this.#verify(node))];
+      const replies = await Promise.all(probes);
+      const hasOther = replies.some((one, at) => at < urls.length && one?.headers.get("kvorum-cluster"));
+      isReplaced = (isForeign || hasOther) && !replies.some((one) => this.#padIn(one));
+    }
     if (refresh < this.#finished) return;
     this.#finished = refresh;
-    // A known node may have failed during the probes.
-    const usable = advertised.filter((node, i) => isVerified[i] || isKnown(node));
-    this.#clusterId = clusterId;
-    this.#use(usable);
-    if (usable.length === 0) {
-      this.#options.warn?.(
-        `discovery: no node responds over ${this.#scheme} at the address that it advertises, so only the given addresses are used; check the nodes' --advertise`,
+    // No address leads to the cluster any more, and a given one leads to another, as after a recovery.
+    if (isReplaced) this.#clusterId = undefined;
+    this.#use(isReplaced ? [] : nodes.filter(({ isUp }) => isUp !== undefined));
+    if (isListed && this.#nodes.length === 0) {
+      warn?.(
+        `discovery: no node responds over ${this.#scheme} at the address that it advertises, so only the given addresses are used; check the nodes' --advertise and release`,
       );
     }
   }
 
-  #verify({ name, url }: LearntNode, clusterId: string): Promise<boolean> {
-    return this.#options.probe(`${url}/readyz`).then(
-      ({ status, headers }) =>
-        status === 200 &&
-        headers.get("kvorum-cluster") === clusterId &&
-        headers.get("kvorum-served-by") === name,
-      () => false,
-    );
+  /** Checks that the node is at its address, and whether it is ready. */
+  async #verify(node: LearntNode): Promise<Reply | undefined> {
+    const reply = await this.#probe(node.url);
+    if (this.#padIn(reply) && reply?.headers.get("kvorum-served-by") === node.name)
+      node.isUp = reply.status === 200;
+    return reply;
+  }
+
+  #probe(url: string, padBytes = this.#tokenBytes): Promise<Reply | undefined> {
+    return this.#options.probe(`${url}/readyz`, { "kvorum-pad": `${padBytes}` }).catch(ignore);
+  }
+
+  /** @returns undefined unless a server of the client's cluster has issued one */
+  #padIn(reply: Reply | undefined): string | null | undefined {
+    const headers = reply?.headers;
+    return headers?.get("kvorum-cluster") === this.#clusterId ? headers?.get("kvorum-pad") : undefined;
   }
 
   #use(nodes: readonly LearntNode[]): void {
-    if (JSON.stringify(nodes) === JSON.stringify(this.#nodes)) return;
+    const state = JSON.stringify(nodes);
     this.#nodes = nodes;
-    this.#options.onChange(nodes);
+    if (state === this.#announced) return;
+    this.#announced = state;
+    this.#options.onChange(
+      nodes.filter(({ isUp }) => isUp),
+      nodes,
+    );
   }
 }
+
+function ignore(): undefined {}
 
 /** @returns undefined if the URL is invalid, or has more than a host and a port */
 function originOf(url: string): string | undefined {

@@ -17,14 +17,10 @@ export class Endpoints {
   readonly #hex: (bytes: number) => string;
   #first: number | undefined;
 
-  /** @param fallbacks - addresses that a call tries only after one of `preferred` has failed */
-  constructor(
-    preferred: readonly Endpoint[],
-    fallbacks: readonly Endpoint[],
-    hex: (bytes: number) => string,
-  ) {
-    this.all = [...preferred, ...fallbacks];
-    this.#preferred = preferred.length || fallbacks.length;
+  /** @param preferred - the number of addresses at which calls may start. The rest are fallbacks. */
+  constructor(all: readonly Endpoint[], preferred: number, hex: (bytes: number) => string) {
+    this.all = all;
+    this.#preferred = preferred;
     this.#hex = hex;
   }
 

@@ -268,7 +268,7 @@ export class Multiplexer {
   /** Handles a response to a multiplexed request as a whole. */
   #onRejected(reply: Reply, attempts: readonly Pending[], token: string | undefined): void {
     const { status } = reply;
-    if (status === 429 || (status >= 500 && status !== 501)) {
+    if (status === 421 || status === 429 || (status >= 500 && status !== 501)) {
       for (const { settle } of attempts) settle(reply);
       return;
     }

@@ -45,12 +45,15 @@ export function channelFetch(url: string, init: HttpInit): Promise<HttpResponse 
   if (origin === undefined || init.method !== "GET" || init.signal.aborted || isObserved(url))
     return undefined;
   if (Object.values(init.headers).some((value) => /[^ -~]/.test(value))) return undefined;
-  const { authorization, ...headers } = init.headers;
   let head = `GET ${target}`;
-  for (const name in headers) head += `\r\n${name}: ${headers[name]}`;
-  const key = `${origin} ${prefix} ${authorization ?? ""}`;
+  let credentials = "";
+  for (const [name, value] of Object.entries(init.headers)) {
+    if (name === "authorization" || name === "kvorum-masked-token") credentials += `\r\n${name}: ${value}`;
+    else head += `\r\n${name}: ${value}`;
+  }
+  const key = `${origin} ${prefix} ${credentials}`;
   if (head.length > headLengthMax || declined.has(key)) return undefined;
-  const [channel = new Channel(key, origin, prefix, authorization)] = available.get(key) ?? [];
+  const [channel = new Channel(key, origin, prefix, credentials)] = available.get(key) ?? [];
   return channel.send(head, init.signal);
 }
 
@@ -83,7 +86,8 @@ class Channel {
   #unsent: Frame[] = [];
   #nextId = 0;
 
-  constructor(key: string, origin: string, prefix: string, authorization: string | undefined) {
+  /** @param credentials - the header lines of the token, each preceded by CRLF */
+  constructor(key: string, origin: string, prefix: string, credentials: string) {
     this.#key = key;
     const url = new URL(origin);
     this.#socket = connect(url, (bytes) => {
@@ -100,9 +104,8 @@ class Channel {
       `host: ${url.host}`,
       "connection: upgrade",
       `upgrade: ${channelProtocol}`,
-      ...(authorization === undefined ? [] : [`authorization: ${authorization}`]),
     ];
-    this.#socket.write(`${lines.join("\r\n")}\r\n\r\n`);
+    this.#socket.write(`${lines.join("\r\n")}${credentials}\r\n\r\n`);
   }
 
   send(head: string, signal: AbortSignal): Promise<HttpResponse | undefined> {

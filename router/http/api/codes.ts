@@ -7,6 +7,7 @@ export const commonCodes: readonly Code[] = [
   "forbidden",
   "headers_too_large",
   "internal",
+  "misdirected",
   "not_implemented",
   "uri_too_long",
 ];

@@ -44,6 +44,8 @@ export const errorTexts: Readonly<Record<Code, string>> = {
   uri_too_long: "The request line exceeds 64 KiB.",
   unsupported_media_type:
     "This route does not support the body's media type or encoding. A value can have any `Content-Type` but no `Content-Encoding`.",
+  misdirected:
+    "The request has the `Kvorum-Cluster` of another cluster, or a `Kvorum-Masked-Token` for another process. Nothing was applied. Retry at another address, or with a new pad.",
   idempotency_conflict:
     "The `Idempotency-Key` was already used for a different request. Use a new key for each request.",
   standby:

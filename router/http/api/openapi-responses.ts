@@ -14,7 +14,7 @@ const headersOf: Readonly<Partial<Record<SchemaName, readonly ResponseHeader[]>>
   Counted: ["ETag", "Idempotent-Replay", "Kvorum-Sessions"],
   BatchResults: ["Idempotent-Replay", "Kvorum-Shard-Count"],
   TransactionResults: ["Idempotent-Replay", "Kvorum-Sessions"],
-  Status: ["Kvorum-Cluster"],
+  Status: ["Kvorum-Cluster", "Kvorum-Pad"],
   GrantedLease: ["Location"],
   Begun: ["Location", "Idempotent-Replay"],
   Plan: ["Location", "Idempotent-Replay"],

@@ -1,22 +1,29 @@
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
+import type { RouteCache } from "#router/routing";
+import type { Random } from "#runtime";
 import { Problem } from "../api/problem.ts";
 import type { Permissions } from "./access.ts";
 import { Authenticator, type TokenSources, tokenIn } from "./authenticator.ts";
 import { OriginGuard, type OriginRules } from "./origin.ts";
+import { TokenPads } from "./pads.ts";
 
 /** The size limit of the request line, and separately of the headers. */
 export const partBytesMax: number = 64 * 1024;
 
-export interface GateRules extends OriginRules, TokenSources {}
+export interface GateRules extends OriginRules, TokenSources {
+  readonly random: Random;
+}
 
 /** The checks of host, origin and token that every request must pass before it is served. */
 export class RequestGate {
   readonly tokens: Authenticator;
+  readonly pads: TokenPads;
   readonly #guard: OriginGuard;
 
   constructor(rules: GateRules) {
     this.#guard = new OriginGuard(rules);
     this.tokens = new Authenticator(rules);
+    this.pads = new TokenPads(rules.random);
   }
 
   /** Adds a name under which this server may be addressed. */
@@ -36,11 +43,33 @@ export class RequestGate {
 
   /**
    * Authenticates a request for a resource that is not public.
-   * @throws Problem unauthenticated, unavailable
+   * @throws Problem unauthenticated, unavailable, misdirected, bad_parameter
    */
-  permissionsOf(authorization: string | undefined): Permissions {
-    return this.tokens.authenticate(tokenIn(authorization));
+  permissionsOf(authorization: string | undefined, headers: IncomingHttpHeaders): Permissions {
+    const masked = headers["kvorum-masked-token"];
+    return this.tokens.authenticate(
+      masked === undefined ? tokenIn(authorization) : this.pads.unmask(String(masked)),
+    );
   }
+}
+
+/** Whether a request inside another one has a token of its own. */
+export function hasToken(headers: IncomingHttpHeaders): boolean {
+  return headers.authorization !== undefined || headers["kvorum-masked-token"] !== undefined;
+}
+
+/**
+ * Rejects a request that is meant for another cluster (R137).
+ * @param cache - its `clusterId` is empty until the routes have arrived
+ * @throws Problem misdirected, unavailable
+ */
+export function checkCluster(headers: IncomingHttpHeaders, cache: Pick<RouteCache, "clusterId">): void {
+  const wanted = headers["kvorum-cluster"];
+  if (wanted === undefined) return;
+  if (cache.clusterId === "")
+    throw new Problem("unavailable", "this node has not loaded the route table yet");
+  if (wanted !== cache.clusterId)
+    throw new Problem("misdirected", `this server belongs to another cluster, ${cache.clusterId}`);
 }
 
 /** @throws Problem uri_too_long, headers_too_large, bad_request */

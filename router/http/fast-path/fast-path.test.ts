@@ -612,6 +612,7 @@ describe("idle connections", () => {
     const shared = {
       load: { isSaturated: false, routedOperations: 0 },
       ownName: "n1",
+      cache: { clusterId: "c" },
       logger: silentLogger,
       clock,
       metrics,

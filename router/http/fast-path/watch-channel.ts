@@ -7,6 +7,7 @@ import {
   type Frame,
   FrameReader,
 } from "#client/shared";
+import { hasToken } from "../auth/gate.ts";
 import type { Target } from "../request/target.ts";
 import type { ExchangeOptions } from "../server/exchange.ts";
 import { stalledMs } from "../server/unread.ts";
@@ -143,7 +144,7 @@ export class WatchChannel implements FrameSink {
     const fields = line === undefined ? undefined : readFields(head.slice(line.length));
     const id = Number(digits);
     // The token of the upgrade applies. Ignoring another one could grant more than its sender intended.
-    if (fields === undefined || fields.headers.authorization !== undefined) return false;
+    if (fields === undefined || hasToken(fields.headers)) return false;
     if (this.#exchanges.has(id) || this.#exchanges.size === channelWatchesMax) return false;
     const target: Target = { name: "watch", captured: keyspace === undefined ? {} : { keyspace }, query };
     const exchange = new ChannelExchange(fields, target, this.#service.requestId(fields), id, this);

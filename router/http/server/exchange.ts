@@ -8,6 +8,7 @@ import type {
   CallTiming,
   Failure,
   Requester,
+  RouteCache,
   RouterLimits,
   RouterLoad,
   Work,
@@ -34,6 +35,7 @@ import { tooMuchUnreadText, type UnreadResponses } from "./unread.ts";
 export interface ExchangeOptions {
   /** The value of `Kvorum-Served-By` if no replica served the request. */
   readonly ownName: string;
+  readonly cache: Pick<RouteCache, "clusterId">;
   readonly load: RouterLoad;
   readonly accounts: Accounts;
   readonly audit: AuditLog;
@@ -388,6 +390,8 @@ export abstract class Exchange implements AccountedRequest, Requester {
     let completeHead = `${head}Kvorum-Request-Id: ${this.requestId}\r\n`;
     if (this.allowedOrigin !== undefined) completeHead += originHead(this.allowedOrigin);
     if (this.headers["kvorum-trace"] === "1") completeHead += timingHead(ms, head);
+    if (this.headers["kvorum-cluster"] !== undefined)
+      completeHead += `Kvorum-Cluster: ${this.#options.cache.clusterId}\r\n`;
     if (this.headers["kvorum-routed"] === "1") {
       const { load } = this.#options;
       load.routedOperations += this.#countedOperations;

@@ -16,7 +16,7 @@ import { Problem } from "../api/problem.ts";
 import type { Registered } from "../api/resources.ts";
 import { plainAddress } from "../audit/request-audit.ts";
 import { auditOf } from "../audit/subjects.ts";
-import { checkHead, type RequestGate } from "../auth/gate.ts";
+import { checkCluster, checkHead, type RequestGate } from "../auth/gate.ts";
 import { keepAliveMs } from "../fast-path/exchange.ts";
 import { type BodyLimits, collectBody, overBudget, tooLarge } from "../request/body.ts";
 import { checkContentEncoding, checkTransferEncoding } from "../request/codings.ts";
@@ -69,7 +69,7 @@ export interface ListenerOptions {
 
 /**
  * One port, served by one fastify instance. Each request passes the `onRequest` hooks (pipelining order,
- * limits, origin, token) and the body parser before it reaches a route of the service.
+ * limits, origin, cluster, token) and the body parser before it reaches a route of the service.
  */
 export class HttpListener {
   readonly #service: Service;
@@ -144,9 +144,10 @@ export class HttpListener {
     return this.#app.routing;
   }
 
-  /** Applies the body checks to a request from the fast path, and then serves it. Never throws. */
+  /** Checks the cluster and the body of a request from the fast path, and then serves it. Never throws. */
   serveFastPath(exchange: Exchange, body: Uint8Array, serve: () => void): void {
     try {
+      checkCluster(exchange.headers, this.#options.shared.cache);
       exchange.audit = auditOf(this.#options.shared.audit, exchange);
       checkDeletion(exchange);
       if (body.length > 0) checkContentEncoding(exchange.headers);
@@ -271,9 +272,10 @@ export class HttpListener {
     }
     if (headers.host === undefined && request.httpVersion === "1.1") throw missingHost();
     exchange.allowedOrigin = gate.checkOrigin(headers, request.socket.localAddress);
+    checkCluster(headers, shared.cache);
     if (resource?.isOpen !== true && method !== "OPTIONS") {
       exchange.authorization = this.#service.authorizationOf?.(exchange) ?? headers.authorization;
-      exchange.permissions = gate.permissionsOf(exchange.authorization);
+      exchange.permissions = gate.permissionsOf(exchange.authorization, headers);
     }
     if (this.#unmatched.has(exchange)) throw this.#notFound();
     exchange.audit = auditOf(shared.audit, exchange);
@@ -293,7 +295,7 @@ export class HttpListener {
       // A body can take minutes to arrive, and the token may have been revoked meanwhile (R83).
       try {
         if (gate.tokens.epoch !== epoch && exchange.permissions.digest !== undefined)
-          exchange.permissions = gate.permissionsOf(exchange.authorization);
+          exchange.permissions = gate.permissionsOf(exchange.authorization, headers);
       } catch (error) {
         if (error instanceof Problem) return done(error);
         throw error;

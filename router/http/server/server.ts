@@ -1,7 +1,7 @@
 import type { RequestListener, Server } from "node:http";
 import type { InjectOptions, LightMyRequestResponse } from "fastify";
 import { noBytes } from "#proto";
-import type { Cancel, Random } from "#runtime";
+import type { Cancel } from "#runtime";
 import type { TokenRule } from "../auth/access.ts";
 import { type GateRules, RequestGate } from "../auth/gate.ts";
 import { FastPathAcceptor } from "../fast-path/acceptor.ts";
@@ -25,8 +25,7 @@ export interface HttpServerOptions
   extends Backend,
     Omit<GateRules, "cache">,
     Pick<WatchOptions, "watchesMax">,
-    Omit<PagesOptions & DashboardOptions, keyof Backend> {
-  readonly random: Random;
+    Omit<PagesOptions & DashboardOptions, keyof Backend | "pads"> {
   /** The connection limit that all listeners share. If absent, only each port's own limit applies. */
   readonly connections?: ConnectionLimit;
   readonly slowLog?: SlowLog;
@@ -63,6 +62,7 @@ export class HttpServer {
     const pipelined = new UnreadResponses(clock);
     this.#shared = {
       ownName: name,
+      cache: options.cache,
       load: options.router.load,
       accounts: options.services.accounts,
       audit: options.services.audit,
@@ -95,7 +95,7 @@ export class HttpServer {
       unreadBytes: () => unread.bytes + pipelined.bytes,
     };
     const api = new ApiService(
-      { ...options, authenticator: this.#gate.tokens },
+      { ...options, authenticator: this.#gate.tokens, pads: this.#gate.pads },
       counts,
       options.compatService?.(options),
       {
@@ -197,7 +197,7 @@ export class HttpServer {
       admit: ({ headers }, socket): Admission => {
         if (headers.host === undefined) throw missingHost();
         const allowedOrigin = this.#gate.checkOrigin(headers, socket.localAddress);
-        return { allowedOrigin, permissions: this.#gate.permissionsOf(headers.authorization) };
+        return { allowedOrigin, permissions: this.#gate.permissionsOf(headers.authorization, headers) };
       },
       serve: (exchange, body) =>
         this.#listener.serveFastPath(exchange, body, () => api.serveFastPath(exchange, body)),

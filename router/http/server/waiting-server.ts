@@ -34,7 +34,11 @@ export interface WaitingState {
  */
 export async function serveWhileWaiting(options: WaitingServerOptions): Promise<() => Promise<void>> {
   const { http, tls, random } = options;
-  const gate = new RequestGate({ hosts: [...options.hosts, http.host], corsOrigins: options.corsOrigins });
+  const gate = new RequestGate({
+    hosts: [...options.hosts, http.host],
+    corsOrigins: options.corsOrigins,
+    random: options.random,
+  });
   const problemOf = (request: IncomingMessage): Problem | undefined => {
     try {
       gate.checkOrigin(request.headers, request.socket.localAddress);

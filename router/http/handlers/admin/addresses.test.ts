@@ -1,8 +1,10 @@
-import { expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { encodeFrames, multiplexType } from "#client/shared";
 import { gates } from "#proto";
+import { seededRandom } from "#runtime";
 import { parseTokenFile, type TokenRule } from "../../auth/access.ts";
 import type { Exchange } from "../../server/exchange.ts";
-import { httpFixtures } from "../../testing/fixture.ts";
+import { type HttpFixture, httpFixtures, rawRequest } from "../../testing/fixture.ts";
 import { serveAddresses } from "./addresses.ts";
 
 const fixture = httpFixtures(onTestFinished);
@@ -33,4 +35,81 @@ it("gives no addresses that may be outdated, or that a client could verify only 
     expect.objectContaining({ code: "unavailable" }),
   );
   expect(() => serveAddresses(exchange, cache, gates.discovery - 1)).toThrow(/needs cluster version 10/);
+});
+
+describe("a request for another cluster (R137)", () => {
+  const headers = { "kvorum-cluster": "theirs" };
+
+  it.each(["PUT /v1/kv/a", "GET /v1/kv/a", "POST /v1/batch", "GET /v1/watch", "POST /v1/admin/keyspaces"])(
+    "%s is rejected before its token is checked",
+    async (line) => {
+      const f = fixture({ tokens: parseTokenFile("secret-token-0123456789 admin") as TokenRule[] });
+      const { port } = await f.server.listen("127.0.0.1", 0);
+      for (const token of ["secret-token-0123456789", "unknown"]) {
+        const fields = `Host: localhost\r\nKvorum-Cluster: theirs\r\nAuthorization: Bearer ${token}`;
+        const response = await rawRequest(port, `${line} HTTP/1.1\r\n${fields}\r\n\r\n`);
+        expect(response).toMatchObject({ status: 421, headers: { "kvorum-cluster": f.cache.clusterId } });
+      }
+      expect([f.writes, f.txns, f.reads, f.watches, f.adminRequests].flat()).toEqual([]);
+    },
+  );
+
+  it("is not applied, and may be retried", async () => {
+    const response = await fixture().server.inject({ method: "PUT", url: "/v1/kv/a", headers, payload: "1" });
+    expect(response.json()).toMatchObject({ code: "misdirected", retryable: true, outcome: "not_applied" });
+  });
+
+  it("is rejected inside a multiplexed request", async () => {
+    const f = fixture();
+    const frames = ["theirs", f.cache.clusterId].map((id) => ({
+      head: `PUT /v1/kv/${id}\r\nkvorum-cluster: ${id}`,
+      body: "1",
+    }));
+    const { body } = await f.server.inject({
+      method: "POST",
+      url: "/v1/multiplex",
+      headers: { "content-type": multiplexType },
+      payload: Buffer.from(encodeFrames(frames)),
+    });
+    expect(body).toContain("0 421");
+    expect(f.writes.map(({ key }) => `${Buffer.from(key)}`)).toEqual([f.cache.clusterId]);
+  });
+});
+
+describe("a masked token (R123)", () => {
+  const token = "secret-token-0123456789";
+  const tokens = parseTokenFile(`${token} read`) as TokenRule[];
+  const padOf = (f: HttpFixture, bytes: string) =>
+    f.server.inject({ url: "/readyz", headers: { "kvorum-pad": bytes } });
+  const statusOf = async (f: HttpFixture, masked: string): Promise<number> =>
+    (await f.server.inject({ url: "/v1/kv/a", headers: { "kvorum-masked-token": masked } })).statusCode;
+
+  async function mask(f: HttpFixture, text: string): Promise<string> {
+    const [id, serial, pad] = `${(await padOf(f, `${text.length}`)).headers["kvorum-pad"]}`.split(".");
+    const bytes = Buffer.from(pad!, "hex").map((byte, i) => byte ^ text.charCodeAt(i));
+    return `${id}.${serial}.${Buffer.from(bytes).toString("hex")}`;
+  }
+
+  it("is accepted only by the process that issued its pad, and no pad is issued twice", async () => {
+    const [f, restarted] = [fixture({ tokens }), fixture({ tokens, random: seededRandom(2) })];
+    const masked = await mask(f, token);
+    expect((await mask(f, token)).split(".")[2]).not.toBe(masked.split(".")[2]);
+    await mask(restarted, token);
+    expect([await statusOf(f, masked), await statusOf(restarted, masked)]).toEqual([200, 421]);
+    expect([await statusOf(f, await mask(f, "wrong")), await statusOf(f, await mask(f, ""))]).toEqual([
+      401, 401,
+    ]);
+  });
+
+  it("can be had from a node that is not ready", async () => {
+    const f = fixture({ tokens, readiness: () => ({ ready: false, reasons: ["a shard has no leader"] }) });
+    expect(await statusOf(f, await mask(f, token))).toBe(200);
+  });
+
+  it("is rejected if it is malformed, as is a pad that is too long", async () => {
+    const f = fixture();
+    for (const masked of ["", "a.1", "a.1.f", "a.x.ff"]) expect(await statusOf(f, masked)).toBe(400);
+    for (const bytes of ["", "-1", "4097"]) expect((await padOf(f, bytes)).statusCode).toBe(400);
+    expect((await padOf(f, "4096")).statusCode).toBe(200);
+  });
 });

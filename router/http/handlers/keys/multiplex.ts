@@ -8,7 +8,7 @@ import {
 } from "#client/shared";
 import { Problem } from "../../api/problem.ts";
 import { resources } from "../../api/resources.ts";
-import { partBytesMax } from "../../auth/gate.ts";
+import { hasToken, partBytesMax } from "../../auth/gate.ts";
 import { readFields } from "../../fast-path/head-parser.ts";
 import { requireType } from "../../request/accept.ts";
 import { rejectConditions } from "../../request/conditions.ts";
@@ -125,8 +125,7 @@ function readRequest(head: string, body: Uint8Array, index: number): InnerReques
   const fields = readFields(head.slice(line.length));
   if (fields === undefined) throw badFrame(index, "a header is malformed, repeated or not supported");
   // The outer request's token applies. Ignoring another one could grant more than its sender intended.
-  if (fields.headers.authorization !== undefined)
-    throw badFrame(index, "it cannot have its own Authorization");
+  if (hasToken(fields.headers)) throw badFrame(index, "it cannot have its own Authorization");
   if (body.length > 0 && target.name === "key" && method !== "PUT")
     throw badFrame(index, `a ${method} for a key takes no body`);
   if (target.name === "scan" && (body.length > 0 || !acceptsPage(fields.headers.accept)))

@@ -6,6 +6,7 @@ import type { MetricValues } from "../../api/metrics.ts";
 import { openApi } from "../../api/openapi.ts";
 import { Problem } from "../../api/problem.ts";
 import { authorise } from "../../auth/access.ts";
+import type { TokenPads } from "../../auth/pads.ts";
 import { requireType } from "../../request/accept.ts";
 import type { Exchange } from "../../server/exchange.ts";
 import { type HttpMetrics, routerValues } from "../../server/metrics.ts";
@@ -25,6 +26,7 @@ export interface PagesOptions {
   readonly router: Pick<Backend["router"], "stats" | "inFlight" | "inFlightBytes">;
   readonly services: Backend["services"];
   readonly cache: Pick<RouteCache, "stats" | "clusterId">;
+  readonly pads: TokenPads;
   readonly readiness: () => Readiness;
   /** Returns undefined on a stateless router. */
   readonly localView: () => ApiType<"LocalView"> | undefined;
@@ -57,13 +59,22 @@ export class Pages {
 
   readyz(exchange: Exchange): void {
     exchange.query();
+    // Clients learn from these headers which node of which cluster an address leads to (R123). A node that is
+    // not ready sends them too, because it may still serve some shards.
+    const { name, cache, pads } = this.#options;
+    const { "kvorum-cluster": wanted, "kvorum-pad": padBytes } = exchange.headers;
+    let head = `Kvorum-Served-By: ${name}\r\n`;
+    // The exchange adds this header if the request has it.
+    if (wanted === undefined) head += `Kvorum-Cluster: ${cache.clusterId}\r\n`;
+    if (padBytes !== undefined) head += `Kvorum-Pad: ${pads.issue(String(padBytes))}\r\n`;
     const { ready, reasons } = this.#options.readiness();
     if (!ready)
-      throw new Problem("unavailable", reasons.join("; "), { fields: { reasons }, retryAfterMs: 1_000 });
-    // Clients learn from these headers which node of which cluster an address leads to (R123).
-    const { name, cache } = this.#options;
-    const head = `Kvorum-Served-By: ${name}\r\nKvorum-Cluster: ${cache.clusterId}\r\n${noStore}`;
-    exchange.json(200, head, { status: "ready" });
+      throw new Problem("unavailable", reasons.join("; "), {
+        head,
+        fields: { reasons },
+        retryAfterMs: 1_000,
+      });
+    exchange.json(200, head + noStore, { status: "ready" });
   }
 
   local(exchange: Exchange): void {
