@@ -110,8 +110,7 @@ export const dataSchemas = {
             },
             leader: { description: "The name of the leader's node", type: ["string", "null"] },
             voters: {
-              description:
-                "The nodes that serve linearizable reads without forwarding them, except followers that are slow or have an unhealthy disk",
+              description: "The leader and its healthy followers, which serve linearizable reads",
               type: "array",
               items: { type: "string" },
             },

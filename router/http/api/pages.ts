@@ -25,7 +25,7 @@ export const pageResources = {
     GET: {
       id: "getReadiness",
       summary: "Check that the node has joined the cluster and caught up",
-      headers: ["Kvorum-Cluster", "Kvorum-Pad"],
+      headers: ["Kvorum-Pad"],
       responses: { 200: "Status" },
     },
   },
