@@ -101,7 +101,9 @@ export class KeyProgress {
     const tookMs = nowMs - startMs;
     const leftMs = done === 0 ? 0 : (tookMs * (total - done)) / done;
     const count = total === 0 ? plural(done, unit) : `${done} of ${plural(total, unit)}`;
-    const time = leftMs < 1_000 ? ` in ${durationText(tookMs)}` : `, about ${durationText(leftMs)} left`;
+    // On a terminal, the running time shows life while the count stands still.
+    const took = errIsTerminal ? ` in ${durationText(tookMs)}` : "";
+    const time = leftMs < 1_000 ? took : `, about ${durationText(leftMs)} left`;
     const text = `${verb} ${count}${time}`;
     this.#display.show({ share: total === 0 ? undefined : done / total, text, stage: text });
   }

@@ -38,6 +38,7 @@ export interface Given {
   readonly answer?: string;
   /** Called with each chunk of stdout. */
   readonly onOut?: (text: string) => void;
+  readonly onErr?: (text: string) => void;
   readonly onBytes?: (bytes: Uint8Array) => void;
 }
 
@@ -94,6 +95,7 @@ export class CliFixture {
         },
         err: (text) => {
           err += text;
+          given.onErr?.(text);
         },
         flushed: () => Promise.resolve(),
         outIsTerminal: given.terminal ?? false,

@@ -69,7 +69,7 @@ describe("with one address", () => {
     const f = lone();
     f.answer = ({ timeoutMs }) =>
       timeoutMs < 5_000
-        ? { ...problem(504, "timeout"), afterMs: timeoutMs }
+        ? { ...problem(504, "timeout", { outcome: "not_applied" }), afterMs: timeoutMs }
         : { afterMs: 5_000, body: { deleted: 1, cursor: null } };
     expect(await f.settle(f.kv.deleteRange({ prefix: "a/" }))).toEqual({ deleted: 1 });
   });

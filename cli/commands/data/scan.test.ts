@@ -129,3 +129,16 @@ it("exits with 1 if the server is not Kvorum", async () => {
     err: expect.stringContaining("JSON"),
   });
 });
+
+it("erases its progress before it prints rows to the same terminal", async () => {
+  fixture.respond = () => {
+    fixture.pass(1_000);
+    return { body: ndjson(row("a")) };
+  };
+  let screen = "";
+  const show = (text: string): void => {
+    screen += text;
+  };
+  await fixture.kvorum(["scan"], { terminal: true, onOut: show, onErr: show });
+  expect(screen).toMatch(/^\r.\[Kread 0 keys in [\d.]+ s\r.\[Ka\tv\n/);
+});

@@ -19,18 +19,25 @@ const clusterLimitMax = 10_000;
 type Convert = (row: string) => readonly string[];
 
 /** `kvorum scan`: prints rows as they arrive, so the result need not fit in memory. */
-export const scan: Run = async (context) => {
+export const scan: Run = (context) => showingProgress(context, printScan);
+
+async function printScan(context: Context, progress: KeyProgress): Promise<number> {
+  progress.start("read");
   const state = await freshness(context, openApi(context));
   const asJson = context.values.get(json, false);
-  return print(context, state, (row) => [asJson ? row : rowText(row)]);
-};
+  return print(context, progress, state, (row) => [asJson ? row : rowText(row)]);
+}
 
 /** `kvorum export`: prints the keys as they were at one instant, unless `--inconsistent` is given (R81). */
-export const exportRows: Run = async (context) => {
+export const exportRows: Run = (context) => showingProgress(context, printExport);
+
+async function printExport(context: Context, progress: KeyProgress): Promise<number> {
+  progress.start("exported");
   const { values } = context;
   const isLive = isInconsistent(values, "export");
   const given = await freshness(context, openApi(context));
-  if (isLive || (given["snapshot"] ?? given["at"]) !== undefined) return print(context, given, withoutLease);
+  if (isLive || (given["snapshot"] ?? given["at"]) !== undefined)
+    return print(context, progress, given, withoutLease);
   let hasRows = false;
   const convert = (row: string): readonly string[] => {
     hasRows = true;
@@ -38,10 +45,10 @@ export const exportRows: Run = async (context) => {
   };
   const scope = { keyspaces: [values.get(keyspace, "default")], prefix: values.get(prefix) || undefined };
   return atOneInstant(context, scope, {
-    run: (instant) => print(context, instant, convert),
+    run: (instant) => print(context, progress, instant, convert),
     canRestart: () => !hasRows,
   });
-};
+}
 
 /** Leases cannot be imported. Like a backup, an export omits the keys that would end with their lease. */
 function withoutLease(row: string): readonly string[] {
@@ -51,14 +58,16 @@ function withoutLease(row: string): readonly string[] {
 }
 
 /** Prints the rows. If a response is cut short, the scan resumes where it has ended (R138). */
-function print(context: Context, state: Query, convert: Convert): Promise<number> {
-  return showingProgress(context, async (shared, progress) => {
-    progress.start("read");
-    const printer = new RowPrinter(shared, state, convert, progress);
-    const pager = new Pager(shared);
-    while (!printer.isDone) await pager.page((limitMs) => printer.advance(limitMs));
-    return exitCodes.ok;
-  });
+async function print(
+  context: Context,
+  progress: KeyProgress,
+  state: Query,
+  convert: Convert,
+): Promise<number> {
+  const printer = new RowPrinter(context, state, convert, progress);
+  const pager = new Pager(context);
+  while (!printer.isDone) await pager.page((limitMs) => printer.advance(limitMs));
+  return exitCodes.ok;
 }
 
 function rowText(row: string): string {
