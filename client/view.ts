@@ -172,9 +172,9 @@ export class View<T = Value> extends TypedKeys<T> {
   /**
    * Reverts the selected changes of a range, and keeps every later write. The keyspace needs key history. A
    * key that cannot be reverted is skipped, so check `skipped`. The timeout applies to each page.
-   * @throws KvorumError `compacted` if `since` is before the window. After an error with the outcome
-   * `unknown`, some keys may be reverted, and a repeated call with the `until` in its message reverts the
-   * others.
+   * @throws KvorumError `compacted` if `since` is before the window, or `not_found` if no change has the
+   * `action`. After an error with the outcome `unknown`, some keys may be reverted, and a repeated call with
+   * the `until` in its message reverts the others.
    */
   undo(range: Range, options: UndoOptions): Promise<Undone> {
     return undo(this.#space, range, options);

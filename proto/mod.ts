@@ -440,7 +440,7 @@ export {
 } from "./placement/reports.ts";
 export { type Codec, codecOf, type TypeOf } from "./placement/schema.ts";
 export { closedText, floorLeadMsMax, openText } from "./rebuild.ts";
-export { asDocument, documentsOf } from "./responses.ts";
+export { asDocument, collectionKeyPattern, documentsOf } from "./responses.ts";
 export {
   type AdminRequest,
   type AdminResponse,

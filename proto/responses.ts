@@ -143,6 +143,12 @@ export function bytesOf(value: unknown): Uint8Array {
   return typeof base64 === "string" ? Buffer.from(base64, "base64") : Buffer.from(String(value));
 }
 
+/**
+ * Matches a key that has the form of a collection's, and captures the collection's name, the part and the
+ * rest. A name includes the prefix of its view, which may have `!`, but not before the name of a part.
+ */
+export const collectionKeyPattern: RegExp = /^(.+?)!(definition$|records\/|lists\/|index\/)(.*)$/s;
+
 const lineFeed = 10;
 
 /** Splits a byte stream into non-empty lines, and yields together the lines that one chunk completes. */

@@ -3,23 +3,25 @@
  * key, and cannot compute an index, so it names those that it has written, and the repair (R99).
  * @module
  */
-import { plainText } from "#proto/responses";
+import { collectionKeyPattern, plainText } from "#proto/responses";
 import type { JsonBytes } from "../format/rows.ts";
 
 /** A warning names at most this many collections, or queues. */
 const namesMax = 10;
 
-/** Each pattern matches the start that all keys of one structure share, and captures its name. */
+/** Each pattern captures the name of a structure. All its keys share the start that `startOf` gives. */
 const kinds = [
   {
     kind: "collection",
-    pattern: /^(.+?)!(?=definition$|records\/|lists\/|index\/)/s,
+    pattern: collectionKeyPattern,
+    startOf: (name: string) => `${name}!`,
     advice:
       "indexes may disagree with their records; call checkIndexes({ repair: true }), and then buildIndex for each index",
   },
   {
     kind: "queue",
     pattern: /queues\/\{([^/]+)\//,
+    startOf: (name: string) => `queues/{${name}/`,
     advice:
       "a job may now exist twice, or run again although it was completed; restart a worker, so that it returns the jobs that were active",
   },
@@ -32,12 +34,12 @@ export class WrittenStructures {
   /** @param isExact - whether the keys with this start all become what they were at one time */
   add(key: JsonBytes, isExact: (start: string) => boolean = () => false): void {
     if (typeof key !== "string") return;
-    for (const { kind, pattern } of kinds) {
+    for (const { kind, pattern, startOf } of kinds) {
       const match = pattern.exec(key);
       const names = this.#names.get(kind);
       if (match === null || names === undefined || names.size > namesMax) continue;
-      const [text, name = ""] = match;
-      if (!isExact(key.slice(0, match.index) + text)) names.add(name);
+      const [, name = ""] = match;
+      if (!isExact(key.slice(0, match.index) + startOf(name))) names.add(name);
     }
   }
 

@@ -20,13 +20,21 @@ export class Pager {
   readonly #io: Context["io"];
   readonly #endMs: number;
   readonly #beforeRepeat: () => void;
-  #hasBegun = false;
+  #hasBegun: boolean;
 
-  /** @param beforeRepeat - may throw to end the operation, as after Ctrl-C */
-  constructor({ values, io }: Pick<Context, "values" | "io">, beforeRepeat: () => void = () => {}) {
+  /**
+   * @param beforeRepeat - may throw to end the operation, as after Ctrl-C
+   * @param hasBegun - whether an earlier phase of the operation has reached the cluster
+   */
+  constructor(
+    { values, io }: Pick<Context, "values" | "io">,
+    beforeRepeat: () => void = () => {},
+    hasBegun = false,
+  ) {
     this.#io = io;
     this.#endMs = io.nowMs() + values.get(timeout, Number.POSITIVE_INFINITY);
     this.#beforeRepeat = beforeRepeat;
+    this.#hasBegun = hasBegun;
   }
 
   /**

@@ -1,14 +1,16 @@
 /**
- * Runs the pages of `POST /v1/undo`, and adds them up.
+ * `undo`: fixes the times of the selection by a dry run, and then reverts it.
  * @module
  */
 import { afterPart, KvorumError } from "../base/errors.ts";
 import type { Call, Range, Time } from "../base/types.ts";
-import type { Query } from "../requests/caller.ts";
+import type { CallOptions, Query } from "../requests/caller.ts";
+import { retryPage } from "../requests/pages.ts";
 import { callJson, type Space } from "../requests/space.ts";
 import { OutsideWrites } from "../transactions/outside-writes.ts";
 import { type JsonBytes, textOf } from "../values/bytes.ts";
 import { KeyPrefix } from "../values/ranges.ts";
+import { UndoRun } from "./undo-run.ts";
 
 const listedKeysMax = 1_000;
 
@@ -62,12 +64,7 @@ export interface Undone {
 interface Page {
   readonly counts: Readonly<Record<"restored" | "deleted" | "unchanged", number>>;
   readonly skipped: readonly { readonly key: JsonBytes; readonly result: SkipReason }[];
-  /** A server of an earlier release sends neither. */
-  readonly written?: number;
-  readonly in_doubt?: number;
-  readonly first?: number;
   readonly until: number;
-  readonly earliest: number;
   readonly cursor: string | null;
 }
 
@@ -77,91 +74,45 @@ interface Page {
  */
 export async function undo(space: Space, range: Range, options: UndoOptions): Promise<Undone> {
   const { action, since, until, by, type, dryRun, ...call } = options;
+  const { caller, scope } = space;
   const { all: isAll, ...bounds }: { readonly all?: true } = range as object;
-  const path = `${space.path}/undo?${new KeyPrefix(space.scope).scanQuery(bounds)}`;
-  const all = space.scope === "" ? isAll : undefined;
-  const selection = { all, action, since, until, by, type } as Query;
-  const run = new UndoRun(space, path, call);
-  if (dryRun) return run.finish({ ...selection, dry_run: true });
-  OutsideWrites.check(space.caller);
-  if (since !== undefined && until !== undefined) return run.finish(selection);
-  const preview = new UndoRun(space, path, call);
-  if (since !== undefined) {
-    // Without `until`, a first page that is repeated would select later writes, including the undo's own.
-    await preview.next({ ...selection, dry_run: true });
-    // A `since` in the future selects nothing.
-    const isEmpty = preview.first === undefined && preview.last?.cursor === null;
-    return isEmpty ? preview.result : run.finish({ ...selection, until: preview.last?.until });
-  }
-  // The server needs `since`, so that it can fail if the window passes the action during the run.
-  const found = await preview.finish({ ...selection, dry_run: true });
-  if (preview.first === undefined) return found;
-  return run.finish({ ...selection, since: preview.first, until: preview.last?.until });
-}
-
-class UndoRun {
-  /** The commit time of the first selected change. */
-  first: number | undefined;
-  last: Page | undefined;
-  readonly #space: Space;
-  readonly #path: string;
-  readonly #call: Call;
-  readonly #action: string;
-  readonly #sums = { restored: 0, deleted: 0, unchanged: 0, skipped: 0, earliest: 0 };
-  readonly #skippedKeys: Undone["skippedKeys"][number][] = [];
-  #written = 0;
-
-  constructor(space: Space, path: string, call: Call) {
-    this.#space = space;
-    this.#path = path;
-    this.#call = call;
-    this.#action = `undo-${space.caller.seams.hex(6)}`;
-  }
-
-  /** With the same action, a page that is repeated counts the keys of its failed attempt. */
-  async finish(query: Query): Promise<Undone> {
-    try {
-      do await this.next(query);
-      while (this.last?.cursor !== null);
-    } catch (error) {
-      throw KvorumError.is(error) && !query["dry_run"] ? this.#withProgress(error, query) : error;
-    }
-    return this.result;
-  }
-
-  /** Requests one page. */
-  async next(query: Query): Promise<void> {
-    const cursor = this.last?.cursor ?? undefined;
-    const request = { method: "POST", path: this.#path, query: { ...query, cursor } } as const;
-    this.#add(await callJson<Page>(this.#space.caller, request, { ...this.#call, action: this.#action }));
-  }
-
-  get result(): Undone {
-    return { ...this.#sums, skippedKeys: this.#skippedKeys, action: this.#action };
-  }
-
-  #add(page: Page): void {
-    const sums = this.#sums;
-    this.last = page;
-    this.#written += page.written ?? 0;
-    if (page.first !== undefined) this.first = Math.min(this.first ?? page.first, page.first);
-    for (const result of ["restored", "deleted", "unchanged"] as const) sums[result] += page.counts[result];
-    sums.skipped += page.skipped.length;
-    sums.earliest = Math.max(sums.earliest, page.earliest);
-    const prefix = new KeyPrefix(this.#space.scope);
-    for (const { key, result } of page.skipped.slice(0, listedKeysMax - this.#skippedKeys.length))
-      this.#skippedKeys.push({ key: textOf(prefix.ownKey(key)), reason: result });
-  }
-
-  #withProgress(cause: KvorumError, query: Query): KvorumError {
-    const reverted = Math.max(this.#written, this.#sums.restored + this.#sums.deleted);
-    const isInDoubt = cause.outcome === "unknown" || (this.last?.in_doubt ?? 0) > 0;
-    if (reverted === 0 && !isInDoubt) return cause;
-    const more = isInDoubt ? ", and possibly more," : "";
-    const advice = `to continue, repeat the call with until: ${JSON.stringify(query["until"])}`;
-    return afterPart(
-      cause,
-      `undo: reverted ${reverted} keys${more} under the action ${this.#action}; ${advice}`,
-    );
-  }
+  const prefix = new KeyPrefix(scope);
+  const path = `${space.path}/undo?${prefix.scanQuery(bounds)}`;
+  const selection = { all: scope === "" ? isAll : undefined, action, since, until, by, type } as Query;
+  const own = `undo-${caller.seams.hex(6)}`;
+  let hasBegun = false;
+  const runOf = (query: Query, sent: CallOptions): UndoRun<Page> =>
+    new UndoRun(async (cursor) => {
+      const request = { method: "POST", path, query: { ...selection, ...query, cursor } } as const;
+      const page = await retryPage(caller, call, hasBegun, () => callJson<Page>(caller, request, sent));
+      hasBegun = true;
+      return page;
+    });
+  const finish = async (run: UndoRun<Page>): Promise<Undone> => {
+    const skippedKeys: Undone["skippedKeys"][number][] = [];
+    let skipped = 0;
+    while (!run.isFinished)
+      for (const { key, result } of (await run.next()).skipped)
+        if (skipped++ < listedKeysMax) skippedKeys.push({ key: textOf(prefix.ownKey(key)), reason: result });
+    const { restored = 0, deleted = 0, unchanged = 0 } = run.counts;
+    return { restored, deleted, unchanged, skipped, earliest: run.earliest, skippedKeys, action: own };
+  };
+  const preview = runOf({ dry_run: true }, call);
+  if (dryRun) return finish(preview);
+  OutsideWrites.check(caller);
+  // The server needs `since`, so that it can fail if the window passes the action during the run. Without
+  // `until`, a first page that is repeated would select later writes, including the undo's own.
+  if (since === undefined) await finish(preview);
+  else if (until === undefined) await preview.next();
+  // A `since` in the future selects nothing.
+  if (preview.isFinished && preview.first === undefined) return finish(preview);
+  const times = { since: since ?? preview.first, until: until ?? preview.last?.until } as Query;
+  const run = runOf(times, { ...call, action: own });
+  return finish(run).catch((error: unknown) => {
+    // A page that has arrived may have had a lost attempt, which wrote beyond its cursor.
+    if (!KvorumError.is(error) || (run.last === undefined && error.outcome !== "unknown")) throw error;
+    const progress = run.reverted > 0 ? `reverted at least ${run.reverted}` : "may have reverted";
+    const advice = `to continue, repeat the call with until: ${JSON.stringify(times["until"])}`;
+    throw afterPart(error, `undo: ${progress} keys under the action ${own}; ${advice}`);
+  });
 }

@@ -1,152 +1,17 @@
 // @module-tag slow
 import { beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
-import {
-  emptyTxn,
-  encodeKey,
-  keyAfter,
-  noBytes,
-  type PutOp,
-  prefixEnd,
-  type TxnOp,
-  txnShardsMax,
-} from "#proto";
+import { encodeKey, keyAfter, noBytes, type TxnOp, txnShardsMax } from "#proto";
 import { HttpServer, parseTokenFile, type TokenRule } from "#router/http";
-import type {
-  Failure,
-  RangeDeleteOutcome,
-  Router,
-  ScanOutcome,
-  TxnIntent,
-  UndoIntent,
-  UndoOutcome,
-} from "#router/routing";
+import type { Failure, RangeDeleteOutcome, TxnIntent } from "#router/routing";
 import { seededRandom, silentLogger } from "#runtime";
 import { settle } from "../testing/settle.ts";
-import { bytes, of, TxnCluster } from "../testing/txn-cluster.ts";
-
-type Options = Partial<UndoIntent> & { readonly afterPage?: (page: number) => void };
-type Results = Record<string, string>;
-
-const put = (key: string, value = "old", more: Partial<PutOp> = {}): TxnOp => ({
-  kind: "put",
-  key: bytes(key),
-  value: bytes(value),
-  contentType: "text/plain",
-  ...more,
-});
-const remove = (key: string): TxnOp => ({ kind: "delete", key: bytes(key) });
-const touch = (key: string, ms: number): TxnOp => ({
-  kind: "touch",
-  key: bytes(key),
-  lifetime: { kind: "for", ms },
-});
-const rangeOf = (prefix: string) => ({ start: bytes(prefix), end: prefixEnd(bytes(prefix)) ?? noBytes });
-const numbered = (prefix: string, count: number): string[] =>
-  Array.from({ length: count }, (_, i) => prefix + String(i).padStart(5, "0"));
-const countOf = (results: Results, result: string): number =>
-  Object.values(results).filter((each) => each === result).length;
-
-/** Writes by the author `bad` are the mistakes, which `undo` selects by default. */
-class Fixture extends TxnCluster {
-  readonly sinceMicros: number;
-
-  constructor(...options: ConstructorParameters<typeof TxnCluster>) {
-    super(...options);
-    this.setHistory(3_600_000);
-    this.clock.advance(1_000);
-    this.sinceMicros = this.clock.wallMicros();
-  }
-
-  /** One transaction. */
-  as(by: string, ...ops: TxnOp[]): void {
-    expect(this.execute(of(...ops), { attribution: { by, action: "" } }).kind).toBe("applied");
-  }
-
-  each(by: string, ops: readonly TxnOp[]): void {
-    let open = ops.length;
-    for (const op of ops)
-      this.begin(
-        { ...emptyTxn, then: [op], mode: "independent" },
-        { attribution: { by, action: "" } },
-        ({ kind }) => {
-          if (kind === "applied") open -= 1;
-        },
-      );
-    this.until("all are written", () => open === 0);
-  }
-
-  page(prefix: string, options: Options = {}): UndoOutcome {
-    const intent = {
-      keyspace: "default",
-      range: rangeOf(prefix),
-      sinceMicros: this.sinceMicros,
-      by: "bad",
-      isDryRun: false,
-      timeoutMs: 5_000,
-    };
-    return this.wait("a page", (done) => this.front.services.undo({ ...intent, ...options }, done));
-  }
-
-  /** @returns the result of each key, which must come once */
-  undo(prefix: string, options: Options = {}): Results {
-    const results: Results = {};
-    for (let [next, n]: [Options, number] = [{}, 1]; ; n++) {
-      const page = this.page(prefix, { ...options, ...next });
-      if (page.kind === "failed") throw new Error(`${page.code}: ${page.detail} (${page.outcome})`);
-      for (const { key, result } of page.keys) {
-        const text = Buffer.from(key).toString();
-        results[text] = text in results ? "twice" : result;
-      }
-      if (page.rest === undefined) return results;
-      next = { rest: page.rest, attribution: { by: "", action: page.action } };
-      options.afterPage?.(n);
-    }
-  }
-
-  contents(prefix: string): Results {
-    const params = {
-      keyspace: "default",
-      consistency: "linearizable",
-      reverse: false,
-      keysOnly: false,
-      limit: 20_000,
-      maxBytes: 2 ** 24,
-      timeoutMs: 5_000,
-    } as const;
-    const page = this.wait<ScanOutcome>("scan", (done) =>
-      this.front.router.scan({ ...params, range: rangeOf(prefix) }, done),
-    );
-    if (page.kind === "failed" || page.rest !== undefined) return expect.unreachable();
-    return Object.fromEntries(
-      page.items.map(({ key, stored }) => [
-        Buffer.from(key).toString(),
-        Buffer.from(stored.value).toString(),
-      ]),
-    );
-  }
-
-  /** Lets `race` run between the undo's next read and its write. */
-  beforeNextWrite(race: (proceed: () => void) => void): void {
-    const { router } = this.front;
-    const execute: Router["execute"] = router.execute;
-    router.execute = (intent, done) => {
-      if (intent.attribution?.action.startsWith("undo-") !== true) return execute.call(router, intent, done);
-      router.execute = execute;
-      race(() => router.execute(intent, done));
-    };
-  }
-
-  raceWith(...ops: TxnOp[]): void {
-    const next = ([op, ...rest]: TxnOp[], proceed: () => void): void =>
-      op === undefined ? proceed() : this.begin(of(op), {}, () => next(rest, proceed));
-    this.beforeNextWrite((proceed) => next(ops, proceed));
-  }
-}
+import { bytes, of } from "../testing/txn-cluster.ts";
+import { countOf, numbered, put, rangeOf, remove, touch, UndoFixture } from "../testing/undo-fixture.ts";
 
 describe("R78: an undo in a hash keyspace", () => {
-  let f: Fixture;
+  let f: UndoFixture;
   beforeAll(() => {
-    f = new Fixture("hash");
+    f = new UndoFixture("hash");
   });
 
   it("restores what each key had before its last run of selected changes", () => {
@@ -358,7 +223,7 @@ describe("R78: an undo in a hash keyspace", () => {
 });
 
 it("R78: reverts connected transactions that together span more shards than one transaction may", () => {
-  const f = new Fixture("hash", txnShardsMax + 1, 1);
+  const f = new UndoFixture("hash", txnShardsMax + 1, 1);
   const cache = f.front.routes;
   const routes = cache.keyspace("default") ?? expect.unreachable();
   const shardOf = (key: string) =>
@@ -371,7 +236,7 @@ it("R78: reverts connected transactions that together span more shards than one 
 });
 
 it("R78: undoes the deletion of 10,000 keys under load and across a split, and loses no later write", () => {
-  const f = new Fixture("range", 1, 1);
+  const f = new UndoFixture("range", 1, 1);
   const keys = numbered("k/", 10_000);
   for (let i = 0; i < keys.length; i += 1_000)
     f.as("good", ...keys.slice(i, i + 1_000).map((key) => put(key)));
@@ -402,9 +267,9 @@ it("R78: undoes the deletion of 10,000 keys under load and across a split, and l
 });
 
 describe("an undo of several pages", () => {
-  let f: Fixture;
+  let f: UndoFixture;
   beforeAll(() => {
-    f = new Fixture("range", 1, 1);
+    f = new UndoFixture("range", 1, 1);
   });
 
   it("R78: keeps transactions whole across pages, and reports one that a concurrent write divides", () => {
@@ -588,7 +453,7 @@ describe("an undo of several pages", () => {
 });
 
 it("R77, R78: an undo has every change from the start that it reports, and warns of the byte limit", () => {
-  const f = new Fixture("hash", 1, 1);
+  const f = new UndoFixture("hash", 1, 1);
   f.admin("config.set", { changes: { history_keep_bytes: 65_536 } });
   const keys = numbered("k/", 30);
   for (const key of keys) f.as("good", put(key, "x".repeat(4_000)));

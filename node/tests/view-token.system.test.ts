@@ -1,7 +1,7 @@
 // @module-tag slow
 /** The servers confirm that a view stays inside its prefix: they would reject its token otherwise (R130). */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { Kvorum, op, type View, when } from "#client";
+import { Kvorum, type KvorumError, op, type View, when } from "#client";
 import { TokenCluster } from "../testing/token-cluster.ts";
 
 let cluster: TokenCluster;
@@ -30,7 +30,12 @@ const uses: Record<string, (view: View) => Promise<unknown>> = {
   queue: (view) => view.queue("mails").add("hello", { id: "1" }),
   collection: (view) => view.collection("users", { indexes: { all: { by: String } } }).put("ada", "Ada"),
   snapshot: async (view) => (await view.snapshot()).close(),
-  undo: (view) => view.undo({ all: true }, { action: "none" }),
+  undo: async (view) => {
+    const undone = view.undo({ all: true }, { action: "none" });
+    await undone.catch((error: KvorumError) =>
+      error.code === "not_found" ? undefined : Promise.reject(error),
+    );
+  },
 };
 
 it.each(Object.keys(uses))("R130: %s of a view needs only a token for the view's prefix", async (name) => {

@@ -38,6 +38,7 @@ export const undoSchemas = {
       "counts",
       "samples",
       "skipped",
+      "index_keys",
       "written",
       "in_doubt",
       "earliest",
@@ -63,6 +64,11 @@ export const undoSchemas = {
         items: { $ref: "#/components/schemas/UndoneKey" },
         description: "All keys that this page skips",
       },
+      index_keys: {
+        description:
+          "The lists and index entries with a selected change. They follow their records, so `counts` has only those that are corrected alone",
+        type: "integer",
+      },
       written: {
         description:
           "The keys that this page has reverted. If it ran out of time, a later page may have some of them in its `counts`",
@@ -77,6 +83,11 @@ export const undoSchemas = {
         description:
           "The lowest `since` that the window allows. A dry run without `since` covers no earlier change",
         type: "integer",
+      },
+      complete: {
+        description:
+          "True if the window has every change since the keyspace was created. `since` may then be below `earliest`",
+        type: "boolean",
       },
       near_limit: {
         description:
@@ -93,7 +104,8 @@ export const undoSchemas = {
       },
       action: { description: "The action of the undo's own writes", type: "string" },
       cursor: {
-        description: "Continues the undo, with the same parameters; null on the last page",
+        description:
+          "Continues the undo, with the same parameters; null on the last page. A page with a cursor may count no key",
         type: ["string", "null"],
       },
     },
@@ -114,6 +126,7 @@ export const undoSchemas = {
         },
         samples: [{ key: "users/ada", result: "restored", value: "Ada" }],
         skipped: [{ key: "users/bob", result: "changed" }],
+        index_keys: 0,
         written: 1,
         in_doubt: 0,
         first: 1772366400000000,

@@ -102,7 +102,9 @@ export type { ReservationApi, ReserveIntent } from "./services/reservations/rese
 export type { StandbyApi } from "./services/standby/standby.ts";
 export type { Span } from "./services/undo/spans.ts";
 export {
+  type KeySummary,
   revertedResults,
+  runEnds,
   skippedResults,
   type UndoIntent,
   type UndoneKey,

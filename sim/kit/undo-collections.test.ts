@@ -77,7 +77,7 @@ it("labels every kind of write with an action, and reverts it beside other write
     other: 1,
   });
   expect(await kv.undo({ key: "kinds/put" }, { action: undone.action })).toMatchObject({ restored: 1 });
-  expect(await kv.undo({ all: true }, { action: "unused" })).toMatchObject({ restored: 0, skipped: 0 });
+  await expect(kv.undo({ all: true }, { action: "unused" })).rejects.toMatchObject({ code: "not_found" });
 });
 
 it("rejects an undo that may select more than was meant", async () => {

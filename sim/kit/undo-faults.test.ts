@@ -2,9 +2,10 @@
  * Random undos run beside writers, index builds and drops, deletions of the collection, and faults. Snapshots
  * of the stored keys are compared with entries that the test computes itself (R91, R99).
  */
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import * as z from "zod";
 import { json, type Kvorum, KvorumError, tuple, type UndoOptions } from "#client";
+import { Services } from "#router/routing";
 import { type Random, seededRandom } from "#runtime";
 import { startTestCluster, type TestCluster } from "./mod.ts";
 
@@ -192,6 +193,21 @@ async function run(seed: number): Promise<string[]> {
 }
 
 it("R99: indexes agree with their records after random undos", { tags: ["slow"] }, async () => {
+  const { undo } = Services.prototype;
+  const random = seededRandom(1);
+  // Half of the pages are so small that they end within the versions of a key (R139).
+  const spy = vi.spyOn(Services.prototype, "undo").mockImplementation(function (
+    this: Services,
+    intent,
+    done,
+  ) {
+    undo.call(
+      this,
+      { ...intent, budget: random.chance(0.5) ? { listings: 2, versions: 5 } : undefined },
+      done,
+    );
+  });
+  onTestFinished(() => spy.mockRestore());
   const seen = new Set<string>();
   const wanted = ["restored", "deleted", "changed", "linked", "outside", "index", "duplicate"];
   const seedsMin = Number(process.env["SEEDS"] ?? 1);

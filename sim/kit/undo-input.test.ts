@@ -113,6 +113,18 @@ it("rejects an empty filter, and does not report that as in doubt", async () => 
   expect(await kv.undo({ key: "empty" }, { since: since + 3.6e9 })).toMatchObject({ deleted: 0 });
 });
 
+it("R77: `since` may precede the creation of a keyspace, but not the start of a later history", async () => {
+  await kv.admin.createKeyspace({ name: "young" });
+  const young = kv.keyspace("young");
+  const since = (await young.put("a", 1)).revision - 600e6;
+  expect(await young.undo({ all: true }, { since, until: since + 1e6 })).toMatchObject({ deleted: 0 });
+  expect(await young.undo({ all: true }, { since })).toMatchObject({ deleted: 1 });
+  await kv.admin.changeKeyspace("young", { history_ms: 0 });
+  await kv.admin.changeKeyspace("young", { history_ms: 3_600_000 });
+  await cluster.advance("2s");
+  await expect(young.undo({ all: true }, { since })).rejects.toMatchObject({ code: "compacted" });
+});
+
 describe("R78: after a lost response", () => {
   /** Its first page that writes is applied, and repeated after `meanwhile`. */
   function losingClient(meanwhile: () => Promise<unknown>): Kvorum {
@@ -142,5 +154,35 @@ describe("R78: after a lost response", () => {
     await kv.deleteRange({ prefix: "counted!index/" }, mistake);
     const own = losingClient(async () => {});
     expect(await own.undo({ prefix: "counted!" }, mistake)).toMatchObject({ restored: 1 });
+  });
+
+  /** It gets no response to a page that writes, for `outageMs` from the first. */
+  function deafClient(outageMs: number): Kvorum {
+    const seams = (cluster as Cluster).clientSeams();
+    let isDeaf: boolean | undefined;
+    return new Kvorum({
+      ...seams,
+      urls: cluster.nodes.map(({ url }) => url),
+      timeout: "1s",
+      fetch: async (url, init) => {
+        const response = await cluster.fetch(url, init);
+        if (isDeaf === false || `${url}`.includes("dry_run")) return response;
+        if (isDeaf === undefined)
+          void cluster.advance(outageMs).then(() => {
+            isDeaf = false;
+          });
+        isDeaf = true;
+        throw new TypeError("fetch failed");
+      },
+    });
+  }
+
+  it("R139: an undo outlasts an outage of several timeouts, and counts each key once", async () => {
+    await kv.putMany(
+      [1, 2, 3].map((n) => [`outage/${n}`, n] as const),
+      { action: "outage" },
+    );
+    const undone = await deafClient(3_000).undo({ prefix: "outage/" }, { action: "outage" });
+    expect(undone).toMatchObject({ deleted: 3, unchanged: 0 });
   });
 });

@@ -87,11 +87,14 @@ async function confirm(context: Context, keyPrefix: string, action: string): Pro
  */
 async function undoNotice(context: Context, keyPrefix: string, action: string): Promise<string> {
   const query = { key: keyPrefix || "-", action, dry_run: "true" };
+  const notice = "The keyspace keeps key history, so kvorum undo can revert this within its window.\n";
   try {
     await openApi(context).call({ method: "POST", path: pathOf(context, "undo"), query });
-    return "The keyspace keeps key history, so kvorum undo can revert this within its window.\n";
+    return notice;
   } catch (error) {
     if (!(error instanceof RequestError)) throw error;
+    // The action has made no change yet.
+    if (error.problem.code === "not_found") return notice;
     return ["compacted", "conflict", "no_such_route"].includes(error.problem.code ?? "")
       ? noHistoryNotice
       : "This cannot be undone unless the keyspace keeps key history.\n";

@@ -70,21 +70,70 @@ describe("undo", () => {
     ]);
   });
 
+  const many = ok({ ...page, counts: { restored: 9_000 } });
+  const some = (restored: number, more: object = {}): MockResponse =>
+    ok({ ...page, counts: { restored }, written: restored, cursor: "c", ...more });
+  const compacted = problem(410, "compacted", { outcome: "not_applied" });
+  const timeout = problem(504, "timeout", { outcome: "unknown", retryable: true });
+
   it("says how far it came after a failure, and how to continue", async () => {
-    respondWith(last, first, problem(410, "compacted", { outcome: "not_applied" }));
+    respondWith(many, some(2, { written: 194 }), compacted);
     const { code, err } = await fixture.kvorum([...argv, "--yes"]);
-    expect(code).toBe(6);
+    expect([code, fixture.requests.length]).toEqual([6, 3]);
     expect(err).toContain(
-      `restored 2 keys, deleted 0, skipped 0\n  to continue: kvorum undo --prefix a/ --since ${sinceText} --until ${untilText} --by ada\n  to undo this undo`,
+      `reverted 194 of 9000 keys so far\n  to continue: kvorum undo --prefix a/ --since ${sinceText} --until ${untilText} --by ada\n  to undo this undo`,
     );
   });
 
-  it("counts the keys that a page has reverted ahead of its cursor, and those in doubt", async () => {
-    const failure = problem(410, "compacted", { outcome: "not_applied" });
-    respondWith(last, ok({ ...page, counts: {}, written: 194, in_doubt: 6, cursor: "c" }), failure);
+  it("R139: repeats a page beyond the timeout of one request, with the same action and cursor", async () => {
+    fixture.respond = () => {
+      const { length } = fixture.requests;
+      if (length < 3) return length === 1 ? many : some(3_000);
+      if (length > 5) return some(6_000, { written: 0, cursor: null });
+      fixture.pass(6_000);
+      return timeout;
+    };
+    const { code, out } = await fixture.kvorum([...argv, "--yes"]);
+    expect([code, out]).toEqual([0, "restored 9000 keys, deleted 0, skipped 0\n"]);
+    const repeats = fixture.requests.slice(2).map(({ url }, at) => [url, actionOf(at + 2)]);
+    expect(repeats).toEqual(Array(4).fill([expect.stringContaining("cursor=c"), actionOf(1)]));
+  });
+
+  it.each([
+    ["counts them in key history", some(3_000, { cursor: null }), "reverted 3000 of 9000 keys so far"],
+    ["finds none", problem(404, "not_found"), "reverted 0 of 9000 keys so far"],
+    ["gives no count that it does not know", compacted, "may have reverted some of 9000 keys"],
+  ])("R139: after writes without a response and Ctrl-C, it %s", async (_, recount, text) => {
+    fixture.respond = () => {
+      if (fixture.requests.length !== 2) return fixture.requests.length === 1 ? many : recount;
+      fixture.stop();
+      return some(0, { in_doubt: 3_000 });
+    };
     const { code, err } = await fixture.kvorum([...argv, "--yes"]);
-    expect(code).toBe(6);
-    expect(err).toContain("skipped 0; reverted 194 further keys; more keys may have been reverted\n");
+    expect([code, err]).toEqual([6, expect.stringContaining(text)]);
+    expect(fixture.requests[2]?.url).toContain(`since=${until}&action=${actionOf(1)}&dry_run=true`);
+  });
+
+  it("exits with 3 if the action matches nothing", async () => {
+    respondWith(problem(404, "not_found", { outcome: "not_applied" }));
+    expect(await fixture.kvorum(["undo", "--all", "--action", "a", "--yes"])).toMatchObject({ code: 3 });
+  });
+
+  it("names the index keys that its counts omit", async () => {
+    const records = some(161, { index_keys: 379, cursor: null });
+    respondWith(records, records);
+    const { out, err } = await fixture.kvorum([...argv, "--yes"]);
+    expect(out).toBe("restored 161 keys, deleted 0, skipped 0; 379 index keys followed the records\n");
+    expect(err).toContain("  and 379 index keys of collections");
+  });
+
+  it("shows its progress on a terminal after a second", async () => {
+    fixture.respond = () => {
+      fixture.pass(1_500);
+      return [many, some(3_000), some(6_000, { cursor: null })][fixture.requests.length - 1] ?? compacted;
+    };
+    const { err } = await fixture.kvorum([...argv, "--yes"], { terminal: true });
+    expect(err).toMatch(/previewed 0 keys.*undone 3000 of 9000 keys/s);
   });
 
   it.each([
@@ -111,6 +160,14 @@ describe("undo", () => {
     expect(err).toContain(`Key history starts at ${sinceText}; any earlier changes of this action are not`);
     expect(err).toContain("a shard is near history_keep_bytes");
     expect(err).toContain(`left in the window: kvorum undo --all --since ${untilText} --until ${untilText}`);
+  });
+
+  it("does not warn of earlier changes if the window has all", async () => {
+    respondWith(ok({ ...page, counts: { restored: 1 }, earliest: since, complete: true }));
+    expect(await fixture.kvorum(["undo", "--all", "--action", "a", "--dry-run"])).toMatchObject({
+      code: 0,
+      err: "",
+    });
   });
 
   it("names the start of the window if --since is before it", async () => {
@@ -189,7 +246,7 @@ describe("del --prefix in a keyspace with history", () => {
   });
 
   it.each([
-    [ok({}), "can revert this"],
+    [problem(404, "not_found"), "can revert this"],
     [problem(410, "compacted"), "so this cannot be undone"],
     [problem(403, "forbidden"), "cannot be undone unless"],
   ])("says so also without a terminal, where it requires --yes", async (response, text) => {

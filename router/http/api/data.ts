@@ -212,7 +212,7 @@ export const dataResources = {
       headers: ["Kvorum-Action"],
       responses: { 200: "UndoPage" },
       audit: "data",
-      codes: ["key_empty", "key_too_large", "compacted", "conflict", "storage_full"],
+      codes: ["key_empty", "key_too_large", "not_found", "compacted", "conflict", "storage_full"],
     },
   },
   backup: {

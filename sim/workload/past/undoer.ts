@@ -27,11 +27,13 @@ export function* runUndo(client: StoreClient, context: PastContext): Procedure<U
   const undo = { ...selection, action, prefix: `${keyspace}:${documents}` };
   const range = { start, end: prefixEnd(start) ?? noBytes };
   const request = { ...selection, keyspace, range, isDryRun: false, attribution: { by: "operator", action } };
+  // Small pages end within the versions of a key (R139).
+  const budget = pickOne(random, [undefined, { listings: 2, versions: 3 }, { listings: 4, versions: 8 }]);
   const results: [string, string][] = [];
   let { untilMicros } = selection;
   let rest: UndoIntent["rest"];
   for (let failures = 0; ; ) {
-    const intent = { ...request, rest, timeoutMs: plan.timeoutMs };
+    const intent = { ...request, rest, budget, timeoutMs: plan.timeoutMs };
     const page: UndoOutcome | undefined = yield* client.send<UndoOutcome>(
       action,
       ({ services }, done) => services.undo(intent, done),

@@ -1,15 +1,12 @@
 import { createHash } from "node:crypto";
-import { type ApiType, encode, type FieldReader, ProtocolError, readTimeMicros } from "#proto";
+import { type ApiType, encode, type FieldReader } from "#proto";
 import {
   type KeyRange,
   revertedResults,
   type Services,
-  type Span,
   skippedResults,
   type UndoIntent,
   type UndoneKey,
-  type UndoPosition,
-  undoPasses,
 } from "#router/routing";
 import { Problem } from "../../api/problem.ts";
 import { allows, authoriseRange, type Permissions } from "../../auth/access.ts";
@@ -29,6 +26,7 @@ import { badParameter, type Query } from "../../request/query.ts";
 import type { Exchange } from "../../server/exchange.ts";
 import { problemOf } from "../failures.ts";
 import { readAttributionFilter, readSelectedKeys } from "./history.ts";
+import { positionFields, readPosition } from "./undo-position.ts";
 
 /** The keys of each reverted result that a page lists. It lists all skipped keys. */
 const samplesMax = 10;
@@ -57,10 +55,12 @@ export function serveUndo(exchange: Exchange, services: Pick<Services, "undo">):
     const { keys, action, firstMicros, rest } = outcome;
     const page: ApiType<"UndoPage"> = {
       ...summaryOf(keys),
+      index_keys: outcome.indexKeys,
       written: outcome.writtenKeys,
       in_doubt: outcome.keysInDoubt,
       ...(firstMicros === undefined ? {} : { first: firstMicros }),
       earliest: outcome.earliestMicros,
+      ...(outcome.isWhole && { complete: true }),
       near_limit: outcome.isNearLimit,
       until: outcome.untilMicros,
       resolved: outcome.resolvedMicros,
@@ -126,63 +126,6 @@ function readCursor(
   if (found?.rest.digest === digest && (query.take("until") ?? untilMicros) === untilMicros)
     return { attribution: found.attribution, rest: found.rest.position };
   throw new Problem("bad_parameter", 'parameter "cursor": belongs to a request with other parameters');
-}
-
-/** Spans are written as the differences of their bounds, which are small numbers. */
-function positionFields(at: UndoPosition): readonly unknown[] {
-  const bounds = at.kept.flat();
-  const steps = bounds.map((micros, i) => micros - (bounds[i - 1] ?? 0));
-  const { start, end } = at.linkedRange;
-  return [
-    at.untilMicros,
-    at.resolvedMicros,
-    at.pass,
-    at.start,
-    at.linkedKeys,
-    start,
-    end,
-    steps,
-    at.hasGrown,
-    at.surveys,
-    at.linkedBytes,
-    at.isDivided,
-    at.hasRecords,
-    at.hasBypassed,
-  ];
-}
-
-/** @throws ProtocolError */
-function readPosition(f: FieldReader): UndoPosition {
-  const readFlag = (): boolean | undefined => f.optional((r) => r.boolean());
-  const position = {
-    untilMicros: readTimeMicros(f),
-    resolvedMicros: readTimeMicros(f),
-    pass: f.choice(undoPasses),
-    start: f.optional((r) => r.bytes()),
-    linkedKeys: f.integer(),
-    linkedRange: { start: f.bytes(), end: f.bytes() },
-    kept: readSpans(f),
-    hasGrown: f.boolean(),
-    surveys: f.integer(),
-  };
-  // The cursor of a router of the previous release ends here.
-  return {
-    ...position,
-    linkedBytes: f.optional((r) => r.integer()) ?? 0,
-    isDivided: readFlag() ?? (position.pass === "linked" && position.start !== undefined),
-    hasRecords: readFlag() ?? false,
-    hasBypassed: readFlag() ?? false,
-  };
-}
-
-function readSpans(f: FieldReader): Span[] {
-  let micros = 0;
-  const bounds = f.list((step) => {
-    if (typeof step !== "number" || !(step >= 0)) throw new ProtocolError("cursor: invalid span");
-    micros += step;
-    return micros;
-  });
-  return bounds.flatMap((last, i) => (i % 2 === 0 ? [] : [[bounds[i - 1] ?? last, last] as const]));
 }
 
 function summaryOf(keys: readonly UndoneKey[]): Pick<ApiType<"UndoPage">, "counts" | "samples" | "skipped"> {

@@ -17,7 +17,7 @@ import {
 import type { KeyRange } from "../../core/routes/route-map.ts";
 import { covers } from "./ranges.ts";
 import { type Span, Spans } from "./spans.ts";
-import type { UndoneKey, UndoResult, UndoSelection } from "./types.ts";
+import type { KeySummary, RunEnd, UndoneKey, UndoResult, UndoSelection } from "./types.ts";
 
 /** A key with more transactions is also linked to those that committed between them. */
 const spansPerKeyMax = 32;
@@ -80,8 +80,7 @@ interface Run {
   lastMicros: number;
   /** That of the transaction which reaches furthest. */
   extent: Extent;
-  /** `undone`: the next change was an undo's, and brought back `before`. */
-  end: undefined | { readonly kind: "changed" | "undone"; readonly change: ListedVersion };
+  end: RunEnd | undefined;
 }
 
 /** Summarises the versions of one key in bounded memory. */
@@ -97,13 +96,13 @@ export class KeyChanges {
    */
   excluded: Spans | undefined;
   bypass: Bypass | undefined;
-  /** The row that a selected change has deleted, and the time of the latest change, if that is selected. */
-  deletion: { readonly before: StoredValue; readonly micros: number } | undefined;
+  /** The row that a selected change has deleted and when, and the time of the latest change, if selected. */
+  deletion: { readonly before: StoredValue; readonly rowMicros: number; readonly micros: number } | undefined;
   /** Whether the latest change is this undo's. */
   isWrittenByUndo = false;
   /** What this undo has done to the key alone since `bypass`. A repeated page must still count that. */
   correction: "restored" | "deleted" | undefined;
-  versions = 0;
+  #latestMicros = 0;
   #laterChanges = 0;
   readonly #rules: PlanRules;
   #run: Run | undefined;
@@ -114,6 +113,88 @@ export class KeyChanges {
   constructor(key: Uint8Array, rules: PlanRules) {
     this.key = key;
     this.#rules = rules;
+  }
+
+  /**
+   * The inverse of `summary`.
+   * @param versions - the key's versions at the times `timesOf(summary)`
+   * @returns undefined if one is missing, or is not selected although the summary says so
+   */
+  static resumed(
+    key: Uint8Array,
+    rules: PlanRules,
+    summary: KeySummary,
+    versions: readonly ListedVersion[],
+  ): KeyChanges | undefined {
+    const { latestMicros, bypass, deletion, run } = summary;
+    const versionAt = (time: number): ListedVersion | undefined =>
+      versions.find(({ micros }) => micros === time);
+    const latest = versionAt(latestMicros);
+    const areSelected = selectedTimesOf(summary).every((micros) => {
+      const version = versionAt(micros);
+      return version !== undefined && isSelected(version, rules.selection);
+    });
+    if (latest === undefined || !areSelected) return undefined;
+    const changes = new KeyChanges(key, rules);
+    changes.#latestMicros = latestMicros;
+    changes.#current = latest.after;
+    changes.#laterChanges = summary.laterChanges;
+    changes.#earlier.add(summary.earlier);
+    changes.firstMicros = summary.firstMicros;
+    changes.isLinked = summary.isLinked;
+    changes.isWrittenByUndo = summary.isWrittenByUndo;
+    changes.correction = summary.correction;
+    if (summary.excluded.length > 0) changes.excluded = new Spans(spansPerKeyMax, summary.excluded);
+    changes.bypass = bypass && { ...bypass, before: versionAt(bypass.micros)?.previous };
+    const deleted = deletion && versionAt(deletion.rowMicros)?.previous;
+    changes.deletion = deletion && deleted && { ...deletion, before: deleted };
+    const first = run && versionAt(run.firstMicros);
+    if (run === undefined || first === undefined) return changes;
+    const { lastMicros, extent, end } = run;
+    const transactions = new Spans(spansPerKeyMax, run.transactions);
+    changes.#run = { before: first.previous, first: changeOf(first), transactions, lastMicros, extent, end };
+    return changes;
+  }
+
+  /** What `resumed` needs to continue with the next version. Undefined if a new instance would do. */
+  get summary(): KeySummary | undefined {
+    if (this.isUntouched) return undefined;
+    const { firstMicros, isLinked, isWrittenByUndo, correction, bypass, deletion } = this;
+    const run = this.#run;
+    return {
+      latestMicros: this.#latestMicros,
+      laterChanges: this.#laterChanges,
+      firstMicros,
+      isLinked,
+      isWrittenByUndo,
+      correction,
+      excluded: this.excluded?.all ?? [],
+      earlier: this.#earlier.all,
+      bypass: bypass && { micros: bypass.micros, isLatest: bypass.isLatest },
+      deletion: deletion && { rowMicros: deletion.rowMicros, micros: deletion.micros },
+      run: run && {
+        firstMicros: run.first.micros,
+        lastMicros: run.lastMicros,
+        extent: run.extent,
+        transactions: run.transactions.all,
+        end: run.end,
+      },
+    };
+  }
+
+  /** Whether none of its versions so far belongs to a selected transaction. */
+  get isUntouched(): boolean {
+    return this.firstMicros === undefined && this.excluded === undefined;
+  }
+
+  /** Whether a further change that is not selected would only replace its current row. */
+  get isAtRest(): boolean {
+    return this.#run === undefined || this.#run.end !== undefined;
+  }
+
+  /** The commit time of the last selected change, or 0. */
+  get lastMicros(): number {
+    return this.#run?.lastMicros ?? 0;
   }
 
   /** The memory that its values take. */
@@ -155,7 +236,7 @@ export class KeyChanges {
   /** Takes the next version, in the order of commit times. An expiry neither starts nor ends a run. */
   add(change: ListedVersion): void {
     this.#current = change.after;
-    this.versions += 1;
+    this.#latestMicros = change.micros;
     if (change.kind === "expire") return;
     const { selection, ownAction } = this.#rules;
     this.isWrittenByUndo = change.action === ownAction;
@@ -172,24 +253,35 @@ export class KeyChanges {
     if (this.bypass !== undefined && this.isWrittenByUndo && change.extent === extents.oneKey)
       this.correction = change.after === undefined ? "deleted" : "restored";
     const run = this.#run;
-    if (run !== undefined && run.end === undefined) {
-      const isUndo = this.isWrittenByUndo || change.action.startsWith("undo-");
-      run.end = { kind: isUndo && this.#areSame(change.after, run.before) ? "undone" : "changed", change };
-    }
+    if (run !== undefined) run.end ??= this.#endOf(run, change);
   }
 
-  #extend({ previous: before, micros, kind, action, extent }: ListedVersion): void {
+  #endOf(run: Run, { action, after }: ListedVersion): RunEnd {
+    const isUndo = this.isWrittenByUndo || action.startsWith("undo-");
+    if (!isUndo || !this.#areSame(after, run.before)) return "changed";
+    if (!this.isWrittenByUndo) return "undone";
+    return after === undefined ? "deleted" : "restored";
+  }
+
+  #extend(change: ListedVersion): void {
+    const { previous: before, micros, kind, extent } = change;
     this.firstMicros ??= micros;
-    const deleted = kind === "delete" ? (before ?? this.deletion?.before) : undefined;
-    this.deletion = deleted && { before: deleted, micros };
+    const deleted = before === undefined ? this.deletion : { before, rowMicros: micros };
+    this.deletion = kind === "delete" && deleted !== undefined ? { ...deleted, micros } : undefined;
     if (extent === extents.oneKey && this.bypass?.isLatest !== true)
       this.bypass = { micros, before, isLatest: true };
     if (extent !== extents.oneKey && this.bypass !== undefined) this.bypass.isLatest = false;
-    if (this.#run?.end?.kind === "changed") this.#earlier.add(this.#run.transactions.all);
+    if (this.#run?.end === "changed") this.#earlier.add(this.#run.transactions.all);
     if (this.#run === undefined || this.#run.end !== undefined) {
       const transactions = new Spans(spansPerKeyMax);
-      const first = { micros, kind, action, extent };
-      this.#run = { before, first, transactions, lastMicros: micros, extent, end: undefined };
+      this.#run = {
+        before,
+        first: changeOf(change),
+        transactions,
+        lastMicros: micros,
+        extent,
+        end: undefined,
+      };
     }
     this.#run.lastMicros = micros;
     if (extent === extents.oneKey) return;
@@ -230,11 +322,10 @@ export class KeyChanges {
     });
     const isDone = !this.isDecided && this.#areSame(this.#current, before);
     const target = this.#unexpired(before);
-    if (end?.kind === "undone") {
-      const { action, after } = end.change;
+    if (end !== undefined && end !== "changed") {
       const undone = (result: UndoResult): KeyPlan => ({ ...revert(result), reverts: [], reverted: own });
       // An earlier attempt of the same page has written it, and did not count it.
-      if (action === this.#rules.ownAction) return undone(after === undefined ? "deleted" : "restored");
+      if (end !== "undone") return undone(end);
       return undone(isDone ? "unchanged" : "changed");
     }
     // Later writes may have brought back the value by chance. They still rely on the selected ones.
@@ -275,8 +366,26 @@ export class KeyChanges {
   }
 }
 
+/** The commit times of the versions whose rows a summary refers to. */
+export function timesOf(summary: KeySummary): number[] {
+  return [...new Set([summary.latestMicros, ...selectedTimesOf(summary)])];
+}
+
+function selectedTimesOf({ bypass, deletion, run }: KeySummary): number[] {
+  const times = [bypass?.micros, deletion?.rowMicros, deletion?.micros, run?.firstMicros, run?.lastMicros];
+  return times.filter((micros) => micros !== undefined);
+}
+
+function changeOf({ micros, kind, action, extent }: ListedVersion): Change {
+  return { micros, kind, action, extent };
+}
+
+export function isSelected(change: ListedVersion, selection: PlanRules["selection"]): boolean {
+  return change.kind !== "expire" && matchesTransaction(change, selection) && matchesType(change, selection);
+}
+
 /** The filters on which all changes of a transaction agree. */
-function matchesTransaction(
+export function matchesTransaction(
   change: ListedVersion,
   { sinceMicros = 0, untilMicros, by, action }: PlanRules["selection"],
 ): boolean {

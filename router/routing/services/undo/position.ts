@@ -6,31 +6,36 @@ import { keyAfter, noBytes, prefixEnd, timeMicrosMax } from "#proto";
 import type { KeyRange } from "../../core/routes/route-map.ts";
 import type { KeyChanges } from "./key-plan.ts";
 import { hull } from "./ranges.ts";
-import type { UndoPosition } from "./types.ts";
+import type { PageBudget, UndoPosition } from "./types.ts";
 
 /** A round reads until it has more keys or bytes than this, and then writes them. */
 export const roundKeysMax = 2_000;
 export const roundBytesMax: number = 8 * 2 ** 20;
+export const pageBudget: PageBudget = { listings: 64, versions: roundKeysMax / 2 };
 /** The bounds of `linkedRange` are shortened to this, for the cursor's sake. */
-export const boundBytesMax = 128;
+const boundBytesMax = 128;
 /** If this many surveys do not settle which transactions are kept, all are. */
 const surveysMax = 8;
 
-export function firstPosition(range: KeyRange, untilMicros: number, resolvedMicros: number): UndoPosition {
+export function firstPosition(
+  range: KeyRange,
+  times: Pick<UndoPosition, "untilMicros" | "resolvedMicros" | "wholeMicros">,
+): UndoPosition {
   return {
-    untilMicros,
-    resolvedMicros,
+    ...times,
     pass: "keys",
     start: undefined,
     linkedKeys: 0,
     linkedBytes: 0,
     linkedRange: range,
+    linkedUntilMicros: 0,
     kept: [],
     hasGrown: false,
     surveys: 0,
     isDivided: false,
     hasRecords: false,
     hasBypassed: false,
+    hasMatch: false,
   };
 }
 
@@ -62,7 +67,7 @@ export function needsRecordSurvey(at: UndoPosition): boolean {
   return at.hasRecords && !mayFitOneRound(at);
 }
 
-export function withLinkedKey(at: UndoPosition, { key, bytes }: KeyChanges): UndoPosition {
+export function withLinkedKey(at: UndoPosition, { key, bytes, lastMicros }: KeyChanges): UndoPosition {
   const start = key.subarray(0, boundBytesMax);
   const end = key.length > boundBytesMax ? (prefixEnd(start) ?? noBytes) : keyAfter(key);
   return {
@@ -70,5 +75,6 @@ export function withLinkedKey(at: UndoPosition, { key, bytes }: KeyChanges): Und
     linkedKeys: at.linkedKeys + 1,
     linkedBytes: at.linkedBytes + bytes,
     linkedRange: at.linkedKeys === 0 ? { start, end } : hull(at.linkedRange, { start, end }),
+    linkedUntilMicros: Math.max(at.linkedUntilMicros, lastMicros),
   };
 }

@@ -2,16 +2,7 @@
  * The reads of one page of an undo.
  * @module
  */
-import {
-  equalBytes,
-  keyAfter,
-  type LeaseId,
-  type ListedVersion,
-  noBytes,
-  type SliceStart,
-  type StoredValue,
-  timeMicrosMax,
-} from "#proto";
+import { decodeKey, type LeaseId, type ListedVersion, type StoredValue, timeMicrosMax } from "#proto";
 import { beforeWindow } from "../../core/admission/past-window.ts";
 import type { Context } from "../../core/calls/call.ts";
 import type { ReadOutcome } from "../../core/outcome.ts";
@@ -20,19 +11,28 @@ import { encodedIn, type KeyspaceRoutes } from "../../core/routes/route-map.ts";
 import { workingShare } from "../../data/bulk-writes.ts";
 import type { VersionsIntent, VersionsOutcome, VersionsPage } from "../../data/past/listing.ts";
 import type { FindOutcome, Leases } from "../leases/leases.ts";
-import { parseKey } from "./collections/format.ts";
-import { KeyChanges, type PlanRules } from "./key-plan.ts";
-import { boundBytesMax, mayFitOneRound, roundBytesMax, roundKeysMax } from "./position.ts";
-import { intersection, rangeOfKey } from "./ranges.ts";
-import type { UndoIntent, UndoPosition } from "./types.ts";
+import { isSelected, KeyChanges, type PlanRules } from "./key-plan.ts";
+import { mayFitOneRound, pageBudget, roundBytesMax, roundKeysMax } from "./position.ts";
+import { rangeOfKey } from "./ranges.ts";
+import { RoundWalk, type WalkAccess } from "./round-walk.ts";
+import type { PageBudget, UndoIntent, UndoPosition, UndoStart } from "./types.ts";
 import { inBatches } from "./writes.ts";
 
 /** No round starts to read after this share of the timeout, so that its writes can finish in time. */
 const readingShare = 0.4;
-/** The versions in a listing of one key. */
+/** The versions in a listing of a key that a collection's plan depends on. */
 const keyVersionsMax = 64;
-/** With fewer listings, a round that runs out of time has met slow shards, and not too many versions. */
+/** What `changes` reads of one key. */
+const tailListingsMax = 16;
+const tailBytesMax = 4 * 2 ** 20;
+/** A round that must have all linked keys may read this many budgets of a page. */
+const wholeRoundBudgets = 4;
+/**
+ * With fewer listings and fewer searches, a round that runs out of time has met slow shards, and not many
+ * versions. A search takes up to half of the time that is left.
+ */
 const longRoundListingsMin = 16;
+const longRoundSearchesMin = 2;
 
 /** What an undo reads through. */
 export interface ReadBackend {
@@ -44,10 +44,10 @@ export interface ReadBackend {
   readonly leases: Pick<Leases, "find">;
 }
 
-/** Selected keys with all their versions, and the encoded key at which the pass continues. */
+/** Selected keys with all their versions, and where the pass continues. */
 export interface Round {
   readonly keys: readonly KeyChanges[];
-  readonly next: Uint8Array | undefined;
+  readonly next: UndoStart | undefined;
 }
 
 export const outOfTime: ProcedureFailure = rejection(
@@ -61,13 +61,16 @@ export class UndoReader {
   firstMicros: number | undefined;
   earliestMicros = 0;
   isNearLimit = false;
+  isWhole = true;
   readonly #backend: ReadBackend;
   readonly #context: Pick<Context, "clock" | "cache">;
   readonly #intent: UndoIntent;
   readonly #ownAction: string;
   readonly #deadlineMs: number;
   #hasBegun: boolean;
-  #rounds = 0;
+  #wholeMicros: number;
+  readonly #budget: PageBudget;
+  #listings = 0;
 
   constructor(
     backend: ReadBackend,
@@ -80,14 +83,13 @@ export class UndoReader {
     this.#intent = intent;
     this.#ownAction = ownAction;
     this.#deadlineMs = context.clock.nowMs() + intent.timeoutMs;
+    this.#budget = intent.budget ?? pageBudget;
     this.#hasBegun = intent.rest !== undefined;
+    this.#wholeMicros = intent.rest?.wholeMicros ?? 0;
   }
 
-  /**
-   * Checks the window of every shard, and resolves them, so that all passes select the same changes.
-   * @returns the time up to which they are resolved
-   */
-  *begin(): Procedure<number> {
+  /** Checks the window of every shard, and resolves them, so that all passes select the same changes. */
+  *begin(): Procedure<Pick<UndoPosition, "resolvedMicros" | "wholeMicros">> {
     const { range, untilMicros } = this.#intent;
     const nothing = { range, order: "time", sinceMicros: timeMicrosMax, rows: "none", limit: 1 } as const;
     // Each response records its shard's clock in the route. A clock may be ahead of the wall clock (R25).
@@ -99,54 +101,30 @@ export class UndoReader {
     );
     yield* this.#list({ ...nothing, untilMicros: resolvedMicros });
     this.#hasBegun = true;
-    return resolvedMicros;
+    return { resolvedMicros, wholeMicros: this.#wholeMicros };
   }
 
   /** @returns undefined if the linked keys lie among more versions than a whole page can read */
   *round(at: UndoPosition): Procedure<Round | undefined> {
-    const { pass, start, untilMicros } = at;
-    const { sinceMicros, range: whole } = this.#intent;
-    if ((sinceMicros ?? 0) > untilMicros) return { keys: [], next: undefined };
-    // A position comes from a client, so it must not widen the range that was authorised.
-    const range = pass === "keys" || pass === "derived" ? whole : intersection(whole, at.linkedRange);
-    const rules = this.#rules(untilMicros);
-    const mustFinish = pass === "linked" && mayFitOneRound(at);
+    if ((this.#intent.sinceMicros ?? 0) > at.untilMicros) return { keys: [], next: undefined };
+    const walk = new RoundWalk(this.#walkAccess, at, this.#rules(at.untilMicros), this.#budget.versions);
+    const mustFinish = at.pass === "linked" && mayFitOneRound(at);
     // Only the first round has the page's whole timeout.
-    const mayGiveUp = mustFinish && start === undefined && this.#rounds === 0;
-    this.#rounds += 1;
-    const keys: KeyChanges[] = [];
-    let bytes = 0;
-    let open: KeyChanges | undefined;
-    const close = (): void => {
-      const key = open;
-      open = undefined;
-      if (key === undefined || !mayConcern(pass, key)) return;
-      keys.push(key);
-      bytes += key.bytes;
-      this.#noteFirst(key);
-    };
-    // The filters are applied here, because a later change that they reject must protect its key.
-    const listing = { range, order: "key", sinceMicros, rows: "both", limit: roundKeysMax / 2 } as const;
-    let position: SliceStart | undefined = start && { key: start };
+    const isFirst = this.#listings === 0;
+    yield* walk.resume();
     for (let listings = 1; ; listings++) {
-      const { versions, rest }: VersionsPage = yield* this.#list({ ...listing, position });
-      for (const version of versions) {
-        if (open !== undefined && !equalBytes(open.key, version.key)) close();
-        open ??= new KeyChanges(version.key, rules);
-        open.add(version);
-      }
-      const continuesKey =
-        open !== undefined && rest !== undefined && equalBytes(rest.key, this.encoded(open.key));
-      if (!continuesKey || open?.isDecided === true) close();
-      if (rest === undefined) return { keys, next: undefined };
-      position = continuesKey && open === undefined ? { key: keyAfter(rest.key) } : rest;
-      // The next round reads an unfinished key from its first version, so a round must get past one key.
-      const isEnough = keys.length > roundKeysMax || bytes > roundBytesMax || !(mustFinish || this.mayRead);
-      if (isEnough && !equalBytes(position.key, start ?? noBytes)) return { keys, next: position.key };
-      if (!this.hasUsed(workingShare)) continue;
-      if (open !== undefined && open.versions > roundKeysMax) throw tooManyVersions(open);
-      if (mayGiveUp && listings >= longRoundListingsMin) return undefined;
+      yield* walk.step();
+      this.#listings += 1;
+      if (walk.isFinished || walk.keys.length > roundKeysMax || walk.bytes > roundBytesMax) break;
+      if (!mustFinish && !this.mayRead) break;
+      const isLong = listings >= longRoundListingsMin || walk.partialSearches >= longRoundSearchesMin;
+      const isLate = isFirst && isLong && this.hasUsed(workingShare);
+      if (!isLate && listings < wholeRoundBudgets * this.#budget.listings) continue;
+      if (mustFinish && at.start === undefined) return undefined;
+      break;
     }
+    for (const key of walk.keys) this.#noteFirst(key);
+    return { keys: walk.keys, next: walk.next };
   }
 
   *get(key: Uint8Array): Procedure<StoredValue | undefined> {
@@ -156,18 +134,25 @@ export class UndoReader {
     return outcome.kind === "found" ? outcome.stored : undefined;
   }
 
-  /** The versions of one key. It may stop after one from `enoughMicros` on. */
-  *versions(
-    key: Uint8Array,
-    sinceMicros: number,
-    enoughMicros: number = timeMicrosMax,
-  ): Procedure<ListedVersion[]> {
+  /** The first versions of one key from a time on, oldest first, and whether it has no others. */
+  *versions(key: Uint8Array, sinceMicros: number): Procedure<{ versions: ListedVersion[]; areAll: boolean }> {
+    const listing = { range: rangeOfKey(key), sinceMicros, rows: "both", limit: keyVersionsMax } as const;
     const versions: ListedVersion[] = [];
-    yield* this.#eachVersion(key, sinceMicros, (version) => {
-      versions.push(version);
-      return version.micros < enoughMicros;
-    });
-    return versions;
+    let position: VersionsPage["rest"];
+    do {
+      const page: VersionsPage = yield* this.#list({ ...listing, order: "key", position });
+      versions.push(...page.versions);
+      position = page.rest;
+    } while (position !== undefined && versions.length === 0);
+    return { versions, areAll: position === undefined };
+  }
+
+  /** The last versions of one key between two times, oldest first, and the first version after them. */
+  *versionsBefore(key: Uint8Array, sinceMicros: number, micros: number): Procedure<ListedVersion[]> {
+    const first = yield* this.versions(key, sinceMicros);
+    if (first.areAll || first.versions.some((version) => version.micros >= micros)) return first.versions;
+    const { versions } = yield* this.#newest(key, sinceMicros, micros - 1);
+    return [...[...versions].reverse(), ...(yield* this.versions(key, micros)).versions];
   }
 
   /** The latest version of one key up to a time. */
@@ -177,15 +162,33 @@ export class UndoReader {
     return versions[0];
   }
 
-  /** Reads one key as a round does. */
-  *changes(key: Uint8Array, untilMicros: number): Procedure<KeyChanges> {
-    const changes = new KeyChanges(key, this.#rules(untilMicros));
-    yield* this.#eachVersion(key, this.#intent.sinceMicros, (version) => {
-      changes.add(version);
-      return !changes.isDecided;
-    });
-    this.#noteFirst(changes);
-    return changes;
+  /**
+   * Reads a key outside the round backwards, up to its last change that is not selected. That decides its
+   * plan, except for the transactions that earlier changes keep, which the survey finds.
+   * @returns undefined if its latest selected changes are too many
+   */
+  *changes(key: Uint8Array, untilMicros: number): Procedure<KeyChanges | undefined> {
+    const rules = this.#rules(untilMicros);
+    const isBreak = (version: ListedVersion): boolean =>
+      version.kind !== "expire" && !isSelected(version, rules.selection);
+    const tail: ListedVersion[] = [];
+    for (let listings = 0, bytes = 0; listings < tailListingsMax && bytes < tailBytesMax; listings++) {
+      const oldest = tail.at(-1);
+      const page: VersionsPage = yield* this.#newest(
+        key,
+        this.#intent.sinceMicros,
+        oldest && oldest.micros - 1,
+      );
+      tail.push(...page.versions);
+      for (const { previous, after } of page.versions)
+        bytes += (previous?.value.length ?? 0) + (after?.value.length ?? 0);
+      if (page.rest !== undefined && !page.versions.some(isBreak)) continue;
+      const changes = new KeyChanges(key, rules);
+      for (const version of tail.reverse()) changes.add(version);
+      this.#noteFirst(changes);
+      return changes;
+    }
+    return undefined;
   }
 
   *liveLeases(keys: readonly KeyChanges[]): Procedure<(lease: LeaseId) => boolean> {
@@ -206,7 +209,7 @@ export class UndoReader {
   }
 
   get mayRead(): boolean {
-    return !this.hasUsed(readingShare);
+    return this.#listings < this.#budget.listings && !this.hasUsed(readingShare);
   }
 
   /** Whether this share of the page's timeout has passed. */
@@ -219,23 +222,30 @@ export class UndoReader {
     if (firstMicros !== undefined) this.firstMicros = Math.min(this.firstMicros ?? firstMicros, firstMicros);
   }
 
-  /** @param visit - returns whether to go on */
-  *#eachVersion(
-    key: Uint8Array,
-    sinceMicros: number | undefined,
-    visit: (version: ListedVersion) => boolean,
-  ): Procedure {
+  #newest(key: Uint8Array, sinceMicros?: number, untilMicros?: number): Procedure<VersionsPage> {
     const range = rangeOfKey(key);
-    const listing = { range, order: "key", sinceMicros, rows: "both", limit: keyVersionsMax } as const;
-    let position: SliceStart | undefined;
-    do {
-      const page: VersionsPage = yield* this.#list({ ...listing, position });
-      if (!page.versions.every(visit)) return;
-      position = page.rest;
-    } while (position !== undefined);
+    return this.#list({
+      range,
+      order: "time",
+      sinceMicros,
+      untilMicros,
+      rows: "both",
+      limit: keyVersionsMax,
+    });
   }
 
-  /** @throws ProcedureFailure also if a shard's window starts after `sinceMicros` (R77) */
+  get #walkAccess(): WalkAccess {
+    return {
+      // A shard rejects a read at a time before its window, even if that window is whole.
+      list: ({ untilMicros, ...params }) =>
+        this.#list({ ...params, untilMicros: untilMicros && Math.max(untilMicros, this.#wholeMicros) }),
+      latest: (key, micros) => this.latest(key, micros),
+      encoded: (key) => this.encoded(key),
+      decoded: (key) => decodeKey(key, this.#routes.descriptor.partition),
+    };
+  }
+
+  /** @throws ProcedureFailure also if a shard's window may lack a change from `sinceMicros` on (R77) */
   *#list(params: Omit<VersionsIntent, "keyspace" | "timeoutMs">): Procedure<VersionsPage> {
     const { keyspace, sinceMicros } = this.#intent;
     const intent = { ...params, keyspace, timeoutMs: this.#timeoutMs() };
@@ -244,7 +254,11 @@ export class UndoReader {
     const earliestMicros = page.earliestMicros + 1;
     this.earliestMicros = Math.max(this.earliestMicros, earliestMicros);
     this.isNearLimit ||= page.isNearLimit;
-    if (sinceMicros === undefined || sinceMicros >= earliestMicros) return page;
+    // The undo's writes may bring a shard near its limit, after which it no longer reports a whole window.
+    if (page.isWhole === true && !this.#hasBegun) this.#wholeMicros = earliestMicros;
+    const isWhole = page.isWhole === true || earliestMicros <= this.#wholeMicros;
+    this.isWhole &&= isWhole;
+    if (sinceMicros === undefined || sinceMicros >= earliestMicros || isWhole) return page;
     const failure = beforeWindow(sinceMicros, earliestMicros);
     if (!this.#hasBegun) throw new ProcedureFailure(failure);
     const cause = page.isNearLimit
@@ -270,23 +284,4 @@ export class UndoReader {
     if (this.leftMs > 0) return this.leftMs;
     throw outOfTime;
   }
-}
-
-/** Which of these keys belong to collections is known only after the round has read their definitions. */
-function mayConcern(pass: UndoPosition["pass"], changes: KeyChanges): boolean {
-  const isSelected = changes.firstMicros !== undefined;
-  if (pass === "keys") return isSelected || changes.excluded !== undefined;
-  if (!isSelected) return false;
-  const part = parseKey(changes.key)?.part;
-  if (pass === "derived") return changes.isForCorrection && (part === "lists/" || part === "index/");
-  return changes.isLinked || (pass === "linked" && part === "records/");
-}
-
-/** A retry would only repeat the work. */
-function tooManyVersions({ key, versions }: KeyChanges): ProcedureFailure {
-  const name = JSON.stringify(Buffer.from(key.subarray(0, boundBytesMax)).toString());
-  return rejection(
-    "request_too_large",
-    `key ${name} has more than ${versions} versions in the selected times, which a page cannot read: give it a longer timeout, a later since, an earlier until, or a range without that key`,
-  );
 }

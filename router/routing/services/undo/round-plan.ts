@@ -48,12 +48,12 @@ export class RoundPlan {
 
   /**
    * @param keys - the first keys of the round, whose groups are finished
-   * @returns their results, and the position without its new `start`
+   * @returns their results, how many of them are lists or entries, and the position without its new `start`
    */
   conclude(
     keys: readonly KeyChanges[],
     resultOf: (key: Uint8Array) => Finished | undefined,
-  ): { reported: UndoneKey[]; position: UndoPosition } {
+  ): { reported: UndoneKey[]; indexKeys: number; position: UndoPosition } {
     const { pass, hasGrown, isDivided } = this.#at;
     const finished = keys.flatMap(({ key }) => resultOf(key) ?? []);
     const reported = pass === "survey" ? [] : finished.flatMap((one) => this.#reportOf(one) ?? []);
@@ -69,7 +69,9 @@ export class RoundPlan {
       hasGrown: hasGrown || this.#hasGrown,
       isDivided: isDivided || (pass === "linked" && !this.hasAllLinked),
     };
-    return { reported, position };
+    const derived = pass === "keys" ? keys.filter((key) => this.#isDerived(key)) : [];
+    const indexKeys = derived.filter(({ firstMicros }) => firstMicros !== undefined).length;
+    return { reported, indexKeys, position };
   }
 
   #groupsOf(keys: readonly KeyChanges[]): Group[] {

@@ -1,4 +1,4 @@
-import type { Attribution } from "#proto";
+import type { Attribution, Extent, SliceStart } from "#proto";
 import type { Failure } from "../../core/outcome.ts";
 import type { KeyRange } from "../../core/routes/route-map.ts";
 import type { Span } from "./spans.ts";
@@ -32,6 +32,56 @@ export interface UndoIntent extends UndoSelection {
   /** The `rest` of the previous page. */
   readonly rest?: UndoPosition | undefined;
   readonly timeoutMs: number;
+  /** Default: `pageBudget`. A simulation lowers it, so that short histories fill several pages. */
+  readonly budget?: PageBudget | undefined;
+}
+
+/** The reading that one page does, however much time it has left. */
+export interface PageBudget {
+  /** No round starts or continues after this many listings, unless it must have all linked keys. */
+  readonly listings: number;
+  /** In each listing. */
+  readonly versions: number;
+}
+
+/**
+ * What has ended an unbroken sequence of selected changes: another change; an earlier undo, which has brought
+ * back the row before them; or this undo, with its result.
+ */
+export const runEnds = ["changed", "undone", "restored", "deleted"] as const;
+export type RunEnd = (typeof runEnds)[number];
+
+/**
+ * The state of `KeyChanges` after some of a key's versions. It names rows by the commit times of their
+ * versions, so that it is small, and a client cannot supply a value through it.
+ */
+export interface KeySummary {
+  /** The commit time of the last version that was read. */
+  readonly latestMicros: number;
+  readonly laterChanges: number;
+  readonly firstMicros: number | undefined;
+  readonly isLinked: boolean;
+  readonly isWrittenByUndo: boolean;
+  readonly correction: "restored" | "deleted" | undefined;
+  readonly excluded: readonly Span[];
+  readonly earlier: readonly Span[];
+  readonly bypass: { readonly micros: number; readonly isLatest: boolean } | undefined;
+  readonly deletion: { readonly rowMicros: number; readonly micros: number } | undefined;
+  readonly run:
+    | {
+        readonly firstMicros: number;
+        readonly lastMicros: number;
+        readonly extent: Extent;
+        readonly transactions: readonly Span[];
+        readonly end: RunEnd | undefined;
+      }
+    | undefined;
+}
+
+/** Where a pass continues: at an encoded key, or within its versions. */
+export interface UndoStart extends SliceStart {
+  /** Of the key's earlier versions. Absent if none of them is selected. */
+  readonly summary?: KeySummary | undefined;
 }
 
 /**
@@ -49,13 +99,17 @@ export interface UndoPosition {
   readonly untilMicros: number;
   /** The range was resolved up to this time when the undo began, so its writes have later commit times. */
   readonly resolvedMicros: number;
+  /** A window that starts no later has every change since the keyspace was created; 0 if none does. */
+  readonly wholeMicros: number;
   readonly pass: (typeof undoPasses)[number];
-  /** The next encoded key of the pass. Undefined at its start. */
-  readonly start: Uint8Array | undefined;
+  /** Undefined at the start of the pass. */
+  readonly start: UndoStart | undefined;
   readonly linkedKeys: number;
   readonly linkedBytes: number;
   /** Contains the linked keys, if there are any. */
   readonly linkedRange: KeyRange;
+  /** The commit time of the last selected change of a linked key. */
+  readonly linkedUntilMicros: number;
   /** The commit times of the transactions that must not be reverted. */
   readonly kept: readonly Span[];
   /** Whether this pass has added to `kept`. */
@@ -67,6 +121,8 @@ export interface UndoPosition {
   readonly hasRecords: boolean;
   /** The pass `derived` has work. */
   readonly hasBypassed: boolean;
+  /** An earlier page has found a selected change. */
+  readonly hasMatch: boolean;
 }
 
 /** `unchanged`: the key already has the content that the undo would give it. */
@@ -99,6 +155,8 @@ export type UndoOutcome =
        * an index entry comes only if it is corrected without its record.
        */
       readonly keys: readonly UndoneKey[];
+      /** The lists and index entries with a selected change. Over all pages, each is counted once. */
+      readonly indexKeys: number;
       /** The keys that this page has reverted. A later page may have some of them in its `keys`. */
       readonly writtenKeys: number;
       /** The keys whose writes have had no response in time. The next page finds out. */
@@ -111,6 +169,8 @@ export type UndoOutcome =
       readonly earliestMicros: number;
       /** One of them is near its byte limit, so the undo's writes may shorten its window. */
       readonly isNearLimit: boolean;
+      /** Their windows reach back to the creation of the keyspace. */
+      readonly isWhole: boolean;
       /** The action of the undo's writes. */
       readonly action: string;
       /** The start of the next page; absent on the last page. */

@@ -1,4 +1,4 @@
-import { type Attribution, compareBytes, noBytes, type TxnOp } from "#proto";
+import { type Attribution, compareBytes, formatTime, noBytes, type TxnOp } from "#proto";
 import type { Context } from "../../core/calls/call.ts";
 import type { Failure, TxnOutcome } from "../../core/outcome.ts";
 import { type Procedure, ProcedureFailure, rejection, wait } from "../../core/procedure.ts";
@@ -35,6 +35,7 @@ export class Undo {
   readonly #attribution: Attribution;
   readonly #reader: UndoReader;
   readonly #keys: UndoneKey[] = [];
+  #indexKeys = 0;
   #writtenKeys = 0;
   #keysInDoubt = 0;
   /** What has ended the page early. */
@@ -69,9 +70,12 @@ export class Undo {
     // After progress, the page must report it. The caller meets a lasting failure again with the next page.
     if (this.#failure !== undefined && at === first && this.#writtenKeys === 0)
       return this.#failed(this.#failure);
+    const hasMatch = first.hasMatch || reader.firstMicros !== undefined;
+    if (at === undefined && !hasMatch && this.#intent.action !== undefined) return this.#noMatch(first);
     return {
       kind: "undone",
       keys: this.#keys,
+      indexKeys: this.#indexKeys,
       writtenKeys: this.#writtenKeys,
       keysInDoubt: this.#keysInDoubt,
       untilMicros: first.untilMicros,
@@ -79,8 +83,9 @@ export class Undo {
       firstMicros: reader.firstMicros,
       earliestMicros: reader.earliestMicros,
       isNearLimit: reader.isNearLimit,
+      isWhole: reader.isWhole,
       action: this.#attribution.action,
-      rest: at,
+      rest: at && { ...at, hasMatch },
     };
   }
 
@@ -88,8 +93,8 @@ export class Undo {
     const { range, sinceMicros, untilMicros, isDryRun } = this.#intent;
     if (sinceMicros === undefined && !isDryRun)
       throw rejection("bad_parameter", "an undo needs the time since");
-    const resolvedMicros = yield* this.#reader.begin();
-    return firstPosition(range, untilMicros ?? resolvedMicros, resolvedMicros);
+    const times = yield* this.#reader.begin();
+    return firstPosition(range, { ...times, untilMicros: untilMicros ?? times.resolvedMicros });
   }
 
   /**
@@ -117,9 +122,10 @@ export class Undo {
       if (batches.hasRejected && mayRetry && isWorthRetry) continue;
       if (!hasProgress) return at;
       const resultOf = (key: Uint8Array): Finished | undefined => batches.resultOf(key);
-      const { reported, position } = plan.conclude(finished, resultOf);
+      const { reported, indexKeys, position } = plan.conclude(finished, resultOf);
       this.#keys.push(...reported);
-      if (open !== undefined) return { ...position, start: this.#reader.encoded(open.key) };
+      this.#indexKeys += indexKeys;
+      if (open !== undefined) return { ...position, start: { key: this.#reader.encoded(open.key) } };
       return next === undefined ? nextPass({ ...position, start: undefined }) : { ...position, start: next };
     }
   }
@@ -132,7 +138,8 @@ export class Undo {
       mayRead,
       mayWrite,
       get: (key) => reader.get(key),
-      versions: (key, sinceMicros, enoughMicros) => reader.versions(key, sinceMicros, enoughMicros),
+      versions: (key, sinceMicros) => reader.versions(key, sinceMicros),
+      versionsBefore: (key, sinceMicros, micros) => reader.versionsBefore(key, sinceMicros, micros),
       latest: (key, micros) => reader.latest(key, micros),
       changes: (key) => reader.changes(key, untilMicros),
       write: isDryRun ? undefined : (op) => this.#writeOne(op),
@@ -145,7 +152,8 @@ export class Undo {
     // A record that an earlier round has passed was reported as skipped, or holds no entry that it would
     // release. A round with all linked keys lacks no other record.
     const mayJoin = (record: Uint8Array): boolean =>
-      !writes || (!plan.hasAllLinked && compareBytes(this.#reader.encoded(record), at.start ?? noBytes) >= 0);
+      !writes ||
+      (!plan.hasAllLinked && compareBytes(this.#reader.encoded(record), at.start?.key ?? noBytes) >= 0);
     return new Batches(plan.groups, {
       prepare: (one) => collections.prepare(one),
       groupOf: (record) => this.#groupOf(at, collections, mayJoin(record) ? record : undefined),
@@ -162,7 +170,8 @@ export class Undo {
     record: Uint8Array | undefined,
   ): Procedure<Group | undefined> {
     if (record === undefined || !hasKey(this.#intent.range, record)) return undefined;
-    const plan = collections.planOf(yield* this.#reader.changes(record, at.untilMicros));
+    const changes = yield* this.#reader.changes(record, at.untilMicros);
+    const plan = changes && collections.planOf(changes);
     return plan && settle([plan], new Spans(keptSpansMax, at.kept));
   }
 
@@ -191,6 +200,15 @@ export class Undo {
     const plan: KeyPlan = { key: op.key, value: undefined, result: "restored", op, reverts: [], keeps: [] };
     const { failure } = yield* this.#write([[[plan]]]);
     if (failure !== undefined) throw new ProcedureFailure(failure);
+  }
+
+  /** A mistyped action must not look like a finished undo. */
+  #noMatch({ untilMicros }: UndoPosition): Failure {
+    const { action, by, type, sinceMicros = this.#reader.earliestMicros } = this.#intent;
+    const author = by === undefined ? "" : ` by ${JSON.stringify(by)}`;
+    const span = `from ${formatTime(sinceMicros)} to ${formatTime(untilMicros)}`;
+    const detail = `no ${type ?? "change"}${author} of the selected keys ${span} has the action ${JSON.stringify(action)}; their history shows the actions`;
+    return rejection("not_found", detail).failure;
   }
 
   /** `not_applied` must mean that the page has changed nothing (R24). */

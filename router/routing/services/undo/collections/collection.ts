@@ -34,19 +34,21 @@ const entriesMax = txnOpsMax - 3;
 /** Linearizable reads of single keys, also outside the selected range. */
 export interface KeyReader {
   get(key: Uint8Array): Procedure<StoredValue | undefined>;
-  /** The key's versions from `sinceMicros` on, oldest first. It may stop after one from `enoughMicros` on. */
-  versions(key: Uint8Array, sinceMicros: number, enoughMicros?: number): Procedure<ListedVersion[]>;
+  /** The key's first versions from `sinceMicros` on, oldest first. */
+  versions(key: Uint8Array, sinceMicros: number): Procedure<{ versions: ListedVersion[]; areAll: boolean }>;
+  /** Its last versions from `sinceMicros` to before `micros`, oldest first, and at least the next one. */
+  versionsBefore(key: Uint8Array, sinceMicros: number, micros: number): Procedure<ListedVersion[]>;
   latest(key: Uint8Array, untilMicros: number): Procedure<ListedVersion | undefined>;
-  /** What the undo's selection makes of the key's versions. */
-  changes(key: Uint8Array): Procedure<KeyChanges>;
+  /** What the undo's selection makes of the key's latest versions; undefined if too many are selected. */
+  changes(key: Uint8Array): Procedure<KeyChanges | undefined>;
 }
 
 export interface Definition {
   readonly indexes: readonly LiveIndex[];
   /** Every write requires it to be unchanged. */
   readonly stored: StoredValue;
-  /** Its changes within the window, oldest first. */
-  readonly versions: readonly ListedVersion[];
+  /** Its changes within the window, oldest first; undefined if one listing cannot hold them. */
+  readonly versions: readonly ListedVersion[] | undefined;
 }
 
 /** A record's revision, and the entries that its present value has. */
@@ -108,7 +110,9 @@ export class Collection {
   /** Corrects a list that a selected write has changed without its record. */
   *planList(record: string, plan: KeyPlan): Procedure<KeyPlan> {
     const list = yield* this.#reader.get(plan.key);
-    const { condition, entries } = yield* this.#indexed(record);
+    const indexed = yield* this.#indexed(record);
+    if (indexed === undefined) return skipped(plan, "index");
+    const { condition, entries } = indexed;
     if (areSame(this.#live(parseList(list)), entries)) return plan;
     return this.#correction(plan, listWrite(plan.key, list, entries), [condition]);
   }
@@ -120,7 +124,9 @@ export class Collection {
     const holder = parseEntry(this.#name, row);
     const earlier = this.#live([entry]).length > 0 ? parseEntry(this.#name, plan.origin?.before) : undefined;
     const records = [...new Set([holder, earlier])].filter((record) => record !== undefined);
-    const found = yield* all(records.map((record) => this.#indexed(record)));
+    const read = yield* all(records.map((record) => this.#indexed(record)));
+    const found = read.filter((indexed) => indexed !== undefined);
+    if (found.length < read.length) return skipped(plan, "index");
     const [owner, rival] = records.filter((_, i) => found[i]?.entries.includes(entry));
     if (rival !== undefined) return skipped(plan, "duplicate");
     const isCorrect = owner === undefined ? row === undefined : owner === holder;
@@ -145,9 +151,12 @@ export class Collection {
   ): Procedure<string[] | undefined> {
     if (origin?.before === undefined || origin.change === undefined) return [];
     const { before, change } = origin;
-    const { indexes, stored, versions } = this.#definition;
-    const listVersions = yield* this.#reader.versions(listKey, before.revision + 1, change.micros);
+    const { indexes, stored } = this.#definition;
+    const versionsOf = (key: Uint8Array): Procedure<ListedVersion[]> =>
+      this.#reader.versionsBefore(key, before.revision + 1, change.micros);
+    const listVersions = yield* versionsOf(listKey);
     const entries = this.#live(parseList(rowBefore(change, listVersions, list)));
+    const versions = this.#definition.versions ?? (yield* versionsOf(this.#keyOf("definition")));
     const since = versions.filter(({ micros }) => micros > before.revision);
     const earlier = parseDefinition(rowBefore(change, since, stored)) ?? [];
     const earlierByPrefix = new Map(earlier.map((index) => [index.prefix, index]));
@@ -161,19 +170,25 @@ export class Collection {
     return indexes.every(isKnown) ? entries : undefined;
   }
 
-  /** The record's list counts as it was before a selected write changed it without the record. */
-  *#indexed(record: string): Procedure<Indexed> {
+  /**
+   * The record's list counts as it was before a selected write changed it without the record.
+   * @returns undefined if the selected changes of the list or the record are too many to find that out
+   */
+  *#indexed(record: string): Procedure<Indexed | undefined> {
     const recordKey = this.#keyOf("records/", record);
     const listKey = this.#keyOf("lists/", record);
     const row = yield* this.#reader.get(recordKey);
     const condition = unchanged(recordKey, row);
     if (row === undefined) return { condition, entries: [] };
     let list = yield* this.#reader.get(listKey);
-    const { bypass } = yield* this.#reader.changes(listKey);
+    const listChanges = yield* this.#reader.changes(listKey);
+    if (listChanges === undefined) return undefined;
+    const { bypass } = listChanges;
     if (bypass?.isLatest === true && bypass.micros > row.revision) {
       // A bulk write that has also changed the record has made the present list for it.
-      const { isPending } = yield* this.#reader.changes(recordKey);
-      if (!isPending) list = bypass.before;
+      const recordChanges = yield* this.#reader.changes(recordKey);
+      if (recordChanges === undefined) return undefined;
+      if (!recordChanges.isPending) list = bypass.before;
     } else if (bypass?.isLatest === true && list === undefined) {
       // The undo of another delete may have brought back the record alone, while there was no definition.
       const listed = yield* this.#lastRow(recordKey, bypass.micros);
@@ -184,7 +199,7 @@ export class Collection {
 
   /** The last row that a record had before a time. A range delete may have removed it before its list. */
   *#lastRow(recordKey: Uint8Array, micros: number): Procedure<StoredValue | undefined> {
-    const [next] = yield* this.#reader.versions(recordKey, micros, micros);
+    const [next] = (yield* this.#reader.versions(recordKey, micros)).versions;
     return next?.previous ?? (yield* this.#reader.latest(recordKey, micros))?.previous;
   }
 

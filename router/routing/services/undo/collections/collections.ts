@@ -106,16 +106,17 @@ export class Collections {
     let stored = yield* access.get(key);
     let isRestored = false;
     if (stored === undefined) {
-      const { deletion } = yield* access.changes(key);
+      const deletion = (yield* access.changes(key))?.deletion;
       if (deletion === undefined || parseDefinition(deletion.before) === undefined) return undefined;
       if (!mayWrite || !hasKey(access.range, key)) return { collection: undefined, isRestored };
       stored = yield* this.#restore(key, deletion.before, deletion.micros);
-      isRestored = access.write === undefined || (yield* access.changes(key)).isWrittenByUndo;
+      isRestored = access.write === undefined || (yield* access.changes(key))?.isWrittenByUndo === true;
     }
     const indexes = parseDefinition(stored);
     if (stored === undefined || indexes === undefined) return undefined;
     if (!mayWrite) return { collection: undefined, isRestored };
-    const versions = yield* access.versions(key, 0);
+    const history = yield* access.versions(key, 0);
+    const versions = history.areAll ? history.versions : undefined;
     return { collection: new Collection(name, { indexes, stored, versions }, access), isRestored };
   }
 

@@ -3,7 +3,7 @@
  * @module
  */
 import { isUtf8 } from "node:buffer";
-import { keyBytesMax, noBytes, prefixEnd, type StoredValue } from "#proto";
+import { collectionKeyPattern, keyBytesMax, noBytes, prefixEnd, type StoredValue } from "#proto";
 import type { KeyRange } from "../../../core/routes/route-map.ts";
 
 /** A key that has the form of a collection's. It belongs to one only if that has a definition. */
@@ -26,12 +26,10 @@ export interface LiveIndex {
 const nameEnd = "!".charCodeAt(0);
 /** Ends the prefix of an index, and occurs nowhere else in it. */
 const prefixEndText = "!/";
-/** A name includes the prefix of its view, which may have `!`, but not before the name of a part. */
-const keyPattern = /^(.+?)!(definition$|records\/|lists\/|index\/)(.*)$/s;
 
 export function parseKey(key: Uint8Array): CollectionKey | undefined {
   if (!key.includes(nameEnd) || !isUtf8(key)) return undefined;
-  const [, name, part, rest = ""] = keyPattern.exec(Buffer.from(key).toString()) ?? [];
+  const [, name, part, rest = ""] = collectionKeyPattern.exec(Buffer.from(key).toString()) ?? [];
   if (name === undefined || !canExist(name, "definition")) return undefined;
   if (part === "lists/" && !canExist(name, "records/", rest)) return undefined;
   return { name, part: part as CollectionKey["part"], rest };

@@ -1,0 +1,119 @@
+/**
+ * The position of an undo, as the fields of its cursor.
+ * @module
+ */
+import { FieldReader, ProtocolError, readTimeMicros } from "#proto";
+import { type KeySummary, runEnds, type Span, type UndoPosition, undoPasses } from "#router/routing";
+
+/** A router that knows only the leading fields reads the key of `start` from its first version. */
+export function positionFields(at: UndoPosition): readonly unknown[] {
+  const { start, linkedRange } = at;
+  return [
+    at.untilMicros,
+    at.resolvedMicros,
+    at.pass,
+    start?.key,
+    at.linkedKeys,
+    linkedRange.start,
+    linkedRange.end,
+    spanFields(at.kept),
+    at.hasGrown,
+    at.surveys,
+    at.linkedBytes,
+    at.isDivided,
+    at.hasRecords,
+    at.hasBypassed,
+    at.linkedUntilMicros,
+    at.hasMatch,
+    at.wholeMicros,
+    start?.micros,
+    start?.summary && summaryFields(start.summary),
+  ];
+}
+
+/** @throws ProtocolError */
+export function readPosition(f: FieldReader): UndoPosition {
+  const readFlag = (): boolean | undefined => f.optional((r) => r.boolean());
+  const { key, ...leading } = {
+    untilMicros: readTimeMicros(f),
+    resolvedMicros: readTimeMicros(f),
+    pass: f.choice(undoPasses),
+    key: f.optional((r) => r.bytes()),
+    linkedKeys: f.integer(),
+    linkedRange: { start: f.bytes(), end: f.bytes() },
+    kept: readSpans(f),
+    hasGrown: f.boolean(),
+    surveys: f.integer(),
+  };
+  // The cursor of a router of an earlier release lacks some or all of these.
+  const { micros, summary, ...trailing } = {
+    linkedBytes: f.optional((r) => r.integer()) ?? 0,
+    isDivided: readFlag() ?? (leading.pass === "linked" && key !== undefined),
+    hasRecords: readFlag() ?? false,
+    hasBypassed: readFlag() ?? false,
+    linkedUntilMicros: f.optional(readTimeMicros) ?? leading.untilMicros,
+    hasMatch: readFlag() ?? true,
+    wholeMicros: f.optional(readTimeMicros) ?? 0,
+    micros: f.optional(readTimeMicros),
+    summary: readNested(f, readSummary),
+  };
+  return { ...leading, ...trailing, start: key && { key, micros, summary } };
+}
+
+function summaryFields({ bypass, deletion, run, ...summary }: KeySummary): readonly unknown[] {
+  return [
+    summary.latestMicros,
+    summary.laterChanges,
+    summary.firstMicros,
+    summary.isLinked,
+    summary.isWrittenByUndo,
+    summary.correction,
+    spanFields(summary.excluded),
+    spanFields(summary.earlier),
+    bypass && [bypass.micros, bypass.isLatest],
+    deletion && [deletion.rowMicros, deletion.micros],
+    run && [run.firstMicros, run.lastMicros, run.extent, spanFields(run.transactions), run.end],
+  ];
+}
+
+function readSummary(f: FieldReader): KeySummary {
+  return {
+    latestMicros: readTimeMicros(f),
+    laterChanges: f.integer(),
+    firstMicros: f.optional(readTimeMicros),
+    isLinked: f.boolean(),
+    isWrittenByUndo: f.boolean(),
+    correction: f.optional((r) => r.choice(["restored", "deleted"] as const)),
+    excluded: readSpans(f),
+    earlier: readSpans(f),
+    bypass: readNested(f, (r) => ({ micros: readTimeMicros(r), isLatest: r.boolean() })),
+    deletion: readNested(f, (r) => ({ rowMicros: readTimeMicros(r), micros: readTimeMicros(r) })),
+    run: readNested(f, (r) => ({
+      firstMicros: readTimeMicros(r),
+      lastMicros: readTimeMicros(r),
+      extent: r.integer(),
+      transactions: readSpans(r),
+      end: r.optional((last) => last.choice(runEnds)),
+    })),
+  };
+}
+
+function readNested<T>(f: FieldReader, read: (fields: FieldReader) => T): T | undefined {
+  return f.optional((r) => read(new FieldReader(r.any(), "cursor")));
+}
+
+/** Spans are written as the differences of their bounds, which are small numbers. */
+function spanFields(spans: readonly Span[]): number[] {
+  const bounds = spans.flat();
+  return bounds.map((micros, i) => micros - (bounds[i - 1] ?? 0));
+}
+
+function readSpans(f: FieldReader): Span[] {
+  let micros = 0;
+  const bounds = f.list((step) => {
+    if (typeof step !== "number" || !(step >= 0)) throw new ProtocolError("cursor: invalid span");
+    micros += step;
+    return micros;
+  });
+  return bounds.flatMap((last, i) => (i % 2 === 0 ? [] : [[bounds[i - 1] ?? last, last] as const]));
+}
